@@ -1,4 +1,4 @@
-"""``python -m blackstart.rack``: the rack's command line alone."""
+"""Entry point for ``python -m blackstart.rack``, which runs only the rack's commands."""
 
 from blackstart.rack.cli import rack
 

@@ -22,7 +22,7 @@ R = TypeVar("R")
 PASS_THROUGH = {"ignore_unknown_options": True, "allow_interspersed_args": False}
 
 
-def _guarded(command: Callable[P, R]) -> Callable[P, R]:
+def _reporting_rack_errors(command: Callable[P, R]) -> Callable[P, R]:
     """Show a rack's error without a traceback, and exit with its code."""
 
     @wraps(command)
@@ -38,16 +38,16 @@ def _guarded(command: Callable[P, R]) -> Callable[P, R]:
 
 @click.group()
 def rack() -> None:
-    """A small cluster of real virtual machines on this host."""
+    """Manage the built-in practice cluster of virtual machines."""
 
 
 @rack.command()
-@click.option("--replace", "take_over", is_flag=True, help="End another clone's rack first.")
-@click.option("--fresh", is_flag=True, help="Forget disks and saved state, boot cold.")
+@click.option("--replace", "take_over", is_flag=True, help="First stop the rack of another clone.")
+@click.option("--fresh", is_flag=True, help="Delete the disks and the saved state, and boot anew.")
 @click.option("--topology", type=click.Choice(sorted(TOPOLOGIES)), default=MAIN, show_default=True)
-@_guarded
+@_reporting_rack_errors
 def up(take_over: bool, fresh: bool, topology: str) -> None:
-    """Bring the rack up: from its saved state, else cold, building what is missing."""
+    """Start the rack from its saved state, or else build what is missing and boot it."""
     host.require_root()
     phases = Phases()
     done = lifecycle.up(TOPOLOGIES[topology], phases, take_over=take_over, fresh=fresh)
@@ -56,18 +56,18 @@ def up(take_over: bool, fresh: bool, topology: str) -> None:
 
 @rack.command()
 @click.option("--topology", type=click.Choice(sorted(TOPOLOGIES)), default=MAIN, show_default=True)
-@_guarded
+@_reporting_rack_errors
 def build(topology: str) -> None:
-    """Fetch and build what a rack needs, and start nothing: the next 'up' needs no network."""
+    """Download and build what the rack needs, so that 'rack up' works offline."""
     host.require_root()
     phases = Phases()
     lifecycle.prepare(phases)
     lifecycle.build(TOPOLOGIES[topology], phases)
-    click.echo(f"all that a rack needs is here ({phases.summary()})")
+    click.echo(f"the rack is built and can be started ({phases.summary()})")
 
 
 @rack.command()
-@_guarded
+@_reporting_rack_errors
 def twin() -> None:
     """Watch a twin find a drift that the checks miss, on one small virtual machine.
 
@@ -80,20 +80,21 @@ def twin() -> None:
 
 
 @rack.command()
-@_guarded
+@_reporting_rack_errors
 def down() -> None:
-    """End the rack and remove everything that it left on this host except its cache."""
+    """Stop the rack and remove everything that it left on this computer, except its cache."""
     host.require_root()
     click.echo("the rack is down" if lifecycle.down() else "no rack was up")
 
 
 @rack.command("status")
 @click.option("--json", "as_json", is_flag=True, help="Print it as JSON on standard output.")
-@_guarded
+@_reporting_rack_errors
 def show_status(as_json: bool) -> None:
-    """Show what runs; exit code 1 unless the rack is up, ready and every machine is on.
+    """Show the state of the rack's machines.
 
-    It is also 1 while an incident's drift is applied.
+    The exit code is 1 unless the rack is up and ready, every machine is on, and no incident's drift
+    is applied.
     """
     host.require_root()
     now = status.look_inside(status.observe())
@@ -104,9 +105,9 @@ def show_status(as_json: bool) -> None:
 @rack.command("ssh", context_settings=PASS_THROUGH)
 @click.argument("name", metavar="HOST")
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
-@_guarded
+@_reporting_rack_errors
 def open_ssh(name: str, command: tuple[str, ...]) -> None:
-    """Root's shell on a machine or guest, or one command with its exit code."""
+    """Open a root shell on a machine or guest of the rack, or run one command there."""
     running, machine, guest = status.running_host(name)
     if not enter.inside():
         host.require_root()
@@ -123,37 +124,37 @@ def open_ssh(name: str, command: tuple[str, ...]) -> None:
 
 @rack.command("exec", context_settings=PASS_THROUGH)
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
-@_guarded
+@_reporting_rack_errors
 def execute(command: tuple[str, ...]) -> None:
-    """Run a command inside the rack's network, same directory and environment."""
+    """Run a command inside the rack's network, with the current directory and environment."""
     words = command[1:] if command[0] == "--" else command
     if not words:
-        raise HostError("no command is given", f"{program()} rack exec -- CMD ...")
+        raise HostError("no command was given", f"{program()} rack exec -- CMD ...")
     enter.execute(words)
 
 
 @rack.command()
 @click.argument("name", metavar="HOST")
 @click.argument("verb", type=click.Choice(["on", "off", "cycle"]))
-@_guarded
+@_reporting_rack_errors
 def power(name: str, verb: str) -> None:
-    """Switch a machine's power: off really cuts it, without any sync."""
+    """Switch a machine on or off; 'off' cuts the power without a shutdown."""
     _, machine, guest = status.running_host(name)
     if guest:
-        raise HostError(f"'{name}' is a guest", f"switch its machine: {machine.name}")
+        raise HostError(f"'{name}' is a guest", f"switch the machine that hosts it: {machine.name}")
     host.require_root()
     client.call("POST", f"/machines/{name}/{verb}", timeout=30.0)
     click.echo(f"{name}: {'off' if verb == 'off' else 'on'}")
 
 
 @rack.command()
-@_guarded
+@_reporting_rack_errors
 def reset() -> None:
-    """Restore the saved state of every machine, also one that is off."""
+    """Restore every machine to its saved state, even one that is switched off."""
     host.require_root()
     running = record.read()
     if running is None:
         raise HostError("no rack is up", command_line("rack up"))
     phases = Phases()
     lifecycle.reset(TOPOLOGIES[running.topology], phases)
-    click.echo(f"the rack is as new ({phases.summary()})")
+    click.echo(f"the rack was restored to its saved state ({phases.summary()})")

@@ -16,10 +16,10 @@ LONG_S = 150.0
 
 
 class _Connection(HTTPConnection):
-    """HTTP over the socket, which is closed also when nobody may or can connect to it."""
+    """An HTTP connection over the controller's Unix socket."""
 
     def connect(self) -> None:
-        """Open the connection."""
+        """Connect to the socket, and close it again if that fails."""
         made = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
             made.settimeout(self.timeout)
@@ -31,10 +31,10 @@ class _Connection(HTTPConnection):
 
 
 def call(method: str, path: str, timeout: float = SHORT_S) -> dict[str, Any]:
-    """One command; returns the controller's answer.
+    """Send one command to the rack's controller and return its JSON response.
 
-    ``timeout`` is in seconds. Raises `RackError` when the controller does not
-    answer in time or refuses.
+    ``timeout`` is in seconds. Raises `RackError` if the controller does not answer in time or
+    rejects the command.
     """
     connection = _Connection("rack", timeout=timeout)
     try:

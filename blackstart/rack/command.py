@@ -1,4 +1,4 @@
-"""Runs local commands of the rack (build, network, disks) with time limits."""
+"""Run the local commands that build the rack and set up its network and disks, with timeouts."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from blackstart.rack.errors import RackError
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-def _environment(extra: Mapping[str, str] | None) -> dict[str, str]:
+def _system_environment(extra: Mapping[str, str] | None) -> dict[str, str]:
     path = os.environ.get("PATH", "")
     return {**os.environ, "PATH": f"{path}:{SYSTEM_PATH}", "LC_ALL": "C.UTF-8", **(extra or {})}
 
@@ -35,7 +35,7 @@ def run(
         done = subprocess.run(
             words,
             input=stdin,
-            env=_environment(env),
+            env=_system_environment(env),
             capture_output=True,
             text=True,
             timeout=timeout,
@@ -57,10 +57,10 @@ def stream(
     line: Callable[[str], None],
     env: Mapping[str, str] | None = None,
 ) -> None:
-    """Run a long command, its output to ``log``, each line also given to ``line``.
+    """Run a long command, write its output to ``log``, and pass each line to the callback ``line``.
 
-    It ends with this process, even a killed one. Raises `RackError` that names the log when the
-    command fails, or after ``timeout`` seconds.
+    The command dies with this process, even after SIGKILL. Raises `RackError`, which names the log,
+    if the command fails or takes more than ``timeout`` seconds.
     """
     words = [str(word) for word in argv]
     bounded = [
@@ -77,7 +77,7 @@ def stream(
         log.open("w", encoding="utf-8") as out,
         subprocess.Popen(
             bounded,
-            env=_environment(env),
+            env=_system_environment(env),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

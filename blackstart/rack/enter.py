@@ -18,36 +18,36 @@ from blackstart.rack.errors import HostError
 from blackstart.rack.network import HANDLE
 
 ENTERED = "BLACKSTART_ENTERED"
-"""The network namespace for which a command was started again."""
+"""The environment variable that marks a command as already restarted in the rack's namespace."""
 
 
 def inside() -> bool:
-    """Whether this process is in the rack's network namespace."""
+    """Return whether this process is in the rack's network namespace."""
     return HANDLE.exists() and HANDLE.stat().st_ino == Path("/proc/self/ns/net").stat().st_ino
 
 
 def prefix() -> list[str]:
-    """The prefix for a command that must run in the rack's network (root only)."""
+    """Return the command prefix that enters the rack's network namespace, which needs root."""
     return [] if inside() else ["nsenter", f"--net={HANDLE}"]
 
 
 def rack_home() -> Path | None:
-    """The home (secrets, logs) of the rack that runs on this host, or ``None``."""
+    """Return the directory with the running rack's secrets and logs, or ``None`` if none runs."""
     running = record.read()
     return Path(running.home) if running is not None and running.alive else None
 
 
 def made_at() -> float:
-    """When the machines of this host's rack were made, in seconds since the epoch.
+    """Return when the rack's machines were created or last reset, in seconds since the epoch.
 
-    A fault is open only on machines that exist: infinite without a rack.
+    Faults from before that time cannot be open. Without a rack, the result is infinity.
     """
     running = record.read()
     return running.made_at if running is not None and running.alive else math.inf
 
 
 def environment() -> dict[str, str]:
-    """The caller's environment with the rack's slowness, to which every bound inside adapts."""
+    """Return the caller's environment plus the slowness factor that scales timeouts in the rack."""
     running = record.read()
     factor = running.slowness if running is not None else 1.0
     return {**caller_environment(), VARIABLE: f"{factor:.2f}"}
@@ -83,7 +83,7 @@ def ensure_inside(argv: Sequence[str]) -> None:
     entered = str(HANDLE.stat().st_ino) if HANDLE.exists() else ""
     if entered and os.environ.get(ENTERED) == entered:
         raise HostError(
-            "this command does not get into the rack's network", command_line("rack down")
+            "this command could not enter the rack's network", command_line("rack down")
         )
     os.environ[ENTERED] = entered
     execute(argv)

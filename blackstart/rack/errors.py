@@ -23,7 +23,7 @@ class RackError(BlackstartError):
 
 
 class HostError(RackError):
-    """The host lacks something, or another rack is running."""
+    """This computer lacks a requirement of the rack, or another rack is running."""
 
     exit_code = 2
 

@@ -19,12 +19,14 @@ from blackstart.rack.phases import Say
 from blackstart.rack.topology import Machine, Topology
 
 DEGRADED = "degraded:"
-"""Begins a machine's status once its boot has ended with failed units, which follow."""
+"""The prefix of a machine's status when its boot ended with failed units; their names follow."""
 BOOTING = ("initializing:", "starting:")
 ROUNDS = 2
 """How often the units of one machine are restarted; one that fails again is broken."""
 START_S, PAUSE_S, TIMEOUT_S = 30, 3, 90
-"""For each of two attempts, between them, and in all. Not scaled: nothing else is waited for."""
+"""The timeout of each of two restart attempts, the pause between them, and the total timeout. They
+are not scaled for slow computers, because nothing else is waited for.
+"""
 RESTART = """
 units=$(systemctl --failed --plain --no-legend | cut -d' ' -f1)
 [ -n "$units" ] || exit 0

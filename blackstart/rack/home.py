@@ -12,7 +12,7 @@ CLONE = Path(__file__).resolve().parents[2]
 
 
 def cache() -> Path:
-    """The rack's part of the calling user's XDG cache."""
+    """Return the rack's directory in the calling user's XDG cache."""
     base = os.environ.get("XDG_CACHE_HOME")
     return (Path(base) if base else Path.home() / ".cache") / "blackstart" / "rack"
 
@@ -25,7 +25,7 @@ class MachineFiles:
 
     @property
     def root_disk(self) -> Path:
-        """Overlay on the image; holds the machine's own root file system."""
+        """The machine's root disk, a qcow2 overlay on the shared image."""
         return self.directory / "root.qcow2"
 
     @property
@@ -35,12 +35,12 @@ class MachineFiles:
 
     @property
     def data_disk(self) -> Path:
-        """Overlay on `data_image`."""
+        """The machine's data disk, a qcow2 overlay on `data_image`."""
         return self.directory / "data.qcow2"
 
     @property
     def seed(self) -> Path:
-        """Tar of the machine's own files."""
+        """The tar archive of the files that make this machine differ from the shared image."""
         return self.directory / "seed.tar"
 
     @property
@@ -62,7 +62,7 @@ class Home:
 
     @property
     def saved(self) -> Path:
-        """Exists when every machine's disks contain the saved state."""
+        """The marker file that exists once the state of every machine has been saved."""
         return self.directory / "saved.json"
 
     @property
@@ -71,5 +71,5 @@ class Home:
         return self.directory / "controller.log"
 
     def machine(self, name: str) -> MachineFiles:
-        """The files of the machine of that name."""
+        """Return the file paths of the machine with this name."""
         return MachineFiles(self.directory / name)

@@ -1,4 +1,4 @@
-"""Requirements on the host: packages and root."""
+"""Ensure that this computer can run a rack: install packages, and become root through sudo."""
 
 from __future__ import annotations
 
@@ -33,19 +33,19 @@ NEEDED = {
 }
 APT_TIMEOUT_S = 600
 LOCKED = ("Could not get lock", "Unable to lock directory")
-"""What apt-get says while another program installs packages, as a new system does by itself."""
+"""The messages that apt-get prints while another program holds its lock."""
 LOCK_LIMIT_S = 900.0
 LOCK_POLL_S = 3.0
 SUDO_S = 30.0
 PROCESS = Path("/proc/self/status")
 RIGHTS = {"CAP_SYS_ADMIN": 21, "CAP_NET_ADMIN": 12}
-"""What the machines' network and disks take, by bit (capabilities(7))."""
+"""The capabilities that the rack's network and disks need, with their bit numbers."""
 # Set for a child that came through sudo: the file that holds the caller's environment.
 ENVIRONMENT_FILE = "BLACKSTART_ENVIRONMENT_FILE"
 
 
 def missing() -> list[str]:
-    """The Debian packages whose command or file the host lacks."""
+    """Return the required Debian packages that are not installed on this computer."""
     return [
         package
         for package, proof in NEEDED.items()
@@ -65,7 +65,7 @@ def ensure_packages(say: Say) -> None:
     listing = " ".join(lacking)
     if shutil.which("apt-get") is None:
         raise HostError(
-            f"the host lacks: {listing} (names as in Debian)",
+            f"this computer lacks these packages (Debian's names): {listing}",
             "install them with this system's package tool, then run this again",
         )
     say(f"installing {listing}")
@@ -74,7 +74,7 @@ def ensure_packages(say: Say) -> None:
     install = ["apt-get", "install", "-y", "--no-install-recommends", *lacking]
     try:
         for words in (["apt-get", "update"], install):
-            _apt(words, log, quiet, say)
+            _run_apt_get(words, log, quiet, say)
     except RackError as error:
         raise HostError(
             f"apt-get could not install: {listing}",
@@ -83,7 +83,7 @@ def ensure_packages(say: Say) -> None:
     log.unlink(missing_ok=True)
 
 
-def _apt(words: Sequence[str], log: Path, environment: Mapping[str, str], say: Say) -> None:
+def _run_apt_get(words: Sequence[str], log: Path, environment: Mapping[str, str], say: Say) -> None:
     """Run apt-get, again while another program has its lock; raises `RackError` when it fails."""
     deadline = time.monotonic() + LOCK_LIMIT_S
     while True:
@@ -106,17 +106,17 @@ def _apt(words: Sequence[str], log: Path, environment: Mapping[str, str], say: S
 
 
 def obstacle() -> str | None:
-    """What forbids a rack here whatever is installed, with the remedy; ``None`` where nothing does.
+    """Return why this computer can never run a rack, with the remedy; ``None`` if it can.
 
-    A container has only a part of root's rights, and sudo gives back none of the others.
+    In a container root lacks some capabilities, and sudo cannot restore them.
     """
     bounding = re.search(r"^CapBnd:\s*(\w+)$", PROCESS.read_text("utf-8"), re.MULTILINE)
     rights = int(bounding[1], 16) if bounding else -1
     lacking = [name for name, bit in RIGHTS.items() if not rights >> bit & 1]
     if lacking:
         return (
-            f"root has no {' and no '.join(lacking)} here, as in a container; "
-            "start that with --privileged, or use a machine that is none"
+            f"root lacks {' and '.join(lacking)} here, as it does in a container; "
+            "start the container with --privileged, or run this outside a container"
         )
     if os.geteuid() != 0 and shutil.which("sudo") is None:
         return "this needs root, and there is no sudo; run it as root"
@@ -132,7 +132,7 @@ def require_root() -> None:
     if os.geteuid() == 0:
         adopt_caller_environment()
         return
-    sudo = _greeted_sudo()  # before the environment is written
+    sudo = _authenticated_sudo()  # before the environment is written
     descriptor, name = tempfile.mkstemp(
         prefix="blackstart-environment-", dir=os.environ.get("XDG_RUNTIME_DIR")
     )
@@ -163,7 +163,7 @@ def ask_for_root() -> None:
     Raises `HostError` when there is no sudo, or it refuses.
     """
     if os.geteuid() != 0:
-        _greeted_sudo()
+        _authenticated_sudo()
 
 
 def stay_root() -> None:
@@ -185,23 +185,23 @@ def stay_root() -> None:
         )
 
 
-def _greeted_sudo() -> str:
-    """The path of sudo, after it has asked for a password if necessary."""
+def _authenticated_sudo() -> str:
+    """Return the path of sudo, after letting it prompt for a password if necessary."""
     sudo = shutil.which("sudo")
     if sudo is None:
         raise HostError(
-            "the rack needs root (network namespace, taps) and there is no sudo here",
+            "the rack needs root to create its network, and sudo is not installed",
             "run this command as root",
         )
     if subprocess.run([sudo, "--", "true"], check=False).returncode != 0:
-        raise HostError("sudo refused", "run this command as root, or as a user that sudo knows")
+        raise HostError("sudo refused", "run this command as root, or as a user with sudo rights")
     return sudo
 
 
 def adopt_caller_environment() -> None:
-    """As root after sudo: adopt the environment that the caller left in a file.
+    """Load the caller's environment from its file, after this command was restarted through sudo.
 
-    Raises `HostError` when the file cannot be read or does not belong to the caller of sudo.
+    Raises `HostError` if the file cannot be read or does not belong to the caller of sudo.
     """
     name = os.environ.pop(ENVIRONMENT_FILE, None)
     if name is None:
@@ -221,7 +221,7 @@ def adopt_caller_environment() -> None:
 
 
 def make_for_caller(path: Path) -> None:
-    """Make a directory; missing parents also belong to the caller of sudo."""
+    """Create a directory and its missing parents, owned by the user who called sudo."""
     for directory in [*reversed(path.parents), path]:
         if not directory.exists():
             directory.mkdir()

@@ -1,4 +1,4 @@
-"""Whether the host's hardware virtualisation works, proven by a bounded boot."""
+"""Test whether KVM works on this computer, by booting a kernel with a timeout."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ REACHED = b"Run /init as init process"
 
 
 def works(image: Image, cache: Path) -> bool:
-    """Whether hardware virtualisation is proven by a boot into user space.
+    """Return whether KVM can boot the image's kernel into user space.
 
     ``/dev/kvm`` alone proves nothing: with nested virtualisation it may exist and hang after the
-    firmware. The boot takes at most 10 s; the result stays in ``cache`` until this host reboots.
+    firmware. The boot takes at most 10 s; the result is cached until this computer reboots.
     """
     if not os.access("/dev/kvm", os.R_OK | os.W_OK):
         return False
@@ -33,7 +33,7 @@ def works(image: Image, cache: Path) -> bool:
 
 
 def kept(file: Path) -> float | bool | None:
-    """The result since this host has booted; ``None`` when it must be determined again."""
+    """Return the cached measurement, or ``None`` if there is none since this computer booted."""
     try:
         known = json.loads(file.read_text("utf-8"))
         return known["works"] if known["boot"] == _boot_id() else None
@@ -42,7 +42,7 @@ def kept(file: Path) -> float | bool | None:
 
 
 def keep(file: Path, found: float | bool) -> None:
-    """Store it until the host reboots: kernel, firmware or processor may then differ."""
+    """Cache a measurement until the next reboot, which may change the kernel or the firmware."""
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(json.dumps({"boot": _boot_id(), "works": found}), "utf-8")
 
@@ -92,6 +92,6 @@ def boot(image: Image, processor: Sequence[str], limit_s: float) -> float | None
 
 
 def children_s() -> float:
-    """Processor seconds of all child processes that have ended."""
+    """Return the CPU seconds used by all child processes that have exited."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime

@@ -43,7 +43,7 @@ CONTROLLER_START_S = 150.0
 
 
 def start(settings: Settings, home: Home, slowness: float) -> Process:
-    """Start it inside the rack's network; its own bounds adapt to ``slowness``."""
+    """Start the controller process inside the rack's network, with timeouts scaled by ``slowness``."""
     words = [
         "nsenter",
         f"--net={network.HANDLE}",
@@ -75,7 +75,7 @@ def start(settings: Settings, home: Home, slowness: float) -> Process:
     process.stdin.close()
     started = Process.of(process.pid)
     if started is None:
-        raise RackError("the controller ended at once", f"read {home.controller_log}")
+        raise RackError("the rack's controller exited at once", f"read {home.controller_log}")
     return started
 
 
@@ -87,7 +87,7 @@ def await_answer(entry: Record) -> None:
     while time.monotonic() < deadline:
         if not entry.alive:
             said = log.read_text(errors="replace").strip().splitlines() or ["no output"]
-            raise MachineError(f"the controller ended: {said[-1]}", f"read {log}")
+            raise MachineError(f"the rack's controller exited: {said[-1]}", f"read {log}")
         try:
             client.call("GET", "/", timeout=2.0)
         except RackError:
@@ -109,7 +109,7 @@ ALREADY = "the rack is up already"
 
 @contextmanager
 def exclusive() -> Iterator[None]:
-    """Only one of up, down and reset at a time on a host; waits at most 30 s for another."""
+    """Hold the lock that serialises ``rack up``, ``down`` and ``reset``, waiting up to 30 s for it."""
     with LOCK.open("w") as lock:
         deadline = time.monotonic() + LOCK_TIMEOUT_S
         while True:
@@ -119,7 +119,8 @@ def exclusive() -> Iterator[None]:
             except BlockingIOError as error:
                 if time.monotonic() > deadline:
                     raise RackError(
-                        "another 'rack up', 'down' or 'reset' is at work", "wait for its end"
+                        "another 'rack up', 'down' or 'reset' is running",
+                        "wait until it has finished",
                     ) from error
                 time.sleep(0.2)
         yield
@@ -133,7 +134,7 @@ def prepare(phases: Phases) -> None:
 
 
 def build(topology: Topology, phases: Phases) -> image.Image:
-    """The image that the machines start from: built when the cache does not have it."""
+    """Return the disk image for the machines, building it if it is not cached."""
     host.make_for_caller(cache())
     with phases.phase("image", "Building the machines' image, once") as say:
         return image.ensure(cache(), say, topology.packages)
@@ -154,20 +155,20 @@ def up(topology: Topology, phases: Phases, *, take_over: bool, fresh: bool) -> s
         if running is not None and running.alive:
             if not (fresh or take_over) and _is_current(running, topology, home):
                 if running.phase != "ready":
-                    _finish(running, topology, phases)
+                    _wait_until_ready(running, topology, phases)
                 return ALREADY
-            _refuse_foreign(running, topology, take_over=take_over)
+            _refuse_other_rack(running, topology, take_over=take_over)
         with phases.phase("clean up"):
-            _remove()
+            _stop_and_clean_up()
         try:
-            return _begin(home, topology, phases, fresh=fresh)
+            return _start_machines(home, topology, phases, fresh=fresh)
         except KeyboardInterrupt:
-            _remove()
+            _stop_and_clean_up()
             raise
 
 
-def _begin(home: Home, topology: Topology, phases: Phases, *, fresh: bool) -> str:
-    """Start the machines; returns how."""
+def _start_machines(home: Home, topology: Topology, phases: Phases, *, fresh: bool) -> str:
+    """Boot the machines or load their saved state, and return a message that says which."""
     base = build(topology, phases)
     with phases.phase("virtualisation", "Measuring how fast this computer runs machines"):
         accelerated = kvm.works(base, cache())
@@ -177,7 +178,7 @@ def _begin(home: Home, topology: Topology, phases: Phases, *, fresh: bool) -> st
     load = not fresh and _saved_build(home) == base.build
     if not load:
         with phases.phase("disks") as say:
-            _forget_others(home, topology)
+            _delete_stale_caches(home, topology)
             disks.prepare(home, topology.paced(slowness), base, say)
             give_to_caller(home.directory)
     entry = Record(
@@ -198,16 +199,17 @@ def _begin(home: Home, topology: Topology, phases: Phases, *, fresh: bool) -> st
         entry = replace(entry, controller=start(settings, home, slowness))
         entry.write()
         await_answer(entry)
-    _finish(entry, topology, phases, loaded=load)
+    _wait_until_ready(entry, topology, phases, loaded=load)
     return "the rack is up" + (" from its saved state" if load else "")
 
 
-def _count(topology: Topology) -> str:
+def _describe_size(topology: Topology) -> str:
     return f"{len(topology.machines)} machines with {len(topology.guests)} guests"
 
 
 def _saved_build(home: Home) -> str | None:
-    """The build of the image for which the home has a saved state, if any.
+    """Return the id of the image build that the saved state belongs to, or ``None`` without a
+    state.
 
     A state older than six days does not count: its newest backups would be too old for a drill.
     """
@@ -217,9 +219,9 @@ def _saved_build(home: Home) -> str | None:
 
 
 def _is_current(running: Record, topology: Topology, home: Home) -> bool:
-    """Whether the running rack belongs to this clone and its present code, with every machine on.
+    """Return whether the running rack belongs to this clone and its code, and every machine is on.
 
-    One that is not ready yet also counts if there is no saved state to restore: it may only be
+    A rack that is not ready yet also counts if there is no saved state to restore: it may only be
     slow.
     """
     mine = (str(CLONE), topology.name, str(home.directory))
@@ -230,7 +232,7 @@ def _is_current(running: Record, topology: Topology, home: Home) -> bool:
     return on and (running.phase == "ready" or not home.saved.exists())
 
 
-def _refuse_foreign(running: Record, topology: Topology, *, take_over: bool) -> None:
+def _refuse_other_rack(running: Record, topology: Topology, *, take_over: bool) -> None:
     whose = []
     if running.clone != str(CLONE):
         whose.append(f"of the clone {running.clone}")
@@ -239,12 +241,12 @@ def _refuse_foreign(running: Record, topology: Topology, *, take_over: bool) -> 
     if whose and not take_over:
         raise HostError(
             f"another rack {' '.join(whose)} is up on this host",
-            f"let it finish, or end it and take over: {command_line('rack up --replace')}",
+            f"wait until it is stopped, or replace it: {command_line('rack up --replace')}",
         )
 
 
-def _forget_others(home: Home, topology: Topology) -> None:
-    """Remove older homes of the topology, and images that no home needs."""
+def _delete_stale_caches(home: Home, topology: Topology) -> None:
+    """Delete older rack directories of this topology, and images that no topology needs."""
     keep = {image.content_hash(it.packages) for it in (topology, *TOPOLOGIES.values())}
     for other in cache().glob(f"{topology.name}-*"):
         if other != home.directory:
@@ -254,21 +256,23 @@ def _forget_others(home: Home, topology: Topology) -> None:
             shutil.rmtree(other.parent)
 
 
-def _finish(entry: Record, topology: Topology, phases: Phases, *, loaded: bool = False) -> None:
+def _wait_until_ready(
+    entry: Record, topology: Topology, phases: Phases, *, loaded: bool = False
+) -> None:
     """Set the clocks of a restored rack; wait for a cold one to boot, then save it."""
     home = entry.files()
     try:
         if loaded:
-            with phases.phase("clocks", f"Waking up {_count(topology)}"):
+            with phases.phase("clocks", f"Waking up {_describe_size(topology)}"):
                 readiness.set_clocks(home, topology, entry.slowness)
         else:
-            with phases.phase("boot", f"Starting {_count(topology)}") as say:
+            with phases.phase("boot", f"Starting {_describe_size(topology)}") as say:
                 readiness.wait(home, topology, entry.slowness, say)
     except RackError:
         replace(entry, phase="not ready").write()
         raise
     if not loaded:
-        with phases.phase("save state", "Keeping their state for the next start"):
+        with phases.phase("save state", "Saving the machines' state for the next start"):
             build = client.call("POST", "/save", timeout=entry.slowness * client.LONG_S)["build"]
             home.saved.write_text(json.dumps({"build": build}), "utf-8")
     replace(entry, phase="ready").write()
@@ -283,22 +287,22 @@ def reset(topology: Topology, phases: Phases) -> None:
         entry = record.read()
         if entry is None or not entry.alive:
             raise HostError("no rack is up", command_line("rack up"))
-        _refuse_foreign(entry, topology, take_over=False)
+        _refuse_other_rack(entry, topology, take_over=False)
         if not entry.files().saved.exists():
             raise HostError("this rack has no saved state", command_line("rack up --fresh"))
         with phases.phase("restore"):
             client.call("POST", "/restore", timeout=entry.slowness * client.LONG_S)
         entry = replace(entry, made_at=time.time())
-        _finish(entry, topology, phases, loaded=True)
+        _wait_until_ready(entry, topology, phases, loaded=True)
 
 
 def down() -> bool:
     """End any rack on this host and remove everything it left; returns whether there was one."""
     with exclusive():
-        return _remove()
+        return _stop_and_clean_up()
 
 
-def _remove() -> bool:
+def _stop_and_clean_up() -> bool:
     entry = record.read()
     found = entry is not None or network.exists() or RUNTIME.exists()
     if entry is not None and entry.controller is not None:

@@ -1,4 +1,4 @@
-"""Where the commands of the rack's site run: in its own network, while it is up."""
+"""Run commands for the rack's site inside the rack's network namespace."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ STAY_ROOT_S = 120.0
 
 
 class RackLocation(Location):
-    """The rack with this topology."""
+    """The location of a site that is the built-in rack with a given topology."""
 
     def __init__(self, topology: str) -> None:
         self._topology = topology
@@ -28,17 +28,19 @@ class RackLocation(Location):
 
     @property
     def secrets(self) -> Path | None:
-        """Among the files of the rack that runs."""
+        """The directory with the running rack's keys and passwords, or ``None`` if none runs."""
         home = enter.rack_home()
         return None if home is None else home / "secrets"
 
     @property
     def made_at(self) -> float:
-        """Infinite without a rack: nothing can be open on machines that do not exist."""
+        """When the machines were created or reset; infinity without a rack, so that no fault is
+        open.
+        """
         return enter.made_at()
 
     def describe(self) -> Mapping[str, str]:
-        """Whether the machines are emulated, which is slow."""
+        """Return a note for reports on whether the machines use KVM or are emulated."""
         from blackstart.rack import status
 
         accelerated = status.observe().kvm
@@ -46,11 +48,13 @@ class RackLocation(Location):
 
     @property
     def obstacle(self) -> str | None:
-        """Rights that this computer gives to nobody."""
+        """Why this computer cannot run a rack even as root, or ``None`` if it can."""
         return host.obstacle()
 
     def prepare(self) -> bool:
-        """Run this command again through sudo unless it is root's; whether there is no image."""
+        """Become root through sudo if necessary, and return whether the image still has to be
+        built.
+        """
         from blackstart.rack import image
         from blackstart.rack.home import cache
         from blackstart.rack.topology import TOPOLOGIES
@@ -59,7 +63,7 @@ class RackLocation(Location):
         return not image.is_built(cache(), TOPOLOGIES[self._topology].packages)
 
     def enter(self, words: Sequence[str]) -> None:
-        """Into the rack's network. Raises ``HostError`` when no rack is up."""
+        """Restart the command inside the rack's network. Raises ``HostError`` if no rack is up."""
         enter.ensure_inside(words)
 
     def run(self, words: Sequence[str], *, keep: bool = False) -> int:
@@ -87,9 +91,11 @@ class RackLocation(Location):
 
     @contextmanager
     def changing(self) -> Iterator[None]:
-        """Root's rights last for the whole block: it may take hours.
+        """Keep sudo's authorisation alive during a block that changes the rack, which may take
+        hours.
 
-        Raises ``Refusal`` while another topology's rack is up: a reset would be of that one.
+        Raises ``Refusal`` while a rack with another topology is up, because a reset would affect
+        that one.
         """
         from blackstart.drivers.time import every
 

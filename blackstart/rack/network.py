@@ -22,16 +22,16 @@ PRIVILEGES = {
     # For a DHCP client's port, when the harness runs as the caller of sudo.
     "ip_unprivileged_port_start": "68",
 }
-"""Settings of the namespace only (ip(7), icmp(7))."""
+"""The sysctls that are set inside the rack's namespace only (ip(7), icmp(7))."""
 
 
 def tap(machine: str) -> str:
-    """The name of a machine's tap device (at most 15 characters)."""
+    """Return the name of a machine's tap device, cut to 15 characters."""
     return f"tap-{machine}"[:15]
 
 
 def exists() -> bool:
-    """Whether the namespace exists."""
+    """Return whether the rack's network namespace exists."""
     return HANDLE.exists()
 
 
@@ -65,16 +65,16 @@ def create(topology: Topology) -> None:
 
 
 def processes() -> list[Process]:
-    """All processes inside the namespace, except this one and its ancestors."""
+    """Return all processes in the rack's namespace, except this one and its ancestors."""
     if not exists():
         return []
     listing = run(["ip", "netns", "pids", NAMESPACE], timeout=60)
-    inside = {int(word) for word in listing.split()} - _own_line()
+    inside = {int(word) for word in listing.split()} - _own_and_ancestor_pids()
     return [process for pid in sorted(inside) if (process := Process.of(pid)) is not None]
 
 
-def _own_line() -> set[int]:
-    """The ids of this process and all its ancestors."""
+def _own_and_ancestor_pids() -> set[int]:
+    """Return the ids of this process and all its ancestors."""
     line, pid = set(), os.getpid()
     while pid > 0:
         line.add(pid)

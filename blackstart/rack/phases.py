@@ -1,4 +1,4 @@
-"""Progress of long steps for people: what is done, and how long it took."""
+"""Show the progress and duration of long steps, such as building or starting the rack."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from blackstart.ui.console import Console
 
 Say = Callable[[str], None]
 SHOWN_S = 2.0
-"""A shorter step gets no line of its own."""
+"""Steps that take fewer seconds than this get no line of output."""
 DETAIL_S = 30.0
-"""In a log, which cannot be redrawn, seconds between the details of a step."""
+"""The seconds between progress lines when the output is not a terminal."""
 
 
 class Phases:
@@ -26,14 +26,14 @@ class Phases:
         self.seconds: dict[str, float] = {}
 
     def tell(self, text: str) -> None:
-        """Show a message about the whole wait."""
+        """Print a message that is not part of a phase."""
         self.console.print(text, markup=False, soft_wrap=True)
 
     @contextmanager
     def phase(self, name: str, doing: str = "") -> Iterator[Say]:
-        """Time a phase; yields a function that shows a detail of it.
+        """Time a phase, and yield a function that shows its current detail.
 
-        ``doing`` describes it in words; a phase without it is only timed.
+        ``doing`` is the text shown for the phase; a phase without it is only timed.
         """
         started = said_at = time.monotonic()
         began = False
@@ -52,17 +52,17 @@ class Phases:
                 said_at, began = now, True
                 self.tell(f"{doing}: {detail} ({elapsed()})")
 
-            yield say if doing else _unsaid
+            yield say if doing else _ignore_detail
         took = time.monotonic() - started
         self.seconds[name] = self.seconds.get(name, 0.0) + took
         if doing and (took > SHOWN_S or began):
             self.tell(f"{doing}: done in {took:.0f} s")
 
     def summary(self) -> str:
-        """All phases with their seconds, and the sum."""
+        """Return one line with the duration of each phase and the total."""
         parts = [f"{name} {took:.1f} s" for name, took in self.seconds.items()]
         return ", ".join([*parts, f"total {sum(self.seconds.values()):.1f} s"])
 
 
-def _unsaid(_detail: str) -> None:
-    """A phase that is only timed shows no details."""
+def _ignore_detail(_detail: str) -> None:
+    """Discard a detail, for a phase that is only timed."""

@@ -20,7 +20,7 @@ SNAPSHOT_TIMEOUT_S = paced(120.0)
 SNAPSHOT = "pristine"
 WRITABLE = ("root", "data")
 CRASHES = {-signal.SIGABRT, -signal.SIGSEGV, -signal.SIGBUS, -signal.SIGILL, -signal.SIGFPE}
-"""Exit codes of a process that failed by itself; SIGKILL is a cut power."""
+"""The exit codes of a QEMU that crashed. SIGKILL is not one, because it is how power is cut."""
 
 
 def _last_line(log: Path) -> str:
@@ -85,7 +85,7 @@ class Qemu:
     ) -> None:
         while True:
             if process.returncode is not None:
-                raise MachineError(f"{name}: QEMU ended at once: {_last_line(log)}")
+                raise MachineError(f"{name}: QEMU exited at once: {_last_line(log)}")
             try:
                 await client.connect(str(qmp_socket(name)))
             except ConnectError:
@@ -104,11 +104,11 @@ class Qemu:
         return self.process.returncode is None
 
     async def crash(self) -> str | None:
-        """Wait for the end of the process: its last words when it crashed, else ``None``."""
+        """Wait until QEMU exits; return its last log line if it crashed, else ``None``."""
         return _last_line(self._log) if await self.process.wait() in CRASHES else None
 
     async def execute(self, command: str, **arguments: object) -> Any:
-        """A QMP command, bounded to 20 s. Raises `MachineError` without an answer."""
+        """Run a QMP command. Raises `MachineError` if QEMU does not answer within 20 s."""
         try:
             async with asyncio.timeout(QMP_TIMEOUT_S):
                 return await self._client.execute(command, arguments or None)

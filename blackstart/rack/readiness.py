@@ -25,22 +25,22 @@ from blackstart.rack.home import Home
 from blackstart.rack.phases import Say
 from blackstart.rack.topology import Guest, Machine, Topology
 
-# --- Why machines and guests of a rack do not answer: asked of the machines, in their own words.
+# --- Diagnose why machines and guests of a rack do not answer.
 
 WHY = "/usr/lib/blackstart-rack/why"
 LOGIN_S = 30.0
 SAID_CHARACTERS = 300
 _CONTROL = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*\x07?|[\x00-\x09\x0b-\x1f\x7f]")
-"""What a console prints to its terminal alone (ECMA-48), and all other control characters."""
+"""Matches terminal escape sequences (ECMA-48) and other control characters."""
 STATES = {
     "off": "is off",
     "silent": "does not answer",
     "boots": "is still booting",
     "runs": "runs and does not answer",
-    "awaited": "is not started yet",
-    "closed": "takes no login",
+    "awaited": "has not been started yet",
+    "closed": "refuses the ssh login",
 }
-"""What a guest does, as the program says it; the first are the likelier causes of the others."""
+"""The text for each state that the diagnosis script reports, the likeliest root causes first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,11 +62,14 @@ class Reason:
 def reasons(
     home: Home, topology: Topology, silent: Collection[str], bound_s: float
 ) -> tuple[Reason, ...]:
-    """The reason for each that does not answer, the likelier causes first.
+    """Diagnose each machine and guest that does not answer, the likeliest root causes first.
 
-    Guests of a machine that does not answer itself are left out. ``bound_s`` is for each machine.
+    Guests of a machine that does not answer itself are left out. ``bound_s`` is the timeout for
+    each machine.
     """
-    found = [_of_machine(home, machine) for machine in topology.machines if machine.name in silent]
+    found = [
+        _diagnose_machine(home, machine) for machine in topology.machines if machine.name in silent
+    ]
     asked = {
         machine: guests
         for machine in topology.machines
@@ -74,24 +77,24 @@ def reasons(
         and (guests := [it for it in topology.guests_of(machine.name) if it.name in silent])
     }
     with ThreadPoolExecutor(max_workers=len(topology.machines)) as pool:
-        for each in [pool.submit(_of_guests, home, *it, bound_s) for it in asked.items()]:
+        for each in [pool.submit(_diagnose_guests, home, *it, bound_s) for it in asked.items()]:
             found += each.result()
     return tuple(sorted(found, key=lambda reason: list(STATES).index(reason.state)))
 
 
-def _of_machine(home: Home, machine: Machine) -> Reason:
-    """From its console, as a machine that does not answer takes no login."""
+def _diagnose_machine(home: Home, machine: Machine) -> Reason:
+    """Diagnose a machine from its serial console, because it accepts no login."""
     log = home.machine(machine.name).serial_log
     text = log.read_text("utf-8", errors="replace") if log.exists() else ""
     lines = [line.strip() for line in _CONTROL.sub("", text).split("\n")]
     last = next((line for line in reversed(lines) if line), "")
-    return Reason(machine.name, machine.name, "silent", _short(last), f"tail -n 50 {log}")
+    return Reason(machine.name, machine.name, "silent", _one_line(last), f"tail -n 50 {log}")
 
 
-def _of_guests(
+def _diagnose_guests(
     home: Home, machine: Machine, guests: Sequence[Guest], bound_s: float
 ) -> list[Reason]:
-    numbers = {_number(guest): guest for guest in guests}
+    numbers = {_guest_id(guest): guest for guest in guests}
     login = command_line(f"rack ssh {machine.name}")
     try:
         done = ssh.run(
@@ -100,40 +103,45 @@ def _of_guests(
     except subprocess.TimeoutExpired:
         said = f"no answer within {bound_s + LOGIN_S:.0f} s"
         return [Reason(machine.name, machine.name, "closed", said, login)]
-    told = _sections(done.stdout)
+    told = _parse_diagnosis(done.stdout)
     if not told:
-        said = _short(done.stderr)
+        said = _one_line(done.stderr)
         return [Reason(machine.name, machine.name, "closed", said, login)]
     return [
-        Reason(guest.name, machine.name, *told[number], _look(machine, guest, told[number][0]))
+        Reason(
+            guest.name,
+            machine.name,
+            *told[number],
+            _inspect_command(machine, guest, told[number][0]),
+        )
         for number, guest in numbers.items()
         if number in told
     ]
 
 
-def _number(guest: Guest) -> str:
+def _guest_id(guest: Guest) -> str:
     return guest.name if guest.kind == "domain" else str(guest.vmid)
 
 
-def _sections(text: str) -> Mapping[str, tuple[str, str]]:
-    """State and messages by guest, from the program's output."""
+def _parse_diagnosis(text: str) -> Mapping[str, tuple[str, str]]:
+    """Parse the diagnosis script's output into each guest's state and messages."""
     found: dict[str, tuple[str, str]] = {}
     for part in f"\n{text}".split("\n= ")[1:]:
         heading, _, said = part.partition("\n")
         number, _, state = heading.partition(" ")
         if state in STATES:
-            found[number] = (state, _short(said))
+            found[number] = (state, _one_line(said))
     return found
 
 
-def _short(text: str) -> str:
-    """Messages on one line; of long ones the end, which is what happened last."""
+def _one_line(text: str) -> str:
+    """Join messages into one line, keeping only the end if it is too long."""
     joined = "; ".join(line.strip() for line in text.split("\n") if line.strip())
     return joined if len(joined) <= SAID_CHARACTERS else f"... {joined[-SAID_CHARACTERS:]}"
 
 
-def _look(machine: Machine, guest: Guest, state: str) -> str:
-    """The command that shows more of a guest: its own journal, or that of its start."""
+def _inspect_command(machine: Machine, guest: Guest, state: str) -> str:
+    """Return the command that shows a guest's journal, or the log of its start."""
     if state in {"boots", "runs"}:
         return command_line(f"rack ssh {guest.name} -- journalctl -n 50")
     unit = "libvirtd" if guest.kind == "domain" else f"guest-{guest.vmid}"
@@ -146,17 +154,18 @@ USUAL_S = 90.0
 """The duration of a cold start on a usual computer, for the estimate."""
 POLL_S = 3.0
 REST_S = 60.0
-"""Machines that were idle for this long, without a new answer, make no progress."""
+"""The start counts as stalled once the machines were idle for this long without a new answer."""
 AT_REST = 0.5
-"""Processors: a machine that wants less has booted, or waits for something missing."""
+"""A machine that demands fewer CPUs than this is idle: it has booted, or it is stuck waiting."""
 NOTHING_NEW_S = 900.0
-"""The longest work without a new answer: a service may fail and restart for ever."""
+"""How long busy machines may go without a new answer; a service may restart forever."""
 ASK = "/usr/lib/blackstart-rack/ready"
 ASK_S = 60.0
 WHY_S = 60.0
 WHY_MOST_S = 180.0
-"""Without a new answer for this long, the machines are asked for the reason, and again after it;
-slow computers get more time, up to the second."""
+"""After ``WHY_S`` without a new answer the machines are asked why, repeatedly. Slow computers get
+more time, up to ``WHY_MOST_S``.
+"""
 FAILED_S = 25.0
 """Without a new answer for this long, the machines of silent guests are asked for failed units."""
 NAMED = 3
@@ -171,7 +180,9 @@ hwclock -s --utc || exit 1
 [ -z "$timers" ] || systemctl start --no-block $timers
 date +%s.%N
 """
-"""The timers use the new clock, so that a backup missed since the save does not run in a drill."""
+"""Sets a restored machine's clock. The backup timers are restarted, so that a backup that was
+missed since the state was saved does not run during a drill.
+"""
 
 
 def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
@@ -181,7 +192,7 @@ def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
     a guest is off and nothing will start it, when there was no new answer for 15 min (times
     ``slowness``), and at once for a kernel panic or a failed unit that a restart does not fix.
     """
-    watch, failed = _Watch(home, topology, slowness), FailedUnits(home, topology, say)
+    watch, failed = _StartProgress(home, topology, slowness), FailedUnits(home, topology, say)
     waiting = list(doors(topology))
     count = len(waiting)
     while waiting:
@@ -192,38 +203,38 @@ def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
         watch.restart_failed(waiting, failed)
         watch.ask_why(waiting)
         if waiting:
-            answering = f"{count - len(waiting)} of {count} answer"
-            say(f"{answering}, waiting for {_named(waiting)}{watch.estimate()}{watch.why()}")
+            answering = f"{count - len(waiting)} of {count} hosts answer"
+            say(f"{answering}, waiting for {_first_names(waiting)}{watch.estimate()}{watch.why()}")
         if watch.is_over():
             raise watch.error(waiting)
         if waiting:
             time.sleep(POLL_S)
-    missing = _say_so(home, topology.machines, slowness * ASK_S)
+    missing = _query_readiness(home, topology.machines, slowness * ASK_S)
     while missing:
         watch.saw(missing)
         first, lacking = next(iter(missing.items()))
         lacking = lacking[:LACKING_CHARACTERS]
-        say(f"all {count} answer, waiting for {first} ({lacking}){watch.estimate()}")
+        say(f"all {count} hosts answer, waiting for {first} ({lacking}){watch.estimate()}")
         if not failed.restart(missing) and watch.is_over():
             raise watch.unready(missing)
         time.sleep(POLL_S)
         left = [machine for machine in topology.machines if machine.name in missing]
-        missing = _say_so(home, left, slowness * ASK_S)
-    _let_rest(watch)
+        missing = _query_readiness(home, left, slowness * ASK_S)
+    _wait_until_idle(watch)
 
 
-def _say_so(home: Home, machines: Sequence[Machine], bound_s: float) -> Mapping[str, str]:
-    """What each machine reports as missing, by name, without those that miss nothing."""
+def _query_readiness(home: Home, machines: Sequence[Machine], bound_s: float) -> Mapping[str, str]:
+    """Return what each machine that is not ready is still waiting for, by its name."""
 
     def lacks(machine: Machine) -> str:
-        return _lacks(home, machine, bound_s)
+        return _readiness_problem(home, machine, bound_s)
 
     with ThreadPoolExecutor(max_workers=len(machines)) as pool:
         said = dict(zip(machines, pool.map(lacks, machines), strict=True))
     return {machine.name: lacking for machine, lacking in said.items() if lacking}
 
 
-def _lacks(home: Home, machine: Machine, bound_s: float) -> str:
+def _readiness_problem(home: Home, machine: Machine, bound_s: float) -> str:
     asked = f"{ASK} {bound_s:.0f}"
     try:
         done = ssh.run(home, machine.address, asked, timeout=bound_s + LOGIN_S)
@@ -234,22 +245,22 @@ def _lacks(home: Home, machine: Machine, bound_s: float) -> str:
     return "; ".join((done.stdout or done.stderr).split("\n")).strip("; ") or "no answer"
 
 
-def _named(names: Sequence[str]) -> str:
-    """The first few names, and how many more there are."""
+def _first_names(names: Sequence[str]) -> str:
+    """Join the first few names, and count the rest."""
     more = len(names) - NAMED
     return ", ".join(names[:NAMED]) + (f" and {more} more" if more > 0 else "")
 
 
-def _let_rest(watch: _Watch) -> None:
-    """A machine that has just started answers late: wait until its load falls."""
+def _wait_until_idle(watch: _StartProgress) -> None:
+    """Wait until the machines' load falls, because a machine that has just booted answers late."""
     deadline = time.monotonic() + watch.slowness * REST_S
     while watch.demand() > AT_REST and time.monotonic() < deadline:
         time.sleep(POLL_S)
 
 
 @dataclass
-class _Watch:
-    """Distinguishes a slow start from one without progress."""
+class _StartProgress:
+    """Tracks the progress of the rack's start, to tell a slow start from a stalled one."""
 
     home: Home
     topology: Topology
@@ -292,20 +303,20 @@ class _Watch:
             if machine.role == "nas"
             or any(guest.name in silent for guest in self.topology.guests_of(machine.name))
         ]
-        self._restarted |= failed.restart(_say_so(self.home, asked, ASK_S))
+        self._restarted |= failed.restart(_query_readiness(self.home, asked, ASK_S))
         self._polled_at = time.monotonic()
 
     def ask_why(self, silent: Sequence[str]) -> None:
-        """Ask the machines for the reason, if there was nothing new for a while.
+        """Diagnose the silent hosts if no new host has answered for a while.
 
-        A guest that is off both times, while every machine answers, will not come any more.
+        A guest that is off in two diagnoses, while every machine answers, will never start.
         """
         since = time.monotonic() - max(self._news_at, self._asked_at)
         # A guest whose storage was missing at its turn stays off, and needs no long wait.
         patience_s = FAILED_S if self._restarted else min(self.slowness * WHY_S, WHY_MOST_S)
         if not silent or since < patience_s:
             return
-        self._reasons = self._ask(silent)
+        self._reasons = self._diagnose(silent)
         self._asked_at = time.monotonic()
         off = frozenset(reason.name for reason in self._reasons if reason.state == "off")
         whole = not any(machine.name in silent for machine in self.topology.machines)
@@ -313,16 +324,20 @@ class _Watch:
         self._off = off
 
     def why(self) -> str:
-        """The likeliest reason, once it was asked for; nothing where there are no words for it."""
+        """Return the likeliest reason for the wait, or an empty string before a diagnosis."""
         first = next((reason for reason in self._reasons if reason.said), None)
         return f"; {first}" if first else ""
 
     def demand(self) -> float:
-        """Processors that the busiest machine has wanted since the last call.
+        """Return how many CPUs the busiest machine has demanded since the last call.
 
-        Wanted rather than used (proc_pid_schedstat(5)): other programs may take its share.
+        Time spent waiting for a CPU counts (proc_pid_schedstat(5)), because other programs may take
+        the machine's share.
         """
-        now, wanted = time.monotonic(), [_wanted_s(it.pid) for it in record.noted_machines()]
+        now, wanted = (
+            time.monotonic(),
+            [_demanded_cpu_seconds(it.pid) for it in record.noted_machines()],
+        )
         before, self._wanted = self._wanted, (now, wanted)
         if before is None or len(before[1]) != len(wanted) or now - before[0] < 1:
             return 1.0
@@ -330,36 +345,40 @@ class _Watch:
         return max(grown, default=0.0) / (now - before[0])
 
     def is_over(self) -> bool:
-        """Whether a longer wait is pointless."""
+        """Return whether waiting any longer is pointless."""
         now = time.monotonic()
         is_hung = now - max(self._news_at, self._worked_at) > self.slowness * REST_S
         return self._lost or is_hung or now - self._news_at > self.slowness * NOTHING_NEW_S
 
     def estimate(self) -> str:
-        """The remaining time, for people."""
+        """Return the estimated remaining time as text for the progress line."""
         left = self.slowness * USUAL_S - (time.monotonic() - self.began)
         return f", about {left / 60:.0f} min left" if left > 30 else ""
 
     def error(self, silent: Collection[str]) -> MachineError:
-        """The error: who is missing and why, and the command that shows more of the first."""
-        found = self._reasons or self._ask(silent)
+        """Build the error that names the silent hosts, why they are silent, and how to inspect the
+        first.
+        """
+        found = self._reasons or self._diagnose(silent)
         said = "".join(f"\n  {reason}" for reason in found)
         return MachineError(f"{', '.join(silent)} did not answer{said}", found[0].look)
 
     def unready(self, lacking: Mapping[str, str]) -> MachineError:
-        """The same where all answer, and machines still report what is missing."""
+        """Build the error for a rack whose hosts all answer but whose machines do not become ready."""
         said = "".join(f"\n  {name} says: {words}" for name, words in lacking.items())
         words = "; ".join(["", *lacking.values()])
-        found = self._ask([it.name for it in self.topology.guests if f"; {it.name}: " in words])
+        found = self._diagnose(
+            [it.name for it in self.topology.guests if f"; {it.name}: " in words]
+        )
         look = found[0].look if found else command_line(f"rack ssh {next(iter(lacking))}")
         return MachineError(f"the rack does not become ready{said}", look)
 
-    def _ask(self, silent: Collection[str]) -> tuple[Reason, ...]:
+    def _diagnose(self, silent: Collection[str]) -> tuple[Reason, ...]:
         return reasons(self.home, self.topology, silent, self.slowness * ASK_S)
 
 
-def _wanted_s(pid: int) -> float:
-    """Seconds in which the threads of a process ran or waited for a processor."""
+def _demanded_cpu_seconds(pid: int) -> float:
+    """Return the seconds that a process's threads have run or waited for a CPU."""
     total = 0
     for file in Path(f"/proc/{pid}/task").glob("*/schedstat"):
         with suppress(OSError, ValueError):
@@ -396,6 +415,6 @@ def _set_clock(home: Home, machine: Machine, slowness: float) -> None:
             return
         time.sleep(0.2)
     raise MachineError(
-        f"{machine.name}: its clock is not right after {slowness * CLOCK_LIMIT_S:.0f} s ({said})",
+        f"{machine.name}: its clock is still wrong after {slowness * CLOCK_LIMIT_S:.0f} s ({said})",
         command_line("rack up --fresh"),
     )

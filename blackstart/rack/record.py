@@ -26,7 +26,7 @@ class Process:
 
     @classmethod
     def of(cls, pid: int) -> Process | None:
-        """The present process with this id, ``None`` when there is none (or a zombie)."""
+        """Return the running process with this id, or ``None`` if there is none or it is a zombie."""
         try:
             stat = Path(f"/proc/{pid}/stat").read_text()
         except (FileNotFoundError, ProcessLookupError):
@@ -53,7 +53,7 @@ class Process:
             while self.alive and time.monotonic() < deadline:
                 time.sleep(POLL_S)
         if self.alive:
-            raise RackError(f"process {self.pid} does not end", "see what it waits for: ps -l")
+            raise RackError(f"process {self.pid} survived SIGKILL", "see what it waits for: ps -l")
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,29 +76,29 @@ class Record:
 
     @property
     def alive(self) -> bool:
-        """Whether its controller is still running."""
+        """Whether the rack's controller process is still running."""
         return self.controller is not None and self.controller.alive
 
     def write(self) -> None:
-        """Write the record completely or not at all."""
+        """Write the record atomically."""
         RUNTIME.mkdir(mode=0o755, exist_ok=True)
-        partial = _path().with_suffix(".partial")
+        partial = _record_path().with_suffix(".partial")
         partial.write_text(json.dumps(asdict(self), indent=1))
-        partial.replace(_path())
+        partial.replace(_record_path())
 
     def files(self) -> Home:
-        """The rack's home."""
+        """Return the directory of this rack's secrets, disks and saved state."""
         return Home(Path(self.home))
 
 
-def _path() -> Path:
+def _record_path() -> Path:
     return RUNTIME / "rack.json"
 
 
 def read() -> Record | None:
-    """The record of this host's rack; ``None`` when there is none or it is unreadable."""
+    """Read the record of this computer's rack; ``None`` if it is missing or unreadable."""
     try:
-        fields = json.loads(_path().read_text())
+        fields = json.loads(_record_path().read_text())
         held = fields.pop("controller")
         return Record(**fields, controller=Process(**held) if held else None)
     except (FileNotFoundError, ValueError, TypeError, KeyError):
@@ -113,7 +113,7 @@ def note_machine(name: str, pid: int) -> None:
 
 
 def noted_machines() -> list[Process]:
-    """All recorded QEMU processes, including ended ones."""
+    """Return all recorded QEMU processes, including those that have exited."""
     found = []
     for path in RUNTIME.glob("*.pid"):
         with contextlib.suppress(ValueError, TypeError):

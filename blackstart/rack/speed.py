@@ -19,23 +19,24 @@ from blackstart.rack.image import Image
 from blackstart.rack.qemu_command import EMULATED
 
 USUAL_S = 3.5
-"""Processor seconds of that boot on the computer for which all bounds were chosen."""
+"""The CPU seconds of the test boot on the reference computer, for which all timeouts were chosen.
+"""
 LIMIT_S = 60.0
 SPIN_S = 0.5
 
 
 def slowness(image: Image, cache: Path, *, accelerated: bool) -> float:
-    """How many times longer than usual a machine takes, from 1.
+    """Return how many times slower than the reference computer this one runs a machine; at least 1.
 
     ``BLACKSTART_SLOWNESS`` in the caller's environment overrides the measurement.
     """
     if VARIABLE in os.environ:
         return pace.slowness(os.environ[VARIABLE])
-    own = 1.0 if accelerated else max(_emulation(image, cache) / USUAL_S, 1.0)
+    own = 1.0 if accelerated else max(_emulated_boot_seconds(image, cache) / USUAL_S, 1.0)
     return own * contention()
 
 
-def _emulation(image: Image, cache: Path) -> float:
+def _emulated_boot_seconds(image: Image, cache: Path) -> float:
     file = cache / "emulation.json"
     known = kvm.kept(file)
     if known is None:
@@ -45,9 +46,9 @@ def _emulation(image: Image, cache: Path) -> float:
 
 
 def contention() -> float:
-    """How many times longer everything takes because of other programs, from 1.
+    """Return the factor by which other programs slow this computer down; at least 1.
 
-    Measured by using every processor for half a second and comparing the time received.
+    It is measured by loading every CPU for half a second and comparing the CPU time received.
     """
     count = os.cpu_count() or 1
     words = ["timeout", f"{SPIN_S:g}", "sh", "-c", "while :; do :; done"]
@@ -61,7 +62,7 @@ def contention() -> float:
 
 
 def in_words(factor: float) -> str:
-    """The factor for people; empty on a computer of about usual speed."""
+    """Return a notice about a slow computer, or an empty string if its speed is about normal."""
     if factor < 1.5:
         return ""
     return f"This computer is about {factor:.1f} times slower than usual: each step gets more time"

@@ -20,10 +20,10 @@ ALIVE_COUNT = 4
 def arguments(
     home: Home, address: IPv4Address, command: Sequence[str], *, terminal: bool = False
 ) -> list[str]:
-    """The ssh command line, entering the rack's network if necessary.
+    """Build the ssh command line for a machine, entering the rack's network if necessary.
 
-    It never prompts; ``terminal`` is for interactive use. The rack that runs sets the bounds, as on
-    a slow computer sshd takes long to greet.
+    It never prompts; ``terminal`` is for interactive use. Timeouts are scaled by the running rack's
+    slowness, because sshd greets late on a slow computer.
     """
     running = record.read()
     slowness = running.slowness if running is not None else 1.0
@@ -46,17 +46,17 @@ def arguments(
 
 
 def in_guest(guest: Guest, command: Sequence[str]) -> list[str]:
-    """The command line for a guest's hypervisor that runs a command inside the guest.
+    """Build the command that a hypervisor runs to execute a command inside one of its guests.
 
-    Without a command it is a login shell. Words are joined by spaces and passed to a shell, as in
-    ssh.
+    Without a command it opens a login shell. Arguments are joined by spaces and passed to a shell,
+    as in ssh.
     """
     container = rf"system.slice/system-pve\x2dcontainer.slice/pve-container@{guest.vmid}.service"
     # libvirt notes its own process, whose child is the first of the guest.
     child = f'pgrep --oldest --parent "$(cat /run/libvirt/lxc/{guest.name}.pid)"'
     first_process = {
-        "qemu": _first_of(f"qemu.slice/{guest.vmid}.scope"),
-        "lxc": _first_of(container),
+        "qemu": _read_init_pid_command(f"qemu.slice/{guest.vmid}.scope"),
+        "lxc": _read_init_pid_command(container),
         "domain": f"pid=$({child} 2>/dev/null)",
     }
     shell = ["sh", "-c", shlex.quote(" ".join(command))] if command else ["bash", "-l"]
@@ -70,7 +70,7 @@ def in_guest(guest: Guest, command: Sequence[str]) -> list[str]:
     return [" ".join(words)]
 
 
-def _first_of(group: str) -> str:
+def _read_init_pid_command(group: str) -> str:
     file = f"/sys/fs/cgroup/{group}/payload/init.scope/cgroup.procs"
     return f"read -r pid 2>/dev/null <{shlex.quote(file)}"
 

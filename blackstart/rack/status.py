@@ -21,7 +21,7 @@ from blackstart.rack.topology import TOPOLOGIES, Guest, Machine
 
 DRIFT_S = 15.0
 REPEATED = "cat /run/blackstart-rack/guests/*/repeated 2>/dev/null; true"
-"""Prints the name of a guest once for each time that its start was repeated."""
+"""A shell command that prints a guest's name once for each time that its start was retried."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,14 +44,16 @@ class Status:
 
     @property
     def healthy(self) -> bool:
-        """Up, ready, every machine on, and no drift known to be applied."""
+        """Whether the rack is up and ready, every machine is on, and no drift is known to be
+        applied.
+        """
         if self.drift:
             return False
         on = [machine["power"] == "On" for machine in self.machines.values()]
         return self.record is not None and self.record.phase == "ready" and bool(on) and all(on)
 
     def as_json(self) -> dict[str, Any]:
-        """For programs; keys are stable."""
+        """Return the status as JSON data with stable keys."""
         entry = self.record
         return {
             "up": entry is not None and entry.alive,
@@ -71,7 +73,7 @@ class Status:
         }
 
     def as_text(self) -> str:
-        """For a person."""
+        """Format the status for the terminal."""
         if self.record is None:
             return "no rack is up"
         lines = [f"rack '{self.record.topology}' of {self.record.clone}: {self.record.phase}"]
@@ -80,12 +82,12 @@ class Status:
             for name, machine in self.machines.items()
         ]
         lines += [
-            f"the emulator of {name} crashed ({machine['crashes']} so far): it lost its power then"
+            f"the emulator of {name} crashed, which cut its power ({machine['crashes']} so far)"
             for name, machine in self.machines.items()
             if machine.get("crashes")
         ]
         lines += [
-            f"the start of {name} failed before it ran, and was repeated ({count} so far)"
+            f"{name} failed to start and was started again ({count} so far)"
             for name, count in self.repeated.items()
         ]
         if self.silent:
@@ -93,12 +95,14 @@ class Status:
         if self.drift:
             lines.append(f"the drift {self.drift} is applied; run: {command_line('rack reset')}")
         if self.drift_unread:
-            lines.append(f"whether a drift is applied is not known: {self.drift_unread}")
+            lines.append(f"could not read whether a drift is applied: {self.drift_unread}")
         return "\n".join([*lines, self.problem] if self.problem else lines)
 
 
 def observe() -> Status:
-    """Read the record and ask the controller; a faulty rack raises nothing."""
+    """Return the status from the run-time record and the controller, without raising for a broken
+    rack.
+    """
     entry = record.read()
     if entry is None:
         return Status(None, {}, kvm=False, problem="")
@@ -118,7 +122,7 @@ def observe() -> Status:
 
 
 def look_inside(now: Status) -> Status:
-    """Add what only the machines know, as `look_for_drift` and `look_for_starts` do."""
+    """Add what only the machines know to a status: the applied drift and retried guest starts."""
     with ThreadPoolExecutor(max_workers=1) as beside:
         starts = beside.submit(look_for_starts, now)
         told = look_for_drift(now)
@@ -137,7 +141,7 @@ def look_for_drift(now: Status) -> Status:
     keeper = TOPOLOGIES[entry.topology].machines[-1]
     power = now.machines.get(keeper.name, {}).get("power", "not known")
     if entry.phase != "ready" or power != "On":
-        why = f"the rack is {entry.phase}, the power of {keeper.name} {power}"
+        why = f"the rack is {entry.phase}, and the power state of {keeper.name} is {power}"
         return replace(now, drift_unread=why)
     try:
         done = ssh.run(entry.files(), keeper.address, look_for(MARK), timeout=DRIFT_S)
@@ -149,9 +153,9 @@ def look_for_drift(now: Status) -> Status:
 
 
 def look_for_starts(now: Status) -> Status:
-    """Add whose start was repeated, within 15 s, or who does not answer in a rack not ready.
+    """Add the guests whose start was retried or, for a rack that is not ready, the silent hosts.
 
-    A faulty rack raises nothing.
+    Takes at most 15 s, and does not raise for a broken rack.
     """
     entry = now.record
     if entry is None or not now.machines:
@@ -183,9 +187,9 @@ def look_for_starts(now: Status) -> Status:
 
 
 def running_host(name: str) -> tuple[Record, Machine, Guest | None]:
-    """The running rack's record, and the machine with that name or with that guest.
+    """Return the rack's record and the named machine, or the named guest with its machine.
 
-    Raises `HostError` when no rack is up or it has no such machine or guest.
+    Raises `HostError` if no rack is up or it has no such machine or guest.
     """
     entry = record.read()
     if entry is None or not entry.alive:
@@ -199,4 +203,4 @@ def running_host(name: str) -> tuple[Record, Machine, Guest | None]:
                 return entry, machine, guest
     known = [machine.name for machine in topology.machines]
     names = ", ".join([*known, *(guest.name for guest in topology.guests)])
-    raise HostError(f"the rack has no machine or guest '{name}'", f"one of: {names}")
+    raise HostError(f"the rack has no machine or guest '{name}'", f"name one of: {names}")

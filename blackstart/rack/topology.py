@@ -68,14 +68,15 @@ class Guest:
 class Topology:
     """A named set of machines and guests on one network.
 
-    ``lease_s`` is the duration of its DHCP leases in seconds; MAAS' default is 600. A client renews
-    after half of it, so at least half is always left: that must be longer than the DHCP server is
-    down while its hypervisor reboots. Otherwise the other hypervisor's guests lose their addresses
-    meanwhile, the second name server among them. "DHCP is away for longer than a lease" must also
-    fit into a drill. ``bridge_mac`` is fixed: machines from a saved state remember it, and would
-    answer a new one only after some ten seconds (arp(7)). ``shared`` is the address that the
-    routers hold in turn (VRRP), ``packages`` those of Debian that only its machines need.
-    ``ups`` is the primary of a UPS that feeds every machine.
+    ``lease_s`` is the duration of DHCP leases in seconds; MAAS' default is 600. A client renews
+    after half of it, so at least half is always left. That must be longer than the DHCP server is
+    down while its hypervisor reboots, or the other hypervisor's guests lose their addresses,
+    including the second name server. An outage longer than a lease must also fit into a drill.
+
+    ``bridge_mac`` is fixed, because machines from a saved state remember it and would accept a new
+    one only after about ten seconds (arp(7)). ``shared`` is the routers' virtual address (VRRP),
+    ``packages`` are the Debian packages that only this topology needs, and ``ups`` is the NUT
+    primary of a UPS that feeds every machine.
     """
 
     name: str
@@ -92,18 +93,20 @@ class Topology:
     ups: str | None = None
 
     def machine(self, name: str) -> Machine:
-        """The machine of that name; ``KeyError`` when there is none."""
+        """Return the machine with this name. Raises ``KeyError``."""
         for machine in self.machines:
             if machine.name == name:
                 return machine
         raise KeyError(name)
 
     def paced(self, slowness: float) -> Topology:
-        """The same for a computer on which a reboot takes ``slowness`` times as long as usual."""
+        """Return a copy whose DHCP leases are lengthened for a computer that is ``slowness`` times
+        slower.
+        """
         return replace(self, lease_s=self.lease_s * math.ceil(slowness))
 
     def guests_of(self, node: str) -> tuple[Guest, ...]:
-        """Guests of a hypervisor, in start order."""
+        """Return the guests of a hypervisor in start order."""
         homed = (guest for guest in self.guests if guest.node == node)
         return tuple(sorted(homed, key=lambda guest: (guest.order, guest.vmid)))
 
@@ -112,8 +115,10 @@ def _ip(last: int) -> IPv4Address:
     return IPv4Address(f"10.77.0.{last}")
 
 
-def _domain(name: str, role: GuestRole, node: str, last: int, *, store: Store = "local") -> Guest:
-    """A guest of libvirt, which has no number and no order there."""
+def _libvirt_guest(
+    name: str, role: GuestRole, node: str, last: int, *, store: Store = "local"
+) -> Guest:
+    """Create a libvirt guest; libvirt itself has no guest ids and no start order."""
     mac = f"52:54:00:77:01:{last:02x}"
     return Guest(last, name, "domain", role, node, _ip(last), mac, 160, 1, static=True, store=store)
 
@@ -155,12 +160,12 @@ LIBVIRT = Topology(
         Machine("nas1", "nas", _ip(20), "52:54:00:77:00:14", _ip(120), 640),
     ),
     guests=(
-        _domain("dns1", "dns1", "kvm1", 53),
-        _domain("router1", "router", "kvm1", 3),
-        _domain("app1", "app", "kvm1", 80, store="nas"),
-        _domain("dns2", "dns2", "kvm2", 54),
-        _domain("router2", "router", "kvm2", 4),
-        _domain("app2", "app", "kvm2", 81, store="nas"),
+        _libvirt_guest("dns1", "dns1", "kvm1", 53),
+        _libvirt_guest("router1", "router", "kvm1", 3),
+        _libvirt_guest("app1", "app", "kvm1", 80, store="nas"),
+        _libvirt_guest("dns2", "dns2", "kvm2", 54),
+        _libvirt_guest("router2", "router", "kvm2", 4),
+        _libvirt_guest("app2", "app", "kvm2", 81, store="nas"),
     ),
     shared=_ip(2),
     packages=(
@@ -172,6 +177,6 @@ LIBVIRT = Topology(
 )
 
 MAIN = PVE.name
-"""The one that is meant where none is named."""
+"""The name of the default topology."""
 TOPOLOGIES: dict[str, Topology] = {PVE.name: PVE, LIBVIRT.name: LIBVIRT}
-"""Those that the command line offers: each was seen to start."""
+"""The topologies that the command line offers, by name."""

@@ -1,8 +1,9 @@
-"""The rack's UPS: a battery, and the management controllers as its outlets.
+"""Emulate the rack's UPS, with the machines' power switches as its outlets.
 
-It plays a whole history by itself and restores the site afterwards, so nothing depends on the
-harness. What the machines do is up to their own NUT; the UPS learns it from their consoles, which
-also carry the order to cut the outlets: by then a machine has no network.
+The UPS plays a whole sequence of power events by itself and restores the site afterwards, so
+nothing depends on the harness. The machines' own NUT decides what they do. The UPS follows that on
+their serial consoles, which also carry the command to cut the outlets, because by then a machine
+has no network.
 """
 
 from __future__ import annotations
@@ -22,12 +23,12 @@ from blackstart.rack.topology import UPS
 
 SUPPLY = f"ups/{UPS}"
 MARK = "blackstart-ups: "
-"""Begins the lines that are for the UPS: ``running``, ``stopping``, ``cut``."""
+"""The prefix of console lines for the UPS, followed by ``running``, ``stopping`` or ``cut``."""
 TICK_S = 0.2
 POLLS_S = paced(15.0)
-"""Seconds in which every monitor has certainly read the UPS again."""
+"""The seconds within which every UPS monitor has certainly polled the UPS again."""
 STOP_S = paced(180.0)
-"""Seconds after which a machine that still stops or boots is cut while the site is restored."""
+"""While the site is restored, a machine that hangs for this many seconds is power-cycled."""
 RESTORE_S = paced(900.0)
 
 Rearm = Callable[[str], Awaitable[None]]
@@ -37,7 +38,7 @@ log = logging.getLogger(__name__)
 
 
 class _Console:
-    """The marked lines of a serial console, from now on."""
+    """Reads the new lines on a serial console that are addressed to the UPS."""
 
     def __init__(self, file: Path) -> None:
         self._file = file
@@ -54,7 +55,7 @@ class _Console:
 
 
 class Outage:
-    """One history on its way; ``now`` is always seconds since it began."""
+    """A simulated outage in progress; ``now`` is always the seconds since it began."""
 
     def __init__(
         self, order: Order, machines: Mapping[str, PowerSwitch], consoles: Mapping[str, Path]
@@ -78,28 +79,30 @@ class Outage:
 
     @property
     def low(self) -> bool:
-        """Whether it signals a low battery."""
+        """Whether the UPS signals a low battery."""
         return not self.mains and self.left_s <= self.order.traits.low_s
 
     async def advance(self, now: float) -> None:
-        """Everything that happens until now."""
+        """Advance the simulated outage to ``now``: drain the battery, play due steps, switch
+        outlets.
+        """
         was_low = self.low
         if not self.mains and self.lit:
             self.left_s = max(self.left_s - (now - self._now), 0.0)
         self.watch(now)
         while self.steps and self._is_due(self.steps[0]):
-            self._take(self.steps.pop(0))
+            self._apply_step(self.steps.pop(0))
         if self.low and not was_low:
-            self._note(SUPPLY, "low")
+            self._record_change(SUPPLY, "low")
         await self._switch_outlets()
 
     def watch(self, now: float) -> None:
-        """Follow the machines."""
+        """Update each machine's state from its console and its power switch."""
         self._now = now
         for name, machine in self._machines.items():
             for word in self._consoles[name].words():
                 if word == "cut":
-                    self._hear_order()
+                    self._receive_cut_command()
                 elif word in {"running", "stopping"} and self.states[name] != "dark":
                     self.become(name, word)
             if machine.state == "Off" and self.states[name] != "dark":
@@ -110,15 +113,17 @@ class Outage:
         if self.states[name] != state:
             self.states[name] = state
             self.restarted.add(name)
-            self._note(name, state)
+            self._record_change(name, state)
 
     def since(self, who: str | None = None) -> float:
-        """Seconds since the last change of one, or of anything."""
+        """Return the seconds since the named machine or supply last changed state, or since any
+        did.
+        """
         times = (it.at_s for it in self.changes if who in (None, it.who))
         return self._now - max(times, default=0.0)
 
     def is_over(self) -> bool:
-        """Whether nothing more will happen by itself."""
+        """Return whether the outage has settled, so that nothing more will happen by itself."""
         busy = {"stopping", "booting"} & set(self.states.values())
         if self.steps or busy or not self.lit or self._ordered_at is not None:
             return False
@@ -137,16 +142,16 @@ class Outage:
             self._counts_from = max(self._stepped_at, began_at)
         return self._now >= self._counts_from + step.after_s
 
-    def _take(self, step: PowerStep) -> None:
+    def _apply_step(self, step: PowerStep) -> None:
         self._stepped_at, self._counts_from = self._now, None
         if step.what == "battery-low":
             self.left_s = min(self.left_s, self.order.traits.low_s)
         else:
             self.mains = step.what == "mains-return"
-            self._note("mains", "on" if self.mains else "off")
+            self._record_change("mains", "on" if self.mains else "off")
 
-    def _hear_order(self) -> None:
-        self._note(SUPPLY, "ordered")
+    def _receive_cut_command(self) -> None:
+        self._record_change(SUPPLY, "ordered")
         if self._obeys and self._ordered_at is None:
             self._ordered_at = self._now
 
@@ -163,14 +168,14 @@ class Outage:
                 cut, self._light_at = True, ordered_at + traits.on_delay_s
         if cut and self.lit:
             self.lit = False
-            self._note(SUPPLY, "dark")
+            self._record_change(SUPPLY, "dark")
             for name, machine in self._machines.items():
                 self._was_on[name] = machine.state == "On"
                 await machine.off()
                 self.become(name, "dark")
         elif not self.lit and self.mains and self._now >= self._light_at:
             self.lit = True
-            self._note(SUPPLY, "lit")
+            self._record_change(SUPPLY, "lit")
             for name, machine in self._machines.items():
                 policy = machine.restore_policy
                 starts = policy == "AlwaysOn" or (policy == "LastState" and self._was_on[name])
@@ -178,7 +183,7 @@ class Outage:
                     await machine.on()
                 self.become(name, "booting" if starts else "off")
 
-    def _note(self, who: str, state: str) -> None:
+    def _record_change(self, who: str, state: str) -> None:
         self.changes.append(Change(at_s=round(self._now, 1), who=who, state=state))
         log.info("%6.1f s: %s %s", self._now, who, state)
 
@@ -199,13 +204,13 @@ class Ups:
 
     @property
     def course(self) -> Course:
-        """How the last history went, or goes."""
+        """The progress of the latest simulated outage."""
         if self._course.phase == "playing" and self._outage is not None:
             return self._course.model_copy(update={"changes": tuple(self._outage.changes)})
         return self._course
 
     def variables(self) -> Mapping[str, object]:
-        """What its driver reads (nut-names.txt)."""
+        """Return the variables that NUT's driver reads from the UPS (nut-names.txt)."""
         outage = self._outage if self._course.phase == "playing" else None
         traits = outage.order.traits if outage else Traits()
         left_s = outage.left_s if outage else traits.runtime_s
@@ -223,7 +228,9 @@ class Ups:
         }
 
     def play(self, order: Order) -> None:
-        """Begin a history. Raises `MachineError` while another is not over and restored."""
+        """Start a simulated outage. Raises `MachineError` until the previous one is over and
+        restored.
+        """
         if self._course.phase != "idle":
             raise MachineError(f"the UPS is still {self._course.phase}")
         self._outage = Outage(order, self._machines, self._consoles)
@@ -231,11 +238,11 @@ class Ups:
         self._task = asyncio.create_task(self._run(self._outage))
 
     def restore(self) -> None:
-        """End the history now, and bring every machine back; no error when there is none."""
+        """End the simulated outage, if there is one, and bring every machine back."""
         self._asked.set()
 
     async def forget(self) -> None:
-        """Drop the history, for machines that return to their saved state or end."""
+        """Cancel the simulated outage without restoring, because the machines are reset or stopped."""
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])
@@ -247,7 +254,7 @@ class Ups:
         try:
             while not (outage.is_over() or self._asked.is_set()):
                 if time() - began > outage.order.bound_s:
-                    trouble = f"it had not ended after {outage.order.bound_s:.0f} s"
+                    trouble = f"the outage had not ended after {outage.order.bound_s:.0f} s"
                     break
                 await outage.advance(time() - began)
                 await asyncio.sleep(TICK_S)
@@ -262,15 +269,17 @@ class Ups:
         )
         with suppress(TimeoutError):
             await asyncio.wait_for(self._asked.wait(), outage.order.restore_after_s)
-        self._change(phase="restoring")
+        self._update_progress(phase="restoring")
         try:
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._bring_back(outage, lambda: time() - began), RESTORE_S)
+                await asyncio.wait_for(
+                    self._restore_site(outage, lambda: time() - began), RESTORE_S
+                )
         finally:
-            self._change(phase="idle")
+            self._update_progress(phase="idle")
 
-    async def _bring_back(self, outage: Outage, now: Callable[[], float]) -> None:
-        """Do what a person would: clear a shutdown that is still ordered, and press the buttons."""
+    async def _restore_site(self, outage: Outage, now: Callable[[], float]) -> None:
+        """Restore the site as a person would: cancel a pending shutdown, and switch machines on."""
         outage.watch(now())
         untouched = [name for name in self._machines if name not in outage.restarted]
         if untouched and not outage.mains:
@@ -284,12 +293,12 @@ class Ups:
         needs_s = POLLS_S if untouched else 0.0
         while set(outage.states.values()) != {"running"} or outage.since() < needs_s:
             for name in self._machines:
-                await self._start(outage, name)
+                await self._power_cycle_if_down(outage, name)
             await asyncio.sleep(TICK_S)
             outage.watch(now())
 
-    async def _start(self, outage: Outage, name: str) -> None:
-        """Switch a machine on that is off, or hangs."""
+    async def _power_cycle_if_down(self, outage: Outage, name: str) -> None:
+        """Power-cycle a machine that is off or hangs."""
         machine = self._machines[name]
         hangs = outage.states[name] != "running" and outage.since(name) > STOP_S
         if machine.state == "On" and not hangs:
@@ -299,7 +308,9 @@ class Ups:
             outage.become(name, "off")
             await machine.on()
             outage.become(name, "booting")
-            self._change(switched_on=tuple(dict.fromkeys((*self._course.switched_on, name))))
+            self._update_progress(
+                switched_on=tuple(dict.fromkeys((*self._course.switched_on, name)))
+            )
 
-    def _change(self, **fields: object) -> None:
+    def _update_progress(self, **fields: object) -> None:
         self._course = self._course.model_copy(update=fields)

@@ -31,7 +31,7 @@ REARM = "systemctl restart nut-server.service nut-monitor.service"
 
 
 class Cable:
-    """The server that the driver reads."""
+    """A minimal NUT server that stands in for the UPS's USB cable."""
 
     def __init__(self, ups: Ups) -> None:
         self._ups = ups
@@ -39,12 +39,12 @@ class Cable:
         self._open: set[asyncio.StreamWriter] = set()
 
     async def plug(self, address: str, port: int = PORT) -> int:
-        """Listen; returns the port."""
-        self._server = await asyncio.start_server(self._talk, address, port)
+        """Start listening, and return the port."""
+        self._server = await asyncio.start_server(self._serve_connection, address, port)
         return int(self._server.sockets[0].getsockname()[1])
 
     def hang_up(self) -> None:
-        """End all connections: a restored machine would go on with one from long ago."""
+        """Close all connections, so that a restored machine does not continue an old one."""
         for writer in self._open:
             writer.transport.abort()
 
@@ -54,16 +54,18 @@ class Cable:
         if self._server is not None:
             self._server.close()
 
-    async def _talk(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_connection(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         self._open.add(writer)
         with suppress(OSError, ValueError):  # also a silent driver, and a line without end
             while line := await asyncio.wait_for(reader.readline(), SILENT_S):
-                writer.write(self._answer(line.decode(errors="replace").split()).encode())
+                writer.write(self._reply_to(line.decode(errors="replace").split()).encode())
                 await writer.drain()
         self._open.discard(writer)
         writer.close()
 
-    def _answer(self, words: list[str]) -> str:
+    def _reply_to(self, words: list[str]) -> str:
         if words == ["STARTTLS"]:
             return "ERR FEATURE-NOT-CONFIGURED\n"
         if words != ["LIST", "VAR", UPS]:
@@ -73,7 +75,7 @@ class Cable:
 
 
 def routes(ups: Ups) -> list[web.RouteDef]:
-    """The UPS as a resource of a management controller."""
+    """Return the HTTP routes through which the harness controls the UPS on the NAS's BMC."""
 
     async def show(_: web.Request) -> web.Response:
         return web.json_response({"Id": "Ups", "Course": ups.course.model_dump(mode="json")})

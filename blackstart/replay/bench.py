@@ -1,4 +1,4 @@
-"""The rack for a replay: runs the same commands as a person, each in its own process."""
+"""Control the rack during a replay by running blackstart's own commands as child processes."""
 
 from __future__ import annotations
 
@@ -38,21 +38,22 @@ from blackstart.signals import child_environment, undisturbed
 
 COLOURING = frozenset({"FORCE_COLOR", "PY_COLORS", "CLICOLOR_FORCE"})
 ENDS = ((signal.SIGINT, 600.0), (signal.SIGTERM, 20.0), (signal.SIGKILL, 10.0))
-"""The signals for a child in order, with the seconds to wait after each: a drill rolls back after
-the first, and reports what it leaves after the second."""
+"""The signals that stop a child, in order, with the seconds to wait after each. A drill rolls back
+after the first, and reports its open faults after the second.
+"""
 LEFT_S = 10.0
-"""Time for processes that a child leaves running."""
+"""The seconds to wait for processes that a stopped child leaves running."""
 POLL_S = 0.05
 
 
 def run(
     module: str, words: Sequence[str], *, directory: Path, log: Path, timeout_s: float
 ) -> subprocess.CompletedProcess[str]:
-    """``python -m MODULE WORDS`` in a directory; its output is also written to ``log``.
+    """Run ``python -m MODULE WORDS`` in a directory, and append its output to ``log``.
 
-    After ``timeout_s`` seconds it is ended, within ``ENDS``, and ``Unproven`` raised. Any other
-    exception, such as Ctrl-C, also ends it first, and is raised again. The child and its children
-    are a separate process group, so that a terminal's Ctrl-C reaches them only once, through us.
+    After ``timeout_s`` seconds the child is stopped as ``ENDS`` says, and ``Unproven`` is raised.
+    Any other exception, such as Ctrl-C, also stops it first. The child has its own process group,
+    so that a terminal's Ctrl-C reaches it only once, through this process.
     """
     child: subprocess.Popen[bytes] | None = None
     late = False
@@ -60,19 +61,19 @@ def run(
     with TemporaryFile() as out, TemporaryFile() as err:
         try:
             with undisturbed():  # otherwise a signal could leave an unknown child
-                child = _start(command, directory, out, err)
+                child = _spawn(command, directory, out, err)
             try:
                 child.wait(timeout_s)
             except subprocess.TimeoutExpired:
                 late = True
-                _end(child)
+                _stop_child(child)
         except BaseException:
             if child is not None:
-                _end(child)
+                _stop_child(child)
             raise
         finally:
             code = child.returncode if child is not None else None
-            printed = _text(out), _text(err)
+            printed = _read_output(out), _read_output(err)
             log.parent.mkdir(parents=True, exist_ok=True)
             with log.open("a", encoding="utf-8") as file:
                 file.write(f"$ {shlex.join([module, *words])}\n{''.join(printed)}exit {code}\n")
@@ -81,7 +82,7 @@ def run(
     return subprocess.CompletedProcess(words, child.returncode, *printed)
 
 
-def _start(
+def _spawn(
     command: Sequence[str], directory: Path, out: IO[bytes], err: IO[bytes]
 ) -> subprocess.Popen[bytes]:
     return subprocess.Popen(
@@ -95,11 +96,11 @@ def _start(
     )
 
 
-def _end(child: subprocess.Popen[bytes]) -> None:
+def _stop_child(child: subprocess.Popen[bytes]) -> None:
     """Signal the child, then kill it, within ``ENDS``. Ctrl-C meanwhile skips to the next step."""
     again: KeyboardInterrupt | None = None
     for number, bound_s in ENDS:
-        _tell(child, number)
+        _signal_group(child, number)
         try:
             child.wait(bound_s)
             break
@@ -109,16 +110,16 @@ def _end(child: subprocess.Popen[bytes]) -> None:
             again = error
     try:
         deadline = time.monotonic() + LEFT_S
-        while _tell(child, 0) and time.monotonic() < deadline:
+        while _signal_group(child, 0) and time.monotonic() < deadline:
             time.sleep(POLL_S)
     finally:
-        _tell(child, signal.SIGKILL)
+        _signal_group(child, signal.SIGKILL)
     if again is not None:
         raise again
 
 
-def _tell(child: subprocess.Popen[bytes], number: int) -> bool:
-    """Signal its whole process group; returns whether it exists.
+def _signal_group(child: subprocess.Popen[bytes], number: int) -> bool:
+    """Send a signal to the child's process group, and return whether the group exists.
 
     SIGCONT lets stopped processes handle it, such as sudo asking for a password in the background.
     """
@@ -129,7 +130,7 @@ def _tell(child: subprocess.Popen[bytes], number: int) -> bool:
     return False
 
 
-def _text(file: IO[bytes]) -> str:
+def _read_output(file: IO[bytes]) -> str:
     file.seek(0)
     return file.read().decode(errors="replace")
 
@@ -140,9 +141,10 @@ def _text(file: IO[bytes]) -> str:
 
 
 def declaring(inventory: Path, values: Mapping[str, str | bool], directory: Path) -> Path:
-    """The inventory itself, or its copy in ``directory`` with values by path.
+    """Write a copy of the inventory with some values changed, and return its path.
 
-    A path is like ``guests/k3s1/budget``. Raises ``UsageError`` for one that leads nowhere.
+    Without ``values`` the original is returned. Their keys are paths like ``guests/k3s1/budget``.
+    Raises ``UsageError`` for a path that does not exist.
     """
     if not values:
         return inventory
@@ -154,7 +156,7 @@ def declaring(inventory: Path, values: Mapping[str, str | bool], directory: Path
         for step in parents:
             part = part.get(step) if isinstance(part, Mapping) else None
         if not isinstance(part, dict):
-            raise UsageError(f"{inventory}: there is no {'/'.join(parents)} to declare {last} of")
+            raise UsageError(f"{inventory}: cannot set {last}: there is no {'/'.join(parents)}")
         part[last] = value
     directory.mkdir(parents=True, exist_ok=True)
     copy = directory / inventory.name
@@ -171,12 +173,12 @@ PAUSE_S = 3.0
 ADDED = frozenset({"number", "blocks_boot", "accepted"})
 """Fields that the decision's document adds to a finding."""
 SAID = 600
-REPLAYED = "this drill is to show what the drift does"
+REPLAYED = "this drill demonstrates the effect of the drift"
 
 
 @dataclass(frozen=True)
 class RackBench:
-    """A rack; commands run in ``checkout``, and ``log`` has their output."""
+    """The real rack as a replay uses it; commands run in ``checkout`` and write to ``log``."""
 
     file: Path
     inventory: Inventory
@@ -184,47 +186,51 @@ class RackBench:
     log: Path
 
     def reset(self) -> None:
-        """``blackstart rack reset``. Raises ``Unproven``."""
-        self._rack("reset", timeout_s=RESET_S)
+        """Run ``blackstart rack reset``. Raises ``Unproven``."""
+        self._run_rack_command("reset", timeout_s=RESET_S)
 
     def mark(self, text: str) -> None:
         """Write the marker file on the last declared machine. Raises ``Unproven``."""
-        self._on(self._keeper, f"printf '%s\\n' {shlex.quote(text)} >{MARK} && sync", LOGIN_S)
+        self._run_on_host(
+            self._marker_host, f"printf '%s\\n' {shlex.quote(text)} >{MARK} && sync", LOGIN_S
+        )
 
     def marked(self) -> str:
-        """The marker's content. Raises ``Unproven``."""
-        return self._on(self._keeper, look_for(MARK), LOGIN_S).strip()
+        """Return the content of the drift marker file. Raises ``Unproven``."""
+        return self._run_on_host(self._marker_host, look_for(MARK), LOGIN_S).strip()
 
     def run(self, step: Step) -> None:
         """Run a step in root's shell. Raises ``Unproven``."""
-        self._on(step.host, step.run, step.timeout)
+        self._run_on_host(step.host, step.run, step.timeout)
 
     def ill(self, bound_s: float) -> str:
-        """Problems in the machines' own health checks, read every 3 s."""
+        """Poll the machines' health checks until they pass or time runs out; return what still
+        fails.
+        """
         deadline = time.monotonic() + bound_s
         while True:
             with ThreadPoolExecutor(len(self.inventory.nodes)) as pool:
-                looks = list(pool.map(self._not_ready, self.inventory.nodes))
+                looks = list(pool.map(self._readiness_problem, self.inventory.nodes))
             wrong = "; ".join(filter(None, looks))
             if not wrong or time.monotonic() > deadline:
                 return wrong
             time.sleep(PAUSE_S)
 
     def verify(self, act: str | None, declares: Changes) -> Verified:
-        """Raises ``Unproven`` without a decision."""
+        """Run ``blackstart verify`` and return its result. Raises ``Unproven`` without a decision."""
         with tempfile.TemporaryDirectory() as scratch:
             os.chmod(scratch, 0o755)  # noqa: PTH101, S103 - the caller may be another user
             output = Path(scratch) / "decision.json"
             inventory = declaring(self.file, declares, Path(scratch))
             words = ["verify", "--inventory", str(inventory), "--json", str(output)]
             words += ["--before", act] if act is not None else []
-            done = self._blackstart("blackstart", *words, timeout_s=VERIFY_S)
+            done = self._run_module("blackstart", *words, timeout_s=VERIFY_S)
             if not output.exists():
-                raise Unproven(f"verify gave no decision: {_said(done)}")
+                raise Unproven(f"verify gave no decision: {_output_tail(done)}")
             return verified(json.loads(output.read_text("utf-8")))
 
     def drill(self, drill: DrillOf, declares: Changes, directory: Path) -> Drilled:
-        """Raises ``Unproven`` without a summary.
+        """Run a drill and return its result. Raises ``Unproven`` if it wrote no summary.
 
         Files of an earlier replay in ``directory`` are deleted first: after a reset of the rack a
         killed drill would still be open in its journal, and this one would be refused.
@@ -240,36 +246,36 @@ class RackBench:
         words += ["--arm", self.inventory.site, "--drills", str(directory)]
         for guard, reason in {**drill.waive, "drift": REPLAYED}.items():
             words += ["--waive", f"{guard}={reason}"]
-        done = self._blackstart("pytest", *words, timeout_s=DRILL_S)
+        done = self._run_module("pytest", *words, timeout_s=DRILL_S)
         made = [*directory.glob("*/summary.json")]
         if len(made) != 1:
-            raise Unproven(f"{drill.scenario} left {len(made)} summaries: {_said(done)}")
+            raise Unproven(f"{drill.scenario} left {len(made)} summaries: {_output_tail(done)}")
         return drilled(json.loads(made.pop().read_text("utf-8")))
 
     @property
-    def _keeper(self) -> str:
+    def _marker_host(self) -> str:
         return [*self.inventory.nodes][-1]
 
-    def _not_ready(self, machine: str) -> str:
+    def _readiness_problem(self, machine: str) -> str:
         try:
-            done = self._blackstart(
+            done = self._run_module(
                 "blackstart.rack", "ssh", machine, "--", READY, timeout_s=LOGIN_S
             )
         except Unproven as error:
             return str(error)
-        return "" if done.returncode == 0 else f"{machine}: {_said(done)}"
+        return "" if done.returncode == 0 else f"{machine}: {_output_tail(done)}"
 
-    def _on(self, host: str, script: str, timeout_s: float) -> str:
-        return self._rack("ssh", host, "--", script, timeout_s=timeout_s).stdout
+    def _run_on_host(self, host: str, script: str, timeout_s: float) -> str:
+        return self._run_rack_command("ssh", host, "--", script, timeout_s=timeout_s).stdout
 
-    def _rack(self, *words: str, timeout_s: float) -> subprocess.CompletedProcess[str]:
-        done = self._blackstart("blackstart.rack", *words, timeout_s=timeout_s)
+    def _run_rack_command(self, *words: str, timeout_s: float) -> subprocess.CompletedProcess[str]:
+        done = self._run_module("blackstart.rack", *words, timeout_s=timeout_s)
         if done.returncode != 0:
             called = " ".join(words[:2])
-            raise Unproven(f"rack {called} exited {done.returncode}: {_said(done)}")
+            raise Unproven(f"rack {called} exited {done.returncode}: {_output_tail(done)}")
         return done
 
-    def _blackstart(
+    def _run_module(
         self, module: str, *words: str, timeout_s: float
     ) -> subprocess.CompletedProcess[str]:
         """Run one of our commands, and keep its output.
@@ -280,10 +286,7 @@ class RackBench:
 
 
 def verified(document: Mapping[str, Any]) -> Verified:
-    """The result in a decision's document (``verify --json``).
-
-    Raises ``pydantic.ValidationError`` for an invalid finding.
-    """
+    """Parse the output of ``verify --json``. Raises ``pydantic.ValidationError``."""
     found = [
         (
             Finding.model_validate({key: it[key] for key in it.keys() - ADDED}),
@@ -302,7 +305,7 @@ def verified(document: Mapping[str, Any]) -> Verified:
 
 
 def drilled(summary: Mapping[str, Any]) -> Drilled:
-    """The result in a drill's ``summary.json``."""
+    """Parse a drill's ``summary.json``."""
     return Drilled(
         verdict=Verdict(summary["verdict"]),
         reason=summary["reason"],
@@ -311,5 +314,5 @@ def drilled(summary: Mapping[str, Any]) -> Drilled:
     )
 
 
-def _said(done: subprocess.CompletedProcess[str]) -> str:
-    return " ".join(f"{done.stdout} {done.stderr}".split())[-SAID:] or "nothing was said"
+def _output_tail(done: subprocess.CompletedProcess[str]) -> str:
+    return " ".join(f"{done.stdout} {done.stderr}".split())[-SAID:] or "no output"

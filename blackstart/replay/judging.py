@@ -22,14 +22,16 @@ from blackstart.replay.records import Drilled, Replayed, Verified
 # counted separately.
 
 SEES_EVERYTHING = frozenset({"nothing-else-changed", "boot-order-as-predicted"})
-"""Invariants that fail with any other one, and name no lost part: most drifts are an undeclared
-change as well, and a guest that stays off has no place in the order."""
+"""Invariants that fail whenever another one does, and so identify no lost component: most drifts
+are also an undeclared change, and a guest that stays off is missing from the boot order.
+"""
 
 
 class Foresight(Record):
-    """Blockers that ``came_true`` or ``did_not``; failures that were ``foreseen`` or ``surprised``.
+    """How well the blockers of ``verify`` predicted the failures of a drill.
 
-    ``unknown`` are invariants that the drill could not judge; they count for neither.
+    Blockers ``came_true`` or ``did_not``; failures were ``foreseen`` or ``surprised``. ``unknown``
+    are unproven invariants, which count for neither.
     """
 
     came_true: tuple[str, ...]
@@ -40,7 +42,7 @@ class Foresight(Record):
 
 
 def foresight(act: str, seen: Verified, drill: Drilled, inventory: Inventory) -> Foresight:
-    """Compare them for ``act``: findings of other parts predict nothing about it."""
+    """Compare the blockers that concern the operation ``act`` with the failures of its drill."""
     scope = parse_act(act, inventory).touches(inventory)
     blockers = [
         item
@@ -67,18 +69,18 @@ def foresight(act: str, seen: Verified, drill: Drilled, inventory: Inventory) ->
 
 
 def carriers(inventory: Inventory, name: str) -> frozenset[str]:
-    """A part by its bare name, with everything it depends on: guest, node, a mount's server."""
+    """Return a component's name with those of all that it depends on: guest, node, mount server."""
     found: set[str] = set()
     left = [name]
     while left:
         part = left.pop()
         if part not in found:
             found.add(part)
-            left += _below(inventory, part)
+            left += _direct_dependencies(inventory, part)
     return frozenset(found)
 
 
-def _below(inventory: Inventory, name: str) -> list[str]:
+def _direct_dependencies(inventory: Inventory, name: str) -> list[str]:
     found: list[str | None] = []
     if name in inventory.guests:
         found.append(inventory.guests[name].node)
@@ -101,15 +103,15 @@ GO = "go"
 
 
 OF_THE_FAULT = ("fault-bit", "fault-lasted")
-"""A drill's judgements about its own fault."""
+"""The judgements in which a drill proves that its fault took effect and lasted."""
 
 
 class Findings(Record):
-    """Findings with the drift applied, compared with the expected ones.
+    """The findings of ``verify`` with the drift applied, compared with the expected ones.
 
-    ``found`` were expected and are red, ``followed`` were possible and are red, ``wrong`` are red
-    and not named, ``missed`` were expected and hold. Expected findings that could not be read are
-    in ``unread``, and never count as right.
+    ``found`` had to fail and did, ``followed`` were allowed to fail and did, ``wrong`` failed
+    unexpectedly, and ``missed`` had to fail but passed. Expected findings that were unproven are in
+    ``unread``, and never count as correct.
     """
 
     found: tuple[str, ...] = ()
@@ -136,7 +138,7 @@ class Outcome(Record):
 def outcome(
     case: Case, record: Replayed, healthy: Verified | None, inventory: Inventory
 ) -> Outcome:
-    """Judge a record by what the drift expects now. A pure function."""
+    """Evaluate a recorded replay against the drift's current expectations, without any I/O."""
     judging = _Judging(case.drift, healthy, inventory)
     judging.replayed(record)
     before, drill = record.before, record.drill
@@ -173,13 +175,13 @@ class _Judging:
 
     def replayed(self, record: Replayed) -> None:
         self.gaps += record.trouble
-        self._foreseen(record.before)
+        self._check_findings(record.before)
         if self.drift.drill is not None:
-            self._drilled(record.drill)
+            self._check_drill(record.drill)
         if self.drift.fix:
-            self._mended(record.before, record.after)
+            self._check_after_fix(record.before, record.after)
 
-    def _foreseen(self, before: Verified | None) -> None:
+    def _check_findings(self, before: Verified | None) -> None:
         drift = self.drift
         if before is None:
             self.gaps.append("the site with the drift was not verified")
@@ -194,17 +196,19 @@ class _Judging:
             missed=_labels(named - red.keys() - unread.keys()),
             unread=_labels(named & unread.keys()),
         )
-        self.reasons += (f"{name} was to be red and is not" for name in self.findings.missed)
         self.reasons += (
-            f"{label(key)} is red and the drift does not name it: {red[key].problem}"
+            f"{name} was expected to fail, but did not" for name in self.findings.missed
+        )
+        self.reasons += (
+            f"{label(key)} failed unexpectedly: {red[key].problem}"
             for key in sorted(red.keys() - named - also - hidden)
         )
         self.reasons += (
-            f"{name} was to be hidden by the drift and is not"
+            f"{name} was expected to be unproven, but is not"
             for name in _labels(hidden - unread.keys())
         )
         self.gaps += (
-            f"{label(key)} was not seen: {unread[key].problem}"
+            f"{label(key)} is unproven: {unread[key].problem}"
             for key in sorted(unread.keys() - hidden - also)
         )
         if before.decision != drift.decision:
@@ -212,11 +216,11 @@ class _Judging:
                 f"before {drift.before} the decision is {before.decision}, not {drift.decision}"
             )
 
-    def _drilled(self, drill: Drilled | None) -> None:
+    def _check_drill(self, drill: Drilled | None) -> None:
         expected = self.drift.drill
         assert expected is not None
         if drill is None:
-            self.gaps.append("the drill was not run to its end")
+            self.gaps.append("the drill did not finish")
             return
         if drill.refused:
             self.gaps.append(f"the drill was refused: {'; '.join(drill.refused)}")
@@ -228,43 +232,43 @@ class _Judging:
             if key in unknown:
                 self.gaps.append(f"in the drill {label(key)} is unproven: {unknown[key].reason}")
             else:
-                self.reasons.append(f"in the drill {label(key)} was to fail and did not")
+                self.reasons.append(f"in the drill {label(key)} was expected to fail, but did not")
         # Without an effect of the fault, no failure in the drill was caused by it.
         for key in sorted(key for key in unknown.keys() - named if key[0] in OF_THE_FAULT):
             self.gaps.append(f"in the drill {label(key)} is unproven: {unknown[key].reason}")
         for key in sorted(failed.keys() - named - also):
             if key[0] not in SEES_EVERYTHING:
                 said = failed[key].reason
-                self.reasons.append(f"in the drill {label(key)} fails, not named: {said}")
+                self.reasons.append(f"in the drill {label(key)} failed unexpectedly: {said}")
 
-    def _mended(self, before: Verified | None, after: Verified | None) -> None:
+    def _check_after_fix(self, before: Verified | None, after: Verified | None) -> None:
         if after is None:
             self.gaps.append("the site was not verified after the fix")
             return
         stays = _keys(self.drift.stays)
         left, unread = after.of(Verdict.FAIL), after.of(Verdict.UNPROVEN)
         for key in sorted(left.keys() - stays):
-            self.reasons.append(f"after the fix {label(key)} is red: {left[key].problem}")
+            self.reasons.append(f"after the fix {label(key)} still fails: {left[key].problem}")
         for key in sorted(unread.keys() - stays):
-            self.gaps.append(f"after the fix {label(key)} was not seen: {unread[key].problem}")
+            self.gaps.append(f"after the fix {label(key)} is unproven: {unread[key].problem}")
         were = _keys(self.drift.red) | ({*before.of(Verdict.FAIL)} if before else set())
         for key in sorted(were - {*after.good} - left.keys() - unread.keys()):
-            self._not_green(key, after)
+            self._report_missing_pass(key, after)
         if after.decision != GO:
             self.reasons.append(f"after the fix the decision is {after.decision}, not {GO}")
 
-    def _not_green(self, key: Key, after: Verified) -> None:
-        """A finding that is neither red nor unread after the fix, but does not pass either."""
+    def _report_missing_pass(self, key: Key, after: Verified) -> None:
+        """Report a check that neither fails, passes nor is unproven after the fix."""
         if key in after.not_applicable:  # its subject is gone, so nothing is fixed
             self.reasons.append(f"after the fix {label(key)} does not apply any more")
         elif key in after.accepted:
-            self.reasons.append(f"after the fix {label(key)} is accepted, not mended")
+            self.reasons.append(f"after the fix {label(key)} is accepted, not fixed")
         else:
-            self.gaps.append(f"after the fix nothing says how {label(key)} is")
+            self.gaps.append(f"after the fix {label(key)} has no result")
 
 
 def label(key: Key) -> str:
-    """``CHECK [TARGET]``, the form used everywhere."""
+    """Format a check and its target as ``CHECK [TARGET]``."""
     return f"{key[0]} [{key[1]}]"
 
 

@@ -14,14 +14,14 @@ from blackstart.model.redundancy import groups
 from blackstart.safety.guard import NEVER_WAIVED, names
 
 OF_EVERY_DRILL = ("reverted", "healed", "never-down", "stop-condition")
-"""A drill's own judgements, beside its invariants (``blackstart/drill/run.py``, ``judging.py``)."""
+"""The judgements that every drill makes in addition to its invariants."""
 CLUSTER = "k3s"
 """The target of judgements about all k3s nodes together."""
 
 
 @dataclass(frozen=True)
 class Known:
-    """Existing names; any other name in an incident was renamed or never existed."""
+    """The names that an incident file may refer to; any other name is an error."""
 
     checks: frozenset[str]
     scenarios: frozenset[str]
@@ -33,20 +33,22 @@ class Known:
 
     @classmethod
     def of(cls, checks: Path, scenarios: Path, inventory: Inventory) -> Known:
-        """The names in two directories of tests and in a site's inventory."""
+        """Collect the names from the directories of checks and scenarios, and from an inventory."""
         promised = (*everything_well(inventory), nobody_killed(), others_resolve())
         return cls(
-            checks=frozenset(name for _, name in _tests(checks)),
-            scenarios=frozenset(f"{file}::test_{name}" for file, name in _tests(scenarios)),
+            checks=frozenset(name for _, name in _test_functions(checks)),
+            scenarios=frozenset(
+                f"{file}::test_{name}" for file, name in _test_functions(scenarios)
+            ),
             promises=frozenset((*(item.name for item in promised), *OF_EVERY_DRILL)),
             guards=frozenset(names()) - NEVER_WAIVED,
             hosts=frozenset((*inventory.nodes, *inventory.guests)),
-            targets=frozenset(_targets(inventory)),
+            targets=frozenset(_target_names(inventory)),
             inventory=inventory,
         )
 
     def act(self, text: str) -> str | None:
-        """Why this is not an act on the site; ``None`` for a valid one."""
+        """Return why a text is not a valid operation on the site, or ``None`` if it is valid."""
         try:
             parse_act(text, self.inventory)
         except ValueError as error:
@@ -54,15 +56,15 @@ class Known:
         return None
 
 
-def _tests(directory: Path) -> Iterator[tuple[str, str]]:
-    """File and name (without ``test_``) of every test below, parsed but not run."""
+def _test_functions(directory: Path) -> Iterator[tuple[str, str]]:
+    """Yield the file and name (without ``test_``) of every test in a directory, without running it."""
     for path in sorted(directory.glob("test_*.py")):
         for node in ast.parse(path.read_text("utf-8")).body:
             if isinstance(node, ast.FunctionDef) and node.name.startswith("test_"):
                 yield path.name, node.name.removeprefix("test_")
 
 
-def _targets(inventory: Inventory) -> Iterator[str]:
+def _target_names(inventory: Inventory) -> Iterator[str]:
     yield inventory.site
     for part in (
         *(inventory.nodes, inventory.guests, inventory.mounts, inventory.services),

@@ -15,12 +15,12 @@ from blackstart.replay.model import Drift, Incident
 from blackstart.replay.rules import problems
 
 FILE = "incident.yaml"
-FORMAT = "docs/incidents.md says what stands in it"
+FORMAT = "docs/incidents.md describes the format"
 
 
 @dataclass(frozen=True)
 class Case:
-    """One drift of one incident, by the names of both."""
+    """One drift of an incident, with the names of both."""
 
     incident: str
     name: str
@@ -28,14 +28,14 @@ class Case:
 
     @property
     def id(self) -> str:
-        """``INCIDENT@DRIFT``: the name of its files, and of its test."""
+        """``INCIDENT@DRIFT``, which names the case's files and its test."""
         return f"{self.incident}@{self.name}"
 
 
 def load(directory: Path, known: Known) -> Incident:
-    """The incident in a directory. Raises ``IncidentError``, with one line for each problem.
+    """Load the incident in a directory. Raises ``IncidentError`` with one line for each problem.
 
-    Names are compared with what is known only for an incident of this rack.
+    Names are validated only for an incident of this rack's topology.
     """
     path = directory / FILE
     try:
@@ -53,9 +53,9 @@ def load(directory: Path, known: Known) -> Incident:
 
 
 def load_all(root: Path, known: Known) -> Mapping[str, Incident]:
-    """Every incident of this rack below a directory, by name.
+    """Load every incident for this rack's topology below a directory, by name.
 
-    Raises ``IncidentError`` with all problems, ``UsageError`` when there is no incident.
+    Raises ``IncidentError`` with all problems, or ``UsageError`` if there is no incident.
     """
     found: dict[str, Incident] = {}
     wrong: list[str] = []
@@ -75,7 +75,7 @@ def load_all(root: Path, known: Known) -> Mapping[str, Incident]:
 
 
 def cases(incidents: Mapping[str, Incident]) -> tuple[Case, ...]:
-    """Every drift of every incident, in order."""
+    """Return every drift of every incident, in order."""
     return tuple(
         Case(incident, name, drift)
         for incident, whole in incidents.items()
@@ -84,7 +84,7 @@ def cases(incidents: Mapping[str, Incident]) -> tuple[Case, ...]:
 
 
 def chosen(found: tuple[Case, ...], incident: str, drift: str | None) -> tuple[Case, ...]:
-    """All drifts of one incident, or one of them. Raises ``UsageError``."""
+    """Select all drifts of one incident, or a single one. Raises ``UsageError``."""
     of_it = tuple(case for case in found if case.incident == incident)
     if not of_it:
         near = did_you_mean(incident, {case.incident: None for case in found})

@@ -35,7 +35,7 @@ class Claim(Part):
 
     @property
     def key(self) -> Key:
-        """Both names."""
+        """The check and its target as a pair."""
         return self.check, self.target
 
 
@@ -47,7 +47,7 @@ class Promise(Part):
 
     @property
     def key(self) -> Key:
-        """Both names."""
+        """The invariant and its target as a pair."""
         return self.promise, self.target
 
 
@@ -58,11 +58,11 @@ class Remainder(Claim):
 
 
 class DrillOf(Part):
-    """The drill that proves a prediction.
+    """The drill that shows whether a drift causes the predicted failure.
 
-    ``scenario`` is ``FILE::FUNCTION[TARGET]`` below ``scenarios/``. Invariants in ``red`` must fail
-    in it, those in ``follows`` may, for the same cause. ``declares`` are shorter budgets, for what
-    cannot come back; ``waive`` are guards with the reason for waiving each.
+    ``scenario`` is ``FILE::FUNCTION[TARGET]`` below ``scenarios/``. Invariants in ``red`` must
+    fail, and those in ``follows`` may fail for the same cause. ``declares`` sets shorter budgets
+    for things that cannot recover; ``waive`` lists guards with the reason for waiving each.
     """
 
     scenario: Text
@@ -73,14 +73,14 @@ class DrillOf(Part):
 
 
 class Drift(Part):
-    """One change without a visible effect until a restart; a harmless one if ``red`` is empty.
+    """A change that has no visible effect until a restart. It is harmless if ``red`` is empty.
 
-    ``apply`` makes it. ``shows``: it has a visible effect at once, so the replay does not wait for
-    a healthy site. ``before`` is the planned act, as for ``blackstart verify --before``,
-    ``decision`` the expected decision. Findings in ``red`` must appear, those in ``follows`` may,
-    those in ``unseen`` cannot be read because of it. Then a ``drill``, or ``predict_only`` with the
-    reason why no drill could fail. ``fix`` undoes it; afterwards everything must pass except
-    ``stays``.
+    ``apply`` makes the change. With ``shows`` it is visible at once, so the replay does not wait
+    for a healthy site. ``before`` is the operation for ``blackstart verify --before``, and
+    ``decision`` the expected decision. Checks in ``red`` must fail, those in ``follows`` may fail,
+    and those in ``unseen`` must be unproven. Either ``drill`` demonstrates the failure, or
+    ``predict_only`` says why no drill can. ``fix`` reverts the change; afterwards every check
+    except those in ``stays`` must pass.
     """
 
     changes: Text
@@ -99,7 +99,7 @@ class Drift(Part):
 
     @property
     def harmless(self) -> bool:
-        """Whether nothing must turn red: it tests for false alarms."""
+        """Whether no check may fail for this drift, which therefore tests for false alarms."""
         return not self.red and not self.unseen
 
 

@@ -21,16 +21,16 @@ R = TypeVar("R", bound=Record)
 
 HEALTHY = "healthy"
 NO_CODE = {"__pycache__", "incidents"}
-"""Directories that are not part of the code; the commands of an incident count by themselves."""
+"""Directories left out of the code's digest; an incident's commands have a digest of their own."""
 EXPECTED = {"changes", "decision", "red", "follows", "unseen", "stays", "predict_only"}
 """Fields of a drift that are expectations: they may change without a new replay."""
 
 
 class Verified(Record):
-    """The result of ``blackstart verify``: ``wrong`` has all findings that neither pass nor are
-    accepted.
+    """The result of ``blackstart verify`` during a replay.
 
-    ``good`` was read and passes; checks without a subject are in ``not_applicable``.
+    ``wrong`` has the findings that neither pass nor are accepted, ``good`` the checks that passed,
+    and ``not_applicable`` those with nothing to check.
     """
 
     decision: str
@@ -40,7 +40,7 @@ class Verified(Record):
     not_applicable: tuple[Key, ...]
 
     def of(self, verdict: Verdict) -> dict[Key, Finding]:
-        """Findings of one verdict, by check and target."""
+        """Return the findings with this verdict, by check and target."""
         return {item.key: item for item in self.wrong if item.verdict is verdict}
 
 
@@ -53,12 +53,12 @@ class Drilled(Record):
     judged: tuple[Judgement, ...]
 
     def of(self, verdict: Verdict) -> dict[Key, Judgement]:
-        """Judgements of one verdict, by promise and target."""
+        """Return the judgements with this verdict, by invariant and target."""
         return {(it.name, it.target): it for it in self.judged if it.verdict is verdict}
 
 
 class _Healthy(Record):
-    """The site before any change, and the version of the code that read it."""
+    """The findings of the unchanged site, with a digest of the code that produced them."""
 
     code: str
     seen: Verified
@@ -71,10 +71,10 @@ class _Applied(Record):
 
 
 class Replayed(Record):
-    """One replay: the prediction, the drill, and the findings after the fix.
+    """The record of one replay: the prediction, the drill, and the findings after the fix.
 
-    ``trouble`` has errors of the replay: a failed command, an unhealthy site. ``done`` is the
-    digest of what was run (code, commands), ``took_s`` its seconds.
+    ``trouble`` has errors of the replay itself, such as a failed command. ``done`` is a digest of
+    the code and commands that ran, and ``took_s`` the duration in seconds.
     """
 
     incident: str
@@ -88,8 +88,7 @@ class Replayed(Record):
 
 
 def digest(*paths: Path) -> str:
-    """The digest of these files and everything below these directories, the rack's scripts
-    included: a result is valid only for the code that produced it."""
+    """Hash these files and directories, so that a result is reused only for the same code."""
     whole = hashlib.sha256()
     for path in paths:
         for file in sorted(path.rglob("*")) if path.is_dir() else [path]:
@@ -100,7 +99,7 @@ def digest(*paths: Path) -> str:
 
 
 def done_by(code: str, case: Case) -> str:
-    """The digest of a replay's code and commands, without its expectations."""
+    """Hash a replay's code and commands, leaving out its expectations."""
     text = case.drift.model_dump_json(exclude=EXPECTED | {"drill"})
     drill = case.drift.drill
     text += drill.model_dump_json(exclude={"red", "follows"}) if drill is not None else ""
@@ -116,15 +115,15 @@ class Records:
     _applied: str = field(default="applied.json", init=False)
 
     def path(self, name: str) -> Path:
-        """The file of a drift's record."""
+        """Return the path of a drift's record."""
         return self.directory / f"{name}.json"
 
     def keep(self, record: Replayed) -> None:
-        """Write a record, completely or not at all."""
+        """Save the record of a replay atomically."""
         self.write(self.path(f"{record.incident}@{record.drift}"), record.model_dump_json(indent=1))
 
     def of(self, case: Case) -> Replayed | None:
-        """The record of a drift for the present code and commands; ``None`` without one.
+        """Load a drift's record if the current code and commands produced it, else return ``None``.
 
         Raises ``UsageError`` for an invalid file.
         """
@@ -137,14 +136,16 @@ class Records:
         self.write(self.path(HEALTHY), kept.model_dump_json(indent=1))
 
     def healthy(self) -> Verified | None:
-        """These findings, if the present code read them. Raises ``UsageError`` as ``of`` does."""
+        """Load the unchanged site's findings if the current code produced them. Raises
+        ``UsageError``.
+        """
         kept = self._read(self.path(HEALTHY), _Healthy)
         return kept.seen if kept is not None and kept.code == self.code else None
 
     def applied(self) -> str | None:
-        """The drift that is being replayed, or was when the process was killed.
+        """Return the drift that is being replayed, or was when its process was killed.
 
-        Raises ``UsageError`` as ``of`` does.
+        Raises ``UsageError`` for an invalid file.
         """
         kept = self._read(self.directory / self._applied, _Applied)
         return kept.case if kept is not None else None
@@ -154,11 +155,11 @@ class Records:
         self.write(self.directory / self._applied, _Applied(case=case.id).model_dump_json())
 
     def forget(self) -> None:
-        """The rack was reset: no drift is applied any more."""
+        """Record that no drift is applied any more, after a reset of the rack."""
         (self.directory / self._applied).unlink(missing_ok=True)
 
     def write(self, path: Path, text: str) -> None:
-        """Write a file completely or not at all."""
+        """Write a file atomically."""
         path.parent.mkdir(parents=True, exist_ok=True)
         part = path.with_name(f"{path.name}.part")
         with part.open("w", encoding="utf-8") as file:
@@ -174,4 +175,4 @@ class Records:
             return kind.model_validate_json(path.read_bytes())
         except ValidationError as error:
             wrong = error.errors()[0]
-            raise UsageError(f"{path}: no record ({wrong['msg']}); delete it") from None
+            raise UsageError(f"{path} is not a valid record ({wrong['msg']}); delete it") from None

@@ -20,12 +20,12 @@ from blackstart.replay.scoring import Score
 
 _STYLES = {Verdict.PASS: "green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 _WORDS = {Verdict.PASS: "as expected", Verdict.FAIL: "OTHERWISE", Verdict.UNPROVEN: "UNPROVEN"}
-COLUMNS = ("", "incident", "drift", "decision", "red", "wrong", "unread", "foreseen", "took")
+COLUMNS = ("", "incident", "drift", "decision", "found", "wrong", "unproven", "predicted", "time")
 LABEL_WIDTH = 14
 
 
 def listed(cases: Iterable[Case]) -> list[Mapping[str, Any]]:
-    """Each drift as plain data."""
+    """Return each drift as JSON data."""
     return [
         {
             "incident": case.incident,
@@ -42,7 +42,7 @@ def listed(cases: Iterable[Case]) -> list[Mapping[str, Any]]:
 
 
 def show_list(console: Console, cases: Iterable[Case]) -> None:
-    """Print each drift with its proof, in two lines."""
+    """Print each drift in two lines: what it changes, and the drill that demonstrates it."""
     for item in listed(cases):
         console.print(
             Text(f"{item['incident']} {item['drift']}: {item['changes']}"), soft_wrap=True
@@ -64,7 +64,7 @@ def show(console: Console, score: Score) -> None:
 
 
 def table(outcomes: Iterable[Outcome]) -> Table:
-    """One row for each drift."""
+    """Build the table of results, with one row for each drift."""
     found = Table(box=None, pad_edge=False)
     for name in COLUMNS:
         found.add_column(name, overflow="fold")
@@ -80,13 +80,13 @@ def table(outcomes: Iterable[Outcome]) -> Table:
             f"{len(findings.found)}/{had_to}",
             str(len(findings.wrong)),
             str(len(findings.unread)),
-            _foreseen(item.foresight),
+            _format_predicted(item.foresight),
             format_duration(item.took_s),
         )
     return found
 
 
-def _foreseen(told: Foresight | None) -> str:
+def _format_predicted(told: Foresight | None) -> str:
     if told is None:
         return "no drill"
     lost = len(told.foreseen) + len(told.surprised)
@@ -94,10 +94,10 @@ def _foreseen(told: Foresight | None) -> str:
 
 
 def lines(score: Score) -> Iterator[tuple[str, str, str]]:
-    """Label, text and style of the lines below the table."""
+    """Yield the label, text and style of each line below the table of results."""
     for item in score.outcomes:
         for reason in item.reasons:
-            yield "otherwise", f"{item.incident} {item.drift}: {reason}", _STYLES[Verdict.FAIL]
+            yield "unexpected", f"{item.incident} {item.drift}: {reason}", _STYLES[Verdict.FAIL]
         for gap in item.gaps:
             yield "unproven", f"{item.incident} {item.drift}: {gap}", _STYLES[Verdict.UNPROVEN]
     for name in score.missing:
@@ -105,14 +105,14 @@ def lines(score: Score) -> Iterator[tuple[str, str, str]]:
     yield (
         "checks",
         f"precision {score.checks_precision}, recall {score.checks_recall}, "
-        f"{score.unread} could not be read",
+        f"{score.unread} unproven checks",
         "",
     )
     yield (
         "prediction",
         f"precision {score.prediction_precision}, recall {score.prediction_recall}, "
-        f"{score.unjudged} promises that the drills could not judge",
+        f"{score.unjudged} unproven invariants",
         "",
     )
     took = format_duration(sum(item.took_s for item in score.outcomes))
-    yield "took", f"{took} for {len(score.outcomes)} drifts, resets apart", ""
+    yield "took", f"{took} for {len(score.outcomes)} drifts, not counting resets", ""

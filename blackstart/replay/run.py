@@ -24,36 +24,38 @@ from blackstart.replay.records import Drilled, Records, Replayed, Verified, done
 WELL_S = 300.0
 """Seconds in which the site must become healthy: a boot of its machines, and a margin."""
 TOLD = 10
-"""The most findings of an unhealthy rack to show; ``blackstart verify`` shows all."""
+"""The maximum number of an unhealthy rack's findings that an error lists."""
 
 
 class Bench(Protocol):
-    """The rack for a replay. Every call is bounded, and raises ``BlackstartError`` on failure."""
+    """The operations on the rack that a replay needs. Each has a timeout and raises
+    ``BlackstartError``.
+    """
 
     def reset(self) -> None:
         """Restore the saved state, without any drift or marker."""
 
     def mark(self, text: str) -> None:
-        """Write the marker, which disappears with the next reset."""
+        """Write the file that marks a drift as applied; the next reset removes it."""
 
     def marked(self) -> str:
-        """The marker's content; empty when there is none."""
+        """Return the content of the drift marker file, or an empty string if there is none."""
 
     def run(self, step: Step) -> None:
         """Run a step to its end."""
 
     def ill(self, bound_s: float) -> str:
-        """Problems that remain after ``bound_s`` seconds; empty as soon as the site is healthy."""
+        """Wait up to ``bound_s`` seconds for a healthy site, and return the problems that remain."""
 
     def verify(self, act: str | None, declares: Changes) -> Verified:
-        """``blackstart verify --before ACT``, with these values changed in the inventory."""
+        """Run ``blackstart verify --before ACT`` with these values changed in the inventory."""
 
     def drill(self, drill: DrillOf, declares: Changes, directory: Path) -> Drilled:
         """Run the scenario, with its files below ``directory``."""
 
 
 @dataclass
-class _Taken:
+class _PartialResult:
     """The results of a replay so far."""
 
     before: Verified | None = None
@@ -77,14 +79,14 @@ class Replay:
         rack is unhealthy by itself or has findings, because the effects of a drift could not be
         told apart.
         """
-        self._must_be_free()
+        self._refuse_if_drift_applied()
         self.bench.reset()
         if self.records.healthy() is None:
             self.say("healthy: verify")
             ill = self.bench.ill(WELL_S)
             if ill:
-                raise Unproven(f"the rack is not well, and nothing is changed: {ill}")
-            seen = self._verified(None, {})
+                raise Unproven(f"the rack is unhealthy, so no drift was applied: {ill}")
+            seen = self._verify_with_retry(None, {})
             _refuse_findings(seen)
             self.records.keep_healthy(seen)
 
@@ -94,23 +96,23 @@ class Replay:
         Raises ``Refusal`` while another one may be applied, ``BlackstartError`` when the rack could
         not be reset: then this one may still be applied.
         """
-        self._must_be_free()
+        self._refuse_if_drift_applied()
         began = time.monotonic()
-        taken = _Taken()
+        taken = _PartialResult()
         self.records.begin(case)
         try:
-            self._through(case, taken)
+            self._run_with_fix(case, taken)
         finally:
             took_s = round(time.monotonic() - began, 1)
             try:
-                record = self._kept(case, taken, took_s)
+                record = self._save_record(case, taken, took_s)
                 self.say(f"{case.id}: reset")
             finally:  # a full disk or a closed terminal must not leave a drift
                 self.bench.reset()
                 self.records.forget()
         return record
 
-    def _kept(self, case: Case, taken: _Taken, took_s: float) -> Replayed:
+    def _save_record(self, case: Case, taken: _PartialResult, took_s: float) -> Replayed:
         record = Replayed(
             incident=case.incident,
             drift=case.name,
@@ -124,10 +126,10 @@ class Replay:
         self.records.keep(record)
         return record
 
-    def _through(self, case: Case, taken: _Taken) -> None:
+    def _run_with_fix(self, case: Case, taken: _PartialResult) -> None:
         drift = case.drift
         try:
-            self._prove(case, taken)
+            self._apply_and_drill(case, taken)
         except BlackstartError as error:
             taken.trouble.append(str(error))
         except BaseException as error:
@@ -138,40 +140,40 @@ class Replay:
                 try:
                     self.say(f"{case.id}: fix")
                 finally:  # a closed terminal must not prevent the fix
-                    self._mend(case, taken)
+                    self._apply_fix(case, taken)
         if drift.fix:
             try:
-                self._noted(taken, "after the fix")
+                self._record_health(taken, "after the fix")
                 self.say(f"{case.id}: verify again")
-                taken.after = self._verified(drift.before, drift.declares)
+                taken.after = self._verify_with_retry(drift.before, drift.declares)
             except BlackstartError as error:
                 taken.trouble.append(str(error))
 
-    def _verified(self, act: str | None, declares: Changes) -> Verified:
-        """Once more if not all was seen: the first look after a boot finds nothing in memory."""
+    def _verify_with_retry(self, act: str | None, declares: Changes) -> Verified:
+        """Run ``verify``, and once more if anything is unproven: caches are cold just after a boot."""
         seen = self.bench.verify(act, declares)
         if any(item.verdict is Verdict.UNPROVEN for item in seen.wrong):
             seen = self.bench.verify(act, declares)
         return seen
 
-    def _prove(self, case: Case, taken: _Taken) -> None:
-        """Apply, verify, drill. Raises ``BlackstartError``."""
+    def _apply_and_drill(self, case: Case, taken: _PartialResult) -> None:
+        """Apply the drift, run ``verify``, and run the drill. Raises ``BlackstartError``."""
         drift = case.drift
         self.say(f"{case.id}: {drift.changes}")
         self.bench.mark(case.id)
         for step in drift.apply:
             self.bench.run(step)
         if not drift.shows:
-            self._noted(taken, "with the drift, which was to be silent")
+            self._record_health(taken, "with the drift, which should have no visible effect")
         self.say(f"{case.id}: verify --before {drift.before}")
-        verify = self.bench.verify if drift.unseen else self._verified
+        verify = self.bench.verify if drift.unseen else self._verify_with_retry
         taken.before = verify(drift.before, drift.declares)
         if drift.drill is not None:
             self.say(f"{case.id}: drill {drift.drill.scenario}")
             directory = self.records.directory / "drills" / case.id
             taken.drill = self.bench.drill(drift.drill, drift.declares, directory)
 
-    def _mend(self, case: Case, taken: _Taken) -> None:
+    def _apply_fix(self, case: Case, taken: _PartialResult) -> None:
         """Run every step of the fix; a failure does not stop the next one."""
         for step in case.drift.fix:
             try:
@@ -179,19 +181,19 @@ class Replay:
             except BlackstartError as error:
                 taken.trouble.append(f"fix: {error}")
 
-    def _noted(self, taken: _Taken, when: str) -> None:
+    def _record_health(self, taken: _PartialResult, when: str) -> None:
         ill = self.bench.ill(WELL_S)
         if ill:
-            taken.trouble.append(f"not well {when}: {ill}")
+            taken.trouble.append(f"the site is unhealthy {when}: {ill}")
 
-    def _must_be_free(self) -> None:
+    def _refuse_if_drift_applied(self) -> None:
         left = self.records.applied()
         if left is None:
             return
         try:
             mark = self.bench.marked()
         except BlackstartError as error:
-            mark = f"the rack cannot be asked: {error}"
+            mark = f"the rack could not be queried: {error}"
         if mark:
             raise Refusal(
                 [
@@ -203,7 +205,7 @@ class Replay:
 
 
 def _refuse_findings(seen: Verified) -> None:
-    """Raises ``Unproven`` with every red or unread finding of the unchanged rack.
+    """Raise ``Unproven`` if the unchanged rack has any failing or unproven finding.
 
     Warnings count too: an existing one would hide that a drift causes it.
     """
@@ -213,8 +215,7 @@ def _refuse_findings(seen: Verified) -> None:
         more = len(seen.wrong) - len(told)
         told += [f"and {more} more"] if more else []
         raise Unproven(
-            f"the healthy rack has {count}, so no drift could be judged and nothing is changed: "
-            f"{'; '.join(told)}"
+            f"the unchanged rack already has {count}, so no drift was applied: {'; '.join(told)}"
         )
     if seen.decision != GO:
-        raise Unproven(f"the healthy rack is {seen.decision}, not {GO}; nothing is changed")
+        raise Unproven(f"the unchanged rack is {seen.decision}, not {GO}, so no drift was applied")

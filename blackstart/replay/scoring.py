@@ -17,7 +17,7 @@ class Rate(Record):
 
     @property
     def share(self) -> float | None:
-        """From 0 to 1."""
+        """The share as a number from 0 to 1, or ``None`` without a total."""
         return self.hits / self.of if self.of else None
 
     def __str__(self) -> str:
@@ -25,11 +25,11 @@ class Rate(Record):
 
 
 class Score(Record):
-    """The total. ``unread`` and ``unjudged`` are unknown results, which never count as right.
+    """Precision and recall over all replays. Unproven results never count as correct.
 
-    Checks: precision is the share of expected findings among all red ones, recall the share of red
-    ones among all expected, unread ones included. Predictions: precision is the share of blockers
-    that came true, recall the share of failures that were foreseen.
+    For checks, precision is the share of expected findings among all failing ones, and recall the
+    share of failing ones among all expected. For predictions, precision is the share of blockers
+    that came true, and recall the share of failures that were predicted.
     """
 
     verdict: Verdict
