@@ -43,7 +43,9 @@ CONTROLLER_START_S = 150.0
 
 
 def start(settings: Settings, home: Home, slowness: float) -> Process:
-    """Start the controller process inside the rack's network, with timeouts scaled by ``slowness``."""
+    """Start the controller process inside the rack's network, with timeouts scaled by
+    ``slowness``.
+    """
     words = [
         "nsenter",
         f"--net={network.HANDLE}",
@@ -109,7 +111,9 @@ ALREADY = "the rack is up already"
 
 @contextmanager
 def exclusive() -> Iterator[None]:
-    """Hold the lock that serialises ``rack up``, ``down`` and ``reset``, waiting up to 30 s for it."""
+    """Hold the lock that serialises ``rack up``, ``down`` and ``reset``, waiting up to
+    30 s for it.
+    """
     with LOCK.open("w") as lock:
         deadline = time.monotonic() + LOCK_TIMEOUT_S
         while True:

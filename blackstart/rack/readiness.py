@@ -364,7 +364,9 @@ class _StartProgress:
         return MachineError(f"{', '.join(silent)} did not answer{said}", found[0].look)
 
     def unready(self, lacking: Mapping[str, str]) -> MachineError:
-        """Build the error for a rack whose hosts all answer but whose machines do not become ready."""
+        """Build the error for a rack whose hosts all answer but whose machines do not
+        become ready.
+        """
         said = "".join(f"\n  {name} says: {words}" for name, words in lacking.items())
         words = "; ".join(["", *lacking.values()])
         found = self._diagnose(

@@ -26,7 +26,9 @@ class Process:
 
     @classmethod
     def of(cls, pid: int) -> Process | None:
-        """Return the running process with this id, or ``None`` if there is none or it is a zombie."""
+        """Return the running process with this id, or ``None`` if there is none or it
+        is a zombie.
+        """
         try:
             stat = Path(f"/proc/{pid}/stat").read_text()
         except (FileNotFoundError, ProcessLookupError):

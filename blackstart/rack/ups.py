@@ -242,7 +242,9 @@ class Ups:
         self._asked.set()
 
     async def forget(self) -> None:
-        """Cancel the simulated outage without restoring, because the machines are reset or stopped."""
+        """Cancel the simulated outage without restoring, because the machines are reset
+        or stopped.
+        """
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])

@@ -217,7 +217,9 @@ class RackBench:
             time.sleep(PAUSE_S)
 
     def verify(self, act: str | None, declares: Changes) -> Verified:
-        """Run ``blackstart verify`` and return its result. Raises ``Unproven`` without a decision."""
+        """Run ``blackstart verify`` and return its result. Raises ``Unproven`` without
+        a decision.
+        """
         with tempfile.TemporaryDirectory() as scratch:
             os.chmod(scratch, 0o755)  # noqa: PTH101, S103 - the caller may be another user
             output = Path(scratch) / "decision.json"

@@ -57,7 +57,9 @@ class Known:
 
 
 def _test_functions(directory: Path) -> Iterator[tuple[str, str]]:
-    """Yield the file and name (without ``test_``) of every test in a directory, without running it."""
+    """Yield the file and name (without ``test_``) of every test in a directory, without
+    running it.
+    """
     for path in sorted(directory.glob("test_*.py")):
         for node in ast.parse(path.read_text("utf-8")).body:
             if isinstance(node, ast.FunctionDef) and node.name.startswith("test_"):

@@ -45,7 +45,9 @@ class Bench(Protocol):
         """Run a step to its end."""
 
     def ill(self, bound_s: float) -> str:
-        """Wait up to ``bound_s`` seconds for a healthy site, and return the problems that remain."""
+        """Wait up to ``bound_s`` seconds for a healthy site, and return the problems
+        that remain.
+        """
 
     def verify(self, act: str | None, declares: Changes) -> Verified:
         """Run ``blackstart verify --before ACT`` with these values changed in the inventory."""
@@ -150,7 +152,9 @@ class Replay:
                 taken.trouble.append(str(error))
 
     def _verify_with_retry(self, act: str | None, declares: Changes) -> Verified:
-        """Run ``verify``, and once more if anything is unproven: caches are cold just after a boot."""
+        """Run ``verify``, and once more if anything is unproven: caches are cold just
+        after a boot.
+        """
         seen = self.bench.verify(act, declares)
         if any(item.verdict is Verdict.UNPROVEN for item in seen.wrong):
             seen = self.bench.verify(act, declares)
