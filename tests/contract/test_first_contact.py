@@ -98,7 +98,7 @@ def test_from_an_empty_folder_to_a_decision(
     file = home / "home.yaml"
     checked = typed("inventory", "check", str(file))
     assert checked.code == 0, checked.stderr
-    assert "nothing may be broken" in checked.stdout
+    assert "no faults are allowed" in checked.stdout
     assert token.partition("=")[2] not in file.read_text()
     assert list(load(file).guests) == ["web", "dns2"]
 
@@ -132,7 +132,7 @@ def test_no_drill_finds_anything_that_it_may_break(
     (scenarios / NODE_REBOOT).symlink_to(ROOT / "scenarios" / NODE_REBOOT)
     done = blackstart(home, "drill", "--inventory", "home.yaml", token=full_token(pve_secrets))
     assert done.returncode == 3, done.stdout
-    assert "no login on any node (`ssh: none`), so none can be broken" in done.stderr
+    assert "drills need an ssh login, but every node has `ssh: none`" in done.stderr
     assert {method for method, _, _ in asked.requests[before:]} <= {"GET"}
 
 

@@ -25,7 +25,7 @@ from tests.contract.pve_site import LOOPBACK, SiteNode, members_file
 
 MOST = 12
 """Commands from nothing to GO."""
-NEXT = re.compile(r"^(?:next|\S+: written; next:) +blackstart (.+)$", re.MULTILINE)
+NEXT = re.compile(r"^next:? +blackstart (.+)$", re.MULTILINE)
 ENTRY = re.compile(r"`(\w+: \{.*?\})`(?=[ ,;\n]|$)")
 """A line for the inventory, as it is printed."""
 

@@ -18,7 +18,7 @@ SECOND = "127.0.0.2"
 STORE = "127.0.0.3"
 MOST = 10
 """Commands from nothing to the drill; the drill itself is one of them."""
-NEXT = re.compile(r"^(?:next|\S+: written; next:) +blackstart (.+)$", re.MULTILINE)
+NEXT = re.compile(r"^next:? +blackstart (.+)$", re.MULTILINE)
 ENTRY = re.compile(r"`?(power_returns|may_break): (\{.*?\}\}?)")
 
 
@@ -125,7 +125,7 @@ def test_what_is_printed_leads_to_the_plan_of_a_drill(owner: Owner) -> None:
     assert owner.goes_on() == 0  # verify --before reboot:web1
     assert owner.said.startswith("GO ")
     assert owner.goes_on() == 3  # drill --plan: nothing may be broken yet
-    assert "To allow a reboot of web1, write this below `web1:`" in owner.said
+    assert "To allow a reboot of web1, add this line below `web1:`" in owner.said
     owner.declares()
     assert owner.types(owner.typed[-1]) == 0, "the same command again"
     assert "reboot web1" in owner.said

@@ -117,7 +117,7 @@ def test_a_key_of_no_administrator(home: Home) -> None:
     home.replay.instead[WHOAMI] = Reply(body=b'{"is_superuser": false, "username": "x"}')
     assert home.discover().code == 0
     assert "vm101" not in load(home.file).guests
-    assert "# decide: what MAAS reserves is not known: " in home.file.read_text()
+    assert "# decide: the reserved addresses in MAAS could not be read: " in home.file.read_text()
     seen = typed("doctor", "--inventory", str(home.file))
     assert seen.code == 1
     assert "wrong     maas: the key's owner is not an administrator" in seen.stdout

@@ -51,7 +51,7 @@ def test_a_node_that_is_away_is_one_line(tmp_path: Path, pve_secrets: Path) -> N
         item["verdict"] for item in found if item.get("because", {}).get("name") == "pve2"
     )
     assert behind["unproven"] > 80
-    assert f": 1 claim fails, {behind['unproven']} unseen" in line
+    assert f": 1 check failed, {behind['unproven']} unproven" in line
     about = [item for item in found if item["target"] == "pve2" and item["verdict"] != "pass"]
     # Its power is what its owner has to see to, away or not.
     assert {item["because"]["name"] for item in about} == {"pve2", "power"}

@@ -38,12 +38,12 @@ def named(machine: Host, **changes: object) -> str:
 def test_one_command_answers_and_leads_on_to_a_drill(owner: Owner, web: Host) -> None:
     assert owner.types(f"verify {named(web)} --json out.json") == 0
     assert owner.said.startswith("GO        reboot:web1: ")
-    assert "unseen" not in owner.said
+    assert "\nunproven " not in owner.said
     document = json.loads((owner.home / "out.json").read_text())
     assert (document["decision"], document["act"]) == ("go", "reboot:web1")
     assert owner.goes_on() == 0  # the same with --save
     assert owner.goes_on() == 3  # drill --plan: nothing may be broken yet
-    assert "To allow a reboot of web1, write this below `web1:`" in owner.said
+    assert "To allow a reboot of web1, add this line below `web1:`" in owner.said
     owner.declares()
     assert owner.types(owner.typed[-1]) == 0, "the same command again"
     assert "reboot web1" in owner.said

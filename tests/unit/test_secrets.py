@@ -69,14 +69,14 @@ class TestRefusals:
 
     def test_unset(self, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv("WORD", raising=False)
-        assert self.refused("env:WORD") == "env:WORD is not set; export WORD before you start"
+        assert self.refused("env:WORD") == "env:WORD is not set; export the environment variable WORD"
 
     @pytest.mark.parametrize("content", ["", "\n", "  \n"])
     def test_empty(self, content: str, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setenv("WORD", content)
-        assert self.refused("env:WORD") == "env:WORD is empty; put the secret there"
+        assert self.refused("env:WORD") == "env:WORD is empty; store the secret there"
         file.write_text(content)
-        assert self.refused(f"file:{file}").endswith("is empty; put the secret there")
+        assert self.refused(f"file:{file}").endswith("is empty; store the secret there")
 
     def test_missing(self, file: Path) -> None:
         file.unlink()
@@ -90,8 +90,8 @@ class TestRefusals:
     def test_open_to_everybody(self, mode: int, file: Path) -> None:
         file.chmod(mode)
         said = self.refused(f"file:{file}")
-        assert f"is open to every user (mode {mode:04o}); chmod o= {file}" in said
-        with pytest.raises(UsageError, match="open to every user"):
+        assert f"every user can access {file} (mode {mode:04o}); run: chmod o= {file}" in said
+        with pytest.raises(UsageError, match="every user can access"):
             resolve_path(f"file:{file}", None)
 
     def test_too_short_to_be_taken_out_of_a_text(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -111,10 +111,10 @@ class TestRefusals:
 
     @pytest.mark.parametrize("text", [WORD, f"vault:{WORD}", "env:", ""])
     def test_no_reference(self, text: str) -> None:
-        assert self.refused(text).startswith("this is not a reference; write env:NAME")
+        assert self.refused(text).startswith("a secret must be given as a reference: env:NAME")
 
     def test_a_variable_is_no_file(self) -> None:
-        with pytest.raises(UsageError, match="is not a file, and a file is needed"):
+        with pytest.raises(UsageError, match="but a file is needed here"):
             resolve_path("env:WORD", None)
 
 
@@ -152,9 +152,9 @@ def test_a_secret_never_shows_itself(way: str) -> None:
 def test_a_secret_does_not_travel() -> None:
     with pytest.raises(TypeError):
         json.dumps(SecretText(WORD))
-    with pytest.raises(TypeError, match="not pickled"):
+    with pytest.raises(TypeError, match="cannot be pickled"):
         pickle.dumps(SecretText(WORD))
-    with pytest.raises(TypeError, match="not pickled"):
+    with pytest.raises(TypeError, match="cannot be pickled"):
         copy.deepcopy(SecretText(WORD))
 
 

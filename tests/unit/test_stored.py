@@ -121,7 +121,7 @@ def test_released_checks_judge_a_site(version: str, site: str, tmp_path: Path) -
     run_pytest(tmp_path, "checks", "--shipped=none", "--findings", "findings.json", *inventory)
     findings = FINDINGS.validate_json((tmp_path / "findings.json").read_bytes())
     assert len({it.check for it in findings if it.verdict == "pass"}) > 30
-    assert [it for it in findings if "the check broke" in it.problem] == []
+    assert [it for it in findings if "the check crashed" in it.problem] == []
 
 
 def test_released_scenarios_pass_in_the_simulation(version: str, tmp_path: Path) -> None:

@@ -295,6 +295,7 @@ RESTORE_PHASES = PHASES | {
 EVERY_S = 30.0
 """Seconds between progress lines within a phase."""
 LONGEST_PROGRESS = 120
+_ALWAYS_SHOWN = (NoteKind.WAITING, NoteKind.REVERT_PENDING, NoteKind.SCENARIO, "notice")
 
 
 @dataclass
@@ -338,7 +339,7 @@ class Headlines:
         note = Note.of(text)
         if note.kind is NoteKind.BLAST_RADIUS:
             self._write_timed(_describe_impact(note))
-        elif note.kind in (NoteKind.WAITING, NoteKind.REVERT_PENDING, NoteKind.SCENARIO):
+        elif note.kind in _ALWAYS_SHOWN:
             self._write_timed(text)
         elif note.kind is NoteKind.FORECAST and note.data.get("timed"):
             self._write_timed(text)

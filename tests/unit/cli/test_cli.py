@@ -81,8 +81,7 @@ def test_help_says_of_a_command_what_the_command_says(name: str) -> None:
     command = blackstart.get_command(context, name)
     assert command is not None
     assert command.name == name
-    short = click.Command(name, help=COMMANDS[name][1]).get_short_help_str(200)
-    assert short == command.get_short_help_str(200)
+    assert COMMANDS[name][1] == command.get_short_help_str(200)
 
 
 HEAVY = {"matplotlib", "networkx", "pydantic", "paramiko", "sushy", "proxmoxer", "kubernetes"}

@@ -139,7 +139,7 @@ def test_nothing_is_overwritten(node: Server, authority: Authority, tmp_path: Pa
     parse(before, "home.yaml")
     again = discover(node.port, authority.ca, "-o", str(file))
     assert again.code == 2
-    assert "is there already and is not overwritten" in again.stderr
+    assert "already exists and will not be overwritten" in again.stderr
     assert file.read_text() == before
     assert len(node.asked) == asked, "nothing is asked for a file that cannot be written"
     (tmp_path / "link").symlink_to(tmp_path / "nowhere")
@@ -413,7 +413,7 @@ def test_nobody_there(authority: Authority) -> None:
         (("--proxmox", "https://192.0.2.11:99999"), "the URL cannot be read"),
         (("--proxmox", "https://192.0.2.11/pve/here"), "leave the path"),
         (("--proxmox", "https://:8006"), "names no host"),
-        (("--token", "bob@pve!t1=hunter2"), "this is not a reference"),
+        (("--token", "bob@pve!t1=hunter2"), "must be given as a reference"),
         (("--token", "env:NOT_SET_ANYWHERE"), "env:NOT_SET_ANYWHERE is not set"),
         (("--ca", "/nowhere/ca.pem"), "there is no file /nowhere/ca.pem"),
         (("--fingerprint", "AB:CD"), "is not a SHA-256 fingerprint"),

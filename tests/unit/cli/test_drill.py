@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli import drill
-from blackstart.cli.drill import BOTH, MAIN_JOB, Extent, choice, says_more
+from blackstart.cli.drill import BOTH, MAIN_JOB, Extent, choice, wants_pytest_output
 from blackstart.cli.main import blackstart
 from blackstart.location import HERE, Location
 from blackstart.pace import VARIABLE
@@ -95,11 +95,13 @@ def test_the_exit_code_is_that_of_the_drills() -> None:
         (("-k", "dns"), False),
         (("-vv",), True),
         (("--tb=long",), True),
-        (("--plan",), True),
+        (("--plan",), False),
+        (("--plan", "-v"), True),
+        (("--collect-only",), True),
     ],
 )
 def test_who_asks_for_pytests_own_words_gets_them(words: tuple[str, ...], more: bool) -> None:
-    assert says_more(words) is more
+    assert wants_pytest_output(words) is more
 
 
 class Rack:
@@ -193,7 +195,7 @@ def test_a_copy_of_the_short_tour_runs_in_its_place_and_is_named(
     )
     words = ["drill", "--inventory", "site.yaml", "--plan"]
     monkeypatch.setattr(Location, "run", lambda *_, **__: 2)
-    said = f"{MAIN_JOB} is yours and runs in place of blackstart's"
+    said = f"your {MAIN_JOB} runs instead of the shipped file"
     assert said not in CliRunner().invoke(blackstart, words).stderr
     Path("scenarios").mkdir()
     Path(MAIN_JOB).write_text((ROOT / MAIN_JOB).read_text())
@@ -244,4 +246,4 @@ def test_a_simulated_drill_remains_where_no_machine_can_run_and_proves_nothing(
     code, said = tour()
     assert tour.ran == ["simulated"]
     assert code == 3
-    assert said.startswith("no machines can run here: no rights; take some\n")
+    assert "\nthe rack cannot run on this computer: no rights; take some\n" in said

@@ -118,20 +118,20 @@ def test_first_comes_the_decision_then_blockers_what_goes_down_gaps_news_the_nex
 ) -> None:
     found, site, down = SITES[name]
     labels = [row[:LABEL_WIDTH].strip() for row in screen(found, site, down)]
-    order = ["NO-GO", "UNPROVEN", "GO", "blocks", "down", "unseen", "warning", "unread"]
-    order += ["new", "next"]
+    order = ["NO-GO", "UNPROVEN", "GO", "blocker", "downtime", "unproven", "warning"]
+    order += ["history", "next"]
     told = [label for label in dict.fromkeys(labels) if label in order]
     assert told == sorted(told, key=order.index)
-    assert {"down", "new", "next"} <= {*told}
+    assert {"downtime", "history", "next"} <= {*told}
 
 
 def test_at_most_five_blockers_each_with_its_fix_below_it() -> None:
     rows = screen(*SITES["forty different findings"])
-    at = [number for number, row in enumerate(rows) if row.startswith("blocks")]
+    at = [number for number, row in enumerate(rows) if row.startswith("blocker")]
     assert 3 <= len(at) <= 5
     for here, after in zip(at, [*at[1:], len(rows)], strict=True):
         assert any("  fix: qm set" in row for row in rows[here + 1 : after])
-    assert any(row.startswith("more ") for row in rows)
+    assert any(row.lstrip().startswith("... and ") for row in rows)
 
 
 def test_a_fix_is_whole_or_not_there() -> None:

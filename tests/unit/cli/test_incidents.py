@@ -73,7 +73,7 @@ def test_what_there_is_not_cannot_be_run() -> None:
 def test_help_teaches() -> None:
     said = run("--help").output
     assert "blackstart incidents run 2025-12-07-missing-efi-disk efi-file-gone" in said
-    assert "Exit code 0: as expected; 1: not as expected" in said
+    assert "Exit code 0: every result is as expected; 1: one is not" in said
     assert "  blackstart rack reset\n" in run("run", "--help").output
 
 

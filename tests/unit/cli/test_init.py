@@ -38,7 +38,7 @@ def test_a_new_folder_shows_its_plan_before_there_is_a_rack(tmp_path: Path) -> N
     )
     assert done.returncode == 3, done.stdout + done.stderr  # no guard was asked
     assert "blackstart rack up" in done.stdout
-    assert "test_hidden_page[app1]: hidden-page on app1, by consent until 2099-12-31" in done.stdout
+    assert "test_hidden_page[app1]: hidden-page on app1 (consent until 2099-12-31)" in done.stdout
     assert not (tmp_path / "reports").exists()
 
 
@@ -86,7 +86,7 @@ def test_a_nightly_job_that_does_not_know_what_to_install_says_so(
 ) -> None:
     monkeypatch.setattr(cli_init, "portable_requirement", lambda *_: None)
     done = CliRunner().invoke(init, [str(tmp_path)])
-    assert "nightly: .github/workflows/checks.yaml has to be told" in done.output
+    assert "set BLACKSTART in .github/workflows/checks.yaml" in done.output
     whole = job(tmp_path)
     (install,) = (
         it["run"] for it in whole["jobs"]["verify"]["steps"] if "pip" in it.get("run", "")

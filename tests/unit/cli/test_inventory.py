@@ -23,7 +23,7 @@ def test_a_right_one_is_one_line() -> None:
     assert result.stderr == ""
     assert result.stdout == (
         f"{RIGHT}: site lab: 2 nodes, 2 guests, 1 name server, 1 name, 1 compose project, "
-        "2 services, 1 certificate; may be broken: a1 (reboot until 2099-12-31)\n"
+        "2 services, 1 certificate; faults allowed on a1 (reboot until 2099-12-31)\n"
     )
 
 
@@ -32,7 +32,7 @@ def test_without_consent_it_says_so(tmp_path: Path) -> None:
     text = RIGHT.read_text()
     begin, end = text.index("    may_break:"), text.index("  nas:")
     path.write_text(text[:begin] + text[end:])
-    assert check(str(path)).stdout.endswith("; nothing may be broken\n")
+    assert check(str(path)).stdout.endswith("; no faults are allowed\n")
 
 
 def test_json_of_a_right_one() -> None:
@@ -50,7 +50,7 @@ def test_a_consent_that_has_ended_is_shown_apart(tmp_path: Path) -> None:
         "      reboot:\n        until: 2020-01-31\n      power-cut:\n        until: 2099-12-31\n"
     )
     path.write_text(RIGHT.read_text().replace("      reboot:\n        until: 2099-12-31\n", ended))
-    said = "; may be broken: a1 (power-cut until 2099-12-31); expired: a1 (reboot on 2020-01-31)\n"
+    said = "; faults allowed on a1 (power-cut until 2099-12-31); consent expired for a1 (reboot on 2020-01-31)\n"
     assert check(str(path)).stdout.endswith(said)
     document = json.loads(check(str(path), "--json").stdout)
     assert document["may_break"]["a1"] == {"power-cut": "2099-12-31"}
@@ -60,7 +60,7 @@ def test_a_consent_that_has_ended_is_shown_apart(tmp_path: Path) -> None:
 def test_where_every_consent_has_ended_nothing_may_be_broken(tmp_path: Path) -> None:
     path = tmp_path / "home.yaml"
     path.write_text(RIGHT.read_text().replace("until: 2099-12-31", "until: 2020-01-31"))
-    said = "; nothing may be broken; expired: a1 (reboot on 2020-01-31)\n"
+    said = "; no faults are allowed; consent expired for a1 (reboot on 2020-01-31)\n"
     assert check(str(path)).stdout.endswith(said)
 
 

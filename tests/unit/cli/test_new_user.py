@@ -59,7 +59,7 @@ class Person:
 
     def next(self, done: Typed) -> str:
         """The command that it names."""
-        found = re.findall(r"(?:^next +|; next: )(.+)$", done.stdout + done.stderr, re.MULTILINE)
+        found = re.findall(r"^next:? +(.+)$", done.stdout + done.stderr, re.MULTILINE)
         assert len(found) == 1, f"{self.commands[-1]} names {len(found)} next steps:\n{done}"
         return str(found[0])
 
@@ -95,9 +95,9 @@ def test_from_an_empty_folder_to_a_drill_by_what_is_printed(
         done = person.type(person.next(done))
         assert (done.code, "2 reached" in done.stdout) == (0, True), done
         done = person.type(person.next(done))
-        assert done.stdout.startswith("UNPROVEN  any act"), "no controller, so no cold start"
+        assert done.stdout.startswith("UNPROVEN  any reboot or cold start"), "no controller, so no cold start"
         done = person.type(person.next(done))
-        assert done.stdout.startswith("GO        reboot:nuc1 on lab"), done
+        assert done.stdout.startswith("GO        reboot of nuc1 on lab"), done
         plan = person.next(done)
     (folder / "simulated_site.py").write_text(SIMULATED)
     monkeypatch.setenv("PYTHONPATH", f"{folder}:{loading.HERE.parents[1]}")
@@ -110,7 +110,7 @@ def test_from_an_empty_folder_to_a_drill_by_what_is_printed(
     inventory.write_text(inventory.read_text().replace(consent[1], f"{consent[1]}\n{consent[3]}"))
     done = person.type(plan)
     assert (done.code, reports) == (0, []), done
-    assert person.next(done) == "the same command with --arm lab in place of --plan"
+    assert person.next(done).endswith("the same command with --arm lab instead of --plan")
     done = person.type(plan.replace("--plan", "--arm lab"))
     assert done.code == 0, done
     assert "PASS      test_node_reboot[nuc1] on lab" in done.stdout

@@ -95,7 +95,7 @@ def test_an_old_copy_of_a_scenario_breaks_nothing_twice(folder: pytest.Pytester)
     reboots = [line for line in said.outlines if "::test_node_reboot[" in line]
     assert [test.partition("::")[0] for test in reboots] == ["scenarios/test_node_reboot.py"] * 2
     said.stdout.fnmatch_lines(
-        ["scenarios/test_node_reboot.py is yours and runs in place of blackstart's: *node_reboot*"]
+        ["your scenarios/test_node_reboot.py replaces these shipped scenarios: *node_reboot*"]
     )
 
 

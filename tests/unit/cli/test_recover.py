@@ -80,7 +80,7 @@ def left_open(here: Path, world: World, **begin: str) -> Path:
 
 
 def test_nothing_open_is_said_and_is_0(here: Path) -> None:
-    assert typed("recover") == (0, "nothing is open: there is no reports/drills\n")
+    assert typed("recover") == (0, "lab has no open faults (reports/drills does not exist)\n")
 
 
 def test_a_list_touches_nothing_and_is_3(here: Path, world: World) -> None:
@@ -101,7 +101,7 @@ def test_what_is_open_is_put_back_and_proven(here: Path, world: World) -> None:
     told = json.loads((path.parent / "summary.json").read_text())
     assert told["open_faults"] == []
     assert "put back later by blackstart recover" in told["reason"]
-    assert typed("recover") == (0, "nothing is open\n")
+    assert typed("recover") == (0, "lab has no open faults\n")
 
 
 def test_what_cannot_be_put_back_is_3_with_the_way_by_hand(here: Path, world: World) -> None:
@@ -109,7 +109,7 @@ def test_what_cannot_be_put_back_is_3_with_the_way_by_hand(here: Path, world: Wo
     world.nodes["a1"].up_at = world.clock.now + 100_000
     code, said = typed("recover")
     assert code == 3
-    assert "NOT PUT BACK: reboot on a1" in said
+    assert "NOT REVERTED: reboot on a1" in said
     assert "by hand: ssh root@10.0.0.11" in said
 
 
@@ -129,7 +129,7 @@ def test_without_an_inventory_it_names_the_command_that_helps(here, world, monke
     result = CliRunner().invoke(blackstart, words)
     printed = result.output or str(result.exception)
     assert getattr(result.exception, "exit_code", result.exit_code) == 3
-    assert "nothing is open" not in printed
+    assert "no open faults" not in printed
     assert follow(printed)[0] == 0
     assert read(path).entries[-1].step == "recover.ended"
 
@@ -151,7 +151,7 @@ def test_a_damaged_journal_is_3_and_said(here: Path, world: World, words: tuple[
     assert code == 3
     assert "damaged or altered" in said
     assert "put back by hand" in said
-    assert "nothing is open" not in said
+    assert "no open faults" not in said
 
 
 def test_drills_that_are_no_directory_are_3(here: Path) -> None:
@@ -175,7 +175,7 @@ def test_it_is_found_without_being_told_where(
     code, said = typed("recover", "--list")
     assert (code, str(path) in said) == (3, True)
     assert typed("recover")[0] == 0
-    assert typed("recover") == (0, "nothing is open: there is no reports/drills\n")
+    assert typed("recover") == (0, "lab has no open faults (reports/drills does not exist)\n")
 
 
 def test_output_that_is_lost_is_3_and_the_undo_is_sent(
@@ -192,7 +192,7 @@ def test_output_that_is_lost_is_3_and_the_undo_is_sent(
     monkeypatch.setattr("blackstart.ui.output.click.echo", echo)
     monkeypatch.setattr("blackstart.ui.output._discard", lambda _: None)
     assert typed("recover")[0] == 3
-    assert said == ["blackstart: not all of this could be printed: Broken pipe"]
+    assert said == ["blackstart: some output could not be printed: Broken pipe"]
     assert "fault.closed" in [entry.step for entry in read(path).entries]
 
 
@@ -209,12 +209,12 @@ def test_what_cannot_be_written_down_is_3_and_said(
         code, said = typed("recover")
     assert code == 3
     assert "a1 has ended its boot" in said
-    assert "NOT WRITTEN DOWN, so run this again once that is mended" in said
-    assert "NOT PUT BACK" not in said
+    assert "NOT RECORDED (fix this, then run recover again)" in said
+    assert "NOT REVERTED" not in said
     monkeypatch.setattr("blackstart.reports.drill.summary.write_private", refuse)
     code, said = typed("recover")
     assert (code, "no summary: " in said) == (3, True)
-    assert typed("recover") == (0, "nothing is open\n")
+    assert typed("recover") == (0, "lab has no open faults\n")
 
 
 def test_a_terminal_that_closes_meanwhile_ends_nothing(

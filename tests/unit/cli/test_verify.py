@@ -19,7 +19,7 @@ import pytest
 
 from blackstart.cli import progress
 from blackstart.cli.main import main
-from blackstart.cli.verify import CHECKS, _beside, _mistake, checks_directory, own_checks
+from blackstart.cli.verify import CHECKS, _describe_own_checks, _setup_errors, checks_directory, own_checks
 from blackstart.cli.verify_twin import Twins
 from blackstart.errors import UsageError
 from blackstart.faults.reboot import reboot
@@ -117,10 +117,10 @@ def test_a_healthy_site_is_go(home: Home) -> None:
     done = home.verify("--before", "reboot:a1")
     assert done.returncode == 0, done.stderr
     first, *rest = done.stdout.splitlines()
-    assert first.startswith("GO        reboot:a1 on lab: 28 claims hold")
+    assert first.startswith("GO        reboot of a1 on lab: 28 checks passed")
     assert first.endswith("; no known cause of failure was found, and nothing was booted")
     assert rest[-1].endswith(": blackstart verify --before reboot:a1 --twin --inventory lab.yaml")
-    assert any(line.startswith("down      for how long is not known") for line in rest)
+    assert any(line.startswith("downtime ") for line in rest)
 
 
 def test_a_go_says_that_a_twin_was_booted(home: Home) -> None:
@@ -154,10 +154,10 @@ def test_a_go_lists_the_services_that_changed_after_they_started(home: Home) -> 
     go, changed, *_ = home.verify("--before", "reboot:a1").stdout.splitlines()
     assert go.startswith("GO ")
     assert (
-        changed == "changed   running, but never started in their present form: nginx.service [a1]"
+        changed == "services  changed since they last started, so untested: nginx.service [a1]"
     )
     everything = home.verify("--before", "reboot:a1", "--all", "--json", "out.json").stdout
-    assert "nginx.service [a1]: /etc/nginx/nginx.conf\nchanged   not known for box\n" in everything
+    assert "nginx.service [a1]: /etc/nginx/nginx.conf\nservices  could not check for changed services on box\n" in everything
     assert json.loads(home.path.joinpath("out.json").read_text())["changed_services"] == {
         "a1": [{"unit": "nginx.service", "files": ["/etc/nginx/nginx.conf"]}],
         "box": None,
@@ -197,7 +197,7 @@ def test_no_go_names_the_guest_its_evidence_and_its_fix(home: Home) -> None:
     assert "fix: qm set 102 --onboot 1" in done.stdout
     elsewhere = home.verify("--before", "reboot:a2")
     assert (elsewhere.returncode, elsewhere.stdout[:2]) == (0, "GO")
-    assert "elsewhere 1 more that this act does not touch" in elsewhere.stdout
+    assert "unrelated 1 other finding with no effect on this operation" in elsewhere.stdout
 
 
 def test_json_says_the_same(home: Home) -> None:
@@ -222,11 +222,11 @@ def test_what_cannot_be_read_is_unproven_for_acts_that_touch_it(home: Home) -> N
 
 def test_what_is_new_since_last_time(home: Home) -> None:
     home.site()
-    assert "first time here" in home.verify().stdout
+    assert "first run" in home.verify().stdout
     home.site("not_onboot=frozenset({'box'})")
-    news = "new       since last time: guest_starts_with_its_node [box]"
+    news = "history   new findings since the last run: guest_starts_with_its_node [box]"
     assert news in home.verify().stdout
-    assert "new       nothing since last time" in home.verify().stdout
+    assert "history   no new findings since the last run" in home.verify().stdout
     assert (home.path / "reports/verify/history/lab.json").exists()
 
 
@@ -264,12 +264,12 @@ def test_explain_shows_one_finding_whole(home: Home) -> None:
     home.verify()
     done = home.run("explain", "--inventory", "lab.yaml", "1")
     assert done.returncode == 0
-    for word in ("FAIL", "claim", "problem", "evidence", "fix", "incident", "breaks"):
+    for word in ("FAIL", "check", "problem", "evidence", "fix", "incident", "impact"):
         assert any(line.startswith(word) for line in done.stdout.splitlines()), word
     missing = home.run("explain", "--inventory", "lab.yaml", "99")
     assert (missing.returncode, missing.stderr) == (
         2,
-        "blackstart: there is no finding 99; the last run has 1 to 40\n",
+        "blackstart: there is no finding 99; the latest verify of lab has 1 to 40\n",
     )
 
 
@@ -280,7 +280,7 @@ def test_a_check_that_breaks_has_seen_nothing(home: Home) -> None:
     )
     done = home.verify()
     assert done.returncode == 3
-    assert "own [lab]: the check broke: ZeroDivisionError" in done.stdout
+    assert "own [lab]: the check crashed: ZeroDivisionError" in done.stdout
 
 
 def test_a_run_that_broke_off_proves_nothing(home: Home) -> None:
@@ -290,7 +290,7 @@ def test_a_run_that_broke_off_proves_nothing(home: Home) -> None:
         '    """Own."""\n    pytest.exit(\'enough\', returncode=0)\n'
     )
     done = home.verify()
-    assert (done.returncode, "the checks said nothing" in done.stderr) == (3, True), done.stdout
+    assert (done.returncode, "pytest did not run all checks" in done.stderr) == (3, True), done.stdout
 
 
 def test_checks_that_were_left_out_prove_nothing(
@@ -375,8 +375,8 @@ def test_it_says_whose_checks_were_asked_and_what_is_a_copy() -> None:
     )
     own = shipped.model_copy(update={"check": "own", "own": "checks/test_own.py"})
     copied = shipped.model_copy(update={"own": "checks/test_old.py"})
-    assert _beside([shipped, own]) == "those of blackstart, and yours in checks/ (findings: 1)"
-    assert _beside([shipped, own, copied]).endswith("delete what is a copy (checks/test_old.py)")
+    assert _describe_own_checks([shipped, own]) == "ran the shipped checks and yours in checks/ (1 result)"
+    assert _describe_own_checks([shipped, own, copied]).endswith("can be deleted (checks/test_old.py)")
 
 
 def test_a_decision_on_an_owners_own_checks_alone_is_never_a_go(home: Home) -> None:
@@ -388,15 +388,15 @@ def test_a_decision_on_an_owners_own_checks_alone_is_never_a_go(home: Home) -> N
     home.site("not_onboot=frozenset({'box'})", json.dumps(document))  # which they do not look for
     done = home.verify("--json", "out.json", "--only-own")
     assert done.returncode == 3
-    assert done.stdout.startswith("UNPROVEN  any act on lab: 1 claims hold\n")
-    line = f"checks    those of {own} alone, and none of blackstart's own, so this is never a go"
+    assert done.stdout.startswith("UNPROVEN  any reboot or cold start on lab: 1 check passed\n")
+    line = f"checks    only your checks in {own} ran, so the result cannot be a GO"
     assert line in done.stdout.splitlines()
     assert "next      blackstart verify --inventory lab.yaml" in done.stdout.splitlines()
     told = json.loads(home.path.joinpath("out.json").read_text())
     assert (told["decision"], told["own_checks"]) == ("unproven", str(own))
     explained = home.run("explain", "--inventory", "lab.yaml", "1").stdout
     assert "own [lab]" in explained
-    assert "yours     checks/test_own.py" in explained.splitlines()
+    assert "file      checks/test_own.py" in explained.splitlines()
     assert not home.path.joinpath("reports/verify/lab.json").exists(), "the site's own decision"
 
 
@@ -405,7 +405,7 @@ def test_there_must_be_own_checks_to_ask_them_alone(home: Home) -> None:
     home.site()
     done = home.verify("--only-own")
     assert (done.returncode, done.stderr.count("\n")) == (2, 1)
-    assert "there is no checks/ of your own here" in done.stderr
+    assert "--only-own needs your own checks" in done.stderr
 
 
 def test_a_test_without_our_marker_counts_too(home: Home) -> None:
@@ -424,7 +424,7 @@ def test_a_file_that_cannot_be_read_is_named_with_the_reason(home: Home) -> None
     home.path.joinpath("checks/test_typo.py").write_text("def test_own(:\n")
     done = home.verify()
     assert done.returncode == 2
-    remedy = "correct it, or take it out of checks/\n"
+    remedy = "correct the file, or remove it from checks/\n"
     missing = "ModuleNotFoundError: No module named 'no_such_module'"
     assert done.stderr == (
         f"blackstart: checks/test_own.py:2: {missing}; {remedy}"
@@ -455,12 +455,12 @@ def test_an_installed_package_has_its_checks_with_it(home: Home, tmp_path: Path)
     empty.mkdir()
     done = Home(empty, installed.parent).run_apart("verify", "--inventory", "../site.yaml")
     assert done.returncode == 0, done.stdout + done.stderr
-    assert done.stdout.startswith("GO        any act on lab: 28 claims hold")
+    assert done.stdout.startswith("GO        any reboot or cold start on lab: 28 checks passed")
     assert "\nchecks " not in done.stdout
 
 
 def test_without_checks_it_says_where_to_run(tmp_path: Path) -> None:
-    with pytest.raises(UsageError, match="there is no checks/ here"):
+    with pytest.raises(UsageError, match="no checks/ directory was found"):
         checks_directory((tmp_path / "checks", tmp_path / "elsewhere"))
 
 
@@ -471,7 +471,7 @@ from blackstart.model.verdict import Verdict
 
 @pytest.fixture(scope="session")
 def site(inventory):
-    raise UsageError("env:NO_SUCH is not set; export NO_SUCH before you start")
+    raise UsageError("env:NO_SUCH is not set; export the environment variable NO_SUCH")
 """
 
 
@@ -481,7 +481,7 @@ def test_a_mistake_that_keeps_every_check_from_beginning_is_told_once(home: Home
         conftest.write(REFERENCE)
     done = home.verify()
     assert done.returncode == 2
-    assert done.stderr == ("blackstart: env:NO_SUCH is not set; export NO_SUCH before you start\n")
+    assert done.stderr == ("blackstart: env:NO_SUCH is not set; export the environment variable NO_SUCH\n")
 
 
 def test_a_mistake_is_told_once_whatever_the_length_of_the_names() -> None:
@@ -489,7 +489,7 @@ def test_a_mistake_is_told_once_whatever_the_length_of_the_names() -> None:
     names = ["test_short", "test_somebody_can_log_in_when_a_mount_fails[store-local]"]
     heads = [f" ERROR at setup of {name} ".center(80, "_") for name in names]
     said = "\n".join(f"{head}\nwrong; do this\nand that" for head in heads)
-    assert _mistake(f"{said}\n=== short test summary info ===") == "wrong; do this\nand that"
+    assert _setup_errors(f"{said}\n=== short test summary info ===") == "wrong; do this\nand that"
 
 
 def test_json_for_a_program_is_all_there_is_on_standard_output(home: Home) -> None:
@@ -541,7 +541,7 @@ def test_what_forbids_only_a_cold_start_leads_to_a_reboot(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_votes.py").write_text(TOO_FEW_VOTES)
     done = home.verify()
-    assert done.stdout.startswith("NO-GO     any act on lab: 2 forbid a cold start"), done.stdout
+    assert done.stdout.startswith("NO-GO     any reboot or cold start on lab: 2 blockers (cold start only)"), done.stdout
     assert done.stdout.endswith("verify --inventory lab.yaml --before reboot:a1\n")
 
 

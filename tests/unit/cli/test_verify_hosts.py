@@ -54,13 +54,13 @@ def test_a_name_without_an_address_is_told(monkeypatch: pytest.MonkeyPatch) -> N
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("home.yaml",), "home.yaml is a file and not a host; write --inventory home.yaml"),
+        (("home.yaml",), "home.yaml looks like a file, not a host; to verify an inventory, use --inventory home.yaml"),
         (("inventory/home",), "write --inventory inventory/home"),
         (("nas", "--inventory", "home.yaml"), "give nas or --inventory home.yaml, not both"),
-        (("nas", "--engine", "dask://a:1"), "--engine reads the site of an inventory"),
-        (("--save", "home.yaml"), "--save belongs to hosts; name one"),
+        (("nas", "--engine", "dask://a:1"), "--engine needs --inventory FILE"),
+        (("--save", "home.yaml"), "--save needs a host argument"),
         (("nas:ssh",), "'nas:ssh' has no port after the colon"),
-        (("nas", "--save", "taken.yaml"), "taken.yaml is there already and is not overwritten"),
+        (("nas", "--save", "taken.yaml"), "taken.yaml already exists and will not be overwritten"),
     ],
 )
 def test_a_wrong_command_line_asks_nobody(
@@ -111,7 +111,7 @@ def test_what_only_others_show_is_unproven_with_the_command_that_shows_it(tmp_pa
     assert "pve1 runs Proxmox VE, and its guests are left out" in named.text
     assert "web is a container (lxc)" in unseen["container_starts_with_its_host"].problem
     hidden = named.unseen[0].model_copy(update={"because": only_root("pve1")})
-    first = next(named.told([hidden]))
+    first = next(named.adapt_findings([hidden]))
     assert first.because is not None
     assert first.because.fix.startswith(f"blackstart verify root@{ONE}:{home.ports[ONE]} ")
 

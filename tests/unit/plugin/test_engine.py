@@ -165,12 +165,12 @@ def test_workers_read_the_same_and_a_lost_one_hides_nothing(
     found = engine.look_on_workers(cluster.engine, inventory)
     other.send_signal(signal.SIGCONT)
     assert isinstance(found[FACTS], TimedOut)
-    assert "no worker has read it" in str(found[HOSTS]["store"].fstab.error)
+    assert "no Dask worker returned a result" in str(found[HOSTS]["store"].fstab.error)
 
 
 @pytest.mark.parametrize("given", ["dask://", "http://one:8786", "dask://one:8786/path", "one"])
 def test_what_names_no_scheduler_is_refused(given: str, site: tuple[sshd.Sshd, Inventory]) -> None:
-    with pytest.raises(UsageError, match=r"write dask://HOST:PORT"):
+    with pytest.raises(UsageError, match=r"use dask://HOST:PORT"):
         engine.look_on_workers(given, site[1])
 
 

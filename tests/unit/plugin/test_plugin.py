@@ -155,7 +155,7 @@ def test_what_is_not_declared_at_all_is_skipped_with_the_reason(pytester: pytest
     document["nodes"] = {"a1": {"address": "10.0.0.11"}}
     result = serving(pytester, "compose", json.dumps(document))
     result.assert_outcomes(skipped=1)
-    result.stdout.fnmatch_lines(["*declares nothing that serves compose*"])
+    result.stdout.fnmatch_lines(["*declares no Docker Compose project*"])
     assert result.ret == 3, "a run that drilled nothing proves nothing"
 
 
@@ -175,7 +175,7 @@ def test_every_rack(drill):
     )
     result = run(pytester, "test_loop.py", "--arm", "lab")
     assert result.ret == 3
-    result.stdout.fnmatch_lines(["*found no target: it broke nothing*"])
+    result.stdout.fnmatch_lines(["*injected no fault, so it proves nothing*"])
 
 
 def test_an_unknown_kind_of_service_is_2(pytester: pytest.Pytester) -> None:
@@ -241,7 +241,7 @@ def test_a_site_that_cannot_be_reached_is_3(pytester: pytest.Pytester) -> None:
         pytester, "--arm", "lab", "-k", "reboot and a1", lies="partitions={'a1': (0.0, 9e9)}"
     )
     assert result.ret == 3
-    result.stdout.fnmatch_lines(["UNPROVEN*nothing was touched"])
+    result.stdout.fnmatch_lines(["UNPROVEN*nothing was changed"])
 
 
 def test_a_reference_to_nothing_is_2(pytester: pytest.Pytester) -> None:
@@ -256,7 +256,7 @@ def test_a_reference_to_nothing_is_2(pytester: pytest.Pytester) -> None:
     )
     result = inner.run(pytester, "--inventory", "lab.yaml", "-k", "a1")
     assert result.ret == 2
-    result.stdout.fnmatch_lines(["*key; put the file there"])
+    result.stdout.fnmatch_lines(["*key; create the file, or correct the path"])
 
 
 def test_a_node_of_the_sites_own_name_consents_for_itself(pytester: pytest.Pytester) -> None:
@@ -362,7 +362,7 @@ def test_consent_to_an_own_fault_does_not_cover_ours_of_that_name(
         own_fault("cpu-load", breaks="on", active_if="is", undo="off", undone_if="was")
         result = run(pytester, *words, inventory=json.dumps(document))
     result.assert_outcomes(skipped=1)
-    result.stdout.fnmatch_lines(["*cpu-load is a fault of your own*"])
+    result.stdout.fnmatch_lines(["*cpu-load is your custom fault*"])
 
 
 def test_a_drill_that_takes_a_controller_is_left_out_where_there_is_none(
@@ -374,7 +374,7 @@ def test_a_drill_that_takes_a_controller_is_left_out_where_there_is_none(
     result = run(pytester, "--arm", "lab", "-rs", inventory=json.dumps(document))
     result.assert_outcomes(skipped=1, errors=1)
     result.stdout.fnmatch_lines(
-        ["*power-cut needs a management controller, and no node declares one (`out_of_band:`*"]
+        ["*power-cut needs a BMC or a power switch, and no node declares one (`out_of_band:`*"]
     )
 
 

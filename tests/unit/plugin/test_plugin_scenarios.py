@@ -50,7 +50,7 @@ BEHIND = {
         3,
         "*:7: the block of this drill.fault was never left; write: with*",
     ),
-    "no drill": ("def test_it(node): ...\n", 3, "*marked as a drill and broke nothing*"),
+    "no drill": ("def test_it(node): ...\n", 3, "*marked as a drill but does not use the `drill` fixture*"),
     "no targets": (
         """@pytest.mark.parametrize("name", [])
 def test_it(drill, name):
@@ -58,7 +58,7 @@ def test_it(drill, name):
         drill.recovers(guests_boot(name))
 """,
         3,
-        "got empty parameter set*, so nothing is proven; name a target*",
+        "got empty parameter set*, so nothing is proven; give the test a target*",
     ),
     "hidden": (
         """def test_it(drill):
@@ -71,7 +71,7 @@ def test_it(drill):
         drill.recovers(names_resolve())
 """,
         2,
-        "*:6: a second test_it below hides this one; rename one",
+        "*:6: test_it is defined again below, so this one never runs; rename one",
     ),
     "an unknown fault": (
         """def test_it(drill, node): ...

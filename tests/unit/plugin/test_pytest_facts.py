@@ -68,14 +68,14 @@ def test_one_that_fails_leaves_the_other() -> None:
 
 
 def test_a_site_that_could_not_be_looked_at_is_unproven() -> None:
-    with pytest.raises(Unproven, match="the site could not be looked at: no route"):
+    with pytest.raises(Unproven, match="the site could not be read: no route"):
         fixture("facts", {"facts": TimedOut("no route")})
 
 
 def test_a_site_that_nobody_asks_is_unproven_and_one_without_the_api_is_skipped() -> None:
     looks = looked(replace(simulated(), readiness=None))
     nothing = fixture("readiness", looks)
-    with pytest.raises(Unproven, match="the Proxmox VE API was not asked"):
+    with pytest.raises(Unproven, match="the Proxmox VE API was not queried"):
         fixture("proxmox", nothing, well.inventory())
     with pytest.raises(pytest.skip.Exception, match="declares no Proxmox VE"):
         fixture("proxmox", nothing, well.inventory().model_copy(update=WITHOUT_PROXMOX))

@@ -11,7 +11,7 @@ from rich.console import Console
 from blackstart.invocation import started_with
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.summary import summarise
-from blackstart.reports.drill.terminal import TerminalSummary, _next, show
+from blackstart.reports.drill.terminal import TerminalSummary, _next_step, show
 from tests.unit.reports import drill_directory as told
 from tests.unit.reports.drill_directory import Story, make
 
@@ -31,12 +31,12 @@ def line(found: list[str], label: str) -> str:
 def test_pass_is_ten_lines_with_the_decision_first(tmp_path: Path) -> None:
     found = shown(make(tmp_path, told.PASSED))
     assert len(found) == 10
-    assert found[0] == "PASS      test_node_reboot[pve1] on rack in 1m54s: all 26 judgements hold"
-    assert line(found, "bit") == "bit       yes: boot id 3f2a0c1e became 91ad77b0"
-    assert "3 of 3 that fell are back in budget, 4 stayed up" in line(found, "guests")
-    assert "maas ≤58s of 3m00s" in line(found, "guests")
+    assert found[0] == "PASS      test_node_reboot[pve1] on rack in 1m54s: 26 invariants passed"
+    assert line(found, "effect") == "effect    confirmed: boot id 3f2a0c1e became 91ad77b0"
+    assert "3 of 3 affected guests recovered in time, 4 stayed up" in line(found, "guests")
+    assert "maas ≤58s (budget 3m00s)" in line(found, "guests")
     assert "http web ≤80s" in line(found, "outages")
-    assert "guests-boot (3)" in line(found, "holds")
+    assert "guests-boot (3)" in line(found, "passed")
     assert "20260101-000000-test_node_reboot-pve1" in line(found, "evidence")
     assert found[-1] == "next      blackstart drill --all"
 
@@ -44,12 +44,12 @@ def test_pass_is_ten_lines_with_the_decision_first(tmp_path: Path) -> None:
 def test_fail_names_each_broken_promise_and_how_to_look(tmp_path: Path) -> None:
     found = shown(make(tmp_path, told.FAILED))
     assert found[0].startswith("FAIL ")
-    assert found[0].endswith("2 failed of 26 judgements")
+    assert found[0].endswith("2 failed of 26 invariants")
     failed = [text for text in found if text.startswith("fail ")]
     assert "guests-boot [k3s1]: stopped: pve1 has ended its start" in failed[0]
-    assert "k3s1 not back (budget 3m00s)" in line(found, "guests")
-    assert "1 undeclared: guests/k3s1/status: running -> stopped" in line(found, "changed")
-    assert "guests-boot" not in line(found, "holds")
+    assert "k3s1 did not recover (budget 3m00s)" in line(found, "guests")
+    assert "1 unexpected: guests/k3s1/status: running -> stopped" in line(found, "changes")
+    assert "guests-boot" not in line(found, "passed")
     assert line(found, "next").startswith("next      ssh 10.77.0.11 ")
 
 
@@ -60,43 +60,44 @@ def test_more_than_five_blockers_are_counted_not_listed(tmp_path: Path) -> None:
     found = shown(make(tmp_path, Story(extra=extra)))
     (failed,) = [text for text in found if text.startswith("fail ")]
     assert (failed.count("guests-boot ["), failed.count("stopped:")) == (5, 1)
-    assert line(found, "more") == "more      2 judgements did not pass: summary.json"
+    assert "          ... and 2 more invariants did not pass; see summary.json" in found
 
 
 def test_refusal_gives_the_reason_and_claims_no_measurement(tmp_path: Path) -> None:
     found = shown(make(tmp_path, told.REFUSED))
-    assert "refused, nothing was touched" in found[0]
+    assert "was refused, and nothing was changed" in found[0]
     assert line(found, "refused") == "refused   consent: pve1 has not opted in to reboot"
-    assert not [text for text in found if text.startswith(("guests", "outages", "changed"))]
+    assert not [text for text in found if text.startswith(("guests", "outages", "changes"))]
 
 
 def test_more_than_five_refusals_are_counted_not_listed(tmp_path: Path) -> None:
     refused = tuple(f"guard{number}: no" for number in range(7))
     found = shown(make(tmp_path, Story(refused=refused)))
     assert len([text for text in found if text.startswith("refused ")]) == 5
-    assert line(found, "more") == "more      2 guards refuse as well: summary.json"
+    assert "          ... and 2 more refusals; see summary.json" in found
 
 
 def test_plan_says_that_nothing_was_touched(tmp_path: Path) -> None:
     found = shown(make(tmp_path, Story(plan_only=True)))
-    assert found[0].endswith("a plan only, nothing was touched")
-    assert line(found, "next") == "next      the same command without --plan"
+    assert found[0].endswith("nothing was changed")
+    assert line(found, "next").endswith("run the same command without --plan")
+    assert not [text for text in found if text.startswith("evidence")]
 
 
 def test_crash_shows_the_open_fault_and_its_rescue(tmp_path: Path) -> None:
     found = shown(make(tmp_path, told.CRASHED))
     assert found[0].startswith("UNPROVEN ")
     assert "it stops in phase inject" in found[0]
-    assert "not proven reverted" in line(found, "open")
-    assert line(found, "guests") == "guests    none was seen to fall, 7 not measured"
-    assert line(found, "outages") == "outages   no samples were saved"
-    assert "not looked at" in line(found, "changed")
+    assert "may still be active" in line(found, "open")
+    assert line(found, "guests") == "guests    no guest was seen to go down, 7 not measured"
+    assert line(found, "outages") == "outages   no probe samples were saved"
+    assert "not compared" in line(found, "changes")
     assert "journalctl" in line(found, "next")
 
 
 def test_fault_that_did_not_bite_says_so_twice(tmp_path: Path) -> None:
     found = shown(make(tmp_path, told.DID_NOT_BITE))
-    assert line(found, "bit") == "bit       not proven: pve1 runs on, boot id 3f2a0c1e"
+    assert line(found, "effect") == "effect    not confirmed: pve1 runs on, boot id 3f2a0c1e"
     assert "fault-bit [pve1]" in line(found, "unproven")
     assert "test_node_reboot.py::test_node_reboot[pve1]" in line(found, "next")
 
@@ -134,14 +135,14 @@ def test_terminal_that_knows_no_unicode_gets_ascii(tmp_path: Path) -> None:
     directory = make(tmp_path, told.PASSED)
     show(Console(file=file), summarise(directory), directory)
     file.flush()
-    assert b"maas <=58s of 3m00s" in raw.getvalue()
+    assert b"maas <=58s (budget 3m00s)" in raw.getvalue()
 
 
 def test_observer_says_when_there_is_no_summary(tmp_path: Path) -> None:
     console = Console(file=io.StringIO())
     TerminalSummary(console).drill_end(tmp_path)
     assert isinstance(console.file, io.StringIO)
-    assert console.file.getvalue().startswith("no summary: cannot read ")
+    assert console.file.getvalue().startswith("error     the result of the drill cannot be shown: ")
 
 
 def test_the_next_command_names_the_site_and_no_file_of_a_checkout(tmp_path: Path) -> None:
@@ -149,7 +150,7 @@ def test_the_next_command_names_the_site_and_no_file_of_a_checkout(tmp_path: Pat
         update={"verdict": Verdict.UNPROVEN, "test": "::test_node_reboot[pve1]"}
     )
     again = "blackstart drill -k 'test_node_reboot[pve1]'"
-    assert _next(lost) == again
+    assert _next_step(lost) == again
     home = lost.model_copy(update={"environment": {"kernel of a1": "6.12"}, "site": "home"})
     with started_with(inventory="home.yaml"):
-        assert _next(home) == f"{again} --inventory home.yaml --arm home"
+        assert _next_step(home) == f"{again} --inventory home.yaml --arm home"
