@@ -25,14 +25,11 @@ def given(*tools):
 
 
 MENTIONS = (
-    *("Show finding NUMBER", "First steps:", "# Written by", "Time for the blackstart drill"),
-    *(
-        "has planned them",
-        "plans it, and runs this",
-        "writes those whose address",
-        "put back later",
-    ),
-    *("evidence wrote", "explain has nothing", "host: blackstart verify root@HOST"),
+    *("Get started:", "# Written by", "Time for the blackstart drill", "Also write the findings"),
+    *("has written", "runs only as part of", "lists those with a known address"),
+    *("reverted later by", "reverted the fault later", "is still running", "evidence wrote"),
+    *("host instead: blackstart verify root@HOST", "host: blackstart verify root@HOST"),
+    *("to simulate outages of your site", "verify --before reboot:§, then reboot"),
 )
 """Texts that speak of a command, and do not send anyone to it from here."""
 

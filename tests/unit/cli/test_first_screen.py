@@ -95,7 +95,8 @@ def screen(
     told = Report(
         decision, findings, site, expected, new, own, tuple(down), "home.yaml", overdue=late
     )
-    show(Console(file=out, width=COLUMNS, highlight=False), told, everything=False)
+    terminal = Console(file=out, width=COLUMNS, force_terminal=True, color_system=None)
+    show(terminal, told, everything=False)
     return [
         line[at : at + COLUMNS]
         for line in out.getvalue().splitlines()

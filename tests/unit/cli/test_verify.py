@@ -123,6 +123,28 @@ def test_a_healthy_site_is_go(home: Home) -> None:
     assert any(line.startswith("downtime ") for line in rest)
 
 
+def test_allure_results_are_written_and_never_change_the_verdict(home: Home) -> None:
+    home.site()
+    assert home.verify("--alluredir", "results").returncode == 0
+    assert [*home.path.glob("results/*-result.json")]
+    done = home.verify("--alluredir", "lab.yaml/results")
+    assert (done.returncode, "cannot write the Allure results" in done.stderr) == (0, True)
+
+
+def test_explain_needs_no_inventory_after_a_verify_with_one(home: Home) -> None:
+    home.site()
+    home.verify()
+    explained = home.run("explain", "1").stdout.splitlines()
+    assert explained[-2:] == ["site      lab", "next      blackstart verify --inventory lab.yaml"]
+
+
+def test_in_a_source_checkout_the_shipped_checks_run(home: Home) -> None:
+    home.path.joinpath("blackstart").mkdir()
+    home.path.joinpath("blackstart/checks").symlink_to("../checks")
+    with chdir(home.path):
+        assert own_checks(checks_directory(CHECKS)) is None
+
+
 def test_a_go_says_that_a_twin_was_booted(home: Home) -> None:
     home.site()
     booted = Twins(lines=("a twin of a1 was booted",), booted=True)

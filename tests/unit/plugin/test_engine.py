@@ -121,7 +121,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[sshd.Sshd, 
 def test_a_scheduler_without_a_worker_for_the_site_says_how_to_start_one(
     cluster: Cluster, site: tuple[sshd.Sshd, Inventory]
 ) -> None:
-    with pytest.raises(UsageError, match=r"no worker for home; run there: dask worker tcp://"):
+    with pytest.raises(UsageError, match=r"no worker for the site home; start one there: dask worker tcp://"):
         engine.look_on_workers(cluster.engine, site[1])
 
 
@@ -178,7 +178,7 @@ def test_a_scheduler_that_is_away_proves_nothing(
     site: tuple[sshd.Sshd, Inventory], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(engine, "CONNECT_S", 1.0)
-    with pytest.raises(Unproven, match="does not answer"):
+    with pytest.raises(Unproven, match="does not respond"):
         engine.look_on_workers(f"dask://127.0.0.1:{sshd.free_port()}", site[1])
 
 
