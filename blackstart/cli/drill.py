@@ -143,8 +143,10 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
         monitoring.tell_declared(inventory, drills_in(pytest_args))
     _print_log_path(LOG, pytest_args)
     if (code, inventory.rack, extent) == (0, MAIN_RACK, None) and not pytest_args:
-        _print("next", f"{command_line('drill --each')}  # one drill for each kind of fault")
-        _print("", f"{command_line('discover --help')}  # describe your own site")
+        _print_labelled(
+            "next", f"{command_line('drill --each')}  # one drill for each kind of fault"
+        )
+        _print_labelled("", f"{command_line('discover --help')}  # describe your own site")
     sys.exit(code)
 
 
@@ -160,7 +162,7 @@ def _default_site_not_armed(site: str) -> Refusal:
     return Refusal([f"the default site {site} is not armed, so no drill ran. Choose one:{listed}"])
 
 
-def _print(label: str, text: str) -> None:
+def _print_labelled(label: str, text: str) -> None:
     print_line(Console(highlight=False), label, text, "bold")
 
 
@@ -232,7 +234,7 @@ def _print_log_path(log: Path, pytest_args: Sequence[str]) -> None:
     """Print where the log is, if this run wrote anything to it."""
     logged = not wants_pytest_output(pytest_args) and "--plan" not in pytest_args
     if logged and log.is_file() and log.stat().st_size:
-        _print("log", str(log))
+        _print_labelled("log", str(log))
 
 
 def choice(extent: Extent, pytest_args: Sequence[str]) -> list[str]:
@@ -293,4 +295,4 @@ def _write_simulated_report(drills: Path, since: float) -> None:
     except (BlackstartError, OSError) as error:
         echo(f"the report could not be written: {error}", err=True)
     else:
-        _print("report", str(page))
+        _print_labelled("report", str(page))

@@ -96,7 +96,7 @@ class Display:
     @pytest.hookimpl(wrapper=True)
     def pytest_collection(self) -> Generator[None, object, object]:
         """Show progress while the scenarios are imported."""
-        with self._showing("loading scenarios"):
+        with self._showing_status("loading scenarios"):
             return (yield)
 
     @pytest.hookimpl(tryfirst=True)
@@ -116,11 +116,11 @@ class Display:
         if self._started > 1:
             self.print("", "")
         self.print("plan" if self._config.getoption("plan") else "drill", item.name + position)
-        with self._showing("connecting to the site"):
+        with self._showing_status("connecting to the site"):
             return (yield)
 
     @contextmanager
-    def _showing(self, text: str) -> Iterator[None]:
+    def _showing_status(self, text: str) -> Iterator[None]:
         if self._status is None:
             yield
             return

@@ -57,7 +57,7 @@ def look_on_workers(engine: str, inventory: Inventory) -> Mapping[str, Any]:
 
 
 def census_on_workers(engine: str, inventory: Inventory) -> Census:
-    """Have a worker take the site's census. Raises as ``look_on_workers``."""
+    """Take the census of the site on a worker. Raises as ``look_on_workers``."""
     with _connect_scheduler(engine, inventory) as (client, label, _):
         asked = client.submit(_take_census, inventory, resources={label: 1}, pure=False)
         answer = _await_task(asked, time.monotonic() + WHOLE_S)

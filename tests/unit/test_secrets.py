@@ -69,7 +69,9 @@ class TestRefusals:
 
     def test_unset(self, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv("WORD", raising=False)
-        assert self.refused("env:WORD") == "env:WORD is not set; export the environment variable WORD"
+        assert (
+            self.refused("env:WORD") == "env:WORD is not set; export the environment variable WORD"
+        )
 
     @pytest.mark.parametrize("content", ["", "\n", "  \n"])
     def test_empty(self, content: str, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:

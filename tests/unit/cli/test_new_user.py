@@ -95,7 +95,9 @@ def test_from_an_empty_folder_to_a_drill_by_what_is_printed(
         done = person.type(person.next(done))
         assert (done.code, "2 reached" in done.stdout) == (0, True), done
         done = person.type(person.next(done))
-        assert done.stdout.startswith("UNPROVEN  any reboot or cold start"), "no controller, so no cold start"
+        assert done.stdout.startswith("UNPROVEN  any reboot or cold start"), (
+            "no controller, so no cold start"
+        )
         done = person.type(person.next(done))
         assert done.stdout.startswith("GO        reboot of nuc1 on lab"), done
         plan = person.next(done)

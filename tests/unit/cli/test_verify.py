@@ -19,7 +19,13 @@ import pytest
 
 from blackstart.cli import progress
 from blackstart.cli.main import main
-from blackstart.cli.verify import CHECKS, _describe_own_checks, _setup_errors, checks_directory, own_checks
+from blackstart.cli.verify import (
+    CHECKS,
+    _describe_own_checks,
+    _setup_errors,
+    checks_directory,
+    own_checks,
+)
 from blackstart.cli.verify_twin import Twins
 from blackstart.errors import UsageError
 from blackstart.faults.reboot import reboot
@@ -175,11 +181,12 @@ def test_a_go_lists_the_services_that_changed_after_they_started(home: Home) -> 
         conftest.write(CHANGED)
     go, changed, *_ = home.verify("--before", "reboot:a1").stdout.splitlines()
     assert go.startswith("GO ")
-    assert (
-        changed == "services  changed since they last started, so untested: nginx.service [a1]"
-    )
+    assert changed == "services  changed since they last started, so untested: nginx.service [a1]"
     everything = home.verify("--before", "reboot:a1", "--all", "--json", "out.json").stdout
-    assert "nginx.service [a1]: /etc/nginx/nginx.conf\nservices  could not check for changed services on box\n" in everything
+    assert (
+        "nginx.service [a1]: /etc/nginx/nginx.conf\nservices  could not check for changed services on box\n"
+        in everything
+    )
     assert json.loads(home.path.joinpath("out.json").read_text())["changed_services"] == {
         "a1": [{"unit": "nginx.service", "files": ["/etc/nginx/nginx.conf"]}],
         "box": None,
@@ -312,7 +319,9 @@ def test_a_run_that_broke_off_proves_nothing(home: Home) -> None:
         '    """Own."""\n    pytest.exit(\'enough\', returncode=0)\n'
     )
     done = home.verify()
-    assert (done.returncode, "pytest did not run all checks" in done.stderr) == (3, True), done.stdout
+    assert (done.returncode, "pytest did not run all checks" in done.stderr) == (3, True), (
+        done.stdout
+    )
 
 
 def test_checks_that_were_left_out_prove_nothing(
@@ -397,8 +406,13 @@ def test_it_says_whose_checks_were_asked_and_what_is_a_copy() -> None:
     )
     own = shipped.model_copy(update={"check": "own", "own": "checks/test_own.py"})
     copied = shipped.model_copy(update={"own": "checks/test_old.py"})
-    assert _describe_own_checks([shipped, own]) == "ran the shipped checks and yours in checks/ (1 result)"
-    assert _describe_own_checks([shipped, own, copied]).endswith("can be deleted (checks/test_old.py)")
+    assert (
+        _describe_own_checks([shipped, own])
+        == "ran the shipped checks and yours in checks/ (1 result)"
+    )
+    assert _describe_own_checks([shipped, own, copied]).endswith(
+        "can be deleted (checks/test_old.py)"
+    )
 
 
 def test_a_decision_on_an_owners_own_checks_alone_is_never_a_go(home: Home) -> None:
@@ -503,7 +517,9 @@ def test_a_mistake_that_keeps_every_check_from_beginning_is_told_once(home: Home
         conftest.write(REFERENCE)
     done = home.verify()
     assert done.returncode == 2
-    assert done.stderr == ("blackstart: env:NO_SUCH is not set; export the environment variable NO_SUCH\n")
+    assert done.stderr == (
+        "blackstart: env:NO_SUCH is not set; export the environment variable NO_SUCH\n"
+    )
 
 
 def test_a_mistake_is_told_once_whatever_the_length_of_the_names() -> None:
@@ -563,7 +579,9 @@ def test_what_forbids_only_a_cold_start_leads_to_a_reboot(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_votes.py").write_text(TOO_FEW_VOTES)
     done = home.verify()
-    assert done.stdout.startswith("NO-GO     any reboot or cold start on lab: 2 blockers (cold start only)"), done.stdout
+    assert done.stdout.startswith(
+        "NO-GO     any reboot or cold start on lab: 2 blockers (cold start only)"
+    ), done.stdout
     assert done.stdout.endswith("verify --inventory lab.yaml --before reboot:a1\n")
 
 

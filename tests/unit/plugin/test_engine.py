@@ -121,7 +121,9 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[sshd.Sshd, 
 def test_a_scheduler_without_a_worker_for_the_site_says_how_to_start_one(
     cluster: Cluster, site: tuple[sshd.Sshd, Inventory]
 ) -> None:
-    with pytest.raises(UsageError, match=r"no worker for the site home; start one there: dask worker tcp://"):
+    with pytest.raises(
+        UsageError, match=r"no worker for the site home; start one there: dask worker tcp://"
+    ):
         engine.look_on_workers(cluster.engine, site[1])
 
 

@@ -50,7 +50,11 @@ BEHIND = {
         3,
         "*:7: the block of this drill.fault was never left; write: with*",
     ),
-    "no drill": ("def test_it(node): ...\n", 3, "*marked as a drill but does not use the `drill` fixture*"),
+    "no drill": (
+        "def test_it(node): ...\n",
+        3,
+        "*marked as a drill but does not use the `drill` fixture*",
+    ),
     "no targets": (
         """@pytest.mark.parametrize("name", [])
 def test_it(drill, name):
