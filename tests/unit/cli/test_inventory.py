@@ -50,7 +50,8 @@ def test_a_consent_that_has_ended_is_shown_apart(tmp_path: Path) -> None:
         "      reboot:\n        until: 2020-01-31\n      power-cut:\n        until: 2099-12-31\n"
     )
     path.write_text(RIGHT.read_text().replace("      reboot:\n        until: 2099-12-31\n", ended))
-    said = "; faults allowed on a1 (power-cut until 2099-12-31); consent expired for a1 (reboot on 2020-01-31)\n"
+    said = "; faults allowed on a1 (power-cut until 2099-12-31)"
+    said += "; consent expired for a1 (reboot on 2020-01-31)\n"
     assert check(str(path)).stdout.endswith(said)
     document = json.loads(check(str(path), "--json").stdout)
     assert document["may_break"]["a1"] == {"power-cut": "2099-12-31"}

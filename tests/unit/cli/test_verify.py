@@ -184,8 +184,8 @@ def test_a_go_lists_the_services_that_changed_after_they_started(home: Home) -> 
     assert changed == "services  changed since they last started, so untested: nginx.service [a1]"
     everything = home.verify("--before", "reboot:a1", "--all", "--json", "out.json").stdout
     assert (
-        "nginx.service [a1]: /etc/nginx/nginx.conf\nservices  could not check for changed services on box\n"
-        in everything
+        "nginx.service [a1]: /etc/nginx/nginx.conf\n"
+        "services  could not check for changed services on box\n" in everything
     )
     assert json.loads(home.path.joinpath("out.json").read_text())["changed_services"] == {
         "a1": [{"unit": "nginx.service", "files": ["/etc/nginx/nginx.conf"]}],

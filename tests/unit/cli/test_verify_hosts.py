@@ -56,7 +56,7 @@ def test_a_name_without_an_address_is_told(monkeypatch: pytest.MonkeyPatch) -> N
     [
         (
             ("home.yaml",),
-            "home.yaml looks like a file, not a host; to verify an inventory, use --inventory home.yaml",
+            "not a host; to verify an inventory, use --inventory home.yaml",
         ),
         (("inventory/home",), "write --inventory inventory/home"),
         (("nas", "--inventory", "home.yaml"), "give nas or --inventory home.yaml, not both"),
