@@ -1,4 +1,4 @@
-"""The disks of a rack's machines, made in its home from image and seed."""
+"""Create the disks of the rack's machines from the shared image and each machine's own files."""
 
 from __future__ import annotations
 
@@ -25,7 +25,9 @@ PLAIN_DIRECTORY = 0o755
 
 
 def home_name(topology: Topology) -> str:
-    """The name of a topology's home: its name and a hash of everything that defines it."""
+    """Return the name of a topology's directory: its name and a hash of everything that
+    defines it.
+    """
     digest = hashlib.sha256(f"{image.content_hash()}{topology!r}".encode())
     sources = [HERE / name for name in ("pki.py", "disks.py", "qemu_command.py")]
     for part in ("seed", "files", "standins"):
@@ -37,10 +39,10 @@ def home_name(topology: Topology) -> str:
 
 
 def prepare(home: Home, topology: Topology, base: Image, say: Say) -> None:
-    """Make secrets, seeds and disks; the earlier content of the home is lost.
+    """Create the secrets, seeds and disks of a rack, deleting what its directory held before.
 
-    Raises `RackError` when a disk cannot be made. An incomplete home has no saved state and is made
-    again.
+    Raises `RackError` if a disk cannot be created. An incomplete directory has no saved state, so
+    it is created again.
     """
     if home.directory.exists():
         shutil.rmtree(home.directory)
@@ -49,12 +51,14 @@ def prepare(home: Home, topology: Topology, base: Image, say: Say) -> None:
     pki.fill(home.secrets, topology)
     say("seeds and disks")
     with ThreadPoolExecutor(max_workers=len(topology.machines)) as pool:
-        done = [pool.submit(_machine, home, topology, m, base) for m in topology.machines]
+        done = [
+            pool.submit(_create_machine_disks, home, topology, m, base) for m in topology.machines
+        ]
         for future in done:
             future.result()
 
 
-def _machine(home: Home, topology: Topology, machine: Machine, base: Image) -> None:
+def _create_machine_disks(home: Home, topology: Topology, machine: Machine, base: Image) -> None:
     files = home.machine(machine.name)
     files.directory.mkdir()
     with TemporaryDirectory(dir=files.directory, prefix="seed-") as temporary:
@@ -109,6 +113,8 @@ def pack(tree: Path, archive: Path) -> None:
 
 
 def seed_hash(archive: Path) -> str:
-    """The value that the initramfs compares with its marker: the tar's SHA-256."""
+    """Return the shortened SHA-256 of a seed archive, by which the initramfs knows if it is
+    unpacked.
+    """
     with archive.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()[:16]

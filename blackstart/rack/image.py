@@ -50,9 +50,9 @@ WORDS = {PROGRAM: ' -L "$tree/usr/share/qemu" -L "$tree/usr/share/seabios"', IPM
 
 
 def unpack(directory: Path, extract: Callable[[Path, str], None]) -> None:
-    """Make a directory with both and all that they need; ``extract`` unpacks Debian packages.
+    """Unpack QEMU, the IPMI emulator and their libraries into a directory, and write launchers.
 
-    Raises what ``extract`` raises.
+    ``extract`` unpacks Debian packages, and its exceptions pass through.
     """
     extract(directory, ",".join(PACKAGES))
     shared = directory / "usr/share"
@@ -95,33 +95,33 @@ class Image:
 
     @property
     def initramfs(self) -> Path:
-        """Initramfs that lays the seed."""
+        """The initramfs, which unpacks a machine's own files over the image."""
         return self.directory / "initrd"
 
     @property
     def qemu(self) -> Path:
-        """The program that runs the image's machines."""
+        """The launcher of the QEMU that runs the machines."""
         return self.directory / "emulator" / PROGRAM
 
     @property
     def ipmi(self) -> Path:
-        """The program that speaks IPMI for a machine."""
+        """The launcher of the program that emulates a machine's IPMI controller."""
         return self.directory / "emulator" / IPMI
 
     @property
     def build(self) -> str:
-        """Names this very build: disks that lie over another one would be damaged."""
+        """The unique id of this build; overlay disks of another build would be corrupt on it."""
         return (self.directory / "build").read_text("utf-8")
 
 
 def packages(listing: Path = HERE / "packages.txt") -> list[str]:
-    """The Debian packages of the image, sorted; ``#`` starts a comment."""
+    """Read the sorted names of the image's Debian packages; ``#`` starts a comment."""
     lines = (line.split("#")[0].strip() for line in listing.read_text("utf-8").splitlines())
     return sorted({line for line in lines if line})
 
 
 def content_hash(more: Sequence[str] = ()) -> str:
-    """Hash of all that makes the image what it is: packages, recipe, this module."""
+    """Hash everything that determines the image: its packages, its recipe and this module."""
     digest = hashlib.sha256("\n".join([SUITE, *packages(), *more]).encode())
     sources = [Path(__file__), Path(__file__)]
     for path in [*sources, *sorted(p for p in RECIPE.rglob("*") if p.is_file())]:
@@ -130,7 +130,9 @@ def content_hash(more: Sequence[str] = ()) -> str:
 
 
 def mirror() -> list[str]:
-    """The Debian mirror that the host's own apt uses; none where mmdebstrap(1) has to know one."""
+    """Return the Debian mirror that this computer's apt uses, or nothing for
+    mmdebstrap's default.
+    """
     if shutil.which("apt-get") is None:
         return []
     listing = run(
@@ -152,7 +154,7 @@ def mirror() -> list[str]:
 
 @contextmanager
 def exclusive(images: Path) -> Iterator[None]:
-    """One build at a time; also tells leftovers of a killed build from a running one."""
+    """Hold the build lock, so that only one image is built and leftovers can be deleted safely."""
     images.mkdir(parents=True, exist_ok=True)
     with (images / "lock").open("w") as lock:
         try:
@@ -165,16 +167,15 @@ def exclusive(images: Path) -> Iterator[None]:
 
 
 def is_built(cache: Path, more: Sequence[str] = ()) -> bool:
-    """Whether the cache has the image for today's recipe."""
+    """Return whether the image for the current recipe is in the cache."""
     return (cache / "images" / content_hash(more)).exists()
 
 
 def ensure(cache: Path, say: Say, more: Sequence[str] = ()) -> Image:
-    """The image for today's recipe, built when the cache does not have it.
+    """Return the image for the current recipe, building it if it is not cached.
 
-    ``more``: the packages that only this topology needs.
-
-    Raises `RackError` when the build fails; the log's path is in the message.
+    ``more`` has the packages that only this topology needs. Raises `RackError` with the log's path
+    if the build fails.
     """
     images = cache / "images"
     image = Image(images / content_hash(more))
@@ -192,7 +193,7 @@ def ensure(cache: Path, say: Say, more: Sequence[str] = ()) -> Image:
 
 
 def discard(partial: Path) -> None:
-    """Remove an interrupted build; never through something mounted inside it."""
+    """Delete an interrupted build, but refuse while anything is mounted inside it."""
     mounts = Path("/proc/self/mountinfo").read_text("utf-8")
     if f" {partial}/" in mounts:
         raise RackError(
@@ -211,8 +212,8 @@ def _build(image: Image, log: Path, say: Say, more: Sequence[str]) -> None:
             say("setting it up" if "-hook" in line else line[3:].rstrip("."))
 
     def extract(directory: Path, packages: str) -> None:
-        words = _extraction(directory, packages)
-        stream(words, timeout=BUILD_TIMEOUT_S, log=log.with_name("emulator.log"), line=_unsaid)
+        words = _extract_command(directory, packages)
+        stream(words, timeout=BUILD_TIMEOUT_S, log=log.with_name("emulator.log"), line=_ignore_line)
 
     # Downloading the one leaves a processor to the other.
     with ThreadPoolExecutor(max_workers=1) as beside:
@@ -253,12 +254,12 @@ def _build(image: Image, log: Path, say: Say, more: Sequence[str]) -> None:
     (image.directory / "build").write_text(str(uuid.uuid4()), "utf-8")
 
 
-def _unsaid(_line: str) -> None:
-    """The image's own lines are progress enough."""
+def _ignore_line(_line: str) -> None:
+    """Discard a line of output, because the image build shows enough progress."""
 
 
-def _extraction(directory: Path, packages: str) -> list[str | Path]:
-    """The words that unpack packages and all that they need, without installing any of it."""
+def _extract_command(directory: Path, packages: str) -> list[str | Path]:
+    """Return the command that unpacks packages and their dependencies without installing them."""
     return [
         "mmdebstrap",
         "--mode=root",

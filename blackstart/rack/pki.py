@@ -54,17 +54,17 @@ def fill(directory: Path, topology: Topology) -> None:
     user who is none), ``CONSUMER:TOKEN:SECRET``; ``omapi-key`` (base64); ``corosync-authkey``.
     """
     directory.mkdir(mode=0o700)
-    issuer = _authority(directory, topology)
+    issuer = _create_authority(directory, topology)
     machines = [(machine.name, str(machine.address)) for machine in topology.machines]
     guests = [(guest.name, str(guest.address)) for guest in topology.guests]
     controllers = [(f"{m.name}-bmc", str(m.bmc_address)) for m in topology.machines]
     for name, address in [*machines, *guests, *controllers]:
-        _certificate(directory, issuer, name, topology.domain, address)
+        _issue_certificate(directory, issuer, name, topology.domain, address)
     known = []
     for name, address in [*machines, *guests]:
-        public = _ssh_key(directory / "ssh" / name / "ssh_host_ed25519_key", f"root@{name}")
+        public = _create_ssh_key(directory / "ssh" / name / "ssh_host_ed25519_key", f"root@{name}")
         known.append(f"{name},{name}.{topology.domain},{address} {public}")
-    _ssh_key(directory / "id_ed25519", f"blackstart@{topology.site}")
+    _create_ssh_key(directory / "id_ed25519", f"blackstart@{topology.site}")
     _write(directory / "known_hosts", "\n".join(known) + "\n", mode=0o644)
     _write(directory / "bmc-password", random.token_urlsafe(IPMI_PASSWORD_BYTES))
     token = str(uuid.uuid4())
@@ -84,7 +84,7 @@ def _write(path: Path, content: str | bytes, mode: int = 0o600) -> None:
     path.write_bytes(content.encode() if isinstance(content, str) else content)
 
 
-def _ssh_key(path: Path, comment: str) -> str:
+def _create_ssh_key(path: Path, comment: str) -> str:
     """Write an ed25519 key pair; returns the public key without its comment."""
     key = ed25519.Ed25519PrivateKey.generate()
     private = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
@@ -94,7 +94,7 @@ def _ssh_key(path: Path, comment: str) -> str:
     return public
 
 
-def _authority(directory: Path, topology: Topology) -> _Issuer:
+def _create_authority(directory: Path, topology: Topology) -> _Issuer:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"blackstart {topology.site} CA")])
     usage = x509.KeyUsage(
@@ -109,16 +109,18 @@ def _authority(directory: Path, topology: Topology) -> _Issuer:
         decipher_only=False,
     )
     certificate = (
-        _builder(name, name, key.public_key())
+        _certificate_builder(name, name, key.public_key())
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(usage, critical=True)
         .sign(key, hashes.SHA256())
     )
-    _store(directory, "ca", certificate, key)
+    _write_key_pair(directory, "ca", certificate, key)
     return _Issuer(certificate, key)
 
 
-def _certificate(directory: Path, issuer: _Issuer, name: str, domain: str, address: str) -> None:
+def _issue_certificate(
+    directory: Path, issuer: _Issuer, name: str, domain: str, address: str
+) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"{name}.{domain}")])
     names = x509.SubjectAlternativeName(
@@ -130,17 +132,17 @@ def _certificate(directory: Path, issuer: _Issuer, name: str, domain: str, addre
     )
     authority = x509.AuthorityKeyIdentifier.from_issuer_public_key(issuer.key.public_key())
     certificate = (
-        _builder(subject, issuer.certificate.subject, key.public_key())
+        _certificate_builder(subject, issuer.certificate.subject, key.public_key())
         .add_extension(names, critical=False)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
         .add_extension(authority, critical=False)
         .sign(issuer.key, hashes.SHA256())
     )
-    _store(directory, name, certificate, key)
+    _write_key_pair(directory, name, certificate, key)
 
 
-def _builder(
+def _certificate_builder(
     subject: x509.Name, issuer: x509.Name, public: ec.EllipticCurvePublicKey
 ) -> x509.CertificateBuilder:
     now = datetime.now(UTC)
@@ -156,7 +158,7 @@ def _builder(
     )
 
 
-def _store(
+def _write_key_pair(
     directory: Path, name: str, certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey
 ) -> None:
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())

@@ -13,12 +13,14 @@ from blackstart.rack.topology import Machine
 # MiB of translated code of the emulator; part of the rack's 6 GiB.
 TRANSLATION_CACHE_MIB = {"hypervisor": 256, "libvirt": 256, "nas": 128}
 TICKING = "nohz=off highres=off"
-"""For the kernel of an emulated processor: a periodic timer. One that is set anew for each event
-stops for ever when the emulator loses an interrupt (10.0, once in dozens of boots)."""
+"""Kernel arguments for a periodic timer under emulation. A one-shot timer stops forever when QEMU
+10.0 loses an interrupt, which happens once in dozens of boots.
+"""
 ALONE = "maxcpus=1 noreplace-smp"
-"""For the same kernel: it finds its PCI devices with one processor, and the initramfs switches the
-others on. QEMU 10.0 ends, or loses an access to a device, when one processor uses a device while
-another changes what is at which address (docs/pitfalls.md)."""
+"""Kernel arguments that boot an emulated machine on one CPU; the initramfs starts the others. QEMU
+10.0 crashes or loses a device access when one CPU uses a device while another changes the PCI
+address map (docs/pitfalls.md).
+"""
 # QEMU's emulation of CMPXCHG16B leaves a stale condition code (7.2 and 10.0; RFLAGS gets pointer
 # bits: random kernel oopses, because SLUB uses it). A model without AVX, because glibc would use
 # that, and its emulation is slow.
@@ -37,10 +39,10 @@ class Boot:
 
 
 def kernel_arguments(seed_hash: str) -> str:
-    """The kernel's command line.
+    """Return the kernel command line of a machine.
 
-    Without features that only cost time on an emulated processor: mitigations, auditing, security
-    modules (Docker would load AppArmor profiles), systemd's seccomp filters.
+    It disables features that only cost time under emulation: mitigations, auditing, security
+    modules (Docker would load AppArmor profiles) and systemd's seccomp filters.
     """
     return (
         "root=/dev/vda rw console=ttyS0 quiet loglevel=4 mitigations=off nowatchdog audit=0 "
@@ -50,10 +52,10 @@ def kernel_arguments(seed_hash: str) -> str:
 
 
 def command_line(machine: Machine, boot: Boot) -> list[str]:
-    """QEMU's arguments for a machine; disks in the fixed order root, base, data, seed.
+    """Return QEMU's arguments for a machine, with its disks in the order root, base, data, seed.
 
-    ``no-flush``: a guest's flush reaches the host's page cache and not its disk. That survives the
-    power cut of a drill (the end of QEMU), though not one of the host.
+    With ``no-flush`` a guest's flush reaches only the host's page cache. That survives a drill's
+    power cut, which kills QEMU, but not a power cut of the host.
     """
     files = boot.home.machine(machine.name)
     words = [
@@ -62,7 +64,7 @@ def command_line(machine: Machine, boot: Boot) -> list[str]:
         f"{machine.name},process=blackstart-{machine.name}",
         "-machine",
         "q35,usb=off,smbus=off,sata=off,vmport=off",
-        *_accelerator(machine, boot),
+        *_accelerator_arguments(machine, boot),
         "-m",
         f"{machine.memory_mib}M",
         "-smp",
@@ -94,17 +96,17 @@ def command_line(machine: Machine, boot: Boot) -> list[str]:
         "-device",
         f"virtio-net-pci,netdev=lan,mac={machine.mac},addr={NIC_SLOT},romfile=",
     ]
-    return [*words, *_disks(files, boot.image)]
+    return [*words, *_disk_arguments(files, boot.image)]
 
 
-def _accelerator(machine: Machine, boot: Boot) -> list[str]:
+def _accelerator_arguments(machine: Machine, boot: Boot) -> list[str]:
     if boot.kvm:
         return ["-accel", "kvm", "-cpu", "host"]
     size = TRANSLATION_CACHE_MIB[machine.role]
     return [word.replace("multi", f"multi,tb-size={size}") for word in EMULATED]
 
 
-def _disks(files: MachineFiles, image: Image) -> list[str]:
+def _disk_arguments(files: MachineFiles, image: Image) -> list[str]:
     words: list[str] = []
     disks: list[tuple[str, str, Path, bool]] = [
         ("root", "qcow2", files.root_disk, False),
@@ -127,5 +129,5 @@ def _disks(files: MachineFiles, image: Image) -> list[str]:
 
 
 def qmp_socket(name: str) -> Path:
-    """QEMU's control socket of a machine."""
+    """Return the path of a machine's QMP control socket."""
     return RUNTIME / f"{name}.qmp"

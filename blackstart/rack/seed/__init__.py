@@ -1,4 +1,6 @@
-"""Makes each machine individual: files over the image, and its data disk."""
+"""Generate each machine's seed: the files that are laid over the shared image, and its
+data disk.
+"""
 
 from __future__ import annotations
 

@@ -37,14 +37,14 @@ def compose(topology: Topology, secrets: Path, store: Path, now: datetime) -> No
         nodes = tuple(node.name for node in corosync.nodes(topology))
         for node in nodes:
             Tree(config, node, nodes).prepare()
-            _cluster_files(config, store / "etc-pve" / node / f"{now:%Y-%m-%d}")
+            _archive_etc_pve(config, store / "etc-pve" / node / f"{now:%Y-%m-%d}")
     for path in (store / "dump", store / "etc-pve"):
         for made in (path, *path.rglob("*")):
             made.chmod(made.stat().st_mode & ~PRIVATE)
 
 
 def archive(topology: Topology, guest: Guest, secrets: Path, dump: Path, now: datetime) -> None:
-    """An archive of the guest's disk and of its configuration, ``GUEST.conf``."""
+    """Write a backup archive with a guest's disk and its configuration, ``GUEST.conf``."""
     file = dump / f"vzdump-{guest.kind}-{guest.vmid}-{now:%Y_%m_%d-%H_%M_%S}.tar.zst"
     with tempfile.TemporaryDirectory(dir=dump) as scratch:
         disk, configuration = Path(scratch) / "disk", Path(scratch) / "GUEST.conf"
@@ -58,8 +58,8 @@ def archive(topology: Topology, guest: Guest, secrets: Path, dump: Path, now: da
         subprocess.run(words, check=True, timeout=TOOL_LIMIT_S, stdin=subprocess.DEVNULL)
 
 
-def _cluster_files(config: Path, directory: Path) -> None:
-    """``etc-pve.tar`` of the initial ``/etc/pve``, and its MANIFEST (sha256sum(1))."""
+def _archive_etc_pve(config: Path, directory: Path) -> None:
+    """Write ``etc-pve.tar`` of the initial ``/etc/pve``, and a MANIFEST with its checksums."""
     directory.mkdir(parents=True)
     with tarfile.open(directory / "etc-pve.tar", "w") as archive:
         archive.add(config, "etc/pve")

@@ -14,19 +14,19 @@ BRIDGES: dict[str, tuple[str, tuple[str, ...]]] = {
     "hypervisor": ("vmbr0", ()),
     "libvirt": ("br0", ("bridge_vlan_aware yes",)),
 }
-"""The bridge of machines with guests, by role, and lines of its own (interfaces(5))."""
+"""The name of the bridge and its extra lines in interfaces(5), for each role that has guests."""
 
 
 NAME_SERVERS = ("maas", "dns1", "dns2")
 
 
 def data_uuid(topology: Topology, machine: Machine) -> str:
-    """The file system UUID of the machine's data disk."""
+    """Return the file system UUID of a machine's data disk."""
     return str(uuid.uuid5(uuid.NAMESPACE_DNS, f"data.{machine.name}.{topology.site}"))
 
 
 def machine_id(topology: Topology, name: str) -> str:
-    """The machine-id(5) of a machine or guest: the same after every rebuild."""
+    """Return the machine-id(5) of a machine or guest, which is the same after every rebuild."""
     return uuid.uuid5(uuid.NAMESPACE_DNS, f"id.{name}.{topology.site}").hex
 
 
@@ -38,7 +38,7 @@ def write(path: Path, content: str, mode: int = 0o644) -> None:
 
 
 def enable(root: Path, unit: str, target: str = "multi-user.target") -> None:
-    """Enable a systemd unit that the image or the seed brings."""
+    """Enable a systemd unit of the image or the seed in a machine's root directory."""
     wants = root / "etc/systemd/system" / f"{target}.wants"
     wants.mkdir(parents=True, exist_ok=True)
     found = root / "etc/systemd/system" / unit
@@ -47,21 +47,23 @@ def enable(root: Path, unit: str, target: str = "multi-user.target") -> None:
 
 
 def hosts(topology: Topology) -> str:
-    """/etc/hosts: every node by its LAN address (a node on 127.* hangs pmxcfs)."""
+    """Return /etc/hosts with every node's LAN address; a node on 127.* would hang pmxcfs."""
     lines = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback"]
     lines += [f"{m.address} {m.name}.{topology.domain} {m.name}" for m in topology.machines]
     return "\n".join(lines) + "\n"
 
 
 def compose(topology: Topology, machine: Machine, secrets: Path, root: Path) -> None:
-    """Lay the base of one machine below ``root``."""
+    """Write the files that every machine needs below ``root``: host name, network,
+    fstab and ssh.
+    """
     etc = root / "etc"
     write(etc / "hostname", machine.name + "\n")
     write(etc / "machine-id", machine_id(topology, machine.name) + "\n", mode=0o444)
     write(etc / "hosts", hosts(topology))
     write(etc / "resolv.conf", resolver(topology))
-    write(etc / "network/interfaces", _interfaces(topology, machine))
-    write(etc / "fstab", _fstab(topology, machine))
+    write(etc / "network/interfaces", _interfaces_file(topology, machine))
+    write(etc / "fstab", _fstab_file(topology, machine))
     write(etc / "systemd/network/10-lan.link", _LINK.format(mac=machine.mac, name=NIC))
     write(etc / "systemd/system/emergency.service.d/rack.conf", _EMERGENCY)
     write(etc / "systemd/journald.conf.d/rack.conf", _JOURNAL)
@@ -85,13 +87,13 @@ def patience(root: Path) -> None:
 
 
 def resolver(topology: Topology) -> str:
-    """resolv.conf(5): the site's own name servers."""
+    """Return a resolv.conf(5) that names the site's own name servers."""
     servers = [g.address for g in topology.guests if g.role in NAME_SERVERS]
     lines = [f"search {topology.domain}", *(f"nameserver {address}" for address in servers)]
     return "\n".join([*lines, "options timeout:1 attempts:1"]) + "\n"
 
 
-def _interfaces(topology: Topology, machine: Machine) -> str:
+def _interfaces_file(topology: Topology, machine: Machine) -> str:
     address = f"{machine.address}/{topology.network.prefixlen}"
     lines = ["auto lo", "iface lo inet loopback", ""]
     if machine.role in BRIDGES:
@@ -120,7 +122,7 @@ def _interfaces(topology: Topology, machine: Machine) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _fstab(topology: Topology, machine: Machine) -> str:
+def _fstab_file(topology: Topology, machine: Machine) -> str:
     disk = f"UUID={data_uuid(topology, machine)}"
     lines = [f"{disk} {DATA_MOUNT[machine.role]} ext4 defaults 0 2"]
     if machine.role in BRIDGES:
@@ -131,7 +133,7 @@ def _fstab(topology: Topology, machine: Machine) -> str:
 
 
 def ssh(secrets: Path, name: str, root: Path) -> None:
-    """The ssh server's host key and root's authorized key, of a machine or guest."""
+    """Install the ssh host key and root's authorized key in a machine or guest."""
     etc = root / "etc/ssh"
     etc.mkdir(parents=True, exist_ok=True)
     for suffix, mode in (("", 0o600), (".pub", 0o644)):

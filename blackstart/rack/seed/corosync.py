@@ -13,22 +13,22 @@ TOKEN_MS = 5000
 
 
 def nodes(topology: Topology) -> tuple[Machine, ...]:
-    """The hypervisors, which are the cluster's nodes."""
+    """Return the hypervisors, which are the cluster's nodes."""
     return tuple(machine for machine in topology.machines if machine.role == "hypervisor")
 
 
 def witness(topology: Topology) -> Machine:
-    """The machine that runs the quorum device's daemon."""
+    """Return the machine that runs the quorum device's daemon."""
     return next(machine for machine in topology.machines if machine.role == "nas")
 
 
 def votes(topology: Topology) -> int:
-    """Votes when everything is up: one for each node, one for the quorum device."""
+    """Return the cluster's total votes: one for each node and one for the quorum device."""
     return len(nodes(topology)) + 1
 
 
 def configuration(topology: Topology) -> str:
-    """corosync.conf(5), laid out as the vendor's own tool writes it."""
+    """Return corosync.conf(5), laid out as Proxmox VE writes it."""
     members = "".join(
         f"  node {{\n    name: {node.name}\n    nodeid: {number}\n"
         f"    quorum_votes: 1\n    ring0_addr: {node.address}\n  }}\n"

@@ -1,4 +1,4 @@
-"""The cluster's shared configuration (/etc/pve): stores, jobs, guests."""
+"""Generate the cluster's shared configuration (/etc/pve): storages, backup jobs and guests."""
 
 from __future__ import annotations
 
@@ -45,12 +45,12 @@ vzdump: backup-nightly
 
 
 def guest_configuration(topology: Topology, guest: Guest) -> str:
-    """A guest's configuration file, keys as the vendor's tool orders them."""
-    keys = _qemu(topology, guest) if guest.kind == "qemu" else _lxc(guest)
+    """Return a guest's configuration file, with its keys in Proxmox VE's order."""
+    keys = _qemu_options(topology, guest) if guest.kind == "qemu" else _lxc_options(guest)
     return "".join(f"{key}: {value}\n" for key, value in sorted(keys.items()))
 
 
-def _startup(guest: Guest) -> dict[str, str]:
+def _startup_options(guest: Guest) -> dict[str, str]:
     delay = f",up={guest.up_delay_s}" if guest.up_delay_s else ""
     return {
         "onboot": "1",
@@ -60,11 +60,11 @@ def _startup(guest: Guest) -> dict[str, str]:
     }
 
 
-def _qemu(topology: Topology, guest: Guest) -> dict[str, str]:
+def _qemu_options(topology: Topology, guest: Guest) -> dict[str, str]:
     address = "dhcp"
     if guest.static:
         address = f"{guest.address}/{topology.network.prefixlen},gw={topology.controller}"
-    return _startup(guest) | {
+    return _startup_options(guest) | {
         "agent": "1",
         "bios": "ovmf",
         "boot": "order=scsi0",
@@ -83,8 +83,8 @@ def _qemu(topology: Topology, guest: Guest) -> dict[str, str]:
     }
 
 
-def _lxc(guest: Guest) -> dict[str, str]:
-    return _startup(guest) | {
+def _lxc_options(guest: Guest) -> dict[str, str]:
+    return _startup_options(guest) | {
         "arch": "amd64",
         "features": "nesting=1",
         "hostname": guest.name,

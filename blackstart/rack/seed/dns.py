@@ -30,13 +30,13 @@ options {{
 
 
 def reverse_zone(topology: Topology) -> str:
-    """Name of the zone of the network's pointers (a /24)."""
+    """Return the name of the reverse DNS zone of the rack's /24 network."""
     octets = str(topology.network.network_address).split(".")[:3]
     return ".".join(reversed(octets)) + ".in-addr.arpa"
 
 
 def addresses(topology: Topology) -> dict[str, IPv4Address]:
-    """Every name with an address of its own: machines, management controllers, guests."""
+    """Return the address of every machine, BMC and guest by its DNS name."""
     names = {machine.name: machine.address for machine in topology.machines}
     names |= {"gateway": topology.shared} if topology.shared is not None else {}
     names |= {f"{machine.name}-bmc": machine.bmc_address for machine in topology.machines}
@@ -44,17 +44,17 @@ def addresses(topology: Topology) -> dict[str, IPv4Address]:
 
 
 def aliases(topology: Topology) -> dict[str, str]:
-    """Names that stand for another one."""
+    """Return the site's DNS aliases with the guest name that each points to."""
     found = {guest.role: guest.name for guest in reversed(topology.guests)}
     return {alias: found[role] for alias, role in SERVICES.items() if role in found}
 
 
-def _server(topology: Topology, *roles: str) -> Guest:
+def _guest_with_role(topology: Topology, *roles: str) -> Guest:
     return next(guest for guest in topology.guests if guest.role in roles)
 
 
-def _head(topology: Topology) -> list[str]:
-    primary, secondary = _server(topology, *PRIMARIES), _server(topology, "dns2")
+def _zone_header(topology: Topology) -> list[str]:
+    primary, secondary = _guest_with_role(topology, *PRIMARIES), _guest_with_role(topology, "dns2")
     domain = topology.domain
     return [
         f"$TTL {TTL_S}",
@@ -65,16 +65,16 @@ def _head(topology: Topology) -> list[str]:
 
 
 def forward(topology: Topology) -> str:
-    """Zone file of the site's domain: every machine, management controller and guest."""
-    lines = _head(topology)
+    """Return the zone file of the site's domain, with every machine, BMC and guest."""
+    lines = _zone_header(topology)
     lines += [f"{name} IN A {address}" for name, address in addresses(topology).items()]
     lines += [f"{alias} IN CNAME {name}" for alias, name in aliases(topology).items()]
     return "\n".join(lines) + "\n"
 
 
 def reverse(topology: Topology) -> str:
-    """Zone file of the network's pointers."""
-    lines = _head(topology)
+    """Return the zone file with the PTR records of the site's network."""
+    lines = _zone_header(topology)
     lines += [
         f"{str(address).rsplit('.', 1)[1]} IN PTR {name}.{topology.domain}."
         for name, address in addresses(topology).items()
@@ -82,31 +82,31 @@ def reverse(topology: Topology) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _zone(name: str, lines: list[str]) -> str:
+def _zone_statement(name: str, lines: list[str]) -> str:
     body = "".join(f"    {line};\n" for line in lines)
     return f'\nzone "{name}" {{\n{body}}};\n'
 
 
 def compose_primary(topology: Topology, root: Path) -> None:
-    """Make a guest the primary; it notifies the secondary."""
-    secondary = _server(topology, "dns2").address
+    """Configure a guest as the primary name server, which notifies the secondary."""
+    secondary = _guest_with_role(topology, "dns2").address
     text = _OPTIONS.format(notify="explicit", transfer=secondary)
     zones = {topology.domain: forward(topology), reverse_zone(topology): reverse(topology)}
     for name, content in zones.items():
         base.write(root / "etc/bind/zones" / name, content)
-        text += _zone(
+        text += _zone_statement(
             name,
             ["type primary", f'file "/etc/bind/zones/{name}"', f"also-notify {{ {secondary}; }}"],
         )
-    _serve(root, text)
+    _install_bind(root, text)
 
 
 def compose_secondary(topology: Topology, root: Path) -> None:
-    """Make a guest the secondary; it keeps the zones on disk and answers alone."""
-    primary = _server(topology, *PRIMARIES).address
+    """Configure a guest as the secondary name server, which keeps the zones on its own disk."""
+    primary = _guest_with_role(topology, *PRIMARIES).address
     text = _OPTIONS.format(notify="no", transfer="none")
     for name in (topology.domain, reverse_zone(topology)):
-        text += _zone(
+        text += _zone_statement(
             name,
             [
                 "type secondary",
@@ -115,10 +115,10 @@ def compose_secondary(topology: Topology, root: Path) -> None:
                 "masterfile-format text",
             ],
         )
-    _serve(root, text)
+    _install_bind(root, text)
 
 
-def _serve(root: Path, configuration: str) -> None:
+def _install_bind(root: Path, configuration: str) -> None:
     base.write(root / "etc/bind/named.conf", configuration)
     base.write(root / "etc/default/named", 'OPTIONS="-u bind -4 -n 1"\n')
     # Instead of tmpfiles.d(5), which guests do not run.

@@ -30,7 +30,9 @@ def lay(tree: str, root: Path) -> None:
 
 
 def copy(source: Path, target: Path) -> None:
-    """Copy one file, its directories included; a program becomes executable."""
+    """Copy one file, creating its directories; a script that begins with ``#!`` becomes
+    executable.
+    """
     target.parent.mkdir(parents=True, exist_ok=True)
     shutil.copyfile(source, target)
     with target.open("rb") as content:

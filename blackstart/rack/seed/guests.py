@@ -66,19 +66,21 @@ def compose(topology: Topology, guest: Guest, secrets: Path, images: Path) -> No
 def fill(topology: Topology, guest: Guest, secrets: Path, disk: Path) -> None:
     """Write a new guest's files below ``disk``: the upper layer of its root."""
     (disk / "work").mkdir()
-    _root(topology, guest, secrets, disk / "upper")
+    _compose_root(topology, guest, secrets, disk / "upper")
     if guest.role == "docker":
-        _keep_plain(disk, "/var/lib/docker", "/var/lib/containerd")
+        _keep_outside_overlay(disk, "/var/lib/docker", "/var/lib/containerd")
 
 
-def _keep_plain(disk: Path, *paths: str) -> None:
-    """Paths on the disk's own file system: overlays cannot be stacked on an overlay."""
+def _keep_outside_overlay(disk: Path, *paths: str) -> None:
+    """Keep these paths outside the guest's overlay root, because Docker cannot stack an overlay on
+    it.
+    """
     for path in paths:
         (disk / "plain" / path.lstrip("/")).mkdir(parents=True)
     base.write(disk / "binds", "".join(f"{path}\n" for path in paths))
 
 
-def _root(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+def _compose_root(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
     root.mkdir(mode=0o755)
     for path in HIDDEN:
         files.replace_directory(root, path)
@@ -87,7 +89,7 @@ def _root(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
         files.replace_directory(root, wants)
         for unit in units:
             (root / wants / unit).symlink_to(f"../{unit}")
-    _identity(topology, guest, secrets, root)
+    _write_identity(topology, guest, secrets, root)
     files.lay("guest", root)
     files.lay("guest-static" if guest.static else "guest-dhcp", root)
     base.enable(root, "guest-network.service")
@@ -98,7 +100,7 @@ def _root(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
     _ROLES[guest.role](topology, guest, secrets, root)
 
 
-def _identity(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+def _write_identity(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
     base.write(root / "etc/hostname", guest.name + "\n")
     base.write(root / "etc/machine-id", base.machine_id(topology, guest.name) + "\n", mode=0o444)
     own = f"{guest.address} {guest.name}.{topology.domain} {guest.name}\n" if guest.static else ""
@@ -114,20 +116,20 @@ def _identity(topology: Topology, guest: Guest, secrets: Path, root: Path) -> No
     base.patience(root)
 
 
-def _maas(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+def _compose_maas(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
     maas.compose(topology, guest, secrets, root)
     dns.compose_primary(topology, root)
 
 
-def _dns2(topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
+def _compose_secondary_dns(topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
     dns.compose_secondary(topology, root)
 
 
-def _dns1(topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
+def _compose_primary_dns(topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
     dns.compose_primary(topology, root)
 
 
-def _router(topology: Topology, guest: Guest, _secrets: Path, root: Path) -> None:
+def _compose_router(topology: Topology, guest: Guest, _secrets: Path, root: Path) -> None:
     routers = [it.name for it in topology.guests if it.role == "router"]
     text = _VRRP.format(
         name=guest.name,
@@ -139,14 +141,14 @@ def _router(topology: Topology, guest: Guest, _secrets: Path, root: Path) -> Non
         base.enable(root, unit)
 
 
-def _docker(_topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
+def _compose_docker(_topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
     files.lay("docker", root)
     base.enable(root, "docker.socket", target="sockets.target")
     for unit in ("containerd.service", "docker.service", "web-redeploy.service"):
         base.enable(root, unit)
 
 
-def _k3s(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+def _compose_k3s(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
     files.lay("k3s", root)
     tls = root / K3S / "tls"
     tls.mkdir(parents=True)
@@ -177,17 +179,17 @@ def _k3s(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
     base.enable(root, "k3s.service")
 
 
-def _app(_topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
+def _compose_app(_topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
     files.lay("app", root)
     base.enable(root, "app.service")
 
 
 _ROLES: dict[str, Callable[[Topology, Guest, Path, Path], None]] = {
-    "maas": _maas,
-    "dns1": _dns1,
-    "dns2": _dns2,
-    "docker": _docker,
-    "k3s": _k3s,
-    "app": _app,
-    "router": _router,
+    "maas": _compose_maas,
+    "dns1": _compose_primary_dns,
+    "dns2": _compose_secondary_dns,
+    "docker": _compose_docker,
+    "k3s": _compose_k3s,
+    "app": _compose_app,
+    "router": _compose_router,
 }

@@ -1,4 +1,4 @@
-"""The role of a hypervisor: its cluster, its stores, its guests."""
+"""Generate the files of a hypervisor: its cluster membership, its storages and its guests."""
 
 from __future__ import annotations
 
@@ -27,16 +27,17 @@ OnCalendar=*-*-%02d %s
 [Install]
 WantedBy=timers.target
 """
-"""Once a month and next in weeks: a backup in the middle of a drill would be refused by a guard, or
-delay the end of a boot."""
+"""A timer unit that fires monthly, weeks from now. A backup during a drill would make a guard
+refuse, or delay the end of a boot.
+"""
 
 
 def compose(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> None:
-    """Add a hypervisor's role to its base, and its guests to its data disk."""
+    """Add the hypervisor's files to a machine's seed, and its guests to its data disk."""
     root = dest / "root"
     files.lay("hosting", root)
     files.lay("hypervisor", root)
-    _programs(root)
+    _install_standins(root)
     mount_stores(topology, root)
     corosync.compose(topology, secrets, root)
     datacenter.compose(topology, root)
@@ -65,7 +66,7 @@ def compose(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> 
 
 
 def mount_stores(topology: Topology, root: Path) -> None:
-    """Mount every store of the NAS below ``/mnt/nas``."""
+    """Add fstab entries that mount every export of the NAS below ``/mnt/nas``."""
     server = corosync.witness(topology).address
     with (root / "etc/fstab").open("a", encoding="utf-8") as fstab:
         for store in STORES:
@@ -73,7 +74,7 @@ def mount_stores(topology: Topology, root: Path) -> None:
             (root / "mnt/nas" / store).mkdir(parents=True)
 
 
-def _programs(root: Path) -> None:
+def _install_standins(root: Path) -> None:
     for shipped in shipping.programs():
         files.place(shipped, root)
     for unit in shipping.enabled_units():

@@ -44,7 +44,7 @@ _DOMAIN = """\
 
 
 def compose(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> None:
-    """Add a libvirt host's role to its base, and the disks of its own guests to its data disk."""
+    """Add a libvirt host's files to a machine's seed, and its local guests to its data disk."""
     root = dest / "root"
     files.lay("hosting", root)
     files.lay("libvirt", root)
@@ -66,7 +66,7 @@ def compose(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> 
 
 
 def definition(topology: Topology, guest: Guest) -> str:
-    """The domain as libvirt keeps it on disk (formatdomain)."""
+    """Return a guest's domain XML, as libvirt stores it."""
     images = {"local": Path(base.DATA_MOUNT["libvirt"]), "nas": Path(ON_NAS)}[guest.store]
     return _DOMAIN.format(
         name=guest.name,

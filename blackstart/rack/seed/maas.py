@@ -19,7 +19,7 @@ POOL = (200, 220)  # hosts of the network
 
 
 def settings(topology: Topology, secrets: Path) -> Settings:
-    """The stand-in's initial settings, besides the topology."""
+    """Return the initial settings of the MAAS stand-in: DHCP range, names and keys."""
 
     def secret(name: str) -> str:
         return (secrets / name).read_text("utf-8").strip()

@@ -24,7 +24,7 @@ UNUSED = (  # NFS before version 4, and Kerberos
 
 
 def compose(topology: Topology, _machine: Machine, secrets: Path, dest: Path) -> None:
-    """Add the NAS's role to its base, and the disks of guests that are on it."""
+    """Add the NAS's files to a machine's seed, with the disks of the guests that it stores."""
     root = dest / "root"
     options = "rw,sync,no_root_squash,no_subtree_check"
     exports = "".join(

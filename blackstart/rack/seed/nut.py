@@ -9,13 +9,13 @@ from blackstart.rack.seed import base, files
 from blackstart.rack.topology import UPS, Machine, Topology
 
 FINAL_DELAY_S = {"primary": 40, "secondary": 5}
-"""The NAS waits until its clients have unmounted its shares."""
+"""NUT's FINALDELAY for each role; the NAS waits until its clients have unmounted its shares."""
 # An emulated machine may pause for long, and its clock jumps when it wakes from a saved state.
 SERVER = "LISTEN 0.0.0.0 3493\nMAXAGE 1000000\n"
 
 
 def compose(topology: Topology, machine: Machine, secrets: Path, root: Path) -> None:
-    """Add NUT to a machine of a topology with a UPS."""
+    """Configure NUT on a machine, if the topology has a UPS."""
     if topology.ups is None:
         return
     primary = machine.name == topology.ups
@@ -38,10 +38,10 @@ def compose(topology: Topology, machine: Machine, secrets: Path, root: Path) -> 
     base.enable(root, "ups-running.service")
     base.enable(root, "ups-stopping.service", target="shutdown.target")
     if primary:
-        _server(topology, secrets, root)
+        _compose_primary(topology, secrets, root)
 
 
-def _server(topology: Topology, secrets: Path, root: Path) -> None:
+def _compose_primary(topology: Topology, secrets: Path, root: Path) -> None:
     etc = root / "etc/nut"
     files.lay("nut-primary", root)
     base.write(

@@ -24,7 +24,7 @@ TOOL_LIMIT_S = 120.0
 
 
 def disk_volume(guest: Guest) -> str:
-    """Volume id of the guest's root disk; libvirt names it after the guest."""
+    """Return the volume id of a guest's root disk; a libvirt guest's is named after the guest."""
     if guest.kind == "domain":
         return f"{STORE}:{guest.name}.raw"
     number = 1 if guest.efi else 0
@@ -32,17 +32,17 @@ def disk_volume(guest: Guest) -> str:
 
 
 def firmware_volume(guest: Guest) -> str:
-    """Volume id of the guest's EFI variables."""
+    """Return the volume id of a guest's EFI variables."""
     return f"{STORE}:{guest.vmid}/vm-{guest.vmid}-disk-0.raw"
 
 
 def cloudinit_volume(guest: Guest) -> str:
-    """Volume id of the guest's cloud-init drive."""
+    """Return the volume id of a guest's cloud-init drive."""
     return f"{STORE}:{guest.vmid}/vm-{guest.vmid}-cloudinit.qcow2"
 
 
 def path(images: Path, volume: str) -> Path:
-    """File of a volume below the store's ``images`` directory."""
+    """Return the file of a volume below a storage's ``images`` directory."""
     return images / volume.partition(":")[2]
 
 
@@ -54,8 +54,8 @@ def create(guest: Guest, content: Path, uuid: str, images: Path) -> None:
     """
     disk = path(images, disk_volume(guest))
     disk.parent.mkdir(parents=True, exist_ok=True)
-    _allot(disk, DISK_MIB[guest.role] * 1024 * 1024)
-    _tool(
+    _create_sparse_file(disk, DISK_MIB[guest.role] * 1024 * 1024)
+    _run_tool(
         "mkfs.ext4",
         "-q",
         "-F",
@@ -74,16 +74,16 @@ def create(guest: Guest, content: Path, uuid: str, images: Path) -> None:
         str(disk),
     )
     if guest.efi:
-        _allot(path(images, firmware_volume(guest)), EFI_BYTES)
+        _create_sparse_file(path(images, firmware_volume(guest)), EFI_BYTES)
         drive = path(images, cloudinit_volume(guest))
-        _tool("qemu-img", "create", "-q", "-f", "qcow2", str(drive), f"{CLOUDINIT_MIB}M")
+        _run_tool("qemu-img", "create", "-q", "-f", "qcow2", str(drive), f"{CLOUDINIT_MIB}M")
         drive.chmod(0o640)
 
 
-def _allot(file: Path, size: int) -> None:
+def _create_sparse_file(file: Path, size: int) -> None:
     file.touch(mode=0o640)
     os.truncate(file, size)
 
 
-def _tool(*words: str) -> None:
+def _run_tool(*words: str) -> None:
     subprocess.run(words, check=True, timeout=TOOL_LIMIT_S, stdin=subprocess.DEVNULL)

@@ -11,7 +11,7 @@ from .server import Accounts, Server
 
 
 def main(path: str) -> int:
-    """Serve for ever; 1, with the reason on stderr, when this server must not start."""
+    """Serve forever, or return 1 with the reason on stderr if this server must not start."""
     configuration = Configuration.read(Path(path))
     try:
         await_address(configuration)

@@ -30,14 +30,14 @@ ELECTION_S = 5.0
 
 
 class NotStarted(Exception):
-    """Why this server does not start, in k3s' own words."""
+    """Raised with k3s' own message when this server refuses to start."""
 
 
 class Configuration(NamedTuple):
-    """``members`` maps names to addresses, this server's own among them.
+    """The settings of one k3s stand-in server.
 
-    ``readers`` are the users that may list nodes; others see only what
-    ``system:public-info-viewer`` allows (``server.py``).
+    ``members`` maps names to addresses, including its own. ``readers`` are the users that may list
+    nodes; others see only what ``system:public-info-viewer`` allows.
     """
 
     name: str
@@ -82,12 +82,12 @@ class Configuration(NamedTuple):
 
     @property
     def peers(self) -> Mapping[str, str]:
-        """Every other member."""
+        """The addresses of the other members, by name."""
         return {name: address for name, address in self.members.items() if name != self.name}
 
 
 def holds(address: str) -> bool:
-    """Whether this machine has an address now."""
+    """Return whether this machine has an address now."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as own:
         try:
             own.bind((address, 0))
@@ -104,16 +104,16 @@ def await_address(configuration: Configuration) -> None:
     """
     until = time.monotonic() + ADDRESS_WAIT_S
     while not holds(configuration.address):
-        current = _towards([*configuration.peers.values(), configuration.address])
+        current = _local_address_towards([*configuration.peers.values(), configuration.address])
         if current is not None:
-            raise NotStarted(_refusal(configuration, current))
+            raise NotStarted(_not_a_member_message(configuration, current))
         if time.monotonic() >= until:
             raise NotStarted("no default routes found in /proc/net/route")
         time.sleep(ADDRESS_POLL_S)
 
 
-def _towards(addresses: list[str]) -> str | None:
-    """The local address for connections to one of these; nothing is sent."""
+def _local_address_towards(addresses: list[str]) -> str | None:
+    """Return the local address for connections to one of these; nothing is sent."""
     for address in addresses:
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
             try:
@@ -124,7 +124,7 @@ def _towards(addresses: list[str]) -> str | None:
     return None
 
 
-def _refusal(configuration: Configuration, current: str) -> str:
+def _not_a_member_message(configuration: Configuration, current: str) -> str:
     found = " ".join(
         f"{name}=https://{address}:{PEER_PORT}" for name, address in configuration.members.items()
     )

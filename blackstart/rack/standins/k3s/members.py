@@ -50,7 +50,7 @@ class Peer:
         self.answers = answers
 
     def view(self) -> View:
-        """The node as the API shows it."""
+        """Return the peer's node status as the API shows it."""
         ready = self._within_grace()
         lost = not ready and self._last is not None
         since = self._heard + self._grace_s if lost else self._ready_since
@@ -61,7 +61,7 @@ class Peer:
 
 
 class Members:
-    """This server and its peers."""
+    """Tracks which servers of the cluster answer, to derive quorum and node readiness."""
 
     def __init__(self, configuration: Configuration) -> None:
         self._configuration = configuration
@@ -76,46 +76,47 @@ class Members:
         """Check every peer from now on, each in its own thread, so that one that hangs does not
         affect the others."""
         for peer in self._peers:
-            threading.Thread(target=self._keep_looking, args=(peer,), daemon=True).start()
+            threading.Thread(target=self._poll_forever, args=(peer,), daemon=True).start()
 
     def quorate(self) -> bool:
-        """Whether a majority answers. A server without its own address has no quorum: its peers
-        accept nothing from an address that is not in its certificate."""
+        """Return whether a majority answers. A server without its own address has no quorum: its
+        peers accept nothing from an address that is not in its certificate.
+        """
         if not holds(self._configuration.address):
             return False
         there = 1 + sum(peer.answers for peer in self._peers)
         return there * 2 > len(self._configuration.members)
 
     def views(self) -> list[View]:
-        """Every node, in the order of the member list."""
+        """Return every node, in the order of the member list."""
         mine = self._configuration.name
         seen = {peer.name: peer.view() for peer in self._peers}
         seen[mine] = View(mine, self._configuration.address, True, time.time(), self._began)
         return [seen[name] for name in self._configuration.members]
 
-    def _keep_looking(self, peer: Peer) -> None:
+    def _poll_forever(self, peer: Peer) -> None:
         while True:
-            peer.note(self._answers(peer.address))
+            peer.note(self._peer_answers(peer.address))
             time.sleep(self._configuration.look_every_s)
 
-    def _answers(self, address: str) -> bool:
-        """One bounded check.
+    def _peer_answers(self, address: str) -> bool:
+        """Return whether a peer answers ``/ping`` in time.
 
-        Only the first bytes count, so that a slow sender cannot prolong it.
+        Only the first bytes count, so that a slow sender cannot prolong the check.
         """
         endpoint, limit_s = (address, self._configuration.port), self._configuration.election_s
         until = time.monotonic() + limit_s
         try:
             with socket.create_connection(endpoint, limit_s) as plain:
-                plain.settimeout(_left(until))
+                plain.settimeout(_seconds_until(until))
                 with self._trust.wrap_socket(plain, server_hostname=address) as secure:
                     secure.sendall(f"GET /ping HTTP/1.0\r\nHost: {address}\r\n\r\n".encode())
-                    secure.settimeout(_left(until))
+                    secure.settimeout(_seconds_until(until))
                     return secure.recv(64).partition(b" ")[2].startswith(b"200 ")
         except OSError:
             return False
 
 
-def _left(until: float) -> float:
+def _seconds_until(until: float) -> float:
     """Seconds until a monotonic time; never 0, which would mean a non-blocking socket."""
     return max(until - time.monotonic(), 0.1)

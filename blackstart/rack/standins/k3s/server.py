@@ -59,7 +59,9 @@ _SILENT = ("Unknown", "NodeStatusUnknown", "Kubelet stopped posting node status.
 
 
 def status(code: int, message: str, reason: str = "", **details: str) -> dict[str, Any]:
-    """A refusal. An error of the datastore has no ``reason`` and no ``details``."""
+    """Build a Kubernetes Status error. One from the datastore has no ``reason`` and no
+    ``details``.
+    """
     whole: dict[str, Any] = {
         "kind": "Status",
         "apiVersion": "v1",
@@ -75,15 +77,12 @@ def status(code: int, message: str, reason: str = "", **details: str) -> dict[st
 
 
 def unauthorized() -> dict[str, Any]:
-    """For a request without a known user."""
+    """Build the 401 Status for a request without a known user."""
     return status(401, "Unauthorized", "Unauthorized")
 
 
 def forbidden(user: str, path: str) -> dict[str, Any]:
-    """For a user without the right:
-
-    a resource of the core group is listed, other paths are read.
-    """
+    """Build the 403 Status for a user who may not list a resource or read a path."""
     prefix, _, resource = path.partition("/api/v1/")
     if not prefix and resource and "/" not in resource:
         words = (
@@ -95,7 +94,7 @@ def forbidden(user: str, path: str) -> dict[str, Any]:
 
 
 def health(*, quorate: bool) -> tuple[int, str]:
-    """Status and text of ``readyz``, which names its checks when one fails."""
+    """Return the HTTP status and text of ``readyz``, which lists its checks when one fails."""
     if quorate:
         return 200, "ok"
     lines = [
@@ -106,16 +105,16 @@ def health(*, quorate: bool) -> tuple[int, str]:
 
 
 def nodes(views: Iterable[View]) -> dict[str, Any]:
-    """The list of nodes. Its resource version is the time, as there is no datastore."""
+    """Return the list of nodes. Its resource version is the time, as there is no datastore."""
     return {
         "kind": "NodeList",
         "apiVersion": "v1",
         "metadata": {"resourceVersion": str(int(time.time()))},
-        "items": [_node(view) for view in views],
+        "items": [_node_object(view) for view in views],
     }
 
 
-def _node(view: View) -> dict[str, Any]:
+def _node_object(view: View) -> dict[str, Any]:
     roles = ("control-plane", "etcd", "master")
     labels = {f"node-role.kubernetes.io/{role}": "true" for role in roles}
     return {
@@ -147,7 +146,9 @@ def _node(view: View) -> dict[str, Any]:
 
 
 def _conditions(view: View) -> list[dict[str, str]]:
-    """etcd's condition for its member, and the kubelet's four, unknown once it is silent."""
+    """Return a node's conditions: etcd's, and the kubelet's four, which are unknown once it is
+    silent.
+    """
     voter = (
         "EtcdIsVoter",
         "True",
@@ -156,14 +157,17 @@ def _conditions(view: View) -> list[dict[str, str]]:
     )
     told = [voter]
     told += [item if view.ready else (item[0], *_SILENT) for item in _KUBELET]
-    times = {"lastHeartbeatTime": _stamp(view.heard), "lastTransitionTime": _stamp(view.since)}
+    times = {
+        "lastHeartbeatTime": _format_timestamp(view.heard),
+        "lastTransitionTime": _format_timestamp(view.since),
+    }
     return [
         {"type": kind, "status": value, **times, "reason": reason, "message": message}
         for kind, value, reason, message in told
     ]
 
 
-def _stamp(seconds: float) -> str:
+def _format_timestamp(seconds: float) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(seconds))
 
 
@@ -186,13 +190,15 @@ class Accounts:
 
     @classmethod
     def read(cls, configuration: Configuration) -> Accounts:
-        """From a static token file (``--token-auth-file``): ``TOKEN,USER,UID`` a line."""
+        """Load the accounts from a static token file with one ``TOKEN,USER,UID`` on each line."""
         lines = configuration.tokens.read_text("utf-8").splitlines()
         pairs = ((line.split(",")[0], line.split(",")[1]) for line in lines if line)
         return cls(dict(pairs), configuration.readers)
 
     def user(self, authorization: str | None) -> str | None:
-        """The user of the token in the header ``Authorization``; ``None`` for an unknown one."""
+        """Return the user of the token in the header ``Authorization``; ``None`` for an unknown
+        one.
+        """
         kind, _, given = (authorization or "").partition(" ")
         if kind.lower() != "bearer":
             return None
@@ -203,7 +209,7 @@ class Accounts:
         return found
 
     def may_list_nodes(self, user: str) -> bool:
-        """Whether a role lets the user list nodes, over the whole cluster."""
+        """Return whether a role lets the user list nodes, over the whole cluster."""
         return user in self._readers
 
 
@@ -215,7 +221,7 @@ WAITING = 64
 
 
 class Server(ThreadingHTTPServer):
-    """HTTPS with the handshake in the request's own thread, and bounded."""
+    """An HTTPS server that does each TLS handshake in the request's thread, with a timeout."""
 
     daemon_threads = True
     request_queue_size = WAITING
@@ -239,7 +245,7 @@ class Server(ThreadingHTTPServer):
 
 
 class Api(BaseHTTPRequestHandler):
-    """One connection."""
+    """Handles the API requests of one connection."""
 
     protocol_version = "HTTP/1.1"
     timeout = REQUEST_LIMIT_S
@@ -249,36 +255,36 @@ class Api(BaseHTTPRequestHandler):
         asked = urlsplit(self.path)
         server = cast(Server, self.server)
         if asked.path == "/ping":  # k3s' supervisor: needs no token
-            self._text(200, "pong")
+            self._send_text(200, "pong")
             return
         user = server.accounts.user(self.headers.get("Authorization"))
         if user is None:
-            self._json(unauthorized())
+            self._send_json(unauthorized())
         elif asked.path in PUBLIC:
-            self._public(asked.path.strip("/"))
+            self._send_public_endpoint(asked.path.strip("/"))
         elif asked.path == "/api/v1/nodes" and server.accounts.may_list_nodes(user):
-            self._nodes()
+            self._send_node_list()
         else:
-            self._json(forbidden(user, asked.path))
+            self._send_json(forbidden(user, asked.path))
 
-    def _public(self, endpoint: str) -> None:
+    def _send_public_endpoint(self, endpoint: str) -> None:
         if endpoint == "version":
-            self._json(VERSION)
+            self._send_json(VERSION)
             return
         quorate = cast(Server, self.server).members.quorate()
-        self._text(*health(quorate=quorate))
+        self._send_text(*health(quorate=quorate))
 
-    def _nodes(self) -> None:
+    def _send_node_list(self) -> None:
         members = cast(Server, self.server).members
         if not members.quorate():
-            self._json(status(500, LOST_QUORUM))
+            self._send_json(status(500, LOST_QUORUM))
             return
-        self._json(nodes(members.views()))
+        self._send_json(nodes(members.views()))
 
-    def _json(self, content: dict[str, Any]) -> None:
+    def _send_json(self, content: dict[str, Any]) -> None:
         self._send(content.get("code", 200), "application/json", json.dumps(content).encode())
 
-    def _text(self, status: int, content: str) -> None:
+    def _send_text(self, status: int, content: str) -> None:
         self._send(status, "text/plain; charset=utf-8", content.encode())
 
     def _send(self, status: int, kind: str, body: bytes) -> None:
@@ -289,4 +295,4 @@ class Api(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002
-        """Probes ask several times a second, so only errors are logged."""
+        """Log nothing, because probes send several requests a second."""

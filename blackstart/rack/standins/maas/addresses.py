@@ -23,7 +23,7 @@ class Stretch:
 
     @property
     def count(self) -> int:
-        """How many they are."""
+        """The number of addresses in the range."""
         return int(self.last) - int(self.first) + 1
 
     def __contains__(self, address: IPv4Address) -> bool:
@@ -31,7 +31,7 @@ class Stretch:
 
 
 def read_address(text: str) -> IPv4Address | None:
-    """An IPv4 address, ``None`` for an invalid text."""
+    """Parse an IPv4 address; return ``None`` for invalid text."""
     try:
         return IPv4Address(text)
     except AddressValueError:
@@ -39,18 +39,18 @@ def read_address(text: str) -> IPv4Address | None:
 
 
 def subnet_of(state: State, address: IPv4Address) -> Record | None:
-    """The subnet that an address belongs to."""
+    """Return the subnet that an address belongs to."""
     fitting = (each for each in state["subnets"] if address in IPv4Network(each["cidr"]))
     return next(fitting, None)
 
 
 def holder_of(state: State, ip: str) -> Record | None:
-    """The record of an address that is linked or reserved by a user."""
+    """Return the record of an address that is linked or reserved by a user."""
     return next(iter(select(state, "addresses", ip=ip)), None)
 
 
 def ranges_of(state: State, subnet: Record, kind: str) -> list[Stretch]:
-    """IP ranges of a subnet, ``dynamic`` or ``reserved``."""
+    """Return a subnet's IP ranges of one kind, ``dynamic`` or ``reserved``."""
     return [
         Stretch(IPv4Address(each["start_ip"]), IPv4Address(each["end_ip"]), frozenset({kind}))
         for each in select(state, "ipranges", subnet=subnet["id"], type=kind)
@@ -58,19 +58,19 @@ def ranges_of(state: State, subnet: Record, kind: str) -> list[Stretch]:
 
 
 def dynamic_range(state: State, subnet: Record, address: IPv4Address) -> Stretch | None:
-    """The dynamic range that an address is in."""
+    """Return the dynamic range that an address is in."""
     found = (each for each in ranges_of(state, subnet, "dynamic") if address in each)
     return next(found, None)
 
 
 def taken(state: State, subnet: Record) -> list[Stretch]:
-    """Everything that is not free, as in ``op=reserved_ip_ranges``: without reserved IPs.
+    """Return a subnet's used ranges as ``op=reserved_ip_ranges`` does, without reserved IPs.
 
-    Stretches that overlap are one with the purposes of both, and neighbours of one purpose
-    are one.
+    Overlapping ranges are merged with the purposes of both, and so are adjacent ranges of one
+    purpose.
     """
     whole: list[Stretch] = []
-    for each in sorted(_uses(state, subnet), key=lambda item: (item.first, -int(item.last))):
+    for each in sorted(_used_ranges(state, subnet), key=lambda item: (item.first, -int(item.last))):
         last = whole[-1] if whole else None
         if last is not None and each.first <= last.last:
             end = max(last.last, each.last)
@@ -82,27 +82,27 @@ def taken(state: State, subnet: Record) -> list[Stretch]:
     return whole
 
 
-def _uses(state: State, subnet: Record) -> Iterator[Stretch]:
+def _used_ranges(state: State, subnet: Record) -> Iterator[Stretch]:
     network = IPv4Network(subnet["cidr"])
     if subnet["gateway_ip"]:
-        yield _single(subnet["gateway_ip"], "gateway-ip")
+        yield _single_address_range(subnet["gateway_ip"], "gateway-ip")
     for server in subnet["dns_servers"]:
         if IPv4Address(server) in network:
-            yield _single(server, "dns-server")
+            yield _single_address_range(server, "dns-server")
     for held in select(state, "addresses", subnet=subnet["id"]):
         if held["ip"]:
-            yield _single(held["ip"], "assigned-ip")
+            yield _single_address_range(held["ip"], "assigned-ip")
     yield from ranges_of(state, subnet, "dynamic")
     yield from ranges_of(state, subnet, "reserved")
 
 
-def _single(text: str, purpose: str) -> Stretch:
+def _single_address_range(text: str, purpose: str) -> Stretch:
     address = IPv4Address(text)
     return Stretch(address, address, frozenset({purpose}))
 
 
 def add_address(state: State, now: float, **fields: object) -> Record:
-    """A new record of an address; what is not given is empty."""
+    """Add an address record to the state and return it; omitted fields are empty."""
     empty = {"ip": None, "subnet": None, "user": None, "interface": None}
     record: Record = {**empty, "created": now, "updated": now, **fields}
     record["id"] = take_id(state, "addresses")
@@ -111,6 +111,6 @@ def add_address(state: State, now: float, **fields: object) -> Record:
 
 
 def cards_of(state: State, held: Record) -> list[Record]:
-    """The interface behind an address, none for an address alone."""
+    """Return the interface that an address is linked to, as a list of at most one."""
     card = by_id(state, "interfaces", held["interface"])
     return [card] if card is not None else []

@@ -25,7 +25,7 @@ class Refusal(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """One key, ``CONSUMER:TOKEN:SECRET`` in parts, at one address."""
+    """A client for MAAS' API at one address, with the three parts of an API key."""
 
     address: str
     consumer: str
@@ -36,7 +36,9 @@ class Client:
 
     @classmethod
     def of_administrator(cls, layout: Layout, state: State) -> Client:
-        """With the key of the first administrator. Raises ``Refusal`` when there is none."""
+        """Create a client with the first administrator's key. Raises ``Refusal`` if
+        there is none.
+        """
         keys = [key for user in state["users"] if user["is_superuser"] for key in user["keys"]]
         if not keys:
             raise Refusal("no administrator has a key")
@@ -44,14 +46,14 @@ class Client:
         return cls(state["dhcp"]["server"], **keys[0], trust=trust)
 
     def call(self, method: str, path: str, form: dict[str, str] | None = None) -> Any:
-        """The JSON or text of an answer.
+        """Send a request, and return the response as JSON or text.
 
-        Raises ``Refusal`` for a status other than 2xx, ``OSError`` for no answer.
+        Raises ``Refusal`` for a status other than 2xx, ``OSError`` without a response.
         """
         server = http.client.HTTPSConnection(
             self.address, self.port, timeout=CALL_LIMIT_S, context=self.trust
         )
-        headers = {"Authorization": self._login()}
+        headers = {"Authorization": self._oauth_header()}
         body = urlencode(form) if form is not None else None
         if body is not None:
             headers["Content-Type"] = "application/x-www-form-urlencoded"
@@ -67,7 +69,7 @@ class Client:
             raise Refusal(f"{answer.status} {text}")
         return json.loads(text) if kind == "application/json" else text
 
-    def _login(self) -> str:
+    def _oauth_header(self) -> str:
         fields = {
             "oauth_version": "1.0",
             "oauth_signature_method": "PLAINTEXT",

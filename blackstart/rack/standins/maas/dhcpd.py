@@ -76,24 +76,24 @@ omapi-key omapi_key;
 
 
 def configuration(state: State) -> str:
-    """dhcpd.conf(5) of every subnet whose VLAN has DHCP, with a host for each fixed address."""
+    """Return dhcpd.conf(5) for every subnet with DHCP, with a host entry for each fixed address."""
     dhcp = state["dhcp"]
-    served = [subnet for subnet in state["subnets"] if _serves(state, subnet)]
+    served = [subnet for subnet in state["subnets"] if _has_dhcp(state, subnet)]
     text = _HEAD.format(lease=dhcp["lease_s"])
-    text += "".join(_network(state, subnet) for subnet in served)
+    text += "".join(_subnet_block(state, subnet) for subnet in served)
     text += "#\n# Hosts\n#\n"
-    text += "".join(_hosts(state, {subnet["id"] for subnet in served}))
+    text += "".join(_host_entries(state, {subnet["id"] for subnet in served}))
     return text + _OMAPI.format(
         port=dhcp["omapi_port"], algorithm=ALGORITHM, secret=dhcp["omapi_secret"]
     )
 
 
-def _serves(state: State, subnet: Record) -> bool:
+def _has_dhcp(state: State, subnet: Record) -> bool:
     vlan = by_id(state, "vlans", subnet["vlan"])
     return vlan is not None and vlan["dhcp_on"]
 
 
-def _network(state: State, subnet: Record) -> str:
+def _subnet_block(state: State, subnet: Record) -> str:
     network = IPv4Network(subnet["cidr"])
     domain = find(state, "domains", is_default=True)
     pools = "".join(
@@ -113,17 +113,20 @@ def _network(state: State, subnet: Record) -> str:
     )
 
 
-def _hosts(state: State, served: set[int]) -> Iterator[str]:
-    """One host for each MAC, named after it: links and users' reservations, then reserved IPs."""
+def _host_entries(state: State, served: set[int]) -> Iterator[str]:
+    """Yield a host entry for each MAC: links and users' reservations first, then reserved IPs."""
     told: set[str] = set()
-    for label, mac, address in (*_linked(state, served), *_reserved(state, served)):
+    for label, mac, address in (
+        *_linked_addresses(state, served),
+        *_reserved_addresses(state, served),
+    ):
         identifier = mac.replace(":", "-")
         if identifier not in told:
             told.add(identifier)
             yield _HOST.format(label=label, identifier=identifier, mac=mac, address=address)
 
 
-def _linked(state: State, served: set[int]) -> Iterator[tuple[str, str, str]]:
+def _linked_addresses(state: State, served: set[int]) -> Iterator[tuple[str, str, str]]:
     for held in state["addresses"]:
         card = by_id(state, "interfaces", held["interface"])
         if held["ip"] and held["subnet"] in served and card is not None:
@@ -132,7 +135,7 @@ def _linked(state: State, served: set[int]) -> Iterator[tuple[str, str, str]]:
             yield label, card["mac_address"], held["ip"]
 
 
-def _reserved(state: State, served: set[int]) -> Iterator[tuple[str, str, str]]:
+def _reserved_addresses(state: State, served: set[int]) -> Iterator[tuple[str, str, str]]:
     for held in state["reservedips"]:
         if held["subnet"] in served:
             yield "", held["mac_address"], held["ip"]

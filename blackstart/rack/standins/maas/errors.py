@@ -7,7 +7,7 @@ from http import HTTPStatus
 
 TEXT = "text/plain; charset=utf-8"
 BARE_TEXT = "text/plain"
-"""Of Django's own errors, such as that for a missing object."""
+"""The content type of Django's own errors, such as that for a missing object."""
 HTML = "text/html; charset=utf-8"
 JSON = "application/json; charset=utf-8"
 ADMIN_ONLY = "This method is reserved for admin users."
@@ -31,31 +31,31 @@ class Invalid(Refused):
 
 
 def invalid(field: str, text: str) -> Invalid:
-    """One field is wrong."""
+    """Build the 400 error for one invalid field."""
     return Invalid({field: [text]})
 
 
 def unauthorized(text: str) -> Refused:
-    """401: a login that was tried and is wrong."""
+    """Build the 401 error for wrong credentials."""
     return Refused(HTTPStatus.UNAUTHORIZED, f"Authorization Error: {text}", HTML)
 
 
 def anonymous() -> Refused:
-    """401: no login, or an unreadable one."""
+    """Build the 401 error for missing or unreadable credentials."""
     return Refused(HTTPStatus.UNAUTHORIZED, "Forbidden", BARE_TEXT)
 
 
 def forbidden(text: str = ADMIN_ONLY) -> Refused:
-    """403."""
+    """Build a 403 error."""
     return Refused(HTTPStatus.FORBIDDEN, text)
 
 
 def missing(kind: str) -> Refused:
-    """404: no object of that kind, or none that the user may see."""
+    """Build the 404 error for an object that does not exist, or that the user may not see."""
     return Refused(HTTPStatus.NOT_FOUND, f"No {kind} matches the given query.", BARE_TEXT)
 
 
 def unrecognised(method: str, operation: str | None) -> Refused:
-    """400: the path is known, and has no such operation."""
+    """Build the 400 error for an unknown operation on a known path."""
     text = f"Unrecognised signature: method={method} op={operation}"
     return Refused(HTTPStatus.BAD_REQUEST, text)

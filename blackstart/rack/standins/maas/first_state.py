@@ -67,14 +67,14 @@ class Settings:
 
 
 def first_state(topology: Topology, settings: Settings) -> State:
-    """The whole state, the same for the same topology and settings."""
+    """Build MAAS' initial state, which depends only on the topology and the settings."""
     server = next(guest for guest in topology.guests if guest.role == "maas")
     state: State = {table: [] for table in _TABLES}
     state["next_id"] = {"fabrics": 1, "subnets": 2, "interfaces": 2, "users": 3}
     state["config"] = {"boot_images_auto_import": False, "maas_name": topology.site}
     state["users"] = [
-        _user(1, ADMINISTRATOR, settings.administrators_key, administrator=True),
-        _user(2, ONLOOKER, settings.onlookers_key, administrator=False),
+        _user_record(1, ADMINISTRATOR, settings.administrators_key, administrator=True),
+        _user_record(2, ONLOOKER, settings.onlookers_key, administrator=False),
     ]
     state["domains"] = [{"id": 0, "name": topology.domain, "is_default": True}]
     state["dhcp"] = {
@@ -83,17 +83,19 @@ def first_state(topology: Topology, settings: Settings) -> State:
         "omapi_port": OMAPI_PORT,
         "omapi_secret": settings.omapi_secret,
     }
-    _network(state, topology, settings.pool)
-    _rack_controller(state, server)
+    _add_network(state, topology, settings.pool)
+    _add_rack_controller(state, server)
     reserved = [guest for guest in topology.guests if not guest.static]
-    state["reservedips"] = [_reserved(number, guest) for number, guest in enumerate(reserved, 1)]
+    state["reservedips"] = [
+        _reserved_ip_record(number, guest) for number, guest in enumerate(reserved, 1)
+    ]
     state["next_id"]["reservedips"] = len(reserved) + 1
-    _names(state, settings, server)
-    state["boot_resources"] = list(_images())
+    _add_dns_names(state, settings, server)
+    state["boot_resources"] = list(_boot_resource_records())
     return state
 
 
-def _user(number: int, name: str, key: str, *, administrator: bool) -> Record:
+def _user_record(number: int, name: str, key: str, *, administrator: bool) -> Record:
     consumer, token, secret = key.split(":")
     return {
         "id": number,
@@ -104,7 +106,7 @@ def _user(number: int, name: str, key: str, *, administrator: bool) -> Record:
     }
 
 
-def _network(state: State, topology: Topology, pool: tuple[int, int]) -> None:
+def _add_network(state: State, topology: Topology, pool: tuple[int, int]) -> None:
     network = topology.network
     resolvers = [str(g.address) for g in topology.guests if g.role in ("maas", "dns2")]
     state["fabrics"] = [{"id": 0, "name": "fabric-0"}]
@@ -143,8 +145,8 @@ def _network(state: State, topology: Topology, pool: tuple[int, int]) -> None:
     state["next_id"]["ipranges"] = 2
 
 
-def _rack_controller(state: State, server: Guest) -> None:
-    """MAAS' own guest."""
+def _add_rack_controller(state: State, server: Guest) -> None:
+    """Add the guest that runs MAAS as the rack controller."""
     node: Record = {
         "system_id": RACK_ID,
         "kind": "rack-controller",
@@ -169,7 +171,7 @@ def _rack_controller(state: State, server: Guest) -> None:
 
 
 def rack_attributes(hardware_uuid: str) -> dict[str, Any]:
-    """A rack controller's attributes besides name, network and services."""
+    """Return a rack controller's attributes besides name, network and services."""
     found: dict[str, Any] = {}
     for test in _UNKNOWN_TESTS:
         found |= {f"{test}_status": -1, f"{test}_status_name": "Unknown"}
@@ -198,7 +200,7 @@ def rack_attributes(hardware_uuid: str) -> dict[str, Any]:
     }
 
 
-def _reserved(number: int, guest: Guest) -> Record:
+def _reserved_ip_record(number: int, guest: Guest) -> Record:
     return {
         "id": number,
         "ip": str(guest.address),
@@ -208,29 +210,29 @@ def _reserved(number: int, guest: Guest) -> Record:
     }
 
 
-def _names(state: State, settings: Settings, server: Guest) -> None:
-    """All names except the rack controller's own, which follows from its link."""
+def _add_dns_names(state: State, settings: Settings, server: Guest) -> None:
+    """Add all DNS names except the rack controller's own, which follows from its link."""
     for name, address in settings.names.items():
         if name != server.name:
             held = add_address(
                 state, CREATED, ip=str(address), alloc_type=USER_RESERVED, subnet=1, user=1
             )
-            _name(state, name, addresses=[held["id"]])
+            _add_dns_resource(state, name, addresses=[held["id"]])
     for number, (alias, name) in enumerate(settings.aliases.items(), 1):
-        _name(state, alias, records=[{"id": number, "rrtype": "CNAME", "rrdata": name}])
+        _add_dns_resource(state, alias, records=[{"id": number, "rrtype": "CNAME", "rrdata": name}])
 
 
-def _name(state: State, name: str, **held: list[Any]) -> None:
+def _add_dns_resource(state: State, name: str, **held: list[Any]) -> None:
     record: Record = {"name": name, "domain": 0, "addresses": [], "records": [], **held}
     state["dnsresources"].append({"id": take_id(state, "dnsresources"), **record})
 
 
-def _images() -> list[Record]:
+def _boot_resource_records() -> list[Record]:
     found: list[Record] = []
     for name, subarches in IMAGES.items():
         for subarch in subarches:
             number = len(found) + 1
-            files = {kind: _file(number, kind) for kind in FILETYPES}
+            files = {kind: _image_file_record(number, kind) for kind in FILETYPES}
             found.append(
                 {
                     "id": number,
@@ -243,7 +245,7 @@ def _images() -> list[Record]:
     return found
 
 
-def _file(number: int, filetype: str) -> Record:
+def _image_file_record(number: int, filetype: str) -> Record:
     name = f"{number}-{VERSION}-{filetype}"
     return {
         "on_disk": name,
@@ -255,6 +257,6 @@ def _file(number: int, filetype: str) -> Record:
 
 
 def image_content(name: str) -> bytes:
-    """The content of an image's file before the first import: its name, repeated."""
+    """Return the content of an image's file before the first import: its name, repeated."""
     text = f"{name}\n".encode()
     return (text * IMAGE_BYTES)[:IMAGE_BYTES]

@@ -29,7 +29,7 @@ IMPORTER = (sys.executable, "-m", "standins.maas", "import")
 
 
 class ImageSync:
-    """At most one import at a time. Thread-safe.
+    """Runs imports of boot images, at most one at a time. Thread-safe.
 
     ``importer`` is the command of the importing process.
     """
@@ -53,12 +53,12 @@ class ImageSync:
             if self.running:
                 return
             _log("maas.import-images", f"Downloading image descriptions from {SOURCE}")
-            self._tell("DEBUG", "Started importing of boot images from 1 source(s).")
+            self._add_event("DEBUG", "Started importing of boot images from 1 source(s).")
             try:
-                job, version = self._prepare()
-                self._spawn(job, version)
+                job, version = self._prepare_job()
+                self._spawn_importer(job, version)
             except (OSError, ValueError, TypeError) as error:
-                self._failed(str(error))
+                self._log_failure(str(error))
 
     def stop(self) -> None:
         """End a running import, within 10 s."""
@@ -70,21 +70,21 @@ class ImageSync:
                 reader.join(STOP_LIMIT_S)
 
     def close(self) -> None:
-        """End with the daemon."""
+        """Stop a running import, because the daemon exits."""
         self.stop()
 
     def complete(self, resource: Record, version: str) -> bool:
-        """Whether a set is complete."""
+        """Return whether every file of an image set is complete."""
         files = resource["sets"][version]["files"].values()
         return bool(files) and all(self.has(file) for file in files)
 
     def has(self, file: Record) -> bool:
-        """Whether a file of a set exists with the right size."""
+        """Return whether a file of a set exists with the right size."""
         path = self._layout.images / file["on_disk"]
         return bool(file["complete"]) and path.is_file() and path.stat().st_size == file["size"]
 
-    def _prepare(self) -> tuple[Job, str]:
-        """New sets in the state, all incomplete; files of older incomplete ones are removed."""
+    def _prepare_job(self) -> tuple[Job, str]:
+        """Add new, incomplete image sets to the state, and return the import's job and version."""
         wanted = parameters(self._layout.image_sync)
         version = time.strftime("%Y%m%d.%H%M%S", time.gmtime())
         size = wanted.mib_each * MIB
@@ -95,18 +95,22 @@ class ImageSync:
                     del resource["sets"][old]
                 filetypes = FILETYPES[: max(0, wanted.resources - len(names))]
                 if filetypes:
-                    files = {kind: _file(resource, version, kind, size) for kind in filetypes}
+                    files = {
+                        kind: _file_record(resource, version, kind, size) for kind in filetypes
+                    }
                     resource["sets"][version] = {"label": LABEL, "files": files}
                     names += [file["on_disk"] for file in files.values()]
-        self._sweep()
+        self._remove_orphaned_files()
         return Job(str(self._layout.images), tuple(names), size, wanted), version
 
-    def _spawn(self, job: Job, version: str) -> None:
+    def _spawn_importer(self, job: Job, version: str) -> None:
         process = subprocess.Popen(
             self._importer, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
         _log("temporalio.workflow", f"Syncing {len(job.files)} resources from upstream")
-        reader = threading.Thread(target=self._follow, args=(process, version), daemon=True)
+        reader = threading.Thread(
+            target=self._follow_importer, args=(process, version), daemon=True
+        )
         self._process, self._reader = process, reader
         reader.start()
         # The reader reports a process that has already ended.
@@ -114,20 +118,20 @@ class ImageSync:
             with suppress(BrokenPipeError), process.stdin as stdin:
                 stdin.write(job.text())
 
-    def _follow(self, process: subprocess.Popen[str], version: str) -> None:
+    def _follow_importer(self, process: subprocess.Popen[str], version: str) -> None:
         """Process the reports until the process ends, which has its own time limit."""
-        done = self._listen(process.stdout, version) if process.stdout is not None else False
+        done = self._read_reports(process.stdout, version) if process.stdout is not None else False
         code = process.wait()
         if done and code == 0:
-            self._replace(version)
-            self._tell("DEBUG", "Finished importing of boot images from 1 source(s).")
+            self._replace_old_sets(version)
+            self._add_event("DEBUG", "Finished importing of boot images from 1 source(s).")
             _log("maas.import-images", "Finished importing boot images")
         else:
             how = f"signal {-code}" if code < 0 else f"exit code {code}"
-            self._failed(f"the importing process ended by {how}")
+            self._log_failure(f"the importing process ended by {how}")
 
-    def _listen(self, reports: IO[str], version: str) -> bool:
-        """Whether it reported the end of the import."""
+    def _read_reports(self, reports: IO[str], version: str) -> bool:
+        """Read the importer's reports, and return whether it reported the end of the import."""
         done = False
         with reports:
             for line in reports:
@@ -135,18 +139,18 @@ class ImageSync:
                 done = done or bool(said.get("done"))
                 if "file" in said:
                     with self._store.changing() as state:
-                        _mark(state, version, said["file"], said["sha256"])
+                        _mark_file_complete(state, version, said["file"], said["sha256"])
         return done
 
-    def _replace(self, version: str) -> None:
-        """Complete new sets replace older ones."""
+    def _replace_old_sets(self, version: str) -> None:
+        """Replace the older image sets with the complete new ones."""
         with self._store.changing() as state:
             for resource in state["boot_resources"]:
                 if version in resource["sets"] and self.complete(resource, version):
                     resource["sets"] = {version: resource["sets"][version]}
-        self._sweep()
+        self._remove_orphaned_files()
 
-    def _sweep(self) -> None:
+    def _remove_orphaned_files(self) -> None:
         """Remove every file that belongs to no set."""
         used = {
             file["on_disk"]
@@ -159,18 +163,18 @@ class ImageSync:
             if path.name not in used:
                 path.unlink()
 
-    def _failed(self, why: str) -> None:
-        self._tell("ERROR", f"Failed to import images: {why}")
+    def _log_failure(self, why: str) -> None:
+        self._add_event("ERROR", f"Failed to import images: {why}")
         _log("maas.import-images", f"Failed to import images: {why}")
 
-    def _tell(self, level: str, description: str) -> None:
+    def _add_event(self, level: str, description: str) -> None:
         kind = "Region import error" if level == "ERROR" else "Region import info"
         with self._store.changing() as state:
             _record_event(state, level, kind, description)
 
 
 def _record_event(state: State, level: str, kind: str, description: str) -> None:
-    """Add an event of this very MAAS."""
+    """Append an event to MAAS' event log."""
     node = find(state, "nodes", kind="rack-controller") or {"system_id": "", "hostname": ""}
     event: Record = {
         "id": take_id(state, "events"),
@@ -185,12 +189,12 @@ def _record_event(state: State, level: str, kind: str, description: str) -> None
     state["events"] = [*state["events"], event][-EVENTS_KEPT:]
 
 
-def _file(resource: Record, version: str, filetype: str, size: int) -> Record:
+def _file_record(resource: Record, version: str, filetype: str, size: int) -> Record:
     name = f"{resource['id']}-{version}-{filetype}"
     return {"on_disk": name, "filetype": filetype, "sha256": "", "size": size, "complete": False}
 
 
-def _mark(state: State, version: str, name: str, sha256: str) -> None:
+def _mark_file_complete(state: State, version: str, name: str, sha256: str) -> None:
     for resource in state["boot_resources"]:
         for file in resource["sets"].get(version, {"files": {}})["files"].values():
             if file["on_disk"] == name:

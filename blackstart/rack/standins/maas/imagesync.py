@@ -24,7 +24,8 @@ from pathlib import Path
 
 MIB = 1 << 20
 MOST_MIB = 128
-"""Of all files of one import together: old and new ones must fit on the guest's disk."""
+"""The limit for all files of one import together: old and new ones must fit on the guest's disk.
+"""
 MOST_S = 600.0
 
 
@@ -61,12 +62,12 @@ class Parameters:
             raise ValueError(f"image-sync.json: out of bounds: {', '.join(wrong)}")
 
     def text(self) -> str:
-        """The file's content."""
+        """Serialise the parameters as the content of ``image-sync.json``."""
         return json.dumps(asdict(self), indent=2) + "\n"
 
 
 def parameters(path: Path) -> Parameters:
-    """The parameters in a file, or the defaults where there is none.
+    """Return the parameters in a file, or the defaults where there is none.
 
     Raises ``ValueError`` for an invalid file, ``OSError`` for an unreadable one.
     """
@@ -89,12 +90,12 @@ class Job:
     parameters: Parameters
 
     def text(self) -> str:
-        """As one line for the process' standard input."""
+        """Serialise the job as one line for the importer's standard input."""
         return json.dumps(asdict(self)) + "\n"
 
     @classmethod
     def parse(cls, line: str) -> Job:
-        """From that line."""
+        """Parse a job from the line that ``text`` wrote."""
         given = json.loads(line)
         return cls(
             given["directory"],

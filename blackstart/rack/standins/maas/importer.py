@@ -32,7 +32,7 @@ CGROUP = Path("/sys/fs/cgroup")
 PAGE = mmap.PAGESIZE
 STEP_BYTES = 4 << 20
 PRIVATE = mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS
-"""The default, shared memory, would count as a file's in the kernel."""
+"""Flags for a private mapping; the default, shared memory, would be accounted as file pages."""
 
 
 class GuestMemory:
@@ -42,7 +42,7 @@ class GuestMemory:
         self._cgroup = cgroup
 
     def limit(self) -> int:
-        """The guest's memory limit in bytes: its configuration's ``memory:``.
+        """Return the guest's memory limit in bytes: its configuration's ``memory:``.
 
         0 without a limit: then this is no guest, and no memory may be taken.
         """
@@ -53,7 +53,7 @@ class GuestMemory:
         return int(text) if text != "max" else 0
 
     def held(self) -> int:
-        """Bytes that the host could not reclaim: everything except pages of files."""
+        """Return the bytes that the host could not reclaim: all but the pages of files."""
         try:
             current = int((self._cgroup / "memory.current").read_text())
             lines = (self._cgroup / "memory.stat").read_text().splitlines()
@@ -64,7 +64,7 @@ class GuestMemory:
 
 
 class Ballast:
-    """Anonymous memory that is really there: every page is written."""
+    """Anonymous memory that is held to create pressure; every page is written."""
 
     def __init__(self) -> None:
         self.size = 0
@@ -104,7 +104,7 @@ OVERTIME_S = 240
 
 
 class Progress:
-    """Bytes that are written, of all. Thread-safe."""
+    """Counts the bytes that an import has written, out of its total. Thread-safe."""
 
     def __init__(self, total: int) -> None:
         self._total = total
@@ -112,13 +112,13 @@ class Progress:
         self._lock = threading.Lock()
 
     def add(self, count: int) -> None:
-        """So many more."""
+        """Count more written bytes."""
         with self._lock:
             self._written += count
 
     @property
     def share(self) -> float:
-        """From 0 to 1."""
+        """The written share of the total, from 0 to 1."""
         return self._written / self._total
 
 
@@ -138,16 +138,16 @@ def run(job: Job, memory: GuestMemory, ballast: Ballast) -> None:
     with ThreadPoolExecutor(job.parameters.concurrency) as pool:
         downloads = [pool.submit(_download, job, name, progress) for name in job.files]
         while not all(download.done() for download in downloads):
-            _hold(ballast, memory, base, int(room * min(1.0, progress.share / PEAK_AT)))
+            _grow_memory_to(ballast, memory, base, int(room * min(1.0, progress.share / PEAK_AT)))
             time.sleep(TICK_S)
     for download in downloads:
         download.result()
-    _hold(ballast, memory, base, room)
+    _grow_memory_to(ballast, memory, base, room)
     time.sleep(job.parameters.hold_s)
-    _report({"done": True})
+    _print_report({"done": True})
 
 
-def _hold(ballast: Ballast, memory: GuestMemory, base: int, wanted: int) -> None:
+def _grow_memory_to(ballast: Ballast, memory: GuestMemory, base: int, wanted: int) -> None:
     """Grow until the guest holds ``wanted`` bytes more than at the beginning.
 
     The memory of the downloads counts too, so that the guest stays within its share.
@@ -156,7 +156,7 @@ def _hold(ballast: Ballast, memory: GuestMemory, base: int, wanted: int) -> None
 
 
 def _download(job: Job, name: str, progress: Progress) -> None:
-    """One file, spread over its part of the sync's time."""
+    """Write one image file of random bytes, spread over its share of the sync's time."""
     rounds = -(-len(job.files) // job.parameters.concurrency)
     lasts_s = job.parameters.sync_s / rounds
     begun, digest, written = time.monotonic(), hashlib.sha256(), 0
@@ -172,10 +172,10 @@ def _download(job: Job, name: str, progress: Progress) -> None:
             time.sleep(max(0.0, early))
         file.flush()
         os.fsync(file.fileno())
-    _report({"file": name, "sha256": digest.hexdigest()})
+    _print_report({"file": name, "sha256": digest.hexdigest()})
 
 
-def _report(line: dict[str, object]) -> None:
+def _print_report(line: dict[str, object]) -> None:
     # In one call, because the files' threads write in parallel.
     sys.stdout.write(json.dumps(line) + "\n")
     sys.stdout.flush()

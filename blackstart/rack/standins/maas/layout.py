@@ -16,7 +16,7 @@ class Layout:
 
     @property
     def state(self) -> Path:
-        """The content of MAAS' database; readable only by root."""
+        """The file that holds MAAS' database; readable only by root."""
         return self.common / "state.json"
 
     @property
@@ -26,17 +26,17 @@ class Layout:
 
     @property
     def images(self) -> Path:
-        """The files of boot images."""
+        """The directory of the boot images' files."""
         return self.common / "image-storage"
 
     @property
     def dhcpd_conf(self) -> Path:
-        """What dhcpd is started with."""
+        """The configuration file that dhcpd is started with."""
         return self.common / "dhcpd.conf"
 
     @property
     def certificate(self) -> Path:
-        """Of the API, for the guest's address."""
+        """The API's TLS certificate, for the guest's address."""
         return self.common / "http" / "maas.crt"
 
     @property

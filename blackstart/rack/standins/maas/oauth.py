@@ -29,7 +29,7 @@ _FIELD = re.compile(r'\s*([\w]+)="([^"]*)"')
 
 @dataclass(frozen=True, slots=True)
 class User:
-    """The owner of a key."""
+    """The MAAS user who owns an API key."""
 
     id: int
     username: str
@@ -38,7 +38,7 @@ class User:
 
 
 class Gatekeeper:
-    """Checks logins; ``clock`` in seconds since 1970."""
+    """Verifies the OAuth signatures of requests; ``clock`` returns seconds since 1970."""
 
     def __init__(self, clock: Callable[[], float] = time.time) -> None:
         self._clock = clock
@@ -46,15 +46,15 @@ class Gatekeeper:
         self._seen: dict[tuple[str, str, str], float] = {}
 
     def identify(self, header: str | None, state: State) -> User | None:
-        """The user who signed a request; ``None`` without a readable login.
+        """Return the user who signed a request; ``None`` without a readable login.
 
         Raises ``Refused`` (401) for a login that is wrong.
         """
-        given = _fields(header or "")
+        given = _parse_oauth_header(header or "")
         if any(name not in given for name in NEEDED) or not given["oauth_timestamp"].isdigit():
             return None
-        owner, key = _owner(given, state)
-        self._require_fresh(given)
+        owner, key = _find_key_owner(given, state)
+        self._reject_replay(given)
         if given["oauth_signature_method"] != PLAINTEXT:
             method = given["oauth_signature_method"]
             raise unauthorized(
@@ -66,7 +66,7 @@ class Gatekeeper:
             )
         return User(owner["id"], owner["username"], owner["email"], owner["is_superuser"])
 
-    def _require_fresh(self, given: Mapping[str, str]) -> None:
+    def _reject_replay(self, given: Mapping[str, str]) -> None:
         now, then = int(self._clock()), int(given["oauth_timestamp"])
         if abs(now - then) > CLOCK_S:
             raise unauthorized(
@@ -84,15 +84,15 @@ class Gatekeeper:
             self._seen[used] = now
 
 
-def _fields(header: str) -> dict[str, str]:
+def _parse_oauth_header(header: str) -> dict[str, str]:
     scheme, _, rest = header.partition(" ")
     if scheme != "OAuth":
         return {}
     return {name: unquote(value) for name, value in _FIELD.findall(rest)}
 
 
-def _owner(given: Mapping[str, str], state: State) -> tuple[Record, Record]:
-    """The user of the key and the key. Raises ``Refused`` when there is no such key."""
+def _find_key_owner(given: Mapping[str, str], state: State) -> tuple[Record, Record]:
+    """Return the user of the key and the key. Raises ``Refused`` when there is no such key."""
     keys = [(user, key) for user in state["users"] for key in user["keys"]]
     ours = [pair for pair in keys if pair[1]["consumer"] == given["oauth_consumer_key"]]
     if not ours:

@@ -41,16 +41,16 @@ def add_host(
         )
     )
     deadline = time.monotonic() + LISTENING_LIMIT_S
-    said = _run(omshell, script)
+    said = _run_omshell(omshell, script)
     while _NOT_LISTENING in said and time.monotonic() < deadline:
         time.sleep(0.5)
-        said = _run(omshell, script)
+        said = _run_omshell(omshell, script)
     # The exit status is always 0.
     if _MADE not in said:
-        raise Refusal(f"dhcpd made no host entry: {_why(said)}")
+        raise Refusal(f"dhcpd made no host entry: {_first_error(said)}")
 
 
-def _run(omshell: Sequence[str], script: str) -> str:
+def _run_omshell(omshell: Sequence[str], script: str) -> str:
     try:
         done = subprocess.run(
             omshell, input=script, capture_output=True, text=True, timeout=CALL_LIMIT_S, check=False
@@ -60,8 +60,8 @@ def _run(omshell: Sequence[str], script: str) -> str:
     return done.stdout + done.stderr
 
 
-def _why(said: str) -> str:
-    """Its first error message; omshell does not repeat the key in it."""
+def _first_error(said: str) -> str:
+    """Return omshell's first error message, which never contains the key."""
     for line in said.splitlines():
         words = line.strip("> ")
         if words.startswith(("can't", "dhcpctl")):

@@ -29,7 +29,7 @@ class Maas:
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A call that has passed all checks. ``values``: query and form together, as text."""
+    """An API request that has passed all checks; ``values`` has its query and form as text."""
 
     maas: Maas
     who: User | None
@@ -51,7 +51,7 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What is sent: JSON of ``content``, or text as it is."""
+    """An HTTP response: ``content`` is sent as JSON, or unchanged if it is text."""
 
     content: Any
     status: int = 200
@@ -86,14 +86,16 @@ class Endpoint:
 
 
 class Router:
-    """All endpoints of the stand-in."""
+    """Finds the endpoint for a request's path and operation."""
 
     def __init__(self, endpoints: Sequence[Endpoint]) -> None:
         self.endpoints = tuple(endpoints)
-        self._patterns = [(_pattern(endpoint.path), endpoint) for endpoint in endpoints]
+        self._patterns = [(_path_pattern(endpoint.path), endpoint) for endpoint in endpoints]
 
     def at(self, path: str) -> tuple[list[Endpoint], Mapping[str, str]]:
-        """The endpoints of a path, and its parameters. Raises ``Refused`` for an unknown path."""
+        """Return the endpoints of a path, and its parameters. Raises ``Refused`` for an unknown
+        path.
+        """
         found, in_path = [], {}
         for pattern, endpoint in self._patterns:
             match = pattern.fullmatch(path.removeprefix(API_ROOT))
@@ -106,7 +108,7 @@ class Router:
 
 
 def choose(endpoints: Sequence[Endpoint], method: str, operation: str | None) -> Endpoint:
-    """The called endpoint. Raises ``Refused`` when the path has no such operation."""
+    """Return the called endpoint. Raises ``Refused`` when the path has no such operation."""
     ours = [endpoint for endpoint in endpoints if endpoint.method == method]
     if not ours and operation is None:
         raise Refused(HTTPStatus.METHOD_NOT_ALLOWED, "", HTML)
@@ -116,5 +118,5 @@ def choose(endpoints: Sequence[Endpoint], method: str, operation: str | None) ->
     raise unrecognised(method, operation)
 
 
-def _pattern(path: str) -> re.Pattern[str]:
+def _path_pattern(path: str) -> re.Pattern[str]:
     return re.compile(path.replace("{id}", "(?P<id>[0-9]+)"))

@@ -34,9 +34,9 @@ class Api:
         self._router = make_router()
 
     def answer(self, method: str, target: str, login: str | None, form: str) -> Answer:
-        """The answer to one request; never raises."""
+        """Return the answer to one request; never raises."""
         try:
-            return self._answered(method, target, login, form)
+            return self._dispatch(method, target, login, form)
         except Refused as refused:
             return Answer(refused.text, refused.status, refused.kind)
         except Exception as error:
@@ -44,19 +44,19 @@ class Api:
             traceback.print_exc()
             return Answer(str(error), int(HTTPStatus.INTERNAL_SERVER_ERROR), TEXT)
 
-    def _answered(self, method: str, target: str, login: str | None, form: str) -> Answer:
+    def _dispatch(self, method: str, target: str, login: str | None, form: str) -> Answer:
         parts = urlsplit(target)
         endpoints, in_path = self._router.at(parts.path)
         values = dict(parse_qsl(parts.query, keep_blank_values=True))
         operation = values.pop("op", None)
-        user = self._identify(endpoints, method, operation, login)
+        user = self._authenticate(endpoints, method, operation, login)
         endpoint = choose(endpoints, method, operation)
         endpoint.require_leave(user)
         values |= dict(parse_qsl(form, keep_blank_values=True))
         found = endpoint.handler(Call(self._maas, user, in_path, values))
         return found if isinstance(found, Answer) else Answer(found)
 
-    def _identify(
+    def _authenticate(
         self, endpoints: list[Endpoint], method: str, operation: str | None, login: str | None
     ) -> User | None:
         if any(each.open_to_all and each.method == method for each in endpoints):
@@ -78,7 +78,7 @@ class _Handler(BaseHTTPRequestHandler):
     sys_version = ""
     timeout = IDLE_LIMIT_S
 
-    def _serve(self) -> None:
+    def _handle_request(self) -> None:
         length = int(self.headers.get("Content-Length") or 0)
         if length > MAX_BODY_BYTES:
             self.close_connection = True
@@ -90,7 +90,7 @@ class _Handler(BaseHTTPRequestHandler):
         login = self.headers.get("Authorization")
         self._send(self.server.api.answer(self.command, self.path, login, form))
 
-    do_GET = do_POST = do_PUT = do_DELETE = _serve  # noqa: N815 - http.server's names
+    do_GET = do_POST = do_PUT = do_DELETE = _handle_request  # noqa: N815 - http.server's names
 
     def _send(self, answer: Answer) -> None:
         is_text = isinstance(answer.content, str) and "json" not in answer.kind
@@ -105,11 +105,11 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002
-        """Drills send many requests, so only errors are logged."""
+        """Log nothing, because drills send many requests."""
 
 
 class Server(ThreadingHTTPServer):
-    """HTTPS with the handshake in the connection's own thread, and bounded."""
+    """An HTTPS server that does each TLS handshake in the connection's thread, with a timeout."""
 
     daemon_threads = True
 

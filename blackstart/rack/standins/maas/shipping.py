@@ -33,26 +33,26 @@ SHARED = (
     "pve/notify.py",
     "pve/programs.py",
 )
-"""From the other stand-ins: durable file writes, and readiness notification for systemd."""
+"""The files shared with the Proxmox VE stand-in: durable writes and systemd notification."""
 _HOST_ONLY = {"shipping.py", "first_state.py"}
 
 
 def programs() -> tuple[Shipped, ...]:
-    """Package, units and commands, with absolute paths."""
+    """Return the stand-in's package, units and commands as files with absolute paths."""
     return (
-        *_package(),
+        *_package_files(),
         *shipped_units(PACKAGE),
         *shipped_commands("standins.maas", COMMANDS),
     )
 
 
 def enabled_units() -> tuple[str, ...]:
-    """Units that ``multi-user.target`` wants."""
+    """Return the names of the units to enable in ``multi-user.target``."""
     return wanted_units(PACKAGE)
 
 
 def first_files(state: State, secrets: Path, server: str) -> tuple[Shipped, ...]:
-    """First content of the snap's common directory; ``server`` is the guest's name.
+    """Return the initial files of the snap's common directory; ``server`` is the guest's name.
 
     dhcpd's configuration is the one that the stand-in itself would write.
     """
@@ -76,7 +76,7 @@ def first_files(state: State, secrets: Path, server: str) -> tuple[Shipped, ...]
     return tuple(found)
 
 
-def _package() -> Iterator[Shipped]:
+def _package_files() -> Iterator[Shipped]:
     sources = [path for path in sorted(PACKAGE.rglob("*.py")) if path.name not in _HOST_ONLY]
     for source in [*(STANDINS / name for name in SHARED), *sources]:
         path = INSTALL_ROOT / "standins" / source.relative_to(STANDINS).as_posix()

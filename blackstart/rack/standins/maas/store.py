@@ -30,7 +30,7 @@ class Store:
         self._state: State = json.loads(path.read_text("utf-8"))
 
     def snapshot(self) -> State:
-        """The present state; it is never modified, because a change makes a new one."""
+        """Return the present state; it is never modified, because a change makes a new one."""
         return self._state
 
     @contextmanager
@@ -45,24 +45,24 @@ class Store:
 
 
 def take_id(state: State, table: str) -> int:
-    """The next id of a table; ids are never reused."""
+    """Return the next id of a table; ids are never reused."""
     number = int(state["next_id"].get(table, 1))
     state["next_id"][table] = number + 1
     return number
 
 
 def by_id(state: State, table: str, number: int | None) -> Record | None:
-    """The record of that id, ``None`` when there is none."""
+    """Return the record of that id, ``None`` when there is none."""
     return find(state, table, id=number)
 
 
 def find(state: State, table: str, **fields: Any) -> Record | None:
-    """The first record with these fields, ``None`` when there is none."""
+    """Return the first record with these fields, ``None`` when there is none."""
     return next(iter(select(state, table, **fields)), None)
 
 
 def select(state: State, table: str, **fields: Any) -> list[Record]:
-    """The records with these fields."""
+    """Return the records with these fields."""
     return [
         record
         for record in state[table]

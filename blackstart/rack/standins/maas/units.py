@@ -16,7 +16,9 @@ RESTART_TIMEOUT_S = 60
 
 @dataclass(frozen=True, slots=True)
 class UnitState:
-    """``active`` and ``sub`` as in systemd; ``since`` in its time format, or empty."""
+    """A unit's state: ``active`` and ``sub`` as in systemd, ``since`` in its time
+    format or empty.
+    """
 
     active: str
     sub: str = ""
@@ -24,20 +26,22 @@ class UnitState:
 
 
 class UnitControl(Protocol):
-    """Access to the guest's services; every call is bounded."""
+    """Reads and restarts the guest's services; every call has a timeout."""
 
     def states(self, *units: str) -> Mapping[str, UnitState]:
-        """The states of those units that could be read."""
+        """Return the states of those units that could be read."""
 
     def restart(self, unit: str) -> str:
-        """Restart it and wait until it runs; the error, or empty on success."""
+        """Restart a unit and wait until it runs; return the error, or an empty string."""
 
 
 class Systemd:
-    """The guest's own service manager."""
+    """Controls units through the guest's real systemd."""
 
     def states(self, *units: str) -> Mapping[str, UnitState]:
-        """All units in one call, because each call takes a part of a second under emulation."""
+        """Read the states of all these units in one call, because calls are slow under
+        emulation.
+        """
         words = ["--property=Id,ActiveState,SubState,StateChangeTimestamp", *units]
         said = _systemctl("show", *words, timeout_s=ASK_TIMEOUT_S)
         found = {}

@@ -30,7 +30,7 @@ _FULL_CARD: Shown = {
 
 
 def user(record: Record) -> Shown:
-    """A user."""
+    """Return a user as the API shows it."""
     return {
         "is_superuser": record["is_superuser"],
         "username": record["username"],
@@ -41,7 +41,7 @@ def user(record: Record) -> Shown:
 
 
 def vlan(state: State, number: int | None) -> Shown | None:
-    """A VLAN by its id; ``None`` for an interface that is on none."""
+    """Return a VLAN as the API shows it, or ``None`` for an interface without one."""
     record = by_id(state, "vlans", number)
     if record is None:
         return None
@@ -64,7 +64,7 @@ def vlan(state: State, number: int | None) -> Shown | None:
 
 
 def subnet(state: State, number: int | None) -> Shown | None:
-    """A subnet by its id."""
+    """Return the subnet with this id as the API shows it."""
     record = by_id(state, "subnets", number)
     if record is None:
         return None
@@ -88,7 +88,7 @@ def subnet(state: State, number: int | None) -> Shown | None:
 
 
 def reserved_ip(state: State, record: Record) -> Shown:
-    """A reserved IP."""
+    """Return a reserved IP as the API shows it."""
     return {
         "subnet": subnet(state, record["subnet"]),
         "ip": record["ip"],
@@ -100,7 +100,7 @@ def reserved_ip(state: State, record: Record) -> Shown:
 
 
 def interface(state: State, card: Record) -> Shown:
-    """An interface; without a node MAAS shows less."""
+    """Return an interface as the API shows it; one without a node has fewer fields."""
     shown = {
         **_FULL_CARD,
         **card["attributes"],
@@ -124,7 +124,7 @@ def interface(state: State, card: Record) -> Shown:
 
 
 def link(state: State, held: Record) -> Shown:
-    """How an interface gets its address."""
+    """Return an interface's link to a subnet, with its address mode, as the API shows it."""
     if held["subnet"] is None:
         return {"id": held["id"], "mode": "link_up"}
     shown: Shown = {"id": held["id"], "mode": "auto" if held["alloc_type"] == AUTO else "static"}
@@ -134,7 +134,7 @@ def link(state: State, held: Record) -> Shown:
 
 
 def ip_address(state: State, held: Record) -> Shown:
-    """An address as ``ipaddresses/`` shows it."""
+    """Return an address as ``ipaddresses/`` shows it."""
     owner = by_id(state, "users", held["user"])
     return {
         "created": iso(held["created"]),
@@ -149,11 +149,11 @@ def ip_address(state: State, held: Record) -> Shown:
 
 
 def iso(moment: float) -> str:
-    """``2026-11-20T14:13:05.971Z``."""
+    """Format a time like ``2026-11-20T14:13:05.971Z``."""
     text = datetime.fromtimestamp(moment, UTC).isoformat(timespec="milliseconds")
     return text.replace("+00:00", "Z")
 
 
 def spoken(moment: float) -> str:
-    """``Fri, 20 Nov. 2026 14:12:55``."""
+    """Format a time like ``Fri, 20 Nov. 2026 14:12:55``."""
     return time.strftime("%a, %d %b. %Y %H:%M:%S", time.gmtime(moment))

@@ -1,6 +1,6 @@
 """API tokens, roles and access lists: ``user.cfg``, and the tokens' hashes in ``priv/token.cfg``.
 
-``user.cfg`` has the vendor's format (``token:``, ``acl:`` and ``role:`` lines, fields separated by
+``user.cfg`` has Proxmox VE's format (``token:``, ``acl:`` and ``role:`` lines, fields separated by
 colons). There is no login with a password: every client of a rack has a token.
 """
 
@@ -57,21 +57,23 @@ class Accounts:
     roles: Mapping[str, frozenset[str]] = field(default_factory=lambda: dict(ROLES))
 
     def privileges(self, subject: str, path: str) -> frozenset[str]:
-        """A user's or token's privileges on a path; a separated token never exceeds its user."""
+        """Return a user's or token's privileges on a path; a separated token never exceeds its
+        user.
+        """
         user, bang, _ = subject.partition("!")
-        own = ROLES["Administrator"] if user == ROOT else self._granted(user, path)
+        own = ROLES["Administrator"] if user == ROOT else self._granted_privileges(user, path)
         if bang and self.tokens.get(subject, True):
-            return own & self._granted(subject, path)
+            return own & self._granted_privileges(subject, path)
         return own
 
     def paths(self) -> list[str]:
-        """Every path in a rule, and the vendor's own top ones."""
+        """Return every path that an ACL rule names, and Proxmox VE's top-level paths."""
         top = ("/", "/access", "/nodes", "/pool", "/sdn", "/storage", "/vms")
         return sorted({*top, *(rule.path for rule in self.rules)})
 
-    def _granted(self, subject: str, path: str) -> frozenset[str]:
+    def _granted_privileges(self, subject: str, path: str) -> frozenset[str]:
         granted: frozenset[str] = frozenset()
-        for prefix in _prefixes(path):
+        for prefix in _path_prefixes(path):
             roles = [
                 rule.role
                 for rule in self.rules
@@ -115,31 +117,31 @@ class Identity:
     accounts: Accounts
 
     def may(self, path: str, *privileges: str) -> bool:
-        """Whether it has any of the privileges on the path."""
+        """Return whether the token has any of these privileges on a path."""
         return bool(self.accounts.privileges(self.subject, path) & set(privileges))
 
     def require(self, path: str, *privileges: str) -> None:
-        """Raise ``Forbidden`` unless it has any of the privileges on the path."""
+        """Raise ``Forbidden`` unless the token has any of these privileges on a path."""
         if not self.may(path, *privileges):
             raise Forbidden(f"{path}, {'|'.join(privileges)}")
 
 
 def identify(etc_pve: Path, header: str | None) -> Identity:
-    """The owner of the token in an ``Authorization`` header; raises ``Unauthorized``."""
+    """Return the owner of the token in an ``Authorization`` header; raises ``Unauthorized``."""
     if header is None:
         raise Unauthorized("No ticket")
     if header.startswith("PVEPeer=") and hmac.compare_digest(
         header.encode(), peer_ticket(etc_pve).encode()
     ):
-        return Identity(ROOT, parse_accounts(_text(etc_pve / "user.cfg")))
+        return Identity(ROOT, parse_accounts(_read_if_exists(etc_pve / "user.cfg")))
     match = _TOKEN.search(header)
-    lines = _text(etc_pve / "priv/token.cfg").splitlines()
+    lines = _read_if_exists(etc_pve / "priv/token.cfg").splitlines()
     hashes = dict(line.split() for line in lines if line)
     if not match or not hmac.compare_digest(
         hashes.get(match["token"], ""), hashed_token(match["value"])
     ):
         raise Unauthorized("Authentication failed!")
-    return Identity(match["token"], parse_accounts(_text(etc_pve / "user.cfg")))
+    return Identity(match["token"], parse_accounts(_read_if_exists(etc_pve / "user.cfg")))
 
 
 def peer_ticket(etc_pve: Path) -> str:
@@ -149,15 +151,15 @@ def peer_ticket(etc_pve: Path) -> str:
 
 
 def hashed_token(value: str) -> str:
-    """A line's hash for ``priv/token.cfg``; a token is random, so it needs no salt."""
+    """Hash a token for ``priv/token.cfg``; a token is random, so it needs no salt."""
     return f"sha256${hashlib.sha256(value.encode()).hexdigest()}"
 
 
-def _text(path: Path) -> str:
+def _read_if_exists(path: Path) -> str:
     return path.read_text() if path.exists() else ""
 
 
-def _prefixes(path: str) -> Iterator[str]:
+def _path_prefixes(path: str) -> Iterator[str]:
     yield "/"
     parts = [part for part in path.split("/") if part]
     for count in range(1, len(parts) + 1):

@@ -16,8 +16,8 @@ _COUNTERS = {"bytes": "bytes", "packets": "packets", "errs": "errors", "dropped"
 
 
 def interfaces(node: Node, guest: Guest) -> list[Entry]:
-    """``guest-network-get-interfaces``, from ``ip -j -s addr`` inside (ip-address(8))."""
-    _require(node, guest)
+    """Answer ``guest-network-get-interfaces`` from ``ip -j -s addr`` in the guest."""
+    _require_agent(node, guest)
     return [
         {
             "name": link["ifname"],
@@ -30,15 +30,15 @@ def interfaces(node: Node, guest: Guest) -> list[Entry]:
                 }
                 for address in addresses(link)
             ],
-            "statistics": _statistics(link.get("stats64", {})),
+            "statistics": _traffic_statistics(link.get("stats64", {})),
         }
         for link in node.runtime.interfaces(guest.vmid)
     ]
 
 
 def execute(node: Node, guest: Guest, words: list[str], timeout_s: int, stdin: bytes) -> Entry:
-    """``guest-exec`` and its status; of a command that has not ended in time, only its number."""
-    _require(node, guest)
+    """Answer ``guest-exec`` with the command's result, or only its pid if it is still running."""
+    _require_agent(node, guest)
     ended = node.runtime.execute(guest.vmid, words, timeout_s, stdin)
     if isinstance(ended, StillRunning):
         return {"pid": ended.pid}
@@ -48,11 +48,11 @@ def execute(node: Node, guest: Guest, words: list[str], timeout_s: int, stdin: b
 
 
 def addresses(link: Entry) -> list[Entry]:
-    """The addresses of one interface."""
+    """Return the addresses of one interface."""
     return [a for a in link.get("addr_info", []) if a.get("family") in _FAMILY and "local" in a]
 
 
-def _require(node: Node, guest: Guest) -> None:
+def _require_agent(node: Node, guest: Guest) -> None:
     if not node.guests.config(guest).agent:
         raise Died("No QEMU guest agent configured")
     if not vitals_of(node, guest).running:
@@ -61,7 +61,7 @@ def _require(node: Node, guest: Guest) -> None:
         raise Died("QEMU guest agent is not running")
 
 
-def _statistics(stats: dict[str, dict[str, int]]) -> dict[str, int]:
+def _traffic_statistics(stats: dict[str, dict[str, int]]) -> dict[str, int]:
     return {
         f"{way}-{ours}": stats.get(way, {}).get(theirs, 0)
         for way in ("rx", "tx")

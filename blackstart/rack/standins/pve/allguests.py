@@ -1,6 +1,6 @@
 """``pve-guests.service``: starts all guests at boot, and shuts them down at the end.
 
-Source of order and delays: the vendor's administration guide, "Automatic Start and Shutdown of
+Source of order and delays: Proxmox VE's administration guide, "Automatic Start and Shutdown of
 Virtual Machines", and recorded logs of Proxmox VE 9.1.7.
 """
 
@@ -49,7 +49,7 @@ def start_all(node: Node) -> Work:
         _await_quorum(node, task)
         _remove_backup_locks(node, task)
         wanted = [(g, c) for g, c in node.guests.configs(node.name) if c.on_boot]
-        for guest, config in sorted(wanted, key=_place):
+        for guest, config in sorted(wanted, key=_start_order_key):
             node.membership().require_quorum()
             if not vitals_of(node, guest).running:
                 _start_one(node, guest, config, task)
@@ -61,8 +61,8 @@ def stop_all(node: Node) -> Work:
     """Shut every running guest down in reverse order, those with the same order together."""
 
     def work(task: Task) -> None:
-        guests = sorted(node.guests.configs(node.name), key=_place, reverse=True)
-        for _order, group in groupby(guests, key=lambda pair: _place(pair)[0]):
+        guests = sorted(node.guests.configs(node.name), key=_start_order_key, reverse=True)
+        for _order, group in groupby(guests, key=lambda pair: _start_order_key(pair)[0]):
             with ThreadPoolExecutor(os.cpu_count() or 1) as workers:
                 for guest, config in group:
                     if vitals_of(node, guest).running:
@@ -81,7 +81,7 @@ def _await_quorum(node: Node, task: Task) -> None:
 
 
 def _remove_backup_locks(node: Node, task: Task) -> None:
-    """After a boot no backup can be running, so its lock is stale."""
+    """Remove the guests' backup locks, which are stale after a boot."""
     for guest, config in node.guests.configs(node.name):
         if config.values.get("lock") == "backup":
             values = {key: text for key, text in config.values.items() if key != "lock"}
@@ -91,13 +91,13 @@ def _remove_backup_locks(node: Node, task: Task) -> None:
             task.say(f"removed left over backup lock from '{guest.vmid}'!")
 
 
-def _place(pair: tuple[Guest, GuestConfig]) -> tuple[int, int]:
+def _start_order_key(pair: tuple[Guest, GuestConfig]) -> tuple[int, int]:
     guest, config = pair
-    order = _startup(config).order
+    order = _startup_or_default(config).order
     return (LAST if order is None else order, guest.vmid)
 
 
-def _startup(config: GuestConfig) -> Startup:
+def _startup_or_default(config: GuestConfig) -> Startup:
     try:
         return config.startup
     except Died:
@@ -111,14 +111,14 @@ def _start_one(node: Node, guest: Guest, config: GuestConfig, task: Task) -> Non
     if status != OK and not status.startswith("WARNINGS: "):
         task.say(f"Starting {guest.title} failed: {status}")
         return
-    up_s = _startup(config).up_s
+    up_s = _startup_or_default(config).up_s
     if up_s:
         task.say(f"Waiting for {up_s} seconds (startup delay)")
     time.sleep(DEFAULT_UP_S[guest.kind] if up_s is None else up_s)
 
 
 def _stop_one(node: Node, guest: Guest, config: GuestConfig, task: Task) -> None:
-    down_s = _startup(config).down_s
+    down_s = _startup_or_default(config).down_s
     timeout_s = DEFAULT_DOWN_S if down_s is None else down_s
     task.say(f"Stopping {guest.title} (timeout = {timeout_s} seconds)")
     work = shutdown(node, guest, timeout_s=timeout_s, force=True)

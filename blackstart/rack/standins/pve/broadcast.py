@@ -17,39 +17,41 @@ if TYPE_CHECKING:
     from .tasks import Tasks
 
 EXPIRES_S = 300
-"""The vendor drops a node's values this long after the last update."""
+"""Proxmox VE drops a node's values this long after the last update."""
 TASKS_TOLD = 25
 
 
 class Broadcast:
-    """Values by node and key. Ages are counted on the monotonic clock of this machine."""
+    """The latest values that each node has published, by key; they expire on the
+    monotonic clock.
+    """
 
     def __init__(self, layout: Layout) -> None:
         self._directory = layout.status
         self._node = layout.node
 
     def tell(self, key: str, value: Any) -> None:
-        """Publish a value of this node's own."""
+        """Publish a value of this node."""
         self.receive(self._node, key, value)
 
     def receive(self, node: str, key: str, value: Any) -> None:
         """Store a node's value with its time of arrival."""
-        path = self._path(node, key)
+        path = self._value_path(node, key)
         path.parent.mkdir(parents=True, exist_ok=True)
         temporary = path.with_name(f".{path.name}.{time.monotonic_ns()}")
         temporary.write_text(json.dumps({"at": time.monotonic(), "value": value}))
         temporary.replace(path)
 
     def heard(self, node: str, key: str) -> Any | None:
-        """A node's value, or None when it is missing or has expired."""
+        """Return a node's value, or None when it is missing or has expired."""
         try:
-            record = json.loads(self._path(node, key).read_text())
+            record = json.loads(self._value_path(node, key).read_text())
         except FileNotFoundError:
             return None
         return record["value"] if time.monotonic() - record["at"] < EXPIRES_S else None
 
     def own(self) -> dict[str, tuple[float, Any]]:
-        """All values of this node with their times, for the others."""
+        """Return all values of this node with their times, for the others."""
         values = {}
         for path in (self._directory / self._node).glob("[!.]*"):
             record = json.loads(path.read_text())
@@ -65,5 +67,5 @@ class Broadcast:
         ]
         self.tell("tasks", (active + finished)[:TASKS_TOLD])
 
-    def _path(self, node: str, key: str) -> Path:
+    def _value_path(self, node: str, key: str) -> Path:
         return self._directory / node / key

@@ -1,4 +1,4 @@
-"""Changes a guest's configuration, with the vendor's refusals and pending changes."""
+"""Changes a guest's configuration, with Proxmox VE's refusals and pending changes."""
 
 from __future__ import annotations
 
@@ -31,16 +31,16 @@ def change_config(
         require_unlocked(guest, config)
         _require_new_volumes(node, guest, values)
         if vitals_of(node, guest).running:
-            changed = _split(config, values, delete)
+            changed = _apply_or_defer(config, values, delete)
         else:
-            changed = _applied(config, values, delete)
+            changed = _with_changes(config, values, delete)
         node.guests.write(guest, changed)
 
 
 def unlock(node: Node, guest: Guest) -> None:
     """Remove the lock, whatever set it."""
     with node.guests.locked(guest):
-        node.guests.write(guest, _applied(node.guests.config(guest), {}, frozenset({"lock"})))
+        node.guests.write(guest, _with_changes(node.guests.config(guest), {}, frozenset({"lock"})))
 
 
 def require_valid_values(kind: GuestKind, values: Mapping[str, str]) -> None:
@@ -55,13 +55,15 @@ def require_valid_values(kind: GuestKind, values: Mapping[str, str]) -> None:
         raise BadParameters(errors)
 
 
-def _split(config: GuestConfig, values: Mapping[str, str], delete: frozenset[str]) -> GuestConfig:
+def _apply_or_defer(
+    config: GuestConfig, values: Mapping[str, str], delete: frozenset[str]
+) -> GuestConfig:
     """Apply what a running guest adopts at once, and record the rest as pending."""
     at_once = set(_AT_ONCE[config.kind].split())
     now = {key: text for key, text in values.items() if key in at_once}
     later = {key: text for key, text in values.items() if key not in at_once}
     gone_later = delete - at_once
-    config = _applied(config, now, delete & at_once)
+    config = _with_changes(config, now, delete & at_once)
     pending = {k: v for k, v in config.pending.items() if k not in gone_later | {"delete"}}
     deletions = (config.deletions | gone_later) - set(later)
     if deletions:
@@ -69,7 +71,9 @@ def _split(config: GuestConfig, values: Mapping[str, str], delete: frozenset[str
     return replace(config, pending=pending | later)
 
 
-def _applied(config: GuestConfig, values: Mapping[str, str], delete: frozenset[str]) -> GuestConfig:
+def _with_changes(
+    config: GuestConfig, values: Mapping[str, str], delete: frozenset[str]
+) -> GuestConfig:
     kept = {key: text for key, text in config.values.items() if key not in delete}
     replaced = {drive.key: drive.volume for drive in config.drives()}
     after = replace(config, values={**kept, **values})

@@ -1,4 +1,4 @@
-"""Keys of a guest's configuration and their types, as in the vendor's API schema (9.1)."""
+"""Keys of a guest's configuration and their types, as in Proxmox VE's API schema (9.1)."""
 
 from __future__ import annotations
 
@@ -41,7 +41,9 @@ _BOOLEAN = {"1": 1, "on": 1, "yes": 1, "true": 1, "0": 0, "off": 0, "no": 0, "fa
 
 
 def convert(kind: GuestKind, key: str, text: str) -> str | int | float:
-    """A value in the type of its key; raises ``Died`` with the vendor's message."""
+    """Convert a configuration value to its key's type. Raises ``Died`` with Proxmox
+    VE's message.
+    """
     type_ = KEYS[kind].get(key) or KEYS[kind].get(_INDEX.sub("[n]", key))
     if type_ is None:
         raise Died(UNDEFINED)

@@ -1,7 +1,7 @@
 """The service behind port 8006: API, proxy to the other node, and the node's figures.
 
-``/cluster/resources`` shows these figures, which each node publishes every ten seconds (the
-vendor's pvestatd), so it is up to that far behind ``status/current``.
+``/cluster/resources`` shows these figures, which each node publishes every ten seconds (Proxmox
+VE's pvestatd), so it is up to that far behind ``status/current``.
 """
 
 from __future__ import annotations
@@ -66,20 +66,23 @@ async def _collect_for_ever(node: Node) -> None:
 
 
 def collect(node: Node, cpu: hoststats.CpuUsage) -> None:
-    """Measure once and publish it. A dead guest or store raises nothing."""
+    """Measure the node, its guests and its storages once, and publish the figures.
+
+    A dead guest or storage raises nothing.
+    """
     node.tasks.settle()
     node.broadcast.tell(
         "stats",
         {
             "node": hoststats.brief() | {"cpu": cpu.fraction()},
-            "guests": _guests(node),
-            "stores": _stores(node),
+            "guests": _guest_figures(node),
+            "stores": _storage_figures(node),
         },
     )
     node.broadcast.announce_tasks(node.tasks)
 
 
-def _guests(node: Node) -> dict[str, dict[str, Any]]:
+def _guest_figures(node: Node) -> dict[str, dict[str, Any]]:
     try:
         vitals = node.runtime.vitals()
     except Died as error:
@@ -91,7 +94,7 @@ def _guests(node: Node) -> dict[str, dict[str, Any]]:
     }
 
 
-def _stores(node: Node) -> dict[str, dict[str, Any]]:
+def _storage_figures(node: Node) -> dict[str, dict[str, Any]]:
     stores = {}
     for section in node.storage.declared():
         usage = node.storage.usage(section)

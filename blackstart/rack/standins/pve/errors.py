@@ -18,7 +18,7 @@ PEER_TLS = 596
 
 
 class Died(Exception):
-    """The vendor's ``die``: one line of text for the caller."""
+    """An error with one line of text for the caller, like Perl's ``die`` in Proxmox VE."""
 
     status = int(HTTPStatus.INTERNAL_SERVER_ERROR)
     has_body = True
@@ -29,7 +29,7 @@ class Died(Exception):
 
 
 class Refused(Died):
-    """An answer with a status of its own."""
+    """An API error with its own HTTP status."""
 
 
 class BadParameters(Refused):
@@ -52,7 +52,7 @@ class Forbidden(Refused):
 
 
 class Unauthorized(Refused):
-    """401, which has an empty body."""
+    """The API error 401, which has an empty body."""
 
     status = int(HTTPStatus.UNAUTHORIZED)
     has_body = False

@@ -11,10 +11,10 @@ from .errors import Died
 def write_atomically(path: Path, content: bytes, mode: int = 0o640) -> None:
     """Replace a file through a temporary one beside it, with fsync.
 
-    Raises ``Died`` with the vendor's text when the directory is not writable, such as ``/etc/pve``
+    Raises ``Died`` with Proxmox VE's text when the directory is not writable, such as ``/etc/pve``
     without quorum.
     """
-    temporary = _temporary(path)
+    temporary = _temporary_path(path)
     try:
         descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode)
     except OSError as error:
@@ -30,8 +30,8 @@ def write_atomically(path: Path, content: bytes, mode: int = 0o640) -> None:
 
 
 def may_not_write(path: Path) -> Died:
-    """The vendor's error for a file below ``/etc/pve`` that is read-only now."""
-    return Died(f"unable to open file '{_temporary(path)}' - Permission denied")
+    """Return Proxmox VE's error for a file below ``/etc/pve`` that is read-only now."""
+    return Died(f"unable to open file '{_temporary_path(path)}' - Permission denied")
 
 
 def sync_directory(directory: Path) -> None:
@@ -43,5 +43,5 @@ def sync_directory(directory: Path) -> None:
         os.close(descriptor)
 
 
-def _temporary(path: Path) -> Path:
+def _temporary_path(path: Path) -> Path:
     return path.with_name(f"{path.name}.tmp.{os.getpid()}")

@@ -30,12 +30,12 @@ class Drive:
 
     @property
     def cdrom(self) -> bool:
-        """Whether it is a removable medium; a cloud-init drive is one too."""
+        """Whether the drive is a removable medium; a cloud-init drive is one too."""
         return self.properties.get("media") == "cdrom"
 
     @property
     def cloud_init(self) -> bool:
-        """Whether the vendor generates its content again at each start."""
+        """Whether it is a cloud-init drive, whose content is generated at each start."""
         return self.cdrom and "cloudinit" in self.volume
 
 
@@ -67,7 +67,7 @@ class GuestConfig:
 
     @property
     def startup(self) -> Startup:
-        """Order and delays; raises ``Died`` when they cannot be read."""
+        """The guest's start order and delays. Raises ``Died`` if they cannot be parsed."""
         return parse_startup(self.values.get("startup", ""))
 
     @property
@@ -76,12 +76,12 @@ class GuestConfig:
         return parse(self.values.get("agent", "0"), "enabled").get("enabled") == "1"
 
     def memory_bytes(self) -> int:
-        """Configured memory; the vendor's default is 512 MiB."""
+        """Configured memory; Proxmox VE's default is 512 MiB."""
         text = parse(self.values.get("memory", "512"), "current").get("current", "512")
         return int(text) * 2**20
 
     def drives(self) -> Iterator[Drive]:
-        """Every volume in use, in the order of the keys; ``none`` is no volume."""
+        """Return every volume in use, in the order of the keys; ``none`` is no volume."""
         for key in sorted(self.values):
             if key.rstrip("0123456789") not in _DRIVES:
                 continue
@@ -91,7 +91,7 @@ class GuestConfig:
                 yield Drive(key, volume, properties)
 
     def bridges(self) -> Iterator[str]:
-        """The bridge of each network device."""
+        """Return the bridge of each network device."""
         for key in sorted(self.values):
             if key.startswith("net") and key[3:].isdigit():
                 bridge = parse(self.values[key], "model").get("bridge")
@@ -99,7 +99,7 @@ class GuestConfig:
                     yield bridge
 
     def typed(self, values: Mapping[str, str]) -> dict[str, str | int | float]:
-        """Values in the types of the API: integers and booleans as numbers, the rest as text."""
+        """Convert values to the API's types: integers and booleans to numbers, the rest to text."""
         return {key: self._typed(key, text) for key, text in values.items()}
 
     def _typed(self, key: str, text: str) -> str | int | float:
@@ -109,7 +109,7 @@ class GuestConfig:
             return text  # a line edited by hand is shown unchanged
 
     def with_pending_applied(self) -> GuestConfig:
-        """The configuration that the next start will use."""
+        """Return the configuration that the next start will use."""
         kept = {key: text for key, text in self.values.items() if key not in self.deletions}
         changes = {key: text for key, text in self.pending.items() if key != "delete"}
         return replace(self, values={**kept, **changes}, pending={})
@@ -144,7 +144,7 @@ def parse_config(kind: GuestKind, raw: bytes) -> GuestConfig:
 
 
 def format_config(config: GuestConfig) -> bytes:
-    """The file's content; the vendor's own order (description, keys sorted, sections)."""
+    """Serialise a configuration in Proxmox VE's order: description, sorted keys, sections."""
     lines = [
         "#" + quote(line, safe=" !\"#$&'()*+,-./;<=>?@[\\]^_`{|}~")
         for line in config.values.get("description", "").splitlines()

@@ -36,7 +36,7 @@ class Guest:
 
     @property
     def title(self) -> str:
-        """``VM 100`` or ``CT 103``."""
+        """The guest's label in messages, such as ``VM 100`` or ``CT 103``."""
         return f"{SHORT[self.kind]} {self.vmid}"
 
 
@@ -47,11 +47,11 @@ class Guests:
         self._layout = layout
 
     def local(self, vmid: int, kind: GuestKind) -> Guest:
-        """A guest of this node, existing or not."""
+        """Return the guest with this id on this node, whether or not it exists."""
         return Guest(vmid, kind, self._layout.node)
 
     def of_node(self, node: str, kind: GuestKind | None = None) -> list[Guest]:
-        """Every guest with a configuration below a node, by number."""
+        """Return every guest with a configuration below a node, by number."""
         kinds: tuple[GuestKind, ...] = (kind,) if kind else ("qemu", "lxc")
         found = []
         for each in kinds:
@@ -61,20 +61,20 @@ class Guests:
         return sorted(found)
 
     def nodes(self) -> list[str]:
-        """Nodes that have a directory, members or not."""
+        """Return the nodes that have a directory in ``/etc/pve``, members or not."""
         return sorted(path.name for path in (self._layout.etc_pve / "nodes").glob("*"))
 
     def config(self, guest: Guest) -> GuestConfig:
         """Read a configuration; raises ``Died`` as the API does when there is none."""
         try:
-            return parse_config(guest.kind, self._path(guest).read_bytes())
+            return parse_config(guest.kind, self._config_path(guest).read_bytes())
         except FileNotFoundError as error:
             raise Died(f"Configuration file '{guest.config_name}' does not exist") from error
 
     def configs(
         self, node: str, kind: GuestKind | None = None
     ) -> Iterator[tuple[Guest, GuestConfig]]:
-        """Every guest of a node with its configuration, except one that was just deleted."""
+        """Return every guest of a node with its configuration, except one that was just deleted."""
         for guest in self.of_node(node, kind):
             try:
                 yield guest, self.config(guest)
@@ -86,16 +86,16 @@ class Guests:
 
         Quorum is checked too: its loss is known a moment before the file system becomes read-only.
         """
-        write_atomically(self._writable(guest), format_config(config))
+        write_atomically(self._writable_config_path(guest), format_config(config))
 
     def remove(self, guest: Guest) -> None:
         """Delete a configuration; raises ``Died`` as ``write`` does."""
-        path = self._writable(guest)
+        path = self._writable_config_path(guest)
         path.unlink()
         sync_directory(path.parent)
 
-    def _writable(self, guest: Guest) -> Path:
-        path = self._path(guest)
+    def _writable_config_path(self, guest: Guest) -> Path:
+        path = self._config_path(guest)
         if not read_membership(self._layout.members, self._layout.node).quorate:
             raise may_not_write(path)
         return path
@@ -115,7 +115,7 @@ class Guests:
                 time.sleep(0.1)
             yield
 
-    def _path(self, guest: Guest) -> Path:
+    def _config_path(self, guest: Guest) -> Path:
         return self._layout.etc_pve / guest.config_name
 
 

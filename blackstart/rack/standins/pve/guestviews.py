@@ -1,4 +1,4 @@
-"""Guests in lists and in their status."""
+"""Format guests for the API's lists and status responses."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ _PRESSURE = dict.fromkeys(
 
 
 def entry(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
-    """A row of ``/nodes/NODE/qemu`` or ``lxc``."""
+    """Return a row of ``/nodes/NODE/qemu`` or ``lxc``."""
     view: dict[str, Any] = {
         "vmid": guest.vmid,
         "name": config.name or f"{guest.kind}{guest.vmid}",
         "status": "running" if vitals.running else "stopped",
         "uptime": vitals.uptime_s,
         "cpu": 0,
-        "cpus": _cpus(config),
+        "cpus": _cpu_count(config),
         "mem": vitals.memory_bytes,
         "maxmem": config.memory_bytes(),
         "disk": 0,
@@ -45,7 +45,9 @@ def entry(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
 
 
 def current(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
-    """``status/current``: the row, and fields shown only for a single guest."""
+    """Return a guest's ``status/current``: its list row, plus fields shown only for a
+    single guest.
+    """
     view = entry(guest, config, vitals) | {"ha": {"managed": 0}}
     if guest.kind == "lxc":
         return view
@@ -62,7 +64,7 @@ def current(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]
 
 
 def resource(guest: Guest, stats: dict[str, Any] | None) -> dict[str, Any]:
-    """An entry of ``/cluster/resources``: the node's last values, however old."""
+    """Return an entry of ``/cluster/resources``: the node's last values, however old."""
     view: dict[str, Any] = {
         "id": f"{guest.kind}/{guest.vmid}",
         "type": guest.kind,
@@ -75,7 +77,7 @@ def resource(guest: Guest, stats: dict[str, Any] | None) -> dict[str, Any]:
 
 
 def resource_stats(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
-    """The values about a guest that its node publishes every ten seconds."""
+    """Return the values about a guest that its node publishes every ten seconds."""
     row = entry(guest, config, vitals)
     shown = (
         "name",
@@ -101,7 +103,7 @@ def resource_stats(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[st
     }
 
 
-def _cpus(config: GuestConfig) -> int:
+def _cpu_count(config: GuestConfig) -> int:
     if config.kind == "lxc":
         return int(config.values.get("cores", os.cpu_count() or 1))
     return int(config.values.get("cores", "1")) * int(config.values.get("sockets", "1"))
@@ -112,7 +114,7 @@ def _swap_bytes(config: GuestConfig) -> int:
 
 
 def boot_disk_key(config: GuestConfig) -> str | None:
-    """The key of the disk that the guest boots from, or None."""
+    """Return the key of the disk that the guest boots from, or None."""
     if config.kind == "lxc":
         return "rootfs"
     disks = [drive.key for drive in config.drives() if not drive.cdrom]

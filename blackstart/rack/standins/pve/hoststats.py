@@ -18,7 +18,7 @@ class CpuUsage:
         self._before = _cpu_times()
 
     def fraction(self) -> float:
-        """Between 0 and 1."""
+        """Return the busy share of CPU time since the last call, from 0 to 1."""
         before, self._before = self._before, _cpu_times()
         total = self._before[0] - before[0]
         idle = self._before[1] - before[1]
@@ -26,9 +26,11 @@ class CpuUsage:
 
 
 def brief() -> dict[str, Any]:
-    """The figures of a node in ``/nodes`` and ``/cluster/resources``, without its cpu share."""
-    memory = _memory()
-    root = _root()
+    """Return the figures of a node in ``/nodes`` and ``/cluster/resources``, without
+    its cpu share.
+    """
+    memory = _memory_usage()
+    root = _root_disk_usage()
     return {
         "maxcpu": os.cpu_count() or 1,
         "maxmem": memory["total"],
@@ -40,7 +42,7 @@ def brief() -> dict[str, Any]:
 
 
 def full() -> dict[str, Any]:
-    """The figures in ``/nodes/NODE/status``, without the cpu share."""
+    """Return the figures in ``/nodes/NODE/status``, without the cpu share."""
     kernel = os.uname()
     return {
         "boot-info": {"mode": "efi" if Path("/sys/firmware/efi").exists() else "legacy-bios"},
@@ -55,17 +57,17 @@ def full() -> dict[str, Any]:
         "ksm": {"shared": 0},
         "kversion": f"{kernel.sysname} {kernel.release} {kernel.version}",
         "loadavg": (_PROC / "loadavg").read_text().split()[:3],
-        "memory": _memory(),
+        "memory": _memory_usage(),
         "pveversion": f"pve-manager/{VERSION}/{REPOSITORY_ID}",
-        "rootfs": _root(),
-        "swap": _swap(),
+        "rootfs": _root_disk_usage(),
+        "swap": _swap_usage(),
         "uptime": uptime_s(),
         "wait": 0,
     }
 
 
 def uptime_s() -> int:
-    """Seconds since the machine booted."""
+    """Return the seconds since the machine booted."""
     return int(float((_PROC / "uptime").read_text().split()[0]))
 
 
@@ -82,7 +84,7 @@ def _meminfo() -> dict[str, int]:
     return figures
 
 
-def _memory() -> dict[str, int]:
+def _memory_usage() -> dict[str, int]:
     figures = _meminfo()
     total, available = figures["MemTotal"], figures["MemAvailable"]
     return {
@@ -93,13 +95,13 @@ def _memory() -> dict[str, int]:
     }
 
 
-def _swap() -> dict[str, int]:
+def _swap_usage() -> dict[str, int]:
     figures = _meminfo()
     total, free = figures["SwapTotal"], figures["SwapFree"]
     return {"total": total, "free": free, "used": total - free}
 
 
-def _root() -> dict[str, int]:
+def _root_disk_usage() -> dict[str, int]:
     stat = os.statvfs("/")
     return {
         "total": stat.f_frsize * stat.f_blocks,

@@ -26,7 +26,7 @@ class Layout:
 
     @classmethod
     def here(cls) -> Layout:
-        """The layout of the machine that this process runs on."""
+        """Return the layout of the machine that this process runs on."""
         return cls(
             node=os.uname().nodename.partition(".")[0],
             etc_pve=Path("/etc/pve"),
@@ -48,9 +48,9 @@ class Layout:
         return self.etc_pve / "pve-root-ca.pem"
 
     def certificate(self, node: str) -> Path:
-        """A node's certificate."""
+        """Return a node's certificate."""
         return self.etc_pve / "nodes" / node / "pve-ssl.pem"
 
     def key(self, node: str) -> Path:
-        """The private key of a node's certificate."""
+        """Return the private key of a node's certificate."""
         return self.etc_pve / "nodes" / node / "pve-ssl.key"

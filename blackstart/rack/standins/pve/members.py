@@ -28,7 +28,7 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """Name and quorum of a cluster; ``version`` is corosync's configuration version."""
+    """A cluster's name and quorum state; ``version`` is corosync's configuration version."""
 
     name: str
     version: int
@@ -49,25 +49,25 @@ class Membership:
         return self.cluster is None or self.cluster.quorate
 
     def require_quorum(self) -> None:
-        """Raise ``Died`` with the vendor's text when there is no quorum."""
+        """Raise ``Died`` with Proxmox VE's text when there is no quorum."""
         if not self.quorate:
             raise Died("cluster not ready - no quorum?")
 
     def names(self) -> tuple[str, ...]:
-        """Every node, including a standalone one."""
+        """Return every node, including a standalone one."""
         return tuple(self.members) or (self.node,)
 
     def online(self, name: str) -> bool:
-        """Whether corosync shows the node as online."""
+        """Return whether corosync shows the node as online."""
         member = self.members.get(name)
         return member.online if member else name == self.node
 
     def address(self, name: str) -> str:
-        """A node's address; raises ``Died`` when it has only a loopback one."""
+        """Return a node's address; raises ``Died`` when it has only a loopback one."""
         member = self.members.get(name)
         if member and member.address:
             return member.address
-        return _lookup(name)
+        return _resolve_address(name)
 
 
 def read_membership(path: Path, node: str) -> Membership:
@@ -90,7 +90,7 @@ def read_membership(path: Path, node: str) -> Membership:
 
 
 def format_membership(membership: Membership, version: int) -> bytes:
-    """The content of ``.members`` as the vendor's cluster file system writes it."""
+    """Return the content of ``.members`` as Proxmox VE's cluster file system writes it."""
     content: dict[str, Any] = {"nodename": membership.node, "version": version}
     if membership.cluster is not None:
         content["cluster"] = {
@@ -117,7 +117,7 @@ def non_loopback_addresses(name: str) -> list[str]:
     return [a for a in addresses if not a.startswith("127.") and a != "::1"]
 
 
-def _lookup(name: str) -> str:
+def _resolve_address(name: str) -> str:
     try:
         addresses = non_loopback_addresses(name)
     except socket.gaierror as error:

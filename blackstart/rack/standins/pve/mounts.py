@@ -10,7 +10,7 @@ from pathlib import Path
 from .errors import Died
 
 REACH_TIMEOUT_S = 2
-"""The vendor waits this long for a directory before the store counts as inactive."""
+"""Proxmox VE waits this long for a directory before the storage counts as inactive."""
 LISTING_TIMEOUT_S = 10
 _NETWORKED = ("nfs", "cifs", "fuse", "9p")
 
@@ -25,7 +25,7 @@ class Space:
 
 
 def mount_points(mountinfo: Path) -> dict[str, str]:
-    """Mount point -> file system type; the last mount on a point counts (proc(5))."""
+    """Map each mount point to its file system type; the last mount on a point counts (proc(5))."""
     points: dict[str, str] = {}
     for line in mountinfo.read_text().splitlines():
         before, _, after = line.partition(" - ")
@@ -35,7 +35,7 @@ def mount_points(mountinfo: Path) -> dict[str, str]:
 
 
 def is_networked(path: Path, points: dict[str, str]) -> bool:
-    """Whether the path is on a network file system, whose server may be down."""
+    """Return whether the path is on a network file system, whose server may be down."""
     for candidate in (path, *path.parents):
         if str(candidate) in points:
             return points[str(candidate)].startswith(_NETWORKED)
@@ -43,17 +43,17 @@ def is_networked(path: Path, points: dict[str, str]) -> bool:
 
 
 def is_reachable(path: Path, networked: bool) -> bool:
-    """Whether the directory exists and answers, within ``REACH_TIMEOUT_S``."""
+    """Return whether the directory exists and answers, within ``REACH_TIMEOUT_S``."""
     if not networked:
         return path.is_dir()
     try:
-        return _ask(["test", "-d", str(path)], REACH_TIMEOUT_S).returncode == 0
+        return _run_with_timeout(["test", "-d", str(path)], REACH_TIMEOUT_S).returncode == 0
     except subprocess.TimeoutExpired:
         return False
 
 
 def space(path: Path, networked: bool) -> Space | None:
-    """Size of the path's file system, or None when it is missing or too slow."""
+    """Return the size of a path's file system, or ``None`` if it is missing or too slow."""
     if not networked:
         if not path.is_dir():
             return None
@@ -61,7 +61,9 @@ def space(path: Path, networked: bool) -> Space | None:
         block, total, free, available = stat.f_frsize, stat.f_blocks, stat.f_bfree, stat.f_bavail
     else:
         try:
-            answer = _ask(["stat", "-f", "-c", "%S %b %f %a", str(path)], REACH_TIMEOUT_S)
+            answer = _run_with_timeout(
+                ["stat", "-f", "-c", "%S %b %f %a", str(path)], REACH_TIMEOUT_S
+            )
         except subprocess.TimeoutExpired:
             return None
         if answer.returncode != 0:
@@ -72,7 +74,7 @@ def space(path: Path, networked: bool) -> Space | None:
 
 @dataclass(frozen=True, slots=True)
 class FoundFile:
-    """A file below a store: path relative to it, sizes in bytes, change time in seconds."""
+    """A file below a storage: path relative to it, sizes in bytes, change time in seconds."""
 
     path: str
     size: int
@@ -81,12 +83,12 @@ class FoundFile:
 
 
 def list_files(directory: Path) -> list[FoundFile]:
-    """Regular files at most two levels down; raises ``Died`` when it takes too long."""
+    """List the regular files at most two levels down. Raises ``Died`` on a timeout."""
     if not directory.is_dir():
         return []
     command = ["find", str(directory), "-maxdepth", "2", "-type", "f"]
     try:
-        answer = _ask([*command, "-printf", r"%s %b %C@ %P\0"], LISTING_TIMEOUT_S)
+        answer = _run_with_timeout([*command, "-printf", r"%s %b %C@ %P\0"], LISTING_TIMEOUT_S)
     except subprocess.TimeoutExpired as error:
         raise Died(f"unable to read '{directory}' - got timeout") from error
     found = []
@@ -96,5 +98,5 @@ def list_files(directory: Path) -> list[FoundFile]:
     return found
 
 
-def _ask(command: list[str], timeout_s: int) -> subprocess.CompletedProcess[str]:
+def _run_with_timeout(command: list[str], timeout_s: int) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=timeout_s, check=False)

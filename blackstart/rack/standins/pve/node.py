@@ -15,7 +15,7 @@ from .tasks import Tasks
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """The parts of a node."""
+    """One hypervisor of the stand-in: its paths, guests, storages and tasks."""
 
     layout: Layout
     runtime: GuestRuntime
@@ -30,7 +30,7 @@ class Node:
         return self.layout.node
 
     def membership(self) -> Membership:
-        """The cluster as this node sees it now."""
+        """Return the cluster as this node sees it now."""
         return read_membership(self.layout.members, self.name)
 
 
@@ -48,5 +48,5 @@ def make_node(layout: Layout, runtime: GuestRuntime) -> Node:
 
 
 def this_node() -> Node:
-    """The node on which this process runs, with its real guests."""
+    """Return the node on which this process runs, with its real guests."""
     return make_node(Layout.here(), ProgramRuntime(GUEST_PROGRAM))

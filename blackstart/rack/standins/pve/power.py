@@ -25,12 +25,12 @@ _PREFIX = {"qemu": "qm", "lxc": "vz"}
 
 
 def task_kind(guest: Guest, verb: str) -> str:
-    """``qmstart``, ``vzshutdown`` and so on."""
+    """Return the task type of an operation on a guest, such as ``qmstart`` or ``vzshutdown``."""
     return f"{_PREFIX[guest.kind]}{verb}"
 
 
 def vitals_of(node: Node, guest: Guest) -> Vitals:
-    """The guest's present state."""
+    """Return the guest's present state."""
     return node.runtime.vitals().get(guest.vmid, STOPPED)
 
 
@@ -81,7 +81,7 @@ def shutdown(
             config = node.guests.config(guest)
             require_unlocked(guest, config)
             if vitals_of(node, guest).running:
-                _power_down(node, guest, _patience(config, timeout_s), force, task)
+                _power_down(node, guest, _shutdown_timeout_s(config, timeout_s), force, task)
 
     return work
 
@@ -99,7 +99,7 @@ def reboot(node: Node, guest: Guest, *, timeout_s: int | None = None) -> Work:
     return work
 
 
-def _patience(config: GuestConfig, timeout_s: int | None) -> int:
+def _shutdown_timeout_s(config: GuestConfig, timeout_s: int | None) -> int:
     if timeout_s is not None:
         return timeout_s
     down_s = config.startup.down_s
@@ -132,7 +132,7 @@ def _require_volumes(node: Node, config: GuestConfig) -> None:
 
 
 def _generate_cloud_init(node: Node, drive: Drive) -> None:
-    """The vendor generates this drive again at each start, so only its store must exist."""
+    """Create a missing cloud-init drive; Proxmox VE generates it at each start."""
     path: Path = node.storage.volume_path(drive.volume)
     if not path.exists():
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -1,4 +1,4 @@
-"""The vendor's property strings: ``local:102/disk.raw,size=4G`` and ``order=1,up=5``."""
+"""Proxmox VE's property strings: ``local:102/disk.raw,size=4G`` and ``order=1,up=5``."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def parse(text: str, default_key: str) -> dict[str, str]:
 
 
 def size_bytes(text: str) -> int:
-    """``528K``, ``4G`` in bytes; 0 for an invalid size."""
+    """Convert a size such as ``528K`` or ``4G`` to bytes; 0 for an invalid size."""
     match = _SIZE.fullmatch(text)
     return int(float(match[1]) * _UNITS[match[2]]) if match else 0
 

@@ -1,6 +1,6 @@
 """Runs the commands of ``pvesh get`` and ``pvesh create``, which ``pvesh.pl`` passes on.
 
-As the vendor's pvesh, it calls the API as root@pam, waits for a task that it has started, and
+As Proxmox VE's pvesh, it calls the API as root@pam, waits for a task that it has started, and
 prints errors without an HTTP status. Only ``--output-format json`` is supported.
 """
 
@@ -85,7 +85,7 @@ class Pvesh:
             time.sleep(TASK_POLL_S)
 
     def _on_peer(self, node: str, method: str, path: str, values: Mapping[str, str]) -> Any:
-        """Call another node's API, where the vendor runs pvesh there over ssh."""
+        """Call another node's API, where Proxmox VE runs pvesh there over ssh."""
         layout, address = self._node.layout, self._node.membership().address(node)
         context = ssl.create_default_context(cafile=layout.authority)
         url = f"/api2/json/{quote(path)}?{urlencode(values)}"

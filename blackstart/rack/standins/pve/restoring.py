@@ -42,7 +42,7 @@ def restore(node: Node, guest: Guest, archive: str, store: str, changed: Mapping
     def work(task: Task) -> None:
         with node.guests.locked(guest):
             try:
-                config = _restored(node, guest, archive, store, task)
+                config = _restore_disks(node, guest, archive, store, task)
             except (Died, OSError):
                 if guest.kind == "lxc":
                     node.guests.remove(guest)
@@ -58,7 +58,7 @@ def restore(node: Node, guest: Guest, archive: str, store: str, changed: Mapping
     return work
 
 
-def _restored(node: Node, guest: Guest, archive: str, store: str, task: Task) -> GuestConfig:
+def _restore_disks(node: Node, guest: Guest, archive: str, store: str, task: Task) -> GuestConfig:
     """Write every disk; returns the configuration in the backup, with the new disks."""
     text = node.storage.archived_configuration(archive)
     config = parse_config(guest.kind, text.encode())

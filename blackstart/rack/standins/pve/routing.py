@@ -16,7 +16,9 @@ _PLACEHOLDER = re.compile(r"\{(\w+)\}")
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A call that has passed all checks. ``values``: of path, query and form together, as text."""
+    """An API request that has passed all checks; ``values`` has its path, query and
+    form as text.
+    """
 
     node: Node
     identity: Identity
@@ -47,14 +49,14 @@ class Endpoint:
 
 
 class Router:
-    """All endpoints of the stand-in."""
+    """Finds the endpoint for a request's method and path."""
 
     def __init__(self, endpoints: Sequence[Endpoint]) -> None:
         self.endpoints = tuple(endpoints)
-        self._patterns = [(_pattern(endpoint.path), endpoint) for endpoint in endpoints]
+        self._patterns = [(_path_pattern(endpoint.path), endpoint) for endpoint in endpoints]
 
     def find(self, method: str, path: str) -> tuple[Endpoint, dict[str, str]]:
-        """The endpoint and the parameters in its path; raises ``NotImplementedHere``."""
+        """Return the endpoint and the parameters in its path; raises ``NotImplementedHere``."""
         for pattern, endpoint in self._patterns:
             match = pattern.fullmatch(path)
             if match and endpoint.method == method:
@@ -62,5 +64,5 @@ class Router:
         raise NotImplementedHere(f"Method '{method} {path}' not implemented")
 
 
-def _pattern(path: str) -> re.Pattern[str]:
+def _path_pattern(path: str) -> re.Pattern[str]:
     return re.compile(_PLACEHOLDER.sub(r"(?P<\1>[^/]+)", path))

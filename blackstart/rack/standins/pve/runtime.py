@@ -20,7 +20,7 @@ START_TIMEOUT_S = 300
 START_POLL_S = 0.5
 STOP_TIMEOUT_S = 90
 OBSERVE_TIMEOUT_S = 60
-"""On a shared emulated processor a look that takes milliseconds may take half a minute."""
+"""The timeout for reading a guest's state, which can take half a minute under emulation."""
 SHUTDOWN_MARGIN_S = 15
 FILL_TIMEOUT_S = 3600
 
@@ -55,10 +55,10 @@ class StillRunning:
 
 
 class GuestRuntime(Protocol):
-    """Access to the guests; every call is bounded."""
+    """Starts, stops and observes guests; every call has a timeout."""
 
     def vitals(self) -> Mapping[int, Vitals]:
-        """All guests known to this node; a missing one is stopped."""
+        """Return all guests known to this node; a missing one is stopped."""
 
     def start(self, vmid: int) -> None:
         """Start the guest's process; raises ``Died`` with the reason when that fails."""
@@ -70,10 +70,10 @@ class GuestRuntime(Protocol):
         """Ask the guest to power off; False when it still runs after ``timeout_s``."""
 
     def interfaces(self, vmid: int) -> list[dict[str, Any]]:
-        """``ip -j -s addr`` from inside the guest; raises ``Died`` on failure."""
+        """Return the output of ``ip -j -s addr`` in the guest. Raises ``Died`` on failure."""
 
     def agent_answers(self, vmid: int) -> bool:
-        """Whether the guest's agent would answer, that is, whether the guest has booted."""
+        """Return whether the guest's agent would answer, that is, whether the guest has booted."""
 
     def execute(
         self, vmid: int, words: list[str], timeout_s: int, stdin: bytes | None
@@ -85,13 +85,13 @@ class GuestRuntime(Protocol):
 
 
 class ProgramRuntime:
-    """Guests behind an executable; the protocol describes its verbs."""
+    """Controls guests by running a helper program with one subcommand for each method."""
 
     def __init__(self, program: Path) -> None:
         self._program = program
 
     def vitals(self) -> Mapping[int, Vitals]:
-        answer = self._call(OBSERVE_TIMEOUT_S, "status")
+        answer = self._run_program(OBSERVE_TIMEOUT_S, "status")
         return {
             int(vmid): Vitals(
                 running=state["status"] == "running",
@@ -99,13 +99,13 @@ class ProgramRuntime:
                 uptime_s=int(state.get("uptime") or 0),
                 memory_bytes=int(state.get("mem") or 0),
             )
-            for vmid, state in _parsed(answer).items()
+            for vmid, state in _parse_json_output(answer).items()
         }
 
     def start(self, vmid: int) -> None:
-        answer = self._call(START_TIMEOUT_S, "start", str(vmid))
+        answer = self._run_program(START_TIMEOUT_S, "start", str(vmid))
         if answer.returncode != 0:
-            raise Died(f"start failed: {_reason(answer)}")
+            raise Died(f"start failed: {_error_line(answer)}")
         # The program returns after the spawn; the vendor's task ends once the guest runs.
         deadline = time.monotonic() + START_TIMEOUT_S
         while not self.vitals().get(vmid, STOPPED).running:
@@ -114,21 +114,21 @@ class ProgramRuntime:
             time.sleep(START_POLL_S)
 
     def stop(self, vmid: int) -> None:
-        answer = self._call(STOP_TIMEOUT_S, "stop", str(vmid))
+        answer = self._run_program(STOP_TIMEOUT_S, "stop", str(vmid))
         if answer.returncode != 0:
-            raise Died(_reason(answer))
+            raise Died(_error_line(answer))
 
     def shutdown(self, vmid: int, timeout_s: int) -> bool:
         bound = timeout_s + SHUTDOWN_MARGIN_S
-        return self._call(bound, "shutdown", str(vmid), str(timeout_s)).returncode == 0
+        return self._run_program(bound, "shutdown", str(vmid), str(timeout_s)).returncode == 0
 
     def interfaces(self, vmid: int) -> list[dict[str, Any]]:
-        answer = self._call(OBSERVE_TIMEOUT_S, "interfaces", str(vmid))
-        interfaces: list[dict[str, Any]] = _parsed(answer)
+        answer = self._run_program(OBSERVE_TIMEOUT_S, "interfaces", str(vmid))
+        interfaces: list[dict[str, Any]] = _parse_json_output(answer)
         return interfaces
 
     def agent_answers(self, vmid: int) -> bool:
-        return self._call(OBSERVE_TIMEOUT_S, "agent", str(vmid)).returncode == 0
+        return self._run_program(OBSERVE_TIMEOUT_S, "agent", str(vmid)).returncode == 0
 
     def execute(
         self, vmid: int, words: list[str], timeout_s: int, stdin: bytes | None
@@ -148,7 +148,7 @@ class ProgramRuntime:
         return Ended(process.returncode, *(it.decode(errors="surrogateescape") for it in said))
 
     def fill(self, disk: Path, archive: Path) -> None:
-        answer = self._call(FILL_TIMEOUT_S, "fill", str(disk), str(archive))
+        answer = self._run_program(FILL_TIMEOUT_S, "fill", str(disk), str(archive))
         if answer.returncode != 0:
             print(answer.stderr.strip(), flush=True)
             raise Died(
@@ -156,7 +156,7 @@ class ProgramRuntime:
                 f"exit code {answer.returncode}"
             )
 
-    def _call(self, timeout_s: int, *arguments: str) -> subprocess.CompletedProcess[str]:
+    def _run_program(self, timeout_s: int, *arguments: str) -> subprocess.CompletedProcess[str]:
         command = [str(self._program), *arguments]
         try:
             return subprocess.run(
@@ -168,15 +168,15 @@ class ProgramRuntime:
             raise Died(f"command '{' '.join(command)}' failed: {error.strerror}") from error
 
 
-def _parsed(answer: subprocess.CompletedProcess[str]) -> Any:
+def _parse_json_output(answer: subprocess.CompletedProcess[str]) -> Any:
     if answer.returncode != 0:
-        raise Died(_reason(answer))
+        raise Died(_error_line(answer))
     try:
         return json.loads(answer.stdout)
     except json.JSONDecodeError as error:
         raise Died(f"unexpected answer of the guest program: {error}") from error
 
 
-def _reason(answer: subprocess.CompletedProcess[str]) -> str:
+def _error_line(answer: subprocess.CompletedProcess[str]) -> str:
     lines = answer.stderr.strip().splitlines()
     return lines[-1] if lines else f"exit code {answer.returncode}"

@@ -1,7 +1,7 @@
-"""The vendor's section files: ``storage.cfg`` and ``jobs.cfg``.
+"""Proxmox VE's section files: ``storage.cfg`` and ``jobs.cfg``.
 
-``type: id`` begins a section, indented ``key value`` lines follow; a key
-without a value is a switch.
+``type: id`` begins a section, indented ``key value`` lines follow; a key without a value is a
+switch.
 """
 
 from __future__ import annotations
@@ -19,19 +19,21 @@ class Section:
     settings: dict[str, str] = field(default_factory=dict)
 
     def switch(self, key: str, default: bool = False) -> bool:
-        """A switch: on when the key is present, unless its value is 0, no, off or false."""
+        """Return a boolean setting: true if the key is present, unless it is 0, no, off
+        or false.
+        """
         if key not in self.settings:
             return default
         return self.settings[key].lower() not in ("0", "no", "off", "false")
 
     def words(self, key: str) -> tuple[str, ...]:
-        """A list separated by commas, semicolons or blanks."""
+        """Return a setting as a list, split at commas, semicolons or blanks."""
         text = self.settings.get(key, "").replace(",", " ").replace(";", " ")
         return tuple(text.split())
 
 
 def read_sections(path: Path) -> list[Section]:
-    """All sections in the file's order; none for a missing file."""
+    """Return all sections in the file's order; none for a missing file."""
     try:
         lines = path.read_text().splitlines()
     except FileNotFoundError:

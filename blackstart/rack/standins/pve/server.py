@@ -1,6 +1,6 @@
-"""The API over HTTP, as the vendor's pveproxy and pvedaemon provide it.
+"""The API over HTTP, as Proxmox VE's pveproxy and pvedaemon provide it.
 
-The checks have the vendor's order: the token, the path, the privilege, then (possibly on another
+The checks have Proxmox VE's order: the token, the path, the privilege, then (possibly on another
 node) the parameters, and the call itself. An error's text is in the reason phrase and in the body.
 """
 
@@ -31,7 +31,7 @@ from .routing import Call, Endpoint, Page
 # at most ``CONNECT_TIMEOUT_S`` and answers 595 with an empty body.
 
 CONNECT_TIMEOUT_S = 30
-"""How long the vendor waits for a node that has just died."""
+"""How long Proxmox VE waits for a node that has just died."""
 ANSWER_TIMEOUT_S = 90
 FORWARDED = "PVEDisableProxy"
 CERTIFICATE_VERIFY_FAILED = "error:0A000086:SSL routines::certificate verify failed"
@@ -62,7 +62,7 @@ class Forwarder:
             await self._session.close()
 
     async def forward(self, name: str, address: str, request: web.Request) -> web.Response:
-        """The other node's own answer; raises ``PeerUnreachable`` without one."""
+        """Return the other node's own answer; raises ``PeerUnreachable`` without one."""
         if self._session is None or FORWARDED in request.headers:
             raise PeerUnreachable("proxy loop detected")
         headers = {name: request.headers[name] for name in _PASSED_ON if name in request.headers}
@@ -87,7 +87,9 @@ class Forwarder:
 
 
 def unreachable(error: aiohttp.ClientError | TimeoutError) -> PeerUnreachable:
-    """The answer for a failed connection to the other node, with the operating system's text."""
+    """Return the answer for a failed connection to the other node, with the operating system's
+    text.
+    """
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
         return PeerUnreachable(CERTIFICATE_VERIFY_FAILED, PEER_TLS)
     if isinstance(error, aiohttp.ClientConnectorSSLError):
@@ -111,7 +113,7 @@ UNDEFINED = "property is not defined in schema and the schema does not allow add
 
 
 def make_app(node: Node, forwarder: Forwarder) -> web.Application:
-    """The web application of one node."""
+    """Return the web application of one node."""
     server = _Server(node, forwarder)
     app = web.Application()
     app.router.add_route("*", "/{path:.*}", server.handle)
@@ -138,7 +140,7 @@ class _Server:
         try:
             response = await self._answer(request)
         except Died as error:
-            response = _refusal(error)
+            response = _error_response(error)
         response.headers["Server"] = SERVER
         return response
 
@@ -159,7 +161,7 @@ class _Server:
         unknown = given.keys() - set(endpoint.parameters)
         if unknown:
             raise BadParameters(dict.fromkeys(unknown, UNDEFINED))
-        return _success(await self._call(endpoint, identity, given | in_path))
+        return _success_response(await self._call(endpoint, identity, given | in_path))
 
     async def _call(self, endpoint: Endpoint, identity: Identity, values: Mapping[str, str]) -> Any:
         loop = asyncio.get_running_loop()
@@ -177,12 +179,12 @@ class _Server:
         return await self._forwarder.forward(name, address, request)
 
 
-def _success(data: Any) -> web.Response:
+def _success_response(data: Any) -> web.Response:
     body = {"data": data.data, "total": data.total} if isinstance(data, Page) else {"data": data}
-    return web.Response(body=_encoded(body), headers={"Content-Type": JSON})
+    return web.Response(body=_encode_json(body), headers={"Content-Type": JSON})
 
 
-def _refusal(error: Died) -> web.Response:
+def _error_response(error: Died) -> web.Response:
     reason = " ".join(error.text.split())
     headers: dict[str, str] = {}
     content = b""
@@ -191,11 +193,11 @@ def _refusal(error: Died) -> web.Response:
         body: dict[str, Any] = {"message": f"{error.text}{line_end}", "data": None}
         if isinstance(error, BadParameters):
             body["errors"] = error.errors
-        content, headers = _encoded(body), {"Content-Type": JSON}
+        content, headers = _encode_json(body), {"Content-Type": JSON}
     response = web.Response(status=error.status, reason=reason, body=content, headers=headers)
     response.force_close()
     return response
 
 
-def _encoded(body: dict[str, Any]) -> bytes:
+def _encode_json(body: dict[str, Any]) -> bytes:
     return json.dumps(body, separators=(",", ":")).encode()

@@ -25,9 +25,10 @@ COMMANDS = {
 }
 USER = "blackstart@pve"
 FULL_TOKEN = f"{USER}!drill"
-"""Has all privileges; its value is the secret ``pve-token``."""
+"""The id of the API token with all privileges; its value is the secret ``pve-token``."""
 BLIND_TOKEN = f"{USER}!blind"
-"""Has no privileges: its lists are empty, which proves nothing about the cluster."""
+"""The id of an API token without privileges, whose empty lists prove nothing about the cluster.
+"""
 _HOST_ONLY = {"shipping.py"}
 
 
@@ -41,31 +42,33 @@ class Shipped:
 
 
 def programs() -> tuple[Shipped, ...]:
-    """Package, units and commands, with absolute paths."""
+    """Return the stand-in's package, units and commands as files with absolute paths."""
     pvesh = Shipped(PurePosixPath("/usr/bin/pvesh"), (PACKAGE / "pvesh.pl").read_bytes(), 0o755)
-    return (*_package(), *shipped_units(PACKAGE), *shipped_commands("pve", COMMANDS), pvesh)
+    return (*_package_files(), *shipped_units(PACKAGE), *shipped_commands("pve", COMMANDS), pvesh)
 
 
 def enabled_units() -> tuple[str, ...]:
-    """Units that ``multi-user.target`` wants."""
+    """Return the names of the units to enable in ``multi-user.target``."""
     return wanted_units(PACKAGE)
 
 
 def aliases() -> tuple[tuple[str, str], ...]:
-    """Links for the vendor's services that one process of the stand-in replaces."""
+    """Return unit symlinks for the Proxmox VE services that one process of the stand-in
+    replaces.
+    """
     target = str(UNIT_DIRECTORY / "pveproxy.service")
     names = ("pvedaemon.service", "pvestatd.service")
     return tuple((f"/etc/systemd/system/{name}", target) for name in names)
 
 
 def blind_token_value(secrets: Path) -> str:
-    """The value of the token without privileges, derived from the other one's."""
+    """Return the value of the token without privileges, derived from the other one's."""
     full = uuid.UUID((secrets / "pve-token").read_text().strip())
     return str(uuid.uuid5(full, "blind"))
 
 
 def cluster_files(secrets: Path, topology: Topology) -> tuple[Shipped, ...]:
-    """The initial content of ``/etc/pve`` that depends on the secrets; paths relative to it.
+    """Return the initial content of ``/etc/pve`` that depends on the secrets; paths relative to it.
 
     Identical on every hypervisor.
     """
@@ -73,7 +76,7 @@ def cluster_files(secrets: Path, topology: Topology) -> tuple[Shipped, ...]:
     blind = hashed_token(blind_token_value(secrets))
     tokens = f"{FULL_TOKEN} {full}\n{BLIND_TOKEN} {blind}\n"
     texts = {
-        "user.cfg": (_accounts(), 0o640),
+        "user.cfg": (_user_cfg(), 0o640),
         "priv/token.cfg": (tokens, 0o600),
         "pve-root-ca.pem": ((secrets / "ca.crt").read_text(), 0o640),
     }
@@ -87,7 +90,7 @@ def cluster_files(secrets: Path, topology: Topology) -> tuple[Shipped, ...]:
     )
 
 
-def _accounts() -> str:
+def _user_cfg() -> str:
     return (
         "user:root@pam:1:0:::::::\n"
         f"user:{USER}:1:0::::::\n"
@@ -97,7 +100,7 @@ def _accounts() -> str:
     )
 
 
-def _package() -> Iterator[Shipped]:
+def _package_files() -> Iterator[Shipped]:
     for source in sorted(PACKAGE.rglob("*.py")):
         if source.name not in _HOST_ONLY:
             path = INSTALL_ROOT / "pve" / source.relative_to(PACKAGE).as_posix()
@@ -105,18 +108,18 @@ def _package() -> Iterator[Shipped]:
 
 
 def shipped_units(package: Path) -> Iterator[Shipped]:
-    """The units beside a stand-in's code."""
+    """Return the units beside a stand-in's code."""
     for source in sorted((package / "units").glob("*.service")):
         yield Shipped(UNIT_DIRECTORY / source.name, source.read_bytes(), 0o644)
 
 
 def wanted_units(package: Path) -> tuple[str, ...]:
-    """Their names."""
+    """Return the names of the units beside a stand-in's code."""
     return tuple(sorted(unit.name for unit in (package / "units").glob("*.service")))
 
 
 def shipped_commands(module: str, commands: Mapping[str, str]) -> Iterator[Shipped]:
-    """Programs of a stand-in as commands, by their paths."""
+    """Yield a launcher script for each of a stand-in's commands."""
     for program, path in commands.items():
         run = f'exec /usr/bin/python3 -m {module} {program} "$@"'
         script = f"#!/bin/sh\nPYTHONPATH={INSTALL_ROOT} {run}\n"

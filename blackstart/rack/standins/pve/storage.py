@@ -1,6 +1,6 @@
-"""Stores: their declarations in ``storage.cfg``, their state, and their content.
+"""Storages: their declarations in ``storage.cfg``, their state, and their content.
 
-Directory stores only, as in the rack; other types are listed and never active. Texts as recorded
+Directory storages only, as in the rack; other types are listed and never active. Texts as recorded
 from Proxmox VE 9.1.7.
 """
 
@@ -45,7 +45,7 @@ _QCOW2_MAGIC = b"QFI\xfb"
 
 @dataclass(frozen=True, slots=True)
 class Volume:
-    """An item in a store; sizes in bytes, ``ctime`` in seconds since 1970."""
+    """An item in a storage; sizes in bytes, ``ctime`` in seconds since 1970."""
 
     volid: str
     content: str
@@ -57,22 +57,24 @@ class Volume:
 
 
 class Storage:
-    """All stores, seen from one node."""
+    """All storages, seen from one node."""
 
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
 
     def declared(self) -> list[Section]:
-        """Every store that ``storage.cfg`` declares for this node."""
+        """Return every storage that ``storage.cfg`` declares for this node."""
         return self.declared_for(self._layout.node)
 
     def declared_for(self, node: str) -> list[Section]:
-        """Every store that ``storage.cfg`` declares for a node, disabled ones too."""
+        """Return every storage that ``storage.cfg`` declares for a node, disabled ones too."""
         sections = read_sections(self._layout.etc_pve / "storage.cfg")
-        return [section for section in sections if _is_on(section, node)]
+        return [section for section in sections if _is_available_on(section, node)]
 
     def definitions(self) -> list[dict[str, Any]]:
-        """Every section of ``storage.cfg``, of all nodes; switches as numbers, lists as text."""
+        """Return every section of ``storage.cfg``, of all nodes; switches as numbers, lists as
+        text.
+        """
         path = self._layout.etc_pve / "storage.cfg"
         return [
             {
@@ -87,17 +89,17 @@ class Storage:
         ]
 
     def declaration(self, name: str) -> Section:
-        """One store; raises ``Died`` when it does not exist, or not on this node."""
+        """Return one storage's section. Raises ``Died`` if it does not exist on this node."""
         for section in read_sections(self._layout.etc_pve / "storage.cfg"):
             if section.name == name:
                 node = self._layout.node
-                if not _is_on(section, node):
+                if not _is_available_on(section, node):
                     raise Died(f"storage '{name}' is not available on node '{node}'")
                 return section
         raise Died(f"storage '{name}' does not exist")
 
     def activate(self, name: str) -> Section:
-        """Verify that a store can be used; raises ``Died`` with the vendor's reason."""
+        """Verify that a storage can be used; raises ``Died`` with Proxmox VE's reason."""
         section = self.declaration(name)
         if section.switch("disable"):
             raise Died(f"storage '{name}' is disabled")
@@ -107,7 +109,7 @@ class Storage:
         return section
 
     def problem(self, section: Section) -> str | None:
-        """Why an enabled store cannot be used now, or None."""
+        """Return why an enabled storage cannot be used now, or ``None``."""
         unable = f"unable to activate storage '{section.name}'"
         if section.kind != "dir":
             return f"{unable} - type '{section.kind}' is not part of this stand-in"
@@ -116,37 +118,39 @@ class Storage:
         if expected and expected not in points:
             why = "directory is expected to be a mount point but is not mounted"
             return f"{unable} - {why}: '{expected}'"
-        path = _root(section)
+        path = _storage_directory(section)
         if not is_reachable(path, is_networked(path, points)):
             return f"{unable} - directory '{path}' does not exist or is unreachable"
         return None
 
     def usage(self, section: Section) -> Space | None:
-        """Size of an active store, or None for one that is disabled, inactive or hangs."""
+        """Return the size of an active storage, or ``None`` if it is disabled, inactive
+        or hangs.
+        """
         points = mount_points(self._layout.mountinfo)
         expected = _expected_mount(section)
         if section.kind != "dir" or section.switch("disable"):
             return None
         if expected and expected not in points:
             return None
-        path = _root(section)
+        path = _storage_directory(section)
         return space(path, is_networked(path, points))
 
     def volume_path(self, volid: str) -> Path:
-        """The path of a volume's file; raises ``Died`` when its store cannot be used."""
+        """Return the path of a volume's file; raises ``Died`` when its storage cannot be used."""
         name, _, volume = volid.partition(":")
         section = self.activate(name)
         kind, slash, rest = volume.partition("/")
         if not slash:
             raise Died(f"unable to parse directory volume name '{volume}'")
         if kind.isdigit():
-            return _root(section) / "images" / kind / rest
+            return _storage_directory(section) / "images" / kind / rest
         if kind not in _SUBDIRECTORY:
             raise Died(f"unable to parse directory volume name '{volume}'")
-        return _root(section) / _SUBDIRECTORY[kind] / rest
+        return _storage_directory(section) / _SUBDIRECTORY[kind] / rest
 
     def allocate(self, volid: str, size: int, content: str) -> Path:
-        """Make an empty disk of this many bytes; raises ``Died`` when its store takes none."""
+        """Make an empty disk of this many bytes; raises ``Died`` when its storage takes none."""
         path, name = self.volume_path(volid), volid.partition(":")[0]
         if content not in self.declaration(name).words("content"):
             raise Died(f"Content type '{content}' is not available on storage '{name}'")
@@ -163,12 +167,12 @@ class Storage:
             path.parent.rmdir()
 
     def require_volume(self, volid: str) -> None:
-        """Raise ``Died`` when the volume's store cannot be used or its file does not exist."""
+        """Raise ``Died`` when the volume's storage cannot be used or its file does not exist."""
         if not self.volume_path(volid).is_file():
             raise Died(f"volume '{volid}' does not exist")
 
     def archived_configuration(self, volid: str) -> str:
-        """The configuration in a backup, with the disks that it has, as vzdump notes them.
+        """Return the configuration in a backup, with the disks that it has, as vzdump notes them.
 
         Raises ``Died`` when there is no such archive, or it cannot be read.
         """
@@ -196,39 +200,39 @@ class Storage:
         )
 
     def volumes(self, name: str) -> Iterator[Volume]:
-        """The items in a store, of the content types that it is declared for."""
+        """Return the items in a storage, of the content types that it is declared for."""
         section = self.activate(name)
         content = section.words("content")
         if "images" in content or "rootdir" in content:
-            for found in list_files(_root(section) / "images"):
+            for found in list_files(_storage_directory(section) / "images"):
                 if found.path.count("/") == 1:
-                    yield self._image(section, found, content)
+                    yield self._image_volume(section, found, content)
         for kind in ("backup", "iso", "vztmpl", "snippets"):
             if kind in content:
-                for found in list_files(_root(section) / _SUBDIRECTORY[kind]):
+                for found in list_files(_storage_directory(section) / _SUBDIRECTORY[kind]):
                     volume = _other_volume(name, kind, found)
                     if volume:
                         yield volume
 
-    def _image(self, section: Section, found: FoundFile, content: tuple[str, ...]) -> Volume:
+    def _image_volume(self, section: Section, found: FoundFile, content: tuple[str, ...]) -> Volume:
         vmid = found.path.partition("/")[0]
         form = found.path.rpartition(".")[2]
         containers = self._layout.etc_pve.glob(f"nodes/*/lxc/{vmid}.conf")
         kind = "rootdir" if "rootdir" in content and any(containers) else "images"
         size = found.size
         if form == "qcow2":
-            size = _qcow2_size(_root(section) / "images" / found.path, found.size)
+            size = _qcow2_size(_storage_directory(section) / "images" / found.path, found.size)
         return Volume(
             f"{section.name}:{found.path}", kind, form, size, found.used, found.ctime, int(vmid)
         )
 
 
-def _is_on(section: Section, node: str) -> bool:
+def _is_available_on(section: Section, node: str) -> bool:
     nodes = section.words("nodes")
     return not nodes or node in nodes
 
 
-def _root(section: Section) -> Path:
+def _storage_directory(section: Section) -> Path:
     return Path(section.settings.get("path", f"/mnt/pve/{section.name}"))
 
 
@@ -236,7 +240,7 @@ def _expected_mount(section: Section) -> str | None:
     value = section.settings.get("is_mountpoint", "no")
     if value.startswith("/"):
         return value
-    return str(_root(section)) if section.switch("is_mountpoint") else None
+    return str(_storage_directory(section)) if section.switch("is_mountpoint") else None
 
 
 def _other_volume(name: str, kind: str, found: FoundFile) -> Volume | None:
@@ -256,7 +260,7 @@ def _other_volume(name: str, kind: str, found: FoundFile) -> Volume | None:
 
 
 def _qcow2_size(path: Path, otherwise: int) -> int:
-    """Virtual size in the header (qcow2 specification: bytes 24 to 31, big-endian)."""
+    """Read a qcow2 image's virtual size from bytes 24 to 31 of its header."""
     with path.open("rb") as stream:
         header = stream.read(32)
     if header[:4] != _QCOW2_MAGIC:

@@ -1,10 +1,10 @@
 """Tasks: an accepted one is not complete; the result is in its own log.
 
-A task is named by the vendor's unique process identifier,
+A task is named by Proxmox VE's unique process identifier,
 ``UPID:node:pid8:pstart8:start8:type:id:user:``, numbers in upper-case hex, start time in seconds
 since 1970, process start in hundredths of a second since boot.
 
-The vendor's layout: ``index`` has a line for each finished task, newest last; ``X/UPID`` is the log
+Proxmox VE's layout: ``index`` has a line for each finished task, newest last; ``X/UPID`` is the log
 of one, X the last digit of its start time. ``active`` has an empty file for each started task. A
 task runs as long as a process holds the lock on its log, so that a killed one is detected.
 """
@@ -51,7 +51,9 @@ class Upid:
         return f"UPID:{self.node}:{numbers}:{self.kind}:{self.subject}:{self.user}:"
 
     def fields(self) -> dict[str, str | int]:
-        """The fields that every view of a task shows; a token's user is shown without the token."""
+        """Return the fields that every view of a task shows; a token's user is shown without the
+        token.
+        """
         user, _, token = self.user.partition("!")
         fields: dict[str, str | int] = {
             "upid": str(self),
@@ -131,8 +133,8 @@ class Tasks:
 
     def spawn(self, kind: str, subject: str, user: str, work: Callable[[Task], None]) -> str:
         """Run ``work`` in its own thread; returns the UPID at once."""
-        task = self._begin(kind, subject, user, None)
-        thread = threading.Thread(target=self._finish, args=(task, work), daemon=True)
+        task = self._begin_task(kind, subject, user, None)
+        thread = threading.Thread(target=self._run_to_completion, args=(task, work), daemon=True)
         thread.start()
         return str(task.upid)
 
@@ -145,10 +147,10 @@ class Tasks:
         echo: Callable[[str], None] | None = None,
     ) -> str:
         """Run ``work`` synchronously; returns the exit status."""
-        return self._finish(self._begin(kind, subject, user, echo), work)
+        return self._run_to_completion(self._begin_task(kind, subject, user, echo), work)
 
     def running(self, upid: Upid) -> bool:
-        """Whether a process still holds the lock on the task's log."""
+        """Return whether a process still holds the lock on the task's log."""
         try:
             with self._log_path(upid).open() as stream:
                 fcntl.flock(stream, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -159,7 +161,9 @@ class Tasks:
         return False
 
     def status(self, text: str) -> dict[str, Any]:
-        """Running, or stopped with an exit status; raises ``BadParameters`` for an unknown task."""
+        """Return whether a task runs, or its exit status. Raises ``BadParameters`` for an unknown
+        one.
+        """
         upid = parse_upid(text)
         if not self._log_path(upid).exists():
             raise BadParameters({"upid": "no such task"})
@@ -169,7 +173,7 @@ class Tasks:
         return fields | {"status": "stopped", "exitstatus": self._exit_status(upid)}
 
     def finished(self) -> list[Finished]:
-        """The index, newest first."""
+        """Return the finished tasks, newest first."""
         try:
             lines = (self._directory / "index").read_text().splitlines()
         except FileNotFoundError:
@@ -181,7 +185,7 @@ class Tasks:
         return entries
 
     def active(self) -> list[Upid]:
-        """Running tasks, newest first."""
+        """Return the running tasks, newest first."""
         return sorted(self._active(), key=lambda upid: upid.starttime, reverse=True)
 
     def settle(self) -> None:
@@ -189,7 +193,7 @@ class Tasks:
         for entry in (self._directory / "active").iterdir():
             upid = parse_upid(entry.name)
             if not self.running(upid):
-                self._enter(upid, self._exit_status(upid))
+                self._append_to_index(upid, self._exit_status(upid))
 
     def _active(self) -> Iterator[Upid]:
         for entry in (self._directory / "active").iterdir():
@@ -197,7 +201,7 @@ class Tasks:
             if self.running(upid):
                 yield upid
 
-    def _begin(
+    def _begin_task(
         self, kind: str, subject: str, user: str, echo: Callable[[str], None] | None
     ) -> Task:
         while True:
@@ -216,17 +220,17 @@ class Tasks:
             self._announce(self)
             return Task(upid, stream, echo)
 
-    def _finish(self, task: Task, work: Callable[[Task], None]) -> str:
+    def _run_to_completion(self, task: Task, work: Callable[[Task], None]) -> str:
         status = LOST  # the result after an unexpected exception
         try:
             status = task.run(work)
         finally:
-            self._enter(task.upid, status)
+            self._append_to_index(task.upid, status)
             task.close()
             self._announce(self)
         return status
 
-    def _enter(self, upid: Upid, status: str) -> None:
+    def _append_to_index(self, upid: Upid, status: str) -> None:
         with (self._directory / "index").open("a") as index:
             fcntl.flock(index, fcntl.LOCK_EX)
             one_line = " ".join(status.split())

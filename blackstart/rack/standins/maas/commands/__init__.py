@@ -1,1 +1,1 @@
-"""The commands for people in the guest that are needed here."""
+"""The command-line programs that the MAAS stand-in installs in its guest."""

@@ -24,13 +24,14 @@ SERVICES = {
     "regiond": PEBBLE,
     "syslog": None,
 }
-"""By unit here; without one it is a service of the snap that the stand-in does not have."""
+"""The systemd unit behind each service of the snap; ``None`` if the stand-in lacks the service.
+"""
 HEAD = ("Service", "Startup", "Current", "Since")
 _WRITTEN = "%a %Y-%m-%d %H:%M:%S"
 
 
 def main(arguments: list[str]) -> int:
-    """Entry point of ``maas``; 2 for what is not here, 1 for others than root."""
+    """Run ``maas status``. Returns 2 for any other subcommand, and 1 without root."""
     if arguments != ["status"]:
         print(f"{USAGE} (of the vendor's command nothing else is here)", file=sys.stderr)
         return 2
@@ -42,31 +43,37 @@ def main(arguments: list[str]) -> int:
 
 
 def table(units: UnitControl, now: float) -> Iterator[str]:
-    """The lines of the table at a time (seconds since 1970)."""
+    """Return the lines of the table at a time (seconds since 1970)."""
     states = units.states(PEBBLE, NAMED, DHCPD)
-    rows = [HEAD, *(_row(name, unit, states.get(unit or ""), now) for name, unit in _sorted())]
+    rows = [
+        HEAD,
+        *(
+            _service_row(name, unit, states.get(unit or ""), now)
+            for name, unit in _sorted_services()
+        ),
+    ]
     widths = [max(len(row[column]) for row in rows) for column in range(len(HEAD))]
     for row in rows:
         cells = (cell.ljust(width) for cell, width in zip(row, widths, strict=True))
         yield "  ".join(cells).rstrip()
 
 
-def _sorted() -> list[tuple[str, str | None]]:
+def _sorted_services() -> list[tuple[str, str | None]]:
     return sorted(SERVICES.items())
 
 
-def _row(
+def _service_row(
     name: str, unit: str | None, state: UnitState | None, now: float
 ) -> tuple[str, str, str, str]:
     if unit is None:
         return name, "disabled", "inactive", "-"
-    current = _current(state)
-    since = _since(state.since, now) if state is not None and current == "active" else "-"
+    current = _pebble_state(state)
+    since = _format_since(state.since, now) if state is not None and current == "active" else "-"
     return name, "enabled", current, since
 
 
-def _current(state: UnitState | None) -> str:
-    """In pebble's words: active, inactive, backoff, error."""
+def _pebble_state(state: UnitState | None) -> str:
+    """Translate a unit's state into pebble's: active, inactive, backoff or error."""
     if state is None:
         return "error"
     if state.sub == "auto-restart":
@@ -74,8 +81,8 @@ def _current(state: UnitState | None) -> str:
     return {"active": "active", "failed": "error"}.get(state.active, "inactive")
 
 
-def _since(text: str, now: float) -> str:
-    """``today at 10:11 UTC``, or the day."""
+def _format_since(text: str, now: float) -> str:
+    """Format a unit's start time as pebble does: ``today at 10:11 UTC``, or the date."""
     words = text.rpartition(" ")
     try:
         when = datetime.strptime(words[0], _WRITTEN)

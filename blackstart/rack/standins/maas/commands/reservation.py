@@ -21,7 +21,7 @@ USAGE = "usage: maas-reservation {dynamic MAC | reserved MAC ADDRESS}"
 
 
 def main(arguments: list[str]) -> int:
-    """Entry point; 1 when MAAS or dhcpd refuse, 2 for other words."""
+    """Run ``maas-reservation``. Returns 1 if MAAS or dhcpd refuses, and 2 for wrong arguments."""
     layout = Layout()
     try:
         state = Store(layout.state).snapshot()

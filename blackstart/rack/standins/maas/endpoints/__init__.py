@@ -1,4 +1,4 @@
-"""The endpoints by subject, put together."""
+"""The API endpoints of the MAAS stand-in, one module for each subject."""
 
 from __future__ import annotations
 
@@ -7,6 +7,6 @@ from . import general, images, networks, nodes, reservedips
 
 
 def make_router() -> Router:
-    """All endpoints that the stand-in has."""
+    """Build the router with every endpoint of the MAAS stand-in."""
     parts = (general, nodes, networks, reservedips, images)
     return Router([endpoint for part in parts for endpoint in part.ENDPOINTS])

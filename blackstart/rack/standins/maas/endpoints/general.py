@@ -23,7 +23,7 @@ CAPABILITIES = [
 DEFAULT_EVENTS = 100
 
 
-def _version(_call: Call) -> Any:
+def _get_version(_call: Call) -> Any:
     return {"capabilities": CAPABILITIES, "version": VERSION, "subversion": SUBVERSION}
 
 
@@ -37,8 +37,8 @@ def _get_config(call: Call) -> Any:
     return Answer(config.get(call.values.get("name", "")), kind="application/json")
 
 
-def _events(call: Call) -> Any:
-    """The newest ones, of every level."""
+def _query_events(call: Call) -> Any:
+    """Return the newest events, of every level."""
     limit = int(call.values.get("limit") or DEFAULT_EVENTS)
     # Of a node that a user may not see they see nothing either; here all nodes are others'.
     mine = call.maas.store.snapshot()["events"] if call.user.is_superuser else []
@@ -46,19 +46,19 @@ def _events(call: Call) -> Any:
     return {
         "count": len(found),
         "events": [{**event, "created": views.spoken(event["created"])} for event in found],
-        "next_uri": _page(call, "after", found[0]["id"] if found else None),
-        "prev_uri": _page(call, "before", found[-1]["id"]) if found else None,
+        "next_uri": _event_page_url(call, "after", found[0]["id"] if found else None),
+        "prev_uri": _event_page_url(call, "before", found[-1]["id"]) if found else None,
     }
 
 
-def _page(call: Call, side: str, number: int | None) -> str:
+def _event_page_url(call: Call, side: str, number: int | None) -> str:
     since = {} if number is None else {side: str(number)}
     return f"{API_ROOT}events/?{urlencode({'op': 'query', **call.values, **since})}"
 
 
 ENDPOINTS = (
-    Endpoint("GET", "version/", _version, open_to_all=True),
+    Endpoint("GET", "version/", _get_version, open_to_all=True),
     Endpoint("GET", "users/", _whoami, "whoami"),
     Endpoint("GET", "maas/", _get_config, "get_config"),
-    Endpoint("GET", "events/", _events, "query"),
+    Endpoint("GET", "events/", _query_events, "query"),
 )

@@ -11,11 +11,11 @@ from ..routing import Answer, Call, Endpoint
 from ..store import Record, by_id
 
 
-def _list(call: Call) -> Any:
-    return [_shown(each) for each in call.maas.store.snapshot()["boot_resources"]]
+def _list_boot_resources(call: Call) -> Any:
+    return [_resource_json(each) for each in call.maas.store.snapshot()["boot_resources"]]
 
 
-def _shown(resource: Record) -> dict[str, Any]:
+def _resource_json(resource: Record) -> dict[str, Any]:
     return {
         "id": resource["id"],
         "type": "Synced",
@@ -29,28 +29,29 @@ def _shown(resource: Record) -> dict[str, Any]:
     }
 
 
-def _read(call: Call) -> Any:
+def _get_boot_resource(call: Call) -> Any:
     resource = by_id(call.maas.store.snapshot(), "boot_resources", call.id)
     if resource is None:
         raise missing("BootResource")
     sets = {
-        version: _set(call.maas.images, resource, version) for version in sorted(resource["sets"])
+        version: _resource_set_json(call.maas.images, resource, version)
+        for version in sorted(resource["sets"])
     }
-    return {**_shown(resource), "sets": sets}
+    return {**_resource_json(resource), "sets": sets}
 
 
-def _set(images: ImageSync, resource: Record, version: str) -> dict[str, Any]:
+def _resource_set_json(images: ImageSync, resource: Record, version: str) -> dict[str, Any]:
     held = resource["sets"][version]
     return {
         "version": version,
         "label": held["label"],
         "size": sum(file["size"] for file in held["files"].values()),
         "complete": images.complete(resource, version),
-        "files": {name: _file(images, name, file) for name, file in held["files"].items()},
+        "files": {name: _file_json(images, name, file) for name, file in held["files"].items()},
     }
 
 
-def _file(images: ImageSync, name: str, file: Record) -> dict[str, Any]:
+def _file_json(images: ImageSync, name: str, file: Record) -> dict[str, Any]:
     return {
         "filename": name,
         "filetype": file["filetype"],
@@ -65,7 +66,7 @@ def _is_importing(call: Call) -> Any:
     return call.maas.images.running
 
 
-def _import(call: Call) -> Any:
+def _start_import(call: Call) -> Any:
     call.maas.images.start()
     return Answer("Import of boot resources started", kind=TEXT)
 
@@ -76,9 +77,9 @@ def _stop_import(call: Call) -> Any:
 
 
 ENDPOINTS = (
-    Endpoint("GET", "boot-resources/", _list),
-    Endpoint("GET", "boot-resources/{id}/", _read),
+    Endpoint("GET", "boot-resources/", _list_boot_resources),
+    Endpoint("GET", "boot-resources/{id}/", _get_boot_resource),
     Endpoint("GET", "boot-resources/", _is_importing, "is_importing"),
-    Endpoint("POST", "boot-resources/", _import, "import", admin=True),
+    Endpoint("POST", "boot-resources/", _start_import, "import", admin=True),
     Endpoint("POST", "boot-resources/", _stop_import, "stop_import", admin=True),
 )

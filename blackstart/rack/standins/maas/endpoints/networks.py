@@ -13,7 +13,7 @@ from ..store import Record, State, by_id
 from .nodes import addresses_of, domain, fqdn, may_see
 
 
-def _subnets(call: Call) -> Any:
+def _list_subnets(call: Call) -> Any:
     state = call.maas.store.snapshot()
     return [views.subnet(state, each["id"]) for each in state["subnets"]]
 
@@ -34,16 +34,16 @@ def _reserved_ranges(call: Call) -> Any:
     ]
 
 
-def _ip_addresses(call: Call) -> Any:
-    """Those of all users: the stand-in has ``all=true`` alone."""
+def _list_ip_addresses(call: Call) -> Any:
+    """List the IP addresses of all users; the stand-in supports only ``all=true``."""
     if not call.user.is_superuser:
         raise forbidden("Listing all IP addresses requires admin privileges.")
     state = call.maas.store.snapshot()
     return [views.ip_address(state, held) for held in state["addresses"] if held["ip"]]
 
 
-def _names(call: Call) -> Any:
-    """With ``all=true``, which is alone here: the served records by name, then users' own names.
+def _list_dns_resources(call: Call) -> Any:
+    """List DNS resources as with ``all=true``: the served records, then users' own names.
 
     Users other than administrators see only names without another user's address.
     """
@@ -51,57 +51,70 @@ def _names(call: Call) -> Any:
     own = [
         each
         for each in state["dnsresources"]
-        if user.is_superuser or all(it["user"] == user.id for it in _held(state, each))
+        if user.is_superuser
+        or all(it["user"] == user.id for it in _addresses_of_resource(state, each))
     ]
-    served = [_set(_name(state, each), _lines(state, each)) for each in own]
+    served = [
+        _served_resource_json(_resource_fqdn(state, each), _records_json(state, each))
+        for each in own
+    ]
     for node in state["nodes"]:
         linked = addresses_of(state, node)
         if linked and may_see(node, user):
             whose = {"system_id": node["system_id"], "node_type": node["attributes"]["node_type"]}
             served.append(
-                _set(fqdn(state, node), [_line("A", each["ip"], **whose) for each in linked])
+                _served_resource_json(
+                    fqdn(state, node), [_record_json("A", each["ip"], **whose) for each in linked]
+                )
             )
-    return [*served, *(_resource(state, each) for each in own)]
+    return [*served, *(_resource_json(state, each) for each in own)]
 
 
-def _held(state: State, resource: Record) -> list[Record]:
+def _addresses_of_resource(state: State, resource: Record) -> list[Record]:
     return [it for it in state["addresses"] if it["id"] in resource["addresses"]]
 
 
-def _name(state: State, resource: Record) -> str:
+def _resource_fqdn(state: State, resource: Record) -> str:
     return f"{resource['name']}.{domain(state, resource['domain'])['name']}"
 
 
-def _resource(state: State, resource: Record) -> dict[str, Any]:
-    name = _name(state, resource)
+def _resource_json(state: State, resource: Record) -> dict[str, Any]:
+    name = _resource_fqdn(state, resource)
     records = [
-        {**each, "ttl": None, "fqdn": name, "resource_uri": _uri("dnsresourcerecords", each)}
+        {
+            **each,
+            "ttl": None,
+            "fqdn": name,
+            "resource_uri": _resource_uri("dnsresourcerecords", each),
+        }
         for each in resource["records"]
     ]
     return {
         "address_ttl": None,
         "fqdn": name,
         "id": resource["id"],
-        "ip_addresses": [views.ip_address(state, each) for each in _held(state, resource)],
+        "ip_addresses": [
+            views.ip_address(state, each) for each in _addresses_of_resource(state, resource)
+        ],
         "resource_records": records,
-        "resource_uri": _uri("dnsresources", resource),
+        "resource_uri": _resource_uri("dnsresources", resource),
     }
 
 
-def _uri(kind: str, record: Record) -> str:
+def _resource_uri(kind: str, record: Record) -> str:
     return f"{API_ROOT}{kind}/{record['id']}/"
 
 
-def _lines(state: State, resource: Record) -> Iterator[dict[str, Any]]:
+def _records_json(state: State, resource: Record) -> Iterator[dict[str, Any]]:
     own = {"dnsresource_id": resource["id"]}
-    for held in _held(state, resource):
-        yield _line("A", held["ip"], user_id=held["user"], **own)
+    for held in _addresses_of_resource(state, resource):
+        yield _record_json("A", held["ip"], user_id=held["user"], **own)
     for record in resource["records"]:
-        yield _line(record["rrtype"], record["rrdata"], dnsdata_id=record["id"], **own)
+        yield _record_json(record["rrtype"], record["rrdata"], dnsdata_id=record["id"], **own)
 
 
-def _set(name: str, lines: Any) -> dict[str, Any]:
-    """The served records of a name; they have no id of their own."""
+def _served_resource_json(name: str, lines: Any) -> dict[str, Any]:
+    """Return the served DNS records of one name as a resource without an id of its own."""
     return {
         "address_ttl": None,
         "fqdn": name,
@@ -112,15 +125,15 @@ def _set(name: str, lines: Any) -> dict[str, Any]:
     }
 
 
-def _line(rrtype: str, rrdata: str, **known: Any) -> dict[str, Any]:
-    """One record; fields that are not ``known`` are empty."""
+def _record_json(rrtype: str, rrdata: str, **known: Any) -> dict[str, Any]:
+    """Return one DNS record as the API shows it; fields that are not in ``known`` are empty."""
     nobody = dict.fromkeys(("system_id", "node_type", "user_id", "dnsresource_id", "dnsdata_id"))
     return {**nobody, "ttl": None, "rrtype": rrtype, "rrdata": rrdata, **known}
 
 
 ENDPOINTS = (
-    Endpoint("GET", "subnets/", _subnets),
+    Endpoint("GET", "subnets/", _list_subnets),
     Endpoint("GET", "subnets/{id}/", _reserved_ranges, "reserved_ip_ranges"),
-    Endpoint("GET", "ipaddresses/", _ip_addresses),
-    Endpoint("GET", "dnsresources/", _names),
+    Endpoint("GET", "ipaddresses/", _list_ip_addresses),
+    Endpoint("GET", "dnsresources/", _list_dns_resources),
 )

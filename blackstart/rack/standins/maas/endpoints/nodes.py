@@ -36,12 +36,12 @@ _PROGRAMS = {PEBBLE: "maas", NAMED: "named", DHCPD: "dhcpd"}
 
 
 def may_see(node: Record, user: User) -> bool:
-    """Whether MAAS shows a node to a user: hidden nodes are left out, not refused."""
+    """Return whether MAAS shows a node to a user: hidden nodes are left out, not refused."""
     return user.is_superuser or (node["owner"] == user.username and node["owner"] is not None)
 
 
 def domain(state: State, number: int) -> dict[str, Any]:
-    """A DNS domain."""
+    """Return a DNS domain as the API shows it."""
     record = by_id(state, "domains", number) or {}
     resources = select(state, "dnsresources", domain=number)
     return {
@@ -58,18 +58,18 @@ def domain(state: State, number: int) -> dict[str, Any]:
 
 
 def fqdn(state: State, node: Record) -> str:
-    """A node's whole name."""
+    """Return a node's fully qualified domain name."""
     return f"{node['hostname']}.{domain(state, node['domain'])['name']}"
 
 
 def addresses_of(state: State, node: Record) -> list[Record]:
-    """The addresses of a node's interfaces."""
+    """Return the addresses of a node's interfaces."""
     cards = {card["id"] for card in select(state, "interfaces", node=node["system_id"])}
     return [held for held in state["addresses"] if held["ip"] and held["interface"] in cards]
 
 
-def _shown(state: State, node: Record) -> dict[str, Any]:
-    """A node of any kind; fields that never change here come from its record."""
+def _node_json(state: State, node: Record) -> dict[str, Any]:
+    """Return a node of any kind as the API shows it."""
     cards = select(state, "interfaces", node=node["system_id"])
     shown = {
         **node["attributes"],
@@ -90,12 +90,12 @@ def _shown(state: State, node: Record) -> dict[str, Any]:
 
 
 def _service_set(units: UnitControl) -> list[dict[str, str]]:
-    """The present state of the services; the real MAAS reports it 30 s late."""
+    """Return the present state of the services; the real MAAS reports it 30 s late."""
     states = units.states(PEBBLE, NAMED, DHCPD)
-    return [_service(name, unit, states.get(unit or "")) for name, unit in SERVICES.items()]
+    return [_service_json(name, unit, states.get(unit or "")) for name, unit in SERVICES.items()]
 
 
-def _service(name: str, unit: str | None, state: UnitState | None) -> dict[str, str]:
+def _service_json(name: str, unit: str | None, state: UnitState | None) -> dict[str, str]:
     if unit is None:
         status, info = "off", ""
     elif unit == PEBBLE:
@@ -110,10 +110,10 @@ def _service(name: str, unit: str | None, state: UnitState | None) -> dict[str, 
     return {"name": name, "status": status, "status_info": info}
 
 
-def _list(kind: str, call: Call) -> list[dict[str, Any]]:
+def _list_nodes(kind: str, call: Call) -> list[dict[str, Any]]:
     state = call.maas.store.snapshot()
     nodes = [each for each in select(state, "nodes", kind=kind) if may_see(each, call.user)]
-    shown = [_shown(state, each) for each in nodes]
+    shown = [_node_json(state, each) for each in nodes]
     if shown and kind == "rack-controller":
         services = _service_set(call.maas.units)
         return [{**each, "service_set": services} for each in shown]
@@ -121,6 +121,6 @@ def _list(kind: str, call: Call) -> list[dict[str, Any]]:
 
 
 ENDPOINTS = tuple(
-    Endpoint("GET", f"{path}/", partial(_list, kind), for_anonymous=kind != "device")
+    Endpoint("GET", f"{path}/", partial(_list_nodes, kind), for_anonymous=kind != "device")
     for kind, path in PATHS.items()
 )

@@ -15,14 +15,14 @@ from ..store import Record, State, by_id, find, take_id
 MAC = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 
 
-def _list(call: Call) -> Any:
+def _list_reserved_ips(call: Call) -> Any:
     state = call.maas.store.snapshot()
     return [views.reserved_ip(state, each) for each in state["reservedips"]]
 
 
-def _create(call: Call) -> Any:
+def _create_reserved_ip(call: Call) -> Any:
     with call.maas.store.changing() as state:
-        address, mac = _given(call)
+        address, mac = _parse_address_and_mac(call)
         subnet = subnet_of(state, address)
         if subnet is None:
             words = f"There is no subnet for {address}. Create the subnet and try again."
@@ -40,7 +40,7 @@ def _create(call: Call) -> Any:
     return views.reserved_ip(call.maas.store.snapshot(), record)
 
 
-def _given(call: Call) -> tuple[IPv4Address, str]:
+def _parse_address_and_mac(call: Call) -> tuple[IPv4Address, str]:
     errors: dict[str, list[str]] = {}
     ip, mac = call.values.get("ip", ""), call.values.get("mac_address", "").lower()
     address = read_address(ip)
@@ -79,7 +79,7 @@ def _require_free(state: State, subnet: Record, address: IPv4Address, mac: str) 
         raise invalid("ip", f"The ip {ip} is already in use by another machine.")
 
 
-def _delete(call: Call) -> Any:
+def _delete_reserved_ip(call: Call) -> Any:
     with call.maas.store.changing() as state:
         record = by_id(state, "reservedips", call.id)
         if record is None:
@@ -90,7 +90,7 @@ def _delete(call: Call) -> Any:
 
 
 ENDPOINTS = (
-    Endpoint("GET", "reservedips/", _list),
-    Endpoint("POST", "reservedips/", _create, admin=True),
-    Endpoint("DELETE", "reservedips/{id}/", _delete, admin=True),
+    Endpoint("GET", "reservedips/", _list_reserved_ips),
+    Endpoint("POST", "reservedips/", _create_reserved_ip, admin=True),
+    Endpoint("DELETE", "reservedips/{id}/", _delete_reserved_ip, admin=True),
 )

@@ -1,1 +1,1 @@
-"""The vendor's commands that are needed here."""
+"""The Proxmox VE commands that the stand-in provides: qm, pct, pvecm and pvesm."""

@@ -18,9 +18,9 @@ from ..restoring import destroy
 from ..tasks import OK
 
 FAILED = 255
-"""Exit code of Perl's ``die``, the vendor's for every failure."""
+"""Exit code of Perl's ``die``, Proxmox VE's for every failure."""
 WITH_OPTIONS = ("set", "create", "restore", "destroy", "exec", "guest cmd", "guest exec")
-"""Commands that read what follows the guest's id by themselves."""
+"""The subcommands that parse the arguments after the guest's id themselves."""
 Options = argparse.Namespace
 Action = Callable[[Node, Guest, Options], None]
 
@@ -37,7 +37,7 @@ def run(kind: GuestKind, program: str, own: Mapping[str, Action], arguments: lis
     parser = argparse.ArgumentParser(prog=program)
     commands = parser.add_subparsers(dest="command", required=True)
     for name in actions:
-        _declare(commands.add_parser(name), name)
+        _add_arguments(commands.add_parser(name), name)
     options = parser.parse_args(arguments)
     options.changes = changes
     node = this_node()
@@ -54,7 +54,7 @@ def run(kind: GuestKind, program: str, own: Mapping[str, Action], arguments: lis
     return 0
 
 
-def _declare(parser: argparse.ArgumentParser, command: str) -> None:
+def _add_arguments(parser: argparse.ArgumentParser, command: str) -> None:
     if command == "list":
         return
     parser.add_argument("vmid", type=int)
@@ -79,45 +79,45 @@ def _print(line: str) -> None:
 
 
 def pass_on(text: str, stream: TextIO) -> None:
-    """Write what a guest has said, byte for byte."""
+    """Write a guest's output to a stream, byte for byte."""
     stream.flush()
     stream.buffer.write(text.encode(errors="surrogateescape"))
 
 
-def _start(node: Node, guest: Guest, _options: Options) -> None:
+def _start_guest(node: Node, guest: Guest, _options: Options) -> None:
     node.membership().require_quorum()
     as_task(node, guest, "start", start(node, guest))
 
 
-def _stop(node: Node, guest: Guest, _options: Options) -> None:
+def _stop_guest(node: Node, guest: Guest, _options: Options) -> None:
     as_task(node, guest, "stop", stop(node, guest))
 
 
-def _shutdown(node: Node, guest: Guest, options: Options) -> None:
+def _shut_down_guest(node: Node, guest: Guest, options: Options) -> None:
     work = shutdown(node, guest, timeout_s=options.timeout, force=bool(options.force))
     as_task(node, guest, "shutdown", work)
 
 
-def _reboot(node: Node, guest: Guest, options: Options) -> None:
+def _reboot_guest(node: Node, guest: Guest, options: Options) -> None:
     if not vitals_of(node, guest).running:
         raise Died(f"VM {guest.vmid} not running")
     as_task(node, guest, "shutdown", shutdown(node, guest, timeout_s=options.timeout))
     as_task(node, guest, "start", start(node, guest))
 
 
-def _status(node: Node, guest: Guest, _options: Options) -> None:
+def _print_status(node: Node, guest: Guest, _options: Options) -> None:
     node.guests.config(guest)
     print(f"status: {'running' if vitals_of(node, guest).running else 'stopped'}")
 
 
-def _config(node: Node, guest: Guest, _options: Options) -> None:
+def _print_config(node: Node, guest: Guest, _options: Options) -> None:
     config = node.guests.config(guest).with_pending_applied()
     for key in sorted(config.values):
         print(f"{key}: {config.values[key]}")
 
 
 def given_options(options: Options) -> dict[str, str]:
-    """``--key value`` and ``--key=value`` by key."""
+    """Parse ``--key value`` and ``--key=value`` options into a dictionary."""
     given: dict[str, str] = {}
     words = iter(options.changes)
     for word in words:
@@ -126,7 +126,7 @@ def given_options(options: Options) -> dict[str, str]:
     return given
 
 
-def _set(node: Node, guest: Guest, options: Options) -> None:
+def _set_options(node: Node, guest: Guest, options: Options) -> None:
     given = given_options(options)
     if not given:
         raise Died("no options specified")
@@ -136,23 +136,23 @@ def _set(node: Node, guest: Guest, options: Options) -> None:
     change_config(node, guest, given, delete)
 
 
-def _unlock(node: Node, guest: Guest, _options: Options) -> None:
+def _unlock_guest(node: Node, guest: Guest, _options: Options) -> None:
     unlock(node, guest)
 
 
-def _destroy(node: Node, guest: Guest, options: Options) -> None:
+def _destroy_guest(node: Node, guest: Guest, options: Options) -> None:
     unreferenced = given_options(options).get("destroy-unreferenced-disks") == "1"
     as_task(node, guest, "destroy", destroy(node, guest, unreferenced=unreferenced))
 
 
 COMMON: Mapping[str, Action] = {
-    "destroy": _destroy,
-    "start": _start,
-    "stop": _stop,
-    "shutdown": _shutdown,
-    "reboot": _reboot,
-    "status": _status,
-    "config": _config,
-    "set": _set,
-    "unlock": _unlock,
+    "destroy": _destroy_guest,
+    "start": _start_guest,
+    "stop": _stop_guest,
+    "shutdown": _shut_down_guest,
+    "reboot": _reboot_guest,
+    "status": _print_status,
+    "config": _print_config,
+    "set": _set_options,
+    "unlock": _unlock_guest,
 }

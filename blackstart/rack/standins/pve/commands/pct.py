@@ -15,7 +15,7 @@ from ..runtime import STOPPED, StillRunning
 from .guestcommand import Action, Options, as_task, given_options, pass_on, run
 
 EXEC_S = 24 * 3600
-"""The vendor has no limit."""
+"""The timeout of ``pct exec``: a day, because the real command has none."""
 
 _ROW = "{:<10} {:<10} {:<12} {:<20}"
 
@@ -25,8 +25,8 @@ def main(arguments: list[str]) -> int:
     return run("lxc", "pct", OWN, arguments)
 
 
-def _restore(node: Node, guest: Guest, options: Options) -> None:
-    """``ARCHIVE --key value...``."""
+def _restore_container(node: Node, guest: Guest, options: Options) -> None:
+    """Run ``pct restore ARCHIVE --key value...``."""
     archive, *options.changes = options.changes
     given = given_options(options)
     store = given.pop("storage", "local")
@@ -34,8 +34,8 @@ def _restore(node: Node, guest: Guest, options: Options) -> None:
     as_task(node, guest, "restore", restore(node, guest, archive, store, given))
 
 
-def _execute(node: Node, guest: Guest, options: Options) -> None:
-    """``-- COMMAND``; it has our standard input, and its exit code is ours."""
+def _exec_in_container(node: Node, guest: Guest, options: Options) -> None:
+    """Run ``pct exec -- COMMAND`` with our standard input, and exit with its exit code."""
     if not vitals_of(node, guest).running:
         raise Died(f"container '{guest.vmid}' not running!")
     ended = node.runtime.execute(guest.vmid, options.changes[1:], EXEC_S, None)
@@ -46,7 +46,7 @@ def _execute(node: Node, guest: Guest, options: Options) -> None:
     sys.exit(ended.exit_code)
 
 
-def _list(node: Node, _guest: Guest, _options: Options) -> None:
+def _list_containers(node: Node, _guest: Guest, _options: Options) -> None:
     vitals = node.runtime.vitals()
     found = list(node.guests.configs(node.name, "lxc"))
     if found:
@@ -57,4 +57,8 @@ def _list(node: Node, _guest: Guest, _options: Options) -> None:
         print(_ROW.format(guest.vmid, status, lock, config.name or f"CT{guest.vmid}"))
 
 
-OWN: Mapping[str, Action] = {"list": _list, "restore": _restore, "exec": _execute}
+OWN: Mapping[str, Action] = {
+    "list": _list_containers,
+    "restore": _restore_container,
+    "exec": _exec_in_container,
+}

@@ -1,4 +1,4 @@
-"""``pvesm``: the stores of this node."""
+"""``pvesm``: the storages of this node."""
 
 from __future__ import annotations
 
@@ -27,18 +27,18 @@ def main(arguments: list[str]) -> int:
     storage = Storage(Layout.here())
     try:
         if options.command == "status":
-            _status(storage, options.storage)
+            _print_status(storage, options.storage)
         else:
-            _list(storage, options)
+            _print_volumes(storage, options)
     except Died as error:
         print(error.text, file=sys.stderr)
         return FAILED
     return 0
 
 
-def _status(storage: Storage, only: str | None) -> None:
+def _print_status(storage: Storage, only: str | None) -> None:
     sections = [s for s in storage.declared() if only in (None, s.name)]
-    rows = [(section, *_figures(storage, section)) for section in sections]
+    rows = [(section, *_storage_usage(storage, section)) for section in sections]
     width = max((len(section.name) for section in sections), default=0) + 1
     row = f"{{:<{width}}} {{:>10}} {{:>10}} {{:>15}} {{:>15}} {{:>15}} {{:>8}}"
     print(row.format("Name", "Type", "Status", "Total (KiB)", "Used (KiB)", "Available (KiB)", "%"))
@@ -48,7 +48,7 @@ def _status(storage: Storage, only: str | None) -> None:
         print(row.format(section.name, section.kind, state, *sizes, share))
 
 
-def _figures(storage: Storage, section: Section) -> tuple[str, int, int, int]:
+def _storage_usage(storage: Storage, section: Section) -> tuple[str, int, int, int]:
     if section.switch("disable"):
         return ("disabled", 0, 0, 0)
     problem = storage.problem(section)
@@ -60,7 +60,7 @@ def _figures(storage: Storage, section: Section) -> tuple[str, int, int, int]:
     return ("active", usage.total, usage.used, usage.available)
 
 
-def _list(storage: Storage, options: argparse.Namespace) -> None:
+def _print_volumes(storage: Storage, options: argparse.Namespace) -> None:
     volumes = [
         volume
         for volume in storage.volumes(options.storage)

@@ -17,7 +17,7 @@ from ..runtime import STOPPED
 from .guestcommand import Action, Options, as_task, given_options, pass_on, run
 
 EXEC_S = 30
-"""The vendor's own limit for a command in a guest."""
+"""Proxmox VE's own limit for a command in a guest."""
 UNLIMITED_S = 24 * 3600
 STDIN_BYTES = 2**20
 _ROW = "{:>10} {:<20} {:<10} {:<10} {:>12} {:<10}"
@@ -28,8 +28,8 @@ def main(arguments: list[str]) -> int:
     return run("qemu", "qm", OWN, arguments)
 
 
-def _create(node: Node, guest: Guest, options: Options) -> None:
-    """Only from a backup."""
+def _restore_vm(node: Node, guest: Guest, options: Options) -> None:
+    """Run ``qm create``, which the stand-in supports only for restoring a backup."""
     given = given_options(options)
     archive, store = given.pop("archive", ""), given.pop("storage", "local")
     if not archive:
@@ -38,14 +38,16 @@ def _create(node: Node, guest: Guest, options: Options) -> None:
     as_task(node, guest, "restore", restore(node, guest, archive, store, given))
 
 
-def _ask(node: Node, guest: Guest, options: Options) -> None:
+def _query_agent(node: Node, guest: Guest, options: Options) -> None:
     if options.changes != ["network-get-interfaces"]:
         raise Died(f"this stand-in's agent does not know {' '.join(options.changes)}")
-    _show(agent.interfaces(node, guest))
+    _print_json(agent.interfaces(node, guest))
 
 
-def _execute(node: Node, guest: Guest, options: Options) -> None:
-    """``[--timeout SECONDS] [--pass-stdin 1] -- COMMAND``; exit code 0 whatever the command's."""
+def _exec_in_vm(node: Node, guest: Guest, options: Options) -> None:
+    """Run ``qm guest exec [--timeout SECONDS] [--pass-stdin 1] -- COMMAND``; always
+    exits with 0.
+    """
     words = []
     if "--" in options.changes:
         end = options.changes.index("--")
@@ -63,14 +65,14 @@ def _execute(node: Node, guest: Guest, options: Options) -> None:
     answer = agent.execute(node, guest, words, timeout_s, stdin)
     if "exited" not in answer:
         print("timeout reached, returning pid", file=sys.stderr)
-    _show(answer)
+    _print_json(answer)
 
 
-def _show(answer: object) -> None:
+def _print_json(answer: object) -> None:
     pass_on(json.dumps(answer, indent=3, sort_keys=True, ensure_ascii=False) + "\n", sys.stdout)
 
 
-def _list(node: Node, _guest: Guest, _options: Options) -> None:
+def _list_vms(node: Node, _guest: Guest, _options: Options) -> None:
     vitals = node.runtime.vitals()
     rows = [
         entry(guest, config, vitals.get(guest.vmid, STOPPED))
@@ -85,8 +87,8 @@ def _list(node: Node, _guest: Guest, _options: Options) -> None:
 
 
 OWN: Mapping[str, Action] = {
-    "list": _list,
-    "create": _create,
-    "guest cmd": _ask,
-    "guest exec": _execute,
+    "list": _list_vms,
+    "create": _restore_vm,
+    "guest cmd": _query_agent,
+    "guest exec": _exec_in_vm,
 }

@@ -1,4 +1,4 @@
-"""The endpoints by subject, put together."""
+"""The API endpoints of the Proxmox VE stand-in, one module for each subject."""
 
 from __future__ import annotations
 
@@ -7,6 +7,6 @@ from . import access, backups, cluster, guests, nodes, storage, tasks
 
 
 def make_router() -> Router:
-    """All endpoints that the stand-in has."""
+    """Build the router with every endpoint of the Proxmox VE stand-in."""
     parts = (access, backups, cluster, guests, nodes, storage, tasks)
     return Router([endpoint for part in parts for endpoint in part.ENDPOINTS])

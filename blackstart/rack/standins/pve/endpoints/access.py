@@ -8,19 +8,19 @@ from .. import RELEASE, REPOSITORY_ID, VERSION
 from ..routing import Call, Endpoint
 
 
-def _version(_call: Call) -> dict[str, str]:
+def _get_version(_call: Call) -> dict[str, str]:
     return {"version": VERSION, "release": RELEASE, "repoid": REPOSITORY_ID}
 
 
-def _permissions(call: Call) -> dict[str, dict[str, int]]:
+def _list_permissions(call: Call) -> dict[str, dict[str, int]]:
     accounts, subject = call.identity.accounts, call.identity.subject
     paths = [call.values["path"]] if "path" in call.values else accounts.paths()
     granted = {path: accounts.privileges(subject, path) for path in paths}
     return {path: dict.fromkeys(sorted(names), 1) for path, names in granted.items() if names}
 
 
-def _rules(call: Call) -> list[dict[str, Any]]:
-    """All of them to an auditor; to others the vendor shows those that they may change."""
+def _list_acl_rules(call: Call) -> list[dict[str, Any]]:
+    """List the ACL rules: all of them for an auditor, for others those that they may change."""
     if not call.identity.may("/access", "Sys.Audit"):
         return []
     return [
@@ -36,7 +36,7 @@ def _rules(call: Call) -> list[dict[str, Any]]:
 
 
 ENDPOINTS = (
-    Endpoint("GET", "/version", _version),
-    Endpoint("GET", "/access/acl", _rules),
-    Endpoint("GET", "/access/permissions", _permissions, ("path",)),
+    Endpoint("GET", "/version", _get_version),
+    Endpoint("GET", "/access/acl", _list_acl_rules),
+    Endpoint("GET", "/access/permissions", _list_permissions, ("path",)),
 )

@@ -13,15 +13,15 @@ from ..sections import Section, read_sections
 _SWITCHES = ("all", "enabled", "protected", "quiet", "remove", "repeat-missed", "stdexcludes")
 
 
-def _jobs(call: Call) -> list[dict[str, Any]]:
-    return [_job(section) for section in _sections(call.node.layout.etc_pve)]
+def _list_backup_jobs(call: Call) -> list[dict[str, Any]]:
+    return [_job_json(section) for section in _backup_job_sections(call.node.layout.etc_pve)]
 
 
-def _sections(etc_pve: Path) -> list[Section]:
+def _backup_job_sections(etc_pve: Path) -> list[Section]:
     return [s for s in read_sections(etc_pve / "jobs.cfg") if s.kind == "vzdump"]
 
 
-def _job(section: Section) -> dict[str, Any]:
+def _job_json(section: Section) -> dict[str, Any]:
     job: dict[str, Any] = {"id": section.name, "type": "vzdump", **section.settings}
     job |= {key: int(section.switch(key)) for key in _SWITCHES if key in job}
     if "prune-backups" in job:
@@ -30,10 +30,10 @@ def _job(section: Section) -> dict[str, Any]:
     return job
 
 
-def _not_covered(call: Call) -> list[dict[str, Any]]:
-    """Guests in no job of the cluster; as with the vendor, a disabled job counts."""
+def _list_guests_without_backup(call: Call) -> list[dict[str, Any]]:
+    """List the guests that no backup job covers; as in Proxmox VE, a disabled job counts."""
     node = call.node
-    covered = _covered(node)
+    covered = _backed_up_vmids(node)
     missing = []
     for name in node.guests.nodes():
         for guest, config in node.guests.configs(name):
@@ -43,9 +43,9 @@ def _not_covered(call: Call) -> list[dict[str, Any]]:
     return missing
 
 
-def _covered(node: Node) -> set[int]:
+def _backed_up_vmids(node: Node) -> set[int]:
     covered: set[int] = set()
-    for section in _sections(node.layout.etc_pve):
+    for section in _backup_job_sections(node.layout.etc_pve):
         everyone = {
             guest.vmid
             for name in node.guests.nodes()
@@ -62,6 +62,8 @@ def _covered(node: Node) -> set[int]:
 
 _AUDIT = ("/", "Sys.Audit")
 ENDPOINTS = (
-    Endpoint("GET", "/cluster/backup", _jobs, needs=_AUDIT),
-    Endpoint("GET", "/cluster/backup-info/not-backed-up", _not_covered, needs=_AUDIT),
+    Endpoint("GET", "/cluster/backup", _list_backup_jobs, needs=_AUDIT),
+    Endpoint(
+        "GET", "/cluster/backup-info/not-backed-up", _list_guests_without_backup, needs=_AUDIT
+    ),
 )

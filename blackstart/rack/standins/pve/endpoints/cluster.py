@@ -30,12 +30,12 @@ _SHOWN = (
     "State",
     "Tie-breaker",
 )
-"""The fields of the quorum device's report that the vendor shows."""
+"""The fields of the quorum device's report that Proxmox VE shows."""
 _ANSWER_TIMEOUT_S = 15.0
 Entry = dict[str, Any]
 
 
-def _status(call: Call) -> list[Entry]:
+def _cluster_status(call: Call) -> list[Entry]:
     membership = call.node.membership()
     entries: list[Entry] = []
     if membership.cluster is not None:
@@ -66,17 +66,17 @@ def _status(call: Call) -> list[Entry]:
     return entries
 
 
-def _tasks(call: Call) -> list[Entry]:
+def _list_cluster_tasks(call: Call) -> list[Entry]:
     shown = []
     for name in call.node.membership().names():
         audits = call.identity.may(f"/nodes/{name}", "Sys.Audit")
         for task in call.node.broadcast.heard(name, "tasks") or []:
-            if audits or call.identity.subject == _full_user(task):
+            if audits or call.identity.subject == _user_with_token(task):
                 shown.append(task)
     return sorted(shown, key=lambda task: int(task["starttime"]), reverse=True)
 
 
-def _full_user(task: Entry) -> str:
+def _user_with_token(task: Entry) -> str:
     token = task.get("tokenid")
     return f"{task['user']}!{token}" if token else str(task["user"])
 
@@ -102,8 +102,8 @@ def _ha_status(call: Call) -> list[Entry]:
     ]
 
 
-def _nodes(call: Call) -> list[Entry]:
-    """Figures only for nodes that are online and that the caller may audit."""
+def _list_nodes(call: Call) -> list[Entry]:
+    """List the nodes, with figures only for those that are online and that the caller may audit."""
     entries = []
     for name in call.node.membership().names():
         entry = _node_entry(call.node, call.identity, name)
@@ -114,8 +114,8 @@ def _nodes(call: Call) -> list[Entry]:
     return entries
 
 
-def _resources(call: Call) -> list[Entry]:
-    """All of them, or those of one kind (vm, storage, node, sdn)."""
+def _list_resources(call: Call) -> list[Entry]:
+    """List the cluster's resources, or those of one kind (vm, storage, node, sdn)."""
     node, identity, kind = call.node, call.identity, call.values.get("type", "")
     entries: list[Entry] = []
     if kind in ("", "vm"):
@@ -130,14 +130,14 @@ def _resources(call: Call) -> list[Entry]:
     return entries
 
 
-def _stats(node: Node, name: str) -> Entry:
+def _published_figures(node: Node, name: str) -> Entry:
     stats: Entry = node.broadcast.heard(name, "stats") or {}
     return stats
 
 
 def _node_entry(node: Node, identity: Identity, name: str) -> Entry:
     online = node.membership().online(name)
-    figures: Entry = _stats(node, name).get("node", {})
+    figures: Entry = _published_figures(node, name).get("node", {})
     entry: Entry = {"id": f"node/{name}", "type": "node", "node": name, "level": ""}
     if not identity.may(f"/nodes/{name}", "Sys.Audit"):
         return entry | {"status": "online" if online else "offline"}
@@ -150,7 +150,7 @@ def _node_entry(node: Node, identity: Identity, name: str) -> Entry:
 def _guest_entries(node: Node, identity: Identity) -> list[Entry]:
     entries = []
     for name in node.guests.nodes():
-        figures = _stats(node, name).get("guests", {})
+        figures = _published_figures(node, name).get("guests", {})
         for guest in node.guests.of_node(name):
             if identity.may(f"/vms/{guest.vmid}", "VM.Audit"):
                 entries.append(resource(guest, figures.get(str(guest.vmid))))
@@ -158,7 +158,7 @@ def _guest_entries(node: Node, identity: Identity) -> list[Entry]:
 
 
 def _store_entries(node: Node, identity: Identity, name: str) -> list[Entry]:
-    figures = _stats(node, name).get("stores", {})
+    figures = _published_figures(node, name).get("stores", {})
     entries = []
     for section in node.storage.declared_for(name):
         if section.switch("disable") or not identity.may(
@@ -194,7 +194,7 @@ def _network_entry(name: str) -> Entry:
 
 
 def _voting_nodes(call: Call) -> list[dict[str, str]]:
-    """The node list of ``corosync.conf``, all as text; empty for a standalone node."""
+    """Return the node list of ``corosync.conf``, all as text; empty for a standalone node."""
     configuration = read_configuration(call.node.layout.etc_pve / "corosync.conf")
     return [
         {
@@ -213,7 +213,7 @@ def _quorum_device(call: Call) -> dict[str, str]:
 
 
 def quorum_device(path: Path) -> dict[str, str]:
-    """The report of the device's daemon; empty without one (corosync-qdevice-tool(8))."""
+    """Return the report of the device's daemon; empty without one (corosync-qdevice-tool(8))."""
     if not path.is_socket():
         return {}
     with socket.socket(socket.AF_UNIX) as daemon:
@@ -225,8 +225,8 @@ def quorum_device(path: Path) -> dict[str, str]:
     return {key: value.strip() for key, colon, value in pairs if colon and key in _SHOWN}
 
 
-def _options(call: Call) -> Entry:
-    """``datacenter.cfg``; some of its settings are split into fields (datacenter.cfg(5))."""
+def _datacenter_options(call: Call) -> Entry:
+    """Return ``datacenter.cfg``, with some settings split into fields (datacenter.cfg(5))."""
     file = call.node.layout.etc_pve / "datacenter.cfg"
     found: Entry = {}
     for line in file.read_text().splitlines() if file.exists() else ():
@@ -237,24 +237,24 @@ def _options(call: Call) -> Entry:
     return found
 
 
-def _none_here(_call: Call) -> list[Entry]:
+def _empty_list(_call: Call) -> list[Entry]:
     return []  # the rack replicates no guest, maps no device, and high availability manages none
 
 
 _AUDIT = ("/", "Sys.Audit")
 ENDPOINTS = (
-    Endpoint("GET", "/nodes", _nodes),
-    Endpoint("GET", "/cluster/status", _status, needs=_AUDIT),
-    Endpoint("GET", "/cluster/resources", _resources, ("type",)),
-    Endpoint("GET", "/cluster/tasks", _tasks),
-    Endpoint("GET", "/cluster/ha/resources", _none_here, needs=_AUDIT),
+    Endpoint("GET", "/nodes", _list_nodes),
+    Endpoint("GET", "/cluster/status", _cluster_status, needs=_AUDIT),
+    Endpoint("GET", "/cluster/resources", _list_resources, ("type",)),
+    Endpoint("GET", "/cluster/tasks", _list_cluster_tasks),
+    Endpoint("GET", "/cluster/ha/resources", _empty_list, needs=_AUDIT),
     Endpoint("GET", "/cluster/ha/status/current", _ha_status, needs=_AUDIT),
-    Endpoint("GET", "/cluster/options", _options, needs=_AUDIT),
+    Endpoint("GET", "/cluster/options", _datacenter_options, needs=_AUDIT),
     Endpoint("GET", "/cluster/config/nodes", _voting_nodes, needs=_AUDIT),
     Endpoint("GET", "/cluster/config/qdevice", _quorum_device, needs=_AUDIT),
-    Endpoint("GET", "/cluster/replication", _none_here),
+    Endpoint("GET", "/cluster/replication", _empty_list),
     *(
-        Endpoint("GET", f"/cluster/mapping/{kind}", _none_here, ("check-node",))
+        Endpoint("GET", f"/cluster/mapping/{kind}", _empty_list, ("check-node",))
         for kind in ("pci", "usb", "dir")
     ),
 )

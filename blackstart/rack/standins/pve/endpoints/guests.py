@@ -21,24 +21,26 @@ from ..routing import Call, Endpoint
 Entry = dict[str, Any]
 
 
-def _guest(kind: GuestKind, call: Call) -> Guest:
+def _requested_guest(kind: GuestKind, call: Call) -> Guest:
     return call.node.guests.local(int(call.values["vmid"]), kind)
 
 
-def _current(kind: GuestKind, call: Call) -> Entry:
-    guest = _guest(kind, call)
+def _current_status(kind: GuestKind, call: Call) -> Entry:
+    guest = _requested_guest(kind, call)
     config = call.node.guests.config(guest)
     return current(guest, config, vitals_of(call.node, guest))
 
 
-def _config(kind: GuestKind, call: Call) -> Entry:
-    """As the next start will use it."""
-    config = call.node.guests.config(_guest(kind, call))
+def _get_config(kind: GuestKind, call: Call) -> Entry:
+    """Return a guest's configuration with pending changes applied, as its next start
+    will use it.
+    """
+    config = call.node.guests.config(_requested_guest(kind, call))
     return config.typed(config.with_pending_applied().values) | {"digest": config.digest}
 
 
-def _pending(kind: GuestKind, call: Call) -> list[Entry]:
-    config = call.node.guests.config(_guest(kind, call))
+def _list_pending_changes(kind: GuestKind, call: Call) -> list[Entry]:
+    config = call.node.guests.config(_requested_guest(kind, call))
     values = config.typed(config.values) | {"digest": config.digest}
     waiting = {key: text for key, text in config.pending.items() if key != "delete"}
     rows: dict[str, Entry] = {k: {"key": k, "value": v} for k, v in values.items()}
@@ -49,31 +51,36 @@ def _pending(kind: GuestKind, call: Call) -> list[Entry]:
     return list(rows.values())
 
 
-def _start(call: Call, guest: Guest, _timeout_s: int | None) -> Work:
+def _start_task(call: Call, guest: Guest, _timeout_s: int | None) -> Work:
     call.node.membership().require_quorum()
     return start(call.node, guest)
 
 
-def _stop(call: Call, guest: Guest, _timeout_s: int | None) -> Work:
+def _stop_task(call: Call, guest: Guest, _timeout_s: int | None) -> Work:
     return stop(call.node, guest)
 
 
-def _shutdown(call: Call, guest: Guest, timeout_s: int | None) -> Work:
+def _shutdown_task(call: Call, guest: Guest, timeout_s: int | None) -> Work:
     return shutdown(call.node, guest, timeout_s=timeout_s)
 
 
-def _reboot(call: Call, guest: Guest, timeout_s: int | None) -> Work:
+def _reboot_task(call: Call, guest: Guest, timeout_s: int | None) -> Work:
     if not vitals_of(call.node, guest).running:
         raise Died(f"VM {guest.vmid} not running")
     return reboot(call.node, guest, timeout_s=timeout_s)
 
 
-_VERBS = {"start": _start, "stop": _stop, "shutdown": _shutdown, "reboot": _reboot}
+_VERBS = {
+    "start": _start_task,
+    "stop": _stop_task,
+    "shutdown": _shutdown_task,
+    "reboot": _reboot_task,
+}
 
 
-def _act(kind: GuestKind, verb: str, call: Call) -> str:
-    """Begin it as a task; returns its UPID."""
-    guest = _guest(kind, call)
+def _spawn_power_task(kind: GuestKind, verb: str, call: Call) -> str:
+    """Start a power operation on a guest as a task, and return the task's UPID."""
+    guest = _requested_guest(kind, call)
     timeout_s = int(call.values["timeout"]) if "timeout" in call.values else None
     work = _VERBS[verb](call, guest, timeout_s)
     subject = call.identity.subject
@@ -81,11 +88,11 @@ def _act(kind: GuestKind, verb: str, call: Call) -> str:
 
 
 def _agent_interfaces(call: Call) -> Entry:
-    return {"result": agent.interfaces(call.node, _guest("qemu", call))}
+    return {"result": agent.interfaces(call.node, _requested_guest("qemu", call))}
 
 
 def _container_interfaces(call: Call) -> list[Entry] | None:
-    guest = _guest("lxc", call)
+    guest = _requested_guest("lxc", call)
     call.node.guests.config(guest)
     if not vitals_of(call.node, guest).running:
         return None
@@ -117,12 +124,12 @@ _POWER = ("/vms/{vmid}", "VM.PowerMgmt")
 
 def _endpoints(kind: GuestKind) -> Iterator[Endpoint]:
     root = f"/nodes/{{node}}/{kind}/{{vmid}}"
-    yield Endpoint("GET", f"{root}/status/current", partial(_current, kind), needs=_AUDIT)
-    yield Endpoint("GET", f"{root}/config", partial(_config, kind), needs=_AUDIT)
-    yield Endpoint("GET", f"{root}/pending", partial(_pending, kind), needs=_AUDIT)
+    yield Endpoint("GET", f"{root}/status/current", partial(_current_status, kind), needs=_AUDIT)
+    yield Endpoint("GET", f"{root}/config", partial(_get_config, kind), needs=_AUDIT)
+    yield Endpoint("GET", f"{root}/pending", partial(_list_pending_changes, kind), needs=_AUDIT)
     for verb in _VERBS:
         timeout = ("timeout",) if verb in ("shutdown", "reboot") else ()
-        act = partial(_act, kind, verb)
+        act = partial(_spawn_power_task, kind, verb)
         yield Endpoint("POST", f"{root}/status/{verb}", act, timeout, _POWER)
 
 

@@ -30,32 +30,32 @@ UNITS = (
     "systemd-journald",
     "systemd-timesyncd",
 )
-"""Of the vendor's list, the units that can exist here."""
+"""Of Proxmox VE's list, the units that can exist here."""
 _ASK_TIMEOUT_S = 40
 _ASKED = ("Id", "Description", "LoadState", "ActiveState", "SubState", "UnitFileState")
 Entry = dict[str, Any]
 
 
-def _status(call: Call) -> Entry:
+def _node_status(call: Call) -> Entry:
     stats = call.node.broadcast.heard(call.node.name, "stats") or {}
     return hoststats.full() | {"cpu": stats.get("node", {}).get("cpu", 0)}
 
 
-def _certificates(call: Call) -> list[Entry]:
-    """The cluster's authority and the node's own certificate, where they exist."""
+def _list_certificates(call: Call) -> list[Entry]:
+    """Return the cluster's authority and the node's own certificate, where they exist."""
     layout = call.node.layout
     files = (layout.authority, layout.certificate(layout.node))
-    return [_certificate(path) for path in files if path.exists()]
+    return [_certificate_json(path) for path in files if path.exists()]
 
 
-def _certificate(path: Path) -> Entry:
+def _certificate_json(path: Path) -> Entry:
     pem = path.read_text()
     decoded: dict[str, Any] = _test_decode_cert(path)
     entry: Entry = {
         "filename": path.name,
         "fingerprint": fingerprint(pem),
-        "subject": _name(decoded["subject"]),
-        "issuer": _name(decoded["issuer"]),
+        "subject": _distinguished_name(decoded["subject"]),
+        "issuer": _distinguished_name(decoded["issuer"]),
         "notbefore": int(ssl.cert_time_to_seconds(decoded["notBefore"])),
         "notafter": int(ssl.cert_time_to_seconds(decoded["notAfter"])),
         "pem": pem,
@@ -65,31 +65,33 @@ def _certificate(path: Path) -> Entry:
 
 
 def fingerprint(pem: str) -> str:
-    """SHA-256 of a certificate, in pairs of digits as the vendor shows it."""
+    """Return a certificate's SHA-256 fingerprint in pairs of digits, as Proxmox VE shows it."""
     digest = hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest().upper()
     return ":".join(digest[at : at + 2] for at in range(0, len(digest), 2))
 
 
-def _name(parts: tuple[tuple[tuple[str, str], ...], ...]) -> str:
+def _distinguished_name(parts: tuple[tuple[tuple[str, str], ...], ...]) -> str:
     return "".join(f"/{key}={value}" for part in parts for key, value in part)
 
 
-def _time(_call: Call) -> Entry:
-    """The present time of this machine; ``localtime`` is local time expressed as if it were UTC."""
+def _node_time(_call: Call) -> Entry:
+    """Return the present time of this machine; ``localtime`` is local time expressed as if it were
+    UTC.
+    """
     now = int(time.time())
     here = time.localtime(now)
-    return {"time": now, "localtime": now + here.tm_gmtoff, "timezone": _zone()}
+    return {"time": now, "localtime": now + here.tm_gmtoff, "timezone": _time_zone()}
 
 
-def _zone() -> str:
+def _time_zone() -> str:
     try:
         return Path("/etc/timezone").read_text().strip() or "UTC"
     except FileNotFoundError:
         return "UTC"
 
 
-def _services(call: Call) -> list[Entry]:
-    """The units' states now and at the next boot, from one call of systemctl(1)."""
+def _list_services(call: Call) -> list[Entry]:
+    """Return the units' states now and at the next boot, from one call of systemctl(1)."""
     try:
         answer = subprocess.run(
             [call.node.layout.systemctl, "show", f"--property={','.join(_ASKED)}", *UNITS],
@@ -101,11 +103,11 @@ def _services(call: Call) -> list[Entry]:
     except (OSError, subprocess.SubprocessError) as error:
         raise Died(f"unable to get the state of services - {error}") from error
     blocks = answer.strip().split("\n\n")
-    return [_unit(name, block) for name, block in zip(UNITS, blocks, strict=False)]
+    return [_service_json(name, block) for name, block in zip(UNITS, blocks, strict=False)]
 
 
-def _unit(name: str, block: str) -> Entry:
-    said = dict(_settings(block))
+def _service_json(name: str, block: str) -> Entry:
+    said = dict(_parse_properties(block))
     missing = said.get("LoadState") == "not-found"
     return {
         "service": name,
@@ -117,33 +119,33 @@ def _unit(name: str, block: str) -> Entry:
     }
 
 
-def _settings(block: str) -> Iterator[tuple[str, str]]:
+def _parse_properties(block: str) -> Iterator[tuple[str, str]]:
     for line in block.splitlines():
         key, equals, value = line.partition("=")
         if equals:
             yield key, value
 
 
-def _hosts(call: Call) -> Entry:
-    """``/etc/hosts``, unchanged."""
+def _get_hosts_file(call: Call) -> Entry:
+    """Return the content of ``/etc/hosts`` with its digest."""
     raw = call.node.layout.hosts.read_bytes()
     digest = hashlib.sha1(raw, usedforsecurity=False).hexdigest()
     return {"data": raw.decode(errors="replace"), "digest": digest}
 
 
-def _none_here(_call: Call) -> list[Entry]:
+def _empty_list(_call: Call) -> list[Entry]:
     return []  # the rack has no ZFS pool, no thin pool, and replicates no guest
 
 
 _AUDIT = ("/nodes/{node}", "Sys.Audit")
 _AUDIT_ALL = ("/", "Sys.Audit")
 ENDPOINTS = (
-    Endpoint("GET", "/nodes/{node}/status", _status, needs=_AUDIT),
-    Endpoint("GET", "/nodes/{node}/certificates/info", _certificates),
-    Endpoint("GET", "/nodes/{node}/time", _time, needs=_AUDIT),
-    Endpoint("GET", "/nodes/{node}/services", _services, needs=_AUDIT),
-    Endpoint("GET", "/nodes/{node}/hosts", _hosts, needs=_AUDIT_ALL),
-    Endpoint("GET", "/nodes/{node}/disks/zfs", _none_here, needs=_AUDIT_ALL),
-    Endpoint("GET", "/nodes/{node}/disks/lvmthin", _none_here, needs=_AUDIT_ALL),
-    Endpoint("GET", "/nodes/{node}/replication", _none_here),
+    Endpoint("GET", "/nodes/{node}/status", _node_status, needs=_AUDIT),
+    Endpoint("GET", "/nodes/{node}/certificates/info", _list_certificates),
+    Endpoint("GET", "/nodes/{node}/time", _node_time, needs=_AUDIT),
+    Endpoint("GET", "/nodes/{node}/services", _list_services, needs=_AUDIT),
+    Endpoint("GET", "/nodes/{node}/hosts", _get_hosts_file, needs=_AUDIT_ALL),
+    Endpoint("GET", "/nodes/{node}/disks/zfs", _empty_list, needs=_AUDIT_ALL),
+    Endpoint("GET", "/nodes/{node}/disks/lvmthin", _empty_list, needs=_AUDIT_ALL),
+    Endpoint("GET", "/nodes/{node}/replication", _empty_list),
 )

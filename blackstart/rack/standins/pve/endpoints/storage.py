@@ -1,4 +1,4 @@
-"""``/nodes/NODE/storage``: the stores as this node can use them."""
+"""``/nodes/NODE/storage``: the storages as this node can use them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ..storage import Volume
 _PRIVILEGES = ("Datastore.Audit", "Datastore.AllocateSpace")
 
 
-def _list(call: Call) -> list[dict[str, Any]]:
+def _list_storages(call: Call) -> list[dict[str, Any]]:
     shown = []
     for section in call.node.storage.declared():
         enabled = not section.switch("disable")
@@ -36,14 +36,14 @@ def _list(call: Call) -> list[dict[str, Any]]:
     return shown
 
 
-def _content(call: Call) -> list[dict[str, Any]]:
+def _list_volumes(call: Call) -> list[dict[str, Any]]:
     store = call.values["storage"]
     volumes = call.node.storage.volumes(store)
-    return [_volume(it) for it in volumes if _may_see(call.identity, store, it)]
+    return [_volume_json(it) for it in volumes if _may_see(call.identity, store, it)]
 
 
 def _may_see(identity: Identity, store: str, volume: Volume) -> bool:
-    """The vendor's rule (PVE::Storage, check_volume_access): other volumes are left out."""
+    """Return whether the caller may see a volume (PVE::Storage, check_volume_access)."""
     path, guest = f"/storage/{store}", f"/vms/{volume.vmid}"
     if identity.may(path, "Datastore.Allocate"):
         return True
@@ -56,8 +56,8 @@ def _may_see(identity: Identity, store: str, volume: Volume) -> bool:
     return identity.may(path, "Datastore.Audit") and identity.may(guest, "VM.Config.Disk")
 
 
-def _extract(call: Call) -> str:
-    """The configuration in a backup."""
+def _extract_backup_config(call: Call) -> str:
+    """Return the configuration in a backup."""
     archive = call.values.get("volume", "")
     store = archive.partition(":")[0]
     found = [it for it in call.node.storage.volumes(store) if it.volid == archive]
@@ -66,7 +66,7 @@ def _extract(call: Call) -> str:
     return call.node.storage.archived_configuration(archive)
 
 
-def _definitions(call: Call) -> list[dict[str, Any]]:
+def _list_storage_definitions(call: Call) -> list[dict[str, Any]]:
     return [
         definition
         for definition in call.node.storage.definitions()
@@ -74,7 +74,7 @@ def _definitions(call: Call) -> list[dict[str, Any]]:
     ]
 
 
-def _volume(volume: Volume) -> dict[str, Any]:
+def _volume_json(volume: Volume) -> dict[str, Any]:
     view: dict[str, Any] = {
         "volid": volume.volid,
         "content": volume.content,
@@ -92,13 +92,13 @@ def _volume(volume: Volume) -> dict[str, Any]:
 
 
 ENDPOINTS = (
-    Endpoint("GET", "/nodes/{node}/vzdump/extractconfig", _extract, ("volume",)),
-    Endpoint("GET", "/storage", _definitions),
-    Endpoint("GET", "/nodes/{node}/storage", _list, ("enabled",)),
+    Endpoint("GET", "/nodes/{node}/vzdump/extractconfig", _extract_backup_config, ("volume",)),
+    Endpoint("GET", "/storage", _list_storage_definitions),
+    Endpoint("GET", "/nodes/{node}/storage", _list_storages, ("enabled",)),
     Endpoint(
         "GET",
         "/nodes/{node}/storage/{storage}/content",
-        _content,
+        _list_volumes,
         needs=("/storage/{storage}", *_PRIVILEGES),
     ),
 )

@@ -10,8 +10,10 @@ from ..tasks import Upid, parse_upid
 DEFAULT_LIMIT = 50
 
 
-def _list(call: Call) -> Page:
-    """Of one type or all; by default the finished ones, with ``source=all`` running ones first."""
+def _list_tasks(call: Call) -> Page:
+    """List a node's finished tasks, optionally of one type; ``source=all`` puts running
+    ones first.
+    """
     tasks = call.node.tasks
     rows: list[tuple[Upid, dict[str, Any]]] = []
     if call.values.get("source") == "all":
@@ -28,7 +30,7 @@ def _list(call: Call) -> Page:
     return Page(kept[:limit], len(kept))
 
 
-def _status(call: Call) -> dict[str, Any]:
+def _task_status(call: Call) -> dict[str, Any]:
     upid = call.values["upid"]
     if call.identity.subject != parse_upid(upid).user:
         call.identity.require(f"/nodes/{call.node.name}", "Sys.Audit")
@@ -36,6 +38,6 @@ def _status(call: Call) -> dict[str, Any]:
 
 
 ENDPOINTS = (
-    Endpoint("GET", "/nodes/{node}/tasks", _list, ("typefilter", "source", "limit")),
-    Endpoint("GET", "/nodes/{node}/tasks/{upid}/status", _status),
+    Endpoint("GET", "/nodes/{node}/tasks", _list_tasks, ("typefilter", "source", "limit")),
+    Endpoint("GET", "/nodes/{node}/tasks/{upid}/status", _task_status),
 )

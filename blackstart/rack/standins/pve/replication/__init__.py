@@ -1,4 +1,4 @@
-"""Stand-in for the vendor's cluster file system (pmxcfs).
+"""Stand-in for Proxmox VE's cluster file system (pmxcfs).
 
 The real one is a FUSE file system on a database that corosync replicates. Here ``/etc/pve`` is a
 bind mount of a directory. It has four properties: a change shows on the other node, it is read-only

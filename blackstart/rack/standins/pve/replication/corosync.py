@@ -32,18 +32,18 @@ class ClusterNode:
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """What ``corosync.conf`` says."""
+    """The cluster's name, version and nodes, from ``corosync.conf``."""
 
     name: str
     version: int
     nodes: tuple[ClusterNode, ...]
 
     def node_id(self, name: str) -> int:
-        """The number of a node; ``KeyError`` for a node outside the cluster."""
+        """Return the number of a node; ``KeyError`` for a node outside the cluster."""
         return {node.name: node.node_id for node in self.nodes}[name]
 
     def peers(self, name: str) -> tuple[ClusterNode, ...]:
-        """All nodes but this one."""
+        """Return all nodes except the named one."""
         return tuple(node for node in self.nodes if node.name != name)
 
 
@@ -104,7 +104,7 @@ def parse_quorum(text: str) -> QuorumState:
 
 
 def membership(node: str, configuration: Configuration, state: QuorumState) -> Membership:
-    """The content of ``.members``; a node always sees itself."""
+    """Return the content of ``.members``; a node always sees itself."""
     return Membership(
         node=node,
         members={

@@ -54,7 +54,7 @@ def prepare(node: str, configuration: Configuration, state: Path, mount: BindMou
 def await_address(node: str, poll_s: float = 1.0) -> None:
     """Wait until the node's name resolves to an address that others can reach.
 
-    The vendor's cluster file system does not start earlier either, and blocks the boot: Debian's
+    Proxmox VE's cluster file system does not start earlier either, and blocks the boot: Debian's
     ``127.0.1.1 NAME`` line in ``/etc/hosts`` is enough to cause that.
     """
     said = False

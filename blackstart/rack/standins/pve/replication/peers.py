@@ -43,7 +43,7 @@ class Credentials:
     authkey: Path
 
     def proof(self, node: str) -> str:
-        """Proves that a node knows corosync's key, which only members of the cluster have."""
+        """Return an HMAC that proves that a node knows corosync's key, which only members have."""
         return hmac.new(self.authkey.read_bytes(), node.encode(), "sha256").hexdigest()
 
 

@@ -28,7 +28,7 @@ class Entry(NamedTuple):
 
 
 class Replica:
-    """See the module; all methods are called from one thread."""
+    """One node's copy of ``/etc/pve``, with the version of each file. Not thread-safe."""
 
     def __init__(self, tree: Tree, file: Path, writer: int) -> None:
         self._tree = tree
@@ -40,17 +40,19 @@ class Replica:
         self._members_version = 0
 
     def begin(self) -> None:
-        """Restore the directory; at the very first start its content is the first version."""
+        """Restore the directory from the saved versions; at the first start, record its content
+        instead.
+        """
         self._tree.prepare()
         present = self._tree.scan()
         if not self._file.exists():
-            self._commit(present)
+            self._commit_changes(present)
             return
         told = json.loads(self._file.read_bytes())
         self._entries = {path: Entry(*entry) for path, entry in told.items()}
         for path in present.keys() | self._entries.keys():
-            if present.get(path) != self._text(path):
-                self._tree.write(path, self._text(path))
+            if present.get(path) != self._current_text(path):
+                self._tree.write(path, self._current_text(path))
 
     def notice_changes(self, *, settled: bool = True) -> bool:
         """Make changes in the directory new versions; returns whether there were any.
@@ -62,34 +64,34 @@ class Replica:
         changes = {
             path: present.get(path)
             for path in present.keys() | self._entries.keys()
-            if present.get(path) != self._text(path)
+            if present.get(path) != self._current_text(path)
         }
         steady = dict(changes.items() & self._before.items()) if settled else changes
         self._before = changes
-        self._commit(steady)
+        self._commit_changes(steady)
         return bool(steady)
 
     def versions(self) -> Versions:
-        """The version of every file, deleted ones too."""
+        """Return the version of every file, deleted ones too."""
         return {path: entry[:2] for path, entry in self._entries.items()}
 
     def missing(self, theirs: Mapping[str, tuple[int, int]]) -> list[str]:
-        """The files of which another node has a higher version."""
+        """Return the files of which another node has a higher version."""
         ours = self.versions()
         return [path for path, it in theirs.items() if tuple(it) > ours.get(path, (0, 0))]
 
     def entries(self, paths: list[str]) -> dict[str, Entry]:
-        """These files, for another node."""
+        """Return the content and version of these files, to send to another node."""
         return {path: self._entries[path] for path in paths}
 
     def receive(self, entries: Mapping[str, Entry]) -> None:
-        """Adopt what another node has in a higher version."""
+        """Adopt the files of which another node sent a higher version."""
         newer = {path: Entry(*entries[path]) for path in self.missing(_versions(entries))}
         # In this order: a process that is killed in between gets them again.
         for path, entry in newer.items():
-            if entry.text != self._text(path):
+            if entry.text != self._current_text(path):
                 self._tree.write(path, entry.text)
-        self._keep(newer)
+        self._save_entries(newer)
 
     def publish_members(self, members: Membership) -> None:
         """Write ``.members``, if it has changed."""
@@ -99,15 +101,17 @@ class Replica:
             content = format_membership(members, self._members_version)
             self._tree.write(".members", content.decode())
 
-    def _text(self, path: str) -> str | None:
+    def _current_text(self, path: str) -> str | None:
         entry = self._entries.get(path)
         return entry.text if entry else None
 
-    def _commit(self, texts: Mapping[str, str | None]) -> None:
+    def _commit_changes(self, texts: Mapping[str, str | None]) -> None:
         version = 1 + max((entry.version for entry in self._entries.values()), default=0)
-        self._keep({path: Entry(version, self._writer, text) for path, text in texts.items()})
+        self._save_entries(
+            {path: Entry(version, self._writer, text) for path, text in texts.items()}
+        )
 
-    def _keep(self, entries: Mapping[str, Entry]) -> None:
+    def _save_entries(self, entries: Mapping[str, Entry]) -> None:
         if entries:
             kept = {**self._entries, **entries}
             write_atomically(self._file, json.dumps(kept).encode(), 0o600)

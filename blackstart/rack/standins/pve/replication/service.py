@@ -32,15 +32,16 @@ from .replica import Replica
 EVERYWHERE = "0.0.0.0"  # noqa: S104  peers prove themselves before they are heard
 LISTEN_RETRY_S = 10.0
 LOOK_S = 2.0
-"""Between two scans of the directory: each costs an emulated processor some 30 ms."""
+"""The seconds between two scans of the directory, each of which costs 30 ms under emulation."""
 PATIENCE_S = 5.0
-"""Until a silent node is ignored."""
+"""The seconds after which a node that sends nothing is no longer waited for."""
 # Line-buffered: into a pipe it would otherwise delay its tables.
 MONITOR = ("stdbuf", "-oL", QUORUMTOOL, "-m")
 MONITOR_RETRY_S = 1
 ASK_AGAIN_S = 30.0
-"""Its monitor once missed a node that joined while the cluster waited for its quorum device; a new
-monitor begins with the present state, at the cost of one start."""
+"""How often corosync's monitor is restarted. It can miss a node that joins while the cluster waits
+for its quorum device, and a new monitor begins with the current state.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,16 +94,16 @@ class Service:
         self._setting.mount.detach()
 
     def take_quorum(self, state: QuorumState) -> None:
-        """Act on what corosync says."""
+        """Update the members and the mount's writability from corosync's quorum state."""
         if state.quorate and not self._quorum.quorate:
             self._quorate_since = time.monotonic()
             self._heard.clear()
         self._quorum = state
-        self._decide()
+        self._update_writability()
 
     async def _look(self) -> None:
         while True:
-            self._decide()
+            self._update_writability()
             if self._open and self._quorum.quorate and self._replica.notice_changes():
                 self._peers.wake()
             await asyncio.sleep(self._setting.look_s)
@@ -117,8 +118,10 @@ class Service:
                 await asyncio.sleep(LISTEN_RETRY_S)
         await asyncio.Event().wait()  # the end of a task counts as a failure
 
-    def _decide(self) -> None:
-        """Writable with quorum, once the nodes that are present have sent their versions."""
+    def _update_writability(self) -> None:
+        """Make the mount writable if there is quorum and all present nodes have sent their
+        versions.
+        """
         configuration, present = self._setting.configuration, self._quorum.present
         # First, because ``.members`` explains why the mount is read-only.
         self._replica.publish_members(membership(self._node, configuration, self._quorum))

@@ -10,7 +10,7 @@ from pathlib import Path
 from ..files import sync_directory, write_atomically
 
 MAX_BYTES = 1024 * 1024
-"""The vendor's own limit for one file."""
+"""Proxmox VE's own limit for one file."""
 NODE_DIRECTORIES = ("qemu-server", "lxc", "openvz", "priv")
 _TEMPORARY = re.compile(r"\.tmp\.\d+$")
 
@@ -18,7 +18,7 @@ _TEMPORARY = re.compile(r"\.tmp\.\d+$")
 class Tree:
     """Regular files below a directory; links and dot files at the top stay on this node.
 
-    Contents are text in which each character is a byte. As with the vendor, the mode of a file
+    Contents are text in which each character is a byte. As with Proxmox VE, the mode of a file
     depends on its path alone.
     """
 
@@ -44,7 +44,7 @@ class Tree:
                 link.symlink_to(target)
 
     def scan(self) -> dict[str, str]:
-        """The content of every file; one is read only when its inode has changed."""
+        """Return the content of every file; one is read only when its inode has changed."""
         seen = {}
         for directory, _, names in os.walk(self._root):
             below = directory.removeprefix(str(self._root)).lstrip("/")
