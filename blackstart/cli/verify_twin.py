@@ -129,9 +129,9 @@ def boot_twins(
         raise UsageError("--twin: the rack's machines have no boot loader; name a real host")
     targets = ssh_targets(inventory, None, here)
     skipped = {
-        name: "it is this computer, and a twin is read over ssh; name it by its address"
+        name: "a twin is read over ssh; name this computer by its address instead of localhost"
         if name in here
-        else "the inventory has no login for it"
+        else "the inventory has no ssh login for this host"
         for name in names
         if name not in targets
     }

@@ -1,1 +1,12 @@
-"""Boot a copy of a running host from its real disks, and compare the copy with the host."""
+"""Boot a copy of a running host from its real disks, and compare the copy with the host.
+
+The entry point is ``trial.Trial``, which ``cli/verify_twin.py`` runs for each host.
+
+- Reading the host: ``host`` and ``segments`` (hardware and network), ``snapshot`` (what runs).
+- Disks: ``reader`` (over ssh), ``blocks`` (cache), ``nbd`` (export), ``overlay``, ``stored``.
+- QEMU: ``emulator`` and ``debian`` (find or fetch it), ``hardware``, ``nvram``, ``machine``,
+  ``generic_kernel`` (arm64), ``resources``.
+- The isolated network: ``network``, ``packets``, ``tcp``, ``probes``.
+- Judging a boot: ``boot``, ``console``, ``screen``, ``comparison``, ``causes``, ``loss``.
+- Output: ``findings``, and ``shell`` for ``--shell``.
+"""

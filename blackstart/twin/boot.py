@@ -48,7 +48,7 @@ MOST_RESETS = 2
 """fsck and SELinux's relabelling each reboot once."""
 LOOK_INTERVAL_S = 15.0
 CALM_S = 10.0
-STILL_STARTING = Lack("it had not finished starting", transient=True)
+STILL_STARTING = Lack("the twin was still starting it", transient=True)
 _WAIT_FOR_SYSTEMD = (
     f"timeout 15 systemctl is-system-running --wait; {shlex.join(snapshot.BOOT_ENDED)}"
 )
@@ -171,7 +171,7 @@ class Boot:
         while not self._machine.has_stopped():
             self._console.update()
             if time.monotonic() > self._deadline or self._console.idle_s > 2 * IDLE_S:
-                lack = Lack("it may wait for something that the twin lacks")
+                lack = Lack("the shutdown may be waiting for something that the twin lacks")
                 loss = self._stuck(REBOOTS, "the shutdown does not end", lack).loss
                 return Outcome((loss,), False, self._console.screenshot)
             time.sleep(POLL_S)
@@ -247,7 +247,7 @@ class Boot:
         automatic = self._machine.plan.host.unlocks_itself
         lack = Lack("the twin has no TPM, token or key server") if automatic else None
         stuck = self._stuck(BOOTS, "the boot waits for a passphrase", lack)
-        fix = "be at its console for the boot, or set up remote or automatic unlocking"
+        fix = "type it at the console at each boot, or set up remote or automatic unlocking"
         stuck.loss = replace(stuck.loss, subject="passphrase", cause=prompt, fix=fix)
         self._prompts.setdefault(prompt, stuck.loss)
         asked_at = time.monotonic()
@@ -296,7 +296,9 @@ class Boot:
     def _unreachable(self, lack: Lack | None) -> Stuck:
         expected, machine = self._expected, self._machine
         if not expected.same_path:
-            lack = lack or Lack("we reach the host itself by a way that the twin lacks")
+            lack = lack or Lack(
+                "ssh reaches the real host through a VPN or NAT that the twin lacks"
+            )
         if machine.network.resolve(expected.address, CONNECT_S):
             reason = re.sub(r"^\S+( \(\S+\))?: ", "", str(self._refusal or "no answer"))
             if isinstance(self._refusal, ConnectTimeout):
@@ -393,7 +395,7 @@ class Boot:
                     raise self._unreachable(SLOW) from None
                 self.wait_for_login()
                 continue
-            self._report(f"comparing ({len(losses)} missing)" if losses else "holding")
+            self._report(f"comparing with the host: {len(losses) or 'nothing'} missing")
             if state != (state := {(loss.key, loss.pending) for loss in losses}):
                 since = time.monotonic()
                 if losses and all(loss.final for loss in losses):

@@ -73,11 +73,11 @@ def _unread(before: Snapshot, after: Snapshot) -> Iterator[Loss]:
         }
         unread |= {key: "" for key, value in parts.items() if value is None}
         for (check, what), reason in unread.items():
-            lack = Lack("they were not compared", transient=True)
+            lack = Lack("host and twin could not be compared", transient=True)
             text = f"the {side}'s {what} could not be read{reason}"
             yield Loss(check, f"{side} {what}", text, pending=side == "twin", lack=lack)
     if (units := before.state.units.value) is not None and units.booting:
-        lack = Lack("what it has yet to start was not compared")
+        lack = Lack("services that the host has not started yet were not compared")
         yield Loss(UNITS, "host boot", "the host itself has not finished booting", lack=lack)
 
 
@@ -127,7 +127,7 @@ def _session_ports(before: SystemState, after: SystemState) -> Iterator[Loss]:
         serves = protocol == "tcp" and not listener.loopback and int(port) < RANDOM_PORTS
         in_session = listener.unit.startswith(("session-", "user@"))
         if serves and in_session and key not in after.ports.value.listeners:
-            text = f"port {key} ({listener.program}) no longer listens: a user's login started it"
+            text = f"port {key} ({listener.program}) is closed: it was started in a login session"
             yield Loss(PORTS, key, text, fix=f"start {listener.program} from a systemd unit")
 
 
@@ -199,7 +199,7 @@ def _fold(found: Sequence[Loss], before: Snapshot) -> list[Loss]:
         while parent is not None and parents[parent] is not None:
             parent = parents[parent]
         if parent is not None:
-            evidence = (*kept[parent].evidence, f"with it: {loss.text}")
+            evidence = (*kept[parent].evidence, f"as a result: {loss.text}")
             lack = kept[parent].lack or (loss.lack if loss.lack is NO_NAS else None)
             kept[parent] = replace(kept[parent], evidence=evidence, lack=lack)
     return list(kept.values())

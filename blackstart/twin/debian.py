@@ -42,7 +42,7 @@ def unpack(
     if tree.is_dir():
         return tree
     if shutil.which("mmdebstrap") is None:
-        raise NotFetched("mmdebstrap, which would fetch it, is not installed")
+        raise NotFetched("the download needs mmdebstrap, which is not installed")
     report(f"fetching {', '.join(packages)} from Debian into {tree} (once)")
     partial = tree.with_suffix(".partial")
     try:
@@ -55,7 +55,7 @@ def unpack(
                 finish(partial)
                 partial.rename(tree)
     except (OSError, subprocess.SubprocessError) as error:
-        raise NotFetched(f"it could not be fetched ({error})") from None
+        raise NotFetched(f"the download from Debian failed ({error})") from None
     return tree
 
 

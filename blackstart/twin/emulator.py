@@ -52,7 +52,7 @@ def find(report: Callable[[str], None], architecture: str = X86) -> Emulator:
         Unproven: The architecture is not supported, or there is no QEMU and none can be fetched.
     """
     if architecture not in PACKAGES:
-        raise Unproven(f"only x86-64 and arm64 hosts can have a twin, and it is {architecture}")
+        raise Unproven(f"only x86-64 and arm64 hosts can have a twin; this one is {architecture}")
     path = shutil.which(f"qemu-system-{architecture}")
     if architecture == platform.machine():
         path = path or shutil.which("qemu-kvm", path="/usr/libexec")

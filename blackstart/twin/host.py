@@ -132,23 +132,23 @@ def parse(answers: Mapping[str, sections.Answer]) -> Host:
     try:
         return _parse(answers)
     except (ValueError, LookupError, TypeError) as error:
-        raise Unproven(f"the description of its hardware is not understood: {error!r}") from None
+        raise Unproven(f"could not parse the host's hardware description: {error!r}") from None
 
 
 def _parse(answers: Mapping[str, sections.Answer]) -> Host:
     machine = _fields(answers["machine"].output())
     if "container" in machine:
-        raise Unproven("it is a container and has no disks to boot; make a twin of its host")
+        raise Unproven("a container has no disks to boot; make a twin of the machine it runs on")
     if _first(machine, "uid") != "0":
-        raise Unproven("only root can read its disks; log in as root, or as a user with sudo")
+        raise Unproven("only root can read the host's disks; log in as root, or use sudo")
     if error := answers["links"].error:
-        raise Unproven(f"its network cannot be read with ip(8) of iproute2: {error}")
+        raise Unproven(f"could not read the host's network with ip (iproute2): {error}")
     devices = [_fields(text.split("\n")) for text in _paragraphs(answers["devices"].output())]
     links = _json(answers["links"]) or []
     nics = tuple(_nics(devices, links))
     disks = tuple(_disks(devices, (_json(answers["mounted"]) or {}).get("blockdevices", [])))
     if not disks:
-        raise Unproven("it has no local disk")
+        raise Unproven("the host has no local disk")
     routes = [*(_json(answers["routes"]) or []), *(_json(answers["routes6"]) or [])]
     total = int(_first(machine, "MemTotal")) // 1024
     dmi = ("sys_vendor", "product_name", "product_serial", "product_uuid", "chassis_asset_tag")

@@ -11,7 +11,7 @@ MOUNTS, NETWORK, MODULES = "twin_has_mounts", "twin_has_addresses", "twin_has_mo
 SERVICES, COMPLETE, RESEMBLES = "twin_serves", "twin_lacks_nothing", "twin_resembles_host"
 CLAIMS: Mapping[str, str] = {
     BOOTS: "A twin boots from the host's disks, as after a power cut.",
-    LOGIN: "The twin accepts our ssh login at the host's address, with the host's key.",
+    LOGIN: "The twin accepts blackstart's ssh login at the host's address, with the host's key.",
     UNITS: "Every unit that runs on the host runs in its twin, and no other has failed.",
     PORTS: "The twin listens on the host's ports, and they are as reachable as the host's.",
     CONTAINERS: "Every container that runs on the host runs in its twin, and is as healthy.",

@@ -130,7 +130,7 @@ class Reader:
                 with self._lock:
                     self._stream = None
                 if self._boot_id is None or self._attempt == len(RECONNECT_DELAYS_S):
-                    return self._fail(Unproven(f"its disks could not be read: {error}"))
+                    return self._fail(Unproven(f"could not read the host's disks: {error}"))
                 self._closed.wait(RECONNECT_DELAYS_S[self._attempt])
                 self._attempt += 1
                 self.reconnects += 1

@@ -123,7 +123,7 @@ class Trial:
             self._run()
         except (Unproven, DriverError, OSError) as error:
             lack = Lack(str(error).removeprefix(f"{self.name}: "))
-            what = "the trial did not end" if self.boots else "no twin was booted"
+            what = "the twin's test did not finish" if self.boots else "no twin was booted"
             self.losses.append(Loss(BOOTS, "trial", what, lack=lack))
             self.compared.clear()
         finally:
@@ -134,7 +134,7 @@ class Trial:
         settings = self._settings
         host = describe(self._runner, self.name)
         if not host.segments:
-            raise Unproven("it has no address on a wired NIC, and a twin has no Wi-Fi")
+            raise Unproven("the host has no address on a wired NIC, and a twin has no Wi-Fi")
         qemu = self.emulator = settings.find_emulator(host.architecture)
         if host.architecture == ARM:
             generic_kernel.root_device(host)
@@ -253,7 +253,7 @@ class Trial:
         assert self.cache is not None
         self._running.close()
         if self.boots:
-            self.stage = "reading the changed blocks again"
+            self.stage = "fetching the blocks that changed on the host"
             self.expected = self._read_host(self._plan.host)
             self._sync()
             self.cache.refresh()
@@ -303,14 +303,14 @@ class Trial:
         if disks := self._plan.devices.other_controllers:
             drivers = ", ".join(sorted({disk.driver or disk.name for disk in disks}))
             gaps[f"the initrd's driver for the disk controller ({drivers})"] = (
-                "QEMU has no such one"
+                "QEMU cannot emulate it"
             )
         if (host.efi or {}).get("SecureBoot") == b"\1":
             gaps["Secure Boot"] = "the twin's firmware does not check signatures"
         if host.virtual_machines:
-            gaps[f"the start of its {host.virtual_machines} virtual machines"] = "a twin has no KVM"
+            gaps[f"the start of {host.virtual_machines} virtual machines"] = "a twin has no KVM"
         if self._target.jump is not None or self._target.address != self.expected.address:
-            gaps["the reachability of its ports"] = "this computer has no direct route to the host"
+            gaps["whether the host's ports are reachable"] = "this computer has no route to it"
         for what, reason in gaps.items():
             yield Loss(RESEMBLES, what, f"{what} was not tested", lack=Lack(reason, minor=True))
 

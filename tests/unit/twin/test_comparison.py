@@ -32,7 +32,7 @@ def test_an_equal_twin_has_lost_nothing():
 def test_a_failed_unit_is_one_loss_with_its_port():
     (loss,) = losses(units={**host.UNITS, "nginx.service": FAILED}, listeners={})
     assert (loss.key, loss.final) == ((UNITS, "nginx.service"), True)
-    assert loss.evidence == ("with it: port 80/tcp (nginx) no longer listens",)
+    assert loss.evidence == ("as a result: port 80/tcp (nginx) no longer listens",)
 
 
 def test_nothing_is_lost_before_the_boot_has_ended():
