@@ -204,7 +204,7 @@ ILL: list[tuple[str, Drift, str]] = [
             container(devices=["/dev/ttyUSB0"]),
             links=["/dev/serial/by-path/pci-0000:00:14.0-usb-0:1:1.0-port0 ../../ttyUSB0"],
         ),
-        "write source: /dev/serial/by-path/pci-0000:00:14.0-usb-0:1:1.0-port0, target: /dev/ttyU",
+        "use source: /dev/serial/by-path/pci-0000:00:14.0-usb-0:1:1.0-port0, target: /dev/ttyU",
     ),
     # A volume that is a directory of the NAS by another name.
     (
@@ -223,7 +223,7 @@ ILL: list[tuple[str, Drift, str]] = [
     (
         "network_mounts_wait_for_the_network",
         lambda: rewritten("files", "auto vmbr0", ""),
-        "nothing waits for the network before /mnt/media",
+        "/mnt/media may start too early",
     ),
     (
         "network_mount_outlasts_the_boot_of_its_server",
