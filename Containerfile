@@ -21,7 +21,7 @@ FROM runtime
 COPY --from=build /opt/blackstart /opt/blackstart
 RUN useradd --uid 1000 --create-home blackstart \
     && chmod 755 /home/blackstart \
-    && install -d -o blackstart -g blackstart /site
+    && install -d -o 1000 -g 1000 /site
 # HOME and USER let the container run under any user ID, such as that of the keys' owner.
 ENV PATH=/opt/blackstart/bin:$PATH HOME=/home/blackstart USER=blackstart LANG=C.UTF-8
 USER 1000:1000

@@ -33,15 +33,20 @@ def run(program: str, where: Path) -> tuple[int, str]:
     return done.returncode, done.stderr
 
 
+def missing(package: str, version: str) -> str:
+    command = install_command(f"{package}>={version}")
+    return f"the optional package {package} is not installed; run: {command}\n"
+
+
 def test_the_rack_without_its_server(tmp_path: Path) -> None:
-    said = f"blackstart: this needs aiohttp; run: {install_command('aiohttp>=3.10.11')}\n"
+    said = f"blackstart: {missing('aiohttp', '3.10.11')}"
     assert run(RACK, tmp_path) == (2, said)
 
 
 def test_a_drill_without_pictures(tmp_path: Path) -> None:
     assert run(PICTURES, tmp_path) == (0, "")
     said = (tmp_path / "no-pictures.txt").read_text()
-    assert said == f"this needs matplotlib; run: {install_command('matplotlib>=3.10.7')}\n"
+    assert said == missing("matplotlib", "3.10.7")
 
 
 IPMI = """
@@ -67,7 +72,7 @@ def test_a_controller_that_speaks_ipmi(tmp_path: Path, monkeypatch: pytest.Monke
     (tmp_path / "site.yaml").write_text(SITE)
     code, said = run(IPMI, tmp_path)
     assert code == 2
-    assert said.endswith(f"this needs pyghmi; run: {install_command('pyghmi>=1.6')}\n")
+    assert said.endswith(missing("pyghmi", "1.6"))
 
 
 WITHOUT_RACK = """

@@ -83,7 +83,7 @@ def test_what_keeps_pods_from_a_node(api: K3sServers, node: Server) -> None:
 def test_a_node_that_says_nothing_yet_is_not_ready(api: K3sServers, node: Server) -> None:
     node.answers[NODES] = answers.nodes({"metadata": {"name": "new"}})
     assert api.nodes() == (
-        K3sNode(name="new", ready=False, why="no condition Ready", addresses=()),
+        K3sNode(name="new", ready=False, why="the node has no Ready condition", addresses=()),
     )
 
 
@@ -202,13 +202,13 @@ def test_neither_proxy_nor_ca_comes_from_the_environment(
 
 
 def test_a_token_that_no_header_can_carry_is_a_mistake_and_not_shown(authority: Authority) -> None:
-    with pytest.raises(UsageError, match="one word") as caught:
+    with pytest.raises(UsageError, match="without spaces") as caught:
         K3sServers({"one": ("127.0.0.1", 1)}, token=f"{TOKEN}\n{TOKEN}", ca=authority.ca)
     assert TOKEN not in str(caught.value)
 
 
 def test_a_ca_that_is_not_there_is_a_mistake(tmp_path: Path) -> None:
-    with pytest.raises(UsageError, match=r"ca\.crt is not there"):
+    with pytest.raises(UsageError, match=r"ca\.crt does not exist"):
         K3sServers({"one": ("127.0.0.1", 1)}, token=TOKEN, ca=tmp_path / "ca.crt")
 
 
@@ -229,7 +229,8 @@ def test_a_server_that_is_away_or_lost_its_datastore_is_passed_over(
         api.close()
     assert isinstance(error, Unreachable)
     assert str(error) == (
-        "two: the connection broke; gone: Connection refused; one: 500 etcdserver: no leader"
+        "two: the connection was closed before the response arrived; "
+        "gone: Connection refused; one: 500 etcdserver: no leader"
     )
 
 
@@ -239,7 +240,7 @@ def test_a_port_without_tls_is_named_and_passed_over(node: Server, authority: Au
         greeting.start()
         servers = {"ssh": ("127.0.0.1", plain.getsockname()[1]), "one": ("127.0.0.1", node.port)}
         api = cluster(authority, **servers)
-        with pytest.raises(Unreachable, match=r"^ssh: this port answers without TLS; name the one"):
+        with pytest.raises(Unreachable, match=r"^ssh: this port does not speak TLS"):
             api.failing("ssh")
         node.answers[NODES] = answers.nodes()
         assert api.nodes() == ()
@@ -294,7 +295,7 @@ def test_a_lasting_403_names_the_role_even_if_another_server_is_down(
     node.answers[NODES] = node.answers[READYZ] = answers.refusal(403, FORBIDDEN)
     api = cluster(authority, gone=("127.0.0.1", free_port()), one=("127.0.0.1", node.port))
     for call in (api.nodes, lambda: api.failing("one")):
-        with pytest.raises(Rejected, match="what its role needs"):
+        with pytest.raises(Rejected, match="permissions that the account needs"):
             call()
     assert len(node.asked) == 6
 

@@ -188,7 +188,7 @@ def test_a_token(kept: str, tmp_path: Path) -> None:
 def test_a_file_with_a_secret_that_others_may_read_is_refused(tmp_path: Path) -> None:
     (tmp_path / "token").write_text(TOKEN)
     (tmp_path / "token").chmod(0o644)
-    with pytest.raises(UsageError, match="open to every user"):
+    with pytest.raises(UsageError, match="every user can access"):
         login(written(tmp_path, home={"tokenFile": "token"}))
 
 
@@ -282,7 +282,7 @@ def test_what_was_pasted_with_it_is_named(tmp_path: Path) -> None:
     path = written(tmp_path, home={"token": TOKEN})
     text = path.read_text()
     path.write_text(f"```yaml\n{text}```\n")
-    assert ":1: ``` is a code fence" in refusal(path)
+    assert ":1: ``` is a Markdown code fence" in refusal(path)
     path.write_text(text.replace("token: ", "token:\u00a0"), "utf-8")
     assert "U+00A0 (no-break space)" in refusal(path)
     assert TOKEN not in refusal(path)

@@ -58,7 +58,8 @@ def test_the_title_names_what_the_rest_runs_on(tmp_path: Path) -> None:
     )
     found = told(tmp_path, Story(downs={**REBOOT_OF_PVE1, **gone}, extra=wrong))
     assert found.title == (
-        "FAIL home: test_node_reboot[pve1]: not back: docker1, k3s1 (dependents also away: 1)"
+        "FAIL home: test_node_reboot[pve1]: "
+        "did not recover: docker1, k3s1 (dependents also down: 1)"
     )
     assert "  guests_boot [pve1]: docker1 is off" in found.body.splitlines()
 
@@ -89,7 +90,7 @@ def test_one_message_for_all_drills_of_a_run_the_worst_first(tmp_path: Path) -> 
 def test_what_is_still_broken_comes_before_everything(tmp_path: Path) -> None:
     found = told(tmp_path, Story(stops_after="fault.injected"))
     assert found.title.startswith(
-        "UNPROVEN home: test_node_reboot[pve1]: NOT PUT BACK: reboot on pve1"
+        "UNPROVEN home: test_node_reboot[pve1]: NOT REVERTED: reboot on pve1"
     )
     assert "blackstart recover" in found.body
 
@@ -216,7 +217,7 @@ def test_who_watches_a_drill_hears_of_them_as_well(
     assert capsys.readouterr() == (line, "")
     file_of(drills, site.site).write_text("{")
     say_overdue(site, ["--drills", str(drills)])
-    assert capsys.readouterr().err.startswith("findings are not kept: ")
+    assert capsys.readouterr().err.startswith("the findings could not be saved: ")
 
 
 @pytest.mark.parametrize(
