@@ -180,7 +180,7 @@ drifts:
       says: vmbr0
   network_mounts_wait_for_the_network:
     - do: systemctl disable --now networking
-      says: "/mnt/media may start too early: nothing waits for the network"
+      says: "nothing waits for the network at boot (ssh a1: /etc/fstab:4" # the line of /mnt/media
       step: 2
   ssh_waits_for_its_address:
     - do: |
