@@ -94,7 +94,7 @@ def test_a_host_is_described():
     [
         (MACHINE.replace("uid 0", "uid 1000"), "only root"),
         (f"{MACHINE}\ncontainer yes", "container"),
-        (MACHINE.replace("8000000", "much"), "not understood"),
+        (MACHINE.replace("8000000", "much"), "could not parse"),
     ],
 )
 def test_a_host_that_cannot_have_a_twin_is_unproven(machine, reason):
