@@ -185,7 +185,7 @@ def test_ten_drills_are_told_as_they_were(post: Post) -> None:
     titles = [re.sub(r"\d+m?\d*s", "TIME", title) for title in post.told(6)]
     # Where other programs had the processors meanwhile, these were slower, too.
     titles[:2] = [title.removesuffix(SLOW) for title in titles[:2]]
-    usual = f"PASS lab: {DRILL}: all came back within TIME"
+    usual = f"PASS lab: {DRILL}: everything recovered in TIME"
     assert titles == [
         usual,
         usual,
@@ -193,7 +193,7 @@ def test_ten_drills_are_told_as_they_were(post: Post) -> None:
         "so no drill was run",
         usual + SLOW,
         usual + SLOW,
-        f"UNPROVEN lab: {DRILL}: NOT PUT BACK: guest-stop on app1",
+        f"UNPROVEN lab: {DRILL}: NOT REVERTED: guest-stop on app1",
     ]
     code, said = post.run("history --inventory site.yaml --json told.json --page page.html")
     assert code == 1
