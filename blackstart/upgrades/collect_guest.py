@@ -382,7 +382,7 @@ class _Project:
         except ValueError as error:
             raise Unproven(
                 f"{self.label}/{service}: {error}",
-                fix="correct it in the Compose file, or set its variables in the project's .env file",
+                fix="correct the Compose file, or set the variables in the project's .env file",
             ) from None
         if reason is not None:
             self.notes.append(f"{self.label}/{service} keeps its image: {reason}")

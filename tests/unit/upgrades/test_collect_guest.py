@@ -442,5 +442,5 @@ def test_a_stopped_engine_is_not_woken(shop: Shop) -> None:
 
 
 def test_a_tag_from_an_unset_variable_is_unproven(shop: Shop) -> None:
-    with pytest.raises(Unproven, match="'app:' is not a valid image reference; correct it"):
+    with pytest.raises(Unproven, match="'app:' is not a valid image reference; correct the"):
         shop.due("image: 'app:'")
