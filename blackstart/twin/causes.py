@@ -74,6 +74,11 @@ _ERROR = re.compile(
     r"|not found|bad |unknown|refus|in use|no space|cycle|exception|missing|timed out|not exist",
     re.IGNORECASE,
 )
+_SYSTEM_ERROR = re.compile(
+    r"Address already in use|Cannot assign requested address|No space left|Permission denied"
+    r"|No such file or directory|Read-only file system"
+)
+"""Texts of errno(3). They name a cause more often than a warning that was logged before them."""
 _BOILERPLATE = re.compile(
     r"Failed to start|Failed with result|Start request repeated|restart job|process exited"
     r"|Traceback|^(Start|Stopp)(ing|ed) "
@@ -200,7 +205,8 @@ def best_line(log: Sequence[str]) -> str:
     errors = [line for line in log if _ERROR.search(line)]
     specific = [line for line in errors if not _BOILERPLATE.search(line.partition(": ")[2] or line)]
     exceptions = [line for line in specific if re.search(r"\w(Error|Exception): ", line)]
-    return next(iter([*reversed(exceptions), *specific, *errors]), "")
+    from_kernel = filter(_SYSTEM_ERROR.search, specific)
+    return next(iter([*reversed(exceptions), *from_kernel, *specific, *errors]), "")
 
 
 def _inherit_lacks(losses: list[Loss], needs: dict[tuple[str, str], set[str]]) -> list[Loss]:

@@ -204,3 +204,11 @@ def test_a_lack_passes_to_the_units_that_require_it(tmp_path):
 def test_a_hardware_monitor_is_a_minor_lack(tmp_path):
     (loss,) = explain(tmp_path, {"smartmontools.service": ["smartd[3]: Unable to monitor"]})
     assert loss.lack.minor
+
+
+def test_a_system_error_explains_more_than_an_earlier_warning():
+    log = [
+        "apachectl: AH00558: Could not reliably determine the server's name",
+        "apachectl: (98)Address already in use: AH00072: could not bind to address",
+    ]
+    assert causes.best_line(log) == log[1]
