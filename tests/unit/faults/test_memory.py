@@ -233,7 +233,7 @@ class TestShare:
 
     def test_more_in_use_already_refuses(self) -> None:
         site, _ = scripted(rules())
-        with pytest.raises(Rejected, match="at least 50% of its memory .2048 of 4096 MiB"):
+        with pytest.raises(Rejected, match=r"at least 50% of its memory .2048 of 4096 MiB"):
             memory_share("a1", "50%").plan(site)
 
     def test_another_killer_matters_only_to_a_share_that_wakes_it(self) -> None:

@@ -244,7 +244,7 @@ def test_an_export_that_a_restart_would_lose_refuses(machine: NasMachine) -> Non
 def test_a_table_of_ours_that_is_there_already_refuses(machine: NasMachine) -> None:
     (machine.state / "table").touch()
     with pytest.raises(
-        Rejected, match="nas-block cannot be injected on nas.* in its current state"
+        Rejected, match=r"nas-block cannot be injected on nas.* in its current state"
     ):
         nas_block("nas").plan(site_with(machine))
 

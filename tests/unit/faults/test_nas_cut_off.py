@@ -89,7 +89,7 @@ def test_it_refuses(mounts: list[str], home: str, refusal: str) -> None:
 
 @pytest.mark.parametrize("arguments", [("a1",), ("a2", "a1")])
 def test_without_a_declared_mount_it_refuses(arguments: tuple[str, ...]) -> None:
-    with pytest.raises(Rejected, match="declares no mount on .* from"):
+    with pytest.raises(Rejected, match=r"declares no mount on .* from"):
         nas_cut_off(*arguments).plan(client(MEDIA))
 
 

@@ -116,8 +116,8 @@ class TestAsDeployed:
     def test_an_engine_that_cannot_be_asked_refuses(self) -> None:
         said = refused({"docker inspect": CommandResult(1, "", "docker.service is not active\n")})
         assert (
-            said
-            == "box: could not determine which containers belong to web: docker.service is not active"
+            said == "box: could not determine which containers belong to web: "
+            "docker.service is not active"
         )
 
     def test_a_plan_of_an_older_version_still_leads_back(self) -> None:

@@ -99,7 +99,7 @@ class TestPlan:
 
     def test_one_that_is_still_starting_refuses(self) -> None:
         site, _ = scripted(rules(MAAS_SHOWN, others=3))
-        with pytest.raises(Rejected, match="cannot be injected on .* in its current state"):
+        with pytest.raises(Rejected, match=r"cannot be injected on .* in its current state"):
             stop_service("dns1", *MAAS).plan(site)
 
     def test_a_host_without_it_refuses(self) -> None:

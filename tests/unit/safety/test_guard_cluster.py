@@ -235,8 +235,8 @@ class TestVotes:
     def test_a_node_that_does_not_tell_refuses(self, tmp_path: Path) -> None:
         said = refusal("quorum", self.told(tmp_path, "         2          1         NR a2"))
         assert (
-            said
-            == "this guard could not be evaluated: the quorum votes of a1 could not be read (corosync-quorumtool -s)"
+            said == "this guard could not be evaluated: "
+            "the quorum votes of a1 could not be read (corosync-quorumtool -s)"
         )
 
     def test_a_node_without_a_cluster_takes_no_quorum_from_anyone(self, tmp_path: Path) -> None:

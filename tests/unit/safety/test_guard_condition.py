@@ -127,8 +127,8 @@ class TestDrift:
     def test_a_mark_that_cannot_be_read(self, tmp_path: Path) -> None:
         said = refusal("drift", drifted(request_for(tmp_path), CommandResult(1, "", "I/O error\n")))
         assert (
-            said
-            == "could not determine whether an incident replay has modified the rack (a2: I/O error)"
+            said == "could not determine whether an incident replay has modified the rack "
+            "(a2: I/O error)"
         )
 
     def test_another_site_is_not_asked(self, tmp_path: Path) -> None:
