@@ -55,7 +55,7 @@ def test_a_drill_beside_it_passes_and_says_what_was_not_seen(tmp_path: Path, fam
         "(`ssh: none`)"
     )
     assert said["busy"].endswith("; not checked: maintenance on nas1 (`ssh: none`)")
-    assert said["storage"].endswith("; not seen: arrays, pools and disks of nas1 (`ssh: none`)")
+    assert said["storage"].endswith("; not checked: arrays, pools and disks of nas1 (`ssh: none`)")
     (judged,) = (
         it.data for it in journal.of("judgement") if it.data["name"] == "nothing-else-changed"
     )

@@ -85,25 +85,30 @@ def test_it_is_written_before_the_fault_and_scored_before_the_end(made: Path) ->
 
 
 def test_a_first_drill_has_nothing_to_go_by_and_says_so(made: Path) -> None:
-    assert shown(made / "1") == "no return to compare with a forecast (5 without a forecast)"
+    assert (
+        shown(made / "1")
+        == "no recovery time could be compared with a forecast (5 had no forecast)"
+    )
 
 
 def test_the_second_drill_ends_with_how_its_forecast_did(made: Path) -> None:
-    directory, result = made / "2", "5 of 5 returns within their forecast"
+    directory, result = made / "2", "5 of 5 recovery times were within the forecast range"
     summary = summarise(directory)
     assert f"forecast  {result}" in ending(summary, directory)
     assert result in page(read_directory(directory), summary)
     assert Summary.model_validate_json((directory / "summary.json").read_bytes()) == summary
 
 
-def test_its_evidence_pack_keeps_the_format_that_earlier_versions_check(made: Path) -> None:
+def test_the_summary_in_its_evidence_pack_leaves_out_the_forecast(made: Path) -> None:
     files = pack(made / "2", made_at=NOW.isoformat(), made_by="a test")
-    assert check(files).format == 2
+    assert check(files).format == 3
     assert {"forecast", "score"}.isdisjoint(json.loads(files["drill/summary.json"]))
 
 
 def test_a_miss_is_named_and_the_drill_still_passes(made: Path) -> None:
-    assert shown(made / "3").startswith("1 of 5 returns within their forecast: guest/")
+    assert shown(made / "3").startswith(
+        "1 of 5 recovery times were within the forecast range: guest/"
+    )
     assert summarise(made / "3").verdict is Verdict.PASS
 
 
@@ -119,10 +124,10 @@ def test_a_plan_shows_every_return_and_touches_nothing(made: Path, tmp_path: Pat
     with drill.fault(reboot("a1")):
         drill.recovers(*everything_well(SITE))
     notes = "\n".join(harness.watcher.notes)
-    assert "\nforecast: all 5 back after " in notes
+    assert "\nforecast: all 5 affected hosts and services " in notes
     assert "\n  service/web: " in notes
     assert "\nlongest: " in notes
-    assert shown(harness.drills / "plan").startswith("all 5 back after ")
+    assert shown(harness.drills / "plan").startswith("all 5 affected hosts and services ")
     assert "fault.planned" not in harness.steps("plan")
 
 

@@ -71,7 +71,7 @@ def test_an_import_is_reverted_although_maas_says_nothing_more(
     story = tell(folder, root)
     said = f"maas/version after: {reason}" if begins == MID_DRILL else f"Rejected: {reason}"
     assert said in story
-    assert "memory of dns1 has not grown for 30 s" in story
+    assert "memory use of dns1 has not grown for 30 s" in story
     assert "fault.closed how=reverted" in story
 
 

@@ -87,7 +87,7 @@ def test_after_each_restart_everybody_who_consents_renews(tmp_path: Path, name: 
     harness = run(tmp_path, name, TARGETS[name])
     active = [entry.data for entry in harness.journal().of("fault.active")]
     assert [it["target"] for it in active] == [TARGETS[name], "box", "k1"]
-    assert all("renewed: 10.0.0." in it["proof"] for it in active[1:])
+    assert all("renewed its lease: 10.0.0." in it["proof"] for it in active[1:])
 
 
 KILLED = "nobody-killed [a1] the kernel of a1 killed dns1 (simulation): 200 oom-kill:"

@@ -52,12 +52,12 @@ def test_the_summary_says_so_and_that_of_a_real_drill_is_as_ever(
 
 def test_a_message_says_so(simulated: Recorded) -> None:
     said = message("lab", [simulated])
-    assert "SIMULATED, nothing real is proven" in said.title
+    assert "SIMULATED, proves nothing about the site" in said.title
     assert "PASS SIMULATED one" in said.body
 
 
 def test_it_is_no_evidence(simulated: Recorded) -> None:
-    with pytest.raises(UsageError, match="one is simulated, so it is not evidence of a real site"):
+    with pytest.raises(UsageError, match="one is a simulated drill, so it is not evidence"):
         pack(simulated.directory, made_at="", made_by="")
 
 
@@ -68,7 +68,7 @@ def test_a_pack_of_one_proves_nothing(simulated: Recorded, monkeypatch: pytest.M
     with monkeypatch.context() as patched:
         patched.setattr(packing, "summary_of", taken_for_real)
         made = pack(simulated.directory, made_at="", made_by="")
-    with pytest.raises(Unproven, match="its drill was simulated"):
+    with pytest.raises(Unproven, match="pack's drill was simulated"):
         check(made)
 
 
@@ -84,10 +84,10 @@ def test_allure_says_so_live_and_afterwards(tmp_path: Path) -> None:
     for result in (live, made):
         assert result["name"] == "SIMULATED test_node_reboot[pve1]"
         assert {"name": "tag", "value": "simulated"} in result["labels"]
-        assert "nothing real is proven" in result["descriptionHtml"]
+        assert "the real site was not tested" in result["descriptionHtml"]
     assert live["historyId"] == made["historyId"]
     summary = summary_of(read_directory(directory))
-    assert environment([summary], {})["SIMULATED"] == "1 of 1 drills: nothing real is proven"
+    assert environment([summary], {})["SIMULATED"] == "1 of 1 drills; the real site was not tested"
 
 
 def _result(folder: Path) -> dict[str, Any]:

@@ -52,7 +52,7 @@ def rehearsed(
 def test_copies_that_are_as_promised(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path)
     assert verdict == "pass", said
-    assert said["dns1"] == "pass: its copy has booted at its address: dns/dns1"
+    assert said["dns1"] == "pass: the copy booted with the declared address and serves dns/dns1"
     assert set(said) == {"box", "dns1"}
 
 
@@ -67,7 +67,8 @@ def test_a_restore_that_takes_longer_than_it_may_fails(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path / "late", budget_s=1.0)
     assert verdict == "fail"
     assert re.fullmatch(
-        r"fail: restored, booted and serving after at most \d+s, and may take 1[.]0s", said["dns1"]
+        r"fail: restored, booted and serving after at most \d+s; the restore budget is 1[.]0s",
+        said["dns1"],
     )
 
 
@@ -75,7 +76,7 @@ def test_the_guests_of_a_lost_host_and_what_they_lose(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path, TURN.model_copy(update={"lost": "a2"}))
     assert verdict == "pass", said
     assert re.fullmatch(
-        r"pass: back on a1 at its address: dns/dns1; lost with a2: what it wrote in the last \w+",
+        r"pass: restored on a1 .* dns/dns1; losing a2 would lose the data of the last \w+",
         said["dns1"],
     )
 
@@ -92,14 +93,14 @@ def test_a_copy_that_ends_soon_after_it_served_fails(tmp_path: Path, other: str)
     silent = frozenset({"box"} if other == "fail" else ())
     verdict, said = rehearsed(tmp_path, ended=frozenset({"dns1"}), never_answers=silent)
     assert verdict == "fail"
-    assert said["dns1"] == "fail: it did not go on: VM 9001 is not running"
+    assert said["dns1"] == "fail: the copy stopped responding: VM 9001 is not running"
     assert said["box"].startswith(other)
 
 
 def test_a_backup_that_ends_in_the_middle_fails_alone(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path, cut_off=frozenset({"dns1"}))
     assert verdict == "fail"
-    assert said["dns1"] == f"fail: its backup could not be restored: {CUT_OFF}"
+    assert said["dns1"] == f"fail: the backup could not be restored: {CUT_OFF}"
     assert said["box"].startswith("pass")
 
 
@@ -107,7 +108,7 @@ def test_a_backup_without_the_data_of_its_guest_fails(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path, emptied=frozenset({"box"}))
     assert verdict == "fail"
     assert said["box"].startswith("fail: sentinel ")
-    assert said["box"].endswith(" is not in its backup")
+    assert said["box"].endswith(" is missing from the backup")
 
 
 def test_a_backup_older_than_its_guest_may_lose_fails(tmp_path: Path) -> None:
@@ -116,17 +117,21 @@ def test_a_backup_older_than_its_guest_may_lose_fails(tmp_path: Path) -> None:
     turn = Turn(host="a1", copies=(box, dns1.model_copy(update={"point": old})))
     verdict, said = rehearsed(tmp_path, turn)
     assert verdict == "fail"
-    assert "its newest backup is" in said["dns1"]
+    assert "the newest backup is" in said["dns1"]
     assert said["box"].startswith("pass")
 
 
 @pytest.mark.parametrize(
     ("lies", "reason"),
     [
-        ({"on_their_bridge": ("eno1",)}, "eno1 was on the network of the copies"),
+        (
+            {"on_their_bridge": ("eno1",)},
+            "eno1 was attached to the copies' network, but belongs to no copy",
+        ),
         (
             {"captured": ('"eno1" . bc:24:11:00:00:01 . ff:ff:ff:ff:ff:ff . arp',)},
-            "frames of copies were about to leave: arp from bc:24:11:00:00:01 to "
+            "frames from copies were dropped just before leaving the host: arp from "
+            "bc:24:11:00:00:01 to "
             "ff:ff:ff:ff:ff:ff by eno1",
         ),
     ],
@@ -147,7 +152,10 @@ def test_what_a_copy_lacks_for_want_of_another_proves_nothing(tmp_path: Path) ->
     alone = Turn(host="a1", copies=(box, dns1.model_copy(update={"without": ("dns2",)})))
     verdict, said = rehearsed(tmp_path, alone, never_answers=frozenset({"dns1"}))
     assert verdict == "unproven"
-    assert said["dns1"] == "unproven: dns/dns1: nothing listens on port 53; it needs dns2"
+    assert (
+        said["dns1"]
+        == "unproven: dns/dns1: nothing listens on port 53; the guest needs dns2, which was not restored with it"
+    )
     (journal,) = tmp_path.rglob("journal.jsonl")
     at = {step["step"]: step["at"] for step in map(json.loads, journal.read_text().splitlines())}
     assert at["fault.held"] - at["fault.active"] < 120, "the whole boot budget is of no use to it"
@@ -165,7 +173,7 @@ def test_a_copy_that_nothing_gives_an_address_proves_nothing(
     monkeypatch.setattr(copy_look, "addresses_by_mac", lambda said: dict.fromkeys(read(said), ()))
     verdict, said = rehearsed(tmp_path, Turn(host="a1", copies=TURN.copies[:1]))
     assert verdict == "unproven"
-    assert said["box"].endswith("; if that is by DHCP, rehearse dns1 with it")
+    assert said["box"].endswith("; if the guest uses DHCP, rehearse dns1 together with it")
     (journal,) = tmp_path.rglob("journal.jsonl")
     at = {step["step"]: step["at"] for step in map(json.loads, journal.read_text().splitlines())}
     assert at["fault.held"] - at["fault.active"] < 120, "the whole boot budget is of no use to it"

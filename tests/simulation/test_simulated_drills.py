@@ -56,7 +56,7 @@ def test_the_short_tour_passes_and_proves_nothing(tmp_path: Path) -> None:
         "test_node_reboot[pve1]",
         "test_power_cut[pve2]",
     ]
-    assert ran.said.count("PASS      SIMULATED, nothing real is proven: ") == 2
+    assert ran.said.count("PASS      SIMULATED test_") == 2
     assert ran.last_line == NOTHING_PROVEN
     assert {path.name for path in tmp_path.iterdir()} == {"reports"}
     assert [path.name for path in (tmp_path / "reports").iterdir()] == ["simulated"]
@@ -107,17 +107,17 @@ def test_an_unknown_command_alone_is_unproven(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (["pytest", "--simulated", RACK, "--unattended"], "a drill runs by itself to prove"),
-        (["pytest", "--simulated", RACK, "--engine=ssh"], "exclude each other"),
-        (["pytest", "--simulated"], "add --inventory FILE"),
+        (["pytest", "--simulated", RACK, "--unattended"], "cannot replace a scheduled one"),
+        (["pytest", "--simulated", RACK, "--engine=ssh"], "cannot be combined with"),
+        (["pytest", "--simulated"], "needs --inventory FILE"),
         (["pytest", RACK, "--world=it.yaml"], "add --simulated"),
         (["blackstart", "drill", "--world=it.yaml"], "add --simulated"),
-        (["blackstart", "drill", "--simulated", "--unattended"], "exclude each other"),
+        (["blackstart", "drill", "--simulated", "--unattended"], "cannot be combined with"),
         (["blackstart", "drill", "--simulated", "--world=no.yaml"], "no.yaml:1: there is no such"),
         (["blackstart", "drill", "--simulated", "--world=it.yaml"], "did you mean 'docker1'?"),
         (
             ["blackstart", "schedule", "add", "weekly", "--on=Sat 03:00", RACK, "--simulated"],
-            "proves nothing, so nobody needs it regularly",
+            "cannot be scheduled",
         ),
     ],
 )
@@ -134,7 +134,7 @@ def test_what_makes_no_sense_is_refused_with_the_reason(
 def test_checks_are_skipped(tmp_path: Path) -> None:
     ran = run(tmp_path, "pytest", "--simulated", RACK, str(ROOT / "checks"), "-k", "quorum", "-rs")
     assert ran.code == 3, ran.said
-    assert "a check says something of real hosts" in ran.said
+    assert "real hosts" in ran.said
     assert " passed" not in ran.said
 
 

@@ -166,14 +166,14 @@ def test_ten_drills_are_told_as_they_were(home: Home, monkeypatch: pytest.Monkey
     assert len(home.drills) == 9
 
     titles = [sent["title"] for _, sent in home.receiver.got]
-    usual = f"PASS lab: {DRILL}: all came back within"
+    usual = f"PASS lab: {DRILL}: everything recovered in"
     assert [re.sub(r"\d+m?\d*s", "TIME", title) for title in titles] == [
         *[f"{usual} TIME"] * 3,
         "UNPROVEN lab: weekly: the scheduled time passed while this machine was off, so no drill "
         "was run",
         f"{usual} TIME, slower than usual",
         f"{usual} TIME, slower than usual",
-        f"UNPROVEN lab: {DRILL}: NOT PUT BACK: reboot on a1",
+        f"UNPROVEN lab: {DRILL}: NOT REVERTED: reboot on a1",
     ]
 
     past = home.run("history", "--inventory=lab.yaml", "--json=told.json", "--page=page.html")
@@ -186,7 +186,7 @@ def test_ten_drills_are_told_as_they_were(home: Home, monkeypatch: pytest.Monkey
     page = Path("page.html").read_text()
     assert "FAIL</span> A fault has not been reverted: reboot on a1</h1>" in page
     assert "blackstart recover --inventory lab.yaml</code>" in page
-    assert "<p>NOT PUT BACK: reboot on a1</p>" in page
+    assert "<p>NOT REVERTED: reboot on a1</p>" in page
     assert re.search(r"<p>guest/box recovered in \S+, usually \S+</p>", page)
     assert re.search(
         r"MISSED</span> weekly, \S+: the scheduled time passed while this machine was", page
@@ -200,7 +200,7 @@ def test_ten_drills_are_told_as_they_were(home: Home, monkeypatch: pytest.Monkey
     assert [run.schedule for run in manifest.missed] == ["weekly"]
     text = files[PAGE].decode()
     assert f"{titles[-1]}</td>".replace(DRILL, f"{DRILL[:11]}<wbr>{DRILL[11:]}") in text
-    assert "put it back: blackstart recover" in text
-    assert "not measured: the drill did not reach its end" in text
+    assert "revert the fault: blackstart recover" in text
+    assert "not measured: the drill did not finish" in text
     assert re.search(r">box</td><td[^>]*>nas:backup/102</td><td[^>]*>1.0 days</td>", text)
     assert home.receiver.url("json").encode() not in b"".join(files.values())

@@ -140,7 +140,7 @@ class Told:
 @pytest.fixture
 def tried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., dict[str, Outcome]]:
     """Upgrades ``box`` and, if it is told, ``dns1``; ``drilled``: in a whole drill."""
-    monkeypatch.setattr(CopiesAsked, "_guard", lambda *_: "")
+    monkeypatch.setattr(CopiesAsked, "_mark_check_prefix", lambda *_: "")
     monkeypatch.setattr(copy_upgrade, "read_state", SystemState.model_validate_json)
     monkeypatch.setattr(copy_upgrade, "fetch_package", lambda _: io.BytesIO(b"deb"))
     monkeypatch.setattr(copy_upgrade, "fetch_image", lambda _: io.BytesIO(b"tar"))
@@ -208,7 +208,7 @@ def test_a_good_upgrade_says_its_times_changes_and_questions(tried: Any, tmp_pat
     ended = tried(Told(log="file /etc/app.conf\nquestion app/port"), drilled=True, images=(WEB,))
     assert list(ended) == ["box"], "dns1 only comes along"
     trial = ended["box"].trial
-    assert said(ended["box"]) == "pass: it came back after its upgrade (1 package, 1 image)"
+    assert said(ended["box"]) == "pass: the copy recovered after the upgrade (1 package, 1 image)"
     assert trial.came_back is True
     assert {"fetch", "restore", "boot", "install packages", "install images"} < {*trial.took}
     assert trial.changed == ("packages upgraded (1): app 1 → 2",)
@@ -249,7 +249,7 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
         "pass",
     ),
     "lost port": ({"after": {"ports": {"81/tcp": {}}}}, {}, "fail: port 80/tcp no longer listens"),
-    "endless boot": ({"after": {"system": "starting"}}, {}, "fail: the boot has not ended"),
+    "endless boot": ({"after": {"system": "starting"}}, {}, "fail: the system is still booting"),
     "failed script": (
         {"job": "ended 100", "log": FAILED.format("no such user")},
         {},
@@ -258,28 +258,29 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "script that downloads": (
         {"job": "ended 100", "log": FAILED.format("curl: (6) Could not resolve host")},
         {},
-        "unproven: it needs the network",
+        "unproven: the upgrade needs network access",
     ),
     "script that reads": (
         {"job": "reading 9", "log": f"{SETTING_UP}last Go on? [y/N]"},
         {},
-        "fail: app waits for an answer at a terminal: Go on? [y/N]",
+        "fail: app is waiting for terminal input: Go on? [y/N]",
     ),
     "script that hangs": ({"job": "running 9", "log": SETTING_UP}, {}, "fail: app hangs"),
     "apt refuses": (
         {"job": "ended 100", "log": "last E: Unmet dependencies"},
         {},
-        "unproven: the copy did not get what is due: apt did not begin: E: Unmet",
+        "unproven: the copy was not upgraded as planned: apt failed before the first package: E: "
+        "Unmet",
     ),
     "nothing installed": (
         {"after": {"packages": HAD}},
         {},
-        "unproven: the copy did not get what is due: app is 1, not 2",
+        "unproven: the copy was not upgraded as planned: app is 1, not 2",
     ),
     "removed by hand": (
         {"after": {"packages": {"app:all": "2"}}},
         {"removed": ("tool",)},
-        "fail: tool was installed by hand, and the upgrade removes it",
+        "fail: tool was installed manually, and the upgrade removes it",
     ),
     "removed, and something is lost": (
         {"before": {"packages": HAD | {"lib:all": "1"}}, "after": {"ports": {}}},
@@ -289,42 +290,42 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "old backup": (
         {"before": {"packages": HAD | {"app:all": "0"}}},
         {},
-        "unproven: its backup has other packages than box has now (app:all); make a new one on "
+        "unproven: the backup has different packages than box has now (app:all); make a new one on "
         "a1: vzdump 101 --storage pbs --remove 0",
     ),
     "backup old in others": ({}, {"installed": HAD | {"tool:all": "5"}}, "pass"),
-    "no room": ({"on": {"receive": lambda: FULL}}, {}, "unproven: no room in the copy"),
-    "damaged": ({"job": "ended 90"}, {}, "unproven: files were damaged"),
-    "killed": ({"job": "lost"}, {}, "unproven: the upgrade was cut off"),
-    "silent agent": ({"on": {"poll": silent}}, {}, "unproven: its copy could not be asked"),
+    "no room": ({"on": {"receive": lambda: FULL}}, {}, "unproven: the copy has no disk space"),
+    "damaged": ({"job": "ended 90"}, {}, "unproven: files were corrupted"),
+    "killed": ({"job": "lost"}, {}, "unproven: the upgrade was interrupted"),
+    "silent agent": ({"on": {"poll": silent}}, {}, "unproven: the copy stopped responding"),
     "another's guest": ({"on": {"receive": taken}}, {}, "unproven: 9000 on a1 is no longer our"),
     "no shutdown": (
         {"reboot_says": ("VM quit/powerdown failed", NOT_SHUT_DOWN)},
         {},
-        "fail: it did not shut down: VM quit/powerdown failed",
+        "fail: the copy did not shut down: VM quit/powerdown failed",
     ),
     "locked on its host": (
         {"reboot_says": ("can't lock file 'lock-9000.conf' - got timeout", NOT_SHUT_DOWN)},
         {},
-        "unproven: it could not be rebooted",
+        "unproven: could not reboot the copy",
     ),
     "no memory to start": (
         {"reboot_says": ("kvm: cannot allocate memory", NOT_STARTED)},
         {},
-        "unproven: its copy does not start",
+        "unproven: the restored copy does not start",
     ),
-    "same boot": ({"boots_anew": False}, {}, "unproven: it was not seen to boot anew"),
+    "same boot": ({"boots_anew": False}, {}, "unproven: the copy's reboot could not be confirmed"),
     "old data": (
         {"after": {"container": {"Status": "exited", "ExitCode": 1}, "words": "old format"}},
         IMAGES,
-        "fail: compose/web: web has exited with 1: old format",
+        "fail: compose/web: web has exited with status 1: old format",
     ),
     "flapping": (
         {"after": {"restarts": lambda age_s: int(age_s // 4)}},
         IMAGES,
         "fail: compose/web: web keeps restarting",
     ),
-    "archive refused": ({"job": "ended 91"}, IMAGES, "unproven: docker load did not take"),
+    "archive refused": ({"job": "ended 91"}, IMAGES, "unproven: docker load failed"),
     "not made anew": ({"job": "ended 1"}, IMAGES, "fail: docker compose up failed"),
     "one restart": ({"after": {"restarts": 1}}, IMAGES, "pass"),
     "unhealthy": (
@@ -332,11 +333,12 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
         IMAGES,
         "fail: compose/web: web is unhealthy",
     ),
-    "other Compose file": ({"after": {"image": OLD}}, IMAGES, "unproven: its backup has a Compose"),
+    "other Compose file": ({"after": {"image": OLD}}, IMAGES, "unproven: the backup has a Compose"),
     "broken before": (
         {"before": {"container": {"Status": "exited", "ExitCode": 1}}},
         {},
-        "unproven: not tried, as its backup is not as promised before the upgrade: compose/web",
+        "unproven: upgrade not attempted, because the restored copy was already unhealthy: "
+        "compose/web",
     ),
 }
 
@@ -355,7 +357,7 @@ def test_each_cause_is_told_apart(tried: Any, case: str) -> None:
 def test_a_backup_that_does_not_serve_is_not_upgraded_and_stops_no_other(tried: Any) -> None:
     dns1 = Told()
     ended = tried(Told(), dns1, lies={"never_answers": frozenset({"dns1"})})
-    assert said(ended["dns1"]).endswith("before the upgrade: dns/dns1: nothing listens on port 53")
+    assert said(ended["dns1"]).endswith("already unhealthy: dns/dns1: nothing listens on port 53")
     assert (ended["box"].verdict, dns1.done) == ("pass", [])
 
 
@@ -371,7 +373,7 @@ def test_a_copy_is_not_blamed_for_one_that_it_needs(tried: Any) -> None:
     ended = tried(box, dns1, needs=True)
     assert ended["box"].verdict == "fail"
     assert said(ended["dns1"]) == (
-        "unproven: app.service has failed; it needs box, whose copy did not come back"
+        "unproven: app.service has failed; the guest depends on box, whose copy did not recover"
     )
     assert dns1.at("reboot") >= box.done[-1][1]
 
@@ -383,7 +385,7 @@ def test_nothing_is_touched_when_nothing_could_be_fetched(
         raise Unproven("app has another digest")
 
     monkeypatch.setattr(copy_upgrade, "fetch_package", refuse)
-    with pytest.raises(Unproven, match="box: its upgrade could not be fetched: app has another"):
+    with pytest.raises(Unproven, match="box: could not download the upgrade: app has another"):
         tried(Told(), drilled=True)
     assert not list(tmp_path.rglob("journal.jsonl"))
 

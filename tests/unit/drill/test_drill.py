@@ -188,7 +188,7 @@ def test_a_plan_touches_nothing_and_asks_every_guard(tmp_path: Path) -> None:
     asked = [entry.data["guard"] for entry in bench.journal.of("guard.answer")]
     assert asked == [guard.name for guard in GUARDS]
     assert "blast radius: a1, dns1, box" in bench.watcher.notes
-    assert "ends: self-healing" in bench.watcher.notes
+    assert "how the fault ends: by itself" in bench.watcher.notes
     assert any(note.startswith("rescue: ssh root@10.0.0.11 ") for note in bench.watcher.notes)
     assert not bench.journal.of("fault.planned")
     assert bench.world.nodes["a1"].boot == 1

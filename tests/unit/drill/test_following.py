@@ -104,7 +104,10 @@ def test_what_nobody_probes_counts_as_not_answering(tmp_path: Path) -> None:
     one = harness(tmp_path, Lies(blind=frozenset({"dhcp/lan"})))
     assert one.run(FIRST, then=[renew_lease("box")]) == "unproven"
     reasons = [it.data["reason"] for it in one.journal().of("judgement")]
-    assert "lease-renewal was not injected, because dhcp/lan did not recover" in reasons
+    assert (
+        "the follow-up fault lease-renewal was not injected, because dhcp/lan did not recover"
+        in reasons
+    )
 
 
 def ended_by_others(world: World) -> None:
@@ -156,7 +159,7 @@ def test_a_host_beside_the_blast_radius_that_fell_during_the_hold_is_no_pass(
         for it in one.journal().of("judgement")
         if (it.data["name"], it.data["target"]) == ("guests-boot", "box")
     ]
-    assert "back after 54s to 56s" in box["reason"]
+    assert "recovered after 54s to 56s" in box["reason"]
 
 
 def test_a_fault_that_did_not_last_is_unproven_and_still_reverted(tmp_path: Path) -> None:

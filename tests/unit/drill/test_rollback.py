@@ -15,8 +15,8 @@ from blackstart.errors import DriverError, JournalError, Rejected, TimedOut, Unr
 from blackstart.faults.base import Plan, Proof
 from blackstart.faults.planned_undo import PlannedUndo, run_all
 from blackstart.model.deadman import DeadMan
-from blackstart.reports.drill.terminal import NOT_YET
 from blackstart.safety.journal import Journal, read
+from blackstart.safety.terms import Note, NoteKind
 from blackstart.simulation.world import World
 from tests.simulation.drilling import Harness
 from tests.simulation.families import fault_of, shared_site
@@ -100,7 +100,9 @@ def test_a_host_that_is_away_is_asked_once_before_each_proof(
     harness.world.lies.partitions["nas1"] = (0.0, 1e9)
     proof = unwind(harness, journal, plan)
     assert "no route to host" in proof.detail
-    waiting = [note for note in harness.watcher.notes if note.startswith(NOT_YET)]
+    waiting = [
+        note for note in harness.watcher.notes if Note.of(note).kind is NoteKind.REVERT_PENDING
+    ]
     assert len(waiting) == REVERT_ATTEMPTS - 1, "a person may have to switch the host on"
     assert steps(journal).count("fault.revert-failed") == REVERT_ATTEMPTS
 
@@ -193,7 +195,7 @@ def test_a_dead_man_that_cannot_be_taken_away_keeps_it_open(
     harness.world.lies.partitions["nas1"] = (0.0, 1e9)
     proof = rollback.stand_down(plan, "untouched")
     assert not proof.holds
-    assert "unknown, nas1: no route to host" in proof.detail
+    assert "unknown (nas1: no route to host)" in proof.detail
     assert "fault.closed" not in steps(journal)
 
 

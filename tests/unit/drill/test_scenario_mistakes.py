@@ -95,7 +95,7 @@ WRONG = {
             drill.recovers(*everything_well)
         """,
         2,
-        "everything_well; call it: *everything_well(",
+        "cannot be unpacked with *; call it first: *everything_well(",
     ),
     "a class": (
         """
@@ -161,7 +161,7 @@ WRONG = {
             drill.recovers(*promises)
         """,
         3,
-        "no invariant",
+        "at least one invariant",
     ),
     "a block without an invariant": (
         """
@@ -412,7 +412,7 @@ WRONG = {
             drill.recovers(names_resolve())
         """,
         1,
-        "'photos' is not a restore in the inventory; its restores are: none",
+        "'photos' is not under `restores:` in the inventory; declared: none",
     ),
     "held without a fault": (
         """

@@ -106,5 +106,5 @@ def test_a_clock_that_did_not_move_is_no_proof(now: str, holds: bool) -> None:
 
 
 def test_a_step_too_small_to_be_seen_is_refused() -> None:
-    with pytest.raises(ValueError, match="write 5 or more"):
+    with pytest.raises(ValueError, match="use 5 or more"):
         step_clock("a1", 2)

@@ -95,7 +95,7 @@ def test_another_one_is_left_alone(node: Path, config: str | None) -> None:
     for line in (stop.possible(), stop.command(), start.by_hand()):
         done = run(node, line)
         assert done.returncode == 1
-        assert f"no guest 101 with the card {MAC} is on this node any more" in done.stderr
+        assert f"this node no longer has a guest 101 with the MAC {MAC}" in done.stderr
     assert not (node / "done").exists()
 
 
@@ -106,7 +106,7 @@ def test_one_that_moved_to_another_node_is_not_undone_here(node: Path) -> None:
     for line in (start.command(), start.proof()):
         done = run(node, line)
         assert done.returncode == 1
-        assert f"the guest with the card {MAC} is not guest 101 of this node" in done.stderr
+        assert f"the guest with the MAC {MAC} is not guest 101 of this node" in done.stderr
 
 
 def test_without_the_clusters_files_nothing_is_proven(node: Path) -> None:

@@ -91,7 +91,7 @@ def test_the_plan_heals_by_itself_and_says_how_it_is_started_by_hand() -> None:
 
 def test_one_that_is_off_refuses() -> None:
     site, _ = at(OFF)
-    with pytest.raises(Rejected, match="does not run"):
+    with pytest.raises(Rejected, match="is not running"):
         reboot_guest("box").plan(site)
 
 

@@ -114,7 +114,10 @@ def test_only_the_api_that_says_stopped_proves_it() -> None:
     fault = stop_guest("box")
     site, _, plan = planned(fault)
     proof = fault.prove_active(site, plan)
-    assert (proof.holds, proof.detail) == (False, "box after 30 s: running")
+    assert (proof.holds, proof.detail) == (
+        False,
+        "box did not stop within 30 s; last status: running",
+    )
 
 
 def test_a_site_that_redeploys_by_itself_passes() -> None:
@@ -137,7 +140,7 @@ def test_one_that_does_not_fails_with_the_command_and_recover_runs_it() -> None:
     proof = fault.prove_reverted(site, plan)
     assert not proof.holds
     assert "ssh root@10.0.0.102 'docker compose --project-name web " in proof.detail
-    assert f"{UP}'; or: blackstart recover" in proof.detail
+    assert f"{UP}'; or run: blackstart recover" in proof.detail
     up = plan.undo[-1].command()
     assert ("box", up) not in shell.asked
     assert any(UP in line for line in plan.rescue)

@@ -283,7 +283,9 @@ class TestEnd:
         began = one.site.clock.monotonic()
         proof = reverter_of(plan).prove_reverted(one.site, plan)
         assert proof.holds
-        assert "memory of dns1 has not grown for 30 s (MAAS: Connection refused)" in proof.detail
+        assert (
+            "memory use of dns1 has not grown for 30 s (MAAS: Connection refused)" in proof.detail
+        )
         assert one.site.clock.monotonic() - began >= QUIET_S
 
     def test_memory_that_grows_on_or_is_not_seen_does_not(self) -> None:

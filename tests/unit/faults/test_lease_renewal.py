@@ -122,9 +122,9 @@ class TestPlan:
             (shown(FOR_EVER, 990), "has no DHCP lease to renew"),
             (shown(100, 990, None), "has no DHCP lease to renew"),
             (shown(100, 990, mac="bc:24:11:ff:ff:ff"), "has no DHCP lease to renew"),
-            ("command not found", "cannot be read"),
-            ("[]\n", "cannot be read"),
-            (f'[{{"address": "{MAC}"}}]\n990.0\n', "cannot be read"),
+            ("command not found", "could not be read"),
+            ("[]\n", "could not be read"),
+            (f'[{{"address": "{MAC}"}}]\n990.0\n', "could not be read"),
         ],
     )
     def test_without_a_lease_it_refuses(self, lease: str, said: str) -> None:
@@ -158,7 +158,7 @@ class TestProof:
         shell.rules["ip -j address"] = shown(118, 1003)
         proof = fault.prove_active(site, plan)
         assert proof.holds
-        assert proof.detail == f"box renewed: {HOME} for 118 s ({CLIENT})"
+        assert proof.detail == f"box renewed its lease: {HOME} for 118 s ({CLIENT})"
 
     def test_it_is_one_command_that_no_cut_connection_stops(self) -> None:
         _, shell, _, _, _ = injected()

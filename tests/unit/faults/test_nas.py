@@ -143,7 +143,8 @@ def test_a_change_that_does_nothing_did_not_bite(
     proof = fault.prove_active(site, plan)
     assert not proof.holds
     assert proof.detail == (
-        f"3 s after {fault.name}: mount/vms on pve still answers; mount/media on box still answers"
+        f"not every client was affected within 3 s of {fault.name}: mount/vms on pve still "
+        "answers; mount/media on box still answers"
     )
 
 
@@ -319,4 +320,4 @@ def test_a_client_that_has_booted_meanwhile_shows_that_it_lasts(
     fault.revert(site, plan)
     proof = fault.prove_lasting(site, plan)
     assert not proof.holds
-    assert "nas: undone: " in proof.detail
+    assert "nas: the fault was undone early: " in proof.detail

@@ -67,7 +67,7 @@ def test_the_ports_of_guests_are_never_taken_for_it() -> None:
 
 
 def test_an_interface_that_was_named_must_exist() -> None:
-    with pytest.raises(Rejected, match="a1 has no eth7, only eno1"):
+    with pytest.raises(Rejected, match="a1 has no interface eth7; it has eno1"):
         lose_packets("a1", interface="eth7").plan(host())
 
 

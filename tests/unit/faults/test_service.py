@@ -46,7 +46,10 @@ def test_another_invocation_proves_it() -> None:
     answers: Iterator[Answer] = iter(["aaa\n", Unreachable("a1: busy"), "\n", "bbb\n"])
     shell.rules["InvocationID"] = lambda: next(answers)
     proof = fault.prove_active(site, plan)
-    assert (proof.holds, proof.detail) == (True, "docker.service: aaa became bbb")
+    assert (proof.holds, proof.detail) == (
+        True,
+        "docker.service was restarted (its invocation id changed from aaa to bbb)",
+    )
 
 
 @pytest.mark.parametrize("answer", ["aaa\n", "\n", 1, Unreachable("a1: gone")])

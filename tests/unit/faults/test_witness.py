@@ -77,7 +77,7 @@ def test_what_cannot_be_switched_on_is_asked_once_by_the_drill_and_stays_open(
 ) -> None:
     lies = Lies(back_on_by={"a2": "command"})
     bench = Bench(tmp_path, lies, attended=True, power=DeadButton)
-    with pytest.raises(DrillFailed, match=r"a2 is off .* nothing has switched it on again"):
+    with pytest.raises(DrillFailed, match=r"a2 is still off .* did not switch it on again"):
         bench.run(cold_start("lab"))
     assert bench.left_open() == 1
     journal = read(bench.root / "drills" / "one" / "journal.jsonl")
@@ -87,7 +87,7 @@ def test_what_cannot_be_switched_on_is_asked_once_by_the_drill_and_stays_open(
 def test_without_a_witness_nothing_is_sent_whoever_waives_it(tmp_path: Path) -> None:
     bench = Bench(tmp_path, Lies(back_on_by={STORE: "nothing"}))
     fault = cold_start("lab")
-    with pytest.raises(Rejected, match="no witness for a0"):
+    with pytest.raises(Rejected, match="nothing could switch a0 on again"):
         fault.inject(bench.site, fault.plan(bench.site))
     assert bench.sent(CUT) == []
 
@@ -100,4 +100,4 @@ def test_attended_the_harness_switches_on_and_says_so(tmp_path: Path) -> None:
     nodes = bench.world.nodes
     assert nodes[STORE].power_at >= nodes["a2"].power_at + 118.0
     assert "not by itself: a1, a2, a0" in bench.proof("fault.revert-proven")
-    assert "a1: seen off, on by the harness, boot id" in bench.proof("fault.active")
+    assert "a1: seen off, switched on by blackstart, boot ID" in bench.proof("fault.active")

@@ -83,7 +83,7 @@ BROKEN = {
     ),
     "other card": (
         put(good(), "after", INTERFACES, agent("192.0.2.61", mac="bc:24:11:00:00:99")),
-        f"box has no {MAC} but bc:24:11:00:00:99 (agent of box)",
+        f"box has no NIC {MAC}; it has bc:24:11:00:00:99 (agent of box)",
     ),
     "one address more": (
         put(good(), "after", INTERFACES, agent("192.0.2.61", "192.0.2.220")),
@@ -91,7 +91,7 @@ BROKEN = {
     ),
     "DNS elsewhere": (
         put(good(), "after", NAME, seen(("192.0.2.220",), "dns ns")),
-        "box.lab.test is 192.0.2.220 (dns ns); the inventory declares 192.0.2.61",
+        "box.lab.test resolves to 192.0.2.220 (dns ns); the inventory declares 192.0.2.61",
     ),
     "certificate for another address": (
         put(good(), "after", CARRIED, seen(("192.0.2.220",), "tls api")),

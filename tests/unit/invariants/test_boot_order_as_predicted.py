@@ -72,7 +72,7 @@ def test_before_what_it_needs_shows_a_graph_that_is_wrong() -> None:
     assert found.verdict is FAIL
     assert found.reason.startswith(
         "guest/docker1 responded 60s after power returned, while lease/lab was down until at "
-        "least 76s; this contradicts the boot graph, which says that it has its "
+        "least 76s; this contradicts the boot graph, which says that it gets its "
         "address by DHCP: api GET nodes/pve1/qemu/102/config: ipconfig0: ip=dhcp"
     )
 
@@ -141,7 +141,7 @@ UNKNOWN = {
     ),
     "the probe broke": (
         with_series(drill(), came("guest/maas", 70.0).model_copy(update={"broken": "no socket"})),
-        "probe icmp guest/maas broke: no socket",
+        "probe icmp guest/maas could not run: no socket",
     ),
 }
 
@@ -159,7 +159,7 @@ def test_what_was_not_known_before_is_unproven() -> None:
     found = all_of_it["stage 3"]
     assert found.verdict is UNPROVEN
     assert found.reason.startswith(
-        "the boot graph is incomplete for boot/pve1: what its boot mounts"
+        "the boot graph is incomplete for boot/pve1: could not read what it mounts"
     )
     of_guest = judged(drill(), prediction(sites.unreadable(inputs(3), "maas")))["stage 3"]
     assert of_guest.verdict is UNPROVEN

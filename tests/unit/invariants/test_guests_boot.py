@@ -121,15 +121,15 @@ UNKNOWN = {
     ),
     "no samples": (
         with_series(good(), series("guest/box").model_copy(update={"samples": ()})),
-        "probe icmp guest/box has lost",
+        "probe icmp guest/box lost",
     ),
     "one answer lost": (
         with_series(good(), without(150.0, series("guest/box", (101.0, 131.0)))),
-        "probe icmp guest/box has lost 1 of its 121 answers",
+        "probe icmp guest/box lost 1 of its 121 samples",
     ),
     "probe broke": (
         with_series(good(), series("guest/box").model_copy(update={"broken": "no route"})),
-        "probe icmp guest/box broke: no route",
+        "probe icmp guest/box could not run: no route",
     ),
     "not held": (
         with_series(good(ended_at=140.0), series("guest/box", (101.0, 135.0), ended=140.0)),

@@ -33,7 +33,7 @@ def only(evidence: Evidence) -> Judgement:
 def test_a_host_that_is_back_in_time() -> None:
     judged = only(drill(101.0, 135.0))
     assert (judged.target, judged.verdict) == ("a1", Verdict.PASS)
-    assert judged.reason == "back after 34s to 35s, budget 60s"
+    assert judged.reason == "recovered after 34s to 35s, budget 60s"
 
 
 BROKEN = {

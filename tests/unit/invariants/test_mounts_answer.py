@@ -31,7 +31,7 @@ def mounted(when: When, *changes: dict[str, object]) -> Evidence:
 def test_all_is_well() -> None:
     judged = media(good())
     assert (judged.name, judged.target, judged.verdict) == ("mounts-answer", "media", Verdict.PASS)
-    assert judged.reason == "/mnt/media on box: back after 34s to 35s, budget 60s"
+    assert judged.reason == "/mnt/media on box: recovered after 34s to 35s, budget 60s"
 
 
 @pytest.mark.parametrize("server", ["192.0.2.20", "nas", "store.lab.test", "store"])

@@ -34,7 +34,7 @@ BROKEN = {
     "refused zone": (
         put(good(), "after", BOX, SERVFAIL),
         "ns resolves box.lab.test to no address (dns @192.0.2.62: box.lab.test A: SERVFAIL); "
-        "before the fault 192.0.2.61",
+        "before the fault: 192.0.2.61",
     ),
     "other address": (
         put(good(), "after", BOX, seen(("192.0.2.99",), "dns")),

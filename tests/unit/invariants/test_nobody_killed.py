@@ -76,7 +76,7 @@ def test_a_kill_that_journald_lost_is_known_by_the_kernels_count() -> None:
         evidence = put(evidence, "before", "hosts.a1.oom_kills", seen(3))
         item = judged(put(evidence, "after", "hosts.a1.oom_kills", seen(5)))["a1"]
         assert item.verdict is Verdict.FAIL
-        assert "the kernel of a1 killed 2 processes" in item.reason
+        assert "its kernel killed 2 processes" in item.reason
         assert "the system journal does not name" in item.reason
 
 

@@ -167,7 +167,7 @@ UNKNOWN = {
     "certificate unseen": (
         drill(after=with_server(verified=lost("tls box", "refused"))),
         "box",
-        "certificate of box could not be read: refused (tls box)",
+        "the certificate of box could not be read: refused (tls box)",
     ),
 }
 

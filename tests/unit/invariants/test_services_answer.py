@@ -22,7 +22,7 @@ def shop(evidence: Evidence) -> Judgement:
 def test_all_is_well() -> None:
     judged = shop(good())
     assert (judged.name, judged.target, judged.verdict) == ("services-answer", "shop", Verdict.PASS)
-    assert judged.reason == "back after 34s to 35s, budget 60s"
+    assert judged.reason == "recovered after 34s to 35s, budget 60s"
 
 
 BROKEN = {

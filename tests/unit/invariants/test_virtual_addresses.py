@@ -121,7 +121,7 @@ def test_a_broken_promise_is_red(name: str) -> None:
 UNKNOWN = {
     "its only holder was not seen": (
         put(moved(after=()), "after", "guests.far.interfaces", lost("agent of far", "off")),
-        "addresses of far could not be read: off (agent of far)",
+        "the addresses of far could not be read: off (agent of far)",
     ),
     "who else has it was not seen": (
         put(moved(), "after", "guests.box", None),

@@ -112,7 +112,7 @@ def test_a_guest_of_libvirt_that_does_not_run(tmp_path: Path, state: str, comman
         facts=request.facts.model_copy(update={"guests": guests}),
     )
     said = refusals(seen)["healthy"]
-    assert f"(virsh --connect qemu:///system {command} box on a1, its logs)" in said
+    assert f"(virsh --connect qemu:///system {command} box on a1, and check its logs)" in said
 
 
 def test_a_host_that_does_not_answer(tmp_path: Path) -> None:
@@ -159,7 +159,7 @@ def test_votes_that_cannot_be_seen_refuse(tmp_path: Path) -> None:
 
 def test_a_controller_that_says_off(tmp_path: Path) -> None:
     said = refusals(request_for(tmp_path, lies=Lies(controller_state="off")))
-    assert said == {"out-of-band": "the controller says that a1 is off"}
+    assert said == {"out-of-band": "the BMC of a1 reports that the power is off"}
 
 
 def test_a_controller_that_does_not_answer(tmp_path: Path) -> None:

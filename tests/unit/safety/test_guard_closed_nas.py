@@ -54,7 +54,7 @@ def test_what_a_client_has_mounted_shows_that_it_works(tmp_path: Path, mount: Mo
 def test_the_others_say_what_they_do_not_see(tmp_path: Path) -> None:
     request = asked(tmp_path, mounted())
     assert answer("busy", request).because.endswith("not checked: maintenance on nas (`ssh: none`)")
-    assert "not seen: arrays, pools and disks of nas" in answer("storage", request).because
+    assert "not checked: arrays, pools and disks of nas" in answer("storage", request).because
 
 
 def test_a_mount_that_hangs(tmp_path: Path) -> None:

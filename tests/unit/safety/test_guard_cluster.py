@@ -51,7 +51,7 @@ class TestSurvivorMemory:
 
     def test_the_node_that_falls_takes_nobody_in(self, tmp_path: Path) -> None:
         told = {"high_availability": managing("vm:101"), "memory": seen(memory(0, vm101=1))}
-        assert "a2 has 0.0 GiB" in refusal(
+        assert "a2 has only 0.0 GiB" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
@@ -143,7 +143,7 @@ class TestFencing:
         one = managing("vm:101", maintenance=("a1",))
         asked = cluster(request_for(tmp_path), high_availability=one)
         dark = planned(asked, fault="cold-start", nodes_down=("a1", "a2"))
-        assert "fencing a2" in refusal("ha-fencing", dark)
+        assert "fence a2" in refusal("ha-fencing", dark)
 
     def test_disarmed_as_a_whole(self, tmp_path: Path) -> None:
         off = managing("vm:101", disarmed=True)

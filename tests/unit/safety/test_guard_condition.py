@@ -54,7 +54,9 @@ class TestGuestLocks:
 
     def test_a_lock_on_a_guest_that_falls(self, tmp_path: Path) -> None:
         said = refusal("guest-locks", request_for(tmp_path, lies=Lies(config={"lock": "backup"})))
-        assert said.startswith("guest dns1 is locked (backup): qm unlock 101 on a1; guest box")
+        assert said.startswith(
+            "guest dns1 is locked (backup); to unlock it, run qm unlock 101 on a1; guest box"
+        )
         assert "dns2" not in said
 
     def test_a_configuration_that_cannot_be_read(self, tmp_path: Path) -> None:

@@ -47,7 +47,7 @@ def test_a_bridge_is_touched_only_with_a_controller_that_answers(tmp_path: Path)
     request = asked(tmp_path, vlan_off("a1"))
     assert answer("out-of-band", request).refusal is None
     dead = refusal("out-of-band", at(request, power=Dead(request.site.power.world)))  # type: ignore[attr-defined]
-    assert "the management controller of a1 does not answer" in dead
+    assert "the BMC of a1 could not be read" in dead
     nodes = {
         name: node.model_copy(update={"out_of_band": None, "ipmi": None})
         for name, node in small_site().nodes.items()
@@ -55,8 +55,8 @@ def test_a_bridge_is_touched_only_with_a_controller_that_answers(tmp_path: Path)
     none = small_site().model_copy(update={"nodes": nodes})
     bare = replace(request_for(tmp_path / "bare", inventory=none, cut=False), plan=request.plan)
     assert refusal("out-of-band", bare) == (
-        "a1 declares no management controller (out_of_band, ipmi); "
-        "out-of-band is the only way in when the network of a1 is cut"
+        "a1 declares no BMC (`out_of_band:` or `ipmi:`); "
+        "a BMC is the only way in if the network of a1 is cut"
     )
 
 

@@ -106,7 +106,7 @@ class TestStorage:
     def test_a_store_that_is_not_active(self, tmp_path: Path) -> None:
         stores = seen((Store(node="a2", name="nas", active=False),))
         said = refusal("storage", cluster(request_for(tmp_path), stores=stores))
-        assert "store nas is not active on a2" in said
+        assert "storage nas is not active on a2" in said
 
     def test_what_cannot_be_seen(self, tmp_path: Path) -> None:
         request = request_for(tmp_path)
@@ -125,7 +125,7 @@ class TestUps:
 
     def test_on_mains(self, tmp_path: Path) -> None:
         said = answer("ups", request_for(tmp_path, inventory=self.SITE))
-        assert said.because == "the UPS rack-ups says OL CHRG"
+        assert said.because == "the UPS rack-ups reports OL CHRG"
 
     @pytest.mark.parametrize("status", ["OB", "OB LB", "OB DISCHRG", "OL LB", "FSD OL", "WAIT"])
     def test_anything_but_mains(self, tmp_path: Path, status: str) -> None:
@@ -135,8 +135,8 @@ class TestUps:
     @pytest.mark.parametrize(
         ("status", "remedy"),
         [
-            ("OL CAL", "calibrate"),
-            ("CAL ONLINE", "calibrate"),
+            ("OL CAL", "calibration"),
+            ("CAL ONLINE", "calibration"),
             ("OL BYPASS", "switch bypass off"),
             ("OL OVER", "overloaded"),
             ("OL DISCHRG", "draining"),
@@ -153,7 +153,7 @@ class TestUps:
     @pytest.mark.parametrize("status", ["OL TRIM", "OL BOOST", "OL RB", "ONLINE", "ONLINE SLAVE"])
     def test_harmless_words(self, tmp_path: Path, status: str) -> None:
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=seen(status))
-        assert answer("ups", asked).because == f"the UPS rack-ups says {status}"
+        assert answer("ups", asked).because == f"the UPS rack-ups reports {status}"
 
     @pytest.mark.parametrize("status", ["OL", "OB"])
     def test_each_is_asked_and_a_secondary_asks_a_server_without_a_login(
@@ -165,9 +165,11 @@ class TestUps:
         says = {("a1", "ups@192.0.2.99"): "OL", ("a2", "big"): status}
         monkeypatch.setattr(type(asked.site.circumstances), "ups", lambda _, *way: seen(says[way]))
         if status == "OL":
-            assert answer("ups", asked).because == "the UPS attic says OL; the UPS big says OL"
+            assert (
+                answer("ups", asked).because == "the UPS attic reports OL; the UPS big reports OL"
+            )
         else:
-            assert "the UPS big says OB" in refusal("ups", asked)
+            assert "the UPS big reports OB" in refusal("ups", asked)
 
     def test_one_that_nobody_can_ask(self, tmp_path: Path) -> None:
         attic = {"host": "192.0.2.99", "name": "ups", "feeds": ["a1"]}

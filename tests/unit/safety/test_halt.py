@@ -51,12 +51,12 @@ def test_what_is_no_text_or_no_file_halts_all_the_same(tmp_path: Path) -> None:
 def test_where_nothing_can_be_written_it_says_so(tmp_path: Path) -> None:
     """Nobody may believe that a drill was stopped, or may run again."""
     (tmp_path / "lab.halted").mkdir()
-    with pytest.raises(UsageError, match="let BLACKSTART_STATE name"):
+    with pytest.raises(UsageError, match="set BLACKSTART_STATE to"):
         halt(tmp_path, "lab", "visitors")
-    with pytest.raises(UsageError, match="let BLACKSTART_STATE name"):
+    with pytest.raises(UsageError, match="set BLACKSTART_STATE to"):
         resume(tmp_path, "lab")
     (tmp_path / "file").write_text("")
-    with pytest.raises(UsageError, match="let BLACKSTART_STATE name"):
+    with pytest.raises(UsageError, match="set BLACKSTART_STATE to"):
         halt(tmp_path / "file", "lab", "visitors")
 
 

@@ -49,7 +49,7 @@ def test_a_reboot_of_one_of_two(
     assert (said.refusal is not None) is resets
     given = site(cluster(high_availability=ha, shutdown_policy=seen(policy)), facts=counted(2))
     if resets:
-        assert_red(["test_cluster"], CHECK, given, "1 votes are left")
+        assert_red(["test_cluster"], CHECK, given, "votes: 1 left")
     else:
         with pytest.raises(pytest.skip.Exception, match="is idle on a2"):
             call(checks_in("test_cluster")[CHECK], given)

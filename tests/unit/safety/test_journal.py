@@ -58,7 +58,7 @@ def test_an_altered_line_is_noticed(tmp_path: Path, line: int) -> None:
     record["data"]["answer"] = 43
     lines[line] = json.dumps(record, sort_keys=True)
     path.write_text("\n".join(lines) + "\n")
-    with pytest.raises(JournalError, match=f":{line + 1}: damaged"):
+    with pytest.raises(JournalError, match=f":{line + 1}: this line is damaged"):
         read(path)
 
 

@@ -24,7 +24,7 @@ def test_a_second_drill_is_refused_and_told_who_holds_it(tmp_path: Path) -> None
             another.__enter__()
         since = datetime.fromtimestamp(CLOCK.wall(), UTC).isoformat(timespec="seconds")
         (reason,) = caught.value.reasons
-        assert reason.startswith("lease: site lab is held by ")
+        assert reason.startswith("lease: site lab is locked by ")
         assert f"(process {os.getpid()}) since {since}, for a power cut of a1; wait" in reason
         assert json.loads((tmp_path / "lab.json").read_text())["why"] == "a power cut of a1"
 
@@ -41,7 +41,7 @@ def test_where_no_lease_can_be_kept_is_a_usage_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     (tmp_path / "lab.json").mkdir()
     for directory in (tmp_path / "file" / "leases", tmp_path):
-        with pytest.raises(UsageError, match="let BLACKSTART_STATE name"):
+        with pytest.raises(UsageError, match="set BLACKSTART_STATE to"):
             hold("lab", "x", CLOCK, directory).__enter__()
 
 

@@ -151,7 +151,7 @@ def test_a_journal_that_is_lost_blocks_until_a_person_decides(
     (unread,) = survey(there.drills, "lab", there.leases).unread
     if how == "removed":
         assert "nas-block on nas1 [ssh root@10.0.0.13 'nft delete table" in str(unread)
-        assert str(unread).endswith(f"then: rm {entry}")
+        assert str(unread).endswith(f"then run: rm {entry}")
     entry.unlink()
     assert not survey(there.drills, "lab", there.leases).unread
 
@@ -259,9 +259,9 @@ def test_a_root_shell_and_the_owners_see_the_same(
     anna, root = Shell(tmp_path / "anna", world), Shell(tmp_path / "root", world)
 
     def body(drill: Drill) -> None:
-        with pytest.raises(Refusal, match="lease: site lab is held"):
+        with pytest.raises(Refusal, match="lease: site lab is locked"):
             root.recover()
-        with pytest.raises(Refusal, match="lease: site lab is held"):
+        with pytest.raises(Refusal, match="lease: site lab is locked"):
             root.run(fault_of("reboot"))
         halt(root.leases, "lab", "the heating is off")
         began = world.clock.now

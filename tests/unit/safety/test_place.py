@@ -115,7 +115,7 @@ def older(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_a_stop_of_an_earlier_version_holds_until_resume(older: Path) -> None:
     (older / "lab.halted").write_text('{"who": "anna@nuc", "since": "today", "why": "visitors"}')
     place = machine_directory()
-    assert halted(place, "lab") == "halted by anna@nuc since today: visitors"
+    assert halted(place, "lab") == "drills were halted by anna@nuc at today: visitors"
     assert resume(place, "lab")
     assert halted(place, "lab") is None
     assert not (older / "lab.halted").exists()
@@ -158,7 +158,7 @@ def stranger_drills(place: Path) -> object:
 def test_a_lock_counts_for_every_user(shared: Path, modes: int) -> None:
     with hold("lab", "a power cut", CLOCK, shared):
         (shared / "lab.json").chmod(modes)
-        assert "for a power cut; wait for it" in str(stranger_drills(shared))
+        assert "for a power cut; wait for that run" in str(stranger_drills(shared))
     assert stranger_drills(shared) == "begun"
 
 
