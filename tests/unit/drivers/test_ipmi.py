@@ -158,6 +158,6 @@ def test_hosts_without_a_controller() -> None:
     driver = power(9)
     assert (driver.supports("nas"), driver.supports("pve1")) == (True, False)
     assert (list(driver.by_protocol("nas")), list(driver.by_protocol("pve1"))) == (["ipmi"], [])
-    with pytest.raises(Rejected, match="declares no [A-Za-z]+ BMC"):
+    with pytest.raises(Rejected, match="declares no IPMI BMC"):
         driver.power_cycle("pve1")
     assert PASSWORD not in repr(Endpoint("127.0.0.1", 623, USER, PASSWORD))

@@ -247,7 +247,7 @@ def test_a_cycle_whose_answer_was_lost_is_not_left_to_ipmi(
 ) -> None:
     controller.answers[f"POST {ACTION}"] = Reply(drop=True)
     ipmi = Way("ipmi", hosts=("pve1",))
-    with pytest.raises(Unreachable, match="the connection broke"):
+    with pytest.raises(Unreachable, match="closed before the response"):
         PreferredPower((power(controller, authority.ca), ipmi)).power_cycle("pve1")
     assert (len(posted(controller)), ipmi.done) == (1, [])
 
@@ -408,7 +408,7 @@ def test_a_password_is_never_sent_in_the_clear() -> None:
 def test_hosts_without_a_controller(controller: Server, authority: Authority) -> None:
     driver = power(controller, authority.ca)
     assert (driver.supports("pve1"), driver.supports("pve2")) == (True, False)
-    with pytest.raises(Rejected, match="declares no [A-Za-z]+ BMC"):
+    with pytest.raises(Rejected, match="declares no Redfish BMC"):
         driver.power_cycle("pve2")
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from itertools import count
 
 from blackstart.drill import Drill
-from blackstart.drill.rollback import Recovering
+from blackstart.drill.recover import Recovering
 from blackstart.drivers.power import PreferredPower
 from blackstart.invariants import everything_well
 from blackstart.model.inventory import Consent
