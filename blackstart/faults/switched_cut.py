@@ -19,7 +19,7 @@ from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.faults.base import Plan, Proof
 from blackstart.faults.boot_state import BITE_WINDOW_S, try_read_boot
 from blackstart.faults.outlets import SWITCHES, Outlet, outlets_of
-from blackstart.faults.power_loss import POLL_S, SwitchWatch
+from blackstart.faults.power_loss import POLL_S, TIMER_GRACE_S, SwitchWatch
 
 PULL_TIMEOUT_S = 300.0
 """Seconds that a person has to pull the plugs."""
@@ -35,6 +35,11 @@ class SwitchedCut:
     """The outlets, if this process began the injection."""
     _watch: SwitchWatch | None = None
     _notes: set[str] = field(default_factory=set)
+    _timers_end_at: dict[str, float] = field(default_factory=dict)
+    """For each outlet that was switched on early, the time by which its timer has expired.
+
+    Shelly's timer flips the output, and its documentation does not promise that "on" cancels it.
+    """
 
     def inject(self, site: Site, plan: Plan) -> None:
         """Cut the power: by hand first, and last where a timer starts to run.
@@ -44,6 +49,7 @@ class SwitchedCut:
         """
         started_at = site.clock.monotonic()
         self._watch, self._outlets, self._notes = None, [], set()
+        self._timers_end_at = {}
         outlets = self._outlets = list(outlets_of(site, plan))
         for outlet in outlets:
             _require_same_device(outlet, plan)
@@ -82,7 +88,11 @@ class SwitchedCut:
             is_surely_on = self._outlets is None and not outlet.is_manual
             if is_surely_on and outlet.try_read_state() == "on":
                 continue
-            if not outlet.try_switch_on(site.clock.monotonic()):
+            now = site.clock.monotonic()
+            if outlet.has_timer:
+                due_at = outlet.due_at or now + outlet.off_s
+                self._timers_end_at.setdefault(outlet.node, due_at + TIMER_GRACE_S)
+            if not outlet.try_switch_on(now):
                 errors.append(outlet.error)
         if errors:
             raise Rejected("; ".join(errors))
@@ -100,12 +110,15 @@ class SwitchedCut:
 
         def poll() -> bool | None:
             for node in list(waiting):
-                waiting[node] = self._find_obstacle(site, plan, node, outlets.get(node), began)
+                has_live_timer = site.clock.monotonic() < self._timers_end_at.get(node, began)
+                obstacle = self._find_obstacle(site, plan, node, outlets.get(node), began)
+                waiting[node] = obstacle or has_live_timer * f"the timer for {node} may still fire"
                 if not waiting[node]:
                     del waiting[node]
             return not waiting or None
 
-        timeout_s = max(plan.parameters["boot_budgets_s"].values())
+        timers_s = max([began, *self._timers_end_at.values()]) - began
+        timeout_s = timers_s + max(plan.parameters["boot_budgets_s"].values())
         if wait_for(site.clock, poll, bound_s=timeout_s, poll_s=POLL_S) is None:
             return Proof(False, f"after {timeout_s:.0f} s: {'; '.join(waiting.values())}")
         notes = sorted(self._notes)

@@ -148,8 +148,8 @@ def test_where_nobody_logs_in_every_fact_says_what_would_show_it(tmp_path: Path)
     with connect(plain(tmp_path, ssh="none")) as site:
         host = site.facts().hosts["box"]
         assert {seen.error for seen in vars(host).values()} == {
-            "box: `ssh: none` in the inventory, so what only the host shows is not seen; to see "
-            "it, declare `ssh:` with a user and a key that may log in there"
+            "box: the inventory has `ssh: none`, so the host's own state cannot be read; to read "
+            "it, declare `ssh:` with a user and a key that can log in to the host"
         }
         work = site.circumstances.work(["box"])["box"]
         assert "`ssh: none`" in str(work.error)
@@ -161,7 +161,7 @@ def test_a_node_may_be_the_only_one_that_nobody_logs_in_to(tmp_path: Path) -> No
         "closed": {"address": "127.0.0.2", "ssh": "none"},
     }
     with connect(plain(tmp_path, nodes=nodes)) as site:
-        with pytest.raises(Unreachable, match="closed: `ssh: none`"):
+        with pytest.raises(Unreachable, match="closed: the inventory has `ssh: none`"):
             site.runner.run("closed", "true", timeout_s=1)
         with pytest.raises(Unreachable, match=r"box \(127.0.0.1:.*refused"):
             site.runner.run("box", "true", timeout_s=30)
@@ -229,7 +229,7 @@ current-context: work
         assert api.ca.read_text() == "a CA"
     assert not api.ca.exists()
     path.chmod(0o644)
-    with pytest.raises(UsageError, match="open to every user"), connect(site):
+    with pytest.raises(UsageError, match="every user can access"), connect(site):
         pass
 
 

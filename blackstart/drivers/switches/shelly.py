@@ -58,7 +58,7 @@ class ShellySwitch(Switch):
         self._set_output(on=False)
 
     def power_on(self, host: str) -> None:  # noqa: ARG002
-        """Switch the output on, which also cancels the timer."""
+        """Switch the output on. Does nothing if it is already on."""
         self._set_output(on=True)
 
     def _read_status(self) -> dict[str, Any]:

@@ -76,7 +76,7 @@ class TestProxmox:
         found = only(examine_token(declared(), api))
         api.close()
         assert found.state is State.WRONG
-        assert found.said.startswith("pve2 in no cluster with pve1 (cluster/status); ")
+        assert found.said.startswith("pve2: not in the same cluster as pve1 (cluster/status); ")
         assert found.fix == ""
 
     def test_a_token_that_sees_nothing(self, node: Server, authority: Authority) -> None:
@@ -94,7 +94,7 @@ class TestProxmox:
         paths = SEES_ALL | {"/storage": {"Datastore.Allocate": 1}}
         node.answers[f"{BASE}/access/permissions"] = data(paths)
         _, token = self.both(node.port, authority.ca)
-        assert token.said.startswith("it lacks Datastore.Audit on /storage (stores); a token with")
+        assert token.said.startswith("the token lacks Datastore.Audit on /storage (storage); note")
 
     @pytest.mark.parametrize("vmid", [100, 999])
     def test_something_is_hidden(self, vmid: int, node: Server, authority: Authority) -> None:
@@ -104,9 +104,9 @@ class TestProxmox:
         _, token = self.both(node.port, authority.ca)
         if vmid == 999:
             assert token.state is State.REACHED
-            assert token.said.endswith("; hidden from it: /vms/999")
+            assert token.said.endswith("; hidden from the token: /vms/999")
         else:
-            assert (token.state, token.said) == (State.WRONG, "it may not see /vms/100")
+            assert (token.state, token.said) == (State.WRONG, "the token has no access to /vms/100")
             assert token.fix == "pveum acl delete /vms/100 --users bob@pve --roles NoAccess"
 
     def test_a_token_that_is_refused(self, node: Server, authority: Authority) -> None:
@@ -128,7 +128,10 @@ class TestProxmox:
         other = {"type": "node", "name": "pve9", "local": 1, "online": 1}
         node.answers[f"{BASE}/cluster/status"] = data([other])
         api, _ = self.both(node.port, authority.ca)
-        assert (api.state, api.said) == (State.WRONG, "the node that answers there is pve9")
+        assert (api.state, api.said) == (
+            State.WRONG,
+            "the node that answers at this address is pve9",
+        )
 
     def test_nobody_there(self, authority: Authority) -> None:
         for found in self.both(free_port(), authority.ca):
@@ -152,7 +155,7 @@ class TestProxmox:
         assert bad.code == 1
         first, second, third, *_ = bad.stdout.splitlines()
         assert first.startswith("FAIL      pve1: 1 wrong or refused, 1 closed")
-        assert second.startswith("wrong     token bob@pve!t1: it lacks Sys.Audit on /")
+        assert second.startswith("wrong     token bob@pve!t1: the token lacks Sys.Audit on /")
         assert third == f"            fix: {GRANT}"
         file.write_text(file.read_text().replace(f"port: {node.port}", f"port: {free_port()}"))
         assert typed("doctor", "--inventory", str(file)).code == 3
@@ -165,8 +168,8 @@ class TestProxmox:
     [
         (Reply(body=b'{"is_superuser": true}'), State.REACHED, "as an administrator"),
         (Reply(body=b'{"is_superuser": false}'), State.WRONG, "is not an administrator"),
-        (Reply(401, "x", b"Invalid access token: t"), State.WRONG, "401 MAAS knows no such token"),
-        (Reply(503, "x", b"busy"), State.AWAY, "MAAS answers 503"),
+        (Reply(401, "x", b"Invalid access token: t"), State.WRONG, "does not know the token"),
+        (Reply(503, "x", b"busy"), State.AWAY, "503"),
     ],
 )
 def test_maas(reply: Reply, state: State, said: str, tmp_path: Path) -> None:
@@ -281,7 +284,11 @@ class TestDhcp:
 
     @pytest.mark.parametrize(
         ("code", "fix"),
-        [(1, "run it as root"), (13, "run it as root"), (98, "find the program that uses it")],
+        [
+            (1, "run blackstart as root"),
+            (13, "run blackstart as root"),
+            (98, "find the program that uses the port"),
+        ],
     )
     def test_a_port_that_is_not_ours(
         self, networks: dict[str, bool], code: int, fix: str, monkeypatch: pytest.MonkeyPatch

@@ -46,7 +46,9 @@ class TestHosts:
         for _ in range(2):
             found = self.look(sshd)
             assert found.state is State.WRONG
-            assert f"`ssh-keyscan -p {sshd.port} 127.0.0.1` prints what answers now" in found.said
+            assert (
+                f"`ssh-keyscan -p {sshd.port} 127.0.0.1` prints the key of whatever" in found.said
+            )
             assert "compare before adding" in found.said
         assert sshd.known_hosts.read_text() == ""
         assert sshd.logins() == 0
@@ -56,7 +58,7 @@ class TestHosts:
         sshd.write_known_hosts(f"[127.0.0.1]:{sshd.port} {other}")
         found = self.look(sshd)
         assert (found.state, found.fix) == (State.WRONG, "")
-        assert "shows another host key" in found.said
+        assert "its host key differs" in found.said
 
     def test_a_key_that_is_refused(self, sshd: server.Sshd, tmp_path: Path) -> None:
         server.make_key(tmp_path / "stranger")
@@ -102,13 +104,13 @@ def test_a_guest_in_a_container_has_no_kernels_journal(tmp_path: Path) -> None:
 def test_a_closed_host_is_no_fault_and_says_what_would_open_it() -> None:
     found = only(rounds.look(contacts(declared(ssh="none")), "pve1"))
     assert (found.state, found.fix) == (State.CLOSED, "")
-    assert "`ssh:` with a user and a key" in found.said
+    assert "give `ssh:` a user and key" in found.said
 
 
 def test_a_nas_without_a_login_is_told_what_to_declare() -> None:
     nas = {"address": "127.0.0.1", "role": "nas"}
     refused = only(rounds.look(contacts(declared(nodes={"nas": nas})), "nas"))
-    assert refused.fix.startswith("where it has no ssh login, write `ssh: none` below nodes.nas")
+    assert refused.fix.startswith("if nas has no ssh login, write `ssh: none` below nodes.nas")
     closed = only(rounds.look(contacts(declared(nodes={"nas": {**nas, "ssh": "none"}})), "nas"))
     assert (closed.state, "judges this NAS by" in closed.said) == (State.CLOSED, True)
 
@@ -151,7 +153,7 @@ class TestLibvirt:
         assert found.fix.startswith("systemctl start libvirtd.service || ")
 
     def test_there_is_no_virsh(self, tmp_path: Path) -> None:
-        host = Host(tmp_path, {"list.error": "sh: 1: virsh is not there"})
+        host = Host(tmp_path, {"list.error": "sh: 1: virsh is not installed"})
         found = self.look(host)
         assert (found.state, found.fix) == (
             State.WRONG,

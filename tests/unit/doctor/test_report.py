@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from rich.console import Console
 
 from blackstart.doctor.report import show
@@ -30,7 +32,7 @@ def test_a_missing_known_hosts_file_is_reported_once(tmp_path):
         name: SshTarget(address=it, port=1, user="root", key=None, known_hosts=tmp_path / "none")
         for name, it in ADDRESSES.items()
     }
-    with SshRunner(targets) as runner:
+    with closing(SshRunner(targets)) as runner:
         results = examine(contacts(SITE, runner))
     text = printed(results)
     assert text.count("known_hosts file") == text.count("ssh-keyscan") == 1

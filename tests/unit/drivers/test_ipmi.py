@@ -124,7 +124,7 @@ def test_a_silent_controller() -> None:
         port = silent.getsockname()[1]
         with pytest.raises(TimedOut, match=f"nas: BMC 127.0.0.1 port {port}") as caught:
             power(port).state("nas")
-    assert "IPMI over LAN switched on; else correct nodes.nas.ipmi" in str(caught.value.because)
+    assert "IPMI over LAN is on, or correct nodes.nas.ipmi" in str(caught.value.because)
 
 
 @pytest.mark.parametrize(

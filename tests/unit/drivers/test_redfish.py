@@ -104,7 +104,7 @@ def test_a_warm_reset_is_no_power_cut(
     offered = ("On", "ForceOff", "GracefulRestart", "ForceRestart")
     controller.answers[f"GET {SYSTEM}"] = system(*(offered if listed_in == "action" else (INFO,)))
     controller.answers[f"GET {INFO}"] = action_info(*offered)
-    with pytest.raises(Rejected, match="none cuts the power and restores"):
+    with pytest.raises(Rejected, match="but not PowerCycle"):
         power(controller, authority.ca).power_cycle("pve1")
     assert posted(controller) == []
 

@@ -48,7 +48,7 @@ def named_controllers(**also: Any) -> Inventory:
 
 def test_a_machine_beside_the_site_is_no_objection(tmp_path: Path) -> None:
     said = answer("own-path", under(request_for(tmp_path), **machine()))
-    assert said.because == "from 10.0.0.200, by address"
+    assert said.because == "blackstart connects from 10.0.0.200"
 
 
 @pytest.mark.parametrize(("address", "name"), [("10.0.0.11", "a1"), ("10.0.0.102", "box")])
@@ -86,7 +86,7 @@ def test_no_way_at_all(tmp_path: Path) -> None:
 
 def test_its_own_network_cannot_be_seen(tmp_path: Path) -> None:
     asked = under(request_for(tmp_path), machine=unseen("no /proc"))
-    assert "the network of this machine cannot be seen" in refusal("own-path", asked)
+    assert "could not determine the network of this machine" in refusal("own-path", asked)
 
 
 class TestNames:
@@ -181,4 +181,4 @@ class TestTheJournal:
 
     def test_on_no_mount_at_all(self, tmp_path: Path) -> None:
         asked = under(request_for(tmp_path), **machine(mounts=()))
-        assert "no mount of this machine holds" in refusal("own-path", asked)
+        assert "no mount on this machine contains" in refusal("own-path", asked)

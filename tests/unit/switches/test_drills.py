@@ -16,8 +16,8 @@ from blackstart.faults.reboot import power_cut
 from blackstart.faults.registry import reverter_of
 from blackstart.model.power_switch import PowerSwitch
 from blackstart.simulation.switches import SimulatedSwitch
-from tests.unit.switches.plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
 from tests.unit.switches.lab import BY_HAND, FENCE, SHELLY, Lab, switched_inventory
+from tests.unit.switches.plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
 
 KINDS = {"plug": SHELLY, "fence": FENCE, "by-hand": BY_HAND}
 EVERY_KIND = pytest.mark.parametrize("switch", KINDS.values(), ids=KINDS)
@@ -63,7 +63,9 @@ def test_cold_start_has_all_off_at_once_and_storage_last(tmp_path, switch):
 
 def test_cold_start_mixes_bmcs_and_switches(tmp_path):
     inventory = switched_inventory(FENCE, bmcs=["a2"])
-    nodes = inventory.nodes | {"a2": inventory.nodes["a2"].model_copy(update={"power_switch": None})}
+    nodes = inventory.nodes | {
+        "a2": inventory.nodes["a2"].model_copy(update={"power_switch": None})
+    }
     lab = Lab(tmp_path, inventory=inventory.model_copy(update={"nodes": nodes}))
     lab.run(cold_start("lab"))
     assert lab.sent("power off") == ["a1", "a0", "a2"]  # the timer starts last
@@ -229,6 +231,30 @@ def test_switching_on_is_retried_and_its_delay_is_not_charged_to_the_budgets(tmp
 def test_a_slow_guest_still_exceeds_its_budget(tmp_path):
     with pytest.raises(DrillFailed, match=r"guests-boot \[box\]"):
         Lab(tmp_path, BY_HAND, slow={"box": 100.0}).run(power_cut("a1"))
+
+
+def test_a_timer_that_flips_the_output_after_an_early_on_is_undone(tmp_path):
+    lab, fault = Lab(tmp_path), cold_start("lab")
+    world, flips_at = lab.world, []
+
+    class NeverCancels(SimulatedSwitch):
+        def off_for(self, host, seconds):
+            self.off(host)
+            flips_at.append(world.clock.now + seconds)
+            world.clock.on_tick.append(self.flip)
+
+        def flip(self):
+            if flips_at and world.clock.now >= flips_at[0]:
+                flips_at.clear()
+                self.off("a0")
+
+    lab.use_switch(NeverCancels(world, "a0"))
+    plan = fault.plan(lab.site)
+    fault.inject(lab.site, plan)
+    fault.revert(lab.site, plan)
+    assert fault.prove_reverted(lab.site, plan).holds
+    world.clock.sleep(200)
+    assert (flips_at, lab.nodes_down) == ([], [])
 
 
 class Killed(BaseException):
