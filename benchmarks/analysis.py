@@ -16,7 +16,7 @@ from typing import Any
 
 import results
 
-from blackstart.cli.main import YOUNG
+from blackstart.cli.main import GC_THRESHOLD
 from blackstart.graph.build import boot_graph
 from blackstart.graph.builder import BootInputs, HostNames
 from blackstart.graph.outlook import outlook
@@ -161,7 +161,7 @@ def seconds(given: BootInputs) -> float:
 
 def main() -> None:
     """Print a line for each size, and keep all."""
-    gc.set_threshold(YOUNG)  # as every command does
+    gc.set_threshold(GC_THRESHOLD)  # as every command does
     rows: list[dict[str, Any]] = []
     rounds: dict[int, list[float]] = {}
     for size in SIZES:

@@ -1,4 +1,4 @@
-"""Writes all results of benchmarks as one page of the manual: ``docs/speed.md``."""
+"""Generates ``docs/speed.md`` from the stored benchmark results."""
 
 from __future__ import annotations
 
@@ -11,37 +11,37 @@ from typing import Any
 PAGE = Path(__file__).parents[1] / "docs/speed.md"
 RESULTS = Path(__file__).parent / "results"
 ALIKE = 10
-"""Per cent; one round says nothing of its own spread."""
+"""The percentage by which two runs may always differ, since a single round has no spread."""
 HEAD = """\
 <!-- Generated: tox -e bench -- NAME -->
 
-# How fast is it?
+# Performance
 
     tox -e bench -- NAME
 
-Each heading ends with its NAME. Where possible, figures are ratios within one run, so that a slow
-computer cancels out. `benchmarks/results/` has the full data."""
+Each heading ends with the benchmark's NAME. Where possible, figures are ratios within one run, so
+they do not depend on the computer's speed. `benchmarks/results/` has the full data."""
 
 
 def goal(what: str, met: bool, why: str = "") -> str:
-    """The last line of a section: what it should be, and what is between that and the figures."""
+    """Format a section's goal, whether it is met, and if not, why."""
     return f"\nGoal: {what}. {'Met.' if met else f'Not met: {why}.'}"
 
 
 def profiled(of: dict[str, Any], what: str) -> Iterator[str]:
-    """The profile of a result, if it has one."""
+    """Format a result's CPU profile, if it has one."""
     if shares := of.get("profile"):
         yield f"\nProfile of {what}: {', '.join(f'{name} {it}%' for name, it in shares.items())}."
 
 
 def dated(name: str, part: dict[str, Any]) -> str:
-    """The name of a row, with its day where it was kept from an earlier run."""
+    """Return a row's name, with its date if it was kept from an earlier run."""
     return f"{name} ({part['day']})" if "day" in part else name
 
 
 def startup(result: dict[str, Any]) -> Iterator[str]:
-    """The start of a command."""
-    yield "| command | processor time, relative | to |"
+    """Describe the startup time of commands."""
+    yield "| command | relative CPU time | compared with |"
     yield "|---|---|---|"
     for name, row in result["commands"].items():
         yield f"| `{name}` | {row['ratio']:.2f} | `{row['beside']}` |"
@@ -49,34 +49,36 @@ def startup(result: dict[str, Any]) -> Iterator[str]:
     bare = most.pop("pytest")
     why = f"{max(most.values()):.2f} and {bare:.2f}"
     met = bare <= 1.05 and max(most.values()) <= 1.5
-    yield goal("commands at most 1.5 times `pytest --version`, pytest at most 1.05", met, why)
+    yield goal("a ratio of at most 1.5 for blackstart's commands, and 1.05 for pytest", met, why)
     yield from profiled(result, "`inventory check`")
 
 
 def verification(result: dict[str, Any]) -> Iterator[str]:
-    """The reading of hosts."""
-    yield "Relative to one bare `ssh HOST sh` with the same script, against local servers.\n"
-    yield "| hosts | processor time | elapsed time | memory |"
+    """Describe the cost of collecting facts from hosts."""
+    yield "Times are relative to running the same script with a plain `ssh HOST sh` for each host."
+    yield "All ssh servers are local.\n"
+    yield "| hosts | CPU time | elapsed time | memory |"
     yield "|---|---|---|---|"
     for row in result["sizes"]:
         ratio, wall = row["ratio"]["median"], row["wall"]["median"]
         yield f"| {row['hosts']} | {ratio:.2f} | {wall:.2f} | {row['memory_mib']} MiB |"
     beside, hanging = result["one by one"], result["hanging"]
-    yield f"\npytest-testinfra needs {beside['paramiko']} times our processor time over paramiko,"
-    yield f"{beside['ssh']} times over ssh."
+    yield f"\npytest-testinfra uses {beside['paramiko']} times blackstart's CPU time with paramiko,"
+    yield f"and {beside['ssh']} times with ssh."
     if "pyinfra" in beside:
-        yield f"pyinfra needs {beside['pyinfra']} times."
-    yield f"{hanging['hosts']} hanging hosts cost {hanging['time_outs']:.2f} timeouts in all."
+        yield f"pyinfra uses {beside['pyinfra']} times blackstart's CPU time."
+    yield f"{hanging['hosts']} unresponsive hosts together delay the run by"
+    yield f"{hanging['time_outs']:.2f} times the timeout."
     worst = max(result["sizes"], key=lambda row: row["ratio"]["median"])
     most = worst["ratio"]["median"]
-    why = f"{most:.2f} times with {worst['hosts']} hosts, where the reader itself takes"
-    why += f" {worst['caller_ms_a_host']} of {worst['ms_a_host']} ms for a host"
-    yield goal("at most 1.25 times the processor time of the bare commands", most <= 1.25, why)
+    why = f"{most:.2f} times with {worst['hosts']} hosts, where blackstart itself takes"
+    why += f" {worst['caller_ms_a_host']} of {worst['ms_a_host']} ms per host"
+    yield goal("at most 1.25 times the CPU time of plain ssh", most <= 1.25, why)
 
 
 def workers(result: dict[str, Any]) -> Iterator[str]:
-    """The reading by a Dask cluster."""
-    yield "Relative to one process; workers and hosts share this computer's processors."
+    """Describe fact collection on a Dask cluster."""
+    yield "Times are relative to a single process. Workers and hosts share one computer's CPUs."
     yield "\n| hosts | workers | elapsed time |"
     yield "|---|---|---|"
     for row in result["rows"]:
@@ -84,9 +86,11 @@ def workers(result: dict[str, Any]) -> Iterator[str]:
 
 
 def probes(result: dict[str, Any]) -> Iterator[str]:
-    """How many targets can be probed."""
-    yield "ICMP at 10 Hz on one core: 99th percentile of lateness (limit: 20 ms), and processor"
-    yield "time for a ping. `own core` is blackstart, not counting the time of other programs.\n"
+    """Describe how many targets can be probed."""
+    yield "Each target is pinged at 10 Hz from one core. Each cell shows the 99th percentile of the"
+    yield "scheduling delay (limit: 20 ms) and the CPU time per ping. `own core` is blackstart,"
+    yield "excluding the time that other programs used the core. `threads` uses one thread per"
+    yield "target.\n"
     cells: dict[int, dict[str, str]] = {}
     for row in result["rows"]:
         if "us_each" in row:
@@ -100,38 +104,39 @@ def probes(result: dict[str, Any]) -> Iterator[str]:
         yield f"| {targets} | {' | '.join(row.get(way, '') for way in ways)} |"
     held, most = result["holds"]["blackstart"], result["rows"][-1]["targets"]
     last = next(it for it in reversed(result["rows"]) if it["way"] == "blackstart")
-    why = f"{held} hold. One core has {1e5 / most:.0f} µs for each question, and it takes"
+    why = f"{held} are sustained. One core has {1e5 / most:.0f} µs per ping, and a ping takes"
     why += f" {last['us_each']:.0f}: {last['kernel_us_each']:.0f} in the kernel, a third for the"
-    why += " tasks of asyncio, the rest for the sample and its bounds"
-    yield goal(f"{most} targets", held >= most, why)
+    why += " asyncio tasks, and the rest for recording the sample"
+    yield goal(f"{most} targets within the limit", held >= most, why)
 
 
 def detection(result: dict[str, Any]) -> Iterator[str]:
-    """How soon a service counts as back."""
+    """Describe how quickly a recovery is detected."""
     found = result["real time"]
-    yield f"In {found['outages']} outages of a real service at 10 Hz, recovery was seen after"
-    yield f"{found['p50_ms']:.0f} ms (median) and {found['p99_ms']:.0f} ms (99th percentile);"
-    yield f"{len(found['violations'])} lay outside the reported bounds."
+    yield f"In {found['outages']} outages of a service probed at 10 Hz, recovery was detected in"
+    yield f"{found['p50_ms']:.0f} ms (median) and {found['p99_ms']:.0f} ms (99th percentile)."
+    yield f"The true duration was outside the reported range in {len(found['violations'])} outages."
     why = "the longest single step took {longest_step_ms:.0f} ms".format_map(found)
     yield goal("the 99th percentile under 200 ms", found["p99_ms"] < result["goal_ms"], why)
 
 
 def analysis(result: dict[str, Any]) -> Iterator[str]:
-    """The boot graph of large sites."""
-    yield "| guests | processor time | growth exponent |"
+    """Describe the cost of analysing the boot graph of large sites."""
+    yield "| guests | CPU time | growth exponent |"
     yield "|---|---|---|"
     for row in result["sizes"]:
         yield f"| {row['guests']} | {row['seconds']:.2f} s | {row.get('exponent', '')} |"
     last = result["sizes"][-1]
-    why = "a third builds the graph, a fifth tells when each part is up, a fifth takes each away in"
-    why += " turn, and a sixth of all is the making of its records"
-    yield goal(f"{last['guests']} guests in 5 s", last["seconds"] <= 5, why)
+    why = "building the graph takes a third of the time, computing start times a fifth, and"
+    why += " simulating each failure a fifth; creating records takes a sixth of the total"
+    yield goal(f"analyse {last['guests']} guests in 5 s", last["seconds"] <= 5, why)
 
 
 def overhead(result: dict[str, Any]) -> Iterator[str]:
-    """What a drill adds to its outage."""
-    yield "Time before and after the outage, without `hold`. The rack is emulated.\n"
-    yield "| site | drills | overhead | mostly |"
+    """Describe the time that a drill adds to its outage."""
+    yield "The overhead is the time that a drill takes before and after the outage, excluding the"
+    yield "hold time. The rack's machines are emulated.\n"
+    yield "| site | drills | overhead | longest phases |"
     yield "|---|---|---|---|"
     for name in ("rack", "one host"):
         of = result[name]
@@ -139,20 +144,21 @@ def overhead(result: dict[str, Any]) -> Iterator[str]:
         phases = ", ".join(f"{phase} {took:.0f} s" for phase, took in longest if took >= 1)
         yield f"| {dated(name, of)} | {of['drills']} | {median(of['rounds']):.0f} s | {phases} |"
     one = result["one host"]
-    yield f"\nOn the one host, the whole command adds {one['command_s']} s with its start and its"
-    yield f"report. A test by hand (fabric, tenacity) in the same run adds {one['by_hand_s']} s,"
-    yield "without guards, undo or evidence."
+    yield f"\nOn the single host, the whole command adds {one['command_s']} s, including startup"
+    yield f"and the report. A minimal script using fabric and tenacity adds {one['by_hand_s']} s"
+    yield "in the same run, but has no guards, undo or evidence."
     host = median(one["rounds"])
-    why = f"{host:.0f} s on a normal host. 3 s of it are the steady state that a drill must see"
-    why += " before its fault; the rest are the guards and the wait for the next sample"
-    yield goal("at most 3 s, or 5%", host <= result["goal_s"], why)
+    why = f"{host:.0f} s on a normal host. A drill must observe a steady state for 3 s"
+    why += " before the fault; the rest is spent on guards and waiting for the next probe sample"
+    yield goal("an overhead of at most 3 s, or 5%", host <= result["goal_s"], why)
 
 
 def verify(result: dict[str, Any]) -> Iterator[str]:
-    """The whole command."""
-    yield "The last two columns are the processor time of alternatives in the same run: an item of"
-    yield "pytest for each target, and one `ssh HOST sh` for each host, which judges nothing.\n"
-    yield "| site | hosts | guests | processor time | elapsed | memory | `pytest checks` | ssh |"
+    """Describe the cost of the whole ``verify`` command."""
+    yield "The last two columns show the CPU time of two alternatives in the same run:"
+    yield "`pytest checks` with one test per target, and one `ssh HOST sh` per host, which runs no"
+    yield "checks.\n"
+    yield "| site | hosts | guests | CPU time | elapsed | memory | `pytest checks` | ssh |"
     yield "|---" * 8 + "|"
     figures = {"processor_s": "{:.1f} s", "elapsed_s": "{:.0f} s", "memory_mib": "{:.0f} MiB"}
     figures |= {"pytest_s": "{:.1f} s", "ssh_s": "{:.1f} s"}
@@ -164,19 +170,24 @@ def verify(result: dict[str, Any]) -> Iterator[str]:
         yield f"| {' | '.join(cells)} |"
     few, many = result["guests"], result.get("ten times")
     met = few["processor_s"] <= result["goal_s"]
-    yield goal("at most 3 s of processor time for 30 guests", met, f"{few['processor_s']:.1f} s")
-    yield from profiled(few, "its two processes")
+    yield goal("at most 3 s of CPU time for 30 guests", met, f"{few['processor_s']:.1f} s")
+    yield from profiled(few, "the two processes of `verify`")
     if many is not None:
         time, memory = (many[name] / few[name] for name in ("processor_s", "memory_mib"))
-        yield f"\nTen times the guests: {time:.1f} times the time, {memory:.1f} times the memory."
-        yield goal("at most ten times", max(time, memory) <= 10, "see above")
+        yield f"\nWith ten times as many guests, `verify` uses {time:.1f} times the CPU time"
+        yield f"and {memory:.1f} times the memory."
+        yield goal(
+            "at most ten times the CPU time and memory", max(time, memory) <= 10, "see above"
+        )
 
 
 def forecast(result: dict[str, Any]) -> Iterator[str]:
-    """Whether returns lie within their forecast."""
-    yield "Returns within their interval, and its median width as a share of the outage. Hindsight:"
-    yield "the most that a fixed interval of a third holds, placed after the drills.\n"
-    yield "| site | drills | returns | forecast | budgets | as long as last time | hindsight |"
+    """Describe how often recovery times fall within their forecast."""
+    yield "Each cell shows how many recovery times fell within the predicted interval, and the"
+    yield "interval's median width as a fraction of the outage. The forecast is compared with two"
+    yield "simpler predictions: the declared budgets, and the previous drill's time. `hindsight` is"
+    yield "the best result of a fixed interval, a third of the outage wide, chosen afterwards.\n"
+    yield "| site | drills | recoveries | forecast | budgets | previous drill | hindsight |"
     yield "|---" * 7 + "|"
     short = []
     for name, of in result["sites"].items():
@@ -188,26 +199,27 @@ def forecast(result: dict[str, Any]) -> Iterator[str]:
         if of["forecast"]["coverage"] < 0.9 or of["forecast"]["width"] > 1 / 3:
             short.append(name)
     why = f"see {'; '.join(short)}"
-    yield goal("90% within, at most a third as wide as the outage", not short, why)
+    yield goal("90% of recoveries in intervals at most a third of the outage wide", not short, why)
 
 
 def rack_start(result: dict[str, Any]) -> Iterator[str]:
-    """The start of the rack."""
+    """Describe the startup time of the rack."""
     here = result["here"]
-    yield f"With its image built, a cold start takes {here['cold_s']} s: {here['ratio']:.2f} times"
-    yield f"what its machines need to boot. From its saved state it takes {here['warm_s']:.0f} s."
-    why = "two thirds of the latter are logins to the machines, whose clocks have to be set"
+    yield f"Once the image is built, a cold start of the rack takes {here['cold_s']} s, which is"
+    yield f"{here['ratio']:.2f} times the boot time of its machines."
+    yield f"A start from the saved state takes {here['warm_s']:.0f} s."
+    why = "two thirds of a start from saved state is spent logging in to set the machines' clocks"
     met = here["ratio"] <= 1.3 and here["warm_s"] <= 10
-    yield goal("1.3 times, and 10 s from saved state", met, why)
+    yield goal("at most 1.3 times the boot time, and at most 10 s from the saved state", met, why)
 
 
 TWIN_ROWS = {
-    "floor": "QEMU boots a local file (the floor)",
+    "floor": "QEMU boots a local file (the baseline)",
     "near": "twin, 1 ms round trip",
     "large": "the same, on a disk ten times as large",
     "far": "twin, 20 ms round trip",
     "far_again": "the same, prefetching what the last twin read",
-    "dd": "`dd` copies the disk over ssh at 1 ms, and nothing boots",
+    "dd": "`dd` copies the disk over ssh at 1 ms, without booting",
 }
 
 
@@ -215,10 +227,11 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
     """Describe the boot of a twin."""
     rows = result["rows"]
     floor, near, large = rows["floor"], rows["near"], rows["large"]
-    yield f"An sshd on loopback serves the demo disk; {result['emulator']}. Time until the"
-    yield f"login works and systemd has started everything; medians (rounds: {result['rounds']})."
+    yield f"An sshd on loopback serves the demo disk; {result['emulator']}. The table shows the"
+    yield "median time until login works and systemd has started all units"
+    yield f"(rounds: {result['rounds']})."
     yield "The larger disk has the same file system, followed by empty space.\n"
-    yield "| | seconds | relative to the floor | MiB read | blackstart's processor time, s |"
+    yield "| | seconds | relative to the baseline | MiB read | blackstart's CPU time, s |"
     yield "|---|---|---|---|---|"
     for name, title in TWIN_ROWS.items():
         row = rows[name]
@@ -226,23 +239,25 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
         yield f"| {title} | {times} | {row['mib']:.0f} | {row.get('cpu_s', '')} |"
     growth = max(large[key] / near[key] for key in ("seconds", "mib"))
     for what, figure, most in (
-        ("boot time at 1 ms, relative to the floor", near["seconds"] / floor["seconds"], 1.3),
-        ("bytes read, relative to the floor", near["mib"] / floor["mib"], 1.5),
+        ("boot time at 1 ms, relative to the baseline", near["seconds"] / floor["seconds"], 1.3),
+        ("bytes read, relative to the baseline", near["mib"] / floor["mib"], 1.5),
         ("time and bytes for a disk ten times as large, relative", growth, 1.1),
         ("peak memory in MiB, without QEMU", result["memory_mib"], 300),
     ):
-        yield goal(f"{what}, at most {most} (it is {figure:.4g})", figure <= most, "see the table")
+        yield goal(
+            f"{what}, at most {most} (measured: {figure:.4g})", figure <= most, "see the table"
+        )
 
 
 SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
-    "startup": ("Start of a command", startup),
-    "verification": ("Reading hosts", verification),
-    "workers": ("Reading hosts with Dask", workers),
+    "startup": ("Command startup", startup),
+    "verification": ("Collecting facts from hosts", verification),
+    "workers": ("Collecting facts from hosts with Dask", workers),
     "probes": ("Probes", probes),
-    "detection": ("Detection", detection),
+    "detection": ("Detecting a recovery", detection),
     "overhead": ("Overhead of a drill", overhead),
     "verify": ("Verification of a site", verify),
-    "rack_start": ("Start of the rack", rack_start),
+    "rack_start": ("Rack startup", rack_start),
     "analysis": ("Boot graph of large sites", analysis),
     "forecast": ("Forecast of an outage", forecast),
     "twin": ("Booting a twin", twin),
@@ -250,7 +265,7 @@ SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
 
 
 def again(stored: dict[str, dict[str, Any]]) -> Iterator[str]:
-    """Whether a benchmark says the same twice."""
+    """Describe whether the figures agree with those of the previous run."""
     figures = [
         (f"{name}, {what}", now, result["before"][what])
         for name, result in stored.items()
@@ -259,26 +274,27 @@ def again(stored: dict[str, dict[str, Any]]) -> Iterator[str]:
     ]
     differing = [(what, now, before) for what, now, before in figures if not agree(now, before)]
     yield "\n## Repeatability\n"
-    yield f"{len(figures) - len(differing)} of {len(figures)} figures agree with the run before,"
-    yield f"scaled to the computer's speed: within one run's own spread, or {ALIKE}%."
+    yield f"{len(figures) - len(differing)} of {len(figures)} figures agree with the previous run."
+    yield "Two figures agree if, after scaling for the computer's speed, they differ by at most"
+    yield f"the spread within one run, or by {ALIKE}%." + " These differ:" * bool(differing)
     for what, now, before in differing:
-        yield f"\n- {what}: {spread(now)}, before {spread(before)}"
+        yield f"\n- {what}: {spread(now)}, previously {spread(before)}"
 
 
 def agree(one: list[float], other: list[float]) -> bool:
-    """Whether two runs say the same; each is a median between the limits of its rounds."""
+    """Return whether two figures, each given as low, median and high, agree."""
     widest = max(one[2] - one[0], other[2] - other[0], max(one[1], other[1]) * ALIKE / 100)
     return abs(one[1] - other[1]) <= widest
 
 
 def spread(figure: list[float]) -> str:
-    """A median with the limits of its rounds."""
+    """Format a median with its range."""
     low, middle, high = figure
     return f"{middle:g}" if low == high else f"{middle:g} ({low:g} to {high:g})"
 
 
 def write() -> None:
-    """The page, from every result that is there."""
+    """Write the page from all stored results."""
     lines = [HEAD]
     stored = {}
     for name, (title, section) in SECTIONS.items():

@@ -1,10 +1,10 @@
-# The format: docs/incidents.md. Commands are the rack's: its stores, guests and paths.
-title: Host entries that MAAS had made by itself were cleaned away, and three k3s nodes moved
+# Format: docs/incidents.md. The commands use the rack's storages, guests and paths.
+title: MAAS removed its dynamic DHCP host entries, and three k3s nodes changed address
 seen: 2025-07-27
 
 drifts:
   dynamic-host-entry:
-    changes: nothing but an entry in dhcpd's lease file keeps the address of k3s1
+    changes: the address of k3s1 is held only by a dynamic entry in dhcpd's lease file
     apply:
       - host: maas
         timeout: 2m
@@ -27,6 +27,6 @@ drifts:
       - host: maas
         timeout: 2m
         run: maas-reservation reserved bc:24:11:77:00:47 10.77.0.71
-      # Its client asks anew now, and not once its lease is half over.
+      # Make the DHCP client renew now instead of halfway through its lease.
       - host: k3s1
         run: systemctl restart guest-network.service

@@ -1,10 +1,10 @@
-# The format: docs/incidents.md. Commands are the rack's: its stores, guests and paths.
-title: An import of boot images had the guest of MAAS killed, and with it DHCP for everybody
+# Format: docs/incidents.md. The commands use the rack's storages, guests and paths.
+title: A boot image import ran the host out of memory, which killed the MAAS guest and stopped DHCP
 seen: 2025-07-29
 
 drifts:
   overcommitted:
-    changes: the guest of MAAS is promised more memory than its hypervisor has
+    changes: the MAAS guest is allocated more memory than its hypervisor has
     apply:
       - host: pve1
         timeout: 4m
@@ -25,7 +25,7 @@ drifts:
         - {promise: guests-boot, target: maas}
         - {promise: names-resolve, target: maas}
         - {promise: dhcp-answers, target: maas}
-        # Who is away for longer than a lease takes the other name server along.
+        # If MAAS is down for longer than a lease, the other DNS server loses its address too.
         - {promise: never-down, target: household-dns}
         - {promise: stop-condition, target: household-dns}
     fix:
@@ -39,7 +39,7 @@ drifts:
     stays:
       - check: nothing_was_killed_for_memory
         target: pve1
-        reason: the kernel's log of this boot has the kill, until the next boot
+        reason: the kernel log shows the OOM kill until the next boot
       - check: boot_images_are_whole
         target: rack
-        reason: the import that was killed left them, and the next import replaces them
+        reason: the killed import left incomplete images, which the next import replaces

@@ -1,10 +1,10 @@
-# The format: docs/incidents.md. Commands are the rack's: its stores, guests and paths.
-title: After a memory upgrade no guest started, for want of EFI disks and of a store
+# Format: docs/incidents.md. The commands use the rack's storages, guests and paths.
+title: After a memory upgrade no guest started, because EFI disks and a storage were missing
 seen: 2025-12-07
 
 drifts:
   efi-file-gone:
-    changes: the file of k3s1's EFI disk is deleted, and its entry still names it
+    changes: k3s1's EFI disk file is deleted, but the guest's configuration still refers to it
     apply:
       - host: pve1
         run: rm /srv/local/vz/images/114/vm-114-disk-0.raw
@@ -22,7 +22,7 @@ drifts:
         - {promise: nodes-ready, target: k3s1}
         - {promise: addresses-stable, target: k3s1}
     fix:
-      # As `qm set 114 --efidisk0 STORE:0,efitype=4m` makes it; the stand-in allots no volumes.
+      # Same as `qm set 114 --efidisk0 STORE:0,efitype=4m`; the stand-in cannot allocate volumes.
       - host: pve1
         timeout: 3m
         run: |
@@ -31,7 +31,8 @@ drifts:
           qm status 114 | grep -q running || qm start 114
 
   entry-and-store-gone:
-    changes: k3s2 has UEFI firmware and no EFI disk, and app1's disk is on a store that is no more
+    changes: >-
+      k3s2 has UEFI firmware but no EFI disk, and app1's disk is on a storage that does not exist
     apply:
       - host: pve2
         run: |
@@ -46,12 +47,12 @@ drifts:
       - {check: uefi_guest_has_its_efi_disk, target: k3s2}
       - {check: every_store_of_the_guest_is_usable, target: app1}
     unseen:
-      # What that store lies on is not known, so neither is what the start waits for.
+      # The storage's backing device is unknown, so the guest's boot dependencies are unknown too.
       - {check: guest_start_does_not_wait_for_itself, target: app1}
     predict_only: >-
-      without the entry a guest starts, with a warning and without its boot entries, and the rack's
-      guests have no firmware that could miss them; a store that is gone is drilled with several
-      other ills in hypervisor-down
+      a guest without an EFI disk entry starts with a warning and loses its boot entries, but the
+      rack's guests have no firmware that needs them; the incident hypervisor-down drills a missing
+      storage
     fix:
       - host: pve2
         run: |
@@ -62,7 +63,9 @@ drifts:
           grep -q '^efidisk0: ' /etc/pve/qemu-server/115.conf
 
   meant-to-be-off:
-    changes: app1 is off on purpose and declared so, and dns2 may have more memory, which there is
+    changes: >-
+      app1 is stopped on purpose and declared as stopped, and dns2 gets more memory, which its host
+      has available
     apply:
       - host: pve2
         timeout: 2m

@@ -1,11 +1,11 @@
-# The format: docs/incidents.md. Commands are the rack's: its stores, guests and paths.
+# Format: docs/incidents.md. The commands use the rack's storages, guests and paths.
 title: Two libvirt hosts came back from a power loss without their guests
 seen: 2026-04-13
 rack: libvirt
 
 drifts:
   without-autostart:
-    changes: router2 runs and would not start with its host
+    changes: router2 is running but has autostart disabled
     apply:
       - host: kvm2
         run: virsh -c lxc:///system autostart --disable router2
@@ -28,7 +28,7 @@ drifts:
               virsh -c lxc:///system start router2
 
   hook-is-skipped:
-    changes: the hook that prepares the disks of guests is not executable any more
+    changes: the libvirt hook that prepares the guests' disks is not executable
     apply:
       - host: kvm1
         run: chmod -x /etc/libvirt/hooks/lxc
@@ -68,7 +68,8 @@ drifts:
           done
 
   vlan-by-hand:
-    changes: kvm1 gives no port a VLAN any more, and those of its guests were set with bridge(8)
+    changes: >-
+      kvm1's bridge has no default VLAN, and its guests' VLANs were set by hand with bridge(8)
     apply:
       - host: kvm1
         run: |
@@ -114,7 +115,8 @@ drifts:
           ip link set dev br0 type bridge vlan_default_pvid 1
 
   another-type:
-    changes: the disk with the guests' images is declared as another file system, and as optional
+    changes: >-
+      fstab gives the wrong file system type for the disk with the guest images, and marks it nofail
     apply:
       - host: kvm1
         run: |
@@ -153,7 +155,9 @@ drifts:
           done
 
   nas-by-name:
-    changes: kvm1 mounts the NAS once, by a name that only its own guest can tell, and waits for it
+    changes: >-
+      kvm1 requires the NAS mount at boot and does not retry it, and only its own guest can resolve
+      the NAS's name
     apply:
       - host: kvm1
         run: |
@@ -202,8 +206,8 @@ drifts:
 
   pair-on-the-nas:
     changes: >-
-      both name servers have their disks on the NAS, which is ready later than their hosts, and
-      nothing starts them then
+      both DNS servers have their disks on the NAS, which boots later than their hosts, and nothing
+      starts them once the NAS is ready
     apply:
       - host: kvm1
         timeout: 3m
@@ -262,13 +266,13 @@ drifts:
     stays:
       - check: last_boot_ended_in_order
         target: kvm1
-        reason: the drill cut its power
+        reason: the drill cut this machine's power
       - check: last_boot_ended_in_order
         target: kvm2
-        reason: the drill cut its power
+        reason: the drill cut this machine's power
       - check: last_boot_ended_in_order
         target: nas1
-        reason: the drill cut its power
+        reason: the drill cut this machine's power
     fix:
       - host: nas1
         run: |

@@ -1,12 +1,12 @@
-# The format: docs/incidents.md. Commands are the rack's: its stores, guests and paths.
-title: A hypervisor waited at boot for a NAS whose name only its own guests could tell it
+# Format: docs/incidents.md. The commands use the rack's storages, guests and paths.
+title: A hypervisor waited at boot for a NAS whose name only its own guests could resolve
 seen: 2026-04-13
 
 drifts:
   mounts-as-they-were:
     changes: >-
-      both hypervisors mount the NAS by its name and wait for it, and pve2's own disk is declared
-      as another file system
+      both hypervisors mount the NAS by hostname and require the mount at boot, and pve2's fstab
+      gives the wrong file system type for its local disk
     apply:
       - host: pve1
         run: &by-name |
@@ -34,12 +34,12 @@ drifts:
       - {check: boot_does_not_wait_for_itself, target: pve2}
       - {check: declared_type_is_the_real_one, target: pve2}
     unseen:
-      # Of guests that never start nobody can say what they share.
+      # Shared dependencies cannot be determined for guests that never start.
       - {check: group_survives_any_one_loss, target: dns}
       - {check: group_survives_any_one_loss, target: never-down/household-dns}
     predict_only: >-
-      only a cold start of all machines would end in it, and the machine with the wrong type in its
-      emergency shell, which is at its console alone: no fix could be run there over the network
+      only a cold start of all machines triggers the failure, and pve2 would then stop in its
+      emergency shell, where the fix cannot be run over the network
     fix:
       - host: pve1
         run: &by-address |
@@ -53,7 +53,7 @@ drifts:
         run: *by-address
 
   pair-on-the-nas:
-    changes: both name servers, one of them MAAS, have their disks on the NAS
+    changes: both DNS servers, one of which is MAAS, have their disks on the NAS
     apply:
       - host: pve1
         run: |
@@ -78,8 +78,8 @@ drifts:
       - {check: group_survives_any_one_loss, target: dns}
       - {check: group_survives_any_one_loss, target: never-down/household-dns}
     predict_only: >-
-      guests of the rack run from their hypervisor's disk, whatever store their configuration
-      names, so that no drill on the NAS could take them along
+      the rack's guests run from their hypervisor's disk whichever storage is configured, so a NAS
+      outage would not stop them
     fix:
       - host: pve1
         run: |
@@ -93,7 +93,7 @@ drifts:
           sed -i 's/^rootfs: nas-vms:/rootfs: local:/' /etc/pve/lxc/103.conf
 
   pair-on-one-host:
-    changes: the second name server was moved to the hypervisor of the first
+    changes: the second DNS server is moved to the hypervisor that runs the first
     apply:
       - host: pve2
         timeout: 5m
@@ -126,8 +126,8 @@ drifts:
       - {check: group_survives_any_one_loss, target: never-down/household-dns}
       - {check: guest_lives_where_it_is_declared, target: dns2}
     predict_only: >-
-      a drill that takes both name servers is ended within seconds, because the inventory says that
-      they must never be down together: it would prove no promise
+      the inventory forbids both DNS servers being down together, so a drill that stops both is
+      aborted within seconds and proves no invariant
     fix:
       - host: pve1
         timeout: 2m
@@ -148,8 +148,8 @@ drifts:
 
   written-otherwise:
     changes: >-
-      fstab and hosts of pve1 say the same in other words: a name that hosts knows, another host at
-      127.0.1.1, comments, an entry that is mounted by hand only
+      pve1's fstab and /etc/hosts get harmless edits (a NAS name that /etc/hosts resolves, another
+      host at 127.0.1.1, comments, and a noauto mount)
     apply:
       - host: pve1
         run: |

@@ -1,10 +1,12 @@
-# The format: docs/incidents.md. Commands are the rack's: its stores, guests and paths.
-title: The mains returned during a shutdown, the outlets never cycled, and everything stayed off
+# Format: docs/incidents.md. The commands use the rack's storages, guests and paths.
+title: >-
+  Mains power returned during a shutdown, the UPS never cycled its outlets, and all machines stayed
+  off
 seen: 2026-05-24
 
 drifts:
   no-cut-order:
-    changes: the primary's upsmon.conf names no flag file, so its shutdown hook does nothing
+    changes: the NUT primary's upsmon.conf sets no POWERDOWNFLAG, so its shutdown hook does nothing
     apply:
       - host: nas1
         run: |
@@ -30,4 +32,6 @@ drifts:
     stays:
       - check: nas_stops_after_its_clients
         target: rack
-        reason: the drill has put real stop times into the journals, and on the rack they are seconds apart
+        reason: >-
+          the drill recorded real shutdown times in the journals, and on the rack they are only
+          seconds apart

@@ -1,9 +1,11 @@
-# The format: docs/incidents.md. Commands are the rack's: its stores, guests and paths.
-title: A hypervisor hung at boot on its own name, without a mount, and Docker had no containers
+# Format: docs/incidents.md. The commands use the rack's storages, guests and paths.
+title: >-
+  A hypervisor hung at boot because its name resolved to loopback, a mount was missing, and Docker
+  lost its containers
 
 drifts:
   loopback-name:
-    changes: pve2's name is 127.0.1.1 in its /etc/hosts, as Debian's installer writes it
+    changes: pve2's /etc/hosts maps its own name to 127.0.1.1, as Debian's installer does
     apply:
       - host: pve2
         run: |
@@ -15,16 +17,16 @@ drifts:
     red:
       - {check: own_name_is_an_address_of_its_own, target: pve2}
     predict_only: >-
-      a boot that hangs is waited for three times its budget before it counts as failed, a quarter of
-      an hour on the rack; that it hangs is shown by tests/rack/test_pve_live.py -k loopback
+      a drill waits three times the budget for a hung boot, which is 15 minutes on the rack;
+      tests/rack/test_pve_live.py -k loopback shows that the boot hangs
     fix:
       - host: pve2
         run: sed -i 's/^127\.0\.1\.1 pve2.*$/10.77.0.12 pve2.rack.test pve2/' /etc/hosts
 
   several-ills:
     changes: >-
-      on pve2 a mount is in no fstab any more, app1 is not started at boot, and k3s3's disk is on a
-      store that is no more
+      on pve2, a mount is removed from fstab, app1 has autostart disabled, and k3s3's disk is on a
+      storage that does not exist
     apply:
       - host: pve2
         run: |
@@ -73,7 +75,7 @@ drifts:
           pct status 120 | grep -q running || pct start 120
 
   restart-policy:
-    changes: the web container has no restart policy, though it runs
+    changes: the web container is running but has no restart policy
     apply:
       - host: docker1
         timeout: 3m
@@ -101,7 +103,7 @@ drifts:
           docker compose --project-directory /opt/web up --detach --quiet-pull
 
   records-lost:
-    changes: docker1's engine knows no container any more, and nothing deploys them again at boot
+    changes: Docker on docker1 has lost all its containers, and nothing redeploys them at boot
     apply:
       - host: docker1
         timeout: 2m
@@ -117,8 +119,8 @@ drifts:
       - {check: volumes_have_their_containers, target: docker1}
       - {check: what_runs_is_enabled, target: docker1}
     predict_only: >-
-      the page is away at once, and no drill begins on a site that is not well; that containers are
-      lost and deployed again is the scenario test_containers_lost
+      the web page goes down at once, and a drill does not start on an unhealthy site; the scenario
+      test_containers_lost covers losing and redeploying containers
     fix:
       - host: docker1
         timeout: 4m
@@ -128,7 +130,7 @@ drifts:
           /usr/lib/blackstart-rack/redeploy web
 
   copy-old-and-partial:
-    changes: every copy of /etc/pve on the NAS is a month old and lacks a guest
+    changes: every backup of /etc/pve on the NAS is a month old and lacks one guest's configuration
     apply:
       - host: nas1
         timeout: 2m
@@ -144,8 +146,8 @@ drifts:
       - {check: configuration_copy_is_fresh, target: rack}
       - {check: configuration_copy_is_complete, target: rack}
     predict_only: >-
-      no drill loses the disk of a node, so none needs the copy; the guard etc-pve-backup refuses to
-      reboot one without a fresh one
+      no drill destroys a node's disk, so none needs the backup; the guard etc-pve-backup refuses to
+      reboot a node without a recent backup
     fix:
       - host: pve1
         timeout: 3m
