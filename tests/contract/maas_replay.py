@@ -85,9 +85,9 @@ class Replayer:
             return None
         if exchange.title == "garbage auth header":
             return "OAuth garbage"
-        login = self.site.client(**changed.get(exchange.title, {}))._login()
+        login = self.site.client(**changed.get(exchange.title, {}))._oauth_header()
         if exchange.title.startswith("nonadmin"):
-            login = client._login()
+            login = client._oauth_header()
         if exchange.title == "missing timestamp param":
             login = re.sub(r', oauth_timestamp="\d+"', "", login)
         if exchange.title == "stale timestamp":

@@ -72,7 +72,7 @@ def test_all_is_well_but_for_a_single_server(tmp_path: Path) -> None:
     found = judged(tmp_path, recorded(), web=(21, 21), keep=(51, 51))
     assert found.gaps == ()
     assert [it.text.partition(" (")[0] for it in found.findings] == [
-        "DHCP of 10.77.0.0/24 comes from maas alone"
+        "maas is the only DHCP server of 10.77.0.0/24"
     ]
 
 
@@ -80,7 +80,7 @@ def test_the_second_link_of_a_card_is_wrong_only_for_a_dhcp_client(tmp_path: Pat
     found = judged(tmp_path, recorded(), printer=(36, 35))
     assert "printer" not in {it.subject for it in found.findings}
     (gap,) = found.gaps
-    assert "DHCP gives its card 10.77.0.35" in gap.text
+    assert "DHCP assigns 10.77.0.35 to its NIC" in gap.text
     assert "not_applicable" in gap.text
 
 
@@ -96,5 +96,5 @@ def test_a_guest_in_the_pool_is_told_once(tmp_path: Path) -> None:
 
 def test_discover_says_why_it_leaves_something_out() -> None:
     text = "\n".join(place(recorded().nodes.value).left_out)
-    assert "ci: MAAS knows no address of it yet" in text
+    assert "ci: MAAS has no address for" in text
     assert "tv: a device without an address" in text

@@ -94,7 +94,7 @@ def test_every_fact_of_an_administrator_is_known_but_a_version_that_says_none(
     facts = Maas(api).observe()
     unknown = {name: fact(facts, name).error for name in MaasFacts.model_fields}
     assert {name: error for name, error in unknown.items() if error} == {
-        "version": "MAAS does not say its version: 'None'"
+        "version": "MAAS reports no valid version: 'None'"
     }
 
 
@@ -205,7 +205,7 @@ def check_refusal(exchange: Exchange, server: Server, api: MaasApi) -> Replay:
     assert not set(words) & {"\n", "<"}
     assert isinstance(caught.value, Unreachable) is (exchange.status == 503)
     if exchange.status == 401:
-        assert words.startswith(("401 MAAS", "401 the key", "401 the clocks differ"))
+        assert words.startswith(("401 MAAS", "401 the secret", "401 this machine's clock"))
     return replay
 
 

@@ -91,13 +91,13 @@ def test_of_a_healthy_maas_all_is_known(server: Server, authority: Authority) ->
     [
         (
             Key("c2", TOKEN, SECRET),
-            "401 MAAS knows no such consumer: the key's first part is wrong",
+            "401 MAAS does not know the consumer key (the first part of the API key)",
         ),
         (
             Key(CONSUMER, "t2", SECRET),
-            "401 MAAS knows no such token: the key was deleted or is another MAAS'",
+            "401 MAAS does not know the token: the API key was deleted or belongs to another MAAS",
         ),
-        (Key(CONSUMER, TOKEN, "s2"), "401 the key's secret (its third part) is wrong"),
+        (Key(CONSUMER, TOKEN, "s2"), "401 the secret (the third part of the API key) is wrong"),
     ],
 )
 def test_a_wrong_key_is_the_reason_and_nothing_else_is_asked_with_it(
@@ -117,8 +117,8 @@ def test_a_clock_that_is_wrong_is_named_as_such(
     replay.clock = lambda: right() + shift_s
     (words,) = reasons(observe(server, authority))
     assert words is not None
-    assert words.startswith("401 the clocks differ: this machine's is ")
-    assert f"s {side} MAAS', which accepts 300 s" in words
+    assert words.startswith("401 this machine's clock is ")
+    assert f"s {side} that of MAAS, which accepts a difference of at most 300 s" in words
 
 
 def test_within_300_s_a_clock_may_be_wrong(
@@ -164,7 +164,7 @@ def test_a_503_on_the_way_leaves_what_was_read_and_says_why_the_rest_was_not(
     server.otherwise = halfway
     facts = observe(server, authority)
     assert unknown(facts) == set(MaasFacts.model_fields) - {"version", "administrator", "racks"}
-    assert reasons(facts) == {"MAAS answers 503: 503 Service Temporarily Unavailable"}
+    assert reasons(facts) == {"MAAS responded with status 503: 503 Service Temporarily Unavailable"}
 
 
 def test_a_maas_that_hangs_holds_nobody_up(

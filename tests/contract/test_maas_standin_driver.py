@@ -131,9 +131,9 @@ def test_who_is_no_administrator_proves_nothing_and_starts_nothing(site: StandIn
 @pytest.mark.parametrize(
     ("key", "words"),
     [
-        (Key("c9", "t9", "s9"), "401 MAAS knows no such consumer"),
-        (Key(ADMINISTRATOR.consumer, "t9", "s9"), "401 MAAS knows no such token"),
-        (Key(ADMINISTRATOR.consumer, ADMINISTRATOR.token, "s9"), "401 the key's secret"),
+        (Key("c9", "t9", "s9"), "401 MAAS does not know the consumer key"),
+        (Key(ADMINISTRATOR.consumer, "t9", "s9"), "401 MAAS does not know the token"),
+        (Key(ADMINISTRATOR.consumer, ADMINISTRATOR.token, "s9"), "401 the secret"),
     ],
 )
 def test_a_wrong_key_is_told_as_such(site: StandIn, key: Key, words: str) -> None:
@@ -145,8 +145,8 @@ def test_a_wrong_clock_is_told_as_such(site: StandIn, shift_s: float, side: str)
     site.shift_s = shift_s
     (why,) = set(unknown(observe(site)).values())
     assert why is not None
-    assert "the clocks differ" in why
-    assert f"s {side} MAAS'" in why
+    assert "this machine's clock is" in why
+    assert f"s {side} that of MAAS" in why
 
 
 def test_a_maas_that_is_gone_is_unreachable(tmp_path: Path) -> None:

@@ -65,7 +65,7 @@ def test_nobody_gets_nothing(site: StandIn, endpoint: Endpoint) -> None:
 @pytest.mark.parametrize("endpoint", ADMINISTRATORS, ids=lambda e: f"{e.method} {path(e)}")
 def test_what_is_for_administrators_is_refused_to_others(site: StandIn, endpoint: Endpoint) -> None:
     before = site.state
-    status, text = ask(site, endpoint.method, path(endpoint), site.client(1)._login())
+    status, text = ask(site, endpoint.method, path(endpoint), site.client(1)._oauth_header())
     assert (status, text) == (403, "This method is reserved for admin users.")
     assert site.state is before
 
@@ -82,7 +82,7 @@ def test_all_addresses_are_for_administrators(site: StandIn) -> None:
 
 
 def test_the_right_login_is_taken_once(site: StandIn) -> None:
-    login = site.client()._login()
+    login = site.client()._oauth_header()
     assert whoami(site, login)[0] == 200
     status, text = whoami(site, login)
     (nonce,) = re.findall(r'oauth_nonce="(\w+)"', login)
@@ -104,20 +104,20 @@ def test_the_right_login_is_taken_once(site: StandIn) -> None:
     ],
 )
 def test_each_part_of_a_login_counts(site: StandIn, old: str, new: str, said: str) -> None:
-    login = site.client()._login()
+    login = site.client()._oauth_header()
     wrong, changes = re.subn(old, new, login)
     assert changes == 1
     status, text = whoami(site, wrong)
     assert status == 401
     assert said in text
-    assert whoami(site, site.client()._login())[0] == 200
+    assert whoami(site, site.client()._oauth_header())[0] == 200
 
 
 @pytest.mark.parametrize(("shift_s", "status"), [(290, 200), (-290, 200), (310, 401), (-310, 401)])
 def test_a_clock_may_be_wrong_by_300_s(site: StandIn, shift_s: float, status: int) -> None:
     site.shift_s = shift_s
     try:
-        assert whoami(site, site.client()._login())[0] == status
+        assert whoami(site, site.client()._oauth_header())[0] == status
     finally:
         site.shift_s = 0.0
 

@@ -54,10 +54,10 @@ def test_one_history_at_a_time(served, pve_secrets):
 
 
 def test_a_history_that_ends_in_the_dark_is_refused(served, pve_secrets):
-    with pytest.raises(Rejected, match=r"400: .*ends with mains_return"):
+    with pytest.raises(Rejected, match=r"400: .*end with mains_return"):
         RackUps(driver(served, pve_secrets), "one").play(order((*HISTORY, mains_fail())))
 
 
 def test_it_needs_the_password(served, pve_secrets):
-    with pytest.raises(Rejected, match="refuses user"):
+    with pytest.raises(Rejected, match="refuses the login of user"):
         RackUps(driver(served, pve_secrets, "wrong"), "one").play(order(HISTORY))

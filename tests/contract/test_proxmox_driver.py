@@ -172,8 +172,8 @@ class TestWhatGuardsAsk:
     ) -> None:
         node.put(".members", members_file({"pve1": True, "pve2": False}, "pve1"))
         cluster = ProxmoxCluster(full)
-        assert cluster.tasks().error == "pve2 is offline in cluster/status"
-        assert cluster.stores().error == "pve2 is offline in cluster/status"
+        assert cluster.tasks().error == "cluster/status reports pve2 as offline"
+        assert cluster.stores().error == "cluster/status reports pve2 as offline"
 
     def test_a_healthy_site_is_wholly_known(self, full: ProxmoxApi) -> None:
         cluster = ProxmoxCluster(full)

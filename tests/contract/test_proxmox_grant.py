@@ -34,7 +34,7 @@ __all__ = ["client", "node"]
 
 USER, TOKEN, SECRET = "look@pve", "look@pve!one", "5e3a9f10-0000-4000-8000-7c0ffee00003"
 AUDITS = f"acl:1:/:{USER},{TOKEN}:PVEAuditor:"
-ENOUGH = "enough for verify, drill and rehearse"
+ENOUGH = "has the privileges for verify, drill and rehearse"
 Vendor = dict[tuple[str, str], Schema]
 CALLS = {
     "role add": ("POST", "/access/roles"),
@@ -142,7 +142,7 @@ def test_doctor_asks_once(state: str, owner: Owner) -> None:
     owner.has(*STATES[state])
     before = owner.doctor()
     assert before.state is State.WRONG
-    assert "could also delete" in before.said
+    assert "also allows the token to delete" in before.said
     for _ in range(2):
         owner.types(before.fix)
         assert owner.doctor().said == ENOUGH

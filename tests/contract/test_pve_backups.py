@@ -12,6 +12,7 @@ from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
 from blackstart.drivers.proxmox.backups import ProxmoxArchives, ProxmoxBackups
 from blackstart.drivers.time import SystemClock
 from blackstart.rack.standins.pve.shipping import FULL_TOKEN
+from blackstart.rehearsal.model import ArchivedGuest
 from tests.contract.pve_client import Api
 from tests.contract.pve_schema import Schema, violations
 from tests.contract.pve_served import Served
@@ -88,6 +89,7 @@ def test_each_backup_tells_what_its_copy_takes(
     web, dns2 = found["web"].value, found["dns2"].value
     assert web is not None
     assert dns2 is not None
+    web, dns2 = ArchivedGuest(**dict(web)), ArchivedGuest(**dict(dns2))
     assert (web.drives, web.disk) == (("efidisk0", "scsi0"), GIB + 528 * 1024)
     assert (dns2.volumes, dns2.disk, dns2.memory("lxc")) == (("rootfs",), 2 * GIB, 128 << 20)
 

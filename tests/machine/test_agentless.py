@@ -99,7 +99,7 @@ def test_one_that_answers_has_booted_at_its_address(facts: GuestFacts, guest: An
     [
         (f"{STALE}; ip -n guest address flush dev eth0", None, "it does not answer kvm1"),
         ("ip -n guest link set eth0 address 52:54:00:00:00:99", None, "00:99 answers at"),
-        ("ip address add 192.0.2.61/32 dev br0", None, "the host's own address"),
+        ("ip address add 192.0.2.61/32 dev br0", None, "belongs to the host itself"),
         (
             "ip -n guest address add 192.0.2.1/24 dev eth0; ip route add 192.0.2.61 via 192.0.2.1",
             True,

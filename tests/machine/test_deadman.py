@@ -161,7 +161,7 @@ def test_a_lease_that_cannot_be_written_is_told_and_nothing_is_changed(host: Mac
     changed = host.run(HOST, deadman().guarding("touch /var/changed"), timeout_s=30)
     assert changed.exit_code == 74
     assert not holds(host, "[ -e /var/changed ]")
-    with pytest.raises(safety.DriverError, match=r"lease is not renewed: .*Read-only"):
+    with pytest.raises(safety.DriverError, match=r"timer could not be renewed: .*Read-only"):
         men.renew(deadman())
 
 

@@ -192,7 +192,7 @@ def test_the_checks_predict_a_power_cut_and_their_fixes_work(tmp_path: Path) -> 
         assert {*failed} == {"incus_starts_after_a_power_cut", "instances_start_with_their_host"}
         assert failed["instances_start_with_their_host"].problem == (
             "fleeting is ephemeral, and is deleted when it stops; "
-            "manual would stay off: boot.autostart is false"
+            "manual would stay off after a reboot: boot.autostart is false"
         )
         sh(host, failed["instances_start_with_their_host"].fix)
         sh(host, "incus config set manual boot.autostart=false")

@@ -119,9 +119,9 @@ class TestSeen:
         assert [name for name, it in found.items() if it.transient] == ["fleeting"]
 
     def test_one_that_would_be_lost_with_its_end_is_not_stopped(self, host: CommandRunner) -> None:
-        with pytest.raises(Rejected, match="no definition of fleeting"):
+        with pytest.raises(Rejected, match="no persistent definition of fleeting"):
             stop_guest("fleeting").changes(site(host))
-        with pytest.raises(Rejected, match="exists only while it runs"):
+        with pytest.raises(Rejected, match="the guest is transient"):
             LibvirtGuests(host, declared()).reboot("fleeting", timeout_s=20)
         assert stop_guest("web").changes(site(host)) == (
             StopGuest(vmid="web", tool="virsh", mac=mac(1)),
@@ -225,7 +225,7 @@ class TestHooks:
             (seen,) = look_at_domains(genuine, "kvm1").hooks.value or ()
             if state == "broken":
                 assert LibvirtGuests(genuine, declared()).status("web") == "stopped"
-                with pytest.raises(Rejected, match="would end every guest"):
+                with pytest.raises(Rejected, match="would stop every guest"):
                     must_survive_a_restart(genuine, "kvm1")
             began = virsh(genuine, "create /dev/stdin", stdin=domain("hooked", 20))
             ran = genuine.run("any", "grep hooked /run/hook-ran", timeout_s=10).ok

@@ -97,7 +97,7 @@ class TestSeen:
             ask(host, "destroy off")
             ask(host, "define /dev/stdin", text)
         assert (facts.status.value, facts.booted.value) == ("running", None)
-        assert "whether it has booted is not known" in str(facts.booted.error)
+        assert "cannot tell whether the container has booted" in str(facts.booted.error)
 
     def test_where_their_trees_are(self, host: Machine) -> None:
         disks = look_at_domains(host, "kvm1", LXC).disks.value or ()

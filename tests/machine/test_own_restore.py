@@ -77,15 +77,20 @@ def test_a_backup_that_is_whole_and_recent_passes(site: Site) -> None:
 @pytest.mark.parametrize(
     ("command", "declared", "verdict", "said"),
     [
-        ("echo no repository >&2; exit 10", {}, "fail", "ended with 10: no repository"),
-        ("true", {}, "fail", f"{SENTINEL} is not in what it restored"),
-        (f'{COPY}; echo old >"$INTO{SENTINEL}"', {}, "fail", "other content than it has now"),
+        ("echo no repository >&2; exit 10", {}, "fail", "exited with 10: no repository"),
+        ("true", {}, "fail", f"{SENTINEL} is missing from the restored files"),
+        (f'{COPY}; echo old >"$INTO{SENTINEL}"', {}, "fail", "differs from the live file"),
         (COPY, {"sentinel": None, "proof": "echo torn; false"}, "fail", "exit 1 torn"),
-        (f'{COPY}; touch -d "9 days ago" "$INTO{LOG}"', {"written": LOG}, "fail", "may be 192h"),
-        (f'{COPY}; rm "$INTO{LOG}"', {"written": LOG}, "fail", f"{LOG} is not in what"),
-        ('mkdir "$INTO/var"; ln -s /var/photos "$INTO/var"', {}, "fail", "is not in what"),
+        (
+            f'{COPY}; touch -d "9 days ago" "$INTO{LOG}"',
+            {"written": LOG},
+            "fail",
+            "the limit is 192h",
+        ),
+        (f'{COPY}; rm "$INTO{LOG}"', {"written": LOG}, "fail", f"{LOG} is missing from"),
+        ('mkdir "$INTO/var"; ln -s /var/photos "$INTO/var"', {}, "fail", "is missing from"),
         (f"echo over >{SENTINEL}", {}, "fail", "Read-only file system"),
-        ("sleep 1; kill -9 $PPID; sleep 60", {}, "unproven", "its command was ended from outside"),
+        ("sleep 1; kill -9 $PPID; sleep 60", {}, "unproven", "was killed by something else"),
     ],
 )
 def test_one_that_is_worth_nothing_does_not(
@@ -112,5 +117,5 @@ def test_it_is_stopped_where_there_is_no_room(site: Site) -> None:
     assert asked.found["photos"].ended.value == "full"
     (undo,) = change.undo()
     assert site.runner.run("box", undo.command(), timeout_s=60).ok
-    with pytest.raises(Rejected, match=r"/var/tmp is \d+% full, and may be 0%"):
+    with pytest.raises(Rejected, match=r"/var/tmp is \d+% full; the limit is 0%"):
         restore(COPY, share=0.001).changes(site)

@@ -94,7 +94,7 @@ def test_a_qdisc_of_the_owner_survives(queueing: Bench) -> None:
     queueing.run("tc qdisc replace dev eno1 root handle 1: pfifo")
     before = queueing.run(STATE)
     queueing.revert(plan)
-    with pytest.raises(Rejected, match="netem would replace the qdisc that is set up on eno1"):
+    with pytest.raises(Rejected, match="netem would replace the custom qdisc on eno1"):
         delay.plan(queueing.site)
     queueing.revert(queueing.inject(lose_packets("a1", "10%")))
     assert queueing.run(STATE) == before

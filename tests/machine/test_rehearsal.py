@@ -173,8 +173,8 @@ def test_copies_run_with_their_addresses_and_no_way_out(site: Site, host: Machin
     )
     found = judged(site, rehearse(turn(host, "k3s1", "maas")), during)
     assert found == {
-        "maas": "pass: its copy has booted at its address: dns/maas",
-        "k3s1": "pass: its copy has booted at its address: service/k3s1-api",
+        "maas": "pass: the copy booted with the declared address and serves dns/maas",
+        "k3s1": "pass: the copy booted with the declared address and serves service/k3s1-api",
     }
 
 
@@ -199,9 +199,9 @@ def test_a_way_out_ends_it_at_once(site: Site, host: Machine) -> None:
 
 def test_containers_are_restored_too(site: Site, host: Machine) -> None:
     assert judged(site, rehearse(turn(host, "maas", "dns2", "app1"))) == {
-        "maas": "pass: its copy has booted at its address: dns/maas",
-        "dns2": "pass: its copy has booted at its address: dns/dns2",
-        "app1": "pass: its copy has booted at its address: service/app",
+        "maas": "pass: the copy booted with the declared address and serves dns/maas",
+        "dns2": "pass: the copy booted with the declared address and serves dns/dns2",
+        "app1": "pass: the copy booted with the declared address and serves service/app",
     }
 
 
@@ -212,11 +212,11 @@ def test_backups_that_are_worth_nothing(site: Site, host: Machine) -> None:
     cut_off(host, GUESTS["k3s2"])
     without(host, GUESTS["k3s3"], "guest-booted.service")
     found = judged(site, rehearsal, last="10.77.0.71")
-    assert found.pop("k3s2").startswith("fail: its backup could not be restored: ")
+    assert found.pop("k3s2").startswith("fail: the backup could not be restored: ")
     assert found == {
-        "maas": "pass: its copy has booted at its address: dns/maas",
+        "maas": "pass: the copy booted with the declared address and serves dns/maas",
         "k3s1": "fail: service/k3s1-api: nothing listens on port 6443",
-        "k3s3": "fail: it did not boot: QEMU guest agent is not running",
+        "k3s3": "fail: the copy did not boot: QEMU guest agent is not running",
     }
 
 

@@ -62,7 +62,7 @@ def test_a_service_that_runs_on_was_not_killed(
 
 
 def test_a_unit_without_a_process_is_refused(host: Bench) -> None:
-    with pytest.raises(Rejected, match=r"service-kill is not possible.*MainPID"):
+    with pytest.raises(Rejected, match=r"service-kill cannot be injected.*MainPID"):
         kill_service("box", "done.service").plan(host.site)
 
 

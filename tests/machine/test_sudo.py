@@ -165,7 +165,7 @@ def test_the_password_is_prompted_for_once_and_stored_nowhere(host, tmp_path):
     assert screen.count("[sudo] password for typed") == 1
     stored = "".join(path.read_text() for path in tmp_path.rglob("*.*") if path.is_file())
     assert '"findings"' in stored
-    assert "only to root" not in stored
+    assert "only by root" not in stored
     assert "horse" not in screen + stored + sudo_log(host)
 
     doctor = ["doctor", "--inventory=home.yaml"]

@@ -57,7 +57,7 @@ def test_what_stops_with_a_unit_starts_again_with_the_undo(host: Machine, site: 
 
 def test_a_unit_that_a_command_made_is_not_stopped(host: Machine, site: Site) -> None:
     assert run(host, "systemd-run --unit=by-hand.service sleep infinity") == 0
-    with pytest.raises(Rejected, match=r"by-hand\.service was made by systemd-run"):
+    with pytest.raises(Rejected, match=r"by-hand\.service is a transient unit"):
         stops(site, "any", "by-hand.service")
     assert run(host, "systemctl is-active --quiet by-hand.service") == 0
 

@@ -73,7 +73,7 @@ def installed(copy: Machine, postinst: str) -> tuple[str, Log]:
 def test_a_changed_file_is_kept_and_a_script_may_wait_for_its_own_pipe(copy: Machine) -> None:
     (copy.disk / "var/app.conf").write_text("mine\n")
     state, log = installed(copy, "late=$(sleep 1)")
-    assert (state, log.asked) == ("ended 0", ("whether to replace /var/app.conf: yours is kept",))
+    assert (state, log.asked) == ("ended 0", ("replace /var/app.conf? Your version was kept",))
     assert (copy.disk / "var/app.conf").read_text() == "mine\n"
     assert Installed.read(run(copy, "packages")).versions == {"app:all": "1:2"}
 

@@ -39,7 +39,7 @@ def test_one_controller_that_swallows_its_command_is_named(room: DrillRoom) -> N
     told = room.run("test_cold_start", PVE.site, file=FILE)
     assert (told.exit_code, told.summary["verdict"]) == (3, "unproven")
     reason = told.in_terminal("unproven")["fault-bit", PVE.site]
-    assert "the fault had no effect: nas1 runs on with boot id" in reason
+    assert "the fault had no effect: nas1 is still running with boot ID" in reason
     assert "pve" not in reason
     assert open_faults(room.drills, PVE.site) == ()
 
@@ -69,5 +69,5 @@ def test_killed_in_the_dark_every_machine_comes_back_without_the_harness(room: D
         check=False,
     )
     assert recovered.returncode == 0, recovered.stdout + recovered.stderr
-    assert "timer, as ordered: pve1, pve2, nas1" in recovered.stdout
+    assert "timer, as planned: pve1, pve2, nas1" in recovered.stdout
     assert open_faults(room.drills, PVE.site) == ()

@@ -68,7 +68,7 @@ def test_what_a_drill_tries_is_given_and_leaves_nothing() -> None:
 def test_who_does_not_serve_gives_nothing() -> None:
     found = DhcpLeases(answer_s=3.0).attempt(BRIDGE, SERVER + 1)
     assert found.value is not None
-    assert found.value.refused == "made no offer within 3 s"
+    assert found.value.refused == "made no DHCP offer within 3 s"
 
 
 def test_the_clients_port_is_open_to_who_is_not_root() -> None:

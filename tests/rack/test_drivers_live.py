@@ -111,7 +111,7 @@ def test_an_impostors_host_key_is_refused(secrets: Path, tmp_path: Path) -> None
     (tmp_path / "known_hosts").write_text(f"10.77.0.11 {' '.join(keys['pve2'])}\n")
     target = SshTarget("10.77.0.11", 22, "root", secrets / "id_ed25519", tmp_path / "known_hosts")
     runner = SshRunner({"pve1": target})
-    with pytest.raises(LoginRefused, match="shows another host key"):
+    with pytest.raises(LoginRefused, match="its host key differs"):
         runner.run("pve1", "true", timeout_s=COMMAND_S)
 
 

@@ -69,14 +69,14 @@ def transient(host: str, unit: str, command: str) -> Iterator[None]:
 @pytest.mark.parametrize("host", ["pve2", "nas1"])
 def test_a_held_package_lock_is_seen(request_: Request, host: str) -> None:
     with transient(host, "test-upgrade", HOLD):
-        eventually(lambda: f"{host}: /var/lib/dpkg/lock is held" in refusal("busy", request_), 20)
+        eventually(lambda: f"{host}: /var/lib/dpkg/lock is locked" in refusal("busy", request_), 20)
     assert refusal("busy", request_) == ""
 
 
 def test_a_backup_on_the_nas_is_seen(request_: Request) -> None:
     on("nas1", "install -m 755 /bin/sleep /root/restic")
     with transient("nas1", "test-backup", "/root/restic 300"):
-        eventually(lambda: "nas1: restic runs" in refusal("busy", request_), 20)
+        eventually(lambda: "nas1: restic is running" in refusal("busy", request_), 20)
     on("nas1", "rm /root/restic")
 
 
@@ -88,7 +88,8 @@ def test_a_locked_guest_is_seen(site: Site, tmp_path: Path) -> None:
         said = refusal("guest-locks", request_for(site, tmp_path))
     finally:
         on("pve1", f"cat /root/kept.conf >{conf}; rm /root/kept.conf")
-    assert f"guest docker1 is locked (backup): qm unlock {docker1.vmid} on pve1" in said
+    unlock = f"qm unlock {docker1.vmid} on pve1"
+    assert f"guest docker1 is locked (backup); to unlock it, run {unlock}" in said
 
 
 def test_a_store_that_is_gone_is_seen(request_: Request) -> None:
@@ -105,7 +106,7 @@ def test_a_store_that_is_gone_is_seen(request_: Request) -> None:
 def test_old_backups_are_seen(request_: Request) -> None:
     on("nas1", "find /export/backups/etc-pve -type f -exec touch -d '9 days ago' {} +")
     try:
-        assert "days old and may be 8.0" in refusal("etc-pve-backup", request_)
+        assert "days old (limit: 8.0)" in refusal("etc-pve-backup", request_)
     finally:
         on("nas1", "find /export/backups/etc-pve -type f -exec touch {} +")
     assert refusal("etc-pve-backup", request_) == ""

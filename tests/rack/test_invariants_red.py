@@ -215,7 +215,7 @@ def test_a_power_cut_that_did_not_happen_proves_nothing(room: DrillRoom) -> None
         told.in_allure("broken"),
     ):
         assert list(place) == [named]
-        assert "the fault had no effect: pve2 runs on with boot id" in place[named]
+        assert "the fault had no effect: pve2 is still running with boot ID" in place[named]
     assert told.summary["open_faults"] == []
     assert open_faults(room.drills, PVE.site) == ()
 

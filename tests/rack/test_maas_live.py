@@ -123,7 +123,7 @@ def test_the_checks_say_before_the_restart_who_will_move(site: Site) -> None:
         judged = findings(address_book(site.inventory, site.facts()))
         moving = [item for item in judged.findings if item.kind == "moves"]
         assert [item.subject for item in moving] == ["k3s2"]
-        assert "rests on a dynamic host entry" in moving[0].text
+        assert "is held only by a dynamic host entry" in moving[0].text
     finally:
         reservation(f"reserved {K3S2.mac} {K3S2.address}")
 

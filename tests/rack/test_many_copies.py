@@ -29,7 +29,7 @@ HAVE_DATA = ("k3s1", "k3s2", "dns2")
 UNITS = "etc/systemd/system"
 WANTS = f"{UNITS}/multi-user.target.wants"
 POWER_OFF = "/usr/bin/systemctl poweroff --force --force"
-RESTORE = "its backup could not be restored"
+RESTORE = "the backup could not be restored"
 
 
 def unit(name: str, command: str, *, before: str = "") -> str:
@@ -75,19 +75,19 @@ WORTHLESS: Mapping[str, Mapping[str, tuple[str, str, str]]] = {
         "k3s1": (
             "guest",
             f"ln -sf /usr/lib/systemd/system/emergency.target {UNITS}/default.target",
-            "it did not boot",
+            "the copy did not boot",
         ),
         "k3s2": (
             "guest",
             unit("disk.service", "/bin/sleep infinity", before="multi-user.target"),
-            "it did not boot",
+            "the copy did not boot",
         ),
-        "k3s3": ("guest", first_process("exec sleep infinity"), "it did not boot"),
-        "dns2": ("guest", first_process("exec sleep infinity"), "it did not boot"),
+        "k3s3": ("guest", first_process("exec sleep infinity"), "the copy did not boot"),
+        "dns2": ("guest", first_process("exec sleep infinity"), "the copy did not boot"),
         "app1": (
             "guest",
             unit("panic.service", f"/bin/sleep 5\\nExecStartPost={POWER_OFF}"),
-            "it did not (boot|go on)",
+            "the copy (did not boot|stopped responding)",
         ),
     },
     "services": {
@@ -97,12 +97,12 @@ WORTHLESS: Mapping[str, Mapping[str, tuple[str, str, str]]] = {
             f"sed -i 's|^ExecStart=.*|ExecStart=/bin/false|' {UNITS}/k3s.service",
             "nothing listens on port 6443",
         ),
-        "k3s3": ("guest", f"rm {WANTS}/guest-network.service", "it has no address"),
+        "k3s3": ("guest", f"rm {WANTS}/guest-network.service", "the copy has no address"),
         "dns2": (
             "guest",
             "printf '#!/bin/sh\\nexec ip address replace 10.77.0.99/24 dev eth0\\n' "
             ">usr/lib/blackstart-rack/lease",
-            "it has 10.77.0.99",
+            "the copy has 10.77.0.99",
         ),
         "app1": (
             "guest",
@@ -114,11 +114,11 @@ WORTHLESS: Mapping[str, Mapping[str, tuple[str, str, str]]] = {
         "k3s1": (
             "guest",
             unit("data.service", "/bin/mount -t tmpfs tmpfs /srv/data", before="k3s.service"),
-            "is not in its backup",
+            "is missing from the backup",
         ),
-        "k3s2": ("guest", f"echo 'an hour ago' >.{DATA}", "has other content"),
+        "k3s2": ("guest", f"echo 'an hour ago' >.{DATA}", "differs between the copy"),
         "k3s3": ("guest", f"sed -i 's/host0/host9/' {UNITS}/guest-network.service", "no address"),
-        "dns2": ("guest", f"rm .{DATA}", "is not in its backup"),
+        "dns2": ("guest", f"rm .{DATA}", "is missing from the backup"),
         "app1": ("guest", f"{root_line('errors=remount-ro')}; {READ_ONLY}", "is read-only"),
     },
 }

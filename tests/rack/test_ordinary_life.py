@@ -211,7 +211,7 @@ def test_another_user_halts_it(room: Room, shared: Path) -> None:
 
     terminal = Terminal(room, "halt")
     try:
-        assert "a running drill reverts and ends" in as_stranger(lambda: say(halt))
+        assert "a running drill will revert its fault and end" in as_stranger(lambda: say(halt))
         terminal.roll_back()
     finally:
         assert "may run again" in say(resume)

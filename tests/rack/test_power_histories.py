@@ -183,7 +183,7 @@ def room(pristine_again, tmp_path):
 def test_a_clean_cycle_returns_by_itself(room):
     told = room.run("test_clean_power_cycle", PVE.site, file=FILE)
     assert (told.exit_code, told.summary["verdict"]) == (0, "pass")
-    assert "without anybody's help (as foretold" in told.terminal
+    assert "came back by itself (as predicted" in told.terminal
 
 
 def test_killed_in_the_middle_everything_is_brought_back(room):

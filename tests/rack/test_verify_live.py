@@ -81,7 +81,7 @@ class TestFromAnEmptyFolder:
     ) -> None:
         before = home.joinpath("site.yaml").read_bytes()
         again = typed(*words, within_s=DISCOVER_S, at=home, inside=True)
-        assert (again.code, "is there already" in again.errors) == (2, True)
+        assert (again.code, "already exists" in again.errors) == (2, True)
         assert home.joinpath("site.yaml").read_bytes() == before
 
     def test_everything_in_it_is_reached(self, home: Path, discovered: Typed) -> None:

@@ -216,7 +216,7 @@ CASES: Mapping[str, Case] = {
     "question": Case(
         Offer(
             "a question blocks",
-            ("catalog waits for an answer", "Convert the catalog"),
+            ("catalog is waiting for terminal input", "Convert the catalog"),
             (CATALOG.deb(control={"preinst": ASKS_AT_A_TERMINAL}),),
         ),
         Offer(

@@ -36,6 +36,6 @@ def test_a_command_that_is_still_outside_is_not_started_for_ever(
     monkeypatch.setattr(enter, "execute", started.extend)
     monkeypatch.setenv(enter.ENTERED, "another rack's")
     enter.ensure_inside(["pytest"])
-    with pytest.raises(HostError, match="does not get into the rack's network"):
+    with pytest.raises(HostError, match="could not enter the rack's network"):
         enter.ensure_inside(["pytest"])
     assert started == ["pytest"]

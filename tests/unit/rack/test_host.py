@@ -142,8 +142,8 @@ def test_a_sudo_that_refuses_is_told(programs: Path, monkeypatch: pytest.MonkeyP
 @pytest.mark.parametrize(
     ("rights", "said"),
     [
-        ("00000000a80425fb", "root has no CAP_SYS_ADMIN and no CAP_NET_ADMIN here"),  # Docker's
-        ("000001ffffdfffff", "root has no CAP_SYS_ADMIN here"),
+        ("00000000a80425fb", "root lacks CAP_SYS_ADMIN and CAP_NET_ADMIN here"),  # Docker's
+        ("000001ffffdfffff", "root lacks CAP_SYS_ADMIN here"),
         ("000001ffffffffff", None),
     ],
 )

@@ -175,7 +175,7 @@ def test_what_a_rack_needs_is_built_beside_one_and_starts_nothing(
     with lifecycle.exclusive():
         done = CliRunner().invoke(rack, ["build", "--topology", "libvirt"])
     assert done.exit_code == 0, done.output
-    assert "is here" in done.output
+    assert "is built and can be started" in done.output
     assert built == [TOPOLOGIES["libvirt"].packages]
     assert controller.alive
 
@@ -188,14 +188,14 @@ def test_old_images_go_and_those_of_each_topology_stay(name: str, tmp_path: Path
         (images / build).mkdir(parents=True)
         (images / build / "base.raw").touch()
     topology = TOPOLOGIES[name]
-    lifecycle._forget_others(lifecycle.Home(tmp_path / disks.home_name(topology)), topology)
+    lifecycle._delete_stale_caches(lifecycle.Home(tmp_path / disks.home_name(topology)), topology)
     assert {path.name for path in images.iterdir()} == kept
 
 
 def test_only_one_at_a_time_and_the_wait_is_bounded() -> None:
     with (
         lifecycle.exclusive(),
-        pytest.raises(RackError, match="at work"),
+        pytest.raises(RackError, match="'reset' is running"),
         lifecycle.exclusive(),
     ):
         pass
@@ -208,7 +208,7 @@ def test_ctrl_c_ends_what_was_begun(
         running(controller, clone=str(CLONE))
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(lifecycle, "_begin", begin)
+    monkeypatch.setattr(lifecycle, "_start_machines", begin)
     with pytest.raises(KeyboardInterrupt):
         up()
     assert not controller.alive

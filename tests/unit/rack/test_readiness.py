@@ -40,7 +40,7 @@ def rack(monkeypatch: pytest.MonkeyPatch) -> Rack:
     monkeypatch.setattr(enter, "prefix", list)
     monkeypatch.setattr(readiness, "POLL_S", 0.01)
     monkeypatch.setattr(readiness, "REST_S", 0.3)
-    monkeypatch.setattr(readiness._Watch, "demand", lambda _: made.wants)
+    monkeypatch.setattr(readiness._StartProgress, "demand", lambda _: made.wants)
     return made
 
 
@@ -149,10 +149,10 @@ def test_what_a_machine_wants_counts_also_while_others_have_the_processor(
     wanted = iter([10.0, 12.0])
     process = record.Process(1, 1)
     monkeypatch.setattr(record, "noted_machines", lambda: [process])
-    monkeypatch.setattr(readiness, "_wanted_s", lambda _: next(wanted))
+    monkeypatch.setattr(readiness, "_demanded_cpu_seconds", lambda _: next(wanted))
     moments = iter([100.0, 104.0])
     monkeypatch.setattr(time, "monotonic", lambda: next(moments))
-    watch = readiness._Watch(home, SMALL, 1.0, began=0.0)
+    watch = readiness._StartProgress(home, SMALL, 1.0, began=0.0)
     assert watch.demand() == 1.0, "not known yet, so it may be at work"
     assert watch.demand() == 0.5
 
@@ -165,5 +165,5 @@ def test_clocks_are_set_and_checked(
     readiness.set_clocks(home, SMALL, 1.0)
     program(programs, "ssh", "cat >/dev/null; echo 1000000000.5")
     monkeypatch.setattr(readiness, "CLOCK_LIMIT_S", 0.5)
-    with pytest.raises(MachineError, match="clock is not right"):
+    with pytest.raises(MachineError, match="clock is still wrong"):
         readiness.set_clocks(home, SMALL, 1.0)

@@ -36,7 +36,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
         ),
         ("= 100 boots\\nwaits for a", "still booting: waits for a", "rack ssh inner -- journalctl"),
         ("= 100 runs\\n", "inner on one runs and does not answer", "rack ssh inner -- journalctl"),
-        ("", "one takes no login", "rack ssh one"),
+        ("", "one refuses the ssh login", "rack ssh one"),
     ],
 )
 def test_a_guest_in_the_words_of_its_machine(

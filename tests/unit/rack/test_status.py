@@ -78,9 +78,9 @@ def too_late(*_: object, **__: object) -> subprocess.CompletedProcess[str]:
 @pytest.mark.parametrize(
     ("power", "answer", "said"),
     [
-        ("On", answering(255, stderr="no route to host\n"), "not known: nas1: no route to host"),
-        ("On", too_late, "not known: nas1 gave no answer within 15 s"),
-        ("Off", answering(0), "not known: the rack is ready, the power of nas1 Off"),
+        ("On", answering(255, stderr="no route to host\n"), "nas1: no route to host"),
+        ("On", too_late, "nas1 gave no answer within 15 s"),
+        ("Off", answering(0), "the rack is ready, and the power state of nas1 is Off"),
     ],
 )
 def test_what_nobody_can_read_is_told(
@@ -88,7 +88,7 @@ def test_what_nobody_can_read_is_told(
 ) -> None:
     monkeypatch.setattr(ssh, "run", answer)
     now = look_for_drift(ready(nas1=power))
-    assert said in now.as_text()
+    assert f"could not read whether a drift is applied: {said}" in now.as_text()
     assert now.as_json()["drift"] is None
 
 
@@ -96,10 +96,7 @@ def test_starts_that_were_repeated_are_told(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(ssh, "run", answering(0))
     now = status.look_inside(ready())
     assert now.as_json()["repeated_starts"] == {"maas": 2, "k3s1": 1}
-    assert (
-        "the start of maas failed before it ran, and was repeated (2 so far)"
-        in now.as_text().splitlines()
-    )
+    assert "maas failed to start and was started again (2 so far)" in now.as_text().splitlines()
     assert now.healthy, "it runs now"
     assert status.look_inside(ready(pve1="Off")).repeated == {}
 
@@ -121,4 +118,4 @@ def test_a_machine_that_rebooted_because_its_emulator_crashed_is_told_of() -> No
     now.machines["pve1"]["crashes"] = 1
     now.machines["pve2"]["crashes"] = 0
     (line,) = [line for line in now.as_text().splitlines() if "crashed" in line]
-    assert line == "the emulator of pve1 crashed (1 so far): it lost its power then"
+    assert line == "the emulator of pve1 crashed, which cut its power (1 so far)"

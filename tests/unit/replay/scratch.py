@@ -271,7 +271,7 @@ def _seed(root: Path, machine: Machine) -> None:
     etc = root / machine.name / "etc"
     base.write(etc / "hosts", base.hosts(PVE))
     base.write(etc / "resolv.conf", base.resolver(PVE))
-    base.write(etc / "fstab", base._fstab(PVE, machine))
+    base.write(etc / "fstab", base._fstab_file(PVE, machine))
     if machine.role != "hypervisor":
         return
     hypervisor.mount_stores(PVE, root / machine.name)

@@ -173,9 +173,10 @@ def test_a_second_one_is_refused_and_told_who_replays(
         with pytest.raises(Refusal) as refused:
             here(home, monkeypatch)
         output = str(refused.value)
-        assert "lease: site rack is held by " in output
+        assert "lease: site rack is locked by " in output
         assert f"(process {first.pid}) since " in output
-        assert "for replaying incidents; wait for it, or stop it: Ctrl-C or SIGTERM" in output
+        assert "for replaying incidents; wait for that run to finish, or stop it: Ctrl-C" in output
+        assert "or SIGTERM" in output
         assert said(home) == before
         first.send_signal(signal.SIGTERM)
         first.communicate(timeout=BOUND_S)
@@ -201,7 +202,7 @@ def call(home: Path) -> None:
 @pytest.fixture
 def begun(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The time of a call begins once all of its processes run, on a busy machine as well."""
-    start = bench._start
+    start = bench._spawn
 
     def started(
         command: Sequence[str], directory: Path, out: IO[bytes], err: IO[bytes]
@@ -214,7 +215,7 @@ def begun(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
             time.sleep(0.05)
         return child
 
-    monkeypatch.setattr(bench, "_start", started)
+    monkeypatch.setattr(bench, "_spawn", started)
 
 
 def below(home: Path) -> str:

@@ -41,7 +41,7 @@ def test_all_as_expected() -> None:
     [
         (
             {"before": verified(decision="no-go")},
-            "uefi_guest_has_its_efi_disk [k3s1] was to be red",
+            "uefi_guest_has_its_efi_disk [k3s1] was expected to fail, but did not",
         ),
         (
             {"before": verified(finding(EFI), decision="go")},
@@ -49,21 +49,24 @@ def test_all_as_expected() -> None:
         ),
         (
             {"before": verified(finding(EFI), finding(ONBOOT))},
-            "guest_starts_with_its_node [app1] is red and the drift does not name it",
+            "guest_starts_with_its_node [app1] failed unexpectedly",
         ),
         (
             {"drill": drilled(guests_boot__k3s1="pass")},
-            "in the drill guests-boot [k3s1] was to fail and did not",
+            "in the drill guests-boot [k3s1] was expected to fail, but did not",
         ),
-        ({"drill": drilled()}, "in the drill guests-boot [k3s1] was to fail and did not"),
+        ({"drill": drilled()}, "in the drill guests-boot [k3s1] was expected to fail, but did not"),
         (
             {"drill": drilled(**{**FELL, "guests_boot__maas": "fail"})},
-            "in the drill guests-boot [maas] fails, not named: so it was",
+            "in the drill guests-boot [maas] failed unexpectedly: so it was",
         ),
-        ({"after": verified(finding(EFI))}, "after the fix uefi_guest_has_its_efi_disk [k3s1] is"),
+        (
+            {"after": verified(finding(EFI))},
+            "after the fix uefi_guest_has_its_efi_disk [k3s1] still fails",
+        ),
         (
             {"after": verified(finding(ONBOOT, severity=Severity.WARNING))},
-            "after the fix guest_starts_with_its_node [app1] is red",
+            "after the fix guest_starts_with_its_node [app1] still fails",
         ),
         ({"after": verified(decision="no-go")}, "after the fix the decision is no-go, not go"),
         (
@@ -72,7 +75,7 @@ def test_all_as_expected() -> None:
         ),
         (
             {"after": verified(good=(ONBOOT,), accepted=(EFI,))},
-            "after the fix uefi_guest_has_its_efi_disk [k3s1] is accepted, not mended",
+            "after the fix uefi_guest_has_its_efi_disk [k3s1] is accepted, not fixed",
         ),
     ],
 )
@@ -86,7 +89,7 @@ def test_what_is_otherwise_fails(changes: dict[str, Any], said: str) -> None:
     ("changes", "said"),
     [
         ({"before": None}, "the site with the drift was not verified"),
-        ({"drill": None}, "the drill was not run to its end"),
+        ({"drill": None}, "the drill did not finish"),
         ({"drill": drilled(refused=("healthy: k3s1 is ill",))}, "the drill was refused: healthy"),
         (
             {"drill": drilled(guests_boot__k3s1="unproven")},
@@ -95,19 +98,19 @@ def test_what_is_otherwise_fails(changes: dict[str, Any], said: str) -> None:
         ({"after": None}, "the site was not verified after the fix"),
         (
             {"after": verified(finding(EFI, UNREAD), decision="go")},
-            "after the fix uefi_guest_has_its_efi_disk [k3s1] was not seen",
+            "after the fix uefi_guest_has_its_efi_disk [k3s1] is unproven",
         ),
         (
             {"after": verified(good=(ONBOOT,))},
-            "after the fix nothing says how uefi_guest_has_its_efi_disk [k3s1] is",
+            "after the fix uefi_guest_has_its_efi_disk [k3s1] has no result",
         ),
         (
             {"before": verified(finding(EFI, UNREAD), decision="no-go")},
-            "uefi_guest_has_its_efi_disk [k3s1] was not seen",
+            "uefi_guest_has_its_efi_disk [k3s1] is unproven",
         ),
         (
             {"before": verified(finding(EFI), finding(ONBOOT, UNREAD))},
-            "guest_starts_with_its_node [app1] was not seen",
+            "guest_starts_with_its_node [app1] is unproven",
         ),
         ({"trouble": ("rack ssh pve1 exited 1",)}, "rack ssh pve1 exited 1"),
         (
@@ -163,7 +166,7 @@ def test_what_the_drift_hides_must_be_hidden() -> None:
     hidden = verified(finding(EFI), finding(ONBOOT, UNREAD))
     assert judged(hides, before=hidden).verdict is Verdict.PASS
     assert judged(hides).reasons == (
-        "guest_starts_with_its_node [app1] was to be hidden by the drift and is not",
+        "guest_starts_with_its_node [app1] was expected to be unproven, but is not",
     )
 
 

@@ -52,9 +52,9 @@ def drill(**changes: Any) -> dict[str, Any]:
         ({"before": "reboot:pve9"}, "12: 'reboot:pve9': there is no node 'pve9'; write reboot: "),
         (
             {"before": "lunch"},
-            "12: 'lunch' is not an act; write reboot:NODE, cold-start or upgrade",
+            "12: 'lunch' is not a known operation; write reboot:NODE, cold-start or upgrade",
         ),
-        ({"decision": "maybe"}, "13: 'maybe' is none of go, no-go, unproven; "),
+        ({"decision": "maybe"}, "13: 'maybe' is not one of go, no-go, unproven; "),
         ({"decison": "go"}, "45: unknown key 'decison'; did you mean 'decision'?"),
         ({"apply": []}, "6: 'apply' is empty; give it at least one entry"),
         (
@@ -63,11 +63,17 @@ def drill(**changes: Any) -> dict[str, Any]:
         ),
         (
             {"apply": [{"host": "pve1", "run": "true", "timeout": "20m"}]},
-            "10: '20m' is not from 1s to 10m; write one that is",
+            "10: '20m' is out of range; write a duration from 1s to 10m",
         ),
-        ({"fix": None}, "4: it has no fix; write the commands that mend it"),
-        ({"drill": None}, "4: it has neither drill nor predict_only; write one of the two: "),
-        ({"predict_only": "too long"}, "4: it has both a drill and predict_only; write one "),
+        ({"fix": None}, "4: the drift has no fix; write the commands that revert it"),
+        (
+            {"drill": None},
+            "4: the drift has neither drill nor predict_only; write one of the two: ",
+        ),
+        (
+            {"predict_only": "too long"},
+            "4: the drift has both a drill and predict_only; write one ",
+        ),
         (
             {"drill": drill(scenario="test_node_reboot.py::test_node_boot[pve1]")},
             "21: there is no scenario 'test_node_reboot.py::test_node_boot'; did you mean ",
@@ -95,7 +101,7 @@ def drill(**changes: Any) -> dict[str, Any]:
         ),
         ({"drill": drill(waive={"armed": "I may"})}, "35: there is no guard 'armed' to waive; "),
         ({"follows": [claim(EFI)]}, "46: uefi_guest_has_its_efi_disk of k3s1 is named twice "),
-        ({"red": None}, "14: a drift that turns nothing red has 'drill'; name what it turns red"),
+        ({"red": None}, "14: a drift that makes no check fail cannot have 'drill'; list failing"),
     ],
 )
 def test_what_is_wrong_is_told_with_line_and_remedy(
@@ -117,7 +123,7 @@ def test_every_problem_of_every_incident_is_told_at_once(tmp_path: Path) -> None
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("title: [", "1: not YAML: "),
+        ("title: [", "1: invalid YAML: "),
         ("- a\n", "1: this is not a mapping; begin with "),
         ("title: a\ntitle: b\ndrifts: {}\n", "2: key 'title' is already on line 1"),
     ],
@@ -179,7 +185,7 @@ def test_what_a_drift_declares_is_an_inventory(case: Case, tmp_path: Path) -> No
 
 
 def test_what_leads_nowhere_cannot_be_declared(tmp_path: Path) -> None:
-    with pytest.raises(UsageError, match="there is no guests/k3s9 to declare budget of"):
+    with pytest.raises(UsageError, match="cannot set budget: there is no guests/k3s9"):
         declaring(ROOT / "inventory/rack.yaml", {"guests/k3s9/budget": "9s"}, tmp_path)
 
 

@@ -159,7 +159,8 @@ def test_a_full_disk_leaves_no_drift(records: Records, monkeypatch: pytest.Monke
 def test_a_site_that_is_not_well_with_a_silent_drift_is_told(records: Records) -> None:
     kept = replay(Rack(unwell="pve1: web does not answer"), records).one(drifts.case())
     assert kept.trouble[0] == (
-        "not well with the drift, which was to be silent: pve1: web does not answer"
+        "the site is unhealthy with the drift, which should have no visible effect: "
+        "pve1: web does not answer"
     )
 
 
@@ -178,7 +179,7 @@ def test_after_a_kill_the_next_one_refuses_until_the_rack_is_reset(records: Reco
 def test_a_rack_that_cannot_be_asked_may_have_it_still(records: Records) -> None:
     records.begin(drifts.case())
     rack = Rack({"marked": Unproven("no route")})
-    with pytest.raises(Refusal, match="cannot be asked: no route"):
+    with pytest.raises(Refusal, match="could not be queried: no route"):
         replay(rack, records).begin()
 
 
@@ -201,7 +202,7 @@ def test_the_healthy_site_is_looked_at_once_for_each_code(records: Records) -> N
 
 
 def test_a_rack_that_is_ill_by_itself_is_not_changed(records: Records) -> None:
-    with pytest.raises(Unproven, match="nothing is changed: nas1: busy"):
+    with pytest.raises(Unproven, match="no drift was applied: nas1: busy"):
         replay(Rack(unwell="nas1: busy"), records).begin()
     assert records.healthy() is None
 
@@ -211,13 +212,14 @@ def test_a_rack_that_is_ill_by_itself_is_not_changed(records: Records) -> None:
     [
         (
             verified(finding(ONBOOT, severity=Severity.WARNING)),
-            r"has 1 finding,.* nothing is changed: guest_starts_with_its_node \[app1\]: it is not",
+            r"has 1 finding, so no drift was applied: "
+            r"guest_starts_with_its_node \[app1\]: it is not",
         ),
         (
             verified(finding(EFI, Verdict.UNPROVEN), finding(ONBOOT), decision="no-go"),
             r"has 2 findings.*efi_disk \[k3s1\]: it is not; guest_starts_with_its_node \[app1\]",
         ),
-        (verified(decision="unproven"), "the healthy rack is unproven, not go"),
+        (verified(decision="unproven"), "the unchanged rack is unproven, not go"),
     ],
 )
 def test_findings_of_the_healthy_rack_would_make_every_score_meaningless(
@@ -283,7 +285,7 @@ def test_a_record_counts_for_the_racks_own_scripts_and_its_inventory(tmp_path: P
 
 def test_a_file_that_is_no_record_is_told(records: Records) -> None:
     records.write(records.path("gone@efi"), json.dumps({"incident": "gone"}))
-    with pytest.raises(UsageError, match=r"no record .*delete it"):
+    with pytest.raises(UsageError, match=r"not a valid record .*delete it"):
         records.of(drifts.case())
 
 
@@ -292,5 +294,5 @@ def test_what_is_applied_and_the_healthy_site_are_told_as_well(records: Records,
     records.write(records.path("healthy"), text)
     records.write(records.path("applied"), text)
     for read in (records.healthy, records.applied):
-        with pytest.raises(UsageError, match=r"no record .*delete it"):
+        with pytest.raises(UsageError, match=r"not a valid record .*delete it"):
             read()
