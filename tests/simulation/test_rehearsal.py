@@ -153,8 +153,8 @@ def test_what_a_copy_lacks_for_want_of_another_proves_nothing(tmp_path: Path) ->
     verdict, said = rehearsed(tmp_path, alone, never_answers=frozenset({"dns1"}))
     assert verdict == "unproven"
     assert (
-        said["dns1"]
-        == "unproven: dns/dns1: nothing listens on port 53; the guest needs dns2, which was not restored with it"
+        said["dns1"] == "unproven: dns/dns1: nothing listens on port 53; "
+        "the guest needs dns2, which was not restored with it"
     )
     (journal,) = tmp_path.rglob("journal.jsonl")
     at = {step["step"]: step["at"] for step in map(json.loads, journal.read_text().splitlines())}

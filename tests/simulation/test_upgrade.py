@@ -213,8 +213,8 @@ def test_a_good_upgrade_says_its_times_changes_and_questions(tried: Any, tmp_pat
     assert {"fetch", "restore", "boot", "install packages", "install images"} < {*trial.took}
     assert trial.changed == ("packages upgraded (1): app 1 → 2",)
     assert trial.asked == (
-        "whether to replace /etc/app.conf: yours is kept",
-        "app/port (debconf): its default is taken",
+        "replace /etc/app.conf? Your version was kept",
+        "debconf question app/port: the default was used",
     )
     recorded = read_directory(tmp_path / "drills/one")
     report = page(recorded, summary_of(recorded))

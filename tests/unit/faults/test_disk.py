@@ -83,5 +83,5 @@ def test_a_disk_that_is_full_already_is_refused() -> None:
     ("share", "directory"), [("101%", "/"), ("0%", "/"), ("95", "/"), ("95%", "/a'b"), ("9%", "a")]
 )
 def test_what_is_no_share_or_directory_is_said(share: str, directory: str) -> None:
-    with pytest.raises(ValueError, match="write it as|use a plain absolute path"):
+    with pytest.raises(ValueError, match=r"write it as|use a plain absolute path"):
         fill_disk("box", share, directory)
