@@ -14,7 +14,7 @@ from blackstart.rack.cli import rack
 from blackstart.rack.home import Home
 from blackstart.rack.readiness import reasons
 from blackstart.rack.record import Record
-from tests.unit.rack.programs import program
+from tests.rack_support.unit.programs import program
 from tests.unit.rack.small import SMALL
 
 

@@ -12,7 +12,7 @@ import pytest
 from blackstart.rack import client, enter, readiness, record
 from blackstart.rack.errors import MachineError
 from blackstart.rack.home import Home
-from tests.unit.rack.programs import program
+from tests.rack_support.unit.programs import program
 from tests.unit.rack.small import SMALL
 
 NAMES = ["one", "two", "inner"]

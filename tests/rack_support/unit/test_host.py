@@ -11,7 +11,7 @@ import pytest
 from blackstart.location import caller_environment
 from blackstart.rack import command, host
 from blackstart.rack.errors import HostError
-from tests.unit.rack.programs import program
+from tests.rack_support.unit.programs import program
 
 
 @pytest.fixture

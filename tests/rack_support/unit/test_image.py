@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.rack import image
 from blackstart.rack.errors import RackError
-from tests.unit.rack.programs import program
+from tests.rack_support.unit.programs import program
 
 # Without a mirror the last argument is the root directory.
 BUILDS = """

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.rack import kvm, speed
 from blackstart.rack.image import Image
-from tests.unit.rack.programs import program
+from tests.rack_support.unit.programs import program
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from typing import NamedTuple
 import pytest
 
 from blackstart.rack.seed.files import TREES
-from tests.unit.rack.programs import program
+from tests.rack_support.unit.programs import program
 
 PROGRAM = TREES / "libvirt/usr/lib/blackstart-rack/start-from"
 VIRSH = """\

@@ -11,9 +11,9 @@ import pytest
 
 from blackstart.rack import failed_units, readiness
 from blackstart.rack.errors import MachineError
-from tests.unit.rack.programs import program
+from tests.rack_support.unit.programs import program
+from tests.rack_support.unit.test_readiness import home, rack  # noqa: F401 - fixtures
 from tests.unit.rack.small import SMALL
-from tests.unit.rack.test_readiness import home, rack  # noqa: F401 - fixtures
 
 UNIT = "mnt-nas-vms.mount"
 SSH = """
