@@ -33,9 +33,10 @@ atexit.register(shutil.rmtree, STATE, ignore_errors=True)
 LONG = frozenset(
     f"tests/unit/{name}.py"
     for name in (
-        *("reports/test_report", "test_checks_redness", "test_cli_verify"),
-        *("test_installation", "test_interrupted", "test_looking", "test_new_user", "test_pace"),
-        *("test_plugin", "test_stopped_terminal", "test_stored", "test_wheel"),
+        *("checks/test_redness", "cli/test_interrupted", "cli/test_stopped_terminal"),
+        *("cli/test_verify", "cli/test_verify_isolation", "forecast/test_predict"),
+        *("plugin/test_plugin", "power/test_outlook", "reports/test_browser"),
+        *("reports/test_report", "test_stored", "test_wheel"),
     )
 )
 """Small tests that take long together: begun last, one such file would keep one worker busy while
