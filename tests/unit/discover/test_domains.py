@@ -118,7 +118,7 @@ def test_a_guest_that_was_read_itself_is_no_node(tmp_path: Path) -> None:
 def test_guests_that_are_not_known_are_told(tmp_path: Path) -> None:
     host = virsh(tmp_path, {"list.error": "error: failed to connect to the hypervisor"})
     written = text(survey_domains(host, "kvm1"))
-    assert "# left out: guests of kvm1: not known: exit 1: error: failed to connect" in written
+    assert "the guests of kvm1 could not be read: exit 1: error: failed to connect" in written
     assert "guests: {}" in written
 
 

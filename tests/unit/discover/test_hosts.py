@@ -244,7 +244,10 @@ def test_one_machine_is_one_node_and_clones_keep_their_own(tmp_path: Path) -> No
         "raspberrypi": ONE,
         "raspberrypi-2": TWO,
     }
-    assert f"  # left out: {THREE} (raspberrypi): it is raspberrypi\n" in done.stdout
+    assert (
+        f"  # left out: {THREE} (raspberrypi): it is the same machine as raspberrypi\n"
+        in done.stdout
+    )
     assert "# The host name of raspberrypi-2 is raspberrypi." in done.stdout
     assert f"decide: raspberrypi also has {THREE}" in done.stdout
     assert written(again).nodes == found.nodes
@@ -289,7 +292,7 @@ def test_a_refused_login_names_user_and_remedy(tmp_path: Path) -> None:
         (tmp_path / "host0" / "authorized_keys").write_text("")
         done = home.all()
     assert (done.code, done.stdout) == (1, "")
-    assert f"refuses {ME} with {home.key}" in done.stderr
+    assert f"login as {ME} with {home.key} was refused" in done.stderr
     assert "accept the key, run" not in done.stderr, "its key is known"
 
 
@@ -307,7 +310,7 @@ def test_hosts_without_an_answer_are_left_out(
     assert done.stderr.count("left out: ") == 4
     assert f"left out: {TWO}: " in done.stderr
     assert "scripts do not run there; they need sh and timeout(1)" in done.stderr
-    assert "the name nowhere.invalid has no address" in done.stderr
+    assert "the name nowhere.invalid could not be resolved" in done.stderr
     assert (alone.code, alone.stdout) == (3, "")
     assert "no host responded, so no inventory was written" in alone.stderr
 
@@ -371,7 +374,7 @@ hold: 20s"""
         braces = home.all("--merge", str(file))
     assert (done.code, again.code, wrong.code, braces.code) == (0, 0, 2, 2)
     assert "added 2 entries" in done.stderr
-    assert "lacks nothing" in again.stdout
+    assert "has everything that was discovered" in again.stdout
     assert "line 3: cannot add to `nodes:`, which is empty or written in braces" in braces.stderr
     assert set(mine.splitlines()) <= set(text.splitlines())
     merged = parse(text, "merged")
@@ -479,7 +482,7 @@ def test_hosts_with_libvirt_by_the_urls_that_virsh_takes(tmp_path: Path) -> None
         "kvm1": ("libvirt", "hypervisor"),
         "kvm2": ("libvirt", "hypervisor"),
     }
-    assert "left out: guests of kvm2: not known: " in done.stdout
+    assert "left out: the guests of kvm2 could not be read: " in done.stdout
     assert [*written(by_url).nodes] == ["kvm1"]
 
 
@@ -488,11 +491,11 @@ def test_hosts_with_libvirt_by_the_urls_that_virsh_takes(tmp_path: Path) -> None
     [
         ("qemu:///system", "has no host; write qemu+ssh://root@HOST/system"),
         ("qemu+ssh:///system", "has no host; write qemu+ssh://root@HOST/system"),
-        ("root@192.0.2.21", "not a hypervisor; write qemu+ssh://root@HOST/system"),
+        ("root@192.0.2.21", "unsupported URL scheme (none); write qemu+ssh://root@HOST/system"),
         ("qemu://192.0.2.21/system", "over ssh, not TLS; write qemu+ssh://"),
         ("qemu+tcp://192.0.2.21/system", "over ssh, not tcp; write qemu+ssh://"),
         ("qemu+ssh://192.0.2.21/session", "do not start with their host; write"),
-        ("qemu+ssh://192.0.2.21", "no path; write qemu+ssh://root@HOST/system"),
+        ("qemu+ssh://192.0.2.21", "must end with /system; write qemu+ssh://root@HOST/system"),
         ("qemu+ssh://root:hunter2@192.0.2.21/system", "the URL contains a password"),
         ("qemu+ssh://[::1/system", "is malformed; write qemu+ssh://"),
         ("qemu+ssh://a/system?no_verify=1", "host keys are always verified"),

@@ -101,8 +101,12 @@ def test_a_yaml_file(tmp_path: Path, name: str) -> None:
     [
         ("a", "", "a:1: the file lists no hosts; pass an Ansible inventory"),
         ("a", "#!/bin/sh\ntouch ran\n", "a:1: the file is a script, which blackstart does not run"),
-        ("a", "web1 ansible_user\n", "a:1: 'ansible_user' has no value; write NAME=VALUE"),
-        ("a", "\nweb1 ansible_user='x\n", "a:2: not readable: no closing quotation"),
+        (
+            "a",
+            "web1 ansible_user\n",
+            "a:1: the variable 'ansible_user' has no value; write NAME=VALUE",
+        ),
+        ("a", "\nweb1 ansible_user='x\n", "a:2: cannot parse this line: no closing quotation"),
         ("a", "[web:wars]\n", "a:1: [web:wars] is not a valid section header; write :children"),
         ("a", "[my web]\nweb1\n", "a:1: invalid section header; write [NAME], without spaces"),
         ("a", "web[5:1]\n", "a:1: the range [5:1] is empty; write it as [01:20] or [a:f]"),

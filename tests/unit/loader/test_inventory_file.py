@@ -192,7 +192,7 @@ def test_a_file_that_says_nothing_gets_an_example(text: str, said: list[str]) ->
     [
         ("site: lab\n\tdomain: x\n", "2: YAML does not allow a tab here; "),
         ("site: lab\nd: \x07\n", "2: the character U+0007 is not allowed in YAML; remove it"),
-        ("a: " + "[" * 50, "1: nested deeper than 24 levels; flatten it"),
+        ("a: " + "[" * 50, "1: the data is nested deeper than 24 levels; flatten it"),
         ("a: &a [*a]", "1: an alias refers to itself; replace the alias with its value"),
         ("a: &a 1\nb: &a 2\n", "2: the anchor &a is defined twice; rename one"),
         ('a: "\\U99999999"', "1: invalid YAML: "),
@@ -234,7 +234,7 @@ class TestFiles:
         assert self.said(tmp_path / "no.yaml").startswith("1: there is no such file; ")
 
     def test_directory(self, tmp_path: Path) -> None:
-        assert self.said(tmp_path).startswith("1: this is a directory; ")
+        assert self.said(tmp_path).startswith("1: this path is a directory; ")
 
     def test_unreadable(self) -> None:
         """Root reads everything, but not its own memory at address 0."""

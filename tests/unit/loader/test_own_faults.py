@@ -94,7 +94,7 @@ def test_a_fault_of_an_installed_package_is_found(home: Path) -> None:
         (FAULT.replace('"quiet-log"', '"reboot"'), r"quiet_log.py:3: ValueError: 'reboot' is a f"),
         (
             FAULT.replace('"quiet-log"', '"Quiet Log"'),
-            r"ValueError: 'Quiet Log' is not a valid name",
+            r"ValueError: 'Quiet Log' is not a valid fault name",
         ),
         (FAULT.replace("stop rsyslog", r"stop\nrsyslog"), "must each be one line of shell"),
     ],
@@ -130,5 +130,5 @@ def test_one_without_effect_proves_nothing() -> None:
     proof = fault.prove_active(site, fault.plan(site))
     assert (proof.holds, proof.detail) == (
         False,
-        "a1: the fault did not take effect within 60 s: exit 1 of 'a'",
+        "a1: the fault did not take effect within 60 s: 'a' exited with 1",
     )

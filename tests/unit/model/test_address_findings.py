@@ -54,7 +54,7 @@ def test_a_disagreement_names_both_sides_and_their_sources() -> None:
     facts = with_guest("box", interfaces=seen({BOX: ("192.0.2.7",)}, "api agent"))
     found = judged(facts)
     assert texts(found, "disagrees") == [
-        f"box is declared at {BOX_AT} for {BOX} (inventory); seen says 192.0.2.7 (api agent)"
+        f"box is declared at {BOX_AT} for {BOX} (inventory), but 'seen' shows 192.0.2.7 (api agent)"
     ]
     assert found.verdict is Verdict.FAIL
 
@@ -230,7 +230,7 @@ def test_a_card_with_two_links_comes_back_unless_it_is_a_dhcp_client() -> None:
     inside = seen({"net0": f"virtio={BOX}"})
     assert judged(two_links(config=inside)).verdict is Verdict.PASS
     (text,) = texts(judged(two_links()), "disagrees")
-    assert "host entry (dhcpd.conf) says 192.0.2.60" in text
+    assert "'host entry (dhcpd.conf)' shows 192.0.2.60" in text
     hidden = judged(two_links(config=inside, interfaces=lost()))
     assert hidden.findings == ()
     assert "DHCP assigns 192.0.2.60 to its NIC" in gaps(hidden, "moves")[0]
@@ -292,7 +292,7 @@ def test_a_guest_that_is_set_inside_is_a_gap_unless_dhcp_knows_it(config: Any) -
     nothing = {"dhcp": {"far": dhcp(declared=seen(()))}, "maas": maas(**NOWHERE)}
     leased = {**nothing, "dhcp": {"far": dhcp(declared=seen(()), leases=seen((lease(),)))}}
     inside = with_guest("box", config=config)
-    assert "is not known" in gaps(judged(inside.model_copy(update=nothing)), "moves")[0]
+    assert "cannot confirm" in gaps(judged(inside.model_copy(update=nothing)), "moves")[0]
     assert len(texts(judged(inside.model_copy(update=leased)), "moves")) == 1
 
 
@@ -300,7 +300,7 @@ def test_a_reservation_that_the_server_does_not_give_is_told() -> None:
     found = judged(served(declared=seen(())))
     assert texts(found, "moves") == []
     (text,) = texts(found, "disagrees")
-    assert text.startswith(f"box is reserved at {BOX_AT} in MAAS (GET reservedips/); the DHCP")
+    assert text.startswith(f"box is reserved at {BOX_AT} in MAAS (GET reservedips/), but the DHCP")
 
 
 @pytest.mark.parametrize(

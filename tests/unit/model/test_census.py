@@ -80,7 +80,7 @@ def test_guests_of_a_second_hypervisor_are_a_gap(monkeypatch, tmp_path):
     problems = [
         it.problem for it in census_of(monkeypatch, runner, inventory, QEMU).gaps_of("kvm1")
     ]
-    assert any("kvm1 also has guests of libvirt" in it and "web" in it for it in problems)
+    assert any("kvm1 also has libvirt guests" in it and "web" in it for it in problems)
 
 
 def test_the_gap_of_a_guest_with_a_login_counts_for_its_node(monkeypatch):

@@ -89,7 +89,7 @@ def test_whether_it_is_the_same_guest(killed: GuestId, own: GuestId, same: bool)
         ("domain: my_old.vm", "domain: '7'", "is not a supported libvirt domain name"),
         ("  web:", '  "7":', "'7' is a number, which virsh"),
         ("node: kvm2", "node: kvm1", None),
-        ("{node: kvm2, domain: my_old.vm", "{node: kvm1, domain: web", "domain kvm1/web of old is"),
+        ("{node: kvm2, domain: my_old.vm", "{node: kvm1, domain: web", "the same domain kvm1/web"),
         ("14, api: libvirt", "14, ssh: none, api: libvirt", "works over ssh"),
     ],
 )

@@ -192,7 +192,7 @@ def test_distrust_names_the_reason() -> None:
     assert "10%" in (distrust(series(regular("+")), 0.0, 1.0) or "")
     assert "0%" in (distrust(series([]), 0.0, 1.0) or "")
     broken = series(regular("+" * 10), broken="no route")
-    assert "broke: no route" in (distrust(broken, 0.0, 1.0) or "")
+    assert "could not run: no route" in (distrust(broken, 0.0, 1.0) or "")
 
 
 def test_delay_of_this_machine_counts_for_no_lower_bound() -> None:

@@ -73,7 +73,7 @@ def test_every_file_may_have_a_byte_order_mark(tmp_path: Path, encoding: str) ->
         (
             "nodes:",
             'probing: {rate_hz: "10"}\nnodes:',
-            "4: 'rate_hz' must be a number, and the quot",
+            "4: 'rate_hz' must be a number, but quotes",
         ),
         ("nodes:", "note: 10\u00a0km away\nnodes: ]", "5: invalid YAML"),
     ],
@@ -97,7 +97,7 @@ def test_utf_16_without_a_mark_or_cut_off(tmp_path: Path) -> None:
     with pytest.raises(InventoryError, match="looks like UTF-16"):
         load(saved(tmp_path / "site", SITE, "utf-16-le"))
     (tmp_path / "site").write_bytes(SITE.encode("utf-16")[:-1])
-    with pytest.raises(InventoryError, match=r"site:7: byte \d+ is not UTF-16"):
+    with pytest.raises(InventoryError, match=r"site:7: byte \d+ is not valid UTF-16"):
         load(tmp_path / "site")
 
 

@@ -40,18 +40,18 @@ def test_a_step_a_phase_with_its_notes_then_a_step_a_promise(live: tuple[Path, R
     assert judge["statusDetails"]["message"].strip() == "Unproven: judge was interrupted"
     assert "steps" not in judge, "judgements are steps of their own"
     assert {step["name"]: step["status"] for step in promises} == {
-        "guests-boot: 2 of 3 hold": "failed",
-        "names-resolve: 14 of 14 hold": "passed",
-        "containers-run: 1 of 1 hold": "passed",
-        "addresses-stable: 7 of 7 hold": "passed",
-        "nothing-else-changed: 0 of 1 hold": "failed",
+        "guests-boot: 2 of 3 passed": "failed",
+        "names-resolve: 14 of 14 passed": "passed",
+        "containers-run: 1 of 1 passed": "passed",
+        "addresses-stable: 7 of 7 passed": "passed",
+        "nothing-else-changed: 0 of 1 passed": "failed",
     }
     broken = next(step for step in promises[0]["steps"] if step["name"] == "k3s1")
     assert broken["statusDetails"]["message"].startswith("Failed: stopped: pve1 has ended")
 
 
 def test_unproven_promise_is_broken(live: tuple[Path, Results]) -> None:
-    assert steps(live[1]["idle"])["fault-bit: 0 of 1 hold"] == "broken"
+    assert steps(live[1]["idle"])["fault-bit: 0 of 1 passed"] == "broken"
 
 
 def test_labels_and_parameters(live: tuple[Path, Results]) -> None:

@@ -67,7 +67,7 @@ def test_drill_that_died_shows_what_was_done_until_then(tmp_path: Path) -> None:
         == "the journal does not record the end of this phase"
     )
     assert result["stop"] - result["start"] == 18_300
-    assert "it stops in phase inject" in result["statusDetails"]["message"]
+    assert "stops in phase inject" in result["statusDetails"]["message"]
     names = [item["name"] for item in result["attachments"]]
     assert names == ["Summary", "Journal"]
     assert drill_of(result) == "20260101-000000-test_node_reboot-pve1"

@@ -264,16 +264,16 @@ def test_the_command_packs_and_checks(
         return done.exit_code, done.output
 
     check_it = ("evidence", "verify", "pack.zip", "--signers", str(folder / "signers"))
-    assert run(*given) == (0, "pack.zip: 6 files; NOT SIGNED: add --key\n")
+    assert run(*given) == (0, "wrote pack.zip with 6 files; NOT SIGNED (add --key to sign it)\n")
     assert run(*check_it[:3])[1].startswith(
         "NOT SIGNED: the pack is intact, but anyone could have made it"
     )
-    assert run(*check_it) == (3, "pack.zip: not signed")
+    assert run(*check_it) == (3, "pack.zip is not signed")
     assert run(*given, "--key", str(key))[0] == 0
     code, said = run(*check_it)
     assert code == 0
     assert said.startswith("signed by ops@home\n")
-    assert said.endswith("chain: 4 drills of the site, none missing; 1 of them did not pass\n")
+    assert said.endswith("chain: 4 drills of the site, none missing; 1 did not pass\n")
     assert SIGNATURE in unzip(Path("pack.zip"))
     assert run("evidence", "nothing", "-o", "x.zip")[0] == 2
     assert run("evidence", "verify", "missing.zip")[0] == 2
