@@ -115,7 +115,7 @@ def test_from_an_empty_folder_to_a_decision(
     assert found["guest_starts_with_its_node", "dns2"]["verdict"] == "pass"
     unseen = found["machine_shows_itself", "pve1"]
     assert unseen["verdict"] == "unproven"
-    assert "`ssh: none` in the inventory" in unseen["problem"]
+    assert "the inventory has `ssh: none`" in unseen["problem"]
     assert "declare `ssh:` with a user and a key" in unseen["problem"]
     assert (done.returncode, document["decision"]) == (1, "no-go")
 
@@ -146,7 +146,7 @@ def test_a_token_that_sees_nothing_is_no_empty_cluster(
     assert "pveum acl modify / --users blackstart@pve" in done.stderr
     seen = typed("doctor", "--inventory", str(home / "home.yaml"), token=token)
     assert seen.code == 1
-    assert "wrong     token blackstart@pve!blind: it lacks Sys.Audit on /" in seen.stdout
+    assert "wrong     token blackstart@pve!blind: the token lacks Sys.Audit on /" in seen.stdout
 
 
 @pytest.mark.parametrize(

@@ -79,7 +79,7 @@ class Owner:
 
     def copies_the_configuration(self) -> None:
         """``tar``, as printed; the NAS then shows the archive."""
-        assert "fix       make one: tar -C / -cf FILE etc/pve" in self.said
+        assert "fix       create a backup: tar -C / -cf FILE etc/pve" in self.said
         copies = self.home / "copies"
         copies.mkdir()
         root = self.node.etc_pve.parent
@@ -112,7 +112,7 @@ def owner(tmp_path: Path, pve_secrets: Path) -> Iterator[Owner]:
 def test_what_is_printed_leads_from_nothing_to_go(owner: Owner, pve_secrets: Path) -> None:
     trusted = f"--token env:PVE_TOKEN --ca {pve_secrets / 'ca.crt'}"
     assert owner.types(f"discover --proxmox {owner.node.base_url} {trusted} -o home.yaml") == 0
-    assert "a NAS is a node (role: nas)" in (owner.home / "home.yaml").read_text()
+    assert "declare a NAS as a node (role: nas)" in (owner.home / "home.yaml").read_text()
     assert owner.goes_on() == 0  # doctor
     assert owner.goes_on() == 3  # verify: what cannot be seen, and what would show it
     assert owner.said.startswith("UNPROVEN")
@@ -120,7 +120,7 @@ def test_what_is_printed_leads_from_nothing_to_go(owner: Owner, pve_secrets: Pat
     owner.declares()
     assert owner.goes_on() == 0  # explain
     assert owner.goes_on() == 1  # verify: what is wrong
-    assert "there is no copy of /etc/pve at all" in owner.said
+    assert "there is no backup of /etc/pve, so" in owner.said
     assert owner.goes_on() == 0  # explain
     owner.copies_the_configuration()
     assert owner.goes_on() == 0  # verify

@@ -114,7 +114,7 @@ def test_a_nas_without_a_login_is_written_and_prevents_no_drill(beside_a_nas: Ow
     nas = declared["nodes"]["nas1"]
     assert (nas["address"], nas["role"], nas["ssh"]) == (STORE, "nas", "none")
     assert declared["mounts"]["web1-media"]["server"] == "nas1"
-    assert "nas1 answers its clients: /mnt/media on web1" in beside_a_nas.said
+    assert "the mounts from nas1 respond: /mnt/media on web1" in beside_a_nas.said
 
 
 def test_what_is_printed_leads_to_the_plan_of_a_drill(owner: Owner) -> None:

@@ -120,14 +120,14 @@ def test_a_key_of_no_administrator(home: Home) -> None:
     assert "# decide: the reserved addresses in MAAS could not be read: " in home.file.read_text()
     seen = typed("doctor", "--inventory", str(home.file))
     assert seen.code == 1
-    assert "wrong     maas: the key's owner is not an administrator" in seen.stdout
+    assert "wrong     maas: the API key's owner is not an administrator" in seen.stdout
 
 
 def test_a_key_that_is_refused_writes_nothing(home: Home, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("MAAS_KEY", f"{CONSUMER}:{TOKEN}:wrongwrongwrong")
     done = home.discover()
     assert (done.code, home.file.exists()) == (1, False)
-    assert "401 the key's secret (its third part) is wrong" in done.stderr
+    assert "401 the secret (the third part of the API key) is wrong" in done.stderr
     assert "wrongwrong" not in done.stderr
     assert SECRET not in done.stderr
 
@@ -188,15 +188,15 @@ def test_maas_and_libvirt_without_proxmox(home: Home) -> None:
     assert inventory.maas is not None
     assert inventory.maas.guest == "maas"
     text = home.file.read_text()
-    assert "# left out: lost: a virtual machine at 192.0.2.61 (52:54:00:00:00:3d) of else" in text
-    assert "# left out: new: MAAS knows no address of it" in text
+    assert "# left out: lost: a virtual machine at 192.0.2.61 (52:54:00:00:00:3d), but" in text
+    assert "# left out: new: MAAS has no address for it yet" in text
 
 
 def test_maas_alone_must_show_its_machines(home: Home) -> None:
     home.replay.instead["GET machines/"] = Reply(body=b"[]")
     done = alone(home)
     assert (done.code, home.file.exists()) == (3, False)
-    assert "MAAS shows no node that can be declared" in done.stderr
+    assert "MAAS lists no usable node" in done.stderr
     home.replay.instead[WHOAMI] = Reply(body=b'{"is_superuser": false, "username": "x"}')
     done = alone(home)
     assert (done.code, home.file.exists()) == (1, False)
@@ -208,7 +208,7 @@ def test_one_api_must_be_named(home: Home) -> None:
     assert "--proxmox with --token, or --maas with --key" in typed("discover").stderr
     done = alone(home, "--ca", str(home.ca))
     assert (done.code, home.file.exists()) == (2, False)
-    assert "--proxmox and --token belong together" in done.stderr
+    assert "--proxmox and --token must be given together" in done.stderr
 
 
 def test_maas_on_a_machine_of_its_own(home: Home) -> None:

@@ -37,7 +37,7 @@ def named(machine: Host, **changes: object) -> str:
 
 def test_one_command_answers_and_leads_on_to_a_drill(owner: Owner, web: Host) -> None:
     assert owner.types(f"verify {named(web)} --json out.json") == 0
-    assert owner.said.startswith("GO        reboot:web1: ")
+    assert owner.said.startswith("GO        reboot of web1: ")
     assert "\nunproven " not in owner.said
     document = json.loads((owner.home / "out.json").read_text())
     assert (document["decision"], document["act"]) == ("go", "reboot:web1")
@@ -53,7 +53,8 @@ def test_what_prevents_a_boot_is_explained_without_an_inventory(owner: Owner, we
     mounted = (web.folder / "mounted").read_text().rstrip()
     web.says({"mounted": f"{mounted}\n/dev/sdz1 /srv/films ext4 rw 0 0\n"})
     assert owner.types(f"verify {named(web)}") == 1
-    assert "what_is_mounted_comes_back [web1]: mounted by hand: /srv/films" in owner.said
+    problem = "mounted by hand, and will not be mounted after a reboot: /srv/films"
+    assert f"what_is_mounted_comes_back [web1]: {problem}" in owner.said
     assert owner.goes_on() == 0  # explain 1
-    assert "problem   mounted by hand: /srv/films" in owner.said
+    assert f"problem   {problem}" in owner.said
     assert owner.goes_on() == 1  # verify again, as typed

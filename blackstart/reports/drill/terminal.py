@@ -295,7 +295,7 @@ RESTORE_PHASES = PHASES | {
 EVERY_S = 30.0
 """Seconds between progress lines within a phase."""
 LONGEST_PROGRESS = 120
-_ALWAYS_SHOWN = (NoteKind.WAITING, NoteKind.REVERT_PENDING, NoteKind.SCENARIO, "notice")
+_ALWAYS_SHOWN = (NoteKind.WAITING, NoteKind.REVERT_PENDING, NoteKind.SCENARIO, NoteKind.NOTICE)
 
 
 @dataclass
@@ -369,30 +369,25 @@ class Headlines:
 
 @dataclass
 class PlanLines:
-    """A drill observer for ``--plan``: writes the fault, its impact, and what guards object to."""
+    """A drill observer for ``--plan``: writes the fault, its impact, and each guard's answer."""
 
     write: Callable[[str], None]
     finish: Callable[[], None] = lambda: None
     reported: set[str] = field(default_factory=set)
-    _guards_passed: int = 0
 
     def phase_begin(self, phase: str, detail: str) -> None:
         """Write the faults that are planned."""
         if phase == "guard":
-            self._guards_passed = 0
             self.write(format_line("fault", detail))
 
-    def phase_end(self, phase: str, detail: str) -> None:  # noqa: ARG002 - the protocol's
-        """Write how many guards have no objection."""
-        if phase == "guard" and self._guards_passed:
-            text = f"{self._guards_passed} passed (-v shows each answer)"
-            self.write(format_line("guards", text))
+    def phase_end(self, phase: str, detail: str) -> None:
+        """Ignore the end of a phase."""
 
     def note(self, text: str) -> None:
-        """Write a detail of the plan, and count the guards that pass."""
+        """Write a detail of the plan; refusals and the forecast follow at the end."""
         note = Note.of(text)
         if note.kind is NoteKind.GUARD_PASSED:
-            self._guards_passed += 1
+            self.write(format_line("guard", text))
         elif note.kind is NoteKind.BLAST_RADIUS:
             self.write(format_line("impact", _describe_impact(note)))
         elif note.kind not in (NoteKind.GUARD_REFUSED, NoteKind.FORECAST_DETAIL, NoteKind.FORECAST):
