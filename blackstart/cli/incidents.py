@@ -11,7 +11,6 @@ from itertools import chain
 from pathlib import Path
 
 import click
-from rich.console import Console
 
 from blackstart.cli.options import JSON_PRINTED, inventory_option
 from blackstart.cli.site import Fallback, is_given
@@ -33,6 +32,7 @@ from blackstart.reports.addresses import WIDE
 from blackstart.safety.lease import hold, lease_directory
 from blackstart.shipped import PACKAGE, named
 from blackstart.signals import interrupting
+from blackstart.ui.console import Console
 
 CODE = (PACKAGE, PACKAGE / "checks", PACKAGE / "scenarios")
 RESULTS = Path("reports/incidents")

@@ -90,7 +90,7 @@ def test_a_guest_that_nobody_sees_has_the_address_that_maas_reserves(home: Home)
     mac, address = reserved()
     assert (inventory.guests["vm101"].mac, str(inventory.guests["vm101"].address)) == (mac, address)
     text = home.file.read_text()
-    assert "# decide: vm101's address: reserved by MAAS, and not seen in the guest" in text
+    assert "# decide: vm101's address: reserved by MAAS, but the guest did not report it" in text
     assert SECRET not in text
     assert inventory.maas is not None
     assert inventory.maas.key == "env:MAAS_KEY"
@@ -135,7 +135,7 @@ def test_a_key_that_is_refused_writes_nothing(home: Home, monkeypatch: pytest.Mo
 def test_another_certificate_hears_nothing(home: Home) -> None:
     done = home.discover("--maas-fingerprint", "ab" * 32)
     assert (done.code, home.file.exists(), home.maas.asked) == (3, False, [])
-    assert "MAAS: the certificate is not the pinned one" in done.stderr
+    assert "MAAS: the server's certificate is not the pinned one" in done.stderr
 
 
 def machine(name: str, address: str | None, power: str = "ipmi", pod: str | None = None) -> object:
@@ -217,5 +217,5 @@ def test_maas_on_a_machine_of_its_own(home: Home) -> None:
     assert alone(home).code == 0
     inventory, text = load(home.file), home.file.read_text()
     assert (inventory.maas.guest, [*inventory.nodes]) == ("region", ["region"])
-    assert "none above" not in text
+    assert "No machine above" not in text
     assert re.search(r"fingerprint: '?([0-9A-F]{2}:){31}", text)

@@ -73,7 +73,7 @@ def test_no_secret_is_kept_printed_or_sent(
         sent.append(f"{title}\n{body}")
         raise notify.Rejected(f"{url}: 403, you sent {url}")
 
-    monkeypatch.setattr(notify, "_send", send)
+    monkeypatch.setattr(notify, "_send_to_url", send)
     words = ["--inventory", "lab.yaml", "--arm", "lab", "-k", "reboot and a1"]
     words += ["--alluredir", "reports/results", "--junitxml", "reports/junit.xml"]
     with telling.told(load(Path("lab.yaml")), ["--unattended"]):

@@ -76,6 +76,7 @@ OPERANDS = {
 }
 """The verbs of each tool by the least number of their operands, from its manual."""
 SENTENCES = ("virsh on ", "virsh is ", "systemctl \\s")
+SENTENCES += ("systemctl lists ", "systemctl does not ", "systemctl described ")
 SOURCES = {"virsh dumpxml", "virsh dominfo"}
 """Where a fact was read."""
 

@@ -61,7 +61,7 @@ def line(output: str, begins: str) -> str:
 def test_all_agree(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     code, output = typed(tmp_path, monkeypatch, agreeing())
     assert code == 0
-    assert line(output, "PASS").endswith("addresses of home: 0 wrong, 0 not known")
+    assert line(output, "PASS").endswith("addresses of home: 0 problems, 0 unproven")
     assert line(output, "box").split() == [
         *("box", BOX_AT, "dhcp", "same", "(reservedip)", "same", "(dhcpd.conf)"),
         *("-", "same", "same", "same", "same"),
@@ -74,8 +74,8 @@ def test_what_the_owner_accepts_is_shown(tmp_path: Path, monkeypatch: pytest.Mon
     alone = agreeing(dhcp={"far": dhcp(partners=seen(()))})
     code, output = typed(tmp_path, monkeypatch, alone, "--json", "book.json", accept=accept)
     assert code == 0
-    assert line(output, "PASS").endswith("0 wrong, 0 not known, 1 accepted")
-    assert "far alone" in line(output, "accepted (one server): ")
+    assert line(output, "PASS").endswith("0 problems, 0 unproven, 1 accepted")
+    assert "far is the only DHCP server" in line(output, "accepted (one server): ")
     (told,) = json.loads((tmp_path / "book.json").read_text())["accepted"]
     assert (told["until"], told["reason"]) == ("1970-01-01", "the second arrives in spring")
 
@@ -83,7 +83,7 @@ def test_what_the_owner_accepts_is_shown(tmp_path: Path, monkeypatch: pytest.Mon
 def test_a_guest_that_would_move(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     code, output = typed(tmp_path, monkeypatch, MOVES)
     assert code == 1
-    assert line(output, "FAIL").endswith("1 wrong, 0 not known")
+    assert line(output, "FAIL").endswith("1 problem, 0 unproven")
     assert "same (dynamic)" in line(output, "box")
     assert line(output, "moves: box will move at the next dhcpd start")
     assert line(output, "    fix: ").endswith("make it static in the guest")

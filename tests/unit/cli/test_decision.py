@@ -126,7 +126,7 @@ def test_an_accepted_finding_is_shown_and_decides_nothing_until_its_day_is_over(
     assert decide(found, None, accepting, tomorrow).word != "go"
     (late,) = expired(accepting, tomorrow)
     assert (late.verdict, late.target) == (Verdict.FAIL, GUEST)
-    assert "until 2026-06-15" in late.problem
+    assert "expired after 2026-06-15" in late.problem
 
 
 def test_what_would_not_start_comes_first() -> None:

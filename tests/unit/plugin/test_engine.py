@@ -77,7 +77,7 @@ def test_only_one_worker_asks_what_all_hosts_share() -> None:
     """Name servers and APIs get as many questions as without workers: their limits are for one."""
     hosts = tuple(f"host{number}" for number in range(7))
     for workers in range(1, 10):
-        parts = engine._parts(hosts, workers)
+        parts = engine._split_tasks(hosts, workers)
         asked = [snapshot for only, _ in parts for snapshot in only if snapshot != HOSTS]
         assert sorted(asked) == sorted({*ALL} - {HOSTS})
         read = [host for only, share in parts for host in share if HOSTS in only]

@@ -331,7 +331,7 @@ def test_no_willing_target_is_unproven(pytester: pytest.Pytester) -> None:
     result = run(pytester, "--arm", "lab", inventory=json.dumps(document))
     assert result.ret == 3
     result.stdout.fnmatch_lines(
-        ["*has opted in to *; add may_break: {*: {until: DATE}} to its target*"]
+        ["*consents to *; add may_break: {*: {until: DATE}} to the target*"]
     )
 
 
@@ -349,7 +349,7 @@ def test_an_optional_drill_without_consent_is_left_out(
     pytester.makepyfile(test_load=CPU_LOAD.read_text())
     result = run(pytester, "-k", chosen, "--arm", "lab", inventory=json.dumps(document))
     assert result.ret == code
-    result.stdout.fnmatch_lines(["left out: * opted in to cpu-load; add may_break: {cpu-load: *"])
+    result.stdout.fnmatch_lines(["skipped * consents to cpu-load; add may_break: {cpu-load: *"])
 
 
 def test_consent_to_an_own_fault_does_not_cover_ours_of_that_name(
@@ -394,5 +394,5 @@ def test_scenarios_without_an_inventory_are_2(pytester: pytest.Pytester) -> None
 def test_a_plan_shows_guards_and_leaves_no_drill(pytester: pytest.Pytester) -> None:
     result = run(pytester, "--arm", "lab", "--plan", "-k", "cut and a1")
     assert result.ret == 0
-    result.stdout.fnmatch_lines(["*armed: no objection*"])
+    result.stdout.fnmatch_lines(["*armed: passed*"])
     assert not list(pytester.path.glob("reports/drills/*"))

@@ -31,7 +31,7 @@ BEHIND = {
         pass
 """,
         3,
-        "*:8: the scenario caught this, and does not pass*",
+        "*:8: the scenario caught this error, so it cannot pass*",
     ),
     "skipped meanwhile": (
         """def test_it(drill):
@@ -40,7 +40,7 @@ BEHIND = {
         pytest.skip("not today")
 """,
         3,
-        "skipped after its fault, so nothing is proven: not today",
+        "*skipped after its fault, so it proves nothing: not today",
     ),
     "left active": (
         """def test_it(drill):
@@ -48,7 +48,7 @@ BEHIND = {
     drill.recovers(guests_boot("a1"))
 """,
         3,
-        "*:7: the block of this drill.fault was never left; write: with*",
+        "*:7: this drill.fault was entered but never exited; write: with*",
     ),
     "no drill": (
         "def test_it(node): ...\n",
@@ -84,7 +84,7 @@ def test_it(drill):
 def test_other(drill, node): ...
 """,
         2,
-        "*: there is no fault 'rebot'; write one of reboot, *",
+        "*: there is no fault 'rebot'; use one of reboot, *",
     ),
     "too late": (
         """def test_it(drill):
@@ -157,7 +157,7 @@ def test_a_plan_without_a_rack_shows_what_is_wrong_with_its_scenarios(
     assert result.ret == 2
     result.stdout.fnmatch_lines(
         [
-            "test_mine.py:8: reboot: 'a9' is not a node of the inventory; it has a1, a2",
+            "test_mine.py:8: reboot: 'a9' is not a node in the inventory; its nodes are: a1, a2",
             "test_mine.py:8: names_resolve is not a fault until it is called*",
             "test_mine.py:9: guests_boot is not an invariant until it is called*",
         ]

@@ -87,7 +87,7 @@ def test_plan_says_that_nothing_was_touched(tmp_path: Path) -> None:
 def test_crash_shows_the_open_fault_and_its_rescue(tmp_path: Path) -> None:
     found = shown(make(tmp_path, told.CRASHED))
     assert found[0].startswith("UNPROVEN ")
-    assert "it stops in phase inject" in found[0]
+    assert "stops in phase inject" in found[0]
     assert "may still be active" in line(found, "open")
     assert line(found, "guests") == "guests    no guest was seen to go down, 7 not measured"
     assert line(found, "outages") == "outages   no probe samples were saved"
@@ -114,7 +114,8 @@ def test_narrow_terminal_wraps_under_the_label(tmp_path: Path, width: int) -> No
     console = Console(file=io.StringIO(), width=width, force_terminal=True, no_color=True)
     found = shown(make(tmp_path, told.PASSED), console)
     plain = [text.replace("\x1b[1m", "").replace("\x1b[0m", "") for text in found]
-    assert max(len(text.rstrip()) for text in plain) <= width
+    too_long = [text for text in plain if len(text.rstrip()) > width]
+    assert all(len(text[10:].split()) == 1 for text in too_long), "only a path may be, unbroken"
     assert len(plain) > 10
     assert all(text.startswith(" " * 10) or text[:9].strip() for text in plain)
 
