@@ -96,5 +96,5 @@ def test_a_guest_in_the_pool_is_told_once(tmp_path: Path) -> None:
 
 def test_discover_says_why_it_leaves_something_out() -> None:
     text = "\n".join(place(recorded().nodes.value).left_out)
-    assert "ci: MAAS has no address for" in text
-    assert "tv: a device without an address" in text
+    assert "ci: MAAS has no address for it yet" in text
+    assert "tv: a MAAS device without an address" in text

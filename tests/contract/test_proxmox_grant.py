@@ -155,7 +155,7 @@ def test_a_deeper_entry_is_named_and_nobody_else_gains_or_loses(owner: Owner) ->
     assert owner.doctor().said == ENOUGH
     owner.has(f"acl:1:/storage/local:{TOKEN}:PVEAuditor:")
     found = owner.doctor()
-    assert "it lacks Datastore.AllocateSpace on /storage/local (verify, rehearse" in found.said
+    assert "token lacks Datastore.AllocateSpace on /storage/local (verify, rehearse" in found.said
     owner.types(found.fix)
     assert owner.doctor().said == ENOUGH
     assert owner.may("/storage/local", USER) >= ROLES["Administrator"]

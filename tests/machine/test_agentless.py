@@ -97,7 +97,7 @@ def test_one_that_answers_has_booted_at_its_address(facts: GuestFacts, guest: An
 @pytest.mark.parametrize(
     ("change", "booted", "doubt"),
     [
-        (f"{STALE}; ip -n guest address flush dev eth0", None, "it does not answer kvm1"),
+        (f"{STALE}; ip -n guest address flush dev eth0", None, "kvm1 gets no reply"),
         ("ip -n guest link set eth0 address 52:54:00:00:00:99", None, "00:99 answers at"),
         ("ip address add 192.0.2.61/32 dev br0", None, "belongs to the host itself"),
         (
@@ -156,7 +156,7 @@ def test_the_guard_names_only_one_that_does_not_answer(tmp_path: Path) -> None:
         return answer("healthy", replace(asked, facts=facts)).refusal
 
     assert refusal(observed(Host(), told())) is None
-    assert "does not answer" in refusal(observed(Host("ip -n guest address flush eth0"), told()))
+    assert "gets no reply" in refusal(observed(Host("ip -n guest address flush eth0"), told()))
     assert refusal(told(AGENT_SILENT)).endswith("write `agent: false` at guests.box")
 
 

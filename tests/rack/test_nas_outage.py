@@ -74,7 +74,7 @@ def test_an_export_that_the_restart_loses(room: DrillRoom) -> None:
     assert told.exit_code == 1
     failed = told.in_summary("fail")
     for name in lost:
-        assert "does not answer" in failed["mounts-answer", name]
+        assert "does not respond" in failed["mounts-answer", name]
         assert ("mounts-answer", name) in told.in_terminal("fail")
     kept = set(MOUNTS) - set(lost)
     assert {("mounts-answer", name) for name in kept} <= set(told.in_summary("pass"))

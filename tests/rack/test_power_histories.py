@@ -209,7 +209,7 @@ def test_killed_in_the_middle_everything_is_brought_back(room):
     )
     print(recovered.stdout)
     assert recovered.returncode == 0, recovered.stdout + recovered.stderr
-    assert "not by themselves: pve1, pve2" in recovered.stdout
+    assert "had to be switched on afterwards: pve1, pve2" in recovered.stdout
     assert open_faults(room.drills, PVE.site) == ()
     assert on("pve2", "upsc rackups@10.77.0.20 ups.status 2>/dev/null") == "OL"
 

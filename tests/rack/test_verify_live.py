@@ -16,7 +16,7 @@ from tests.rack.typed import VERIFY_S, Decided, Typed, as_new, typed
 __all__ = ["as_new"]
 
 DISCOVER_S, CHECK_S, DOCTOR_S = 90.0, 30.0, 90.0
-WITHOUT_SSH = "`ssh:` with a user and a key"
+WITHOUT_SSH = "give `ssh:` a user and key"
 
 pytestmark = pytest.mark.timeout(1800)
 

@@ -61,8 +61,8 @@ def test_machines_are_logged_in_to_only_once_all_answers(
     readiness.wait(home, SMALL, 1.0, said.append)
     assert rack.asked == [NAMES, NAMES, ["one", "inner"], ["inner"]]
     assert (tmp_path / "asked").read_text() == "\n\n", "each machine once"
-    assert said[0].startswith("0 of 3 answer, waiting for one, two, inner, about ")
-    assert said[1].startswith("1 of 3 answer, waiting for one, inner, about ")
+    assert said[0].startswith("0 of 3 hosts answer, waiting for one, two, inner, about ")
+    assert said[1].startswith("1 of 3 hosts answer, waiting for one, inner, about ")
 
 
 def test_a_machine_that_works_is_waited_for(programs: Path, home: Home, rack: Rack) -> None:
