@@ -78,7 +78,9 @@ def root_device(host: Host) -> str:
 def command_line(host: Host) -> str:
     """Return the twin's kernel command line."""
     kept = filter(_KEPT_PARAMETERS.fullmatch, host.kernel_parameters)
-    return " ".join(["console=ttyAMA0", "quiet", "systemd.show_status=1", "net.ifnames=0", *kept])
+    # Under emulation udev may need longer than the 90 s for which systemd waits for a disk.
+    own = "console=ttyAMA0 quiet net.ifnames=0 systemd.default_device_timeout_sec=600"
+    return " ".join([own, "systemd.show_status=1", *kept])
 
 
 def write_initramfs(kernel: GenericKernel, host: Host, file: IO[bytes]) -> None:

@@ -21,6 +21,7 @@ from blackstart.errors import DriverError
 from blackstart.twin.boot import COMMAND_S, twin_target
 from blackstart.twin.findings import describe
 from blackstart.twin.trial import Trial
+from blackstart.ui.streams import unfiltered
 
 
 def visit(trial: Trial, echo: Callable[[str], None]) -> None:
@@ -93,6 +94,7 @@ def _raw_terminal() -> Iterator[None]:
 
 
 def _relay(channel: Channel, trial: Trial) -> None:
+    terminal = unfiltered(sys.stdout).buffer  # a shell needs its control sequences, as with ssh
     sources = [channel.fileno(), 0]
     size = shutil.get_terminal_size()
     while True:
@@ -100,8 +102,8 @@ def _relay(channel: Channel, trial: Trial) -> None:
         if channel.fileno() in ready:
             if not (output := channel.recv(65536)):
                 return
-            sys.stdout.buffer.write(output)
-            sys.stdout.buffer.flush()
+            terminal.write(output)
+            terminal.flush()
         if 0 in ready:
             if typed := os.read(0, 4096):
                 channel.sendall(typed)
