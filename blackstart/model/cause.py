@@ -34,7 +34,7 @@ def common(causes: Iterable[Cause | None]) -> Cause | None:
 def inactive(store: str) -> Cause:
     """Return the cause for a storage that is enabled but not active."""
     return Cause(
-        f"storage {store}",
+        f"store {store}",  # in the JSON of verify
         f"storage {store} is not active",
         "run pvesm status on the node, then mount or import the device behind the storage",
     )
