@@ -19,7 +19,7 @@ import results
 from blackstart.cli.main import GC_THRESHOLD
 from blackstart.graph.build import boot_graph
 from blackstart.graph.builder import BootInputs, HostNames
-from blackstart.graph.outlook import outlook
+from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.circumstances import HighAvailability
 from blackstart.model.facts import ClusterFacts, GuestFacts, SiteFacts
 from blackstart.model.host_boot import FstabLine
@@ -152,7 +152,7 @@ def inputs(guests: int) -> BootInputs:
 def seconds(given: BootInputs) -> float:
     """Processor seconds of the graph with its whole forecast, which must be good."""
     began = time.process_time()
-    found = outlook(boot_graph(given), given.inventory)
+    found = analyse_boot_graph(boot_graph(given), given.inventory)
     took = time.process_time() - began
     if found.verdict is not Verdict.PASS:
         raise ValueError(f"not as built: {found.never[:3]} {found.graph.unknown[:3]}")

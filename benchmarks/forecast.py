@@ -36,12 +36,12 @@ import page
 import results
 from one_host import one_host
 
-from blackstart.forecast.collect import expect
+from blackstart.forecast.collect import calculate_expectation
 from blackstart.forecast.model import Basis, Forecast, Interval, PastDrill, Return, Score
-from blackstart.forecast.report import result
+from blackstart.forecast.report import format_score
 from blackstart.forecast.scoring import calibration, score
 from blackstart.loader.inventory import load
-from blackstart.model.pacing import at_pace
+from blackstart.model.pacing import scale_for_slow_hosts
 from blackstart.pace import SLOWNESS
 from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, inputs_of_a_drill
 from blackstart.rack import record
@@ -126,7 +126,7 @@ def rack(processors: float | None) -> Iterator[Bench]:
         sys.exit("no rack is up; run: blackstart rack up (or give --one-host)")
     with ExitStack() as stack:
         if processors is not None:
-            processes = [running.controller, *record.noted_machines()]
+            processes = [running.controller, *record.recorded_machine_processes()]
             stack.enter_context(limited([it.pid for it in processes if it.alive], processors))
         inventory = ROOT / "inventory" / INVENTORIES[running.topology]
         yield Bench(load(inventory).site, inventory, running.slowness)
@@ -207,10 +207,10 @@ def replayed(series: Series, drill: PastDrill) -> Forecast | None:
     directory = series.drills / drill.id
     inventory = load(series.directory / "inventory.yaml")
     if inventory.rack is not None:
-        inventory = at_pace(inventory, series.about["slowness"])
+        inventory = scale_for_slow_hosts(inventory, series.about["slowness"])
     before, file = read_directory(directory).facts_before, directory / PAST_BOOTS
     assert before is not None
-    expectation = expect(
+    expectation = calculate_expectation(
         inputs_of_a_drill(inventory, before),
         drill.occasion,
         lambda: past_drills(inventory.site, series.drills, before=drill.id),
@@ -295,7 +295,7 @@ def result_of(series: Series, *, replay: bool) -> dict[str, Any] | None:
         kind = each.occasion.scenario
         forecast = replayed(series, each) if replay else each.forecast
         scored = score(forecast, each.measured) if forecast else _scored(each, {})
-        print(f"{each.id}: {result(scored)}")
+        print(f"{each.id}: {format_score(scored)}")
         ours.setdefault(kind, []).append(scored)
         scores["forecast"].append(scored)
         scores["budgets"].append(by_budgets(series, each))

@@ -31,7 +31,7 @@ import testinfra
 from loopback_hosts import Hosts, listening
 
 from blackstart.collect.host.boot import DEADLINE_S, SECTIONS, HostBoots
-from blackstart.drivers.sections import script
+from blackstart.drivers.sections import build_script
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.model.inventory import Inventory
@@ -116,7 +116,7 @@ def ours(hosts: Hosts) -> None:
 
 def floor(hosts: Hosts) -> None:
     """The same script by ssh(1), with as many workers; the answers are kept, and not read."""
-    text = script(SECTIONS, "floor")
+    text = build_script(SECTIONS, "floor")
     options = ("-F", "none", "-o", "BatchMode=yes", "-o", f"UserKnownHostsFile={hosts.known_hosts}")
     exchange = ("-o", f"KexAlgorithms={KEY_EXCHANGE}")
     words = ("ssh", *options, *exchange, "-i", str(hosts.key), "-p", str(hosts.port), "-l", USER)
@@ -144,7 +144,7 @@ def by_testinfra(backend: str) -> Callable[[Hosts], None]:
                 ssh_identity_file=str(hosts.key),
             )
             for section in SECTIONS:
-                if not host.run(script((section,), "one")).stdout:
+                if not host.run(build_script((section,), "one")).stdout:
                     raise ChildProcessError(section.name)
 
     return read
@@ -152,7 +152,9 @@ def by_testinfra(backend: str) -> Callable[[Hosts], None]:
 
 def by_pyinfra(hosts: Hosts) -> None:
     """The same questions as facts of pyinfra, of all hosts side by side."""
-    asked = "\n".join(f"assert host.get_fact(Command, {script((it,), 'one')!r})" for it in SECTIONS)
+    asked = "\n".join(
+        f"assert host.get_fact(Command, {build_script((it,), 'one')!r})" for it in SECTIONS
+    )
     deploy, listed = hosts.directory / "deploy.py", hosts.directory / "inventory.py"
     deploy.write_text(
         f"from pyinfra import host\nfrom pyinfra.facts.server import Command\n{asked}\n"

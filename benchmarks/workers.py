@@ -29,9 +29,9 @@ SHARED = 20.0
 """Real hosts have processors of their own; these share the ones of this computer."""
 os.environ["BLACKSTART_SLOWNESS"] = str(SHARED)  # before the import of what it scales
 
-from blackstart.collect.looking import HOSTS, look_at_all  # noqa: E402
+from blackstart.collect.looking import HOSTS, take_snapshots  # noqa: E402
 from blackstart.model.inventory import Inventory  # noqa: E402
-from blackstart.plugin.engine import START, Client, look_on_workers  # noqa: E402
+from blackstart.plugin.engine import START, Client, read_site_on_workers  # noqa: E402
 from blackstart.wiring import connect  # noqa: E402
 
 BOUND_S = 120.0
@@ -99,11 +99,11 @@ def rounds(size: int, workers: list[int], count: int) -> Iterator[tuple[int, flo
         inventory = site(hosts)
         for _ in range(count):
             with connect(inventory) as here:
-                alone_s = timed(lambda: look_at_all(here), size)
+                alone_s = timed(lambda: take_snapshots(here), size)
             print(f"{size} hosts, alone: {alone_s:.1f} s", flush=True)
             for number in workers:
                 with cluster(number) as engine:
-                    took = timed(lambda at=engine: look_on_workers(at, inventory), size)
+                    took = timed(lambda at=engine: read_site_on_workers(at, inventory), size)
                 print(f"{size} hosts, {number} workers: {took / alone_s:.2f}", flush=True)
                 yield number, took / alone_s
 

@@ -22,7 +22,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.ssh_access import SshAccess, SshLogin
 from blackstart.model.subjects import AT_ONCE, behind_jump_hosts, hosts_with_login
 from blackstart.pace import paced
-from blackstart.redaction import remember
+from blackstart.redaction import register_secret
 from blackstart.secrets import resolve, resolve_path
 
 SWITCH = "BLACKSTART_SUDO"
@@ -136,7 +136,7 @@ def prompt_for_passwords(logins: Collection[SudoLogin]) -> frozenset[str]:
     Does nothing without a terminal. Returns the hosts on which a typed password works.
     """
     new = [it for it in logins if it.sudo.password is None and it.key not in _typed_passwords()]
-    waiting = having(Privilege.NEEDS_PASSWORD, new) if new and os.isatty(0) else []
+    waiting = logins_with_privilege(Privilege.NEEDS_PASSWORD, new) if new and os.isatty(0) else []
     accepted: set[str] = set()
     for user in dict.fromkeys(it.user for it in waiting):
         group = [it for it in waiting if it.user == user]
@@ -157,16 +157,16 @@ def _prompt_for_password(group: list[SudoLogin], note: str) -> list[SudoLogin]:
         password = ""
     rejecting = []
     if password:
-        remember(password)
+        register_secret(password)
         for login in group:
             login.sudo.use_password(password)
-        rejecting = having(Privilege.WRONG_PASSWORD, group)
+        rejecting = logins_with_privilege(Privilege.WRONG_PASSWORD, group)
     kept = {it.key: "" if it in rejecting else password for it in group}
     os.environ[PASSWORDS] = json.dumps(_typed_passwords() | kept)
     return rejecting
 
 
-def having(privilege: Privilege, logins: list[SudoLogin]) -> list[SudoLogin]:
+def logins_with_privilege(privilege: Privilege, logins: list[SudoLogin]) -> list[SudoLogin]:
     """Test sudo for these logins in parallel, and return those with the given result."""
     tests = {it.host: partial(it.privilege, timeout_s=SUDO_S) for it in logins}
     answers = gather(tests, workers=AT_ONCE, timeout_s=2 * SUDO_S)
@@ -186,7 +186,7 @@ def _sudo_settings(access: SshAccess, key: str, secrets: Path | None) -> Sudo | 
         return Sudo(resolve(access.sudo_password, secrets).get_secret_value())
     password = _typed_passwords().get(key)
     if password:
-        remember(password)
+        register_secret(password)
     return Sudo(password or None)
 
 

@@ -198,21 +198,21 @@ def calling_line() -> str:
         if not module.startswith("blackstart.") or ".scenarios." in module:
             break
         frame = frame.f_back
-    return shown_line(frame.f_code.co_filename, frame.f_lineno)
+    return format_location(frame.f_code.co_filename, frame.f_lineno)
 
 
-def shown_line(file: str, line: int) -> str:
+def format_location(file: str, line: int) -> str:
     """Format ``FILE:LINE``, with a relative path for a file below the current directory."""
     path, here = Path(file), Path.cwd()
     return f"{path.relative_to(here) if path.is_relative_to(here) else path}:{line}"
 
 
-def described(error: BaseException) -> str:
+def describe_error(error: BaseException) -> str:
     """Format an error as one line, with its type unless it is a ``BlackstartError``."""
     return str(error) if isinstance(error, BlackstartError) else f"{type(error).__name__}: {error}"
 
 
-def not_installed(error: ModuleNotFoundError) -> UsageError | None:
+def missing_dependency_error(error: ModuleNotFoundError) -> UsageError | None:
     """Return an error with the install command if the missing module is an optional dependency."""
     from blackstart.installation import REQUIREMENTS, install_command  # noqa: PLC0415 - slow, and rare
 
@@ -221,3 +221,8 @@ def not_installed(error: ModuleNotFoundError) -> UsageError | None:
         return None
     install = install_command(REQUIREMENTS[package])
     return UsageError(f"the optional package {package} is not installed; run: {install}")
+
+
+# Earlier names, which copies of released checks and scenarios import.
+described = describe_error
+not_installed = missing_dependency_error

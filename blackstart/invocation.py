@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from blackstart.directories import RACK_INVENTORY, default_site
-from blackstart.shipped import as_typed
+from blackstart.shipped import short_path
 
 DEFAULTS: Mapping[str, str] = {"inventory": RACK_INVENTORY, "drills": "reports/drills"}
 """The default values of the options that select the site and its stored drills."""
@@ -35,10 +35,10 @@ _given: dict[str, str] = {}
 
 
 @contextmanager
-def started_with(**options: str | Path) -> Iterator[None]:
+def repeating_options(**options: str | Path) -> Iterator[None]:
     """Make ``command_line`` repeat these options of the current run during the block."""
     before = dict(_given)
-    _given.update({name: as_typed(value) for name, value in options.items()})
+    _given.update({name: short_path(value) for name, value in options.items()})
     try:
         yield
     finally:
@@ -67,7 +67,7 @@ def pytest_command(*arguments: str) -> list[str]:
     return module_command("pytest", CHILD_PLUGIN, *(it for it in arguments if it != CHILD_PLUGIN))
 
 
-def program(name: str = "blackstart") -> str:
+def program_command(name: str = "blackstart") -> str:
     """Return the shell command that starts a program of this installation."""
     own, on_path = Path(sys.executable).with_name(name), shutil.which(name)
     if not os.access(own, os.X_OK):
@@ -92,7 +92,7 @@ def command_line(words: str, **options: str | Path | None) -> str:
         for name, default in implied.items()
         if words.partition(" ")[0] in TAKEN_BY[name] and wanted[name] != default
     )
-    return " ".join([program(), words, *named])
+    return " ".join([program_command(), words, *named])
 
 
 def _has_default_site() -> bool:

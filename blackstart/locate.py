@@ -27,7 +27,7 @@ def location_of(inventory: Inventory) -> Location:
     return RackLocation(inventory.rack)
 
 
-def entered(inventory: Inventory) -> Location:
+def enter_location(inventory: Inventory) -> Location:
     """Return the site's location, after restarting the current command there if necessary."""
     found = location_of(inventory)
     found.enter(module_command("blackstart", *sys.argv[1:]))

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from blackstart.signals import run_to_its_end
+from blackstart.signals import run_forwarding_signals
 
 _RESTART_VARIABLES = ("BLACKSTART_ENTERED", "BLACKSTART_ENVIRONMENT_FILE")
 """The rack sets these when it restarts a command in its network, or through sudo."""
@@ -60,7 +60,7 @@ class Location:
         The command runs as the calling user, even under sudo, so that this user owns all files.
         Raises ``KeyboardInterrupt`` after a signal was forwarded and the drills have rolled back.
         """
-        return run_to_its_end([*caller_prefix(), *words], caller_environment())
+        return run_forwarding_signals([*caller_prefix(), *words], caller_environment())
 
     @contextmanager
     def changing(self) -> Iterator[None]:
@@ -76,7 +76,7 @@ def is_restarted() -> bool:
     return any(name in os.environ for name in _RESTART_VARIABLES)
 
 
-def caller() -> tuple[int, int] | None:
+def sudo_caller_ids() -> tuple[int, int] | None:
     """Return the user and group id of the user who ran sudo, or ``None`` without sudo."""
     if os.geteuid() != 0 or "SUDO_UID" not in os.environ:
         return None
@@ -85,7 +85,7 @@ def caller() -> tuple[int, int] | None:
 
 def caller_prefix() -> list[str]:
     """Return the prefix that runs a command as the user who ran sudo; empty without sudo."""
-    ids = caller()
+    ids = sudo_caller_ids()
     if ids is None:
         return []
     return ["setpriv", f"--reuid={ids[0]}", f"--regid={ids[1]}", "--init-groups", "--"]
@@ -98,7 +98,7 @@ def caller_environment() -> dict[str, str]:
 
 def give_to_caller(*paths: Path) -> None:
     """Make the user who ran sudo the owner of these files and directory trees."""
-    ids = caller()
+    ids = sudo_caller_ids()
     if ids is None:
         return
     for path in paths:

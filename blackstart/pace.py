@@ -14,7 +14,7 @@ VARIABLE = "BLACKSTART_SLOWNESS"
 MOST = 20.0
 
 
-def slowness(text: str | None) -> float:
+def parse_slowness(text: str | None) -> float:
     """Parse a slowness factor and clamp it to 1..20; return 1 if it is missing or invalid."""
     try:
         factor = float(text or "1")
@@ -23,7 +23,7 @@ def slowness(text: str | None) -> float:
     return min(max(factor, 1.0), MOST) if math.isfinite(factor) else 1.0
 
 
-SLOWNESS = slowness(os.environ.get(VARIABLE))
+SLOWNESS = parse_slowness(os.environ.get(VARIABLE))
 
 
 def paced(seconds: float) -> float:

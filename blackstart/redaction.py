@@ -22,7 +22,7 @@ REDACTED = "<secret>"
 _known: set[str] = set()
 
 
-def remember(secret: str) -> None:
+def register_secret(secret: str) -> None:
     """Register a secret for ``redact``, including its individual lines and its encoded forms.
 
     In ``USER@REALM!ID=UUID``, the part after the first ``=`` is registered too, because drivers
@@ -136,7 +136,7 @@ _HOLDS_KEYS = re.compile(r"(?i)\b(xfrm|macsec|sopass|comment)\b|[`$]\(|`")
 _SWITCH = re.compile(r"echo\s+\d\s*>+\s*/(proc|sys)/\S+")
 
 
-def without_private(lines: Iterable[str]) -> list[str]:
+def redact_config_lines(lines: Iterable[str]) -> list[str]:
     """Return the lines of a configuration file without comments, PEM blocks, descriptions and
     secret values. Lines that are continued with a backslash are joined first.
     """

@@ -15,8 +15,8 @@ from pydantic import SecretStr
 
 from blackstart.errors import UsageError
 from blackstart.invocation import command_line
-from blackstart.model.saved_text import STRAY, decode, fences, stray_name
-from blackstart.redaction import REDACTED, SHORTEST, remember
+from blackstart.model.saved_text import STRAY, decode, find_markdown_fences, stray_name
+from blackstart.redaction import REDACTED, SHORTEST, register_secret
 
 MAX_BYTES = 1 << 16
 _WORLD = stat.S_IRWXO
@@ -60,7 +60,7 @@ def resolve(reference: str, rack_secrets: Path | None, *, private: bool = True) 
         raise UsageError(
             f"{reference} begins or ends with {stray_name(stray[0])}; remove that character"
         )
-    if "\n" in text and (fence := next(fences(text), None)):
+    if "\n" in text and (fence := next(find_markdown_fences(text), None)):
         raise UsageError(f"{reference}: line {fence[0]}: {fence[1]}")
     if "\0" in text:
         raise UsageError(
@@ -71,7 +71,7 @@ def resolve(reference: str, rack_secrets: Path | None, *, private: bool = True) 
             raise UsageError(
                 f"{reference} is shorter than {SHORTEST} characters; use a longer secret"
             )
-        remember(text)
+        register_secret(text)
     return SecretText(text)
 
 

@@ -14,7 +14,7 @@ TESTS = ("checks", "scenarios")
 """The shipped directories that pytest runs. A user's directory of the same name adds to them."""
 
 
-def named(path: str | Path, directory: Path = Path()) -> Path:
+def resolve_shipped(path: str | Path, directory: Path = Path()) -> Path:
     """Return ``path`` if the user has it in ``directory``, else the shipped file of that name."""
     here = Path(path)
     ours = PACKAGE / here
@@ -44,21 +44,21 @@ def is_source_copy(path: Path) -> bool:
     )
 
 
-def example() -> str:
+def example_inventory_path() -> str:
     """Return the path of the example inventory."""
-    return str(named("inventory/example-homelab.yaml"))
+    return str(resolve_shipped("inventory/example-homelab.yaml"))
 
 
-def as_typed(path: str | Path) -> str:
+def short_path(path: str | Path) -> str:
     """Return a path as the user would type it: a shipped file without the package directory."""
     file = Path(path)
     return str(file.relative_to(PACKAGE) if file.is_relative_to(PACKAGE) else file)
 
 
-def argument(words: str, directory: Path = Path()) -> str:
-    """Resolve the file of a pytest argument (``FILE::TEST[TARGET]``) with ``named``."""
+def resolve_test_argument(words: str, directory: Path = Path()) -> str:
+    """Resolve the file of a pytest argument (``FILE::TEST[TARGET]``) with ``resolve_shipped``."""
     file, colons, test = words.partition("::")
-    return f"{named(file, directory)}{colons}{test}"
+    return f"{resolve_shipped(file, directory)}{colons}{test}"
 
 
 def shipped_argument(words: str, directory: Path = Path()) -> str:
@@ -70,7 +70,7 @@ def shipped_argument(words: str, directory: Path = Path()) -> str:
 
 
 @cache
-def module_of(file: Path) -> str | None:
+def shipped_module_name(file: Path) -> str | None:
     """Return the module name of a shipped check or scenario, or ``None`` for a user's file.
 
     ``file`` is an absolute path. The name keeps it apart from a user's file of the same name.
@@ -84,7 +84,7 @@ def module_of(file: Path) -> str | None:
     return None
 
 
-def beside(directory: Path) -> Path | None:
+def shipped_counterpart(directory: Path) -> Path | None:
     """Return the shipped directory with the same name as a user's directory, or ``None``."""
     ours = PACKAGE / directory.name
     if directory.name not in TESTS or not directory.is_dir() or not ours.is_dir():

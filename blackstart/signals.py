@@ -57,7 +57,7 @@ def _interrupt_for(number: int) -> KeyboardInterrupt:
 
 
 @contextmanager
-def undisturbed() -> Iterator[None]:
+def deferring_signals() -> Iterator[None]:
     """Defer signals until the end of the block, so that no step is interrupted half-way.
 
     Python handles signals only in the main thread, so other threads are never interrupted.
@@ -76,7 +76,7 @@ def undisturbed() -> Iterator[None]:
 
 
 @contextmanager
-def interrupting() -> Iterator[None]:
+def signals_as_interrupts() -> Iterator[None]:
     """Raise ``KeyboardInterrupt`` on SIGINT, SIGTERM and SIGHUP during the block."""
     _STATE.received_at = None
     with _handling_signals(_raise_interrupt):
@@ -102,7 +102,9 @@ def _handling_signals(handler: Handler) -> Iterator[None]:
             signal.signal(number, earlier)  # type: ignore[arg-type]
 
 
-def run_to_its_end(words: Sequence[str], environment: Mapping[str, str] | None = None) -> int:
+def run_forwarding_signals(
+    words: Sequence[str], environment: Mapping[str, str] | None = None
+) -> int:
     """Run a command without a timeout and return its exit code.
 
     Signals are forwarded to it; ``KeyboardInterrupt`` is raised once it has rolled back and ended.

@@ -18,7 +18,7 @@ from blackstart.collect.census import take_census
 from blackstart.collect.circumstances import HostCircumstances
 from blackstart.collect.host.boot import OF_POWER, HostBoots
 from blackstart.collect.leases import try_leases
-from blackstart.collect.looking import unanswered
+from blackstart.collect.looking import find_silent_endpoints
 from blackstart.collect.readiness import ReadinessCollector
 from blackstart.collect.site import SiteCollector
 from blackstart.collect.undeclared import WithUndeclared
@@ -52,10 +52,10 @@ from blackstart.drivers.switches.factory import create_switch
 from blackstart.drivers.time import SystemClock, every
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import DriverError
-from blackstart.model.census import Census, completed, with_hypervisors
+from blackstart.model.census import Census, with_census_additions, with_hypervisors
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, SshAccess
-from blackstart.model.subjects import hosts_asked
+from blackstart.model.subjects import hosts_to_read
 from blackstart.pace import paced
 from blackstart.safety.deadman import DeadMen
 from blackstart.secrets import resolve, resolve_path
@@ -99,7 +99,7 @@ def connect(
         names, certificates = DnsLookup(tunnels=tunnels), TlsLook(tunnels=tunnels)
         wires = Wires(inventory, runner, clock, references, stack, reachability)
         census, silent = _discover_undeclared(wires, purpose) if purpose else (None, {})
-        whole = completed(inventory, census) if census else inventory
+        whole = with_census_additions(inventory, census) if census else inventory
         inventory = with_hypervisors(inventory, census) if census and purpose == "drills" else whole
         hypervisors = connect_all(replace(wires, inventory=whole))
         guests, cluster = hypervisors.guests, hypervisors.cluster
@@ -166,9 +166,9 @@ def _discover_undeclared(
     drill tries those endpoints again.
     """
     greetings = _all_connection_tests(wires, connect_all(wires).cluster)
-    down = unanswered(greetings)
+    down = find_silent_endpoints(greetings)
     if down and purpose == "drills":  # a host may just be busy
-        down = unanswered({name: greetings[name] for name in down})
+        down = find_silent_endpoints({name: greetings[name] for name in down})
     with wires.reachability.skipping(down):
         census = take_census(wires, containers=purpose == "drills")
     failing = {name: partial(_raise, error) for name, error in down.items()}
@@ -241,7 +241,7 @@ def _ssh_connection_tests(
     """Return a connection test for each host: a command that does nothing."""
     return {
         host: partial(runner.run, host, "true", timeout_s=GREETING_S)
-        for host in hosts_asked(inventory)
+        for host in hosts_to_read(inventory)
         if inventory.ssh_of(host) is not None
     }
 

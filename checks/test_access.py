@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.checking import HostBoots, HostView
 from blackstart.errors import Unproven
-from blackstart.model.cause import only_root
+from blackstart.model.cause import needs_root_cause
 from blackstart.model.host_services import NEEDS_ROOT
 
 pytestmark = pytest.mark.check
@@ -32,7 +32,7 @@ def test_ssh_login_survives_a_reboot(host: str, host_boots: HostBoots) -> None:
     if login.state == "invalid":
         boot.skip("the sshd configuration is invalid; see services_accept_their_settings")
     if login.state == "unprivileged":
-        raise Unproven(f"sshd -T {NEEDS_ROOT}", because=only_root(host))
+        raise Unproven(f"sshd -T {NEEDS_ROOT}", because=needs_root_cause(host))
     boot.expect(
         not login.obstacles,
         f"after a reboot, ssh would refuse {login.user} from {login.source}: "
@@ -79,4 +79,4 @@ def test_saved_firewall_accepts_the_same_connections(host: str, host_boots: Host
     ]
     if doubts:
         unprivileged = all(it.unchecked == NEEDS_ROOT for it in firewalls)
-        raise Unproven("; ".join(doubts), because=only_root(host) if unprivileged else None)
+        raise Unproven("; ".join(doubts), because=needs_root_cause(host) if unprivileged else None)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.checking import addresses_are_well
+from blackstart.checking import expect_no_address_findings
 from blackstart.errors import Unproven
 from blackstart.model.address_rows import row_of
 from blackstart.model.census import is_undeclared, without_undeclared_guests
@@ -38,7 +38,7 @@ def test_every_source_agrees(guest: str, facts: SiteFacts, inventory: Inventory)
     _skip_undeclared(inventory, guest)
     if not row_of(inventory, facts, guest).cells:
         pytest.skip(f"the inventory declares no other source for the address of {guest}")
-    addresses_are_well(without_undeclared_guests(inventory), facts, "disagrees", guest)
+    expect_no_address_findings(without_undeclared_guests(inventory), facts, "disagrees", guest)
 
 
 @pytest.mark.claim(severity="critical", breaks="address", incident="2025-07-27-addresses-moved")
@@ -57,7 +57,7 @@ def test_address_outlives_a_dhcp_restart(
             f"cannot tell whether {guest} gets its IPv6 address from a DHCP lease; if the address "
             "is static, add this check to not_applicable in the inventory"
         )
-    addresses_are_well(without_undeclared_guests(inventory), facts, "moves", guest)
+    expect_no_address_findings(without_undeclared_guests(inventory), facts, "moves", guest)
 
 
 @pytest.mark.claim(severity="critical", breaks="address")
@@ -70,7 +70,7 @@ def test_no_declared_address_is_in_a_dynamic_range(facts: SiteFacts, inventory: 
 
     Notes: Not checked: MAC addresses of guests that are not in the inventory.
     """
-    addresses_are_well(without_undeclared_guests(inventory), facts, "in a range")
+    expect_no_address_findings(without_undeclared_guests(inventory), facts, "in a range")
 
 
 @pytest.mark.claim(severity="warning", breaks="address")
@@ -80,7 +80,7 @@ def test_no_record_is_left_over(facts: SiteFacts, inventory: Inventory) -> None:
 
     An orphaned reservation blocks its address, and an orphaned DNS record misleads clients.
     """
-    addresses_are_well(without_undeclared_guests(inventory), facts, "orphan")
+    expect_no_address_findings(without_undeclared_guests(inventory), facts, "orphan")
 
 
 @pytest.mark.claim(severity="warning", breaks="redundancy", incident="2025-07-29-maas-killed")
@@ -93,4 +93,4 @@ def test_dhcp_has_a_second_server(facts: SiteFacts, inventory: Inventory) -> Non
 
     Notes: Not checked: lease times, which a drill tests, and redundant access to the MAAS database.
     """
-    addresses_are_well(without_undeclared_guests(inventory), facts, "one server")
+    expect_no_address_findings(without_undeclared_guests(inventory), facts, "one server")

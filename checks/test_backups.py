@@ -12,13 +12,13 @@ import pytest
 
 from blackstart.checking import expect, value_of
 from blackstart.checking.guests import (
-    backups_of,
-    config_of,
-    grant_for,
-    rights,
-    row_of,
-    shown,
-    where_configured,
+    find_guest_row,
+    grant_privileges_command,
+    guest_backups,
+    guest_config,
+    guest_config_source,
+    require_visible_to_token,
+    token_privileges,
 )
 from blackstart.errors import Unproven
 from blackstart.model.cause import Cause
@@ -144,7 +144,7 @@ def test_configuration_copy_is_complete(
         evidence=copy[1],
         fix="back up the whole directory again: tar -C / -cf FILE etc/pve",
     )
-    shown(proxmox, "/vms")
+    require_visible_to_token(proxmox, "/vms")
 
 
 @pytest.mark.claim(
@@ -181,7 +181,7 @@ def test_configuration_copy_brings_guests_back(
             there = copy[0].parsed[file]
             new = [
                 key
-                for key, value in sorted(config_of(proxmox, row).items())
+                for key, value in sorted(guest_config(proxmox, row).items())
                 if _DEVICE.fullmatch(key) and "media=cdrom" not in value and key not in there
             ]
             if new:
@@ -204,7 +204,7 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
     Notes: Each volume of a container must be included (``backup=``). Not checked: individual disks
     of a virtual machine, where ``backup=0`` is a deliberate choice.
     """
-    row = row_of(proxmox, inventory, guest)
+    row = find_guest_row(proxmox, inventory, guest)
     covering = [job for job in value_of(proxmox.jobs) if job.covers(row)]
     off = [job.id for job in covering if not job.enabled]
     covered = any(job.enabled for job in covering)
@@ -220,11 +220,11 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
     )
     if row.kind != "lxc":
         return
-    left_out = left_out_of_backups(config_of(proxmox, row))
+    left_out = left_out_of_backups(guest_config(proxmox, row))
     expect(
         not left_out,
         f"backups of {guest} leave out {', '.join(left_out)}, because backup=1 is not set there",
-        evidence=where_configured(proxmox, row),
+        evidence=guest_config_source(proxmox, row),
         fix="; ".join(
             f"pct set {row.vmid} --{key} '{text},backup=1'" for key, text in left_out.items()
         )
@@ -243,10 +243,10 @@ def test_backup_of_the_guest_is_fresh(
     Notes: The newest restorable backup must be no older than the guest's ``rpo``, or else
     ``backups.guests_max_age``.
     """
-    row = row_of(proxmox, inventory, guest)
+    row = find_guest_row(proxmox, inventory, guest)
     allowed = inventory.rpo_of(guest)
     since = proxmox.taken_at - allowed
-    found, source = backups_of(proxmox, row, since=since)
+    found, source = guest_backups(proxmox, row, since=since)
     newest = next(iter(restorable(found)), None)
     jobs = proxmox.jobs.value
     if not found and jobs is not None and not any(it.enabled and it.covers(row) for it in jobs):
@@ -279,8 +279,8 @@ def test_backup_of_the_guest_is_whole(
     Notes: The newest backup must be neither an empty file nor an unfinished snapshot. A backup that
     started less than 12 hours ago may still be running.
     """
-    row = row_of(proxmox, inventory, guest)
-    found, source = backups_of(proxmox, row)
+    row = find_guest_row(proxmox, inventory, guest)
+    found, source = guest_backups(proxmox, row)
     if not found:
         pytest.skip(f"there is no backup of {guest} ({'; '.join(source)})")
     now = proxmox.taken_at
@@ -307,12 +307,12 @@ def test_backup_of_the_guest_is_verified(
     Notes: The newest verified backup of the last 35 days must be intact. Not checked: the backup
     server's own free space and garbage collection, which need a different API.
     """
-    row = row_of(proxmox, inventory, guest)
+    row = find_guest_row(proxmox, inventory, guest)
     servers = {store.name for store in value_of(proxmox.stores) if store.kind == "pbs"}
     if not servers:
-        shown(proxmox, "/storage")
+        require_visible_to_token(proxmox, "/storage")
         pytest.skip(f"there is no Proxmox Backup Server ({proxmox.stores.source})")
-    found, source = backups_of(proxmox, row, only=servers)
+    found, source = guest_backups(proxmox, row, only=servers)
     if not found:
         pytest.skip(f"{guest} has no backup on the backup server ({'; '.join(source)})")
     # The newest backup may still be waiting for the next run of the verify job.
@@ -358,7 +358,7 @@ def test_backup_server_is_not_on_what_it_protects(
     only there.
     """
     if not _backup_server_storages(proxmox):
-        shown(proxmox, "/storage")
+        require_visible_to_token(proxmox, "/storage")
         pytest.skip(f"there is no Proxmox Backup Server ({proxmox.stores.source})")
     servers = [
         store
@@ -402,7 +402,7 @@ def test_backup_key_is_kept_elsewhere(
     """
     encrypting = [store.name for store in _backup_server_storages(proxmox) if store.key]
     if not encrypting:
-        shown(proxmox, "/storage")
+        require_visible_to_token(proxmox, "/storage")
         pytest.skip(f"no storage encrypts its backups ({proxmox.stores.source})")
     copy, source = _newest_etc_pve_backup(_require_declared_backup(inventory), readiness)
     there = set(copy.files)
@@ -465,11 +465,15 @@ def _require_pools_visible(proxmox: ProxmoxFacts, row: GuestRow) -> None:
     """
     for job in value_of(proxmox.jobs):
         path = f"/pool/{job.pool}"
-        if not (job.enabled and job.pool) or row.pool or "Pool.Audit" in rights(proxmox, path):
+        if (
+            not (job.enabled and job.pool)
+            or row.pool
+            or "Pool.Audit" in token_privileges(proxmox, path)
+        ):
             continue
         raise Unproven(
             f"the API token has no permission to see whether {row.path} is in pool {job.pool}, "
-            f"which job {job.id} backs up: {grant_for(proxmox, path)}"
+            f"which job {job.id} backs up: {grant_privileges_command(proxmox, path)}"
         )
 
 

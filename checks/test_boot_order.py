@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import expect
-from blackstart.checking.graph import all_seen
-from blackstart.graph.cycles import Cycle, cycles
+from blackstart.checking.graph import require_graph_parts_known
+from blackstart.graph.cycles import Cycle, find_cycles
 from blackstart.model.boot_graph import BootGraph, PartKind
 from blackstart.model.cause import Cause
 from blackstart.model.inventory import Inventory
@@ -24,9 +24,9 @@ def test_boot_does_not_wait_for_itself(
     if inventory.nodes[machine].role != "hypervisor":
         pytest.skip(f"{machine} is not a hypervisor (inventory: nodes.{machine}.role)")
     boot = f"{PartKind.BOOT}/{machine}"
-    found = [cycle for cycle in cycles(boot_graph) if boot in cycle.parts]
+    found = [cycle for cycle in find_cycles(boot_graph) if boot in cycle.parts]
     _expect_no_cycles(found, f"the boot of {machine} has a circular dependency", boot_graph)
-    all_seen(boot_graph, boot_graph.behind(boot))
+    require_graph_parts_known(boot_graph, boot_graph.behind(boot))
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident=MOUNTS)
@@ -40,13 +40,15 @@ def test_guest_start_does_not_wait_for_itself(guest: str, boot_graph: BootGraph)
     start = f"{PartKind.START}/{guest}"
     found = [
         cycle
-        for cycle in cycles(boot_graph)
+        for cycle in find_cycles(boot_graph)
         if start in cycle.parts and not any(_is_boot_part(part) for part in cycle.parts)
     ]
     _expect_no_cycles(found, f"{guest} depends on something that starts only after it", boot_graph)
     needed = boot_graph.behind(start)
     boots = [part for part in needed if _is_boot_part(part)]
-    all_seen(boot_graph, needed.difference(*(boot_graph.behind(boot) for boot in boots)))
+    require_graph_parts_known(
+        boot_graph, needed.difference(*(boot_graph.behind(boot) for boot in boots))
+    )
 
 
 def _expect_no_cycles(found: list[Cycle], problem: str, graph: BootGraph) -> None:

@@ -16,12 +16,12 @@ from blackstart.checking import (
     HostBoots,
     HostView,
     boot_facts,
-    cited,
+    cite_lines,
     expect,
-    has_own_kernel,
+    skip_if_container,
     value_of,
 )
-from blackstart.checking.packages import saving_rules
+from blackstart.checking.packages import save_iptables_rules_fix
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.host_boot import FstabLine, HostBootFacts
@@ -75,20 +75,20 @@ def test_iscsi_disks_are_logged_in_at_boot(host: str, host_boots: HostBoots) -> 
     needs ``_netdev``, or the boot waits for the disk before the network is up.
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     sessions = value_of(facts.iscsi)
     if not sessions:
         pytest.skip(f"there is no iSCSI session ({facts.iscsi.source})")
     links = value_of(facts.links)
-    root = mounting.on_top(value_of(facts.mounted), "/")
+    root = mounting.visible_mount_at(value_of(facts.mounted), "/")
     # The initrd logs in to the target that holds the root file system.
     sessions = tuple(
         it for it in sessions if root is None or not _is_on_iscsi_session(root, it, links)
     )
     wrong, early = {}, []
     for line in value_of(facts.fstab):
-        item = mounting.on_top(value_of(facts.mounted), line.path)
-        if item is None or not mounting.at_boot(line):
+        item = mounting.visible_mount_at(value_of(facts.mounted), line.path)
+        if item is None or not mounting.is_mounted_automatically(line):
             continue
         for session in sessions:
             if not _is_on_iscsi_session(item, session, links):
@@ -126,7 +126,7 @@ def test_iscsi_disks_are_logged_in_at_boot(host: str, host_boots: HostBoots) -> 
             "the network is up"
             for line in early
         ),
-        evidence=(*cited(host, early), facts.iscsi.source),
+        evidence=(*cite_lines(host, early), facts.iscsi.source),
         fix="add _netdev to the mount options in /etc/fstab, then: systemctl daemon-reload",
     )
 
@@ -145,7 +145,7 @@ def _is_required_before_network(line: FstabLine) -> bool:
 
 def _is_in_root_dataset(item: Mounted, facts: HostBootFacts) -> bool:
     """Return whether this is the root dataset or one of its children, which the initrd mounts."""
-    root = mounting.on_top(value_of(facts.mounted), "/")
+    root = mounting.visible_mount_at(value_of(facts.mounted), "/")
     return root is not None and f"{item.source}/".startswith(f"{root.source}/")
 
 
@@ -158,11 +158,11 @@ def test_datasets_are_mounted_at_boot(host: str, host_boots: HostBoots) -> None:
     Notes: The root file system is exempt.
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     left_out = value_of(facts.unmounted_datasets)
     units = value_of(facts.units)
     started = {unit.where for unit in units if unit.wanted_by} | {
-        line.path for line in value_of(facts.fstab) if mounting.at_boot(line)
+        line.path for line in value_of(facts.fstab) if mounting.is_mounted_automatically(line)
     }
     wrong = [
         item
@@ -197,7 +197,7 @@ def test_units_that_mounts_require_exist(host: str, host_boots: HostBoots) -> No
         (line, option.removeprefix(REQUIRES))
         for line in boot.fstab
         for option in line.options
-        if option.startswith(REQUIRES) and mounting.at_boot(line)
+        if option.startswith(REQUIRES) and mounting.is_mounted_automatically(line)
     ]
     if not needed:
         pytest.skip(f"no entry in {boot.facts.fstab.source} uses {REQUIRES}")
@@ -227,13 +227,17 @@ def test_kubelet_starts_without_swap(host: str, host_boots: HostBoots) -> None:
     swaps = [
         unit for name, unit in units.items() if name.endswith(".swap") or name == "swap.target"
     ]
-    lines = [it for it in value_of(facts.fstab) if mounting.is_swap(it) and mounting.at_boot(it)]
+    lines = [
+        it
+        for it in value_of(facts.fstab)
+        if mounting.is_swap(it) and mounting.is_mounted_automatically(it)
+    ]
     off = any(unit.load == "masked" for unit in swaps)
     on = any(unit.active == "active" for unit in swaps if unit.name != "swap.target")
     expect(
         not lines or off or on or value_of(facts.bears_swap),
         "swap is off now but will be on after a reboot, and kubelet refuses to start with swap on",
-        evidence=(*cited(host, lines), facts.bears_swap.source),
+        evidence=(*cite_lines(host, lines), facts.bears_swap.source),
         fix="add noauto to the swap entry in /etc/fstab, or run: systemctl mask swap.target",
     )
 
@@ -327,7 +331,7 @@ def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
     too.
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     found = value_of(facts.unwritten)
     if found and any(it.name == TRUENAS and it.active == "active" for it in value_of(facts.units)):
         pytest.skip("TrueNAS keeps its settings in a database and applies them at boot")
@@ -341,7 +345,9 @@ def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
         fix="; ".join(
             dict.fromkeys(
                 PERSIST_FIXES[it.kind].format(
-                    it.text, it.text.partition("=")[0].rpartition(".")[2], saving_rules(facts)
+                    it.text,
+                    it.text.partition("=")[0].rpartition(".")[2],
+                    save_iptables_rules_fix(facts),
                 )
                 for it in found
             )

@@ -13,23 +13,23 @@ import pytest
 from blackstart.checking import HostBoots, expect, value_of
 from blackstart.checking.guests import (
     QUIET_DEVICE,
-    config_of,
-    known_stores,
-    managed,
+    find_guest_row,
+    guest_config,
+    guest_volumes,
+    is_ha_managed,
     node_facts,
-    opened_by,
-    row_of,
-    votes_without,
+    quorum_votes_without_node,
+    storage_definitions,
 )
 from blackstart.errors import Unproven
-from blackstart.model.cause import offline
+from blackstart.model.cause import offline_node_cause
 from blackstart.model.circumstances import MOVES_NO_GUEST
 from blackstart.model.facts import SiteFacts
 from blackstart.model.guest_volumes import mapped_devices, properties
 from blackstart.model.inventory import Inventory
 from blackstart.model.mounting import is_address
 from blackstart.model.proxmox_facts import GuestRow, ProxmoxFacts, Votes
-from blackstart.model.whereabouts import inside, meanings
+from blackstart.model.whereabouts import cluster_address_owners, possible_addresses_of_name
 
 pytestmark = pytest.mark.check
 
@@ -63,7 +63,7 @@ def test_quorum_survives_without_it(
         pytest.skip(f"{hypervisor} is not part of a cluster ({proxmox.votes.source})")
     if hypervisor not in votes.nodes:
         raise Unproven(f"{proxmox.votes.source}: no quorum votes are listed for {hypervisor}")
-    left, needed, source = votes_without(hypervisor, proxmox, facts)
+    left, needed, source = quorum_votes_without_node(hypervisor, proxmox, facts)
     if left < needed and (why := _reason_no_node_fences(hypervisor, proxmox)):
         pytest.skip(
             f"the other nodes keep running without quorum until {hypervisor} is back: high "
@@ -105,7 +105,7 @@ def test_quorum_outlives_the_loss_of_a_node(
         pytest.skip(f"{hypervisor} is not part of a cluster ({proxmox.votes.source})")
     if hypervisor not in votes.nodes:
         raise Unproven(f"{proxmox.votes.source}: no quorum votes are listed for {hypervisor}")
-    left, needed, source = votes_without(hypervisor, proxmox, facts)
+    left, needed, source = quorum_votes_without_node(hypervisor, proxmox, facts)
     expect(
         left >= needed,
         f"if {hypervisor} does not come back, the cluster has no quorum and starts no guest "
@@ -163,8 +163,8 @@ def test_quorum_device_is_no_guest(
     if not host:
         raise Unproven(f"{proxmox.votes.source}: the address of the quorum device is not reported")
     tables = {node: host_boots[node] for node in votes.nodes if node in host_boots}
-    meant = meanings(host, inventory, facts, tables)
-    owners = inside(inventory, facts, proxmox)
+    meant = possible_addresses_of_name(host, inventory, facts, tables)
+    owners = cluster_address_owners(inventory, facts, proxmox)
     found = {
         owner: f"{source}: {it}"
         for it, source in meant.items()
@@ -237,7 +237,7 @@ def test_node_is_online(hypervisor: str, proxmox: ProxmoxFacts) -> None:
         f"{hypervisor} is {'offline' if hypervisor in online else 'not a member of the cluster'}",
         evidence=proxmox.online.source,
         fix=f"on {hypervisor}: systemctl status corosync pve-cluster",
-        because=offline(hypervisor) if hypervisor in online else None,
+        because=offline_node_cause(hypervisor) if hypervisor in online else None,
     )
 
 
@@ -349,13 +349,13 @@ def test_managed_guest_can_move(guest: str, proxmox: ProxmoxFacts, inventory: In
 
     Notes: The guest needs shared or replicated storage, and no device that only its node has.
     """
-    row = row_of(proxmox, inventory, guest)
-    if not managed(proxmox, row):
+    row = find_guest_row(proxmox, inventory, guest)
+    if not is_ha_managed(proxmox, row):
         pytest.skip(
             f"{guest} is not managed by high availability ({proxmox.high_availability.source})"
         )
-    used = [item for item in opened_by(proxmox, row) if not item.is_made_by_start(row.vmid)]
-    stores = known_stores(proxmox, (item.store for item in used))
+    used = [item for item in guest_volumes(proxmox, row) if not item.is_made_by_start(row.vmid)]
+    stores = storage_definitions(proxmox, (item.store for item in used))
     local = [item for item in used if item.store not in stores or not stores[item.store].shared]
     jobs = value_of(node_facts(proxmox, row.node).replication) if local else ()
     replicated = {job.id.partition("-")[0] for job in jobs}
@@ -377,7 +377,7 @@ def _node_bound_devices(proxmox: ProxmoxFacts, row: GuestRow) -> list[str]:
 
     A ``spice`` USB port is not tied to a node.
     """
-    config = config_of(proxmox, row)
+    config = guest_config(proxmox, row)
     mapped = {key: (kind, name) for key, kind, name in mapped_devices(config)}
     found = [
         key

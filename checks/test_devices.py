@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.checking import HostBoots, boot_facts, expect, has_own_kernel, value_of
-from blackstart.checking.packages import new_initrd
+from blackstart.checking import HostBoots, boot_facts, expect, skip_if_container, value_of
+from blackstart.checking.packages import rebuild_initrd_command
 from blackstart.model.host_boot import DrivenDevice, DriverChanges, HostBootFacts
 from blackstart.model.located import Line
 
@@ -50,7 +50,7 @@ def test_devices_keep_their_drivers(host: str, host_boots: HostBoots) -> None:
     A rule removes a device by blacklisting its driver or by assigning its id to vfio-pci.
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     changes = value_of(facts.driver_changes)
     taken = {
         it.name: rule
@@ -73,5 +73,5 @@ def test_devices_keep_their_drivers(host: str, host_boots: HostBoots) -> None:
             for user, path, it in wrong
         ),
         evidence=tuple(dict.fromkeys(f"ssh {host}: {rule.where}" for _, _, rule in wrong)),
-        fix=f"stop using the device, or remove that rule, then: {new_initrd(facts)}",
+        fix=f"stop using the device, or remove that rule, then: {rebuild_initrd_command(facts)}",
     )

@@ -13,20 +13,24 @@ from collections.abc import Iterable, Iterator, Mapping
 import pytest
 
 from blackstart.checking import HostBoots, HostView, boot_facts, expect, value_of
-from blackstart.checking.compose import compose_up, is_project
+from blackstart.checking.compose import compose_up_command, matches_compose_project
 from blackstart.checking.docker import (
     LASTING,
-    engine,
-    engine_of,
-    has_its_master,
-    has_its_unit,
-    running,
-    touched,
+    declared_compose_projects,
+    docker_facts,
+    docker_facts_from_view,
+    is_managed_by_other_container,
+    is_started_by_unit_or_script,
+    running_containers,
 )
-from blackstart.checking.volatile import mounted_inputs
+from blackstart.checking.volatile import volatile_container_inputs
 from blackstart.errors import Unproven
 from blackstart.model import mounting
-from blackstart.model.host_acts import at_boot, behind, unclear
+from blackstart.model.host_acts import (
+    at_boot,
+    find_script_with_computed_argument,
+    unreadable_crontab_cause,
+)
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_docker import EngineContainer
 from blackstart.model.host_storage import Mounted
@@ -51,8 +55,8 @@ def test_volumes_have_their_containers(
     Restart policies cannot bring containers back once Docker has lost its records of them.
     """
     boot = HostView(host_boots, host)
-    docker = engine_of(boot)
-    declared = touched(inventory, host)
+    docker = docker_facts_from_view(boot)
+    declared = declared_compose_projects(inventory, host)
     kept = [f"{len(docker.volumes)} volume{'s' * (len(docker.volumes) > 1)}"] * bool(docker.volumes)
     kept += [f"project {name}" for name in declared]
     boot.expect(
@@ -77,7 +81,7 @@ def test_engine_accepts_its_settings(
     elsewhere.
     """
     facts = boot_facts(host_boots, host)
-    running(engine(facts))
+    running_containers(docker_facts(facts))
     refused = facts.engine_refuses
     expect(
         not value_of(refused),
@@ -85,7 +89,7 @@ def test_engine_accepts_its_settings(
         evidence=refused.source,
         fix="correct /etc/docker/daemon.json; an option must not be set both there and in "
         "Docker's unit (systemctl cat docker)",
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )
 
 
@@ -97,7 +101,7 @@ def test_engine_keeps_its_directory(host: str, host_boots: HostBoots, inventory:
     boot.
     """
     facts = boot_facts(host_boots, host)
-    docker = engine(facts)
+    docker = docker_facts(facts)
     expect(
         not docker.home or docker.next_home in ("", docker.home),
         f"Docker's data is in {docker.home}, but after a reboot Docker will use "
@@ -105,7 +109,7 @@ def test_engine_keeps_its_directory(host: str, host_boots: HostBoots, inventory:
         evidence=(facts.docker.source, f"ssh {host}: /etc/docker/daemon.json"),
         fix="set data-root in /etc/docker/daemon.json to the current directory, or stop Docker "
         "and copy the data to the new one",
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )
 
 
@@ -122,13 +126,17 @@ def _boot_script_in_project_directory(
     clear = {act.file for act in acts if act.program.startswith("docker")}
     others = [act for act in acts if act.file not in clear]
     moves = [act for act in at_boot(others, value_of(facts.units)) if act.program == "cd"]
-    return next((act.file for act in moves for it in left if is_project(it, act.words)), "")
+    return next(
+        (act.file for act in moves for it in left if matches_compose_project(it, act.words)), ""
+    )
 
 
 def _restart_policy_fix(item: EngineContainer) -> str:
     """Return instructions for giving a container a restart policy, which ``--rm`` rules out."""
     if item.project:
-        return f"add restart: unless-stopped to the Compose file, then: {compose_up([item])}"
+        return (
+            f"add restart: unless-stopped to the Compose file, then: {compose_up_command([item])}"
+        )
     if item.removed:
         return f"run {item.name} with --restart=unless-stopped instead of --rm"
     return f"docker update --restart=unless-stopped {item.name}"
@@ -150,8 +158,8 @@ def test_containers_start_with_the_engine(
     facts = boot_facts(host_boots, host)
     left = [
         item
-        for item in running(engine(facts))
-        if item.restart_policy not in LASTING and not has_its_unit(item, facts)
+        for item in running_containers(docker_facts(facts))
+        if item.restart_policy not in LASTING and not is_started_by_unit_or_script(item, facts)
     ]
     wrong = [
         f"{item.name} has restart: {item.restart_policy}"
@@ -159,18 +167,23 @@ def test_containers_start_with_the_engine(
         for item in left
     ]
     programs = ("docker", "docker-compose")
-    script = unclear(value_of(facts.acts), value_of(facts.units), *programs) if wrong else ""
+    script = (
+        find_script_with_computed_argument(value_of(facts.acts), value_of(facts.units), *programs)
+        if wrong
+        else ""
+    )
     if wrong and (
-        script := script or _boot_script_in_project_directory(running(engine(facts)), facts)
+        script := script
+        or _boot_script_in_project_directory(running_containers(docker_facts(facts)), facts)
     ):
         text = f"{'; '.join(wrong)}; cannot tell whether {script} starts the container at boot"
-        raise Unproven(text, because=behind(script, host))
+        raise Unproven(text, because=unreadable_crontab_cause(script, host))
     expect(
         not wrong,
         f"Docker will not start these containers at boot: {'; '.join(wrong)}",
         evidence=facts.docker.source,
         fix="; ".join(dict.fromkeys(map(_restart_policy_fix, left))),
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )
 
 
@@ -188,16 +201,18 @@ def test_definitions_cover_what_runs(
     counts.
     """
     facts = boot_facts(host_boots, host)
-    docker = engine(facts)
+    docker = docker_facts(facts)
     definitions = {item.project: item for item in docker.definitions}
     wrong: list[str] = []
     unreadable: list[str] = []
-    of_projects = [item for item in running(docker) if item.project]
+    of_projects = [item for item in running_containers(docker) if item.project]
     if not of_projects:
         pytest.skip(f"no Compose container is running ({facts.docker.source})")
     for item in of_projects:
         definition = definitions.get(item.project)
-        if definition is None and (has_its_unit(item, facts) or has_its_master(item, docker)):
+        if definition is None and (
+            is_started_by_unit_or_script(item, facts) or is_managed_by_other_container(item, docker)
+        ):
             continue
         if definition is None:
             wrong.append(f"{item.name} has no Compose file")
@@ -216,7 +231,7 @@ def test_definitions_cover_what_runs(
         f"containers could not be recreated: {'; '.join(wrong)}",
         evidence=(facts.docker.source, f"ssh {host}: docker compose config"),
         fix="define the container in a Compose file, or restore the file from your backup",
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )
     if unreadable:
         projects = ", ".join(dict.fromkeys(unreadable))
@@ -233,18 +248,22 @@ def test_containers_can_be_made_again(
     loses its records.
     """
     boot = HostView(host_boots, host)
-    docker = engine_of(boot)
+    docker = docker_facts_from_view(boot)
     wrong = [
         item.name
-        for item in running(docker)
-        if not (item.project or has_its_unit(item, boot.facts) or has_its_master(item, docker))
+        for item in running_containers(docker)
+        if not (
+            item.project
+            or is_started_by_unit_or_script(item, boot.facts)
+            or is_managed_by_other_container(item, docker)
+        )
     ]
     boot.expect(
         not wrong,
         f"no Compose file or unit defines {', '.join(wrong)}, so the options would be lost with "
         "Docker's data",
         fix="define the container in a Compose file; to see its options: docker inspect CONTAINER",
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )
 
 
@@ -260,8 +279,8 @@ def test_next_up_makes_the_same_containers(
     Notes: Applies if Compose's hash of the service differs from that of the running container.
     """
     facts = boot_facts(host_boots, host)
-    docker = engine(facts)
-    found = running(docker)
+    docker = docker_facts(facts)
+    found = running_containers(docker)
     wrong = {
         definition.project: definition.unset
         for definition in docker.definitions
@@ -282,7 +301,7 @@ def test_next_up_makes_the_same_containers(
         evidence=(facts.docker.source, f"ssh {host}: docker compose config"),
         fix="restore the project's .env file; to see the current values: docker inspect --format "
         "'{{json .Config.Env}}' CONTAINER",
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )
 
 
@@ -296,8 +315,8 @@ def test_no_stopped_container_takes_a_port(
     whichever container starts first gets the port.
     """
     boot = HostView(host_boots, host)
-    docker = engine_of(boot)
-    found = running(docker)
+    docker = docker_facts_from_view(boot)
+    found = running_containers(docker)
     back = [it for it in docker.containers if (it.state, it.restart_policy) == ("exited", "always")]
     wrong = [
         (old, new, port)
@@ -316,7 +335,7 @@ def test_no_stopped_container_takes_a_port(
         fix="; ".join(
             dict.fromkeys(f"docker update --restart=no {old.name}" for old, _, _ in wrong)
         ),
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )
 
 
@@ -338,14 +357,14 @@ def test_swarm_wants_no_key(host: str, host_boots: HostBoots, inventory: Invento
     (docker-swarm-unlock(1)).
     """
     facts = boot_facts(host_boots, host)
-    docker = engine(facts)
+    docker = docker_facts(facts)
     expect(
         not docker.locked,
         "Docker Swarm has autolock on, so after a reboot it stays locked until someone enters "
         "the key",
         evidence=f"ssh {host}: docker info",
         fix="docker swarm update --autolock=false",
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )
 
 
@@ -360,7 +379,7 @@ def _paths_lost_at_boot(places: Mapping[str, str], facts: HostBootFacts) -> Iter
             ("/run/", "/var/run/", "/sys/", "/proc/")
         ):
             continue
-        mount = mounting.holder(value_of(facts.mounted), path)
+        mount = mounting.non_root_mount_containing(value_of(facts.mounted), path)
         in_memory = mount is not None and mounting.is_in_memory(mount)
         if path.startswith(EMPTIED) or (in_memory and not _is_listed_in_fstab(mount, facts)):
             yield path
@@ -375,8 +394,8 @@ def test_containers_keep_their_data(host: str, host_boots: HostBoots, inventory:
     missing file.
     """
     facts = boot_facts(host_boots, host)
-    containers = running(engine(facts))
-    inputs = [it for item in containers for it in mounted_inputs(item, facts)]
+    containers = running_containers(docker_facts(facts))
+    inputs = [it for item in containers for it in volatile_container_inputs(item, facts)]
     written = {it.path for it in inputs if it.writer and it.order != "unknown"}
     wrong = [
         (item.name, path)
@@ -392,8 +411,8 @@ def test_containers_keep_their_data(host: str, host_boots: HostBoots, inventory:
         ),
         evidence=(facts.docker.source, facts.mounted.source),
         fix="copy the data to a disk, use that path in the container's definition, then: "
-        + compose_up(containers),
-        touches=touched(inventory, host),
+        + compose_up_command(containers),
+        touches=declared_compose_projects(inventory, host),
     )
     late = [it for it in inputs if it.order == "late"]
     expect(
@@ -410,7 +429,7 @@ def test_containers_keep_their_data(host: str, host_boots: HostBoots, inventory:
         evidence=(facts.docker.source, facts.units.source, facts.volatile.source),
         fix="keep the file on a disk, or order the unit that writes it before Docker's unit "
         "(Before= instead of After=)",
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )
     if unknown := next((it for it in inputs if it.order == "unknown"), None):
         raise Unproven(f"cannot tell whether {unknown.writer} writes {unknown.path} at boot")

@@ -24,22 +24,22 @@ from typing import NamedTuple
 import pytest
 
 from blackstart.checking import HostBoots, HostView, boot_facts, expect, value_of
-from blackstart.checking.addresses import is_up_first
-from blackstart.checking.compose import compose_up
+from blackstart.checking.addresses import is_interface_up_before_unit
+from blackstart.checking.compose import compose_up_command
 from blackstart.checking.docker import (
     LASTING,
-    engine,
-    engine_of,
-    has_its_unit,
-    is_awaited,
-    late,
-    other_waits,
-    own_unit,
-    running,
-    started_by_engine,
-    starting_units,
-    touched,
-    unit_waits,
+    containers_with_restart_policy,
+    custom_steps_before_docker,
+    custom_steps_before_unit,
+    declared_compose_projects,
+    docker_facts,
+    docker_facts_from_view,
+    docker_unit,
+    is_awaited_by_docker,
+    is_started_by_unit_or_script,
+    mounts_not_awaited,
+    running_containers,
+    units_starting_container,
 )
 from blackstart.errors import Unproven
 from blackstart.model import mounting
@@ -47,9 +47,9 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_docker import EngineContainer
 from blackstart.model.host_network import Card
 from blackstart.model.host_storage import Mounted
-from blackstart.model.host_units import ONLINE, TUNNELS, Unit, came_with
+from blackstart.model.host_units import ONLINE, TUNNELS, Unit, started_with_target
 from blackstart.model.inventory import Inventory
-from blackstart.model.virtual_addresses import virtual_of
+from blackstart.model.virtual_addresses import virtual_addresses_of
 
 pytestmark = pytest.mark.check
 
@@ -81,7 +81,7 @@ def _container_names_by_path(
     containers: Iterable[EngineContainer], facts: HostBootFacts
 ) -> dict[str, list[str]]:
     """Map each host path that these containers need to the names of those containers."""
-    home = engine(facts).home
+    home = docker_facts(facts).home
     paths: dict[str, list[str]] = {}
     for item in containers:
         for path in item.paths:
@@ -94,7 +94,7 @@ def _container_names_by_path(
                     path != "/"
                     and path not in item.follows
                     and below.target.startswith(f"{path}/")
-                    and mounting.is_lasting(below)
+                    and mounting.needs_fstab_entry(below)
                 ):
                     paths.setdefault(below.target, []).append(item.name)
     return paths
@@ -102,23 +102,26 @@ def _container_names_by_path(
 
 def _find_late_mounts(facts: HostBootFacts) -> list[Late]:
     """Return the mounts that containers need but that Docker or their unit does not wait for."""
-    docker = engine(facts)
+    docker = docker_facts(facts)
     by_unit: dict[Unit, list[EngineContainer]] = {}
-    for item in running(docker):
-        for unit in starting_units(item, facts) if item.restart_policy not in LASTING else ():
+    for item in running_containers(docker):
+        for unit in (
+            units_starting_container(item, facts) if item.restart_policy not in LASTING else ()
+        ):
             by_unit.setdefault(unit, []).append(item)
-    by_engine = [item for item in running(docker) if item.restart_policy in LASTING]
+    by_engine = [item for item in running_containers(docker) if item.restart_policy in LASTING]
     if not by_engine and not by_unit:
         pytest.skip("neither Docker nor a systemd unit starts a container at boot (docker inspect)")
     paths = _container_names_by_path(by_engine, facts)
     if docker.home:
         paths[docker.home] = ["all containers"]
-    found = [Late(*it) for it in late(facts, paths)]
+    found = [Late(*it) for it in mounts_not_awaited(facts, paths)]
     for unit, containers in by_unit.items():
         found += [
-            Late(*it, unit) for it in late(facts, _container_names_by_path(containers, facts), unit)
+            Late(*it, unit)
+            for it in mounts_not_awaited(facts, _container_names_by_path(containers, facts), unit)
         ]
-    return [it for it in found if not is_awaited(facts, it.mount.target)]
+    return [it for it in found if not is_awaited_by_docker(facts, it.mount.target)]
 
 
 def _expect_no_late_mounts(
@@ -130,9 +133,11 @@ def _expect_no_late_mounts(
 ) -> None:
     """Fail the check for these mounts. Raises ``Unproven`` if a custom unit may wait for them."""
     targets = [item.mount.target for item in wrong]
-    if wrong and (unknown := other_waits(facts)):
+    if wrong and (unknown := custom_steps_before_docker(facts)):
         raise Unproven(f"cannot tell whether {unknown} makes Docker wait for {', '.join(targets)}")
-    waits = [unit_waits(item.starter, facts) if item.starter else "" for item in wrong]
+    waits = [
+        custom_steps_before_unit(item.starter, facts) if item.starter else "" for item in wrong
+    ]
     if wrong and all(waits):
         raise Unproven(f"cannot tell whether {waits[0]} makes {wrong[0].who} wait for {targets[0]}")
     wrong = [item for item, may_wait in zip(wrong, waits, strict=True) if not may_wait]
@@ -153,7 +158,7 @@ def _expect_no_late_mounts(
         # While the file server stays up, a reboot should go as the last one did.
         harms=("cold-start",) if wrong and _were_mounted_first_at_last_boot(wrong, facts) else None,
         touches=(
-            *touched(inventory, host),
+            *declared_compose_projects(inventory, host),
             *(
                 name
                 for name, item in inventory.mounts.items()
@@ -166,8 +171,8 @@ def _expect_no_late_mounts(
 def _were_mounted_first_at_last_boot(wrong: list[Late], facts: HostBootFacts) -> bool:
     """Return whether these network mounts came up before their containers at the last boot."""
     units = {unit.where or unit.name: unit for unit in value_of(facts.units)}
-    docker = own_unit(facts)
-    leads = {item.name: item.lead_s for item in engine(facts).containers}
+    docker = docker_unit(facts)
+    leads = {item.name: item.lead_s for item in docker_facts(facts).containers}
     return _has_docker_run_since_boot(facts) and all(
         mounting.is_network(it.mount.fstype)
         and it.mount.target in units
@@ -215,7 +220,7 @@ def test_containers_wait_for_local_mounts(
     ]
     paths: dict[str, list[str]] = {}
     for item in wrong:
-        unit, target = item.starter or own_unit(facts), item.mount.target
+        unit, target = item.starter or docker_unit(facts), item.mount.target
         paths.setdefault(unit.name, []).append(f'"{target}"' if " " in target else target)
     fix = "; ".join(
         f"systemctl edit {quote(name)}, with [Unit] RequiresMountsFor={' '.join(targets)}"
@@ -229,17 +234,17 @@ def _is_address_up_before_docker(
 ) -> bool:
     """Return whether the address is up by the time that Docker starts."""
     units = value_of(facts.units)
-    docker = own_unit(facts)
+    docker = docker_unit(facts)
     moves = any(unit.name == "keepalived.service" and unit.active == "active" for unit in units)
     if card is None or address in virtual or (moves and address in card.alone):
         return False
-    return is_up_first(card, facts, docker.name)
+    return is_interface_up_before_unit(card, facts, docker.name)
 
 
 def _has_docker_run_since_boot(facts: HostBootFacts) -> bool:
     """Return whether Docker has been running since the last boot without a restart."""
     online = next((unit for unit in value_of(facts.units) if unit.name == ONLINE), None)
-    return came_with(own_unit(facts), online)
+    return started_with_target(docker_unit(facts), online)
 
 
 def _was_address_up_at_last_boot(address: str, card: Card | None, facts: HostBootFacts) -> bool:
@@ -255,7 +260,7 @@ def _was_address_up_at_last_boot(address: str, card: Card | None, facts: HostBoo
         and _has_docker_run_since_boot(facts)
         and all(
             (item.lead_s or -1) > 0
-            for item in started_by_engine(engine(facts))
+            for item in containers_with_restart_policy(docker_facts(facts))
             if address in item.addresses
         )
     )
@@ -276,7 +281,7 @@ def test_published_addresses_are_up_first(
     facts = boot_facts(host_boots, host)
     published = {
         address: item.name
-        for item in started_by_engine(engine(facts))
+        for item in containers_with_restart_policy(docker_facts(facts))
         for address in item.addresses
         if not address.startswith(("127.", "::1"))
     }
@@ -291,15 +296,15 @@ def test_published_addresses_are_up_first(
         # Docker creates its own bridges before it starts containers.
         and not (address in cards and cards[address].name.startswith(("docker", "br-")))
         and not _is_address_up_before_docker(
-            address, cards.get(address), facts, virtual_of(inventory, host)
+            address, cards.get(address), facts, virtual_addresses_of(inventory, host)
         )
         and (
-            address in virtual_of(inventory, host)
+            address in virtual_addresses_of(inventory, host)
             or not _was_address_up_at_last_boot(address, cards.get(address), facts)
         )
-        and not is_awaited(facts, address)
+        and not is_awaited_by_docker(facts, address)
     ]
-    if wrong and (unknown := other_waits(facts)):
+    if wrong and (unknown := custom_steps_before_docker(facts)):
         raise Unproven(f"cannot tell whether {unknown} makes Docker wait for {', '.join(wrong)}")
     versions = sorted({"ipv6" if ":" in address else "ipv4" for address in wrong})
     settings = " and, on a separate line, ".join(
@@ -314,7 +319,7 @@ def test_published_addresses_are_up_first(
         ),
         evidence=(facts.docker.source, facts.cards.source, facts.nonlocal_bind.source),
         fix=f"add {settings} to /etc/sysctl.d/90-docker.conf, then: sysctl --system",
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )
 
 
@@ -332,8 +337,8 @@ def test_shared_network_is_there_first(
     restarts it.
     """
     boot = HostView(host_boots, host)
-    docker = engine_of(boot)
-    sharing = [item for item in started_by_engine(docker) if item.network_of]
+    docker = docker_facts_from_view(boot)
+    sharing = [item for item in containers_with_restart_policy(docker) if item.network_of]
     if not sharing:
         boot.skip("no container shares another container's network")
     number = docker.version.partition(".")[0]
@@ -342,7 +347,8 @@ def test_shared_network_is_there_first(
     wrong = [
         item
         for item in sharing
-        if int(number) < FIRST_ORDERED_VERSION and not has_its_unit(item, boot.facts)
+        if int(number) < FIRST_ORDERED_VERSION
+        and not is_started_by_unit_or_script(item, boot.facts)
     ]
     # One that began too early has not started, and a person had to start it later.
     if (
@@ -356,8 +362,8 @@ def test_shared_network_is_there_first(
         f"Docker {docker.version} may start {', '.join(item.name for item in wrong)} before the "
         "container whose network it shares, and that start would fail",
         fix=f"upgrade Docker to {FIRST_ORDERED_VERSION}, or add a unit that starts after "
-        f"docker.service and runs this in the project's directory: {compose_up(wrong)}",
-        touches=touched(inventory, host),
+        f"docker.service and runs this in the project's directory: {compose_up_command(wrong)}",
+        touches=declared_compose_projects(inventory, host),
     )
 
 
@@ -387,7 +393,7 @@ def test_containers_get_devices_by_a_lasting_name(
     boot = HostView(host_boots, host)
     given = [
         (item.name, path)
-        for item in started_by_engine(engine_of(boot))
+        for item in containers_with_restart_policy(docker_facts_from_view(boot))
         for path in (*item.devices, *item.paths)
         if path.startswith("/dev/")
     ]
@@ -421,6 +427,6 @@ def test_containers_get_devices_by_a_lasting_name(
             for name, path in wrong
         ),
         fix=f"use {', '.join(places)} in the container's definition, then: "
-        + compose_up(engine_of(boot).containers),
-        touches=touched(inventory, host),
+        + compose_up_command(docker_facts_from_view(boot).containers),
+        touches=declared_compose_projects(inventory, host),
     )

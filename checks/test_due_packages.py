@@ -15,8 +15,13 @@ from collections.abc import Iterable, Mapping
 
 import pytest
 
-from blackstart.checking import HostBoots, boot_facts, expect, has_own_kernel, value_of
-from blackstart.checking.docker import LASTING, engine, running, touched
+from blackstart.checking import HostBoots, boot_facts, expect, skip_if_container, value_of
+from blackstart.checking.docker import (
+    LASTING,
+    declared_compose_projects,
+    docker_facts,
+    running_containers,
+)
 from blackstart.errors import Unproven
 from blackstart.model.cause import Cause
 from blackstart.model.host_boot import HostBootFacts
@@ -24,7 +29,14 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.next_kernel import next_kernel
 from blackstart.model.releases import skipped_release
 from blackstart.model.versions import series, version_key, without_epoch
-from blackstart.upgrades.pending import UNMANAGED, Change, HostDue, Plan, UsedModule, listed
+from blackstart.upgrades.pending import (
+    UNMANAGED,
+    Change,
+    HostDue,
+    Plan,
+    UsedModule,
+    abbreviate_names,
+)
 
 pytestmark = pytest.mark.check
 
@@ -133,7 +145,7 @@ def test_no_package_is_half_installed(host: str, host_dues: HostDues) -> None:
     fix = "dpkg --configure -a" if plan.manager == "apt" else "dnf check --duplicates"
     expect(
         not plan.unfinished,
-        f"a package installation has not finished: {listed(plan.unfinished)}",
+        f"a package installation has not finished: {abbreviate_names(plan.unfinished)}",
         evidence=source,
         fix=f"if the installation is still running, wait for it; otherwise: {fix}",
     )
@@ -148,7 +160,7 @@ def test_every_package_source_has_a_list(host: str, host_dues: HostDues) -> None
     plan, source = _plan_or_skip(host_dues, host)
     expect(
         not plan.unlisted,
-        f"apt has no package list for {listed(plan.unlisted)}, so upgrades from there are missed",
+        f"apt has no package list for {abbreviate_names(plan.unlisted)}, so upgrades from there are missed",
         evidence=source,
         fix="apt-get update; correct or remove each source that fails",
     )
@@ -168,7 +180,7 @@ def _classify_removed_packages(plan: Plan, boot: HostBootFacts) -> tuple[dict[st
             if it.kernel and not plan.kernels and it.kernel == value_of(boot.kernels).running:
                 vital[it.name] = f"{it.name} (the running kernel)"
         elif units := () if it.successor else plan.units_of(it.name, _running_unit_names(boot)):
-            vital[it.name] = f"{it.name} (running: {listed(units)})"
+            vital[it.name] = f"{it.name} (running: {abbreviate_names(units)})"
         elif VITAL.fullmatch(it.name) or any(
             kind.fullmatch(it.name) and not any(map(kind.fullmatch, added)) for kind in REPLACEABLE
         ):
@@ -191,7 +203,7 @@ def test_upgrade_removes_nothing_vital(
     vital, _ = _classify_removed_packages(plan, boot_facts(host_boots, host))
     expect(
         not vital,
-        f"the upgrade would remove {listed(vital.values())}",
+        f"the upgrade would remove {abbreviate_names(vital.values())}",
         evidence=source,
         fix="check whether a package source is missing or points to another release; until then: "
         + _hold_command(plan, vital),
@@ -207,7 +219,7 @@ def test_upgrade_removes_nothing_else(
     _, others = _classify_removed_packages(plan, boot_facts(host_boots, host))
     expect(
         not others,
-        f"the upgrade would remove {listed(others)}",
+        f"the upgrade would remove {abbreviate_names(others)}",
         evidence=source,
         fix="hold the packages that you still need, for example: "
         f"{_hold_command(plan, others[:1])}",
@@ -227,7 +239,7 @@ def test_upgrade_holds_nothing_back(host: str, host_dues: HostDues) -> None:
         why = f"apt-mark showhold; {shlex.join(['apt-get', '-s', 'install', *plan.held[:1]])}"
     expect(
         not plan.held,
-        f"the upgrade would hold back {listed(plan.held)}",
+        f"the upgrade would hold back {abbreviate_names(plan.held)}",
         evidence=source,
         fix=f"check whether that is intended: {why}",
     )
@@ -243,7 +255,7 @@ def test_upgrade_downgrades_nothing(host: str, host_dues: HostDues) -> None:
     older = plan.to("downgrade")
     expect(
         not older,
-        f"the upgrade would downgrade {listed(f'{it.name} to {it.new}' for it in older)}",
+        f"the upgrade would downgrade {abbreviate_names(f'{it.name} to {it.new}' for it in older)}",
         evidence=source,
         fix="correct the package pin or the priority of the source; until then: "
         + _hold_command(plan, (it.name for it in older)),
@@ -271,7 +283,7 @@ def _release_skipped_by_upgrade(plan: Plan) -> str:
 def _describe_package_origin(changes: Iterable[Change]) -> str:
     """Describe which source these packages come from, listing base system packages first."""
     ordered = sorted(changes, key=lambda it: it.name not in CORE)
-    return f"{listed(it.name for it in ordered)} would come from {ordered[0].source}"
+    return f"{abbreviate_names(it.name for it in ordered)} would come from {ordered[0].source}"
 
 
 def _package_source_paths(plan: Plan) -> str:
@@ -295,7 +307,7 @@ def test_due_packages_are_of_one_release(host: str, host_dues: HostDues) -> None
     if _has_mixed_releases(plan):
         expect(
             False,
-            f"the package sources mix the releases {listed(plan.releases)}: "
+            f"the package sources mix the releases {abbreviate_names(plan.releases)}: "
             f"{_describe_package_origin(_changes_from_other_releases(plan))}",
             evidence=source,
             fix=f"use a single release in {_package_source_paths(plan)} (the host has "
@@ -322,7 +334,7 @@ def test_upgrade_keeps_the_release(host: str, host_dues: HostDues) -> None:
     plan, source = _require_upgrade_plan(host_dues, host)
     foreign = _changes_from_other_releases(plan)
     if foreign and not _has_mixed_releases(plan) and not _release_skipped_by_upgrade(plan):
-        releases = listed(it.release for it in foreign)
+        releases = abbreviate_names(it.release for it in foreign)
         expect(
             False,
             f"the host has release {plan.release}, not {releases}: "
@@ -357,7 +369,7 @@ def _pending_kernel_or_skip(plan: Plan, boot: HostBootFacts) -> str:
     """Return the pending kernel that would boot next. Skips the check if there is none."""
     if not plan.kernels:
         pytest.skip("no kernel upgrade is pending")
-    has_own_kernel(boot)
+    skip_if_container(boot)
     if replacing := [it.kernel for it in plan.incoming if it.in_place]:
         return replacing[0]
     kernels = value_of(boot.kernels)
@@ -366,7 +378,9 @@ def _pending_kernel_or_skip(plan: Plan, boot: HostBootFacts) -> str:
     then = kernels.model_copy(update={"images": kernels.images + plan.kernels, "pinned": pinned})
     release = next_kernel(then)
     if release is None or release not in plan.kernels:
-        pytest.skip(f"{release} would boot, not {listed(plan.kernels)} ({boot.kernels.source})")
+        pytest.skip(
+            f"{release} would boot, not {abbreviate_names(plan.kernels)} ({boot.kernels.source})"
+        )
     return release
 
 
@@ -475,22 +489,22 @@ def test_due_kernel_has_the_modules_in_use(
     install = ["apt-get" if plan.manager == "apt" else "dnf", "install", *packages]
     expect(
         not packages,
-        f"kernel {release} would be installed without {listed(packages)}, so it would have no "
-        "module " + listed(name for name, package in needs.items() if package),
+        f"kernel {release} would be installed without {abbreviate_names(packages)}, so it would have no "
+        "module " + abbreviate_names(name for name, package in needs.items() if package),
         evidence=source,
         fix=f"before the reboot: {shlex.join(install)}",
     )
     dropped = _modules_dropped_by_kernel(plan, release)
     expect(
         not dropped,
-        f"the downloaded kernel {release} has no module {listed(dropped)}, which is in use now",
+        f"the downloaded kernel {release} has no module {abbreviate_names(dropped)}, which is in use now",
         evidence=source,
         fix=f"keep booting {now} until a new kernel has the module: "
         + _hold_command(plan, (it.name for it in plan.incoming if it.kernel == release)),
     )
     if unsure := [name for name, package in needs.items() if package is None]:
         raise Unproven(
-            f"{source}: no known package provides the module {listed(unsure)} for {release}; "
+            f"{source}: no known package provides the module {abbreviate_names(unsure)} for {release}; "
             "verify again between the upgrade and the reboot"
         )
 
@@ -578,13 +592,13 @@ def test_upgrade_keeps_changed_configuration(host: str, host_dues: HostDues) -> 
     certain = [f"{it.path} ({it.package})" for it in plan.edited if it.certain]
     expect(
         not certain,
-        f"the upgrade would ask whether to replace your {listed(certain)}",
+        f"the upgrade would ask whether to replace your {abbreviate_names(certain)}",
         evidence=source,
         fix="keep your versions, and merge each .dpkg-dist file afterwards: "
         "apt-get -o Dpkg::Options::=--force-confold dist-upgrade",
     )
     if plan.edited:
-        files = listed(f"{it.path} ({it.package})" for it in plan.edited)
+        files = abbreviate_names(f"{it.path} ({it.package})" for it in plan.edited)
         advice = (
             "download the packages so that they can be compared: apt-get -d dist-upgrade"
             if plan.manager == "apt"
@@ -621,7 +635,7 @@ def test_upgrade_restarts_nothing_that_others_need(
     expect(
         not along,
         "; ".join(
-            f"the upgrade restarts {name}, which also restarts {listed(it)}"
+            f"the upgrade restarts {name}, which also restarts {abbreviate_names(it)}"
             for name, it in along.items()
         ),
         evidence=(source, boot.units.source),
@@ -634,7 +648,11 @@ def test_upgrade_restarts_nothing_that_others_need(
     fact = _pending_upgrade_facts(host_dues, host).rules
     rules, up = value_of(fact), {it.name for it in value_of(boot.units) if it.active == "active"}
     tunnels = [it for it in rules.tunnels if f"wg-quick@{it}.service" in up]
-    whose = f"of {listed(tunnels)}" if tunnels else f"with priority {listed(rules.priorities)}"
+    whose = (
+        f"of {abbreviate_names(tunnels)}"
+        if tunnels
+        else f"with priority {abbreviate_names(rules.priorities)}"
+    )
     expect(
         not (rules.removed and (tunnels or rules.priorities)),
         f"the upgrade restarts {NETWORKD}, which removes the routing policy rules {whose}; that "
@@ -657,16 +675,16 @@ def test_upgrade_keeps_containers_up(
     due = [it.name for it in plan.incoming if it.name in ENGINES and it.name in plan.restarting]
     if not due:
         return
-    containers = running(engine(boot_facts(host_boots, host)))
+    containers = running_containers(docker_facts(boot_facts(host_boots, host)))
     ground = _pending_upgrade_facts(host_dues, host).ground
     down = [it.name for it in containers if it.restart_policy not in LASTING]
     expect(
         value_of(ground).live_restore,
-        f"upgrading {due[0]} restarts Docker, which stops {listed(it.name for it in containers)}"
-        + f"; Docker would not start {listed(down)} again" * bool(down),
+        f"upgrading {due[0]} restarts Docker, which stops {abbreviate_names(it.name for it in containers)}"
+        + f"; Docker would not start {abbreviate_names(down)} again" * bool(down),
         evidence=(source, ground.source),
         fix='set "live-restore": true in /etc/docker/daemon.json, then: systemctl reload docker',
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )
 
 

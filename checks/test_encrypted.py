@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.checking import HostBoots, boot_facts, cited, expect, value_of
-from blackstart.checking.needs import needed_by
-from blackstart.checking.packages import installing
+from blackstart.checking import HostBoots, boot_facts, cite_lines, expect, value_of
+from blackstart.checking.needs import users_of_path_at_boot
+from blackstart.checking.packages import package_install_command
 from blackstart.errors import Unproven
 from blackstart.model import mounting
-from blackstart.model.host_acts import named
+from blackstart.model.host_acts import find_boot_script_running
 from blackstart.model.host_boot import CryptLine, FstabLine, HostBootFacts
 from blackstart.model.host_units import (
     AT_ONCE_S,
@@ -77,7 +77,7 @@ def _unattended_unlock_fix(wrong: list[CryptLine], facts: HostBootFacts) -> str:
     ``nofail`` is not suggested for volumes that the initrd unlocks, because the boot needs them.
     """
     if any(entry.clevis and not entry.key for entry in wrong):
-        return CLEVIS_SYSTEMD_FIX.format(installing(facts))
+        return CLEVIS_SYSTEMD_FIX.format(package_install_command(facts))
     if wrong and all(entry.early for entry in wrong):
         how = CLEVIS_FIX if any(entry.debian for entry in wrong) else CRYPTENROLL_FIX
         return how.format(wrong[0].device.replace("UUID=", "/dev/disk/by-uuid/"))
@@ -93,18 +93,18 @@ def _needs_network_key_too_early(entry: CryptLine, facts: HostBootFacts) -> bool
     A volume waits for the network only if it has ``_netdev`` (crypttab(5)).
     """
     lines = value_of(facts.fstab)
-    holder = mounting.below(entry.key, lines)
+    holder = mounting.fstab_entry_containing(entry.key, lines)
     return (
         not {"_netdev", "nofail", "noauto"} & {*entry.options}
         and holder is not None
-        and mounting.is_from_network(mounting.origin(holder, lines))
+        and mounting.is_from_network(mounting.follow_bind_mount(holder, lines))
     )
 
 
 def _fstab_lines_for_volume(entry: CryptLine, facts: HostBootFacts) -> list[FstabLine]:
     """Return the fstab lines that mount this encrypted volume at boot, under any device name."""
     path = f"/dev/mapper/{entry.name}"
-    lines = [line for line in value_of(facts.fstab) if mounting.at_boot(line)]
+    lines = [line for line in value_of(facts.fstab) if mounting.is_mounted_automatically(line)]
     found = ((line, mounting.device(line.spec, facts)) for line in lines)
     return [it for it, device in found if it.spec == path or (device and device.path == path)]
 
@@ -162,7 +162,7 @@ def _is_volume_needed_at_boot(entry: CryptLine, facts: HostBootFacts) -> bool:
     """Return whether the volume is mounted now and something that starts at boot needs it."""
     path = f"/dev/mapper/{entry.name}"
     mounts = [item.target for item in facts.mounted.value or () if item.source == path]
-    return any(needed_by(target, facts) for target in mounts)
+    return any(users_of_path_at_boot(target, facts) for target in mounts)
 
 
 def _volumes_unlocked_by_hand(facts: HostBootFacts) -> list[tuple[FstabLine, str]]:
@@ -174,7 +174,7 @@ def _volumes_unlocked_by_hand(facts: HostBootFacts) -> list[tuple[FstabLine, str
         if device is None or device.kind != "crypt" or line.path == "/":
             continue
         name = device.path.removeprefix("/dev/mapper/")
-        if mounting.at_boot(line) and name not in listed:
+        if mounting.is_mounted_automatically(line) and name not in listed:
             found.append((line, name))
     return found
 
@@ -210,7 +210,9 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
     by_hand = _volumes_unlocked_by_hand(facts)
     if by_hand:
         acts, units = value_of(facts.acts), value_of(facts.units)
-        by_hand = [it for it in by_hand if not named(acts, units, "cryptsetup", it[1])]
+        by_hand = [
+            it for it in by_hand if not find_boot_script_running(acts, units, "cryptsetup", it[1])
+        ]
     if by_hand:
         names = ", ".join(name for _, name in by_hand)
         if others := _possible_unlockers(facts):
@@ -221,7 +223,7 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
         expect(
             False,
             f"{names} will stay locked at boot: unlocked by hand, and not in crypttab",
-            evidence=(*cited(host, [line for line, _ in by_hand]), facts.crypttab.source),
+            evidence=(*cite_lines(host, [line for line, _ in by_hand]), facts.crypttab.source),
             fix="add the volume to /etc/crypttab, with nofail and a key that is available at boot",
         )
     if not entries:
@@ -261,7 +263,7 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
             f"{f'the missing key {entry.key}' if entry.key else 'a passphrase'}"
             for entry in wrong
         ),
-        evidence=cited(host, wrong),
+        evidence=cite_lines(host, wrong),
         fix=_unattended_unlock_fix(wrong, facts),
     )
     asking = [entry for entry in entries if _contacts_tang_before_network(entry, facts)]
@@ -277,7 +279,7 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
             f"{it.key or 'its Tang server'}, but is unlocked before the network is up"
             for it in early
         ),
-        evidence=cited(host, early),
+        evidence=cite_lines(host, early),
         fix="add _netdev to the volume's options in /etc/crypttab and /etc/fstab, then: "
         f"systemctl daemon-reload; systemctl enable {REMOTE_CRYPT}",
     )
@@ -286,7 +288,7 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
         not closed,
         f"nothing unlocks {', '.join(it.name for it in closed)} at boot: {REMOTE_CRYPT} is "
         "disabled",
-        evidence=cited(host, closed),
+        evidence=cite_lines(host, closed),
         fix=f"systemctl enable {REMOTE_CRYPT}",
     )
     if unverified:
@@ -337,7 +339,7 @@ def test_remote_unlock_has_its_own_address(host: str, host_boots: HostBoots) -> 
         not (typed and _uses_dhcp(last.text)),
         f"{', '.join(typed)} is unlocked over ssh, but the initrd gets no address if the DHCP "
         "server starts late",
-        evidence=(*cited(host, [last] if last.text else []), facts.unlock_address.source),
+        evidence=(*cite_lines(host, [last] if last.text else []), facts.unlock_address.source),
         fix=f"add ip={static} to the kernel command line"
         if last.file == "/proc/cmdline"
         else f"set IP={static} in {last.file}, then: update-initramfs -u",

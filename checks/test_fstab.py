@@ -15,10 +15,10 @@ from blackstart.checking import (
     HostBoots,
     HostView,
     boot_facts,
-    cited,
+    cite_lines,
     expect,
-    has_own_kernel,
-    resolves_meanwhile,
+    has_independent_resolver,
+    skip_if_container,
     value_of,
 )
 from blackstart.errors import Unproven
@@ -69,14 +69,14 @@ def _underlying_fstab_line(line: FstabLine, lines: Iterable[FstabLine]) -> Fstab
     data.
     """
     lines = [*lines]
-    found = [mounting.origin(line, lines)]
+    found = [mounting.follow_bind_mount(line, lines)]
     for option in line.options:
         if option.startswith(REQUIRES):
             path = option.partition("=")[2]
             if path.endswith(".mount"):  # systemd.unit(5): dashes stand for slashes
                 path = f"/{path.removesuffix('.mount').replace('-', '/')}"
-            entry = mounting.below(path, [it for it in lines if it != line])
-            found += [mounting.origin(entry, lines)] if entry else []
+            entry = mounting.fstab_entry_containing(path, [it for it in lines if it != line])
+            found += [mounting.follow_bind_mount(entry, lines)] if entry else []
     return next(filter(mounting.is_from_network, found), found[0])
 
 
@@ -135,7 +135,10 @@ def test_mount_options_are_valid(host: str, host_boots: HostBoots) -> None:
         line
         for line in boot.fstab
         if mounting.is_required(line)
-        or (mounting.at_boot(line) and mounting.on_top(boot.mounted, line.path))
+        or (
+            mounting.is_mounted_automatically(line)
+            and mounting.visible_mount_at(boot.mounted, line.path)
+        )
     ]
     _expect_valid_options(boot, {line: [*mounting.misspelled(line)] for line in lines})
     parsed = [(line, it) for it in boot.mount_options for line in lines if it.line == line.line]
@@ -155,7 +158,7 @@ def test_mount_options_are_valid(host: str, host_boots: HostBoots) -> None:
 
 
 def _current_mount_options(boot: HostView, line: FstabLine) -> list[str]:
-    mount = mounting.on_top(boot.mounted, line.path)
+    mount = mounting.visible_mount_at(boot.mounted, line.path)
     return [option.partition("=")[0] for option in mount.options] if mount else []
 
 
@@ -187,7 +190,9 @@ def test_network_mount_names_its_server_by_address(
     Notes: Entries with ``noauto`` are exempt.
     """
     facts = boot_facts(host_boots, host)
-    lines = [line for line in _network_fstab_lines(facts) if mounting.at_boot(line)]
+    lines = [
+        line for line in _network_fstab_lines(facts) if mounting.is_mounted_automatically(line)
+    ]
     entries = value_of(facts.hosts_file)
     if any(entry.passing for entry in entries) and _runs_cloud_init(facts):
         entries = tuple(entry for entry in entries if not entry.passing)
@@ -209,14 +214,14 @@ def test_network_mount_names_its_server_by_address(
             "not up yet at boot"
             for line in wrong
         ),
-        evidence=cited(host, wrong),
+        evidence=cite_lines(host, wrong),
         fix="replace the server's name with its IP address in /etc/fstab",
         touches=_inventory_mount_names(inventory, host, wrong),
-        harms=("cold-start",) if resolves_meanwhile(facts, inventory, host) else None,
+        harms=("cold-start",) if has_independent_resolver(facts, inventory, host) else None,
     )
     if unclear:
         raise Unproven(
-            f"cannot identify the server in these fstab lines: {', '.join(cited(host, unclear))}"
+            f"cannot identify the server in these fstab lines: {', '.join(cite_lines(host, unclear))}"
         )
 
 
@@ -269,11 +274,14 @@ def test_network_mount_is_bounded(host: str, host_boots: HostBoots, inventory: I
     boot = HostView(host_boots, host)
     lacking = {
         line: [
-            *(["_netdev"] * (not ("_netdev" in line.options or mounting.waits_by_itself(line)))),
-            *(["a mount timeout"] * (not mounting.is_bounded(line))),
+            *(
+                ["_netdev"]
+                * (not ("_netdev" in line.options or mounting.systemd_knows_network_type(line)))
+            ),
+            *(["a mount timeout"] * (not mounting.has_mount_timeout(line))),
         ]
         for line in _network_fstab_lines(boot.facts)
-        if mounting.at_boot(line) and not mounting.on_demand(line)
+        if mounting.is_mounted_automatically(line) and not mounting.is_automount(line)
     }
     wrong = [line for line, options in lacking.items() if options]
     boot.expect(
@@ -281,7 +289,7 @@ def test_network_mount_is_bounded(host: str, host_boots: HostBoots, inventory: I
         "; ".join(
             f"network mount {line.path} lacks {' and '.join(lacking[line])}"
             + ", and stays unmounted if its server boots later than this host"
-            * ("nofail" in line.options and not mounting.is_bounded(line))
+            * ("nofail" in line.options and not mounting.has_mount_timeout(line))
             for line in wrong
         ),
         lines=wrong,
@@ -308,7 +316,9 @@ def test_network_mount_outlasts_the_boot_of_its_server(
     Notes: ``x-systemd.automount`` and ``bg`` retry long enough.
     """
     facts = boot_facts(host_boots, host)
-    lines = [line for line in _network_fstab_lines(facts) if mounting.at_boot(line)]
+    lines = [
+        line for line in _network_fstab_lines(facts) if mounting.is_mounted_automatically(line)
+    ]
     names = {name.lower(): it.address for it in value_of(facts.hosts_file) for name in it.names}
     budgets = {
         str(node.address): node.boot_budget
@@ -323,15 +333,17 @@ def test_network_mount_outlasts_the_boot_of_its_server(
     }
     if not waits:
         pytest.skip("no server of this host's network mounts has a boot_budget (inventory: nodes)")
-    wrong = [line for line, needed_s in waits.items() if mounting.tries_s(line) < needed_s]
+    wrong = [
+        line for line, needed_s in waits.items() if mounting.mount_retry_duration_s(line) < needed_s
+    ]
     expect(
         not wrong,
         "; ".join(
-            f"mounting {line.path} is tried only {_format_retry_period(mounting.tries_s(line))}, "
+            f"mounting {line.path} is tried only {_format_retry_period(mounting.mount_retry_duration_s(line))}, "
             f"but its server may take {format_duration(waits[line])} to boot"
             for line in wrong
         ),
-        evidence=(*cited(host, wrong), "inventory: boot_budget"),
+        evidence=(*cite_lines(host, wrong), "inventory: boot_budget"),
         fix=mounting.remedy(wrong, facts),
         touches=_inventory_mount_names(inventory, host, wrong),
     )
@@ -351,14 +363,14 @@ def test_disk_is_named_by_what_it_is(host: str, host_boots: HostBoots) -> None:
     volumes = value_of(facts.crypttab)
 
     def may_change(spec: str) -> bool:
-        return mounting.is_kernel_name(spec) and not mounting.is_alone(
+        return mounting.is_kernel_name(spec) and not mounting.is_on_only_disk_of_kind(
             spec, facts.devices.value or ()
         )
 
     lines = [
         line
         for line in value_of(facts.fstab)
-        if mounting.at_boot(line) and any(map(may_change, mounting.disks(line)))
+        if mounting.is_mounted_automatically(line) and any(map(may_change, mounting.disks(line)))
     ]
     locked = [
         entry for entry in volumes if "noauto" not in entry.options and may_change(entry.device)
@@ -366,7 +378,7 @@ def test_disk_is_named_by_what_it_is(host: str, host_boots: HostBoots) -> None:
     arrays = [
         line
         for line in value_of(facts.fstab)
-        if mounting.at_boot(line) and mounting.is_numbered_array(line.spec)
+        if mounting.is_mounted_automatically(line) and mounting.is_numbered_array(line.spec)
     ]
     below = [
         entry
@@ -380,7 +392,7 @@ def test_disk_is_named_by_what_it_is(host: str, host_boots: HostBoots) -> None:
     expect(
         not found,
         f"{'; '.join(found)}, and such a name may be a different disk after a reboot",
-        evidence=cited(host, (*lines, *locked)),
+        evidence=cite_lines(host, (*lines, *locked)),
         fix="replace the device name with UUID=..., as shown by: lsblk -o NAME,UUID,LABEL",
     )
 
@@ -404,7 +416,7 @@ def test_required_device_is_there(host: str, host_boots: HostBoots) -> None:
     Notes: Includes swap devices. For mount units, only whether something starts them is checked.
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     lines = _block_device_fstab_lines(facts)
     wanted = [(line, spec) for line in lines for spec in mounting.disks(line)]
     wrong = [
@@ -417,7 +429,7 @@ def test_required_device_is_there(host: str, host_boots: HostBoots) -> None:
         not wrong,
         "the boot would wait for a missing device: "
         f"{', '.join(f'{spec} ({line.path})' for line, spec in wrong)}",
-        evidence=(*cited(host, (line for line, _ in wrong)), facts.devices.source),
+        evidence=(*cite_lines(host, (line for line, _ in wrong)), facts.devices.source),
         fix="correct the fstab line (for swap with a random key, use /dev/mapper/NAME), or add "
         "nofail to it, then: systemctl daemon-reload",
     )
@@ -432,14 +444,14 @@ def test_declared_type_is_the_real_one(host: str, host_boots: HostBoots) -> None
     Otherwise the mount fails.
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     wrong, unknown = [], []
     for line in _block_device_fstab_lines(facts):
         found = mounting.device(mounting.disks(line)[0], facts)
         if found is not None and not found.fstype:
             # An empty drive has no file system type, which matters only if it is mounted at boot.
-            unknown += [line] * mounting.at_boot(line)
-        elif found is not None and not mounting.same_type(line.fstype, found.fstype):
+            unknown += [line] * mounting.is_mounted_automatically(line)
+        elif found is not None and not mounting.is_compatible_fstype(line.fstype, found.fstype):
             wrong.append((line, found.fstype))
     expect(
         not wrong,
@@ -447,7 +459,7 @@ def test_declared_type_is_the_real_one(host: str, host_boots: HostBoots) -> None
             f"{line.path} will not be mounted: it is {real}, but fstab says {line.fstype}"
             for line, real in wrong
         ),
-        evidence=(*cited(host, (line for line, _ in wrong)), facts.devices.source),
+        evidence=(*cite_lines(host, (line for line, _ in wrong)), facts.devices.source),
         fix="correct the file system type in /etc/fstab, then: systemctl daemon-reload",
     )
     if unknown:

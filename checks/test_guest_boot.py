@@ -12,16 +12,16 @@ import pytest
 
 from blackstart.checking import expect, guest_facts, value_of
 from blackstart.checking.guests import (
-    config_of,
-    managed,
+    find_guest_row,
+    guest_config,
+    guest_config_source,
+    is_ha_managed,
     node_facts,
-    row_of,
-    shown,
-    where_configured,
+    require_visible_to_token,
 )
 from blackstart.model.facts import SiteFacts
 from blackstart.model.guest_ids import identity
-from blackstart.model.guest_volumes import boot_order, boots_from, disks, pinned_machine
+from blackstart.model.guest_volumes import boot_order, disks, first_bootable_device, pinned_machine
 from blackstart.model.inventory import Inventory
 from blackstart.model.proxmox_facts import ProxmoxFacts
 
@@ -48,7 +48,7 @@ def test_guest_starts_with_its_node(
     onboot = guest_facts(facts, guest).onboot
     declared = inventory.guests[guest]
     expect(
-        value_of(onboot) or managed(proxmox, row_of(proxmox, inventory, guest)),
+        value_of(onboot) or is_ha_managed(proxmox, find_guest_row(proxmox, inventory, guest)),
         f"{guest} would stay off after its node reboots: onboot is not set",
         evidence=onboot.source,
         fix=f"{_guest_cli_name(inventory, guest)} set {declared.vmid} --onboot 1",
@@ -63,7 +63,7 @@ def test_guest_is_started_by_high_availability(
 
     Otherwise high availability does not start it (ha-manager(1)).
     """
-    row = row_of(proxmox, inventory, guest)
+    row = find_guest_row(proxmox, inventory, guest)
     services = {item.sid: item for item in value_of(proxmox.high_availability).managed}
     if row.sid not in services:
         pytest.skip(
@@ -171,19 +171,19 @@ def test_guest_boots_from_a_disk_that_it_has(
     Notes: A network device earlier in the order is harmless, because the firmware moves on if no
     server answers. Not checked: the content of the disk.
     """
-    row = row_of(proxmox, inventory, guest)
-    config = config_of(proxmox, row)
+    row = find_guest_row(proxmox, inventory, guest)
+    config = guest_config(proxmox, row)
     order, own = boot_order(config), disks(config)
     if row.kind == "lxc" or not own or not order:
-        pytest.skip(f"{guest} has no disk or no boot order ({where_configured(proxmox, row)})")
-    first = boots_from(config)
+        pytest.skip(f"{guest} has no disk or no boot order ({guest_config_source(proxmox, row)})")
+    first = first_bootable_device(config)
     better = dict.fromkeys((*own, *order))
     expect(
         first is not None and "media=cdrom" not in config[first],
         f"{guest} would boot from "
         f"{first or 'none of its disks'}{', a CD-ROM image' * bool(first)} (boot: "
         f"{config.get('boot', 'cdn')})",
-        evidence=where_configured(proxmox, row),
+        evidence=guest_config_source(proxmox, row),
         fix=f"qm set {row.vmid} --boot 'order={';'.join(better)}'",
     )
 
@@ -197,18 +197,18 @@ def test_pinned_machine_is_known(guest: str, proxmox: ProxmoxFacts, inventory: I
 
     Notes: Not checked: other nodes, and CPU types, which Proxmox VE does not drop.
     """
-    row = row_of(proxmox, inventory, guest)
-    pinned = pinned_machine(config_of(proxmox, row))
+    row = find_guest_row(proxmox, inventory, guest)
+    pinned = pinned_machine(guest_config(proxmox, row))
     if pinned is None:
         pytest.skip(
-            f"{guest} is not pinned to a machine version ({where_configured(proxmox, row)})"
+            f"{guest} is not pinned to a machine version ({guest_config_source(proxmox, row)})"
         )
     machines = node_facts(proxmox, row.node).machines
     expect(
         pinned in {name.partition("+")[0] for name in value_of(machines)},
         f"{guest} would not start: it is pinned to machine version {pinned}, which QEMU on "
         f"{row.node} does not have",
-        evidence=(where_configured(proxmox, row), machines.source),
+        evidence=(guest_config_source(proxmox, row), machines.source),
         fix=f"qm set {row.vmid} --machine NEWER; in a Windows guest, check the NIC settings "
         "afterwards",
     )
@@ -225,8 +225,8 @@ def test_no_change_waits_for_the_next_start(
     Notes: Not checked: pending cloud-init changes, which take one more request for each guest.
     ``every_source_agrees`` compares the addresses.
     """
-    row = row_of(proxmox, inventory, guest)
-    config_of(proxmox, row)
+    row = find_guest_row(proxmox, inventory, guest)
+    guest_config(proxmox, row)
     pending = proxmox.plans[row.path].pending
     waiting = [
         f"{change.key}: {change.now or 'nothing'} -> {change.then or 'nothing'}"
@@ -255,8 +255,8 @@ def test_guest_lives_where_it_is_declared(
     rows = {(row.kind, row.vmid): row for row in value_of(proxmox.guests)}
     row = rows.get((declared.kind, declared.vmid))
     if row is None:
-        shown(proxmox, f"/vms/{declared.vmid}")
-    if row is not None and row.node != declared.node and managed(proxmox, row):
+        require_visible_to_token(proxmox, f"/vms/{declared.vmid}")
+    if row is not None and row.node != declared.node and is_ha_managed(proxmox, row):
         pytest.skip(
             f"high availability moves {guest} between nodes ({proxmox.high_availability.source})"
         )

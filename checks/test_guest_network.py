@@ -8,9 +8,9 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import HostBoots, boot_facts, expect, value_of
-from blackstart.checking.guests import config_of, row_of, where_configured
+from blackstart.checking.guests import find_guest_row, guest_config, guest_config_source
 from blackstart.errors import Unproven
-from blackstart.model.guest_network import bridged
+from blackstart.model.guest_network import nic_bridges
 from blackstart.model.inventory import Inventory
 from blackstart.model.proxmox_facts import ProxmoxFacts
 from blackstart.model.vlans import DEFAULT, read_vlans
@@ -31,10 +31,10 @@ def test_guest_has_its_bridges(
     Without the bridge the guest fails to start (qm(1)). If a VLAN-aware bridge lacks the VLAN, the
     guest runs without a network (interfaces(5), bridge-vids).
     """
-    row = row_of(proxmox, inventory, guest)
-    cards = bridged(config_of(proxmox, row))
+    row = find_guest_row(proxmox, inventory, guest)
+    cards = nic_bridges(guest_config(proxmox, row))
     if not cards:
-        pytest.skip(f"{guest} is not connected to a bridge ({where_configured(proxmox, row)})")
+        pytest.skip(f"{guest} is not connected to a bridge ({guest_config_source(proxmox, row)})")
     facts = boot_facts(host_boots, row.node)
     there = {card.name for card in value_of(facts.cards)}
     declared = {stanza.name: stanza for stanza in value_of(facts.interfaces)}
@@ -61,6 +61,6 @@ def test_guest_has_its_bridges(
     expect(
         not wrong,
         f"{guest} would not start or would have no network: {'; '.join(wrong)}",
-        evidence=(where_configured(proxmox, row), facts.interfaces.source, facts.cards.source),
+        evidence=(guest_config_source(proxmox, row), facts.interfaces.source, facts.cards.source),
         fix=f"add the bridge or VLAN to /etc/network/interfaces on {row.node}, then: ifreload -a",
     )

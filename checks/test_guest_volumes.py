@@ -19,17 +19,17 @@ import pytest
 
 from blackstart.checking import HostBoots, boot_facts, expect, value_of
 from blackstart.checking.guests import (
-    config_of,
-    gone,
+    find_guest_row,
+    guest_config,
+    guest_config_source,
+    guest_volumes,
+    inactive_storage_cause,
+    missing_volumes,
     node_facts,
-    opened_by,
-    row_of,
-    shown,
-    store_away,
-    store_trouble,
-    where_configured,
+    require_visible_to_token,
+    storage_problem,
 )
-from blackstart.checking.volatile import ROOTS, is_made
+from blackstart.checking.volatile import ROOTS, is_created_at_boot
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.guest_stores import remedy
@@ -37,8 +37,8 @@ from blackstart.model.guest_volumes import (
     Opened,
     dynamic_majors,
     mapped_devices,
-    opened,
     properties,
+    volumes_opened_at_start,
 )
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_units import Unit
@@ -76,8 +76,8 @@ def test_uefi_guest_has_its_efi_disk(
 
     The EFI disk holds the guest's boot entries.
     """
-    row = row_of(proxmox, inventory, guest)
-    config, source = config_of(proxmox, row), where_configured(proxmox, row)
+    row = find_guest_row(proxmox, inventory, guest)
+    config, source = guest_config(proxmox, row), guest_config_source(proxmox, row)
     if config.get("bios") != "ovmf":
         pytest.skip(f"{guest} does not use UEFI firmware ({source})")
     again = f"qm set {row.vmid} --efidisk0 STORE:0,efitype=4m"
@@ -87,9 +87,9 @@ def test_uefi_guest_has_its_efi_disk(
         evidence=source,
         fix=again,
     )
-    disk = [item for item in opened_by(proxmox, row) if item.key == EFI]
+    disk = [item for item in guest_volumes(proxmox, row) if item.key == EFI]
     expect(
-        not gone(proxmox, row, disk),
+        not missing_volumes(proxmox, row, disk),
         f"{guest} would not start: its EFI disk {config[EFI].split(',')[0]} does not exist",
         evidence=(source, _content_list_source(proxmox, row.node, disk[0].store if disk else None)),
         fix=f"qm set {row.vmid} --delete {EFI} && {again}",
@@ -108,8 +108,8 @@ def test_secure_boot_knows_the_certificates_of_2023(
     Notes: ``pre-enrolled-keys=1`` needs ``ms-cert=2023k``. Not checked: who signed the guest's boot
     loader, which is visible only inside the guest.
     """
-    row = row_of(proxmox, inventory, guest)
-    config, source = config_of(proxmox, row), where_configured(proxmox, row)
+    row = find_guest_row(proxmox, inventory, guest)
+    config, source = guest_config(proxmox, row), guest_config_source(proxmox, row)
     disk = properties(config.get(EFI, ""), "volume")
     if config.get("bios") != "ovmf" or disk.get("pre-enrolled-keys") != "1":
         pytest.skip(f"{guest} does not use Secure Boot ({source})")
@@ -133,15 +133,15 @@ def test_every_volume_is_on_its_store(
 
     Notes: Includes hook scripts. Proxmox VE generates the cloud-init image itself at each start.
     """
-    row = row_of(proxmox, inventory, guest)
-    others = [item for item in opened_by(proxmox, row) if item.key != EFI]
-    missing = gone(proxmox, row, others)
+    row = find_guest_row(proxmox, inventory, guest)
+    others = [item for item in guest_volumes(proxmox, row) if item.key != EFI]
+    missing = missing_volumes(proxmox, row, others)
     expect(
         not missing,
         f"{guest} would not start: "
         + ", ".join(f"{item.key} {item.volid} does not exist" for item in missing),
         evidence=(
-            where_configured(proxmox, row),
+            guest_config_source(proxmox, row),
             *(_content_list_source(proxmox, row.node, item.store) for item in missing),
         ),
         fix="; ".join(
@@ -160,22 +160,22 @@ def test_every_store_of_the_guest_is_usable(
     Notes: The storage must also be allowed for that node and content type. Free space matters only
     where images can grow.
     """
-    row = row_of(proxmox, inventory, guest)
+    row = find_guest_row(proxmox, inventory, guest)
     troubles = {
         trouble: item.store
-        for item in opened_by(proxmox, row)
-        if (trouble := store_trouble(proxmox, row, item)) is not None
+        for item in guest_volumes(proxmox, row)
+        if (trouble := storage_problem(proxmox, row, item)) is not None
     }
     expect(
         not troubles,
         f"{guest} would not start: {'; '.join(troubles)}",
         evidence=(
-            where_configured(proxmox, row),
+            guest_config_source(proxmox, row),
             proxmox.stores.source,
             node_facts(proxmox, row.node).stores.source,
         ),
         fix="; ".join(remedy(trouble, store, row.node) for trouble, store in troubles.items()),
-        because=store_away(proxmox, row),
+        because=inactive_storage_cause(proxmox, row),
     )
 
 
@@ -193,10 +193,10 @@ def test_host_paths_of_the_guest_are_there(
     a boot script. Not checked: whether these paths are mounted before the guests start, which the
     boot graph shows.
     """
-    row = row_of(proxmox, inventory, guest)
-    paths = [item for item in opened(config_of(proxmox, row)) if item.is_path]
+    row = find_guest_row(proxmox, inventory, guest)
+    paths = [item for item in volumes_opened_at_start(guest_config(proxmox, row)) if item.is_path]
     if not paths:
-        pytest.skip(f"{guest} uses no path on its host ({where_configured(proxmox, row)})")
+        pytest.skip(f"{guest} uses no path on its host ({guest_config_source(proxmox, row)})")
     if row.node not in readiness.files:
         raise Unproven(f"the files on {row.node} were not inspected")
     files = readiness.files[row.node]
@@ -206,7 +206,7 @@ def test_host_paths_of_the_guest_are_there(
         not missing,
         f"{guest} would not start: "
         + ", ".join(f"{item.key} {item.volid} is not on {row.node}" for item in missing),
-        evidence=(where_configured(proxmox, row), files.source),
+        evidence=(guest_config_source(proxmox, row), files.source),
         fix=f"mount or plug in what is missing on {row.node}, or remove the entry: "
         + "; ".join(dict.fromkeys(_remove_config_key_fix(row, item.key) for item in missing)),
     )
@@ -225,8 +225,12 @@ def _expect_paths_recreated_at_boot(
 ) -> None:
     """Fail the check if nothing recreates one of these paths at boot before the guests start."""
     starter = next((it for it in value_of(facts.units) if it.name == GUESTS.name), GUESTS)
-    lost = [item for item in paths if not is_made(_normalized_host_path(item), starter, facts)]
-    config = config_of(proxmox, row)
+    lost = [
+        item
+        for item in paths
+        if not is_created_at_boot(_normalized_host_path(item), starter, facts)
+    ]
+    config = guest_config(proxmox, row)
     if lost and ("hookscript" in config or "lxc.hook.pre-start" in config.get("lxc", "")):
         raise Unproven(
             f"{lost[0].volid} is deleted at boot, but the hook script of {guest} may recreate it"
@@ -237,7 +241,7 @@ def _expect_paths_recreated_at_boot(
         + ", ".join(
             f"{it.key} {it.volid} is deleted at boot, and nothing recreates it" for it in lost
         ),
-        evidence=(where_configured(proxmox, row), facts.volatile.source),
+        evidence=(guest_config_source(proxmox, row), facts.volatile.source),
         fix=f"on {row.node}, move the path to a disk, or add this to a .conf file in "
         "/etc/tmpfiles.d: "
         + " and ".join(f"d {_normalized_host_path(item)} 0755 USER GROUP" for item in lost),
@@ -256,10 +260,12 @@ def test_devices_are_passed_through_by_a_lasting_name(
     Notes: A container's ``lxc.cgroup2.devices.allow`` must not use a dynamic major number, such as
     that of /dev/nvidia-uvm.
     """
-    row = row_of(proxmox, inventory, guest)
-    config = config_of(proxmox, row)
+    row = find_guest_row(proxmox, inventory, guest)
+    config = guest_config(proxmox, row)
     moving = [
-        f"{it.key} {it.volid}" for it in opened(config) if mounting.is_numbered_device(it.volid)
+        f"{it.key} {it.volid}"
+        for it in volumes_opened_at_start(config)
+        if mounting.is_numbered_device(it.volid)
     ]
     for key, text in sorted(config.items()):
         match = _NUMBERED.match(key)
@@ -273,7 +279,7 @@ def test_devices_are_passed_through_by_a_lasting_name(
         not moving,
         f"{guest} uses {', '.join(moving)}, which may be a different device after a reboot or a "
         "hardware change",
-        evidence=where_configured(proxmox, row),
+        evidence=guest_config_source(proxmox, row),
         fix="use the name in /dev/disk/by-id, /dev/dri/by-path or /dev/serial/by-id; map PCI and "
         f"USB devices (Datacenter > Resource Mappings), then qm set {row.vmid} --KEY mapping=NAME",
     )
@@ -282,7 +288,7 @@ def test_devices_are_passed_through_by_a_lasting_name(
         not rules,
         f"{guest} gets access to devices by a major number that may change at each boot: "
         + ", ".join(rules),
-        evidence=where_configured(proxmox, row),
+        evidence=guest_config_source(proxmox, row),
         fix="replace that rule and its lxc.mount.entry with the device's path (N is an unused "
         f"number): pct set {row.vmid} --devN /dev/DEVICE",
     )
@@ -295,24 +301,24 @@ def test_mapped_devices_are_there(guest: str, proxmox: ProxmoxFacts, inventory: 
     Notes: Applies to Proxmox VE resource mappings. Not checked: IOMMU groups of unmapped devices,
     because only a mapping records the earlier group.
     """
-    row = row_of(proxmox, inventory, guest)
-    used = mapped_devices(config_of(proxmox, row))
+    row = find_guest_row(proxmox, inventory, guest)
+    used = mapped_devices(guest_config(proxmox, row))
     if not used:
-        pytest.skip(f"{guest} uses no mapped device ({where_configured(proxmox, row)})")
+        pytest.skip(f"{guest} uses no mapped device ({guest_config_source(proxmox, row)})")
     mappings = node_facts(proxmox, row.node).mappings
     found = value_of(mappings)
     wrong = []
     for key, kind, name in used:
         entry = next((item for item in found.get(kind, ()) if item.id == name), None)
         if entry is None:
-            shown(proxmox, f"/mapping/{kind}/{name}")
+            require_visible_to_token(proxmox, f"/mapping/{kind}/{name}")
             wrong.append(f"{key}: there is no resource mapping {name}")
         else:
             wrong += [f"{key}: {name}: {problem}" for problem in entry.problems]
     expect(
         not wrong,
         f"{guest} would not start: {'; '.join(wrong)}",
-        evidence=(where_configured(proxmox, row), mappings.source),
+        evidence=(guest_config_source(proxmox, row), mappings.source),
         fix=f"correct the mapping for {row.node} under Datacenter > Resource Mappings",
     )
 

@@ -16,14 +16,14 @@ from blackstart.checking import (
     HostBoots,
     HostView,
     boot_facts,
-    cited,
+    cite_lines,
     expect,
-    has_own_kernel,
+    skip_if_container,
     value_of,
 )
 from blackstart.errors import Unproven
 from blackstart.model import mounting
-from blackstart.model.cause import only_root
+from blackstart.model.cause import needs_root_cause
 from blackstart.model.guest_ids import cluster_members
 from blackstart.model.host_boot import HostBootFacts, Kernels
 from blackstart.model.host_boot_files import BootFile
@@ -98,7 +98,9 @@ def _installed_kernels(boot: HostView) -> Kernels:
             f"the boot loader uses an unversioned kernel file: {', '.join(kernels.firmware)}"
         )
     away = [line for line in facts.fstab.value or () if line.path in SEPARATE]
-    away = [it for it in away if mounting.on_top(value_of(facts.mounted), it.path) is None]
+    away = [
+        it for it in away if mounting.visible_mount_at(value_of(facts.mounted), it.path) is None
+    ]
     if away:
         raise Unproven(
             f"the kernels cannot be inspected because {away[0].path} is not mounted "
@@ -177,7 +179,7 @@ def _expect_kernel_files_intact(boot: HostView, release: str | None) -> None:
     if unchecked := [item for item in files if item.state in ("unchecked", "unreadable")]:
         text = "; ".join(f"{it.path} was not verified: {it.reason}" for it in unchecked)
         needs_root = any(it.state == "unreadable" for it in unchecked)
-        raise Unproven(text, because=only_root(boot.host) if needs_root else None)
+        raise Unproven(text, because=needs_root_cause(boot.host) if needs_root else None)
 
 
 def _damaged_boot_file_fix(item: BootFile) -> str:
@@ -221,7 +223,9 @@ def test_grub_image_matches_its_modules(host: str, host_boots: HostBoots) -> Non
     )
     if "unreadable" in states:
         disks = ", ".join(item.disk for item in images if item.state == "unreadable")
-        raise Unproven(f"GRUB's core image on {disks} is not readable", because=only_root(host))
+        raise Unproven(
+            f"GRUB's core image on {disks} is not readable", because=needs_root_cause(host)
+        )
     if stale:
         raise Unproven(f"{problem}, and the BIOS may boot from that disk; {fix}")
 
@@ -300,7 +304,7 @@ def test_grub_reads_the_pool_with_the_kernels(host: str, host_boots: HostBoots) 
     features that are enabled but not yet active.
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     said = value_of(facts.boot_pool)
     if said == "none":
         pytest.skip(f"GRUB does not load the kernel from ZFS ({facts.boot_pool.source})")
@@ -354,7 +358,7 @@ def test_grub_does_not_wait_for_a_person(host: str, host_boots: HostBoots) -> No
     menu (``timeout menu-force``), whose partition is not mounted.
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     loader = value_of(facts.loader)
     if loader.named and "GRUB" not in loader.named:
         pytest.skip(f"the boot loader is {loader.named}, not GRUB ({facts.loader.source})")
@@ -376,7 +380,7 @@ def test_grub_does_not_wait_for_a_person(host: str, host_boots: HostBoots) -> No
             else f"GRUB's first entry starts a rescue shell instead of a normal boot: {line.text}"
             for line in stops
         ),
-        evidence=cited(host, stops),
+        evidence=cite_lines(host, stops),
         fix="remove that parameter from GRUB_CMDLINE_LINUX in /etc/default/grub; for a password, "
         "add --unrestricted to CLASS= in /etc/grub.d/10_linux; then: "
         + _grub_update_command(menus[0].file),
@@ -385,7 +389,7 @@ def test_grub_does_not_wait_for_a_person(host: str, host_boots: HostBoots) -> No
     expect(
         not waits,
         f"GRUB waits for a key press at boot: {', '.join(line.text for line in waits)}",
-        evidence=cited(host, waits),
+        evidence=cite_lines(host, waits),
         fix="set GRUB_TIMEOUT=5 and GRUB_RECORDFAIL_TIMEOUT=5 in /etc/default/grub, then: "
         + _grub_update_command(menus[0].file),
     )
@@ -414,7 +418,7 @@ def test_corosync_starts_with_the_clusters_file(machine: str, host_boots: HostBo
 
 def _is_root_read_only_by_design(facts: HostBootFacts) -> bool:
     """Return whether the root is read-only on purpose, as in an image, which also appears full."""
-    root = mounting.on_top(value_of(facts.mounted), "/")
+    root = mounting.visible_mount_at(value_of(facts.mounted), "/")
     if root is None or "rw" in root.options:
         return False
     return root.fstype in READ_ONLY_BY_DESIGN or any(
@@ -453,7 +457,7 @@ def test_root_is_writable(host: str, host_boots: HostBoots) -> None:
     Notes: ``ro`` in fstab passes, and so do image-based systems such as Fedora CoreOS.
     """
     boot = HostView(host_boots, host)
-    root = mounting.on_top(boot.mounted, "/")
+    root = mounting.visible_mount_at(boot.mounted, "/")
     boot.expect(
         root is not None and ("rw" in root.options or _is_root_read_only_by_design(boot.facts)),
         "the root file system is read-only, which usually means that it is damaged",

@@ -17,12 +17,12 @@ from blackstart.checking import (
     HostBoots,
     HostView,
     boot_facts,
-    cited,
+    cite_lines,
     expect,
-    resolves_meanwhile,
+    has_independent_resolver,
     value_of,
 )
-from blackstart.checking.packages import new_initrd
+from blackstart.checking.packages import rebuild_initrd_command
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.families import canonical
@@ -202,7 +202,7 @@ def _nics_configured_by_hand(facts: HostBootFacts) -> tuple[Card, ...]:
     files = (*value_of(facts.interfaces), *value_of(facts.managed))
     programs = {stanza.by for stanza in files} | {IFUPDOWN, DHCPCD}
     # With an NFS root, the kernel or initrd configured the network (ip= on the command line).
-    root = mounting.on_top(facts.mounted.value or (), "/")
+    root = mounting.visible_mount_at(facts.mounted.value or (), "/")
     booted = root is not None and root.fstype.startswith("nfs")
     if (
         not active & programs
@@ -356,7 +356,7 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
     expect(
         not wrong,
         f"up now, but will stay down after a reboot: {', '.join(stanza.name for stanza in wrong)}",
-        evidence=cited(host, wrong),
+        evidence=cite_lines(host, wrong),
         fix="; ".join(dict.fromkeys(map(_interface_autostart_fix, wrong))),
     )
     passing = _interfaces_configured_only_in_run(declared, facts)
@@ -365,7 +365,7 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
         not gone,
         f"the configuration of {', '.join(it.name for it in gone)} exists only under /run, which "
         "is emptied at boot",
-        evidence=cited(host, gone),
+        evidence=cite_lines(host, gone),
         fix="; ".join(dict.fromkeys(map(_persist_config_fix, gone))),
     )
     if passing:
@@ -493,7 +493,7 @@ def _pin_nic_names_fix(names: list[str], facts: HostBootFacts) -> str:
         for name in names
     )
     tool = "; or, since Proxmox VE 9: pve-network-interface-pinning generate" * _is_proxmox(facts)
-    return f"{files}, then: {new_initrd(facts)}{tool}"
+    return f"{files}, then: {rebuild_initrd_command(facts)}{tool}"
 
 
 @pytest.mark.claim(
@@ -569,7 +569,7 @@ def test_resolver_is_not_a_guest_of_its_own(
     servers = value_of(facts.resolvers)
     value_of(facts.cards)
     expect(
-        resolves_meanwhile(facts, inventory, host) or _has_self_sufficient_resolver(facts),
+        has_independent_resolver(facts, inventory, host) or _has_self_sufficient_resolver(facts),
         "the host cannot resolve names while it boots: its only DNS resolvers are itself or its "
         f"own guests ({', '.join(servers)})"
         if servers

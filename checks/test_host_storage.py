@@ -12,14 +12,21 @@ from shlex import join, quote
 
 import pytest
 
-from blackstart.checking import HostBoots, HostView, boot_facts, expect, has_own_kernel, value_of
-from blackstart.checking.packages import new_initrd
+from blackstart.checking import HostBoots, HostView, boot_facts, expect, skip_if_container, value_of
+from blackstart.checking.packages import rebuild_initrd_command
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.host_acts import BootAct, at_boot
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_storage import Dataset, Pool
-from blackstart.model.host_units import TRUENAS, ZFS_BY_MAKER, ZFS_IMPORTS, ZFS_MOUNTS, Unit, before
+from blackstart.model.host_units import (
+    TRUENAS,
+    ZFS_BY_MAKER,
+    ZFS_IMPORTS,
+    ZFS_MOUNTS,
+    Unit,
+    units_ordered_before,
+)
 from blackstart.model.inventory import Inventory
 
 pytestmark = pytest.mark.check
@@ -158,7 +165,7 @@ def test_arrays_are_declared(host: str, host_boots: HostBoots) -> None:
         not wrong,
         "; ".join(wrong),
         fix="update mdadm.conf with the output of mdadm --detail --scan, then: "
-        f"{new_initrd(boot.facts)}",
+        f"{rebuild_initrd_command(boot.facts)}",
     )
 
 
@@ -179,7 +186,7 @@ def test_thin_pools_start_after_an_unclean_stop(host: str, host_boots: HostBoots
         "in " + "; ".join(f"{line.where}: {line.text}" for line in wrong),
         lines=wrong,
         fix=f'add "{CLEAR_FLAG_OPTION}" to that line, or remove the line, then: '
-        f"{new_initrd(boot.facts)}",
+        f"{rebuild_initrd_command(boot.facts)}",
     )
 
 
@@ -193,7 +200,7 @@ def test_no_encrypted_dataset_waits_for_a_person(host: str, host_boots: HostBoot
     key. A backup that was received without its key is exempt.
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     datasets = value_of(facts.datasets)
     if not datasets:
         pytest.skip(f"there is no encrypted ZFS dataset ({facts.datasets.source})")
@@ -267,7 +274,7 @@ def test_zfs_pools_are_imported_at_boot(host: str, host_boots: HostBoots) -> Non
     the host id in the initrd, which takes seconds to unpack.
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     files = value_of(facts.unit_files)
     mounted = [item.source for item in value_of(facts.mounted) if item.fstype == "zfs"]
     if not mounted:
@@ -342,7 +349,7 @@ def _unit_clearing_zpool_cache(
     imports: list[BootAct], acts: Sequence[BootAct], units: Sequence[Unit]
 ) -> str:
     """Return a unit that empties zpool.cache before the import reads it, without a backup."""
-    earlier = before(units, ZFS_IMPORTS[0])
+    earlier = units_ordered_before(units, ZFS_IMPORTS[0])
     saving = [act for act in acts if "zpool.cache" in act.words]
     clearing = [act for act in imports if NO_CACHE in act.words or "-R" in act.words]
     for unit in (it for it in units if it.name in earlier):
@@ -357,7 +364,9 @@ def _needs_zfs_mount_service(facts: HostBootFacts) -> bool:
 
     It does unless fstab or its own mount unit, as from zfs-mount-generator(8), mounts it.
     """
-    others = {line.path for line in value_of(facts.fstab) if mounting.at_boot(line)}
+    others = {
+        line.path for line in value_of(facts.fstab) if mounting.is_mounted_automatically(line)
+    }
     others |= {unit.where for unit in value_of(facts.units) if unit.wanted_by}
     return any(
         item.fstype == "zfs" and item.target not in {"/", *others}
@@ -414,14 +423,18 @@ def test_volumes_are_activated_at_boot(host: str, host_boots: HostBoots) -> None
     ``--setautoactivation``).
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     listed = value_of(facts.active_volumes)
     if "*" in listed:
         pytest.skip(f"LVM activates every volume at boot ({facts.active_volumes.source})")
     found = {}
     for line in value_of(facts.fstab):
-        item = mounting.on_top(value_of(facts.mounted), line.path)
-        named = _parse_lvm_mapper_path(item.source) if item and mounting.at_boot(line) else None
+        item = mounting.visible_mount_at(value_of(facts.mounted), line.path)
+        named = (
+            _parse_lvm_mapper_path(item.source)
+            if item and mounting.is_mounted_automatically(line)
+            else None
+        )
         if named and line.path != "/" and not {named[0], "/".join(named)} & {*listed}:
             found[line.path] = "/".join(named)
     if found and any(name.startswith("@") for name in listed):

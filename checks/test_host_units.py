@@ -19,10 +19,19 @@ import pytest
 
 from blackstart.checking import HostBoots, HostView, boot_facts, expect, value_of
 from blackstart.checking.ordering import expect_no_cycle
-from blackstart.checking.volatile import ROOTS, is_made, making, never_made
+from blackstart.checking.volatile import (
+    ROOTS,
+    create_path_at_boot_fix,
+    is_created_at_boot,
+    paths_missing_at_boot,
+)
 from blackstart.errors import Unproven
-from blackstart.model.cause import only_root
-from blackstart.model.host_acts import behind, starts, unclear
+from blackstart.model.cause import needs_root_cause
+from blackstart.model.host_acts import (
+    boot_script_starts_unit,
+    find_script_with_computed_argument,
+    unreadable_crontab_cause,
+)
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_services import NEEDS_ROOT
 from blackstart.model.host_units import (
@@ -255,10 +264,16 @@ def test_what_runs_is_enabled(host: str, host_boots: HostBoots) -> None:
     ]
     if wrong:
         acts = value_of(facts.acts)
-        wrong = [unit for unit in wrong if not starts(acts, units.values(), unit.name)]
-        if wrong and (script := unclear(acts, units.values(), "systemctl", "service")):
+        wrong = [
+            unit for unit in wrong if not boot_script_starts_unit(acts, units.values(), unit.name)
+        ]
+        if wrong and (
+            script := find_script_with_computed_argument(
+                acts, units.values(), "systemctl", "service"
+            )
+        ):
             text = f"cannot tell whether {script} starts {wrong[0].name} at boot"
-            raise Unproven(text, because=behind(script, host))
+            raise Unproven(text, because=unreadable_crontab_cause(script, host))
     expect(
         not (wrong or late),
         "running now, but will not start at boot: "
@@ -363,7 +378,7 @@ def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
         and not (
             (path := item.text.partition("=")[2]).startswith(ROOTS)
             and item.unit in units
-            and is_made(path, units[item.unit], facts)
+            and is_created_at_boot(path, units[item.unit], facts)
         )
     ]
     expect(
@@ -374,7 +389,9 @@ def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
         "from the unit",
     )
     missing = [
-        (name, *it) for name, unit in units.items() for it in never_made(unit, facts).items()
+        (name, *it)
+        for name, unit in units.items()
+        for it in paths_missing_at_boot(unit, facts).items()
     ]
     expect(
         not missing,
@@ -383,7 +400,9 @@ def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
             for name, path, use in missing
         ),
         evidence=tuple(dict.fromkeys(f"ssh {host}: {use.file}" for _, _, use in missing)),
-        fix="; ".join(making(path, use, shlex.quote(name)) for name, path, use in missing),
+        fix="; ".join(
+            create_path_at_boot_fix(path, use, shlex.quote(name)) for name, path, use in missing
+        ),
     )
 
 
@@ -439,7 +458,7 @@ def test_services_accept_their_settings(host: str, host_boots: HostBoots) -> Non
                 f"the configuration of {unit} was not checked: {why}"
                 for unit, why in unchecked.items()
             ),
-            because=only_root(host) if {*unchecked.values()} == {NEEDS_ROOT} else None,
+            because=needs_root_cause(host) if {*unchecked.values()} == {NEEDS_ROOT} else None,
         )
 
 

@@ -61,7 +61,7 @@ def test_last_boot_ended_in_order(machine: str, host_boots: HostBoots) -> None:
         fix="journalctl -b -1 -e; check RAID arrays and file systems; a clean shutdown clears "
         "this finding",
     )
-    log = mounting.on_top(boot.facts.mounted.value or (), "/var/log")
+    log = mounting.visible_mount_at(boot.facts.mounted.value or (), "/var/log")
     boot.expect(
         end != "nothing kept",
         "the journal is not persistent, so after a reboot it will not show how this boot ended",

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 import pytest
 
 from blackstart.checking import boot_facts, expect, known
-from blackstart.checking.domains import HOOKS, NextBoot, run_by_hooks
+from blackstart.checking.domains import HOOKS, NextBoot, files_run_by_hooks
 from blackstart.errors import Unproven
 from blackstart.model.domain_needs import Need
 from blackstart.model.facts import SiteFacts
@@ -23,7 +23,7 @@ from blackstart.model.guest_tools import domain_id
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_network import Bridging
 from blackstart.model.inventory import Inventory
-from blackstart.model.mounting import holding, is_network
+from blackstart.model.mounting import is_network, mount_containing
 from blackstart.model.readiness import (
     Domain,
     DomainFacts,
@@ -33,7 +33,11 @@ from blackstart.model.readiness import (
     Needed,
     Readiness,
 )
-from blackstart.model.vlans import as_xml, set_by_hand, spans
+from blackstart.model.vlans import (
+    format_libvirt_vlan_xml,
+    format_vlan_ranges,
+    vlans_lost_at_restart,
+)
 
 pytestmark = pytest.mark.check
 
@@ -151,14 +155,14 @@ def test_images_are_on_the_host_itself(
     mounts = facts.hosts[libvirt_host].mounts
     remote = []
     for disk in disks:
-        mount = None if disk.kind == "network" else holding(known(mounts), disk.path)
+        mount = None if disk.kind == "network" else mount_containing(known(mounts), disk.path)
         if disk.kind == "network" or (mount is not None and is_network(mount.fstype)):
             source = mount.source if mount is not None else disk.kind
             remote.append((wanted[disk.domain], f"{disk.path} ({source})"))
     if asked.needs.known or not remote:
         description = {(it.domain, it.path) for it in disks}
         for domain, need in _domain_resources(asked, inventory, libvirt_host):
-            mount = holding(known(mounts), need.real)
+            mount = mount_containing(known(mounts), need.real)
             # The mount point itself exists even if its server is down.
             if (
                 mount is None
@@ -244,7 +248,7 @@ def test_needs_of_domains_are_there(
             continue
         if need.there is None:
             unverified.append(f"{need.told} of {domain.name} {need.why}")
-        elif not need.there and (hooks := run_by_hooks(need.named_in, asked)):
+        elif not need.there and (hooks := files_run_by_hooks(need.named_in, asked)):
             unverified.append(
                 f"cannot tell whether {hooks[0]} provides {need.told} for {domain.name}"
             )
@@ -457,11 +461,14 @@ def test_guests_get_their_vlans_again(
         passes = passing.get(port.name)
         if card is None or card.domain not in domains or passes is None:
             continue
-        vlans = set_by_hand(passes, card, bridges[port.master].vlan_default)
+        vlans = vlans_lost_at_restart(passes, card, bridges[port.master].vlan_default)
         if vlans:
-            lost.append((domains[card.domain], port.name, card, passes, spans(vlans)))
+            lost.append((domains[card.domain], port.name, card, passes, format_vlan_ranges(vlans)))
     files = known(asked.vlan_scripts) if lost else ()
-    if scripts := [*run_by_hooks(files, asked), *(it for it in files if not it.startswith(HOOKS))]:
+    if scripts := [
+        *files_run_by_hooks(files, asked),
+        *(it for it in files if not it.startswith(HOOKS)),
+    ]:
         pytest.skip(f"the guests' VLANs are set by {', '.join(scripts)}")
     by_network = [card.network for _, _, card, _, _ in lost if card.network and not card.vlans]
     if by_network and len(by_network) == len(lost):
@@ -496,7 +503,9 @@ def _vlan_xml_fix(virsh: str, domain: Domain, card: GuestCard, passes: Bridging)
             f"{where}, and add <vlan trunk='yes'> with a <tag> for each VLAN to the interface "
             f"with MAC {card.mac}"
         )
-    return f"{where}, and add {as_xml(passes)} to the interface with MAC {card.mac}"
+    return (
+        f"{where}, and add {format_libvirt_vlan_xml(passes)} to the interface with MAC {card.mac}"
+    )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", incident=NAS_AFTER_POWER_LOSS)

@@ -9,7 +9,12 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import expect, value_of
-from blackstart.checking.guests import config_of, managed, node_facts, shown
+from blackstart.checking.guests import (
+    guest_config,
+    is_ha_managed,
+    node_facts,
+    require_visible_to_token,
+)
 from blackstart.errors import Unproven
 from blackstart.model.guest_volumes import memory_mib
 from blackstart.model.inventory import Inventory
@@ -58,7 +63,7 @@ def test_guests_fit_their_host(
         fix="give the guests less memory (qm set VMID --memory MIB), or move a guest to another "
         "node",
     )
-    shown(proxmox, "/vms")
+    require_visible_to_token(proxmox, "/vms")
 
 
 @pytest.mark.claim(severity="warning", breaks="redundancy", incident="2025-07-29-maas-killed")
@@ -69,7 +74,7 @@ def test_guests_of_a_lost_node_fit_elsewhere(
 
     Notes: Not checked: affinity rules.
     """
-    moving = [row for row in _guests_on_node(proxmox, hypervisor) if managed(proxmox, row)]
+    moving = [row for row in _guests_on_node(proxmox, hypervisor) if is_ha_managed(proxmox, row)]
     if not moving:
         pytest.skip(
             f"high availability manages no guest on {hypervisor} "
@@ -100,7 +105,7 @@ def test_guests_of_a_lost_node_fit_elsewhere(
         fix="add memory to another node, or remove a guest from high availability",
         touches=tuple(names[key] for row in moving if (key := (row.kind, row.vmid)) in names),
     )
-    shown(proxmox, "/vms")
+    require_visible_to_token(proxmox, "/vms")
 
 
 def _guests_on_node(proxmox: ProxmoxFacts, node: str) -> list[GuestRow]:
@@ -110,7 +115,7 @@ def _guests_on_node(proxmox: ProxmoxFacts, node: str) -> list[GuestRow]:
 
 def _starts_with_node(proxmox: ProxmoxFacts, row: GuestRow) -> bool:
     """Return whether the guest starts automatically with its node."""
-    return config_of(proxmox, row).get("onboot") == "1" or managed(proxmox, row)
+    return guest_config(proxmox, row).get("onboot") == "1" or is_ha_managed(proxmox, row)
 
 
 def _minimum_memory_bytes(proxmox: ProxmoxFacts, row: GuestRow) -> int:
@@ -119,7 +124,7 @@ def _minimum_memory_bytes(proxmox: ProxmoxFacts, row: GuestRow) -> int:
     A VM shrinks to its ballooning minimum (qm(1), Memory). A container's setting is only a limit,
     so its current usage counts (pct(1), Memory).
     """
-    least = memory_mib(row.kind, config_of(proxmox, row))[0] * MIB
+    least = memory_mib(row.kind, guest_config(proxmox, row))[0] * MIB
     if row.kind == "lxc" and row.running and row.used is not None:
         return min(row.used, least)
     return least

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.checking import HostBoots, boot_facts, expect, has_own_kernel, value_of
-from blackstart.checking.packages import APT, installing
+from blackstart.checking import HostBoots, boot_facts, expect, skip_if_container, value_of
+from blackstart.checking.packages import APT, package_install_command
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_units import TRUENAS
 from blackstart.model.inventory import Inventory
@@ -43,7 +43,7 @@ def test_disks_are_watched(machine: str, host_boots: HostBoots) -> None:
     itself is not read, because that wakes sleeping disks.
     """
     facts = boot_facts(host_boots, machine)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     disks = [device for device in value_of(facts.devices) if device.kind == "disk"]
     real = [
         device.path
@@ -57,7 +57,7 @@ def test_disks_are_watched(machine: str, host_boots: HostBoots) -> None:
             ", ".join(f"{device.path} {device.transport}" for device in disks) or "no disk"
         )
         pytest.skip(f"no disk supports SMART ({facts.devices.source}: {description})")
-    how = installing(facts)
+    how = package_install_command(facts)
     expect(
         _is_any_unit_active(facts, SMARTD),
         f"smartd is not running, so nothing monitors the health of {', '.join(real)}",
@@ -115,7 +115,7 @@ def test_controller_events_are_told(machine: str, host_boots: HostBoots) -> None
             "the machine has no IPMI BMC: there is no "
             f"{facts.controller_device.source.partition(': ')[2]}"
         )
-    how = installing(facts)
+    how = package_install_command(facts)
     package = "ipmievd" if how.startswith("dnf") else "ipmitool"
     expect(
         _is_any_unit_active(facts, EVENTS),

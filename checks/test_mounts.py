@@ -16,16 +16,22 @@ from blackstart.checking import (
     HostBoots,
     HostView,
     boot_facts,
-    cited,
+    cite_lines,
     expect,
-    has_own_kernel,
+    skip_if_container,
     value_of,
 )
-from blackstart.checking.needs import needed_by
+from blackstart.checking.needs import users_of_path_at_boot
 from blackstart.checking.ordering import MOUNTS, expect_no_cycle
 from blackstart.errors import Unproven
 from blackstart.model import mounting
-from blackstart.model.host_acts import at_boot, behind, named, starts, unclear
+from blackstart.model.host_acts import (
+    at_boot,
+    boot_script_starts_unit,
+    find_boot_script_running,
+    find_script_with_computed_argument,
+    unreadable_crontab_cause,
+)
 from blackstart.model.host_boot import FstabLine, HostBootFacts
 from blackstart.model.host_storage import Mounted
 from blackstart.model.inventory import Inventory
@@ -66,14 +72,16 @@ def test_every_entry_is_mounted(host: str, host_boots: HostBoots, inventory: Inv
     expected = [
         line
         for line in boot.fstab
-        if mounting.at_boot(line) and not mounting.is_swap(line) and line.path.startswith("/")
+        if mounting.is_mounted_automatically(line)
+        and not mounting.is_swap(line)
+        and line.path.startswith("/")
     ]
     if not expected:
         pytest.skip(f"{boot.facts.fstab.source} mounts nothing at boot")
     wrong = [
         line
         for line in expected
-        if mounting.on_top(mounted, line.path) is None
+        if mounting.visible_mount_at(mounted, line.path) is None
         and not _is_unmounted_on_purpose(line, boot.facts)
     ]
     boot.expect(
@@ -92,7 +100,7 @@ def _is_unmounted_on_purpose(line: FstabLine, facts: HostBootFacts) -> bool:
     It is if it has ``nofail`` and its disk is unplugged, such as an off-site backup disk, or if it
     is mounted only with units that are not running.
     """
-    users = {*mounting.mounted_with(line)}
+    users = {*mounting.units_pulling_in_mount(line)}
     if users and not any(it.active == "active" for it in value_of(facts.units) if it.name in users):
         return True
     if mounting.is_required(line) or not mounting.names_a_device(line):
@@ -114,30 +122,35 @@ def test_what_is_mounted_comes_back(host: str, host_boots: HostBoots) -> None:
     unit in /run/systemd/system does not survive a reboot.
     """
     facts = boot_facts(host_boots, host)
-    has_own_kernel(facts)
+    skip_if_container(facts)
     if facts.units.known:
         expect_no_cycle(facts, *MOUNTS)
     found = [
         item.target
         for item in value_of(facts.mounted)
         if (
-            mounting.is_lasting(item) or mounting.holds_anothers_data(item, value_of(facts.mounted))
+            mounting.needs_fstab_entry(item)
+            or mounting.is_dedicated_engine_disk(item, value_of(facts.mounted))
         )
-        and not mounting.mounted_by_others(item, value_of(facts.mounted))
+        and not mounting.is_mounted_by_other_program(item, value_of(facts.mounted))
         and not _is_desktop_mount(item, facts)
         and not _is_docker_internal_mount(item, facts)
         and not _is_mounted_at_boot(facts, item.target)
     ]
     left_out = {line.path for line in value_of(facts.fstab)}
     by_hand = {
-        path: needed_by(path, facts) if path in left_out else ()
+        path: users_of_path_at_boot(path, facts) if path in left_out else ()
         for path in dict.fromkeys(found)
         if not (_is_mounted_by_boot_script(path, facts) or _was_mounted_at_unit_start(path, facts))
     }
     by_hand = {path: names for path, names in by_hand.items() if names or path not in left_out}
-    if by_hand and (script := unclear(value_of(facts.acts), value_of(facts.units), "mount")):
+    if by_hand and (
+        script := find_script_with_computed_argument(
+            value_of(facts.acts), value_of(facts.units), "mount"
+        )
+    ):
         text = f"cannot tell whether {script} mounts {', '.join(by_hand)} at boot"
-        raise Unproven(text, because=behind(script, host))
+        raise Unproven(text, because=unreadable_crontab_cause(script, host))
     if by_hand and (program := _program_mounting_from_database(by_hand, facts)):
         raise Unproven(f"cannot tell whether {program} mounts {', '.join(by_hand)} at boot")
     needed = [f"{path} (needed by {', '.join(names)})" for path, names in by_hand.items() if names]
@@ -169,8 +182,8 @@ def _program_mounting_from_database(paths: Iterable[str], facts: HostBootFacts) 
 def _is_mounted_by_boot_script(path: str, facts: HostBootFacts) -> bool:
     """Return whether a boot script, such as rc.local or an ``@reboot`` job, mounts this path."""
     acts, units = value_of(facts.acts), value_of(facts.units)
-    return bool(named(acts, units, "mount", path)) or any(
-        starts(acts, units, unit.name) for unit in units if unit.where == path
+    return bool(find_boot_script_running(acts, units, "mount", path)) or any(
+        boot_script_starts_unit(acts, units, unit.name) for unit in units if unit.where == path
     )
 
 
@@ -181,7 +194,9 @@ def _was_mounted_at_unit_start(path: str, facts: HostBootFacts) -> bool:
     """
     acts, units = value_of(facts.acts), value_of(facts.units)
     return any(
-        unclear([act for act in acts if act.file == unit.file], units, "mount")
+        find_script_with_computed_argument(
+            [act for act in acts if act.file == unit.file], units, "mount"
+        )
         for mount in units
         if mount.where == path and mount.since_s
         for unit in units
@@ -194,7 +209,7 @@ def _is_mounted_at_boot(facts: HostBootFacts, path: str) -> bool:
     # Many hosts mount /boot only for updates, because nothing else writes to it.
     if entries and (
         path in BOOT
-        or any(mounting.at_boot(line) for line in entries)
+        or any(mounting.is_mounted_automatically(line) for line in entries)
         or _is_mounted_by_rbdmap(entries, facts)
     ):
         return True
@@ -259,8 +274,8 @@ def test_mount_holds_something(host: str, host_boots: HostBoots, inventory: Inve
     content, mounted = value_of(facts.content), value_of(facts.mounted)
     lines = []
     for line in value_of(facts.fstab):
-        top = mounting.on_top(mounted, line.path)
-        if top is not None and mounting.is_lasting(top):
+        top = mounting.visible_mount_at(mounted, line.path)
+        if top is not None and mounting.needs_fstab_entry(top):
             lines.append(line)
     if not lines:
         pytest.skip(f"no disk or network file system of {facts.fstab.source} is mounted")
@@ -275,7 +290,7 @@ def test_mount_holds_something(host: str, host_boots: HostBoots, inventory: Inve
         not empty,
         "mounted but empty, so possibly the wrong disk or share: "
         f"{', '.join(line.path for line in empty)}",
-        evidence=(*cited(host, empty), facts.content.source),
+        evidence=(*cite_lines(host, empty), facts.content.source),
         fix="check on the server or disk that the right file system is mounted",
         touches=_inventory_mount_names(inventory, host, empty),
     )
@@ -344,7 +359,7 @@ def test_files_of_mounts_are_there(host: str, host_boots: HostBoots, inventory: 
     """
     boot = HostView(host_boots, host)
     files = boot.mount_files
-    lines = [line for line in boot.fstab if mounting.at_boot(line)]
+    lines = [line for line in boot.fstab if mounting.is_mounted_automatically(line)]
     wrong = [
         (line, path)
         for line in lines
@@ -426,7 +441,9 @@ def test_nfs_mounts_use_version_4(host: str, host_boots: HostBoots, inventory: I
     boot = HostView(host_boots, host)
     mounted = {it.target: it for it in boot.mounted if it.fstype in NFS}
     lines = [
-        it for it in boot.fstab if it.fstype in NFS and (mounting.at_boot(it) or it.path in mounted)
+        it
+        for it in boot.fstab
+        if it.fstype in NFS and (mounting.is_mounted_automatically(it) or it.path in mounted)
     ]
     # For a mounted unit, systemd shows the kernel's options instead of the unit's own.
     units = [

@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.checking import expect, value_of
 from blackstart.errors import Unproven
-from blackstart.model.cause import Cause, common
+from blackstart.model.cause import Cause, shared_cause
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
@@ -52,7 +52,7 @@ def test_name_server_gives_every_declared_name(
         touches=(server.guest,) if server and server.guest else (),
     )
     if unreadable:
-        raise Unproven("; ".join(unreadable), because=common(unreadable.values()))
+        raise Unproven("; ".join(unreadable), because=shared_cause(unreadable.values()))
 
 
 def _is_blocked_as_declared(right: set[str], seen: Observed[tuple[str, ...]]) -> bool:

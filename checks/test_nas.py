@@ -7,11 +7,11 @@ import pytest
 from blackstart.checking import HostBoots, boot_facts, expect, value_of
 from blackstart.errors import Unproven
 from blackstart.graph.spec import server_of
-from blackstart.model.closed import is_seen_by_clients, names_of
+from blackstart.model.closed import is_nas_without_login, node_names_and_address
 from blackstart.model.families import canonical
 from blackstart.model.host_storage import Mounted
 from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import hosts_asked
+from blackstart.model.subjects import hosts_to_read
 
 pytestmark = pytest.mark.check
 
@@ -31,14 +31,14 @@ def test_storage_answers_its_clients(
 
     For a node with ``role: nas`` and ``ssh: none``, this replaces all checks that need a login.
     """
-    if not is_seen_by_clients(inventory, machine):
+    if not is_nas_without_login(inventory, machine):
         pytest.skip(
             f"{machine} is not a NAS with `ssh: none` (inventory), so it is inspected directly"
         )
-    names = names_of(inventory, machine)
+    names = node_names_and_address(inventory, machine)
     served, unresponsive, unsure = [], [], []
-    for host in hosts_asked(inventory):
-        if is_seen_by_clients(inventory, host):
+    for host in hosts_to_read(inventory):
+        if is_nas_without_login(inventory, host):
             continue
         facts = boot_facts(host_boots, host)
         content = value_of(facts.content)

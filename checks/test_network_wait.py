@@ -11,8 +11,12 @@ from ipaddress import ip_address
 
 import pytest
 
-from blackstart.checking import HostBoots, boot_facts, cited, expect, value_of
-from blackstart.checking.addresses import configured, is_up_first, made_by
+from blackstart.checking import HostBoots, boot_facts, cite_lines, expect, value_of
+from blackstart.checking.addresses import (
+    interface_configuration,
+    is_interface_up_before_unit,
+    units_creating_interface,
+)
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.families import canonical
@@ -26,13 +30,13 @@ from blackstart.model.host_units import (
     ONLINE,
     OWNERS,
     TUNNELS,
-    before,
-    came_later,
-    came_with,
-    waits_for_network,
+    missed_target_at_boot,
+    services_awaited_by_network_online,
+    started_with_target,
+    units_ordered_before,
 )
 from blackstart.model.inventory import Inventory
-from blackstart.model.virtual_addresses import virtual_of
+from blackstart.model.virtual_addresses import virtual_addresses_of
 
 pytestmark = pytest.mark.check
 
@@ -62,7 +66,7 @@ def _expect_network_wait(
     units, declared = value_of(facts.units), value_of(facts.interfaces)
     if allow_hotplug:
         declared = tuple(stanza.model_copy(update={"late": False}) for stanza in declared)
-    waiting = waits_for_network(units, declared)
+    waiting = services_awaited_by_network_online(units, declared)
     active = {unit.name for unit in units if unit.active == "active"}
     unclear = sorted(active & {*MAY_WAIT})
     if not waiting and unclear:
@@ -111,14 +115,16 @@ def test_network_mounts_wait_for_the_network(host: str, host_boots: HostBoots) -
         line
         for line in value_of(facts.fstab)
         if mounting.is_from_network(line)
-        and mounting.at_boot(line)
-        and not mounting.on_demand(line)
+        and mounting.is_mounted_automatically(line)
+        and not mounting.is_automount(line)
     ]
     if not lines:
         pytest.skip(f"{facts.fstab.source} mounts nothing from the network at boot")
     units = {unit.name: unit for unit in value_of(facts.units)}
     mounts = {unit.where: unit for unit in units.values() if unit.where}
-    in_time = not any(came_later(mounts.get(line.path), units.get(ONLINE)) for line in lines)
+    in_time = not any(
+        missed_target_at_boot(mounts.get(line.path), units.get(ONLINE)) for line in lines
+    )
     paths, places = [line.path for line in lines], [line.where for line in lines]
     _expect_network_wait(host, facts, paths, places, allow_hotplug=in_time)
 
@@ -163,7 +169,7 @@ def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
     late = {
         line: cards[line.text]
         for line in lines
-        if line.text in cards and not is_up_first(cards[line.text], facts, SSH)
+        if line.text in cards and not is_interface_up_before_unit(cards[line.text], facts, SSH)
     }
     if (
         not late
@@ -173,19 +179,19 @@ def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
     ):
         return
     names = ", ".join(dict.fromkeys(card.name for card in late.values()))
-    earlier = before(units.values(), SSH)
+    earlier = units_ordered_before(units.values(), SSH)
     own = [name for name in earlier if name in units and units[name].file.startswith(OWNERS)]
     if own:
         raise Unproven(f"cannot tell whether {', '.join(sorted(own))} waits for {names}")
     # A NIC other than a tunnel may get its address in time, as it did at the last boot.
     beside = all(card.kind not in TUNNELS for card in late.values())
-    if beside and came_with(units[SSH], units.get(NETWORK)):
+    if beside and started_with_target(units[SSH], units.get(NETWORK)):
         return
     quick = [
         card.name
         for line, card in late.items()
         if line.text not in card.leased
-        and not (card.kind in TUNNELS and configured(card, facts) is None)
+        and not (card.kind in TUNNELS and interface_configuration(card, facts) is None)
     ]
     if quick:
         raise Unproven(f"{facts.units.source}: sshd may start before {quick[0]} has its address")
@@ -193,7 +199,7 @@ def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
         False,
         f"sshd listens only on {', '.join(line.text for line in lines)} but starts before {names} "
         "is up, so ssh may be unreachable after a reboot",
-        evidence=(*cited(host, lines), facts.units.source),
+        evidence=(*cite_lines(host, lines), facts.units.source),
         fix="systemctl edit ssh.service, with [Unit] StartLimitIntervalSec=0, and [Service] "
         "RestartPreventExitStatus= and RestartSec=5s",
     )
@@ -267,7 +273,7 @@ def _expect_addresses_up_before_servers(
         for card in value_of(facts.cards)
         for key in (*card.addresses, card.name, *card.other_names)
     }
-    moving = virtual_of(inventory, host)
+    moving = virtual_addresses_of(inventory, host)
     keepalived = units.get("keepalived.service")
     allowed = value_of(facts.nonlocal_bind)
     late, beside, absent = [], [], []
@@ -283,13 +289,13 @@ def _expect_addresses_up_before_servers(
             if not (line.lasts or moves or line.address in moving or _is_loopback(line.address)):
                 absent.append(line)
             continue
-        made = card.kind in TUNNELS or bool(made_by(card))
+        made = card.kind in TUNNELS or bool(units_creating_interface(card))
         if line.address in moving or (moves and line.address in card.alone and not made):
             late.append(line)
-        elif not is_up_first(card, facts, line.unit):
+        elif not is_interface_up_before_unit(card, facts, line.unit):
             # The last boot shows whether the address is up in time. For a tunnel it shows only that
             # it was up in time once.
-            in_time = came_with(unit, units.get(NETWORK)) and not line.lasts
+            in_time = started_with_target(unit, units.get(NETWORK)) and not line.lasts
             if made and not in_time:
                 late.append(line)
             elif made or (unit.after and not in_time and not _is_loopback(line.address)):
@@ -300,10 +306,10 @@ def _expect_addresses_up_before_servers(
             f"{it.unit} is configured to listen on {it.address}, which this host does not have"
             for it in absent
         ),
-        evidence=(*cited(host, absent), facts.cards.source),
+        evidence=(*cite_lines(host, absent), facts.cards.source),
         fix="correct the listen address, or add the address to the network configuration",
     )
-    waits = {name for line in late for name in before(units.values(), line.unit)}
+    waits = {name for line in late for name in units_ordered_before(units.values(), line.unit)}
     own = [name for name in waits if name in units and units[name].file.startswith(OWNERS)]
     if late and own:
         description = f"cannot tell whether {', '.join(sorted(own))} waits for {late[0].address}"
@@ -315,7 +321,7 @@ def _expect_addresses_up_before_servers(
             "at boot"
             for line in late
         ),
-        evidence=(*cited(host, late), facts.cards.source),
+        evidence=(*cite_lines(host, late), facts.cards.source),
         fix="; ".join(_late_address_fixes(late)),
     )
     if beside:

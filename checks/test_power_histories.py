@@ -15,8 +15,14 @@ from blackstart.errors import Unproven
 from blackstart.invocation import command_line
 from blackstart.model.cause import Cause
 from blackstart.model.inventory import Inventory
-from blackstart.power.forecast import Forecast, Gap, Problem, by_reason, cited
-from blackstart.power.setup import monitor_of, unread_monitor
+from blackstart.power.forecast import (
+    Forecast,
+    Gap,
+    Problem,
+    format_input_with_source,
+    group_by_reason,
+)
+from blackstart.power.setup import describe_unsupported_monitor, monitor_of
 
 pytestmark = pytest.mark.check
 
@@ -30,7 +36,11 @@ def monitored_ups_is_declared(request: pytest.FixtureRequest, inventory: Invento
         hosts = request.getfixturevalue("host_boots")
     except Unproven:
         return  # the host checks report this
-    if names := [name for name, it in hosts.items() if monitor_of(it) or unread_monitor(name, it)]:
+    if names := [
+        name
+        for name, it in hosts.items()
+        if monitor_of(it) or describe_unsupported_monitor(name, it)
+    ]:
         raise Unproven(
             f"a UPS monitor runs on {', '.join(names)}, but the inventory declares no UPS, so a "
             "power failure cannot be simulated; declare the UPS under `power:` (docs/power.md)"
@@ -99,7 +109,7 @@ def _expect_no_power_problems(
     expect(
         not problems,
         " ".join(problem.text for problem in problems) + because,
-        evidence=tuple(map(cited, numbers)),
+        evidence=tuple(map(format_input_with_source, numbers)),
         fix="; ".join(dict.fromkeys(it.fix for it in remedies)),
     )
     if gaps:
@@ -108,4 +118,4 @@ def _expect_no_power_problems(
             "the outcome of a power failure depends on values that are unknown",
             f"{command_line('power')} lists these values and how to supply them",
         )
-        raise Unproven("; ".join(by_reason(gaps)), because=cause)
+        raise Unproven("; ".join(group_by_reason(gaps)), because=cause)

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import expect, value_of
-from blackstart.checking.graph import all_seen
+from blackstart.checking.graph import require_graph_parts_known
 from blackstart.errors import Unproven
-from blackstart.graph.failures import shared
+from blackstart.graph.failures import shared_failure_domains
 from blackstart.model.boot_graph import BootGraph
-from blackstart.model.guest_ids import hypervisor_of, is_asked_about
+from blackstart.model.guest_ids import has_queryable_hypervisor, hypervisor_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.redundancy import Group, groups
 
@@ -27,7 +27,7 @@ def test_group_survives_any_one_loss(
     Notes: Uses the guests' current placement, not affinity rules. Not checked: network switches.
     """
     group = _require_group_of_guests(redundancy_group, inventory, boot_graph)
-    (found,) = shared(boot_graph, {redundancy_group: group})
+    (found,) = shared_failure_domains(boot_graph, {redundancy_group: group})
     one_is_left = all(len(item.takes) < len(group.members) for item in found.domains)
     if redundancy_group == "k3s" and found.domains and one_is_left and boot_graph.etcd is not None:
         value_of(boot_graph.etcd)  # without etcd, one remaining server would be enough
@@ -51,14 +51,16 @@ def test_group_survives_any_one_loss(
         "server",
         touches=(*group.members, *(item.part.partition("/")[2] for item in found.domains)),
     )
-    if not all(is_asked_about(inventory, member) for member in group.members):
+    if not all(has_queryable_hypervisor(inventory, member) for member in group.members):
         pytest.skip(
             f"{', '.join(group.members)} share no host, and their storage is unknown because the "
             "inventory does not declare Proxmox VE"
         )
     if not found.starts:
         raise Unproven(f"too few of {', '.join(group.members)} would start at all")
-    all_seen(boot_graph, frozenset().union(*(boot_graph.behind(it) for it in found.members)))
+    require_graph_parts_known(
+        boot_graph, frozenset().union(*(boot_graph.behind(it) for it in found.members))
+    )
 
 
 def _require_group_of_guests(name: str, inventory: Inventory, graph: BootGraph) -> Group:

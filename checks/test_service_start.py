@@ -12,7 +12,7 @@ import pytest
 
 from blackstart.checking import HostBoots, HostView
 from blackstart.errors import Unproven
-from blackstart.model.cause import only_root
+from blackstart.model.cause import needs_root_cause
 from blackstart.model.host_services import NEEDS_ROOT, RejectedUnit, UnmetNeed
 from blackstart.model.host_units import Unit
 
@@ -96,7 +96,9 @@ def test_services_have_what_they_need(host: str, host_boots: HostBoots) -> None:
     if needs:
         raise Unproven(
             "; ".join(f"{it.name} was not checked: {it.detail}" for it in needs),
-            because=only_root(host) if all(it.detail == NEEDS_ROOT for it in needs) else None,
+            because=needs_root_cause(host)
+            if all(it.detail == NEEDS_ROOT for it in needs)
+            else None,
         )
 
 

@@ -14,14 +14,14 @@ from shlex import quote
 
 import pytest
 
-from blackstart.checking import HostBoots, expect, resolves_meanwhile, value_of
+from blackstart.checking import HostBoots, expect, has_independent_resolver, value_of
 from blackstart.checking.guests import (
-    known_active,
-    known_stores,
+    find_guest_row,
+    guest_volumes,
     node_facts,
-    opened_by,
-    row_of,
-    shown,
+    require_storage_state_known,
+    require_visible_to_token,
+    storage_definitions,
 )
 from blackstart.errors import Unproven
 from blackstart.graph.spec import server_of
@@ -31,10 +31,10 @@ from blackstart.model.families import canonical
 from blackstart.model.guest_volumes import Opened
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
-from blackstart.model.mounting import holding, is_network, is_remote, is_required
+from blackstart.model.mounting import is_network, is_remote, is_required, mount_containing
 from blackstart.model.proxmox_facts import GuestRow, ProxmoxFacts, StoreDefinition
 from blackstart.model.redundancy import critical_guests
-from blackstart.model.whereabouts import address, inside
+from blackstart.model.whereabouts import address, cluster_address_owners
 
 pytestmark = pytest.mark.check
 
@@ -65,8 +65,8 @@ def test_every_enabled_store_is_active(hypervisor: str, proxmox: ProxmoxFacts) -
         "pool",
         because=inactive(away[0]) if len(away) == 1 else None,
     )
-    known_active(states)
-    shown(proxmox, "/storage")
+    require_storage_state_known(states)
+    require_visible_to_token(proxmox, "/storage")
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -100,8 +100,8 @@ def test_stores_have_room(hypervisor: str, proxmox: ProxmoxFacts) -> None:
         + "".join(f"pvesm list {name}; " for name in full)
         + "move them, or enlarge the storage",
     )
-    known_active(states)
-    shown(proxmox, "/storage")
+    require_storage_state_known(states)
+    require_visible_to_token(proxmox, "/storage")
 
 
 @pytest.mark.claim(severity="critical", breaks="data")
@@ -181,7 +181,7 @@ def test_directory_store_on_a_mount_says_so(
         (store, mount.target)
         for store in _storages_of_node(proxmox, hypervisor)
         if store.kind in ("dir", "btrfs") and store.path and not store.mountpoint
-        for mount in [holding(mounts, store.path)]
+        for mount in [mount_containing(mounts, store.path)]
         if mount is not None and mount.target not in certain and not _is_on_root_pool(mount, mounts)
     ]
     expect(
@@ -193,7 +193,7 @@ def test_directory_store_on_a_mount_says_so(
         evidence=(proxmox.stores.source, host.mounts.source),
         fix="; ".join(f"pvesm set {it.name} --is_mountpoint {quote(at)}" for it, at in silent),
     )
-    shown(proxmox, "/storage")
+    require_visible_to_token(proxmox, "/storage")
 
 
 @pytest.mark.claim(
@@ -227,7 +227,7 @@ def test_no_store_comes_from_a_guest(
         mounts = value_of(host.mounts)
         sources.append(host.mounts.source)
         for store in directories:
-            mount = holding(mounts, store.path or "/")
+            mount = mount_containing(mounts, store.path or "/")
             server = canonical(server_of(mount.source, mount.fstype) or "") if mount else ""
             if server in serving:
                 behind[store.name] = serving[server]
@@ -244,7 +244,7 @@ def test_no_store_comes_from_a_guest(
             *sorted({f"reboot:{inventory.guests[guest].node}" for guest in behind.values()}),
         ),
     )
-    shown(proxmox, "/storage")
+    require_visible_to_token(proxmox, "/storage")
 
 
 @pytest.mark.claim(
@@ -281,10 +281,10 @@ def test_network_store_is_known_without_a_resolver(
         fix=f"add the name to /etc/hosts on {hypervisor} (the server of an existing storage "
         "cannot be changed)",
         harms=("cold-start",)
-        if boot is not None and resolves_meanwhile(boot, inventory, hypervisor)
+        if boot is not None and has_independent_resolver(boot, inventory, hypervisor)
         else None,
     )
-    shown(proxmox, "/storage")
+    require_visible_to_token(proxmox, "/storage")
 
 
 @pytest.mark.claim(
@@ -306,10 +306,10 @@ def test_critical_guest_is_not_on_the_network(
     serves = critical_guests(inventory)
     if guest not in serves:
         pytest.skip(f"no other guest depends on {guest} (inventory)")
-    row = row_of(proxmox, inventory, guest)
-    used = opened_by(proxmox, row)
+    row = find_guest_row(proxmox, inventory, guest)
+    used = guest_volumes(proxmox, row)
     wanted = {item.store for item in used}
-    definitions = known_stores(proxmox, wanted)
+    definitions = storage_definitions(proxmox, wanted)
     host = facts.hosts.get(row.node)
     remote: dict[str | None, str] = {}
     for store in (
@@ -322,7 +322,7 @@ def test_critical_guest_is_not_on_the_network(
         elif store.kind == "dir" and store.path:
             if host is None:
                 raise Unproven(f"host {row.node} was not inspected")
-            mount = holding(value_of(host.mounts), store.path)
+            mount = mount_containing(value_of(host.mounts), store.path)
             if mount is not None and (
                 is_network(mount.fstype) or server_of(mount.source, mount.fstype)
             ):
@@ -373,14 +373,17 @@ def _is_cluster_ceph(
     store: StoreDefinition, proxmox: ProxmoxFacts, facts: SiteFacts, inventory: Inventory
 ) -> bool:
     """Return whether all Ceph monitors of this storage are nodes of the cluster itself."""
-    owners, members = inside(inventory, facts, proxmox), {*(proxmox.online.value or ())}
+    owners, members = (
+        cluster_address_owners(inventory, facts, proxmox),
+        {*(proxmox.online.value or ())},
+    )
     found = (address(server) for server in store.servers)
     return all(it is not None and members & {*owners.get(it, ())} for it in found)
 
 
 def _is_on_root_pool(mount: Mount, mounts: tuple[Mount, ...]) -> bool:
     """Return whether the mount is in the root's ZFS pool or btrfs, and so always present."""
-    root = holding(mounts, "/")
+    root = mount_containing(mounts, "/")
     if root is None or mount.fstype != root.fstype or mount.fstype not in ("zfs", "btrfs"):
         return False
     return mount.source.partition("/")[0] == root.source.partition("/")[0] and (

@@ -10,7 +10,7 @@ import re
 import pytest
 
 from blackstart.checking import HostBoots, boot_facts, expect, value_of
-from blackstart.checking.docker import engine, running, touched
+from blackstart.checking.docker import declared_compose_projects, docker_facts, running_containers
 from blackstart.errors import Unproven
 from blackstart.model.host_boot import EngineClient
 from blackstart.model.inventory import Inventory
@@ -51,7 +51,7 @@ def test_due_packages_keep_containers_running(
     or later. Other packages are not checked, and apt's package lists are not refreshed.
     """
     facts = boot_facts(host_boots, host)
-    running(engine(facts))
+    running_containers(docker_facts(facts))
     upgrades = value_of(facts.upgrades)
     for package, version in upgrades.due.items():
         names = ", ".join(
@@ -63,7 +63,7 @@ def test_due_packages_keep_containers_running(
             f"{names}",
             evidence=facts.upgrades.source,
             fix=f"update the image of {names} first; until then: apt-mark hold {package}",
-            touches=touched(inventory, host),
+            touches=declared_compose_projects(inventory, host),
         )
     now, due = upgrades.installed.get(CONTAINERD, ""), upgrades.due.get(CONTAINERD, "")
     if not (upgrades.confined and at_least(due, NEW_RUNC) and not at_least(now, NEW_RUNC)):
@@ -83,5 +83,5 @@ def test_due_packages_keep_containers_running(
         evidence=(facts.upgrades.source, host_boots[node].upgrades.source),
         fix=f"first upgrade {node} to lxc-pve {fixed} and restart {host}; until then: "
         f"apt-mark hold {CONTAINERD}",
-        touches=touched(inventory, host),
+        touches=declared_compose_projects(inventory, host),
     )

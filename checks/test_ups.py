@@ -11,21 +11,21 @@ import pytest
 from blackstart.checking import HostBoots, boot_facts, expect, value_of
 from blackstart.errors import Unproven
 from blackstart.invocation import command_line
-from blackstart.model.cause import Cause, only_root
+from blackstart.model.cause import Cause, needs_root_cause
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_power import Appliance, HostPower, UpsSoftware
 from blackstart.model.inventory import Inventory
-from blackstart.power.readings import CYBERPOWER_STEP_S, Readings, number
+from blackstart.power.readings import CYBERPOWER_STEP_S, Readings, parse_reading
 from blackstart.power.remedies import HOOK_SPARE_S, WAIT_S
 from blackstart.power.setup import (
     NUT_DEFAULTS_S,
     PowerSite,
+    describe_unsupported_monitor,
     hook_obstacle,
-    machine_called,
     nut_containers,
     poweroff_wait_s,
+    resolve_machine_name,
     stop_time,
-    unread_monitor,
 )
 
 pytestmark = pytest.mark.check
@@ -49,7 +49,7 @@ def _ups_software_facts(host: str, host_boots: HostBoots) -> HostPower:
     Skips the check if these need root to read and no UPS software is running.
     """
     facts = boot_facts(host_boots, host)
-    if facts.power.because == only_root(host) and not _is_any_unit_active(
+    if facts.power.because == needs_root_cause(host) and not _is_any_unit_active(
         facts, "nut-", "upsmon", "apcupsd"
     ):
         pytest.skip(f"no UPS software is running ({facts.units.source})")
@@ -88,7 +88,7 @@ def _wake_on_lan_targets(waker: str, site: PowerSite) -> dict[str, str]:
         macs |= {card.mac: name for card in (facts.power.value or HostPower()).cards}
     machines = {*site.inventory.nodes, *site.inventory.guests}
     named = {
-        target: macs.get(target) or machine_called(target, waker, site.inventory, site.hosts)
+        target: macs.get(target) or resolve_machine_name(target, waker, site.inventory, site.hosts)
         for it in (site.hosts[waker].power.value or HostPower()).wakers
         for target in it.targets
     }
@@ -202,7 +202,7 @@ def test_reboot_leaves_the_ups_outlets_on(host: str, host_boots: HostBoots) -> N
     also does so at every shutdown if nut.conf has ``MODE=none`` and ups.conf defines a UPS.
     """
     facts = boot_facts(host_boots, host)
-    if facts.power.because == only_root(host) and (
+    if facts.power.because == needs_root_cause(host) and (
         _is_any_unit_active(facts, *MONITORS, "apcupsd")
         or not any(it.name.startswith("nut-driver@") for it in value_of(facts.units))
     ):
@@ -239,7 +239,7 @@ def test_ups_monitor_stops_its_host(host: str, host_boots: HostBoots) -> None:
     """
     power, source = _ups_software_facts(host, host_boots), host_boots[host].power.source
     if power.appliance is not None:
-        raise Unproven(f"{source}: {unread_monitor(host, host_boots[host])}")
+        raise Unproven(f"{source}: {describe_unsupported_monitor(host, host_boots[host])}")
     for software in (it for it in power.software if it.watched and it.supplies is not None):
         if software.running or software.settings.get("MODE", "none") != "none":
             _expect_usable_minsupplies(host, software)
@@ -558,7 +558,7 @@ def test_battery_has_a_reserve_when_hosts_start(
                     "ONBATT SYSLOG+EXEC in upsmon.conf"
                 )
         defect = monitor.timer_defect
-        early = RESERVE_PERCENT <= (number(level) or 0) <= 100
+        early = RESERVE_PERCENT <= (parse_reading(level) or 0) <= 100
         expect(
             ups.restart_charge.known or early or any(it.action == "force" for it in monitor.timers),
             f"the UPS {name} is drained before the shutdown and switches on without recharging, "
@@ -602,7 +602,7 @@ def test_ups_false_alarm_stops_no_host(host: str, host_boots: HostBoots) -> None
         evidence=(f"ssh {host}: {monitor.monitor_file}", f"ssh {host}: upsc -V"),
         fix=f"set OFFDURATION -1 in {monitor.monitor_file}; then {RESTART}",
     )
-    dead_s = number(monitor.settings.get("DEADTIME")) or 0
+    dead_s = parse_reading(monitor.settings.get("DEADTIME")) or 0
     expect(
         monitor.version not in ("2.8.1", "2.8.2")
         or dead_s <= NUT_DEFAULTS_S["DEADTIME"]
@@ -636,7 +636,9 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
         supply, watched, key = site.supplies[label], obeyed.get(label), f"power.supplies.{label}"
         evidence, server = (f"inventory: {key}", source), site.server_of(label)
         if watched is None:
-            if power.monitor is None and (unreadable := unread_monitor(host, host_boots[host])):
+            if power.monitor is None and (
+                unreadable := describe_unsupported_monitor(host, host_boots[host])
+            ):
                 raise Unproven(f"{source}: {unreadable}")
             # A machine may be connected to one UPS and serve another.
             expect(

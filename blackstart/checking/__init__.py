@@ -9,16 +9,22 @@ import pytest
 
 from blackstart.errors import Found, Unproven
 from blackstart.invocation import command_line
-from blackstart.model.address_findings import Finding, FindingKind, Judged, Waived, findings
+from blackstart.model.address_findings import (
+    Finding,
+    FindingKind,
+    Judged,
+    Waived,
+    evaluate_address_book,
+)
 from blackstart.model.address_rows import address_book
-from blackstart.model.cause import Cause, common
+from blackstart.model.cause import Cause, shared_cause
 from blackstart.model.facts import GuestFacts, Observed, SiteFacts
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.k3s_facts import K3sFacts
 from blackstart.model.located import Located
 from blackstart.model.maas_facts import MaasFacts
-from blackstart.model.observed import remembered
+from blackstart.model.observed import cache_last_call
 from blackstart.model.quantities import format_duration
 
 LONGEST_S = 3600
@@ -62,7 +68,7 @@ known = value_of
 """An older name for ``value_of``."""
 
 
-def cited(host: str, lines: Iterable[Located]) -> tuple[str, ...]:
+def cite_lines(host: str, lines: Iterable[Located]) -> tuple[str, ...]:
     """Format lines of a host's files as evidence, such as ``ssh pve1: /etc/fstab:7``."""
     return tuple(f"ssh {host}: {line.where}" for line in lines)
 
@@ -81,7 +87,7 @@ def boot_facts(host_boots: Mapping[str, HostBootFacts], host: str) -> HostBootFa
     return host_boots[host]
 
 
-def has_own_kernel(facts: HostBootFacts) -> None:
+def skip_if_container(facts: HostBootFacts) -> None:
     """Skip the check if the host is a container, which gets its kernel, disks, mounts and clock
     from its node.
     """
@@ -133,7 +139,7 @@ class HostView:
             for fact in self._read.values()
             if not (isinstance(fact.value, tuple) and any(line in fact.value for line in lines))
         )
-        evidence = (*cited(self.host, lines), *sources)
+        evidence = (*cite_lines(self.host, lines), *sources)
         raise Found(problem, evidence=evidence, fix=fix, touches=touches, harms=harms)
 
     def skip(self, reason: str) -> NoReturn:
@@ -144,10 +150,10 @@ class HostView:
         """Skip the check if the host is a container, which gets its kernel, disks, mounts and clock
         from its node.
         """
-        has_own_kernel(self.facts)
+        skip_if_container(self.facts)
 
 
-def resolves_meanwhile(facts: HostBootFacts, inventory: Inventory, host: str) -> bool:
+def has_independent_resolver(facts: HostBootFacts, inventory: Inventory, host: str) -> bool:
     """Return whether the host has a DNS resolver that stays up while only this host reboots.
 
     That is a resolver other than the host and its guests. Returns False if the resolvers could not
@@ -191,13 +197,13 @@ def longest_lease_s(facts: SiteFacts, guest: str) -> int:
     return longest_s
 
 
-@remembered
+@cache_last_call
 def _address_findings(inventory: Inventory, facts: SiteFacts) -> Judged:
     """Compute the address findings of the whole site, cached for the checks of all guests."""
-    return findings(address_book(inventory, facts))
+    return evaluate_address_book(address_book(inventory, facts))
 
 
-def addresses_are_well(
+def expect_no_address_findings(
     inventory: Inventory, facts: SiteFacts, kind: FindingKind, guest: str | None = None
 ) -> None:
     """Fail the check if there is an address finding of this kind, for one guest or for all.
@@ -210,7 +216,7 @@ def addresses_are_well(
     found = [item for item in wrong if item.kind == kind and guest in (None, item.subject)]
     gaps = [item for item in judged.gaps if item.kind == kind and guest in (None, item.subject)]
     if gaps and not found:
-        because = common(item.because for item in gaps)
+        because = shared_cause(item.because for item in gaps)
         raise Unproven("; ".join(item.text for item in gaps), because=because)
     fixes = dict.fromkeys(item.fix for item in found)
     owners = [inventory.guests.get(item.subject) for item in found]
@@ -222,3 +228,10 @@ def addresses_are_well(
         fix="; ".join(fixes),
         harms=("cold-start", *reboots) if all(owners) else None,
     )
+
+
+# Earlier names, which copies of released checks and scenarios import.
+has_own_kernel = skip_if_container
+resolves_meanwhile = has_independent_resolver
+addresses_are_well = expect_no_address_findings
+cited = cite_lines

@@ -13,8 +13,8 @@ from blackstart.model.host_units import (
     ONLINE,
     TUNNELS,
     TUNNELS_UP,
-    before,
-    waits_for_network,
+    services_awaited_by_network_online,
+    units_ordered_before,
 )
 
 MAKERS = (
@@ -25,21 +25,21 @@ MAKERS = (
 """Name patterns of bridges that a service recreates when it starts, with that service's units."""
 
 
-def made_by(card: Card) -> tuple[str, ...]:
+def units_creating_interface(card: Card) -> tuple[str, ...]:
     """Return the units that create this interface at each boot, or nothing for other interfaces."""
     return next((units for name, units in MAKERS if name.fullmatch(card.name)), ())
 
 
-def is_up_first(card: Card, facts: HostBootFacts, name: str) -> bool:
+def is_interface_up_before_unit(card: Card, facts: HostBootFacts, name: str) -> bool:
     """Return whether this interface has its addresses before the unit ``name`` starts.
 
     A tunnel gets its addresses from its own unit or, like other interfaces, from the network
     configuration.
     """
     units = value_of(facts.units)
-    earlier = before(units, name)
-    own = configured(card, facts)
-    if makers := made_by(card):
+    earlier = units_ordered_before(units, name)
+    own = interface_configuration(card, facts)
+    if makers := units_creating_interface(card):
         return bool({name, *earlier} & {*makers})
     if card.kind in TUNNELS:
         if any(unit.format(card.name) in earlier for unit in TUNNELS_UP):
@@ -49,15 +49,21 @@ def is_up_first(card: Card, facts: HostBootFacts, name: str) -> bool:
     # ifupdown's service finishes only after the addresses are assigned.
     if own is not None and own.by == IFUPDOWN and not own.late and IFUPDOWN in earlier:
         return True
-    waiting = waits_for_network(units, value_of(facts.interfaces))
+    waiting = services_awaited_by_network_online(units, value_of(facts.interfaces))
     if own is not None and own.late:
         waiting = tuple(it for it in waiting if own.by == IFUPDOWN and it == IFUPDOWN_WAITER)
     return ONLINE in earlier and bool(waiting)
 
 
-def configured(card: Card, facts: HostBootFacts) -> Stanza | None:
+def interface_configuration(card: Card, facts: HostBootFacts) -> Stanza | None:
     """Return the interface's configuration in an active network manager, or ``None``."""
     active = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
     stanzas = (*value_of(facts.interfaces), *value_of(facts.managed))
     names = {card.name, *card.other_names}
     return next((it for it in stanzas if it.name in names and it.by in active), None)
+
+
+# Earlier names, which copies of released checks and scenarios import.
+made_by = units_creating_interface
+is_up_first = is_interface_up_before_unit
+configured = interface_configuration

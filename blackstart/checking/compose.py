@@ -9,7 +9,9 @@ from collections.abc import Iterable
 from blackstart.model.host_docker import EngineContainer
 
 
-def is_project(item: EngineContainer, paths: Iterable[str], names: Iterable[str] = ()) -> bool:
+def matches_compose_project(
+    item: EngineContainer, paths: Iterable[str], names: Iterable[str] = ()
+) -> bool:
     """Return whether a Compose command with these paths and project names covers this container.
 
     If the container's labels record no file path, the project name decides. It defaults to the name
@@ -42,7 +44,12 @@ def _is_pipe(path: str) -> bool:
     return path.startswith(("/dev/", "/proc/"))
 
 
-def compose_up(containers: Iterable[EngineContainer]) -> str:
+def compose_up_command(containers: Iterable[EngineContainer]) -> str:
     """Return the ``up -d`` command for the Compose version that created these containers."""
     old = {item.old_compose for item in containers if item.project} == {True}
     return f"docker{'-' if old else ' '}compose up -d"
+
+
+# Earlier names, which copies of released checks and scenarios import.
+is_project = matches_compose_project
+compose_up = compose_up_command

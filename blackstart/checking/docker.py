@@ -9,10 +9,10 @@ from itertools import pairwise
 import pytest
 
 from blackstart.checking import HostView, value_of
-from blackstart.checking.compose import is_project
+from blackstart.checking.compose import matches_compose_project
 from blackstart.errors import Unproven
 from blackstart.model import mounting
-from blackstart.model.host_acts import STARTS, BootAct, at_boot, named
+from blackstart.model.host_acts import STARTS, BootAct, at_boot, find_boot_script_running
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_docker import DockerFacts, EngineContainer, Starter
 from blackstart.model.host_storage import Mounted
@@ -22,8 +22,8 @@ from blackstart.model.host_units import (
     ZFS_BY_MAKER,
     ZFS_MOUNTS,
     Unit,
-    before,
-    expanded,
+    expand_unit_specifiers,
+    units_ordered_before,
 )
 from blackstart.model.inventory import Inventory
 
@@ -56,7 +56,7 @@ GitLab, Gitea and Forgejo, and local development environments.
 """
 
 
-def engine(facts: HostBootFacts) -> DockerFacts:
+def docker_facts(facts: HostBootFacts) -> DockerFacts:
     """Return the host's Docker facts. Skips the check if Docker is not installed or not enabled."""
     docker = value_of(facts.docker)
     if docker.engine == "absent":
@@ -74,9 +74,9 @@ def engine(facts: HostBootFacts) -> DockerFacts:
     return docker
 
 
-def engine_of(boot: HostView) -> DockerFacts:
-    """Return the Docker facts like ``engine``, and record them as evidence in the view."""
-    engine(boot.facts)
+def docker_facts_from_view(boot: HostView) -> DockerFacts:
+    """Return the Docker facts like ``docker_facts``, and record them as evidence in the view."""
+    docker_facts(boot.facts)
     docker: DockerFacts = boot.docker
     return docker
 
@@ -91,7 +91,7 @@ def _is_kind_node(item: EngineContainer, docker: DockerFacts) -> bool:
     )
 
 
-def running(docker: DockerFacts) -> list[EngineContainer]:
+def running_containers(docker: DockerFacts) -> list[EngineContainer]:
     """Return the running containers that are meant to be permanent. Skips the check if none."""
     found = [
         item
@@ -105,12 +105,12 @@ def running(docker: DockerFacts) -> list[EngineContainer]:
     return found
 
 
-def started_by_engine(docker: DockerFacts) -> list[EngineContainer]:
+def containers_with_restart_policy(docker: DockerFacts) -> list[EngineContainer]:
     """Return the running containers whose restart policy starts them at boot.
 
     Skips the check if there are none.
     """
-    found = [item for item in running(docker) if item.restart_policy in LASTING]
+    found = [item for item in running_containers(docker) if item.restart_policy in LASTING]
     if not found:
         pytest.skip(
             "no running container has a restart policy that starts it at boot (docker inspect)"
@@ -118,7 +118,7 @@ def started_by_engine(docker: DockerFacts) -> list[EngineContainer]:
     return found
 
 
-def has_its_unit(item: EngineContainer, facts: HostBootFacts) -> bool:
+def is_started_by_unit_or_script(item: EngineContainer, facts: HostBootFacts) -> bool:
     """Return whether a systemd unit or a boot script starts the container at boot.
 
     The unit may be a custom one or belong to a supervisor such as Home Assistant's. Docker advises
@@ -147,7 +147,7 @@ def has_its_unit(item: EngineContainer, facts: HostBootFacts) -> bool:
     return _is_started_by_script(item, value_of(facts.acts), value_of(facts.units))
 
 
-def starting_units(item: EngineContainer, facts: HostBootFacts) -> list[Unit]:
+def units_starting_container(item: EngineContainer, facts: HostBootFacts) -> list[Unit]:
     """Return the enabled custom units that start this container, directly or through a script."""
     units = value_of(facts.units)
     starters = {starter.file: starter for starter in value_of(facts.starters)}
@@ -176,24 +176,24 @@ def _is_started_by_script(
 ) -> bool:
     """Return whether a boot script starts the container by name or through its Compose project."""
     begun = [act for act in acts if {*act.words} & {"run", "up", *STARTS}]
-    if named(begun, units, "docker", item.name):
+    if find_boot_script_running(begun, units, "docker", item.name):
         return True
     acts = at_boot(acts, units)
     for act in at_boot(begun, units):
         if act.program == "docker-compose" or (act.program == "docker" and "compose" in act.words):
             paths = [word for word in act.words if "/" in word]
             names = [name for key, name in pairwise(act.words) if key in ("-p", "--project-name")]
-            if is_project(item, [*paths, *directories(acts, act.file)], names):
+            if matches_compose_project(item, [*paths, *working_directories(acts, act.file)], names):
                 return True
     return False
 
 
-def directories(acts: Iterable[BootAct], file: str) -> list[str]:
+def working_directories(acts: Iterable[BootAct], file: str) -> list[str]:
     """Return the directories that a script or unit changes into."""
     return [word for act in acts if (act.file, act.program) == (file, "cd") for word in act.words]
 
 
-def has_its_master(item: EngineContainer, docker: DockerFacts) -> bool:
+def is_managed_by_other_container(item: EngineContainer, docker: DockerFacts) -> bool:
     """Return whether another running container creates and manages this one."""
     running = {other.name for other in docker.containers if other.state == "running"}
     return any(
@@ -204,18 +204,18 @@ def has_its_master(item: EngineContainer, docker: DockerFacts) -> bool:
 
 def _unit_starts_container(starter: Starter, unit: str, item: EngineContainer) -> bool:
     """Return whether the unit starts this container by name or through its Compose project."""
-    paths = [expanded(path, unit) for path in starter.projects]
-    names = [expanded(name, unit) for name in starter.names]
-    containers = {expanded(name, unit) for name in starter.containers}
-    return item.name in containers or is_project(item, paths, names)
+    paths = [expand_unit_specifiers(path, unit) for path in starter.projects]
+    names = [expand_unit_specifiers(name, unit) for name in starter.names]
+    containers = {expand_unit_specifiers(name, unit) for name in starter.containers}
+    return item.name in containers or matches_compose_project(item, paths, names)
 
 
-def touched(inventory: Inventory, host: str) -> tuple[str, ...]:
+def declared_compose_projects(inventory: Inventory, host: str) -> tuple[str, ...]:
     """Return the names of the Compose projects that the inventory declares on a host."""
     return tuple(name for name, item in inventory.compose.items() if item.guest == host)
 
 
-def own_unit(facts: HostBootFacts) -> Unit:
+def docker_unit(facts: HostBootFacts) -> Unit:
     """Return Docker's systemd unit. Raises ``Unproven`` if its ``After=`` could not be read."""
     for unit in value_of(facts.units):
         if unit.name in ENGINES and unit.after:
@@ -223,12 +223,12 @@ def own_unit(facts: HostBootFacts) -> Unit:
     raise Unproven(f"{facts.units.source}: the start order of {ENGINES[0]} could not be read")
 
 
-def is_awaited(facts: HostBootFacts, name: str) -> bool:
+def is_awaited_by_docker(facts: HostBootFacts, name: str) -> bool:
     """Return whether an ``ExecStartPre=`` of Docker's unit mentions this path or address."""
     return any(name in line.text for line in value_of(facts.engine_waits))
 
 
-def other_waits(facts: HostBootFacts) -> str:
+def custom_steps_before_docker(facts: HostBootFacts) -> str:
     """List the custom commands and units that run before Docker and so could delay its start.
 
     The result is comma-separated for use in a message, and empty if there are none.
@@ -236,7 +236,7 @@ def other_waits(facts: HostBootFacts) -> str:
     units = {unit.name: unit for unit in value_of(facts.units)}
     own = [
         name
-        for name in own_unit(facts).after
+        for name in docker_unit(facts).after
         if name in units
         and units[name].file.startswith(OWNERS)
         and name.endswith(".service")
@@ -245,7 +245,7 @@ def other_waits(facts: HostBootFacts) -> str:
     return ", ".join([*(line.where for line in value_of(facts.engine_waits)), *own])
 
 
-def unit_waits(unit: Unit, facts: HostBootFacts) -> str:
+def custom_steps_before_unit(unit: Unit, facts: HostBootFacts) -> str:
     """Name the script or units that could make ``unit`` wait for a mount; empty if none."""
     if any(it.file == unit.file and it.tests_mounts for it in value_of(facts.starters)) or any(
         it.file == unit.file and it.program == "mount" for it in value_of(facts.acts)
@@ -265,7 +265,7 @@ def unit_waits(unit: Unit, facts: HostBootFacts) -> str:
     )
 
 
-def late(
+def mounts_not_awaited(
     facts: HostBootFacts, paths: dict[str, list[str]], starter: Unit | None = None
 ) -> Iterator[tuple[Mounted, list[str]]]:
     """Yield each mount that neither Docker nor ``starter`` waits for, with the containers using it.
@@ -274,7 +274,7 @@ def late(
     """
     needed: dict[str, tuple[Mounted, list[str]]] = {}
     for path, names in paths.items():
-        item = mounting.holder(value_of(facts.mounted), path)
+        item = mounting.non_root_mount_containing(value_of(facts.mounted), path)
         if item is not None:
             needed.setdefault(item.target, (item, []))[1].extend(names)
     for item, names in needed.values():
@@ -293,11 +293,25 @@ def _is_mounted_before_docker(item: Mounted, facts: HostBootFacts, starter: Unit
     own = next((unit for unit in units if unit.where == item.target and unit.file), None)
     if own is None and item.fstype != "zfs":
         return True
-    engine = own_unit(facts)
-    earlier = {engine.name, *before(units, engine.name)}
+    engine = docker_unit(facts)
+    earlier = {engine.name, *units_ordered_before(units, engine.name)}
     if starter is not None:
-        earlier |= {starter.name, *before(units, starter.name)}
+        earlier |= {starter.name, *units_ordered_before(units, starter.name)}
     if own is None:
         by_maker = any(unit.name == TRUENAS and unit.active == "active" for unit in units)
         return by_maker or bool(earlier & {ZFS_MOUNTS, *ZFS_BY_MAKER})
     return own.name in earlier and bool(earlier & {*own.required_by})
+
+
+# Earlier names, which copies of released checks and scenarios import.
+engine = docker_facts
+engine_of = docker_facts_from_view
+running = running_containers
+started_by_engine = containers_with_restart_policy
+has_its_unit = is_started_by_unit_or_script
+has_its_master = is_managed_by_other_container
+touched = declared_compose_projects
+own_unit = docker_unit
+is_awaited = is_awaited_by_docker
+other_waits = custom_steps_before_docker
+late = mounts_not_awaited

@@ -12,14 +12,18 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 
 from blackstart.checking import known
-from blackstart.checking.addresses import configured, is_up_first, made_by
+from blackstart.checking.addresses import (
+    interface_configuration,
+    is_interface_up_before_unit,
+    units_creating_interface,
+)
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.domain_needs import Need
-from blackstart.model.host_acts import at_boot, named
+from blackstart.model.host_acts import at_boot, find_boot_script_running
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_storage import Mounted
-from blackstart.model.host_units import OWNERS, TRUENAS, before
+from blackstart.model.host_units import OWNERS, TRUENAS, units_ordered_before
 from blackstart.model.libvirt_guests import Connection
 from blackstart.model.readiness import DomainFacts
 
@@ -50,7 +54,7 @@ class Trouble:
     certain: bool = True
 
 
-def run_by_hooks(files: Iterable[str], domains: DomainFacts) -> list[str]:
+def files_run_by_hooks(files: Iterable[str], domains: DomainFacts) -> list[str]:
     """Return the files that libvirt runs as hooks, or that a working hook may call."""
     below = [it for it in files if it.startswith(HOOKS)]
     runs = {it.path: it.state == "runs" for it in known(domains.hooks)} if below else {}
@@ -113,7 +117,7 @@ class NextBoot:
 
         Returns ``otherwise`` if none of the files is run at boot.
         """
-        if run_by_hooks(files, self.domains) or any(it.startswith(EARLY) for it in files):
+        if files_run_by_hooks(files, self.domains) or any(it.startswith(EARLY) for it in files):
             return None
         places = {part.removesuffix(".d") for it in files for part in PurePosixPath(it).parts[-2:]}
         units = [
@@ -136,9 +140,9 @@ class NextBoot:
 
     def _ordering_trouble(self, makers: list[str]) -> Trouble | None:
         units, daemon, maker = known(self.boot.units), self._libvirt_unit(), makers[0]
-        if {*makers} & {daemon, *before(units, daemon)}:
+        if {*makers} & {daemon, *units_ordered_before(units, daemon)}:
             return None
-        if daemon in before(units, maker):
+        if daemon in units_ordered_before(units, maker):
             fix = (
                 f"in {maker}, replace the After= that orders it after libvirt with Before={daemon}"
             )
@@ -157,9 +161,17 @@ class NextBoot:
         active = {unit.name for unit in units if unit.active == "active"}
         # Open vSwitch and TrueNAS create interfaces from a database. For a configured interface,
         # interface_that_is_up_comes_up_again checks that it comes up.
-        if card.kind in ("", "openvswitch") or TRUENAS in active or configured(card, self.boot):
+        if (
+            card.kind in ("", "openvswitch")
+            or TRUENAS in active
+            or interface_configuration(card, self.boot)
+        ):
             return None
-        makers = [it for it in made_by(card) if it in active and not card.name.startswith("virbr")]
+        makers = [
+            it
+            for it in units_creating_interface(card)
+            if it in active and not card.name.startswith("virbr")
+        ]
         if makers:
             return self._ordering_trouble(makers)
         if OF_A_MANAGER.fullmatch(card.name):
@@ -189,7 +201,7 @@ class NextBoot:
     def _address_trouble(self, need: Need) -> Trouble | None:
         card = next((it for it in known(self.boot.cards) if need.name in it.addresses), None)
         if (6 if ":" in need.name else 4) in known(self.boot.nonlocal_bind) or (
-            card is not None and is_up_first(card, self.boot, self._libvirt_unit())
+            card is not None and is_interface_up_before_unit(card, self.boot, self._libvirt_unit())
         ):
             return None
         fix = self._ordering_fix("Wants=network-online.target and After=network-online.target")
@@ -200,7 +212,7 @@ class NextBoot:
         for path in dict.fromkeys((need.real, need.name)):
             if re.match(r"/(sys|proc|dev(?!/shm/)|run/(libvirt|current-system))/", path):
                 continue
-            mount = mounting.holder(mounted, path)
+            mount = mounting.non_root_mount_containing(mounted, path)
             emptied = "/tmp" if path.startswith("/tmp/") else ""  # noqa: S108 - the host's
             if mount is not None and mounting.is_in_memory(mount) and path != mount.target:
                 emptied = mount.target
@@ -225,9 +237,11 @@ class NextBoot:
         ):
             return None
         own = next((it for it in units if it.where == target and it.file), None)
-        if (own is not None and own.wanted_by) or (line is not None and mounting.at_boot(line)):
+        if (own is not None and own.wanted_by) or (
+            line is not None and mounting.is_mounted_automatically(line)
+        ):
             return self._mount_order_trouble(need, mount, own.name if own else "")
-        script = named(known(self.boot.acts), units, "mount", target)
+        script = find_boot_script_running(known(self.boot.acts), units, "mount", target)
         of_a_desktop = target.startswith(OF_A_DESKTOP) and mount.fstype != "zfs"
         if not (script or line or own or of_a_desktop):
             return None
@@ -237,7 +251,7 @@ class NextBoot:
 
     def _mount_order_trouble(self, need: Need, mount: Mounted, name: str) -> Trouble | None:
         units, daemon = known(self.boot.units), self._libvirt_unit()
-        if name in before(units, daemon) or any(
+        if name in units_ordered_before(units, daemon) or any(
             # A custom unit that starts the guests once the mount is up.
             it.file.startswith(OWNERS) and it.wanted_by and {name, daemon} <= {*it.after}
             for it in units
@@ -249,3 +263,7 @@ class NextBoot:
         # The mount point itself exists anyway.
         certain = mounting.is_network(mount.fstype) and need.real != mount.target
         return Trouble(f"is on {mount.target}, which libvirt does not wait for", fix, certain)
+
+
+# Earlier names, which copies of released checks and scenarios import.
+run_by_hooks = files_run_by_hooks

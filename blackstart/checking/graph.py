@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from blackstart.errors import Unproven
 from blackstart.model.boot_graph import BootGraph
-from blackstart.model.cause import common
+from blackstart.model.cause import shared_cause
 
 
-def all_seen(graph: BootGraph, parts: frozenset[str]) -> None:
+def require_graph_parts_known(graph: BootGraph, parts: frozenset[str]) -> None:
     """Raise ``Unproven`` if anything about these parts of the boot graph could not be read."""
     gaps = [gap for gap in graph.unknown if gap.part in parts]
     if gaps:
-        raise Unproven("; ".join(map(str, gaps)), because=common(gap.because for gap in gaps))
+        raise Unproven("; ".join(map(str, gaps)), because=shared_cause(gap.because for gap in gaps))
+
+
+# Earlier names, which copies of released checks and scenarios import.
+all_seen = require_graph_parts_known

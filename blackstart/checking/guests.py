@@ -8,8 +8,8 @@ from blackstart.checking import value_of
 from blackstart.errors import Unproven
 from blackstart.model.cause import Cause, inactive
 from blackstart.model.facts import SiteFacts
-from blackstart.model.guest_stores import is_inactive, trouble
-from blackstart.model.guest_volumes import Opened, opened, own_name
+from blackstart.model.guest_stores import find_storage_problem, is_storage_inactive
+from blackstart.model.guest_volumes import Opened, volid_without_template, volumes_opened_at_start
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import (
@@ -28,19 +28,19 @@ QUIET_DEVICE = ("", "Connected")
 _SHOWN_TO_AUDITORS = ("iso", "vztmpl", "import")
 
 
-def row_of(proxmox: ProxmoxFacts, inventory: Inventory, guest: str) -> GuestRow:
+def find_guest_row(proxmox: ProxmoxFacts, inventory: Inventory, guest: str) -> GuestRow:
     """Return the guest's entry in the cluster's resource list. Raises ``Unproven`` if absent."""
     declared = inventory.guests[guest]
     for row in value_of(proxmox.guests):
         if (row.kind, row.vmid) == (declared.kind, declared.vmid):
             return row
-    shown(proxmox, f"/vms/{declared.vmid}")
+    require_visible_to_token(proxmox, f"/vms/{declared.vmid}")
     raise Unproven(
         f"{proxmox.guests.source}: the cluster has no {declared.kind} guest {declared.vmid}"
     )
 
 
-def shown(proxmox: ProxmoxFacts, path: str) -> None:
+def require_visible_to_token(proxmox: ProxmoxFacts, path: str) -> None:
     """Raise ``Unproven`` if the API token cannot see this ACL path or something below it.
 
     Proxmox VE filters lists by privilege, so an item missing from a list may still exist. The
@@ -61,7 +61,9 @@ def shown(proxmox: ProxmoxFacts, path: str) -> None:
         )
 
 
-def known_stores(proxmox: ProxmoxFacts, names: Iterable[str | None]) -> dict[str, StoreDefinition]:
+def storage_definitions(
+    proxmox: ProxmoxFacts, names: Iterable[str | None]
+) -> dict[str, StoreDefinition]:
     """Return all storage definitions by name.
 
     Raises ``Unproven`` if one of ``names`` is missing and may be hidden from the API token.
@@ -69,11 +71,11 @@ def known_stores(proxmox: ProxmoxFacts, names: Iterable[str | None]) -> dict[str
     found = {store.name: store for store in value_of(proxmox.stores)}
     for name in names:
         if name is not None and name not in found:
-            shown(proxmox, f"/storage/{name}")
+            require_visible_to_token(proxmox, f"/storage/{name}")
     return found
 
 
-def config_of(proxmox: ProxmoxFacts, row: GuestRow) -> dict[str, str]:
+def guest_config(proxmox: ProxmoxFacts, row: GuestRow) -> dict[str, str]:
     """Return the configuration for the guest's next start. Raises ``Unproven`` if unavailable."""
     if row.path not in proxmox.plans:
         away = _node_outage_cause(proxmox, row.node)
@@ -83,7 +85,7 @@ def config_of(proxmox: ProxmoxFacts, row: GuestRow) -> dict[str, str]:
     return value_of(proxmox.plans[row.path].config)
 
 
-def where_configured(proxmox: ProxmoxFacts, row: GuestRow) -> str:
+def guest_config_source(proxmox: ProxmoxFacts, row: GuestRow) -> str:
     """Return where the guest's configuration was read from, for use as evidence."""
     return proxmox.plans[row.path].config.source
 
@@ -102,67 +104,71 @@ def _node_outage_cause(proxmox: ProxmoxFacts, node: str) -> Cause | None:
     return there.stores.because if there is not None else None
 
 
-def managed(proxmox: ProxmoxFacts, row: GuestRow) -> bool:
+def is_ha_managed(proxmox: ProxmoxFacts, row: GuestRow) -> bool:
     """Return whether high availability, rather than its node, starts the guest."""
     return row.sid in {item.sid for item in value_of(proxmox.high_availability).managed}
 
 
-def opened_by(proxmox: ProxmoxFacts, row: GuestRow) -> tuple[Opened, ...]:
+def guest_volumes(proxmox: ProxmoxFacts, row: GuestRow) -> tuple[Opened, ...]:
     """Return the storage volumes that the guest needs to start, including saved memory state."""
-    return tuple(it for it in opened(config_of(proxmox, row)) if not it.is_path)
+    return tuple(it for it in volumes_opened_at_start(guest_config(proxmox, row)) if not it.is_path)
 
 
-def store_trouble(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> str | None:
+def storage_problem(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> str | None:
     """Return why the guest's node cannot use the storage of this volume, or ``None`` if it can."""
-    definitions = known_stores(proxmox, (item.store,))
+    definitions = storage_definitions(proxmox, (item.store,))
     seen = node_facts(proxmox, row.node).stores
-    problem = trouble(item, row.node, definitions.values(), value_of(seen))
+    problem = find_storage_problem(item, row.node, definitions.values(), value_of(seen))
     if problem is not None and problem.kind == "inactive":
-        known_active(seen, item.store)
+        require_storage_state_known(seen, item.store)
     return problem
 
 
-def known_active(seen: Observed[tuple[StoreState, ...]], name: str | None = None) -> None:
+def require_storage_state_known(
+    seen: Observed[tuple[StoreState, ...]], name: str | None = None
+) -> None:
     """Raise ``Unproven`` if it is unknown whether the named storage (default: any) is active."""
     silent = [it.name for it in value_of(seen) if it.active is None and name in (None, it.name)]
     if silent:
         raise Unproven(f"cannot tell whether storage {', '.join(silent)} is usable: {seen.source}")
 
 
-def store_away(proxmox: ProxmoxFacts, row: GuestRow) -> Cause | None:
+def inactive_storage_cause(proxmox: ProxmoxFacts, row: GuestRow) -> Cause | None:
     """Return the root cause if one inactive storage is all that blocks the guest's volumes."""
     definitions, states = value_of(proxmox.stores), value_of(node_facts(proxmox, row.node).stores)
     ill = {
-        item.store: is_inactive(item, row.node, definitions, states)
-        for item in opened_by(proxmox, row)
-        if store_trouble(proxmox, row, item) is not None
+        item.store: is_storage_inactive(item, row.node, definitions, states)
+        for item in guest_volumes(proxmox, row)
+        if storage_problem(proxmox, row, item) is not None
     }
     (name, *others) = ill or [None]
     return inactive(name) if name is not None and not others and ill[name] else None
 
 
-def gone(proxmox: ProxmoxFacts, row: GuestRow, items: Iterable[Opened]) -> list[Opened]:
+def missing_volumes(proxmox: ProxmoxFacts, row: GuestRow, items: Iterable[Opened]) -> list[Opened]:
     """Return the volumes that are missing from their storage, ignoring storage that is unusable.
 
     Raises ``Unproven`` if a content list could not be read, or may hide them from the API token.
     """
     missing = []
     for item in items:
-        if item.is_made_by_start(row.vmid) or store_trouble(proxmox, row, item) is not None:
+        if item.is_made_by_start(row.vmid) or storage_problem(proxmox, row, item) is not None:
             continue
         place = f"{row.node}/{item.store}"
         if place not in proxmox.content:
             away = _node_outage_cause(proxmox, row.node)
             raise Unproven(f"storage {item.store} on {row.node} could not be read", because=away)
-        listed = {own_name(volume.volid) for volume in value_of(proxmox.content[place])}
-        if own_name(item.volid) not in listed:
+        listed = {
+            volid_without_template(volume.volid) for volume in value_of(proxmox.content[place])
+        }
+        if volid_without_template(item.volid) not in listed:
             _require_volume_visible(proxmox, row, item)
             missing.append(item)
     return missing
 
 
 def _require_volume_visible(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> None:
-    declared = known_stores(proxmox, (item.store,))[item.store or ""]
+    declared = storage_definitions(proxmox, (item.store,))[item.store or ""]
     if declared.content and item.content not in declared.content:
         raise Unproven(
             f"storage {declared.name} does not list {item.content} because that content type is "
@@ -172,31 +178,33 @@ def _require_volume_visible(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) 
     if item.content in _SHOWN_TO_AUDITORS:
         return
     store, vm = f"/storage/{item.store}", f"/vms/{row.vmid}"
-    if "Datastore.Allocate" in rights(proxmox, store):
+    if "Datastore.Allocate" in token_privileges(proxmox, store):
         return
     if item.content == "snippets":
-        needed = grant_for(proxmox, store)
-    elif "Datastore.Audit" in rights(proxmox, store) and "VM.Config.Disk" in rights(proxmox, vm):
+        needed = grant_privileges_command(proxmox, store)
+    elif "Datastore.Audit" in token_privileges(
+        proxmox, store
+    ) and "VM.Config.Disk" in token_privileges(proxmox, vm):
         return
     else:
-        needed = grant_for(proxmox, vm)
+        needed = grant_privileges_command(proxmox, vm)
     raise Unproven(f"the API token could not see {item.volid} even if it existed: {needed}")
 
 
-def grant_for(proxmox: ProxmoxFacts, path: str) -> str:
+def grant_privileges_command(proxmox: ProxmoxFacts, path: str) -> str:
     """Return the command that grants the API token its missing privileges on a path."""
     hidden = proxmox.hidden.value or {}
     return hidden.get(path) or proxmox.grant or grant(proxmox.who, path)
 
 
-def rights(proxmox: ProxmoxFacts, path: str) -> tuple[str, ...]:
+def token_privileges(proxmox: ProxmoxFacts, path: str) -> tuple[str, ...]:
     """Return the API token's privileges on a path. Raises ``Unproven`` if they are unavailable."""
     if path not in proxmox.rights:
         raise Unproven(f"the API token's privileges on {path} could not be read")
     return value_of(proxmox.rights[path])
 
 
-def backups_of(
+def guest_backups(
     proxmox: ProxmoxFacts,
     row: GuestRow,
     *,
@@ -242,7 +250,7 @@ def backups_of(
     if not found:
         for store in sorted(holding):
             _require_backups_visible(proxmox, row, store)
-    shown(proxmox, "/storage")
+    require_visible_to_token(proxmox, "/storage")
     return found, sources or (proxmox.stores.source,)
 
 
@@ -252,13 +260,13 @@ def _backup_time(volume: Volume) -> float:
 
 def _require_backups_visible(proxmox: ProxmoxFacts, row: GuestRow, store: str) -> None:
     path, vm = f"/storage/{store}", f"/vms/{row.vmid}"
-    may = rights(proxmox, path)
+    may = token_privileges(proxmox, path)
     if "Datastore.Allocate" in may:
         return
     if "Datastore.AllocateSpace" not in may:
-        needed = grant_for(proxmox, path)
-    elif "VM.Backup" not in rights(proxmox, vm):
-        needed = grant_for(proxmox, vm)
+        needed = grant_privileges_command(proxmox, path)
+    elif "VM.Backup" not in token_privileges(proxmox, vm):
+        needed = grant_privileges_command(proxmox, vm)
     else:
         return
     raise Unproven(
@@ -266,7 +274,7 @@ def _require_backups_visible(proxmox: ProxmoxFacts, row: GuestRow, store: str) -
     )
 
 
-def votes_without(
+def quorum_votes_without_node(
     hypervisor: str, proxmox: ProxmoxFacts, facts: SiteFacts
 ) -> tuple[int, int, tuple[str, ...]]:
     """Return the votes left without this node, the votes needed for quorum, and the sources.
@@ -293,3 +301,21 @@ def votes_without(
         expected += own
         left += own if votes.device.state in QUIET_DEVICE else 0
     return left, expected // 2 + 1, (source, proxmox.online.source)
+
+
+# Earlier names, which copies of released checks and scenarios import.
+row_of = find_guest_row
+shown = require_visible_to_token
+known_stores = storage_definitions
+config_of = guest_config
+where_configured = guest_config_source
+managed = is_ha_managed
+opened_by = guest_volumes
+store_trouble = storage_problem
+known_active = require_storage_state_known
+store_away = inactive_storage_cause
+gone = missing_volumes
+grant_for = grant_privileges_command
+rights = token_privileges
+backups_of = guest_backups
+votes_without = quorum_votes_without_node

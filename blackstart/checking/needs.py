@@ -9,7 +9,7 @@ from blackstart.model import mounting
 from blackstart.model.host_boot import HostBootFacts
 
 
-def needed_by(path: str, facts: HostBootFacts) -> tuple[str, ...]:
+def users_of_path_at_boot(path: str, facts: HostBootFacts) -> tuple[str, ...]:
     """Return the names of everything that starts at boot and uses data in or below this path.
 
     Raises ``Unproven`` if the necessary facts could not be read.
@@ -33,5 +33,9 @@ def _iter_path_users(top: str, facts: HostBootFacts) -> Iterator[str]:
     if any(map(is_in, value_of(facts.store_paths))):
         yield "a Proxmox VE storage"
     for line in value_of(facts.fstab):
-        if mounting.at_boot(line) and line.path != top:
+        if mounting.is_mounted_automatically(line) and line.path != top:
             yield from (line.path for spec in line.spec.split(":") if is_in(spec))
+
+
+# Earlier names, which copies of released checks and scenarios import.
+needed_by = users_of_path_at_boot

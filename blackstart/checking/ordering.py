@@ -54,8 +54,12 @@ def expect_no_cycle(facts: HostBootFacts, *suffixes: str) -> None:
 
 
 def _is_mounted_at_boot(line: FstabLine) -> bool:
-    by_others = mounting.on_demand(line) or mounting.mounted_with(line) or mounting.is_swap(line)
-    return mounting.at_boot(line) and not by_others and line.path != "/"
+    by_others = (
+        mounting.is_automount(line)
+        or mounting.units_pulling_in_mount(line)
+        or mounting.is_swap(line)
+    )
+    return mounting.is_mounted_automatically(line) and not by_others and line.path != "/"
 
 
 def _mount_unit_name(path: str) -> str:

@@ -15,19 +15,19 @@ _INSTALL = {
 APT = "apt install"
 
 
-def installing(facts: HostBootFacts) -> str:
+def package_install_command(facts: HostBootFacts) -> str:
     """Return the host's package install command, defaulting to ``apt install``."""
     running = facts.kernels.value.running if facts.kernels.value else ""
     return next((said for sign, said in _INSTALL.items() if re.search(sign, running)), APT)
 
 
-def new_initrd(facts: HostBootFacts) -> str:
+def rebuild_initrd_command(facts: HostBootFacts) -> str:
     """Return the command that rebuilds the host's initrds."""
     known = {APT: "update-initramfs -u", "pacman -S": "mkinitcpio -P"}
-    return known.get(installing(facts), "dracut -f --regenerate-all")
+    return known.get(package_install_command(facts), "dracut -f --regenerate-all")
 
 
-def saving_rules(facts: HostBootFacts) -> str:
+def save_iptables_rules_fix(facts: HostBootFacts) -> str:
     """Return instructions for saving the host's current iptables rules for the next boot."""
     known = {
         APT: "apt install iptables-persistent, then: netfilter-persistent save",
@@ -41,4 +41,12 @@ def saving_rules(facts: HostBootFacts) -> str:
         return "add the rule to /etc/ufw/before.rules, or to a systemd unit if ufw is off"
     if "firewalld.service" in active:
         return "add the rule to firewalld's permanent configuration"
-    return known.get(installing(facts), "add the rule to a systemd unit that starts at boot")
+    return known.get(
+        package_install_command(facts), "add the rule to a systemd unit that starts at boot"
+    )
+
+
+# Earlier names, which copies of released checks and scenarios import.
+installing = package_install_command
+new_initrd = rebuild_initrd_command
+saving_rules = save_iptables_rules_fix

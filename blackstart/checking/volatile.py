@@ -14,7 +14,13 @@ from blackstart.checking.docker import ENGINES, LASTING
 from blackstart.model import mounting
 from blackstart.model.host_boot import HostBootFacts, VolatileUse
 from blackstart.model.host_docker import EngineContainer
-from blackstart.model.host_units import OWNERS, Unit, before, came_with, expanded
+from blackstart.model.host_units import (
+    OWNERS,
+    Unit,
+    expand_unit_specifiers,
+    started_with_target,
+    units_ordered_before,
+)
 
 Order = Literal["early", "late", "unknown"]
 ROOTS = ("/run", "/tmp", "/dev/shm")  # noqa: S108 - no file is made here
@@ -79,7 +85,7 @@ def _effective_unit_settings(unit: Unit, facts: HostBootFacts) -> list[VolatileU
         if "reset" in use.flags or use.key in ("WorkingDirectory", "User", "PIDFile"):
             uses = [it for it in uses if it.key != use.key]
         if "reset" not in use.flags:
-            paths = tuple(expanded(path, unit.name) for path in use.paths)
+            paths = tuple(expand_unit_specifiers(path, unit.name) for path in use.paths)
             uses.append(use.model_copy(update={"paths": paths}))
     return uses
 
@@ -118,10 +124,12 @@ def _services_started_at_boot(facts: HostBootFacts) -> list[Unit]:
 
 def _came_up_at_boot(unit: Unit, facts: HostBootFacts) -> bool:
     target = next((it for it in value_of(facts.units) if it.name == "multi-user.target"), None)
-    return target is not None and (0 < unit.since_s <= target.since_s or came_with(unit, target))
+    return target is not None and (
+        0 < unit.since_s <= target.since_s or started_with_target(unit, target)
+    )
 
 
-def is_made(path: str, unit: Unit, facts: HostBootFacts) -> bool:
+def is_created_at_boot(path: str, unit: Unit, facts: HostBootFacts) -> bool:
     """Return whether the path is created at boot by something other than this unit's commands."""
     if path in ROOTS or _SYSTEM_PATHS.match(path) or _is_created_by_tmpfiles(path, facts):
         return True
@@ -131,14 +139,14 @@ def is_made(path: str, unit: Unit, facts: HostBootFacts) -> bool:
         if use.key == "RuntimeDirectory"
         for it in use.paths
     ]
-    mounts = [it.path for it in value_of(facts.fstab) if mounting.at_boot(it)]
+    mounts = [it.path for it in value_of(facts.fstab) if mounting.is_mounted_automatically(it)]
     mounts += [it.where for it in value_of(facts.units) if it.where and it.wanted_by]
     scripts = [
         it for it in value_of(facts.volatile) if it.key == "script" and "/systemd/" not in it.file
     ]
     if any(_is_within(it, path) for it in (*own, *mounts)) or _may_write_path(scripts, path):
         return True
-    earlier = before(value_of(facts.units), unit.name)
+    earlier = units_ordered_before(value_of(facts.units), unit.name)
     for other in _services_started_at_boot(facts):
         if other.file == unit.file or unit.name in other.after:
             continue
@@ -201,7 +209,7 @@ def _setting_writes_path(use: VolatileUse, path: str) -> bool:
     return use.key == "PIDFile"
 
 
-def never_made(unit: Unit, facts: HostBootFacts) -> dict[str, VolatileUse]:
+def paths_missing_at_boot(unit: Unit, facts: HostBootFacts) -> dict[str, VolatileUse]:
     """Return the paths that a unit needs but nothing creates at boot, with the setting for each.
 
     A unit that has been running since the last boot evidently found its paths, so it has none.
@@ -215,12 +223,12 @@ def never_made(unit: Unit, facts: HostBootFacts) -> dict[str, VolatileUse]:
             it.file != unit.file and not it.file.startswith(OWNERS) and _is_named_after(it, path)
             for it in _services_started_at_boot(facts)
         )
-        if not (served or is_made(path, unit, facts)):
+        if not (served or is_created_at_boot(path, unit, facts)):
             missing.setdefault(path, use)
     return missing
 
 
-def making(path: str, use: VolatileUse, unit: str) -> str:
+def create_path_at_boot_fix(path: str, use: VolatileUse, unit: str) -> str:
     """Return instructions for creating this path at boot. ``unit`` must be shell-quoted."""
     if use.key in _FILES:
         return f"keep {path} on a disk, or have a unit create it before {unit} starts"
@@ -257,11 +265,13 @@ def _classify_mounted_path(item: EngineContainer, path: str, facts: HostBootFact
     return "file" if "." in name or single or nested else "directory"
 
 
-def mounted_inputs(item: EngineContainer, facts: HostBootFacts) -> Iterator[MountedInput]:
+def volatile_container_inputs(
+    item: EngineContainer, facts: HostBootFacts
+) -> Iterator[MountedInput]:
     """Yield the files, sockets and secret directories that a container mounts from tmpfs."""
     for source, inside in item.places.items() if item.restart_policy in LASTING else ():
         path = re.sub("^/var/run(?=/|$)", "/run", source)
-        mount = mounting.holder(value_of(facts.mounted), path)
+        mount = mounting.non_root_mount_containing(value_of(facts.mounted), path)
         emptied = any(_is_within(path, root) for root in ROOTS)
         if mount is not None and mount.target not in ROOTS:
             emptied = mounting.is_in_memory(mount) and not path.startswith(("/sys/", "/var/log"))
@@ -300,7 +310,7 @@ def _write_order_relative_to_docker(
     """Return whether the path is written before or after Docker starts at boot, and by what."""
     units = value_of(facts.units)
     engines = [it for it in units if it.name in ENGINES]
-    earlier = {name for it in engines for name in (it.name, *before(units, it.name))}
+    earlier = {name for it in engines for name in (it.name, *units_ordered_before(units, it.name))}
     # sops-nix populates its own file system before systemd starts.
     generations = any(
         it.target == f"{_program_directory(path)}.d" for it in value_of(facts.mounted)
@@ -333,3 +343,10 @@ def _write_order_relative_to_docker(
     # Docker waits for all custom units, so for the writer too, unless the host reports a late file.
     waits = {*own} <= earlier and value_of(facts.docker).volatile.get(path) != "file"
     return "early" if waits and not path.startswith(ROOTS[1:]) else "unknown", ", ".join(candidates)
+
+
+# Earlier names, which copies of released checks and scenarios import.
+is_made = is_created_at_boot
+never_made = paths_missing_at_boot
+making = create_path_at_boot_fix
+mounted_inputs = volatile_container_inputs

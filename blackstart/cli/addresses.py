@@ -10,11 +10,11 @@ import click
 
 from blackstart.cli.options import INVENTORY, JSON_AS_WELL
 from blackstart.loader.inventory import load
-from blackstart.locate import entered
-from blackstart.model.address_findings import findings
+from blackstart.locate import enter_location
+from blackstart.model.address_findings import evaluate_address_book
 from blackstart.model.address_rows import address_book
 from blackstart.reports.addresses import WIDE, document, show
-from blackstart.ui.output import console, put
+from blackstart.ui.output import console, write_atomically
 from blackstart.wiring import connect
 
 
@@ -31,14 +31,14 @@ def addresses(inventory_file: str, output: Path | None) -> None:
     DHCP server; 1: a problem was found; 2: inventory error; 3: something could not be read.
     """
     inventory = load(Path(inventory_file))
-    with connect(inventory, rack_secrets=entered(inventory).secrets) as site:
+    with connect(inventory, rack_secrets=enter_location(inventory).secrets) as site:
         facts = site.facts()
     book = address_book(inventory, facts)
-    judged = findings(book)
+    judged = evaluate_address_book(book)
     # FORCE_COLOR makes rich treat every output as a terminal, but a pipe has no width.
     width = None if sys.stdout.isatty() else WIDE
     show(console(output, width), book, judged)
     if output is not None:
         text = json.dumps({"taken_at": facts.taken_at, **document(book, judged)}, indent=2)
-        put(f"{text}\n", output)
+        write_atomically(f"{text}\n", output)
     sys.exit(judged.verdict.exit_code)

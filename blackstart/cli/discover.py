@@ -11,10 +11,15 @@ from urllib.parse import urlsplit
 
 import click
 
-from blackstart.cli.discover_hosts import as_declared, asked, read_hosts, try_logins
-from blackstart.cli.logins import plain_access
+from blackstart.cli.discover_hosts import (
+    hosts_to_read,
+    parse_discovered_inventory,
+    read_hosts,
+    try_logins,
+)
+from blackstart.cli.logins import default_ssh_access
 from blackstart.cli.site import adopt_as_default
-from blackstart.discover.compare import Entries, compared, lacks
+from blackstart.discover.compare import Entries, find_missing_entries, render_comparison
 from blackstart.discover.document import (
     NO_HOSTS,
     MaasFound,
@@ -23,17 +28,17 @@ from blackstart.discover.document import (
     inventory_text,
     machines_text,
 )
-from blackstart.discover.entrance import Entrance, maas_url, proxmox_entrance
+from blackstart.discover.entrance import Entrance, maas_url, parse_proxmox_url
 from blackstart.discover.hosts import Hosts
 from blackstart.discover.members import Access
-from blackstart.discover.merge import merged
+from blackstart.discover.merge import add_missing_entries
 from blackstart.discover.naming import one_line
 from blackstart.drivers.maas.api import MaasApi, parse_key
 from blackstart.drivers.maas.driver import Maas
-from blackstart.drivers.proxmox.access import remedy
+from blackstart.drivers.proxmox.access import fix_for_auth_error
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
 from blackstart.drivers.proxmox.survey import survey
-from blackstart.drivers.tls import compare_first
+from blackstart.drivers.tls import untrusted_certificate_advice
 from blackstart.errors import (
     BlackstartError,
     DriverError,
@@ -50,7 +55,7 @@ from blackstart.model.parts import fingerprint as plain
 from blackstart.model.saved_text import encoding_of
 from blackstart.model.survey import Survey
 from blackstart.secrets import resolve
-from blackstart.ui.output import new_file, put, write_new
+from blackstart.ui.output import new_file, write_atomically, write_new
 from blackstart.ui.terminal import count, echo
 
 STDOUT = "-"
@@ -174,15 +179,15 @@ def discover(
     file = new_file(output) if output != STDOUT else None
     maas = _api_options(given, "maas", "key", "maas-") if given["maas"] or given["key"] else None
     by_api = any(given[name] for name in ("proxmox", "token", "ca", "fingerprint"))
-    plain_login = plain_access(
+    plain_login = default_ssh_access(
         given["ssh_user"], given["ssh_key"], given["known_hosts"], given["sudo_password"]
     )
-    wanted, left_out = asked(hosts, ansible, libvirt, plain_login)
+    wanted, left_out = hosts_to_read(hosts, ansible, libvirt, plain_login)
     if maas is None and not by_api and not wanted and not left_out:
         sources = "--host, --ansible, --libvirt, --proxmox with --token, or --maas with --key"
         raise UsageError(f"no source to discover from; give {sources}")
     proxmox = _api_options(given, "proxmox", "token", "") if by_api else None
-    entrance = proxmox_entrance(proxmox.url) if proxmox is not None else None
+    entrance = parse_proxmox_url(proxmox.url) if proxmox is not None else None
     try:
         alone = proxmox is None and maas is None
         read = NO_HOSTS
@@ -192,13 +197,13 @@ def discover(
     except Rejected as error:
         # A denied request is normally unproven (exit code 3); for discover it is a failure.
         raise BlackstartError(str(error)) from None
-    found = as_declared(text)
+    found = parse_discovered_inventory(text)
     for why in read.left_out:
         click.echo(f"left out: {one_line(why)}", err=True)
     if other is not None and declared is not None:
-        click.echo("\n".join(compared(found, declared, other)))
+        click.echo("\n".join(render_comparison(found, declared, other)))
         if merge is not None:
-            _merge_into_file(Path(merge), lacks(found, declared))
+            _merge_into_file(Path(merge), find_missing_entries(found, declared))
         return
     if file is None:
         click.echo(text, nl=False)
@@ -289,10 +294,10 @@ def _explaining_api_errors(host: str, port: int, who: str = "") -> Iterator[None
     try:
         yield
     except Rejected as error:
-        fix = remedy(who, str(error)) if who else ""
+        fix = fix_for_auth_error(who, str(error)) if who else ""
         raise Rejected(f"{error}; {fix}" if fix else str(error)) from error
     except DriverError as error:
-        fix = compare_first(host, port, str(error))
+        fix = untrusted_certificate_advice(host, port, str(error))
         raise Unproven(f"{error}; {fix}" if fix else str(error)) from error
 
 
@@ -335,14 +340,16 @@ def _merge_into_file(file: Path, new: Mapping[tuple[str, ...], Entries]) -> None
     """Add new entries to an inventory file atomically. Raises ``UsageError``."""
     if not new:
         return
-    text = merged(file.read_text(encoding_of(file.read_bytes())).removeprefix("\ufeff"), new)
+    text = add_missing_entries(
+        file.read_text(encoding_of(file.read_bytes())).removeprefix("\ufeff"), new
+    )
     try:
         parse(text, f"{file} (merged)")
     except InventoryError as error:
         raise UsageError(
             f"{file} was not changed, because the merged inventory would be invalid:\n{error}"
         ) from error
-    put(text, file)
+    write_atomically(text, file)
     click.echo(
         f"added {count(sum(map(len, new.values())), 'entry', 'entries')} to {file}", err=True
     )

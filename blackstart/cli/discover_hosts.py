@@ -15,17 +15,17 @@ import click
 from blackstart.access import (
     LOCAL,
     SudoLogin,
-    having,
     local_sudo,
+    logins_with_privilege,
     prompt_for_passwords,
     ssh_target,
     sudo_login,
 )
 from blackstart.cli.logins import file_reference, key_reference, local_user, login_for
-from blackstart.collect.here import look_here
+from blackstart.collect.here import describe_local_machine
 from blackstart.collect.host.survey import survey_host
 from blackstart.collect.name_round import PAUSE_S
-from blackstart.discover.entrance import Entrance, libvirt_entrance, ssh_entrance
+from blackstart.discover.entrance import Entrance, parse_libvirt_url, parse_ssh_destination
 from blackstart.discover.hosts import NOT_ASKED, HostFound, Hosts, ssh_hypervisors
 from blackstart.discover.served import DNS_PORT, is_dns_name
 from blackstart.drivers.base import CommandRunner
@@ -53,7 +53,7 @@ from blackstart.loader.inventory import parse
 from blackstart.model.families import family
 from blackstart.model.host_survey import Domains, HostSurvey
 from blackstart.model.inventory import Inventory, SshAccess
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.ssh_access import ssh_command
 from blackstart.model.survey import Survey
 from blackstart.pace import paced
@@ -83,7 +83,7 @@ class LeftOut(str):
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class HostToRead:
     """A host to read.
 
     ``host`` is its address or DNS name, and ``called`` is the user's name for it. ``libvirt`` means
@@ -100,21 +100,21 @@ class Asked:
     note: str = ""
 
 
-def asked(
+def hosts_to_read(
     hosts: Iterable[str],
     inventories: Iterable[str],
     hypervisors: Iterable[str],
     plain: SshAccess,
     *,
     own: bool = False,
-) -> tuple[tuple[Asked, ...], tuple[str, ...]]:
+) -> tuple[tuple[HostToRead, ...], tuple[str, ...]]:
     """Return the hosts to read without duplicates, and the reasons why others are left out.
 
     ``inventories`` are Ansible files, ``hypervisors`` are libvirt URLs, and ``plain`` has the
     default ssh settings. With ``own``, this computer is read without ssh unless another login is
     given. Raises ``UsageError``.
     """
-    found: dict[object, Asked] = {}
+    found: dict[object, HostToRead] = {}
     left_out: list[str] = []
 
     def add(called: str, host: str, given: Mapping[str, object], *, libvirt: bool = False) -> None:
@@ -122,12 +122,12 @@ def asked(
         way = (login.host.lower(), login.access.port, login.access.jump)
         plainly = own and not login.redirected and not given["port"]
         plainly = plainly and given["user"] in ("", local_user())
-        new = Asked(called, login.host, login.access, own=plainly)
+        new = HostToRead(called, login.host, login.access, own=plainly)
         known = found.get(way, replace(new, other_user=login.other_user, note=login.note))
         found[way] = replace(known, libvirt=known.libvirt or libvirt)
 
     for text in hosts:
-        who, host, port = ssh_entrance(text, "HOST" if own else "--host")
+        who, host, port = parse_ssh_destination(text, "HOST" if own else "--host")
         add(host, host, {"user": who, "port": port})
     for file in inventories:
         for item in read_ansible(Path(file)):
@@ -135,11 +135,11 @@ def asked(
                 left_out.append(f"{item.name}: {item.apart}")
                 continue
             line = f"{file}:{item.line}"
-            _, host, port = ssh_entrance(item.address, line)
+            _, host, port = parse_ssh_destination(item.address, line)
             login: dict[str, object] = {"user": item.user, "port": item.port or port}
             add(item.name, host, login | {"key": item.key and key_reference(item.key, line)})
     for url in hypervisors:
-        to = libvirt_entrance(url)
+        to = parse_libvirt_url(url)
         login = {"user": to.user, "port": to.port}
         login["key"] = to.key and key_reference(to.key, "--libvirt: keyfile")
         login["known_hosts"] = to.known_hosts and file_reference(to.known_hosts)
@@ -149,7 +149,7 @@ def asked(
     return tuple(found.values()), tuple(left_out)
 
 
-def as_declared(text: str) -> Inventory:
+def parse_discovered_inventory(text: str) -> Inventory:
     """Parse a generated inventory. Raises ``Unproven`` if it is not valid."""
     try:
         return parse(text, "the discovered inventory")
@@ -158,7 +158,11 @@ def as_declared(text: str) -> Inventory:
 
 
 def read_hosts(
-    wanted: Iterable[Asked], left_out: Iterable[str] = (), *, alone: bool = True, pvesh: bool = True
+    wanted: Iterable[HostToRead],
+    left_out: Iterable[str] = (),
+    *,
+    alone: bool = True,
+    pvesh: bool = True,
 ) -> Hosts:
     """Read all hosts over ssh in parallel.
 
@@ -169,7 +173,7 @@ def read_hosts(
     """
     addresses = _resolve_addresses(wanted)
     targets: dict[str, SshTarget] = {}
-    items: dict[str, Asked] = {}
+    items: dict[str, HostToRead] = {}
     here: set[str] = set()
     gone = [*left_out]
     for item in wanted:
@@ -226,7 +230,11 @@ def read_hosts(
 
 
 def _survey_hosts(
-    items: Mapping[str, Asked], targets: Mapping[str, SshTarget], here: set[str], *, pvesh: bool
+    items: Mapping[str, HostToRead],
+    targets: Mapping[str, SshTarget],
+    here: set[str],
+    *,
+    pvesh: bool,
 ) -> tuple[dict[str, HostSurvey | DriverError], Mapping[str, Guests]]:
     """Read hosts and their guests. A host is read again if a sudo password is typed for it."""
     over_ssh = SshRunner(targets)
@@ -248,7 +256,7 @@ def _survey_hosts(
             elif key not in here and target.sudo is not None:
                 with_sudo.append(sudo_login(over_ssh, key, target))
         answers |= survey(prompt_for_passwords(with_sudo))
-        for login in having(Privilege.WRONG_PASSWORD, with_sudo):
+        for login in logins_with_privilege(Privilege.WRONG_PASSWORD, with_sudo):
             click.echo(f"{login.host}: sudo rejected the password of {login.user}", err=True)
         answers = {
             key: _with_libvirt(it) if items[key].libvirt and isinstance(it, HostSurvey) else it
@@ -263,7 +271,7 @@ def _survey_hosts(
         over_ssh.close()
 
 
-def _format_note(item: Asked) -> str:
+def _format_note(item: HostToRead) -> str:
     return f" ({item.note})" if item.note else ""
 
 
@@ -288,7 +296,9 @@ def _list_guests(
         timeout_s=ALL_S,
     )
     return {
-        key: lost(f"ssh {key}: {drivers[key].program}", it) if isinstance(it, DriverError) else it
+        key: unknown_fact(f"ssh {key}: {drivers[key].program}", it)
+        if isinstance(it, DriverError)
+        else it
         for key, it in surveys.items()
     }
 
@@ -312,7 +322,7 @@ def try_logins(hosts: Iterable[str], plain: SshAccess) -> tuple[tuple[HostFound,
     host key is not contacted.
     """
 
-    def attempt(item: Asked) -> Hosts | str:
+    def attempt(item: HostToRead) -> Hosts | str:
         address = _resolve_addresses([item])[item]
         unknown = isinstance(address, str) and _unknown_host_key_hint(
             item, _build_ssh_target(address, item)
@@ -324,12 +334,12 @@ def try_logins(hosts: Iterable[str], plain: SshAccess) -> tuple[tuple[HostFound,
         except BlackstartError as error:
             return str(error)
 
-    results = [attempt(item) for item in asked(hosts, (), (), plain)[0]]
+    results = [attempt(item) for item in hosts_to_read(hosts, (), (), plain)[0]]
     found = tuple(host for it in results if isinstance(it, Hosts) for host in it.found)
     return found, [why for it in results for why in ([it] if isinstance(it, str) else it.left_out)]
 
 
-def _resolve_addresses(wanted: Iterable[Asked]) -> Mapping[Asked, str | DriverError]:
+def _resolve_addresses(wanted: Iterable[HostToRead]) -> Mapping[HostToRead, str | DriverError]:
     """Return the address of each host, which an inventory needs; IPv4 is preferred."""
     calls = {
         item: partial(_address_behind_jump, item)
@@ -341,7 +351,7 @@ def _resolve_addresses(wanted: Iterable[Asked]) -> Mapping[Asked, str | DriverEr
     return gather(calls, workers=WORKERS, timeout_s=HOST_S if behind_jump else RESOLVING_S)
 
 
-def _address_behind_jump(item: Asked) -> str:
+def _address_behind_jump(item: HostToRead) -> str:
     """Ask a host for its own address, because only the jump host may be able to resolve it."""
     if family(item.host) is not None or item.host == "localhost":
         return _resolve_address(item.host)
@@ -385,7 +395,7 @@ def _external_address_if_local(address: str) -> str | None:
 
     For a loopback address, the address in the default gateway's network is preferred.
     """
-    seen = look_here().value
+    seen = describe_local_machine().value
     own = seen.addresses if seen is not None else ()
     wanted = ip_address(address)
     if not wanted.is_loopback:
@@ -397,7 +407,7 @@ def _external_address_if_local(address: str) -> str | None:
     return str(next(best, next(iter(own), wanted)))
 
 
-def _build_ssh_target(address: str, item: Asked) -> SshTarget:
+def _build_ssh_target(address: str, item: HostToRead) -> SshTarget:
     return ssh_target(item.access, address, (item.host,))
 
 
@@ -410,7 +420,7 @@ def _with_host_key_alias(host: HostFound, target: SshTarget) -> HostFound:
     return replace(host, access=access)
 
 
-def _unknown_host_key_hint(item: Asked, target: SshTarget) -> str:
+def _unknown_host_key_hint(item: HostToRead, target: SshTarget) -> str:
     """Return the command that shows the fingerprint of an unknown host key, and adds the key."""
     if _has_host_key(target):
         return ""

@@ -10,13 +10,13 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import INVENTORY, JSON_AS_WELL
-from blackstart.doctor.report import document, show
-from blackstart.doctor.rounds import examine
+from blackstart.doctor.report import print_results, to_json_data
+from blackstart.doctor.rounds import check_all_endpoints
 from blackstart.loader.inventory import load
-from blackstart.locate import entered
+from blackstart.locate import enter_location
 from blackstart.model.reach import verdict_of
-from blackstart.shipped import as_typed
-from blackstart.ui.output import console, put
+from blackstart.shipped import short_path
+from blackstart.ui.output import console, write_atomically
 from blackstart.wiring import contact
 
 
@@ -33,12 +33,12 @@ def doctor(inventory_file: str, output: Path | None) -> None:
     inventory or the command line has an error; 3, an endpoint does not respond.
     """
     inventory = load(Path(inventory_file))
-    secrets = entered(inventory).secrets
+    secrets = enter_location(inventory).secrets
     taken_at = datetime.now(UTC).isoformat(timespec="seconds")
     with contact(inventory, rack_secrets=secrets) as contacts:
-        things = examine(contacts)
-    show(console(output), inventory, things, as_typed(inventory_file))
+        things = check_all_endpoints(contacts)
+    print_results(console(output), inventory, things, short_path(inventory_file))
     if output is not None:
-        text = json.dumps(document(inventory.site, taken_at, things), indent=2)
-        put(f"{text}\n", output)
+        text = json.dumps(to_json_data(inventory.site, taken_at, things), indent=2)
+        write_atomically(f"{text}\n", output)
     sys.exit(verdict_of(things).exit_code)

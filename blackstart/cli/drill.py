@@ -18,7 +18,7 @@ from blackstart.cli.options import INVENTORY, prompt_before_pytest
 from blackstart.cli.site import announce_site, is_given
 from blackstart.directories import RACK_INVENTORY
 from blackstart.errors import BlackstartError, Refusal, UsageError
-from blackstart.invocation import command_line, module_command, program, pytest_command
+from blackstart.invocation import command_line, module_command, program_command, pytest_command
 from blackstart.loader.inventory import load
 from blackstart.locate import MAIN_RACK, location_of
 from blackstart.location import HERE, Location, give_to_caller
@@ -26,12 +26,12 @@ from blackstart.model.inventory import Inventory
 from blackstart.monitoring import notify as telling
 from blackstart.monitoring import publish as monitoring
 from blackstart.monitoring.notify import DRILLS as REAL_DRILLS
-from blackstart.monitoring.notify import drills_in
+from blackstart.monitoring.notify import drills_directory
 from blackstart.plugin.simulated import DRILLS, NOTHING_PROVEN, WORLD_ALONE
 from blackstart.reports.findings.table import shortened
-from blackstart.reports.findings.update import kept
-from blackstart.safety.private import for_owner_only
-from blackstart.shipped import PACKAGE, argument, as_typed, module_of
+from blackstart.reports.findings.update import save_findings
+from blackstart.safety.private import private_umask
+from blackstart.shipped import PACKAGE, resolve_test_argument, shipped_module_name, short_path
 from blackstart.ui.console import Console
 from blackstart.ui.terminal import echo, print_line
 
@@ -102,11 +102,13 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     Exit code 0: all drills passed; 1: one failed; 2: usage, inventory or scenario error; 3: a drill
     was refused or is unproven, or none ran.
     """
-    announce_site(as_typed(inventory_file))
+    announce_site(short_path(inventory_file))
     inventory = load(Path(inventory_file))
-    pytest_args = tuple(map(argument, pytest_args))
+    pytest_args = tuple(map(resolve_test_argument, pytest_args))
     if simulated:
-        sys.exit(simulate(inventory_file, choice(extent, pytest_args), pytest_args, world))
+        sys.exit(
+            simulate(inventory_file, select_scenarios(extent, pytest_args), pytest_args, world)
+        )
     if world is not None:
         raise UsageError(WORLD_ALONE)
     planned = "--plan" in pytest_args
@@ -122,25 +124,25 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
         arm = arm or inventory.site
     if arm is not None:
         words.append(f"--arm={arm}")
-    words = [*choice(extent, pytest_args), *words]
+    words = [*select_scenarios(extent, pytest_args), *words]
     if any(word.startswith(str(PACKAGE)) for word in (*words, *pytest_args)):
         words.append(f"--rootdir={Path.cwd()}")  # so that reports are not written to the package
-    if MAIN_JOB in words and module_of(Path(MAIN_JOB).absolute()) is None:
+    if MAIN_JOB in words and shipped_module_name(Path(MAIN_JOB).absolute()) is None:
         echo(f"your {MAIN_JOB} runs instead of the shipped file of that name", err=True)
     words += [*_output_options(LOG, pytest_args), *pytest_args]
-    with telling.told(inventory, pytest_args):
+    with telling.notifying_about_drills(inventory, pytest_args):
         if (
             inventory.rack is None
             and not _names_files(pytest_args)
             and not _selects_by_keyword(pytest_args)
         ):
-            require_consent(inventory, as_typed(inventory_file))
+            require_consent(inventory, short_path(inventory_file))
         code = location.run(pytest_command(*words), keep=keep)
     if code != UsageError.exit_code and not planned:
         options = f"--results={RESULTS}", "--open-hint", "--after-drill"
         HERE.run(module_command("blackstart", "report", *options))
-        say_overdue(inventory, pytest_args)
-        monitoring.tell_declared(inventory, drills_in(pytest_args))
+        print_overdue_findings(inventory, pytest_args)
+        monitoring.publish_results(inventory, drills_directory(pytest_args))
     _print_log_path(LOG, pytest_args)
     if (code, inventory.rack, extent) == (0, MAIN_RACK, None) and not pytest_args:
         _print_labelled(
@@ -156,7 +158,7 @@ def _default_site_not_armed(site: str) -> Refusal:
         (command_line("drill --simulated"), "no machine is contacted"),
         (command_line("drill --plan"), "read-only"),
         (command_line(f"drill --arm {shlex.quote(site)}"), "causes a real outage"),
-        (f"{program()} drill --inventory {RACK_INVENTORY}", "the practice cluster"),
+        (f"{program_command()} drill --inventory {RACK_INVENTORY}", "the practice cluster"),
     )
     listed = "".join(f"\n  {command}  # {effect}" for command, effect in choices)
     return Refusal([f"the default site {site} is not armed, so no drill ran. Choose one:{listed}"])
@@ -176,16 +178,16 @@ def _simulate_if_no_machines(
     if location.obstacle is not None:
         echo(f"the rack cannot run on this computer: {location.obstacle}")
         echo("running simulated drills instead")
-        simulate(inventory_file, choice(extent, pytest_args), pytest_args)
+        simulate(inventory_file, select_scenarios(extent, pytest_args), pytest_args)
         sys.exit(Refusal.exit_code)
     if not pytest_args and location.prepare():
         echo("running a simulated drill first; then the rack is built for the real drill")
-        simulate(inventory_file, choice(None, ()))
+        simulate(inventory_file, select_scenarios(None, ()))
 
 
-def say_overdue(inventory: Inventory, pytest_args: Sequence[str]) -> None:
+def print_overdue_findings(inventory: Inventory, pytest_args: Sequence[str]) -> None:
     """Print a line for each finding that is past its due date."""
-    late, trouble = kept(inventory, drills_in(pytest_args))
+    late, trouble = save_findings(inventory, drills_directory(pytest_args))
     for line in shortened(late):
         echo(f"overdue: {line}")
     if trouble:
@@ -237,14 +239,14 @@ def _print_log_path(log: Path, pytest_args: Sequence[str]) -> None:
         _print_labelled("log", str(log))
 
 
-def choice(extent: Extent, pytest_args: Sequence[str]) -> list[str]:
+def select_scenarios(extent: Extent, pytest_args: Sequence[str]) -> list[str]:
     """Return the pytest arguments that select the scenarios to run."""
     tour = ["--tour"] if extent == "each" else []
     if _names_files(pytest_args):
         return tour
     if extent or _selects_by_keyword(pytest_args):
-        return [argument("scenarios"), BOTH, *tour]
-    return [argument(MAIN_JOB), "--tour"]
+        return [resolve_test_argument("scenarios"), BOTH, *tour]
+    return [resolve_test_argument(MAIN_JOB), "--tour"]
 
 
 def _selects_by_keyword(pytest_args: Sequence[str]) -> bool:
@@ -270,7 +272,7 @@ def simulate(
     command = pytest_command(*chosen, *own, "-pno:cacheprovider")
     if world is not None:
         command.append(f"--world={world}")
-    given = drills_in(pytest_args)
+    given = drills_directory(pytest_args)
     drills = Path(DRILLS) if given == REAL_DRILLS else given
     began, earlier = time.time(), set(drills.glob("*"))
     code = HERE.run([*command, *_output_options(SIMULATED_LOG, pytest_args), *pytest_args])
@@ -285,12 +287,12 @@ def simulate(
 
 def _write_simulated_report(drills: Path, since: float) -> None:
     """Write the report's summary page only; Allure would take longer than the drills did."""
-    from blackstart.reports.drill.allure import render_at_once
+    from blackstart.reports.drill.allure import render_without_allure
 
-    with_allure = f"{program()} report --results {SIMULATED_HOME}/results"
+    with_allure = f"{program_command()} report --results {SIMULATED_HOME}/results"
     try:
-        with for_owner_only():
-            page = render_at_once(drills, since, SIMULATED_HOME / "html", with_allure)
+        with private_umask():
+            page = render_without_allure(drills, since, SIMULATED_HOME / "html", with_allure)
         give_to_caller(page.parent)
     except (BlackstartError, OSError) as error:
         echo(f"the report could not be written: {error}", err=True)

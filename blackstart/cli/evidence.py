@@ -21,7 +21,7 @@ from blackstart.reports.evidence.pack import (
     unzip,
 )
 from blackstart.reports.findings.book import current
-from blackstart.safety.place import who
+from blackstart.safety.place import user_at_host
 from blackstart.safety.private import write_private
 
 KEY = click.Path(exists=True, dir_okay=False, path_type=Path)
@@ -75,7 +75,7 @@ def make(drill: str, drills: Path, output: Path, key: Path | None) -> None:
     now = datetime.now(UTC).isoformat(timespec="seconds")
     directory = directory.absolute()
     found = current(directory.parent, read_directory(directory).begin.data["site"]).findings
-    files = dict(pack(directory, made_at=now, made_by=who(), findings=found))
+    files = dict(pack(directory, made_at=now, made_by=user_at_host(), findings=found))
     if key is not None:
         files[SIGNATURE] = sign(files[MANIFEST], key)
     write_private(output, as_zip(files))

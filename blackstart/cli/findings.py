@@ -15,9 +15,9 @@ from blackstart.cli.options import INVENTORY, JSON_AS_WELL, drills_option
 from blackstart.errors import UsageError
 from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
-from blackstart.reports.findings.book import Book, change, counted, current, file_of
+from blackstart.reports.findings.book import Book, change, current, file_of, with_new_runs
 from blackstart.reports.findings.table import document, show
-from blackstart.ui.output import console, put
+from blackstart.ui.output import console, write_atomically
 
 DRILLS = drills_option("The directory of stored drills; findings are stored beside it.")
 DAY = click.DateTime(["%Y-%m-%d"])
@@ -53,7 +53,7 @@ def list_findings(inventory_file: str, drills: Path, output: Path | None, everyt
     show(console(output, width), book, inventory, today, everything=everything)
     told = document(book, inventory, today)
     if output is not None:
-        put(json.dumps(told, indent=2) + "\n", output)
+        write_atomically(json.dumps(told, indent=2) + "\n", output)
     sys.exit({"pass": 0, "fail": 1}.get(told["verdict"], 3))
 
 
@@ -92,7 +92,7 @@ def _update_findings(inventory_file: str, drills: Path, ids: Sequence[str], **ch
     site = load(Path(inventory_file)).site
 
     def updated(before: Book) -> Book:
-        book = counted(before, drills)
+        book = with_new_runs(before, drills)
         chosen = {_resolve_finding_id(book, given) for given in ids}
         kept = (
             item.model_copy(update=changes) if item.id in chosen else item for item in book.findings

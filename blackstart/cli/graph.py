@@ -11,17 +11,17 @@ import click
 
 from blackstart.cli.options import INVENTORY, drills_option, json_option
 from blackstart.collect.looking import boot_inputs_of
-from blackstart.forecast.collect import expect, read_boots
+from blackstart.forecast.collect import calculate_expectation, read_boots
 from blackstart.forecast.model import Occasion
 from blackstart.graph.build import boot_graph
-from blackstart.graph.outlook import outlook
+from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.loader.inventory import load
-from blackstart.locate import entered
+from blackstart.locate import enter_location
 from blackstart.model.act import COLD_START
 from blackstart.reports.boot_graph.outlook import document, show
-from blackstart.reports.drill.earlier import comebacks_of, past_drills
-from blackstart.shipped import as_typed
-from blackstart.ui.output import console, put
+from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
+from blackstart.shipped import short_path
+from blackstart.ui.output import console, write_atomically
 from blackstart.wiring import connect
 
 
@@ -52,14 +52,18 @@ def graph(
     """
     inventory = load(Path(inventory_file))
     occasion = Occasion(fault=COLD_START)
-    with connect(inventory, rack_secrets=entered(inventory).secrets, purpose="checks") as site:
+    with connect(
+        inventory, rack_secrets=enter_location(inventory).secrets, purpose="checks"
+    ) as site:
         inventory = site.inventory
         given = boot_inputs_of(site)
         boots = read_boots(site, given.facts, occasion)
-    expected = expect(given, occasion, partial(past_drills, inventory.site, drills), boots)
-    measured = [(item.drill, item.back_s) for item in comebacks_of(inventory.site, drills)]
-    told = outlook(boot_graph(given), inventory, measured)
-    file = as_typed(inventory_file)
+    expected = calculate_expectation(
+        given, occasion, partial(past_drills, inventory.site, drills), boots
+    )
+    measured = [(item.drill, item.back_s) for item in boot_recovery_history(inventory.site, drills)]
+    told = analyse_boot_graph(boot_graph(given), inventory, measured)
+    file = short_path(inventory_file)
     show(console(output), told, everything=everything, inventory=file, expected=expected)
     if svg is not None:
         from blackstart.reports.boot_graph.picture import draw
@@ -68,5 +72,5 @@ def graph(
     if output is not None:
         whole = {"taken_at": given.facts.taken_at, **document(told)}
         whole["outage"] = expected.model_dump(mode="json")
-        put(json.dumps(whole, indent=2) + "\n", output)
+        write_atomically(json.dumps(whole, indent=2) + "\n", output)
     sys.exit(told.verdict.exit_code)

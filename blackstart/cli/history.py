@@ -15,8 +15,8 @@ from blackstart.loader.inventory import load
 from blackstart.monitoring import publish as monitoring
 from blackstart.reports.history.record import history as read_history
 from blackstart.reports.history.table import document, show, show_status
-from blackstart.shipped import named
-from blackstart.ui.output import console, put
+from blackstart.shipped import resolve_shipped
+from blackstart.ui.output import console, write_atomically
 
 WIDE = 200
 """Columns of text when the output is a file or a pipe: wide enough not to wrap."""
@@ -77,7 +77,7 @@ def history(  # noqa: PLR0913, PLR0917 - a parameter each
     if also and page is None:
         raise UsageError("--also is for the page: add --page FILE")
     inventory = load(Path(inventory_file))
-    others = {name: load(Path(named(name))) for name in also}
+    others = {name: load(Path(resolve_shipped(name))) for name in also}
     found = read_history(inventory, drills, now.date())
     try:  # the files come first, because the reader of a pipe may leave after the first line
         if svg is not None:
@@ -86,7 +86,7 @@ def history(  # noqa: PLR0913, PLR0917 - a parameter each
             if not draw(found, svg):
                 click.echo("no drill has a recovery time yet, so nothing was drawn", err=True)
         if metrics is not None:
-            monitoring.write(inventory, drills, metrics)
+            monitoring.write_metrics(inventory, drills, metrics)
         if page is not None:
             files = {other.site: name for name, other in others.items()}
             monitoring.write_page([inventory, *others.values()], drills, page, files)
@@ -95,5 +95,5 @@ def history(  # noqa: PLR0913, PLR0917 - a parameter each
         show_status(terminal, monitoring.read_status(inventory, found, drills))
         show(terminal, found, now, everything=everything)
     if output is not None:
-        put(json.dumps(document(found), indent=2) + "\n", output)
+        write_atomically(json.dumps(document(found), indent=2) + "\n", output)
     sys.exit(found.verdict.exit_code)

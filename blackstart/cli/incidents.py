@@ -24,14 +24,14 @@ from blackstart.replay import report as told
 from blackstart.replay.bench import RackBench
 from blackstart.replay.judging import Outcome, outcome
 from blackstart.replay.known import Known
-from blackstart.replay.loading import Case, cases, chosen, load_all
+from blackstart.replay.loading import Case, cases, load_all, select_cases
 from blackstart.replay.records import Records, digest
 from blackstart.replay.run import Replay
 from blackstart.replay.scoring import Score, score
 from blackstart.reports.addresses import WIDE
-from blackstart.safety.lease import hold, lease_directory
-from blackstart.shipped import PACKAGE, named
-from blackstart.signals import interrupting
+from blackstart.safety.lease import hold_site_lock, lease_directory
+from blackstart.shipped import PACKAGE, resolve_shipped
+from blackstart.signals import signals_as_interrupts
 from blackstart.ui.console import Console
 
 CODE = (PACKAGE, PACKAGE / "checks", PACKAGE / "scenarios")
@@ -90,9 +90,9 @@ class Replays:
             "replaying incidents",
             "Ctrl-C or SIGTERM, which first fixes the drift and resets the rack",
         )
-        only_one = hold(site, why, clock, drills / "incidents", stop=stop)
-        with location_of(self.inventory).changing(), interrupting(), only_one:
-            with hold(site, f"{why}: a reset", clock, drills):
+        only_one = hold_site_lock(site, why, clock, drills / "incidents", stop=stop)
+        with location_of(self.inventory).changing(), signals_as_interrupts(), only_one:
+            with hold_site_lock(site, f"{why}: a reset", clock, drills):
                 replay.begin()
             yield replay
 
@@ -109,10 +109,10 @@ class Replays:
 
     def score(self, wanted: tuple[Case, ...]) -> Score:
         """Compute the score of these drifts, and save it beside their results."""
-        return total([self.outcomes(wanted)], self.records)
+        return combine_scores([self.outcomes(wanted)], self.records)
 
 
-def total(
+def combine_scores(
     outcomes: Iterable[tuple[tuple[Outcome, ...], tuple[str, ...]]], beside: Records
 ) -> Score:
     """Combine the outcomes from all racks into one score, and save it."""
@@ -124,7 +124,9 @@ def total(
 
 def _load_racks(inventory_file: str, results: Path) -> tuple[Replays, ...]:
     """Load the rack that ``--inventory`` names, or else all shipped racks."""
-    files = [inventory_file] if is_given("inventory_file") else map(str, map(named, RACKS))
+    files = (
+        [inventory_file] if is_given("inventory_file") else map(str, map(resolve_shipped, RACKS))
+    )
     return tuple(Replays.of(file, results) for file in files)
 
 
@@ -158,7 +160,7 @@ def show_list(inventory_file: str, as_json: bool) -> None:
     """List the incidents and their drifts."""
     found = tuple(case for rack in _load_racks(inventory_file, RESULTS) for case in rack.cases)
     if as_json:
-        click.echo(json.dumps(told.listed(found), indent=1))
+        click.echo(json.dumps(told.cases_as_json(found), indent=1))
     else:
         told.show_list(_console(), found)
 
@@ -179,7 +181,7 @@ def run(inventory_file: str, results: Path, name: str, drift: str | None) -> Non
       blackstart rack reset
     """
     racks = _load_racks(inventory_file, results)
-    wanted = chosen(tuple(case for rack in racks for case in rack.cases), name, drift)
+    wanted = select_cases(tuple(case for rack in racks for case in rack.cases), name, drift)
     (replays,) = (rack for rack in racks if wanted[0] in rack.cases)
     try:
         with replays.replaying() as replay:
@@ -205,6 +207,6 @@ def show_score(inventory_file: str, results: Path) -> None:
     to the drift's steps or to blackstart's code invalidates its stored result.
     """
     racks = _load_racks(inventory_file, results)
-    found = total([rack.outcomes(rack.cases) for rack in racks], racks[0].records)
+    found = combine_scores([rack.outcomes(rack.cases) for rack in racks], racks[0].records)
     told.show(_console(), found)
     sys.exit(found.verdict.exit_code)

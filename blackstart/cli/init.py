@@ -12,9 +12,9 @@ import click
 from blackstart.directories import SITE_SETTING, save_default_site
 from blackstart.errors import UsageError
 from blackstart.installation import portable_requirement
-from blackstart.invocation import command_line, program
+from blackstart.invocation import command_line, program_command
 from blackstart.loader.schema import json_schema
-from blackstart.shipped import PACKAGE, named
+from blackstart.shipped import PACKAGE, resolve_shipped
 from blackstart.ui.console import Console
 from blackstart.ui.terminal import print_lines
 
@@ -64,7 +64,7 @@ def init(folder: Path) -> None:
     if is_default:
         save_default_site(SITE, folder)
     there = "" if folder == Path() else f"cd {shlex.quote(str(folder))} && "
-    pytest = program("pytest")
+    pytest = program_command("pytest")
     lines = [("written", ", ".join(sorted(map(str, (*files, SITE, SCHEMA)))))]
     if is_default:
         lines.append(("site", f"{SITE} is the folder's default site (saved in {SITE_SETTING})"))
@@ -88,6 +88,6 @@ def _starter_files() -> list[Path]:
 def _starter_inventory() -> str:
     """Return the rack's inventory, with one guest's consent to the starter's custom fault."""
     before, target, after = (
-        named("inventory/rack.yaml", STARTER).read_text("utf-8").partition(OWN_TARGET)
+        resolve_shipped("inventory/rack.yaml", STARTER).read_text("utf-8").partition(OWN_TARGET)
     )
     return before + target + after.replace("    may_break:\n", OWN_CONSENT, 1)

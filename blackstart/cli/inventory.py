@@ -12,6 +12,7 @@ import click
 
 from blackstart.cli.options import JSON_PRINTED
 from blackstart.directories import (
+    RACK_INVENTORY,
     SITE_SETTING,
     SITE_VARIABLE,
     default_site,
@@ -21,7 +22,7 @@ from blackstart.errors import InventoryError, UsageError
 from blackstart.loader.inventory import load
 from blackstart.loader.schema import json_schema
 from blackstart.model.inventory import Inventory
-from blackstart.shipped import named
+from blackstart.shipped import resolve_shipped
 
 Counts = dict[str, int]
 
@@ -43,7 +44,7 @@ def inventory() -> None:
 def check(file: Path | None, option: Path | None, as_json: bool) -> None:
     """Report every problem in the inventory FILE, without contacting the site.
 
-    Without FILE, this checks the default site's inventory.
+    Without FILE, this checks the default site's inventory, or else the rack's.
 
     Exit code 0: the inventory is valid; 2: it has problems.
     """
@@ -51,11 +52,9 @@ def check(file: Path | None, option: Path | None, as_json: bool) -> None:
         raise UsageError("give the inventory once: as FILE or with --inventory")
     if (file := file or option) is None:
         default = default_site()
-        if default is None:
-            raise click.UsageError("give the inventory FILE; no default site is set")
-        file = Path(default.file)
+        file = Path(default.file if default else RACK_INVENTORY)
     try:
-        site = load(named(file))
+        site = load(resolve_shipped(file))
     except InventoryError as error:
         if as_json:
             click.echo(json.dumps({"ok": False, "file": str(file), "problems": error.problems}))
@@ -68,13 +67,13 @@ def check(file: Path | None, option: Path | None, as_json: bool) -> None:
             "ok": True,
             "file": str(file),
             "site": site.site,
-            "counts": counts(site),
+            "counts": count_declared_items(site),
             "may_break": _consent_dates(site, today, ended=False),
             "expired": _consent_dates(site, today, ended=True),
         }
         click.echo(json.dumps(document))
     else:
-        click.echo(f"{file}: {summary(site, today)}")
+        click.echo(f"{file}: {summarise_inventory(site, today)}")
 
 
 @inventory.command(short_help="Make an inventory the default site of this directory.")
@@ -86,7 +85,7 @@ def use(file: Path) -> None:
     in the file .blackstart-inventory; delete that file to make the rack the default again. The
     environment variable BLACKSTART_INVENTORY overrides the file.
     """
-    site = load(named(file)).site
+    site = load(resolve_shipped(file)).site
     save_default_site(file)
     click.echo(f"the default site in this directory is {site} ({file}, saved in {SITE_SETTING})")
     if SITE_VARIABLE in os.environ:
@@ -106,7 +105,7 @@ def schema() -> None:
     click.echo(json.dumps(json_schema(), indent=1))
 
 
-def counts(site: Inventory) -> Counts:
+def count_declared_items(site: Inventory) -> Counts:
     """Count the declared items of each kind."""
     return {
         "nodes": len(site.nodes),
@@ -119,10 +118,10 @@ def counts(site: Inventory) -> Counts:
     }
 
 
-def summary(site: Inventory, today: date) -> str:
+def summarise_inventory(site: Inventory, today: date) -> str:
     """Return one line with the site's name, its counts, and its valid and expired consents."""
     declared = ", ".join(
-        _format_count(number, noun) for noun, number in counts(site).items() if number
+        _format_count(number, noun) for noun, number in count_declared_items(site).items() if number
     )
     willing = _format_consents(_consent_dates(site, today, ended=False), "until")
     ended = _format_consents(_consent_dates(site, today, ended=True), "on")

@@ -41,7 +41,7 @@ class Login:
     note: str = ""
 
 
-def plain_access(
+def default_ssh_access(
     user: str | None, key: str | None, known: str | None, sudo_password: str | None = None
 ) -> SshAccess:
     """Return the ssh settings that the command line gives for all hosts. Raises ``UsageError``."""

@@ -9,14 +9,14 @@ import click
 
 from blackstart.cli.options import INVENTORY
 from blackstart.collect.host.boot import SECTIONS
-from blackstart.collect.host.capture import capture, pseudonyms
+from blackstart.collect.host.capture import build_pseudonyms, format_capture
 from blackstart.drivers.hypervisors import OVER_SSH, ssh_driver_of
 from blackstart.drivers.sections import run
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
-from blackstart.locate import entered
+from blackstart.locate import enter_location
 from blackstart.model.document import did_you_mean
-from blackstart.model.subjects import hosts_asked
+from blackstart.model.subjects import hosts_to_read
 from blackstart.pace import paced
 from blackstart.shipped import PACKAGE
 from blackstart.upgrades import collect as due
@@ -54,7 +54,7 @@ def look(host: str, inventory_file: str, check: str, right: str, file: Path | No
     names a check of `verify --before upgrade`.
     """
     inventory = load(Path(inventory_file))
-    known = hosts_asked(inventory)
+    known = hosts_to_read(inventory)
     if host not in known:
         raise UsageError(f"{host} is not a host with an ssh login; {did_you_mean(host, known)}")
     if file is not None and file.exists():
@@ -63,7 +63,7 @@ def look(host: str, inventory_file: str, check: str, right: str, file: Path | No
     check = check.removeprefix("test_").partition("[")[0].strip()
     api = driver.api if driver else None
     fixtures = _fixtures_of_check(check, host, api) if check != UNNAMED else set()
-    with connect(inventory, rack_secrets=entered(inventory).secrets) as site:
+    with connect(inventory, rack_secrets=enter_location(inventory).secrets) as site:
         answers = dict(run(site.runner, host, SECTIONS, timeout_s=TIMEOUT_S))
         if DUES in fixtures:
             answers |= run(site.runner, host, due.SECTIONS, timeout_s=due.LONGEST_S)
@@ -72,7 +72,7 @@ def look(host: str, inventory_file: str, check: str, right: str, file: Path | No
             answers |= {f"{driver.api}.{name}": answer for name, answer in of_guests.items()}
     declared = (inventory.site, *inventory.nodes, *inventory.guests)
     text = HEAD.format(check=check, right=right)
-    text += capture(answers, pseudonyms(answers, declared, inventory.domain))
+    text += format_capture(answers, build_pseudonyms(answers, declared, inventory.domain))
     if file is None:
         click.echo(text, nl=False)
         return

@@ -13,7 +13,7 @@ from typing import Any, NoReturn
 import click
 from click.shell_completion import CompletionItem
 
-from blackstart.errors import BlackstartError, Unproven, UsageError, not_installed
+from blackstart.errors import BlackstartError, Unproven, UsageError, missing_dependency_error
 from blackstart.ui.streams import ERASE_LINE, can_redraw, filter_streams, unfiltered
 
 GROUPS: Mapping[str, Mapping[str, str]] = {
@@ -163,7 +163,7 @@ def main() -> None:
     except BlackstartError as error:
         _exit_with_error(str(error), error.exit_code)
     except ModuleNotFoundError as error:
-        remedy = not_installed(error)
+        remedy = missing_dependency_error(error)
         if remedy is None:
             raise
         _exit_with_error(str(remedy), remedy.exit_code)

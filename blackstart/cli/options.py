@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from blackstart.cli.site import Fallback, choose_inventory
-from blackstart.invocation import DEFAULTS, started_with
-from blackstart.shipped import named
+from blackstart.invocation import DEFAULTS, repeating_options
+from blackstart.shipped import resolve_shipped
 
 if TYPE_CHECKING:
     from blackstart.model.inventory import Inventory
@@ -32,12 +32,12 @@ def _resolve_inventory(
     if context.resilient_parsing:  # shell completion
         return ""
     file = choose_inventory(context, value, fallback)
-    context.find_root().with_resource(started_with(inventory=file))
-    return str(named(file))
+    context.find_root().with_resource(repeating_options(inventory=file))
+    return str(resolve_shipped(file))
 
 
 def _remember_drills(context: click.Context, _option: click.Parameter, value: Path) -> Path:
-    context.find_root().with_resource(started_with(drills=value))
+    context.find_root().with_resource(repeating_options(drills=value))
     return value
 
 

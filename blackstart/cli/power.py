@@ -10,20 +10,20 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import INVENTORY, drills_option, json_option
-from blackstart.collect.looking import HOSTS, READINESS, require_all
+from blackstart.collect.looking import HOSTS, READINESS, require_snapshots
 from blackstart.collect.power import reread_timed_out
 from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
-from blackstart.locate import entered
+from blackstart.locate import enter_location
 from blackstart.model.inventory import Inventory
 from blackstart.model.readiness import Readiness
 from blackstart.model.verdict import Verdict
 from blackstart.power import page
 from blackstart.power import report as text
 from blackstart.power.forecast import NO_UPS, Forecast, site_forecast
-from blackstart.power.picture import svg_file
+from blackstart.power.picture import render_svg_file
 from blackstart.reports.drill.earlier import measured_stops
-from blackstart.ui.output import console, put
+from blackstart.ui.output import console, write_atomically
 from blackstart.ui.terminal import print_text
 from blackstart.wiring import connect
 
@@ -62,22 +62,22 @@ def power(
         print_text(console(output), line)
         if output is not None:
             nothing = {"site": inventory.site, "decision": "unproven", "supplies": []}
-            put(json.dumps(stamp | nothing, indent=2) + "\n", output)
+            write_atomically(json.dumps(stamp | nothing, indent=2) + "\n", output)
         sys.exit(Verdict.UNPROVEN.exit_code)
     text.show(console(output), forecast, everything=everything)
     if trouble:
         click.echo(trouble, err=True)
     if svg is not None:
-        put(svg_file(forecast), svg)
+        write_atomically(render_svg_file(forecast), svg)
     if output is not None:
-        put(json.dumps({**stamp, **text.document(forecast)}, indent=2) + "\n", output)
+        write_atomically(json.dumps({**stamp, **text.document(forecast)}, indent=2) + "\n", output)
     sys.exit(forecast.verdict.exit_code)
 
 
 def _predict_power_failure(inventory: Inventory, drills: Path) -> Forecast:
     """Read the site, and predict a power failure. Raises ``Unproven`` if nothing responds."""
-    with connect(inventory, rack_secrets=entered(inventory).secrets) as site:
-        looks = require_all(site, only=(HOSTS, READINESS))
+    with connect(inventory, rack_secrets=enter_location(inventory).secrets) as site:
+        looks = require_snapshots(site, only=(HOSTS, READINESS))
         hosts = reread_timed_out(site, looks[HOSTS])
     stops = measured_stops(inventory.site, drills)
     return site_forecast(inventory, hosts, looks.get(READINESS, Readiness()), stops)

@@ -17,14 +17,14 @@ from blackstart.drill.recover import Recovered, Recovering
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
-from blackstart.locate import entered, location_of
+from blackstart.locate import enter_location, location_of
 from blackstart.location import Location
 from blackstart.model.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
 from blackstart.safety.halt import halt as halt_site
 from blackstart.safety.halt import resume as resume_site
 from blackstart.safety.lease import lease_directory
-from blackstart.safety.open_faults import of_other_sites, survey
+from blackstart.safety.open_faults import find_open_faults, open_faults_of_other_sites
 from blackstart.ui.output import BackgroundPrinter
 from blackstart.ui.terminal import count
 from blackstart.wiring import connect
@@ -53,8 +53,8 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
     elsewhere = [] if is_given("inventory_file") else _describe_other_sites(inventory, drills)
     if elsewhere and not list_only and not location_of(inventory).is_up:
         raise Unproven("\n".join(elsewhere))
-    location = location_of(inventory) if list_only else entered(inventory)
-    found = survey(drills, inventory.site, lease_directory(), since=location.made_at)
+    location = location_of(inventory) if list_only else enter_location(inventory)
+    found = find_open_faults(drills, inventory.site, lease_directory(), since=location.made_at)
     good = not found.unread and not elsewhere
     with BackgroundPrinter() as aside:
         for line in elsewhere:
@@ -84,7 +84,9 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
 def _describe_other_sites(inventory: Inventory, drills: Path) -> list[str]:
     """Describe the open faults of other sites, each with the command that reverts it."""
     lines = []
-    for site, found in of_other_sites(drills, inventory.site, lease_directory()).items():
+    for site, found in open_faults_of_other_sites(
+        drills, inventory.site, lease_directory()
+    ).items():
         for fault in found.open:
             unknown = RACK_INVENTORY if site == RACK_SITE else f"INVENTORY-OF-{site}"
             again = command_line("recover", inventory=fault.inventory or unknown)

@@ -15,54 +15,54 @@ from typing import Any
 import click
 
 from blackstart.checking import known
-from blackstart.checking.guests import votes_without
+from blackstart.checking.guests import quorum_votes_without_node
 from blackstart.cli.drill import drill
 from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
 from blackstart.collect.looking import boot_inputs_and_readiness
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, JournalError, Unproven, UsageError
-from blackstart.forecast.collect import expect
+from blackstart.forecast.collect import calculate_expectation
 from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion
 from blackstart.graph.build import boot_graph
 from blackstart.graph.builder import BootInputs
 from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
-from blackstart.locate import entered
+from blackstart.locate import enter_location
 from blackstart.model.boot_graph import BootGraph
 from blackstart.model.document import did_you_mean
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.proxmox_facts import ProxmoxFacts
 from blackstart.model.verdict import Verdict, worst
-from blackstart.monitoring.notify import DRILLS, journals_in
+from blackstart.monitoring.notify import DRILLS, list_journal_files
 from blackstart.rehearsal.collect import points_to_restore
 from blackstart.rehearsal.model import Refused, RehearsalPlan, Turn
 from blackstart.rehearsal.planner import (
     boot_order,
+    capacity_errors,
     free_ids,
-    may_need,
+    host_capacities,
     plan,
-    rooms,
-    unseen,
-    without_host,
+    points_surviving_host_loss,
+    possible_dependencies,
 )
 from blackstart.rehearsal.report import (
     document,
-    outcomes,
     restores_document,
     show,
-    show_nothing_due,
+    show_nothing_changed,
     show_outcomes,
     show_restores,
-    show_unchanged,
+    show_up_to_date_guests,
+    upgrade_outcomes,
     upgrades_document,
 )
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.earlier import past_drills
 from blackstart.shipped import shipped_argument
-from blackstart.ui.output import console, put
-from blackstart.upgrades.collect_guest import upgrade_of
+from blackstart.ui.output import console, write_atomically
+from blackstart.upgrades.collect_guest import read_guest_upgrade
 from blackstart.upgrades.model import Upgrade
 from blackstart.upgrades.pending import DAY_S, OLDEST_DAYS
 from blackstart.wiring import connect
@@ -144,7 +144,7 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
         told |= document(whole, inventory, made.taken_at, made.expected)
     show_restores(console(output), inventory, own)
     if only_plan:
-        show_unchanged(console(output))
+        show_nothing_changed(console(output))
     planned = 0 if whole is None else whole.verdict.exit_code
     done = 0
     if arm is not None and (own or (whole is not None and whole.turns)):
@@ -154,7 +154,7 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
         told |= {**restores_document(inventory, own), "plan_only": only_plan}
         if arm is not None:
             told["verdict"] = _verdict_of(_worst_exit_code(done, planned)).value
-        put(json.dumps(told, indent=2) + "\n", output)
+        write_atomically(json.dumps(told, indent=2) + "\n", output)
     sys.exit(_worst_exit_code(done, planned))
 
 
@@ -181,21 +181,23 @@ def _rehearse_upgrades(
     if whole.turns or whole.refused:
         verdict = whole.verdict
         show(console(output), whole, inventory, made.taken_at, made.expected)
-    show_nothing_due(console(output), upgrades)
+    show_up_to_date_guests(console(output), upgrades)
     done, ended = 0, {}
     if arm is None:
-        show_unchanged(console(output))
+        show_nothing_changed(console(output))
     elif whole.turns:
-        earlier = journals_in(DRILLS)
+        earlier = list_journal_files(DRILLS)
         with _to_standard_error() if console(output).stderr else nullcontext():
             done = _run_as_drills(whole, (), inventory_file, arm)
-        ended = outcomes(upgrades, _read_site_drills(journals_in(DRILLS) - earlier, inventory.site))
+        ended = upgrade_outcomes(
+            upgrades, _read_site_drills(list_journal_files(DRILLS) - earlier, inventory.site)
+        )
         show_outcomes(console(output), ended)
         verdict = worst([verdict, _verdict_of(done), *(it.verdict for it in ended.values())])
     if output is not None:
         plain = document(whole, inventory, made.taken_at, made.expected)
         told = {**plain, **upgrades_document(upgrades, ended), "plan_only": arm is None}
-        put(json.dumps(told | {"verdict": verdict.value}, indent=2) + "\n", output)
+        write_atomically(json.dumps(told | {"verdict": verdict.value}, indent=2) + "\n", output)
     return _worst_exit_code(done, verdict.exit_code)
 
 
@@ -241,7 +243,7 @@ def _plan_rehearsal(
             f"{inventory.site} has no Proxmox VE, and only Proxmox VE guests can be restored; "
             "for other backups, declare a restore command in `restores:` and give its name"
         )
-    secrets = entered(inventory).secrets
+    secrets = enter_location(inventory).secrets
     if sys.stderr.isatty():
         click.echo("reading the site, its storage and its backups ...", err=True)
     with connect(inventory, rack_secrets=secrets) as site:
@@ -254,20 +256,20 @@ def _plan_rehearsal(
         upgrades, unread = _read_pending_upgrades(site, chosen) if upgrade else ({}, [])
         if upgrade:
             chosen = frozenset(name for name, it in upgrades.items() if not it.is_empty)
-        spare = may_need(graph, chosen)
+        spare = possible_dependencies(graph, chosen)
         ordered = [name for name in boot_order(graph, inventory) if name in chosen | spare]
         points, refused = points_to_restore(inventory, proxmox, archives, ordered)
     if lost is not None:
-        points, gone = without_host(points, lost)
+        points, gone = points_surviving_host_loss(points, lost)
         refused += [*gone, *_quorum_refusals(lost, proxmox, given.facts)]
     refused = [item for item in refused if item.guest not in spare]
     ids = free_ids(proxmox, inventory.rehearse.ids_from)
     free = [
         room.model_copy(update={"willing": "rehearsal" in inventory.may_break(room.host)})
-        for room in rooms(proxmox, inventory.rehearse)
+        for room in host_capacities(proxmox, inventory.rehearse)
         if room.host != lost
     ]
-    made = plan(points, graph, free, ids, unseen(proxmox), spare=spare)
+    made = plan(points, graph, free, ids, capacity_errors(proxmox), spare=spare)
     turns = tuple(turn.model_copy(update={"lost": lost}) for turn in made.turns)
     if upgrade:
         turns = tuple(_with_upgrades(turns, {name: upgrades[name] for name in chosen}, graph))
@@ -281,7 +283,7 @@ def _forecast_batches(given: BootInputs, turns: Iterable[Turn]) -> Iterator[Expe
     for turn in turns:
         copies = tuple(copy.point.guest for copy in turn.copies)
         occasion = Occasion(fault="rehearsal", target=turn.host, copies=copies)
-        yield expect(given, occasion, earlier, {}, advise=False)
+        yield calculate_expectation(given, occasion, earlier, {}, advise=False)
 
 
 def _read_pending_upgrades(
@@ -291,7 +293,7 @@ def _read_pending_upgrades(
     upgrades, unread = {}, []
     for guest in sorted(guests):
         try:
-            upgrades[guest] = _reject_stale_lists(upgrade_of(site, guest))
+            upgrades[guest] = _reject_stale_lists(read_guest_upgrade(site, guest))
         except (Unproven, DriverError) as error:
             why, remedy = str(error), f"test the connection: {command_line('doctor')}"
             if isinstance(error, Unproven) and error.fix:
@@ -319,7 +321,7 @@ def _with_upgrades(
         guests = [copy.point.guest for copy in turn.copies]
         copies = []
         for number, (guest, copy) in enumerate(zip(guests, turn.copies, strict=True)):
-            needed = may_need(graph, [guest])
+            needed = possible_dependencies(graph, [guest])
             needs = tuple(it for it in guests[:number] if it in needed)
             copies.append(
                 copy.model_copy(update={"upgrade": left.pop(guest, None), "needs": needs})
@@ -336,7 +338,7 @@ def _run_as_drills(
     words = [shipped_argument(OWN.format(name)) for name in own]
     if whole is not None and whole.turns:
         planned.parent.mkdir(parents=True, exist_ok=True)
-        put(whole.model_dump_json(), planned)
+        write_atomically(whole.model_dump_json(), planned)
         scenario = SCENARIO if whole.turns[0].lost is None else LOST
         if any(copy.upgrade for copy in whole.turns[0].copies):
             scenario = UPGRADE
@@ -363,7 +365,7 @@ def _quorum_refusals(lost: str, proxmox: ProxmoxFacts, facts: SiteFacts) -> Iter
     try:
         if lost not in known(proxmox.votes).nodes:
             return
-        left, needed, _ = votes_without(lost, proxmox, facts)
+        left, needed, _ = quorum_votes_without_node(lost, proxmox, facts)
     except Unproven as error:
         why = f"could not determine whether the other nodes have quorum without {lost}: {error}"
         yield Refused(guest=lost, why=why, remedy=remedy, known=False)

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from blackstart.reports.drill.allure import render
-from blackstart.safety.private import for_owner_only
+from blackstart.safety.private import private_umask
 
 FOLDER = click.Path(file_okay=False, path_type=Path)
 
@@ -52,7 +52,7 @@ def report(  # noqa: PLR0913, PLR0917 - an option each
 
     Exit code 0: the report was written, whatever its verdicts; 1: there is nothing to report.
     """
-    with for_owner_only():
+    with private_umask():
         index = render(
             results, drills, out, single_file=not folder, say=click.echo, after_drill=after_drill
         )

@@ -31,7 +31,7 @@ from blackstart.monitoring.schedule import (
     unit_name,
 )
 from blackstart.monitoring.schedule_result import delete_outcome, outcome_since, save_outcome
-from blackstart.signals import run_to_its_end
+from blackstart.signals import run_forwarding_signals
 
 MISSED = "the scheduled time passed while this machine was off, so no drill was run"
 OUTCOMES = {"0": "pass", "1": "FAIL", "3": "unproven"}
@@ -205,7 +205,7 @@ def run(name: str, timed: bool) -> None:
     """Run a schedule's drill now, attended. The exit code is that of the drill."""
     from blackstart.model.verdict import Verdict
     from blackstart.monitoring import notify
-    from blackstart.monitoring.message import compose
+    from blackstart.monitoring.message import compose_message
 
     stored = read_schedule(systemd.unit_files(unit_name(name))[0])
     now = datetime.now(UTC)
@@ -221,15 +221,17 @@ def run(name: str, timed: bool) -> None:
             _record_missed_run(stored, now, MISSED)
             save_outcome(stored, _describe_exit_code(Unproven.exit_code))
             inventory = load(Path(stored.inventory))
-            notify.send_with_heartbeat(inventory, compose(Verdict.UNPROVEN, stored.site, missed))
+            notify.send_with_heartbeat(
+                inventory, compose_message(Verdict.UNPROVEN, stored.site, missed)
+            )
             raise Unproven(missed)
     os.chdir(stored.directory)
-    drills = notify.drills_in(stored.words)
-    before = notify.journals_in(drills)
-    code = run_to_its_end(stored.drill_command(sys.executable, unattended=timed))
+    drills = notify.drills_directory(stored.words)
+    before = notify.list_journal_files(drills)
+    code = run_forwarding_signals(stored.drill_command(sys.executable, unattended=timed))
     if timed:
         save_outcome(stored, _describe_exit_code(code))
-    if timed and notify.journals_in(drills) == before:
+    if timed and notify.list_journal_files(drills) == before:
         reason = f"the run ended with exit code {code} before any drill started"
         _record_missed_run(stored, now, reason)
     sys.exit(code)
@@ -237,11 +239,11 @@ def run(name: str, timed: bool) -> None:
 
 def _record_missed_run(stored: Schedule, noticed: datetime, reason: str) -> None:
     """Record a missed run beside the drills. Errors are printed, so that it is still notified."""
-    from blackstart.monitoring.notify import drills_in
+    from blackstart.monitoring.notify import drills_directory
     from blackstart.reports.history.record import Missed, note_missed
 
     missed = Missed(schedule=stored.name, seen=noticed, why=reason)
     try:
-        note_missed(Path(stored.directory, drills_in(stored.words)), stored.site, missed)
+        note_missed(Path(stored.directory, drills_directory(stored.words)), stored.site, missed)
     except OSError as error:
         click.echo(f"could not record the missed run: {error}", err=True)

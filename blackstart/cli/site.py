@@ -22,9 +22,9 @@ from blackstart.directories import (
     save_default_site,
 )
 from blackstart.errors import UsageError
-from blackstart.invocation import program
+from blackstart.invocation import program_command
 from blackstart.location import is_restarted
-from blackstart.shipped import named
+from blackstart.shipped import resolve_shipped
 
 RACK_SITE = "rack"
 """The site name in the inventory of the built-in rack."""
@@ -71,7 +71,7 @@ def _usable_default(context: click.Context, fallback: Fallback) -> DefaultSite |
         return None
     if context.params.get("arm") == RACK_SITE and not _is_rack(default.file):
         return None  # even a real site that is named "rack" is armed only with --inventory
-    if not named(default.file).exists() and fallback is not Fallback.LAST_RESULT:
+    if not resolve_shipped(default.file).exists() and fallback is not Fallback.LAST_RESULT:
         raise UsageError(
             f"the default inventory {default.file} (set in {default.source}) does not exist; "
             f"correct or remove {default.source}, or give --inventory FILE"
@@ -88,7 +88,7 @@ def _is_rack(file: str) -> bool:
     from blackstart.loader.inventory import load
 
     with suppress(UsageError):
-        return load(named(file), own_faults=False).rack is not None
+        return load(resolve_shipped(file), own_faults=False).rack is not None
     return False
 
 
@@ -105,7 +105,7 @@ def announce_site(file: str, default: DefaultSite | None = None) -> None:
         origin = f"{file}, set in {default.source}"
     else:
         origin = "the built-in practice cluster" if file == RACK_INVENTORY else file
-    name = _peek_site_name(named(file))
+    name = _peek_site_name(resolve_shipped(file))
     text = f"{name} ({origin})" if name else origin
     print_line(Console(stderr=True, highlight=False), "site", text, "bold")
 
@@ -129,7 +129,7 @@ def adopt_as_default(file: Path) -> str:
     if SITE_VARIABLE in os.environ:
         return f"the default site is unchanged, because {SITE_VARIABLE} is set"
     if not whole.is_relative_to(here):
-        use = f"{program()} inventory use {shlex.quote(str(file))}"
+        use = f"{program_command()} inventory use {shlex.quote(str(file))}"
         return f"to make it the default site of this directory, run: {use}"
     try:
         save_default_site(whole.relative_to(here))

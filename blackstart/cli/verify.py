@@ -31,34 +31,34 @@ from blackstart.cli.verify_twin import TWIN_CHECKS, boot_twins, take_twin_option
 from blackstart.directories import VERIFIED
 from blackstart.errors import Unproven, UsageError
 from blackstart.forecast.expectation import Expectation
-from blackstart.invocation import command_line, program, pytest_command
+from blackstart.invocation import command_line, program_command, pytest_command
 from blackstart.loader.inventory import load
 from blackstart.model.act import ACTS, UPGRADE, Act, parse_act
-from blackstart.model.applicability import declared
-from blackstart.model.census import Census, completed
+from blackstart.model.applicability import apply_not_applicable
+from blackstart.model.census import Census, with_census_additions
 from blackstart.model.finding import (
     FINDINGS,
     Decision,
     Finding,
     decide,
-    each_once,
-    expired,
-    in_part,
+    deduplicate_findings,
+    downgrade_partial_decision,
+    expired_acceptance_findings,
 )
 from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import hosts_with_login, times_as_long
+from blackstart.model.subjects import host_batch_count, hosts_with_login
 from blackstart.model.verdict import Verdict
 from blackstart.monitoring import publish as monitoring
 from blackstart.pace import paced
 from blackstart.reports import verify as result
 from blackstart.reports.drill.terminal import label_style
 from blackstart.reports.findings.deficiency import run_of_verify
-from blackstart.reports.findings.update import kept
+from blackstart.reports.findings.update import save_findings
 from blackstart.safety.private import private_directory, write_private
-from blackstart.shipped import PACKAGE, as_typed, is_source_copy
+from blackstart.shipped import PACKAGE, is_source_copy, short_path
 from blackstart.signals import child_environment
 from blackstart.ui.console import Console
-from blackstart.ui.output import console, free_name, new_file, put, write_new
+from blackstart.ui.output import console, free_name, new_file, write_atomically, write_new
 from blackstart.ui.terminal import count, echo, print_line
 from blackstart.upgrades.report import CLAIMS, Upgrading
 from blackstart.upgrades.rollback import READINGS, HostReading
@@ -172,28 +172,28 @@ def verify(  # noqa: PLR0913 - an option each
     act = _parse_operation(before or after or (named.act if named is not None else None), inventory)
     today = datetime.now(UTC).date()
     read = _run_checks(checks, site, engine, when, act=act, drills=drills, only_own=only_own)
-    inventory = completed(inventory, read.census)
+    inventory = with_census_additions(inventory, read.census)
     asked, now = read.findings, datetime.now(UTC)
     upgrade = Upgrading(inventory, named, now, everything)
     if when == BEFORE:
         upgrade.before(read.hosts, read.due)
     elif when == AFTER:
         upgrade.after(read.hosts)
-        asked = upgrade.escalated(asked)
+        asked = upgrade.escalate_stopped_guests(asked)
     twins = boot_twins(twin, inventory, act, named.here if named else (), upgrade.command(""))
-    every = (*each_once(asked), *upgrade.findings, *twins.findings)
+    every = (*deduplicate_findings(asked), *upgrade.findings, *twins.findings)
     found = _with_declarations(every, inventory, named, today, whole=not only_own)
     decision = decide(found, act, inventory, today)
     if only_own:
-        decision = in_part(decision)
+        decision = downgrade_partial_decision(decision)
     upgrade.decided(decision.verdict)
-    findings = result.in_order(decision, found)
+    findings = result.sort_findings(decision, found)
     file = _result_file(inventory.site, only_own=only_own) if named is None else named.record
     new = _new_finding_keys(findings, _load_result(file))
     lasting = (item for item in found if item.check not in CLAIMS)  # a later run never closes these
     run = run_of_verify(lasting, now, whole=not only_own)
     # Findings are tracked only for a site that has an inventory.
-    late, trouble = kept(inventory, drills, run) if named is None else ((), "")
+    late, trouble = save_findings(inventory, drills, run) if named is None else ((), "")
     whole = result.Report(
         decision,
         findings,
@@ -203,7 +203,7 @@ def verify(  # noqa: PLR0913 - an option each
         own if only_own else None,
         beside=_describe_own_checks(asked) if own is not None and not only_own else "",
         down=act.takes_down(inventory) if act else (),
-        inventory=as_typed(site.file) if site.file else "",
+        inventory=short_path(site.file) if site.file else "",
         possible=None if act or only_own else _find_safe_reboot(found, decision, inventory, today),
         overdue=late,
         hosts=named.typed if named is not None else "",
@@ -248,7 +248,7 @@ def _update_monitoring(
     """Add the result, if any, to the site's history, and publish the site's status."""
     if document is not None:
         monitoring.log_verification(inventory, document)
-    monitoring.tell_declared(inventory, drills)
+    monitoring.publish_results(inventory, drills)
 
 
 def _write_allure_results(
@@ -282,8 +282,10 @@ def _with_declarations(
 ) -> list[Finding]:
     """Apply the inventory's exceptions, and adapt the findings to hosts without an inventory."""
     findings = tuple(findings)
-    judged = declared(findings, _without_idle_exceptions(inventory, findings), whole=whole)
-    found = [*judged, *expired(inventory, today)]
+    judged = apply_not_applicable(
+        findings, _without_idle_exceptions(inventory, findings), whole=whole
+    )
+    found = [*judged, *expired_acceptance_findings(inventory, today)]
     return found if named is None else [*named.adapt_findings(found)]
 
 
@@ -367,7 +369,9 @@ def _load_site(
     if not hosts:
         alone = next((f"--{name.replace('_', '-')}" for name, it in given.items() if it), None)
         if alone is not None:
-            raise UsageError(f"{alone} needs a host argument, as in: {program()} verify root@HOST")
+            raise UsageError(
+                f"{alone} needs a host argument, as in: {program_command()} verify root@HOST"
+            )
         inventory = load(Path(inventory_file))
         prompt_before_pytest(inventory)
         return _Site(inventory, inventory_file)
@@ -413,12 +417,14 @@ def explain(inventory_file: str, number: int) -> None:
         last = f"the latest verify of {document.get('hosts') or document.get('site')}"
         raise UsageError(f"there is no finding {number}; {last} has 1 to {len(findings)}")
     shown = Console(highlight=False)
-    for label, text in result.explained(findings[number], document["taken_at"]):
+    for label, text in result.explain_finding(findings[number], document["taken_at"]):
         print_line(shown, label, text, label_style(label))
     print_line(shown, "site", document.get("hosts") or str(document.get("site")), "bold")
     file = None if is_given("inventory_file") else document.get("inventory")
-    again = document.get("hosts") or f"--inventory {shlex.quote(file or as_typed(inventory_file))}"
-    print_line(shown, "next", f"{program()} verify {again}", "bold")
+    again = (
+        document.get("hosts") or f"--inventory {shlex.quote(file or short_path(inventory_file))}"
+    )
+    print_line(shown, "next", f"{program_command()} verify {again}", "bold")
 
 
 def _parse_operation(before: str | None, inventory: Inventory) -> Act | None:
@@ -494,7 +500,7 @@ def _run_checks(  # noqa: PLR0913 - a keyword each
         timeout_s = BOUND_S
         if when:
             from blackstart.upgrades.collect import LONGEST_S as DUE_S
-            from blackstart.upgrades.collect_states import HOST_S, unread_host
+            from blackstart.upgrades.collect_states import HOST_S, unreadable_host_reading
         if when and engine is None:
             words += ["-p", "blackstart.plugin.states", f"--states={states}"]
             timeout_s += HOST_S
@@ -506,7 +512,7 @@ def _run_checks(  # noqa: PLR0913 - a keyword each
         if ahead is not None:
             words += ["-p", "blackstart.plugin.forecast", f"--forecast-of={ahead}"]
             words += [f"--forecast={forecast}", *([f"--drills={drills}"] if site.named else [])]
-        timeout_s *= times_as_long(site.inventory)
+        timeout_s *= host_batch_count(site.inventory)
         done = _run_pytest(words, Path(scratch, "progress"), timeout_s)
         if done.returncode == UsageError.exit_code:
             said = _collection_errors(done.stdout) or _setup_errors(done.stdout)
@@ -517,13 +523,17 @@ def _run_checks(  # noqa: PLR0913 - a keyword each
         if states.exists():
             hosts = READINGS.validate_json(states.read_bytes())
         elif when:
-            unread = unread_host(NOT_BY_WORKERS if engine else "no check connected to the site")
+            unread = unreadable_host_reading(
+                NOT_BY_WORKERS if engine else "no check connected to the site"
+            )
             hosts = dict.fromkeys(hosts_with_login(site.inventory), unread)
         lines = json.loads(due.read_bytes()) if due.exists() else {}
         expected = None if ahead is None else _read_forecast(forecast)
         census = Census.model_validate_json(listed.read_bytes() if listed.exists() else "{}")
         findings = FINDINGS.validate_json(file.read_bytes())
-        services = _read_changed_services(changed, act, completed(site.inventory, census))
+        services = _read_changed_services(
+            changed, act, with_census_additions(site.inventory, census)
+        )
         return _CheckResults(findings, hosts, lines, expected, census, services)
 
 
@@ -649,7 +659,7 @@ def _save_host_result(file: Path, output: Path | None, document: Mapping[str, An
         )
     finally:
         if output is not None:
-            put(text, output)
+            write_atomically(text, output)
     return ""
 
 
@@ -658,7 +668,7 @@ def _save_result(file: Path, output: Path | None, document: Mapping[str, Any]) -
     text = json.dumps(document, indent=2) + "\n"
     try:
         if output is not None:
-            put(text, output)
+            write_atomically(text, output)
     finally:
         file.parent.mkdir(parents=True, exist_ok=True)
-        put(text, file)
+        write_atomically(text, file)

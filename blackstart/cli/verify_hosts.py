@@ -14,10 +14,10 @@ from pathlib import Path
 from blackstart.directories import VERIFIED
 from blackstart.discover.hosts import HostFound
 from blackstart.errors import BlackstartError, Unproven, UsageError
-from blackstart.invocation import program
+from blackstart.invocation import program_command
 from blackstart.model.act import REBOOT, UPGRADE
-from blackstart.model.cause import Cause, not_booted, only_root
-from blackstart.model.families import in_url
+from blackstart.model.cause import Cause, needs_root_cause, no_systemd_cause
+from blackstart.model.families import bracket_ipv6
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
@@ -58,7 +58,7 @@ class Named:
 
     def adapt_findings(self, found: Iterable[Finding]) -> Iterator[Finding]:
         """Yield the findings, including those of discovery, with fixes that need no inventory."""
-        remedies = {only_root(name).name: fix for name, fix in self.as_root.items()}
+        remedies = {needs_root_cause(name).name: fix for name, fix in self.as_root.items()}
         for item in (*found, *self.unseen):
             if item.because is None:
                 yield item
@@ -76,15 +76,22 @@ def read_named(
     Raises ``UsageError`` for an invalid host, and ``Unproven`` if a login is rejected or no host
     responds.
     """
-    from blackstart.cli.discover_hosts import LeftOut, as_declared, asked, read_hosts
-    from blackstart.cli.logins import plain_access
+    from blackstart.cli.discover_hosts import (
+        LeftOut,
+        hosts_to_read,
+        parse_discovered_inventory,
+        read_hosts,
+    )
+    from blackstart.cli.logins import default_ssh_access
     from blackstart.discover.document import hosts_text
 
     for text in hosts:
         if "/" in text or text.endswith(FILES):
             what = f"{text} looks like a file, not a host"
             raise UsageError(f"{what}; to verify an inventory, use --inventory {shlex.quote(text)}")
-    wanted, _ = asked(hosts, (), (), plain_access(None, key, known, sudo_password), own=True)
+    wanted, _ = hosts_to_read(
+        hosts, (), (), default_ssh_access(None, key, known, sudo_password), own=True
+    )
     try:
         read = read_hosts(wanted, alone=False)
     except BlackstartError as error:  # a rejected login says nothing about the next boot
@@ -92,7 +99,7 @@ def read_named(
     if not read:
         raise Unproven("\n".join(read.left_out))
     text = hosts_text(read, datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"))
-    inventory = as_declared(text)
+    inventory = parse_discovered_inventory(text)
     nodes = {str(node.address): name for name, node in inventory.nodes.items()}
     found = {nodes[host.address]: host for host in read.found if host.address in nodes}
     options = {"--ssh-key": key, "--known-hosts": known, "--sudo-password": sudo_password}
@@ -128,7 +135,7 @@ def _container_findings(name: str, host: HostFound) -> Iterator[Finding]:
     if kind:
         claim = "A container is started by its host."
         yield _unproven_finding(
-            "container_starts_with_its_host", claim, name, not_booted(name, kind)
+            "container_starts_with_its_host", claim, name, no_systemd_cause(name, kind)
         )
 
 
@@ -149,8 +156,8 @@ def _verify_as_root_command(host: HostFound, options: Sequence[str]) -> str:
     """Return the command that verifies a host as root."""
     if not host.here:
         port = "" if host.access.port == 22 else f":{host.access.port}"
-        place = f"root@{in_url(host.called) if port else host.called}{port}"
-        return f"{program()} verify {shlex.join([place, *options])}  # {OR_SUDO}"
+        place = f"root@{bracket_ipv6(host.called) if port else host.called}{port}"
+        return f"{program_command()} verify {shlex.join([place, *options])}  # {OR_SUDO}"
     own = Path(sys.argv[0]).absolute()
     found = shutil.which("blackstart", path=SUDO_FINDS)
     words = [sys.executable, "-m", "blackstart"]

@@ -46,7 +46,7 @@ from blackstart.monitoring.watch.timer import (
 from blackstart.monitoring.watch.timing import DEFAULT_TIME, due_and_deadline, format_time, next_run
 from blackstart.monitoring.watch.twins import ALWAYS, POLICIES
 from blackstart.secrets import resolve
-from blackstart.signals import child_environment, interrupting, run_to_its_end
+from blackstart.signals import child_environment, run_forwarding_signals, signals_as_interrupts
 from blackstart.ui.output import console
 from blackstart.ui.terminal import count, print_line
 
@@ -233,7 +233,7 @@ def disable(inventory_file: str) -> None:
         for suffix in (".json", ".html", ".lock"):
             (DIRECTORY / f"{site}{suffix}").unlink(missing_ok=True)
     if inventory is not None:
-        publish.tell_declared(inventory, DRILLS)
+        publish.publish_results(inventory, DRILLS)
     _print("disabled", f"the watch of {site}")
 
 
@@ -272,13 +272,13 @@ def serve(
     with lock_state(inventory.site):
         pass  # fail now, not at night, if the directory is not writable
     with (
-        interrupting(),
+        signals_as_interrupts(),
         suppress(KeyboardInterrupt),
         serving_status(listen, file, allow_host) as url,
     ):
         _print("serving", f"the status page of {inventory.site} at {url}")
         while True:
-            run_to_its_end(command)
+            run_forwarding_signals(command)
             _sleep_until(next_run(calendar, datetime.now(UTC)))
 
 

@@ -19,13 +19,13 @@ from blackstart.model.cause import Cause
 from blackstart.model.census import Census, FoundGuest, HostCensus, with_hypervisors
 from blackstart.model.guest_address import Known, Shown, address_of
 from blackstart.model.guest_ids import cluster_members, hypervisor_of
-from blackstart.model.guest_network import cards
+from blackstart.model.guest_network import nic_macs
 from blackstart.model.guest_tools import Hypervisor, hypervisor
 from blackstart.model.host_survey import Domains
 from blackstart.model.inventory import Inventory
 from blackstart.model.libvirt_guests import CONNECTIONS
-from blackstart.model.observed import Observed, lost
-from blackstart.model.subjects import AT_ONCE, hosts_with_login, times_as_long
+from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.subjects import AT_ONCE, host_batch_count, hosts_with_login
 from blackstart.pace import paced
 
 HOST_S = paced(40.0)
@@ -41,12 +41,14 @@ def take_census(wires: Wires, *, containers: bool) -> Census:
             for host in hosts_with_login(inventory)
         },
         workers=AT_ONCE,
-        timeout_s=(HOST_S + GUESTS_S) * times_as_long(inventory),
+        timeout_s=(HOST_S + GUESTS_S) * host_batch_count(inventory),
     )
     census = Census(
         hosts={
             host: HostCensus(
-                gaps=(_listing_failure_cause("guests and mounts", host, lost("ssh", found)),)
+                gaps=(
+                    _listing_failure_cause("guests and mounts", host, unknown_fact("ssh", found)),
+                )
             )
             if isinstance(found, DriverError)
             else found
@@ -141,7 +143,7 @@ def _with_proxmox_guests(wires: Wires, census: Census) -> Census:
     try:
         cluster = find_undeclared(create_client(wires, inventory.proxmox), inventory)
     except DriverError as error:
-        gap = _listing_failure_cause("guests", ", ".join(members), lost("api", error))
+        gap = _listing_failure_cause("guests", ", ".join(members), unknown_fact("api", error))
         return Census(hosts=_with_gap(hosts, members, gap))
     if cluster.members:
         problem = f"the cluster also has {', '.join(cluster.members)}, which the inventory omits"
@@ -186,7 +188,7 @@ def _to_found_guest(own_id: int | str, name: str, guest: Shown) -> FoundGuest:
         return FoundGuest(
             id=own_id, name=name, kind=guest.kind, address=known.address, mac=known.mac
         )
-    mac = next(iter(cards(guest.facts.config.value or {})), None)
+    mac = next(iter(nic_macs(guest.facts.config.value or {})), None)
     return FoundGuest(id=own_id, name=name, kind=guest.kind, mac=mac)
 
 

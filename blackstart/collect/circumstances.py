@@ -9,14 +9,14 @@ from functools import partial
 from typing import TypeVar
 
 from blackstart.collect import jump_hosts, rescue
-from blackstart.collect.here import look_here
+from blackstart.collect.here import describe_local_machine
 from blackstart.collect.host.state import collect_mounts
 from blackstart.collect.upkeep import collect_running_maintenance, collect_storage_health
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather_with_fallbacks, observe
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.circumstances import Here, NewestFile, StorageHealth
-from blackstart.model.facts import Mount, Observed, lost
+from blackstart.model.facts import Mount, Observed, unknown_fact
 from blackstart.pace import paced
 
 WORKERS = 8
@@ -41,7 +41,7 @@ class HostCircumstances:
 
     def here(self) -> Observed[Here]:
         """Describe the machine that the harness runs on."""
-        return look_here()
+        return describe_local_machine()
 
     def work(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
         """Describe the backups, scrubs, resyncs and upgrades that are running on each host."""
@@ -95,9 +95,9 @@ class HostCircumstances:
                 if charge.stdout.strip().partition(".")[0] == "100":
                     words.remove("DISCHRG")
         except DriverError as error:
-            return lost(source, error)
+            return unknown_fact(source, error)
         if not result.ok or not words:
-            return lost(source, result.stderr.strip() or f"exit {result.exit_code}")
+            return unknown_fact(source, result.stderr.strip() or f"exit {result.exit_code}")
         return Observed(source=source, value=" ".join(words))
 
     def login_sources(self, hosts: Iterable[str]) -> Mapping[str, Observed[str]]:
@@ -109,13 +109,13 @@ class HostCircumstances:
     ) -> Mapping[str, Observed[tuple[str, ...]]]:
         """Return, for each host, the addresses that belong to it or to a guest on it."""
         return _observe_each_host(
-            hosts, lambda host: jump_hosts.carried(self.runner, host, addresses)
+            hosts, lambda host: jump_hosts.addresses_hosted_on(self.runner, host, addresses)
         )
 
     def by_hand(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
         """Return, for each host, the files and command output needed to restore it manually."""
         calls = {
-            host: partial(rescue.by_hand, self.runner, host, guests)
+            host: partial(rescue.collect_rescue_notes, self.runner, host, guests)
             for host, guests in hosts.items()
         }
         return _run_in_parallel(calls)
@@ -130,5 +130,5 @@ def _observe_each_host(hosts: Iterable[str], read: Callable[[str], T]) -> Mappin
 
 
 def _run_in_parallel(calls: Mapping[str, Callable[[], Observed[T]]]) -> Mapping[str, Observed[T]]:
-    parts = {host: (call, partial(lost, f"ssh {host}")) for host, call in calls.items()}
+    parts = {host: (call, partial(unknown_fact, f"ssh {host}")) for host, call in calls.items()}
     return gather_with_fallbacks(parts, workers=WORKERS, timeout_s=GATHER_S)

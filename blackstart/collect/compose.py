@@ -10,10 +10,10 @@ import json
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import observe
-from blackstart.drivers.sections import run, shell
+from blackstart.drivers.sections import run, shell_section
 from blackstart.errors import DriverError
-from blackstart.model.facts import ABSENT, ComposeFacts, Container, unread
-from blackstart.model.host_docker import compose_question
+from blackstart.model.facts import ABSENT, ComposeFacts, Container, unknown_record
+from blackstart.model.host_docker import compose_inspect_script
 from blackstart.model.inventory import ComposeProject
 
 ENGINE_S = 25
@@ -32,8 +32,8 @@ cd -- "$1" 2>/dev/null
 if [ -e "$2" ]; then sha256sum -- "$2"; else echo absent; fi
 """
 SECTIONS = (
-    shell("containers", ENGINE_S, compose_question('"$1"', _FIELDS)),
-    shell("sentinel", 5, _SENTINEL),
+    shell_section("containers", ENGINE_S, compose_inspect_script('"$1"', _FIELDS)),
+    shell_section("sentinel", 5, _SENTINEL),
 )
 
 Lines = tuple[str, ...]
@@ -47,7 +47,7 @@ def collect_compose_project(
     try:
         answers = run(runner, project.guest, SECTIONS, arguments=arguments, timeout_s=timeout_s)
     except DriverError as error:
-        return unread(ComposeFacts, f"ssh {project.guest}", error)
+        return unknown_record(ComposeFacts, f"ssh {project.guest}", error)
     source = f"ssh {project.guest}:"
     return ComposeFacts(
         containers=observe(

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import observe
-from blackstart.drivers.sections import Section, ShellFile, output_of, shell
+from blackstart.drivers.sections import Section, ShellFile, run_section, shell_section
 from blackstart.model.inventory import Backup
 from blackstart.model.observed import Observed
 from blackstart.model.readiness import ConfigurationCopy
@@ -28,18 +28,18 @@ _SECTION = re.compile(r"^[a-z]+:\s*(\S+)\s*$")
 _ENTRY = re.compile(r"^([a-z][a-z0-9_-]*):")
 
 
-def copy_section(path: str) -> Section:
+def config_backup_section(path: str) -> Section:
     """Build the script section that reads the newest archive below a directory."""
-    return shell("copy", SECONDS, _SH("copy", DIRECTORY=shlex.quote(path), PUBLIC=_PUBLIC))
+    return shell_section("copy", SECONDS, _SH("copy", DIRECTORY=shlex.quote(path), PUBLIC=_PUBLIC))
 
 
 def collect_config_backup(runner: CommandRunner, declared: Backup) -> Observed[ConfigurationCopy]:
     """Read the newest archive below the declared directory. Never raises ``DriverError``."""
     source = f"ssh {declared.host}: archives below {declared.path}"
-    section, timeout_s = copy_section(declared.path), paced(SECONDS + 14.0)
+    section, timeout_s = config_backup_section(declared.path), paced(SECONDS + 14.0)
     return observe(
         source,
-        lambda: _parse_archive(output_of(runner, declared.host, section, timeout_s=timeout_s)),
+        lambda: _parse_archive(run_section(runner, declared.host, section, timeout_s=timeout_s)),
     )
 
 

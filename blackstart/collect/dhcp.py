@@ -13,16 +13,16 @@ import zlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
-from blackstart.collect.host.subject import part
+from blackstart.collect.host.subject import derive_fact
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import observe
 from blackstart.drivers.dhcpd.conf import Configuration, read_configuration
 from blackstart.drivers.dhcpd.files import File, Files
 from blackstart.drivers.dhcpd.leases import LeaseFile, read_leases
-from blackstart.drivers.sections import Answer, Section, ShellFile, output_of, run, shell
+from blackstart.drivers.sections import Answer, Section, ShellFile, run, run_section, shell_section
 from blackstart.errors import DriverError, Malformed, Rejected
 from blackstart.model.dhcp_facts import DhcpFacts
-from blackstart.model.observed import Observed, lost, unread
+from blackstart.model.observed import Observed, unknown_fact, unknown_record
 
 # --- Fetching a DHCP server's configuration with every file that it includes
 
@@ -71,7 +71,7 @@ def files_section(paths: Iterable[str], root: str = "") -> Section:
     """Build the section that prints these files; for a directory, all files in sorted order."""
     words = " ".join(map(shlex.quote, paths))
     text = _SH("files", ROOT=shlex.quote(root), PLACES=words, MAX_BYTES=MAX_BYTES)
-    return shell("files", READ_S, text)
+    return shell_section("files", READ_S, text)
 
 
 def _fetch_files(
@@ -81,7 +81,7 @@ def _fetch_files(
     section = files_section(paths, root)
     found: dict[str, list[tuple[str, list[str]]]] = {}
     files: list[tuple[str, list[str]]] = []
-    for line in output_of(runner, host, section, timeout_s=timeout_s):
+    for line in run_section(runner, host, section, timeout_s=timeout_s):
         kind, rest = line[:1], line[1:]
         if kind == "<":
             found[rest] = files = []
@@ -128,16 +128,16 @@ def _print_file_script(places: Places, root: str, which: int, command: str, most
 
 def _build_sections(places: Places, root: str) -> tuple[Section, ...]:
     return (
-        shell(
+        shell_section(
             "configuration",
             READ_S,
             _print_file_script(places, root, 0, _WITHOUT_KEYS, MAX_CONFIGURATION),
         ),
-        shell("leases", READ_S, _print_file_script(places, root, 1, _PACKED, MAX_LEASES)),
+        shell_section("leases", READ_S, _print_file_script(places, root, 1, _PACKED, MAX_LEASES)),
     )
 
 
-def look_at_dhcp(
+def collect_isc_dhcpd(
     runner: CommandRunner,
     guest: str,
     *,
@@ -153,7 +153,7 @@ def look_at_dhcp(
     try:
         answers = run(runner, guest, _build_sections(places, root), timeout_s=timeout_s)
     except DriverError as error:
-        return unread(DhcpFacts, f"ssh {guest}", error)
+        return unknown_record(DhcpFacts, f"ssh {guest}", error)
 
     def configuration_of(lines: Sequence[str]) -> Configuration:
         text = "\n".join([*lines, ""])
@@ -168,13 +168,13 @@ def look_at_dhcp(
     configuration = _file_as_fact(guest, answers["configuration"], "dhcpd.conf", configuration_of)
     leases = _file_as_fact(guest, answers["leases"], "dhcpd.leases", _unpack_leases)
     return DhcpFacts(
-        declared=part(configuration, lambda found: found.hosts),
-        ranges=part(configuration, lambda found: found.ranges),
-        partners=part(configuration, lambda found: found.partners),
-        lease_s=part(configuration, lambda found: found.lease_s),
-        recorded=part(leases, lambda found: found.hosts),
-        leases=part(leases, lambda found: found.leases),
-        failover=part(leases, lambda found: dict(found.failover)),
+        declared=derive_fact(configuration, lambda found: found.hosts),
+        ranges=derive_fact(configuration, lambda found: found.ranges),
+        partners=derive_fact(configuration, lambda found: found.partners),
+        lease_s=derive_fact(configuration, lambda found: found.lease_s),
+        recorded=derive_fact(leases, lambda found: found.hosts),
+        leases=derive_fact(leases, lambda found: found.leases),
+        failover=derive_fact(leases, lambda found: dict(found.failover)),
     )
 
 
@@ -183,7 +183,7 @@ def _file_as_fact(
 ) -> Observed[T]:
     """Parse a file into a fact; the first line of the output is the file's path."""
     if answer.error is not None or not answer.lines:
-        return lost(f"ssh {guest}: {usual}", answer.error or "the command printed nothing")
+        return unknown_fact(f"ssh {guest}: {usual}", answer.error or "the command printed nothing")
     path, *lines = answer.lines
     return observe(f"ssh {guest}: {path}", lambda: parse(lines))
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 from typing import TypeVar
 
-from blackstart.collect.dhcp import look_at_dhcp, parse_with_includes
+from blackstart.collect.dhcp import collect_isc_dhcpd, parse_with_includes
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import observe
 from blackstart.drivers.dhcpd import adguard, kea
@@ -23,11 +23,11 @@ from blackstart.drivers.dhcpd.conf import Configuration
 from blackstart.drivers.dhcpd.dnsmasq import arguments_as_config, read_dnsmasq, read_dnsmasq_leases
 from blackstart.drivers.dhcpd.files import Files
 from blackstart.drivers.dhcpd.kea import read_kea, read_kea_leases
-from blackstart.drivers.sections import Section, ShellFile, output_of, shell
+from blackstart.drivers.sections import Section, ShellFile, run_section, shell_section
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.dhcp_facts import DhcpFacts, Lease
 from blackstart.model.families import family
-from blackstart.model.observed import Observed, lost, unread
+from blackstart.model.observed import Observed, unknown_fact, unknown_record
 
 READ_S = 5
 ISC, KEA, PIHOLE, DNSMASQ = "dhcpd", "kea-dhcp4", "pihole-FTL", "dnsmasq"
@@ -64,7 +64,7 @@ class _Server:
         return self.program == DNSMASQ and any(map(_INTERNAL_BRIDGE.search, self.words))
 
 
-def look_at_dhcp_servers(
+def collect_dhcp_servers(
     runner: CommandRunner,
     host: str,
     *,
@@ -84,7 +84,7 @@ def look_at_dhcp_servers(
         for server in (it for it in running if it.serves_internal_bridge == serves_internal_bridge):
             left_s = end - time.monotonic()
             if left_s <= 0:
-                yield unread(
+                yield unknown_record(
                     DhcpFacts,
                     f"ssh {host}: {server.program}",
                     "the timeout expired before this DHCP server was read",
@@ -97,7 +97,7 @@ def look_at_dhcp_servers(
             _list_running_servers(runner, host, processes, timeout_s), key=lambda it: it.words
         )
     except DriverError as error:
-        return unread(DhcpFacts, f"ssh {host}", error)
+        return unknown_record(DhcpFacts, f"ssh {host}", error)
     own = list(read_servers(serves_internal_bridge=False))
     if not addresses:
         return _merge_server_facts(own or list(read_servers(serves_internal_bridge=True)))
@@ -161,13 +161,15 @@ def _concatenate_facts(facts: Sequence[Observed[tuple[T, ...]]]) -> Observed[tup
 
 def servers_section(processes: str) -> Section:
     """Build the section that lists running DHCP servers: program, root directory, arguments."""
-    return shell("servers", READ_S, _SH("servers", PROC=shlex.quote(processes), KEA_DATA=_KEA_DATA))
+    return shell_section(
+        "servers", READ_S, _SH("servers", PROC=shlex.quote(processes), KEA_DATA=_KEA_DATA)
+    )
 
 
 def _list_running_servers(
     runner: CommandRunner, host: str, processes: str, timeout_s: float
 ) -> Iterator[_Server]:
-    lines = output_of(runner, host, servers_section(processes), timeout_s=timeout_s)
+    lines = run_section(runner, host, servers_section(processes), timeout_s=timeout_s)
     for line in dict.fromkeys(lines):  # a server may have two processes
         program, root, *words = line.rstrip("\t").split("\t")
         if program != ISC or "-6" not in words:  # DHCPv6 has a process of its own
@@ -180,7 +182,7 @@ def _read_server_facts(
     if server.program == ISC:
         conf = server.option("-cf", "/etc/dhcp/dhcpd.conf")
         places = ((conf, server.option("-lf", "/var/lib/dhcp/dhcpd.leases")),)
-        return look_at_dhcp(runner, host, timeout_s=timeout_s, places=places, root=server.root)
+        return collect_isc_dhcpd(runner, host, timeout_s=timeout_s, places=places, root=server.root)
     kea_file = server.option("-c", "/etc/kea/kea-dhcp4.conf")
 
     def parse_files(files: Files) -> Configuration | None:
@@ -199,7 +201,7 @@ def _read_server_facts(
             runner, host, parse_files, root=server.root, timeout_s=timeout_s
         )
     except DriverError as error:
-        return unread(DhcpFacts, source, error)
+        return unknown_record(DhcpFacts, source, error)
     if found is None:
         return None
     return DhcpFacts(
@@ -209,7 +211,7 @@ def _read_server_facts(
         lease_s=Observed(source=source, value=found.lease_s),
         recorded=Observed(source=source, value=()),
         leases=_fetch_leases(runner, host, server, found, timeout_s),
-        failover=lost(source, "the failover state is read only from ISC dhcpd"),
+        failover=unknown_fact(source, "the failover state is read only from ISC dhcpd"),
     )
 
 
@@ -237,7 +239,7 @@ def _fetch_leases(
 ) -> Observed[tuple[Lease, ...]]:
     paths = conf.lease_files
     if not paths:
-        return lost(f"ssh {host}", conf.without_lease_file)
+        return unknown_fact(f"ssh {host}", conf.without_lease_file)
 
     def parse_files(files: Files) -> tuple[Lease, ...]:
         texts = [text for path in paths for _, text in files.at(path)]

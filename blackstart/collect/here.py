@@ -20,7 +20,7 @@ _ADDRESS = re.compile(r"(?:^|,)addr=([^,]+)")
 _SERVER = re.compile(r"^(?://([^/]+)/|([^/:]+|\[[^]]+\]):/)")
 
 
-def look_here(root: Path = ROOT) -> Observed[Here]:
+def describe_local_machine(root: Path = ROOT) -> Observed[Here]:
     """Read this machine's boot id, addresses, routes, resolvers and mounts."""
     try:
         return Observed(

@@ -32,7 +32,9 @@ def login_source(runner: CommandRunner, host: str) -> str:
     return canonical(address)
 
 
-def carried(runner: CommandRunner, host: str, addresses: Iterable[str]) -> tuple[str, ...]:
+def addresses_hosted_on(
+    runner: CommandRunner, host: str, addresses: Iterable[str]
+) -> tuple[str, ...]:
     """Return the addresses that belong to a host or to a guest on it. Raises ``DriverError``."""
     wanted = tuple(addresses)
     result = runner.run(host, _CARRIED % shlex.join(wanted), timeout_s=TIMEOUT_S)

@@ -8,12 +8,12 @@ from blackstart.drivers.base import CertificateLook, K3sApi
 from blackstart.drivers.bounded import gather_with_fallbacks, observe
 from blackstart.errors import DriverError
 from blackstart.model.k3s_facts import K3sFacts, K3sServer
-from blackstart.model.observed import lost
+from blackstart.model.observed import unknown_fact
 
 SOURCE = "api k3s"
 
 
-def look_at_k3s(api: K3sApi, certificates: CertificateLook, *, timeout_s: float) -> K3sFacts:
+def collect_k3s(api: K3sApi, certificates: CertificateLook, *, timeout_s: float) -> K3sFacts:
     """Read a cluster's facts; a server that is down affects only its own, if another answers.
 
     The servers are read in parallel, within ``timeout_s`` seconds.
@@ -36,8 +36,8 @@ def look_at_k3s(api: K3sApi, certificates: CertificateLook, *, timeout_s: float)
 def unreadable_k3s(api: K3sApi, error: str | DriverError) -> K3sFacts:
     """Build the facts for a cluster that could not be read, with the error in each."""
     return K3sFacts(
-        version=lost(SOURCE, error),
-        nodes=lost(SOURCE, error),
+        version=unknown_fact(SOURCE, error),
+        nodes=unknown_fact(SOURCE, error),
         servers={name: _unreadable_server(api, name, error) for name in api.servers},
     )
 
@@ -54,7 +54,7 @@ def _read_server(api: K3sApi, certificates: CertificateLook, name: str) -> K3sSe
 
 
 def _unreadable_server(api: K3sApi, name: str, why: str | DriverError) -> K3sServer:
-    nothing = lost(f"{SOURCE} {name}", why)
+    nothing = unknown_fact(f"{SOURCE} {name}", why)
     return K3sServer(
         address=api.servers[name][0],
         failing=nothing,

@@ -5,12 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import program, run
+from blackstart.drivers.sections import program_section, run
 from blackstart.errors import Rejected
 
 SECTIONS = (
-    program("user", 5, "id", "-u"),
-    program("journal", 8, *["journalctl", "-k", "-b", "-q", "-n", "1", "--no-pager", "-o", "cat"]),
+    program_section("user", 5, "id", "-u"),
+    program_section(
+        "journal", 8, *["journalctl", "-k", "-b", "-q", "-n", "1", "--no-pager", "-o", "cat"]
+    ),
 )
 
 
@@ -22,7 +24,7 @@ class Login:
     journal: bool
 
 
-def look_at_login(runner: CommandRunner, host: str, *, timeout_s: float) -> Login:
+def inspect_login(runner: CommandRunner, host: str, *, timeout_s: float) -> Login:
     """Log in and read the user's rights within ``timeout_s`` seconds. Raises ``DriverError``."""
     answers = run(runner, host, SECTIONS, timeout_s=timeout_s)
     user, journal = answers["user"], answers["journal"]

@@ -21,7 +21,7 @@ from blackstart.graph.builder import BootInputs, boot_inputs
 from blackstart.invocation import command_line
 from blackstart.model.cause import Cause
 from blackstart.model.readiness import Readiness
-from blackstart.model.subjects import times_as_long
+from blackstart.model.subjects import host_batch_count
 from blackstart.pace import paced
 
 FACTS, HOSTS, READINESS = ALL = ("facts", "hosts", "readiness")
@@ -44,7 +44,7 @@ LOOK_S = paced(100.0)
 Look = Callable[[], Any]
 
 
-def look_at_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
+def take_snapshots(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
     """Take the snapshots ``FACTS``, ``HOSTS`` and ``READINESS``; each may be a ``DriverError``.
 
     This ends after ``WHOLE_S`` seconds and a short grace, even if endpoints hang. The exception is
@@ -57,9 +57,9 @@ def look_at_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
         name: look for name, look in offered.items() if look is not None and name in only
     }
     at_once = min(site.inventory.probing.looks_at_once, len(looks))
-    times = times_as_long(site.inventory)
+    times = host_batch_count(site.inventory)
     end = time.monotonic() + WHOLE_S * times
-    away = unanswered(site.greetings)
+    away = find_silent_endpoints(site.greetings)
     if not away and at_once < len(looks):
         return gather(looks, workers=at_once, timeout_s=LOOK_S * times * len(looks) / at_once)
     # Waiting for an unreachable endpoint takes no processor time: another snapshot runs meanwhile.
@@ -73,9 +73,9 @@ def look_at_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
         )
 
 
-def require_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
+def require_snapshots(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
     """Take the requested snapshots of a site. Raises ``Unproven`` if a whole one fails."""
-    found = look_at_all(site, only)
+    found = take_snapshots(site, only)
     for answer in found.values():
         if isinstance(answer, DriverError):
             raise Unproven(f"the site could not be inspected: {answer}")
@@ -92,12 +92,12 @@ def boot_inputs_of(site: Site) -> BootInputs:
 
 def boot_inputs_and_readiness(site: Site) -> tuple[BootInputs, Readiness]:
     """Collect the inputs of the boot graph, and the facts for checks that are read with them."""
-    found = require_all(site)
+    found = require_snapshots(site)
     readiness = found.get(READINESS, Readiness())
     return boot_inputs(site.inventory, found[FACTS], found[HOSTS], readiness.proxmox), readiness
 
 
-def unanswered(greetings: Mapping[str, Look]) -> Mapping[str, DriverError]:
+def find_silent_endpoints(greetings: Mapping[str, Look]) -> Mapping[str, DriverError]:
     """Return the endpoints that do not answer, with their errors; a refusal counts as an answer.
 
     Each error names its endpoint as the cause, so that everything it affects becomes one finding.

@@ -64,7 +64,7 @@ def _merge_ip_versions(first: Answer, second: Answer) -> Answer:
     return Observed(source=f"{first.source}, {second.source}", value=found)
 
 
-def look_at_names(
+def query_declared_names(
     inventory: Inventory,
     server: str,
     names: NameLookup,

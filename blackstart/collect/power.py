@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from blackstart.collect.host.boot import DEADLINE_S, GRACE_S, SECTIONS, understand
+from blackstart.collect.host.boot import DEADLINE_S, GRACE_S, SECTIONS, parse_boot_facts
 from blackstart.collect.host.timeouts import is_timeout, run_with_retry
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
@@ -48,5 +48,5 @@ def _reread_host(site: Site, host: str, facts: HostBootFacts, names: list[str]) 
     wanted = dict.fromkeys(["container", *(it for name in names for it in NEEDED[name])])
     sections = [by_name[it] for it in wanted]
     answers = run_with_retry(site.runner, host, sections, timeout_s=DEADLINE_S)
-    fresh = understand(host, {**dict.fromkeys(by_name, Answer(error=NOT_REACHED)), **answers})
+    fresh = parse_boot_facts(host, {**dict.fromkeys(by_name, Answer(error=NOT_REACHED)), **answers})
     return facts.model_copy(update={name: getattr(fresh, name) for name in names})

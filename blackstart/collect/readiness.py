@@ -14,11 +14,11 @@ from blackstart.drivers.bounded import gather
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.guest_ids import cluster_members, nodes_with
-from blackstart.model.guest_volumes import opened
+from blackstart.model.guest_ids import cluster_members, nodes_with_api
+from blackstart.model.guest_volumes import volumes_opened_at_start
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, lost, missing_because, unread
-from blackstart.model.proxmox_facts import ProxmoxFacts, nothing_of
+from blackstart.model.observed import Observed, propagate_unknown, unknown_fact, unknown_record
+from blackstart.model.proxmox_facts import ProxmoxFacts, unknown_proxmox_facts
 from blackstart.model.readiness import ControllerFacts, HostFiles, Readiness
 from blackstart.pace import paced
 
@@ -51,7 +51,7 @@ class ReadinessCollector:
         hypervisors = [
             (driver, host, f"{api} {host}")
             for api, driver in OVER_SSH.items()
-            for host in nodes_with(self.inventory, api)
+            for host in nodes_with_api(self.inventory, api)
         ]
         for driver, host, key in hypervisors:
             calls[key] = partial(driver.read, self.runner, self.inventory, host)
@@ -61,10 +61,14 @@ class ReadinessCollector:
         proxmox = found.get("proxmox")
         if "proxmox" in late:
             error = late["proxmox"]
-            proxmox = nothing_of("the token", 0.0, "api", str(error), error.because)
+            proxmox = unknown_proxmox_facts("the token", 0.0, "api", str(error), error.because)
         of_hypervisors: dict[str, Any] = {}
         for driver, host, key in hypervisors:
-            facts = unread(driver.facts, f"ssh {host}", late[key]) if key in late else found[key]
+            facts = (
+                unknown_record(driver.facts, f"ssh {host}", late[key])
+                if key in late
+                else found[key]
+            )
             of_hypervisors.setdefault(driver.readiness_field, {})[host] = facts
         return Readiness(
             proxmox=proxmox,
@@ -73,7 +77,9 @@ class ReadinessCollector:
                 for host in hosts
                 for key in [f"controller {host}"]
             },
-            configuration_copy=lost("ssh", late["copy"]) if "copy" in late else found.get("copy"),
+            configuration_copy=unknown_fact("ssh", late["copy"])
+            if "copy" in late
+            else found.get("copy"),
             files=self._check_guest_paths(proxmox)
             if proxmox is not None and proxmox.guests.known
             else {},
@@ -89,19 +95,19 @@ class ReadinessCollector:
         refused = [it for it in seen if it.value is False]
         answers = next(iter([*refused, *(it for it in seen if it.known), *seen]))
         if not answers.known:
-            return ControllerFacts(answers=answers, restore_policy=missing_because(answers))
+            return ControllerFacts(answers=answers, restore_policy=propagate_unknown(answers))
         source = self._bmc_source(host)
         try:
             policy = Observed(source=source, value=self.power.restore_policy(host))
         except DriverError as error:
-            policy = lost(source, error)
+            policy = unknown_fact(source, error)
         return ControllerFacts(answers=answers, restore_policy=policy)
 
     def _bmc_source(self, host: str) -> str:
         return f"{'/'.join(self.power.by_protocol(host))} {host}"
 
     def _unreachable_bmc(self, host: str, why: DriverError) -> ControllerFacts:
-        nothing = lost(self._bmc_source(host), why)
+        nothing = unknown_fact(self._bmc_source(host), why)
         return ControllerFacts(answers=nothing, restore_policy=nothing)
 
     def _check_guest_paths(self, proxmox: ProxmoxFacts) -> dict[str, Observed[HostFiles]]:
@@ -110,7 +116,9 @@ class ReadinessCollector:
             plan = proxmox.plans.get(row.path)
             config = plan.config.value if plan else None
             if row.node in wanted:
-                wanted[row.node] |= {it.volid for it in opened(config or {}) if it.is_path}
+                wanted[row.node] |= {
+                    it.volid for it in volumes_opened_at_start(config or {}) if it.is_path
+                }
         asked = gather(
             {
                 host: partial(collect_path_states, self.runner, host, paths)
@@ -120,7 +128,7 @@ class ReadinessCollector:
             timeout_s=self.reachability.bound(FILES_S),
         )
         return {
-            host: lost(f"ssh {host}", answer) if isinstance(answer, DriverError) else answer
+            host: unknown_fact(f"ssh {host}", answer) if isinstance(answer, DriverError) else answer
             for host, answer in asked.items()
         }
 
@@ -132,4 +140,4 @@ def _bmc_accepts_login(power: PowerControl, source: str, host: str) -> Observed[
     except Rejected as error:
         return Observed(source=f"{source}: {error}", value=False)
     except DriverError as error:
-        return lost(source, error)
+        return unknown_fact(source, error)

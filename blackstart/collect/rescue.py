@@ -12,11 +12,11 @@ from collections.abc import Iterable, Mapping
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import observe
-from blackstart.drivers.sections import Answer, outputs, program, run, shell
+from blackstart.drivers.sections import Answer, program_section, require_outputs, run, shell_section
 from blackstart.model.facts import Observed
 from blackstart.model.guest_tools import ROWS
 from blackstart.pace import paced
-from blackstart.redaction import without_private
+from blackstart.redaction import redact_config_lines
 
 TIMEOUT_S = paced(40.0)
 _GUESTS = "\n".join(
@@ -37,32 +37,32 @@ _NETWORK = "/etc/network/interfaces /etc/network/interfaces.d/* /etc/netplan/*.y
 _NETWORK += "/etc/systemd/network/*.network /etc/systemd/network/*.netdev"
 
 SECTIONS = (
-    shell("guests", 8, _GUESTS),
-    shell("fstab", 4, _FILES % "/etc/fstab"),
-    program("addresses", 4, "ip", "addr"),
-    program("routes", 4, "ip", "route"),
-    shell("network", 4, _FILES % _NETWORK),
-    shell("exports", 4, _FILES % "/etc/exports /etc/exports.d/*"),
-    program("devices", 8, "lsblk", "-f"),
-    program("mounts", 5, "findmnt", "--noheadings", "-o", "TARGET,SOURCE,FSTYPE,OPTIONS"),
-    shell("cluster", 5, _FILES % "/etc/pve/storage.cfg /etc/pve/corosync.conf"),
+    shell_section("guests", 8, _GUESTS),
+    shell_section("fstab", 4, _FILES % "/etc/fstab"),
+    program_section("addresses", 4, "ip", "addr"),
+    program_section("routes", 4, "ip", "route"),
+    shell_section("network", 4, _FILES % _NETWORK),
+    shell_section("exports", 4, _FILES % "/etc/exports /etc/exports.d/*"),
+    program_section("devices", 8, "lsblk", "-f"),
+    program_section("mounts", 5, "findmnt", "--noheadings", "-o", "TARGET,SOURCE,FSTYPE,OPTIONS"),
+    shell_section("cluster", 5, _FILES % "/etc/pve/storage.cfg /etc/pve/corosync.conf"),
 )
 NEEDED = ("guests", "fstab", "addresses", "routes")
 """The sections without which a host cannot be restored; if one fails, the whole fact does."""
 
 
-def by_hand(runner: CommandRunner, host: str, guests: Iterable[str]) -> Observed[str]:
+def collect_rescue_notes(runner: CommandRunner, host: str, guests: Iterable[str]) -> Observed[str]:
     """Collect the rescue notes for a host and these guests; an error if a needed part fails."""
 
     def read() -> str:
         answers = run(runner, host, SECTIONS, arguments=(" ".join(guests), ""), timeout_s=TIMEOUT_S)
-        outputs({name: answers[name] for name in NEEDED})  # raises when one of them failed
-        return text_of(host, answers)
+        require_outputs({name: answers[name] for name in NEEDED})  # raises when one of them failed
+        return format_rescue_notes(host, answers)
 
     return observe(f"ssh {host}", read)
 
 
-def text_of(host: str, answers: Mapping[str, Answer]) -> str:
+def format_rescue_notes(host: str, answers: Mapping[str, Answer]) -> str:
     """Format the rescue notes: each section's output under its name, without secrets."""
     parts = [f"# State of {host} before the drill. Secrets and comments have been removed."]
     for section in SECTIONS:
@@ -70,5 +70,5 @@ def text_of(host: str, answers: Mapping[str, Answer]) -> str:
         parts.append(f"\n## {section.name}")
         if answer.error is not None:
             parts.append(f"could not be read: {shlex.quote(answer.error)}")
-        parts += without_private(answer.lines)
+        parts += redact_config_lines(answer.lines)
     return "\n".join([*parts, ""])

@@ -10,17 +10,17 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.collect.compose import collect_compose_project
-from blackstart.collect.dhcp import look_at_dhcp
-from blackstart.collect.dhcp_servers import look_at_dhcp_servers
+from blackstart.collect.dhcp import collect_isc_dhcpd
+from blackstart.collect.dhcp_servers import collect_dhcp_servers
 from blackstart.collect.host.state import (
     HostReading,
+    collect_host_state,
     collect_mounts,
-    look_at_host,
     unreadable_host,
 )
-from blackstart.collect.host.subject import part
-from blackstart.collect.k3s import look_at_k3s, unreadable_k3s
-from blackstart.collect.name_round import PAUSE_S, Round, look_at_names, skipped_queries
+from blackstart.collect.host.subject import derive_fact
+from blackstart.collect.k3s import collect_k3s, unreadable_k3s
+from blackstart.collect.name_round import PAUSE_S, Round, query_declared_names, skipped_queries
 from blackstart.drivers.base import (
     AddressSource,
     CertificateLook,
@@ -35,7 +35,7 @@ from blackstart.drivers.base import (
 from blackstart.drivers.bounded import Part, gather_with_fallbacks
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError
-from blackstart.model.address_rows import other_servers
+from blackstart.model.address_rows import non_maas_dhcp_servers
 from blackstart.model.census import Census
 from blackstart.model.dhcp_facts import DhcpFacts
 from blackstart.model.facts import (
@@ -46,13 +46,13 @@ from blackstart.model.facts import (
     Mount,
     Observed,
     SiteFacts,
-    lost,
-    unread,
+    unknown_fact,
+    unknown_record,
 )
 from blackstart.model.inventory import Certificate, Inventory, NfsMount
 from blackstart.model.k3s_facts import K3sFacts
 from blackstart.model.maas_facts import MaasFacts
-from blackstart.model.subjects import mounts_asked
+from blackstart.model.subjects import mounts_to_probe
 from blackstart.pace import paced
 
 WORKERS = 32
@@ -109,7 +109,7 @@ class SiteCollector:
             certificates=by_kind["certificate"],
             mounts={
                 name: _mounted_at(mount, mounts.get(mount.host))
-                for name, mount in mounts_asked(self.inventory).items()
+                for name, mount in mounts_to_probe(self.inventory).items()
             },
             cluster=self._cluster_facts(hosts, *api["cluster"]) if "cluster" in api else None,
             k3s=api.get("k3s"),
@@ -128,10 +128,10 @@ class SiteCollector:
             yield (
                 "host",
                 name,
-                (self._deferred_ssh_read(look_at_host, name), partial(unreadable_host, name)),
+                (self._deferred_ssh_read(collect_host_state, name), partial(unreadable_host, name)),
             )
         for name, project in inventory.compose.items():
-            failed = partial(unread, ComposeFacts, f"ssh {project.guest}")
+            failed = partial(unknown_record, ComposeFacts, f"ssh {project.guest}")
             yield (
                 "compose",
                 name,
@@ -145,19 +145,19 @@ class SiteCollector:
             )
         if inventory.maas is not None and (guest := inventory.maas.guest) is not None:
             yield "maas dhcp", guest, (partial(self._read_maas_dhcp, guest), _dhcp_fallback(guest))
-        for name in other_servers(inventory):
+        for name in non_maas_dhcp_servers(inventory):
             if inventory.ssh_of(name) is not None:
                 addresses = [str(it.address) for it in inventory.dhcp.values() if it.guest == name]
-                read = self._deferred_ssh_read(look_at_dhcp_servers, name, addresses=addresses)
+                read = self._deferred_ssh_read(collect_dhcp_servers, name, addresses=addresses)
                 yield "dhcp", name, (read, _dhcp_fallback(name))
         for name, certificate in inventory.certificates.items():
             yield "certificate", name, self._certificate_part(name, certificate)
-        for name in sorted({mount.host for mount in mounts_asked(inventory).values()}):
+        for name in sorted({mount.host for mount in mounts_to_probe(inventory).values()}):
             if name in inventory.guests:
                 read = self._deferred_ssh_read(collect_mounts, name)
-                yield "mounts", name, (read, partial(lost, f"ssh {name}"))
+                yield "mounts", name, (read, partial(unknown_fact, f"ssh {name}"))
         for name in sorted({server.interface for server in inventory.dhcp.values()}):
-            yield "offers", name, (partial(self.offers.look, name), partial(lost, "dhcp"))
+            yield "offers", name, (partial(self.offers.look, name), partial(unknown_fact, "dhcp"))
 
     def _api_parts(self) -> Iterator[tuple[str, str, Part]]:
         """Yield the parts of the snapshot that come from a site-wide API."""
@@ -175,7 +175,7 @@ class SiteCollector:
                 (partial(self._read_k3s, self.k3s), partial(unreadable_k3s, self.k3s)),
             )
         if self.maas is not None:
-            yield "api", "maas", (self.maas.observe, partial(unread, MaasFacts, "maas"))
+            yield "api", "maas", (self.maas.observe, partial(unknown_record, MaasFacts, "maas"))
 
     def _deferred_ssh_read(
         self, read: Callable[..., Any], what: object, **more: object
@@ -186,27 +186,27 @@ class SiteCollector:
     def _query_dns_server(self, server: str) -> Round:
         # The rack's servers have no other clients.
         pause_s = 0.0 if self.inventory.rack else PAUSE_S
-        return look_at_names(self.inventory, server, self.names, self.clock, pause_s=pause_s)
+        return query_declared_names(self.inventory, server, self.names, self.clock, pause_s=pause_s)
 
     def _read_maas_dhcp(self, guest: str) -> DhcpFacts:
         if guest in self.inventory.guests and self.inventory.ssh_of(guest) is None:
             return _dhcp_fallback(guest)(
                 f"the inventory allows no login to {guest}; add `ssh: true` to guests.{guest}"
             )
-        return look_at_dhcp(self.runner, guest, timeout_s=self._seconds_left())
+        return collect_isc_dhcpd(self.runner, guest, timeout_s=self._seconds_left())
 
     def _certificate_part(self, name: str, certificate: Certificate) -> Part:
         address = str(self.inventory.guests[certificate.guest].address)
         return (
             lambda: self.certificates.look(address, certificate.port, self.authorities[name]),
-            partial(unread, CertificateFacts, f"tls {address}:{certificate.port}"),
+            partial(unknown_record, CertificateFacts, f"tls {address}:{certificate.port}"),
         )
 
     def _unreadable_guests(self, error: DriverError) -> dict[str, GuestFacts]:
-        return dict.fromkeys(self.inventory.guests, unread(GuestFacts, "api", error))
+        return dict.fromkeys(self.inventory.guests, unknown_record(GuestFacts, "api", error))
 
     def _read_k3s(self, api: K3sApi) -> K3sFacts:
-        return look_at_k3s(api, self.certificates, timeout_s=self._seconds_left())
+        return collect_k3s(api, self.certificates, timeout_s=self._seconds_left())
 
     def _cluster_facts(
         self,
@@ -228,7 +228,7 @@ class SiteCollector:
 
 
 def _dhcp_fallback(host: str) -> Callable[[str | DriverError], DhcpFacts]:
-    return partial(unread, DhcpFacts, f"ssh {host}")
+    return partial(unknown_record, DhcpFacts, f"ssh {host}")
 
 
 def _read_membership(cluster: ClusterView) -> tuple[Observed[Any], ...]:
@@ -236,13 +236,13 @@ def _read_membership(cluster: ClusterView) -> tuple[Observed[Any], ...]:
 
 
 def _unreadable_membership(error: DriverError) -> tuple[Observed[Any], ...]:
-    return (lost("api", error),) * 3
+    return (unknown_fact("api", error),) * 3
 
 
 def _first_known(counts: list[Observed[int]]) -> Observed[int]:
     """Return the first count that could be read, or else the first node's error."""
     if not counts:
-        return lost("ssh", "the inventory declares no hypervisor")
+        return unknown_fact("ssh", "the inventory declares no hypervisor")
     return next((count for count in counts if count.known), counts[0])
 
 
@@ -251,5 +251,7 @@ def _mounted_at(
 ) -> Observed[tuple[Mount, ...]]:
     """Select from a host's mounts those at the path of a declared mount."""
     if all_mounts is None:
-        return lost(f"ssh {mount.host}", "the host's mounts were not read")
-    return part(all_mounts, lambda mounts: tuple(it for it in mounts if it.target == mount.path))
+        return unknown_fact(f"ssh {mount.host}", "the host's mounts were not read")
+    return derive_fact(
+        all_mounts, lambda mounts: tuple(it for it in mounts if it.target == mount.path)
+    )

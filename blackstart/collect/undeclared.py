@@ -9,14 +9,14 @@ from typing import Any
 
 from blackstart.collect.host.census import read_containers
 from blackstart.collect.host.state import collect_mounts
-from blackstart.collect.host.subject import part
+from blackstart.collect.host.subject import derive_fact
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
-from blackstart.model.census import Census, FoundMount, completed, undeclared_keys
+from blackstart.model.census import Census, FoundMount, undeclared_keys, with_census_additions
 from blackstart.model.facts import AVAILABLE, Mount, SiteFacts
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.subjects import AT_ONCE
 from blackstart.pace import paced
 
@@ -38,7 +38,7 @@ class WithUndeclared:
     def __call__(self) -> SiteFacts:
         """Take a snapshot with separate fields for undeclared guests, containers and mounts."""
         facts, hosts = self.source(), self.census.hosts
-        keys = undeclared_keys(completed(self.inventory, self.census))
+        keys = undeclared_keys(with_census_additions(self.inventory, self.census))
         read = self._read_hosts()
         tables = {name: host.mounts for name, host in facts.hosts.items()}
         return facts.model_copy(
@@ -51,7 +51,7 @@ class WithUndeclared:
                     host: seen for (what, host), seen in read.items() if what == "containers"
                 },
                 "undeclared_mounts": {
-                    host: part(
+                    host: derive_fact(
                         tables.get(host) or read["mounts", host], partial(_mount_states, it.mounts)
                     )
                     for host, it in hosts.items()
@@ -71,7 +71,7 @@ class WithUndeclared:
                 calls["mounts", host] = partial(collect_mounts, self.runner, host, timeout_s=HOST_S)
         results = gather(calls, workers=AT_ONCE, timeout_s=2 * HOST_S)
         return {
-            key: lost(f"ssh {key[1]}", it) if isinstance(it, DriverError) else it
+            key: unknown_fact(f"ssh {key[1]}", it) if isinstance(it, DriverError) else it
             for key, it in results.items()
         }
 

@@ -13,7 +13,13 @@ from collections.abc import Iterator, Mapping
 from blackstart.collect.host.storage import ARRAYS, POOLS, read_arrays, read_pool
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import observe
-from blackstart.drivers.sections import ShellFile, builtin, outputs, run, shell
+from blackstart.drivers.sections import (
+    ShellFile,
+    builtin_section,
+    require_outputs,
+    run,
+    shell_section,
+)
 from blackstart.model.circumstances import StorageHealth
 from blackstart.model.facts import Observed
 from blackstart.model.host_storage import Array
@@ -27,18 +33,18 @@ _ZFS_HEALTH = "if [ -e /sys/module/zfs ]; then zpool status -x; else echo absent
 
 WORK = (
     ARRAYS,
-    builtin("programs", _SH("programs")),
-    shell("packages", 5, _SH("packages")),
-    shell("lvm", 8, _DM),
-    shell("zfs", 8, _ZFS_WORK),
-    shell("btrfs", 8, _SH("btrfs", QUESTION="scrub status")),
+    builtin_section("programs", _SH("programs")),
+    shell_section("packages", 5, _SH("packages")),
+    shell_section("lvm", 8, _DM),
+    shell_section("zfs", 8, _ZFS_WORK),
+    shell_section("btrfs", 8, _SH("btrfs", QUESTION="scrub status")),
 )
 STORAGE = (
     ARRAYS,
     POOLS,
-    shell("zfs", 8, _ZFS_HEALTH),
-    shell("btrfs", 8, _SH("btrfs", QUESTION="device stats")),
-    shell("ceph", 8, _SH("ceph")),
+    shell_section("zfs", 8, _ZFS_HEALTH),
+    shell_section("btrfs", 8, _SH("btrfs", QUESTION="device stats")),
+    shell_section("ceph", 8, _SH("ceph")),
 )
 TIMEOUT_S = paced(30.0)
 
@@ -59,18 +65,24 @@ Lines = tuple[str, ...]
 def collect_running_maintenance(runner: CommandRunner, host: str) -> Observed[tuple[str, ...]]:
     """Describe the backups, scrubs, resyncs and upgrades that are running on a host."""
     return observe(
-        f"ssh {host}", lambda: work_in(outputs(run(runner, host, WORK, timeout_s=TIMEOUT_S)))
+        f"ssh {host}",
+        lambda: parse_running_maintenance(
+            require_outputs(run(runner, host, WORK, timeout_s=TIMEOUT_S))
+        ),
     )
 
 
 def collect_storage_health(runner: CommandRunner, host: str) -> Observed[StorageHealth]:
     """Read the health of a host's RAID arrays and storage pools."""
     return observe(
-        f"ssh {host}", lambda: health_in(outputs(run(runner, host, STORAGE, timeout_s=TIMEOUT_S)))
+        f"ssh {host}",
+        lambda: parse_storage_health(
+            require_outputs(run(runner, host, STORAGE, timeout_s=TIMEOUT_S))
+        ),
     )
 
 
-def work_in(lines: Mapping[str, Lines]) -> tuple[str, ...]:
+def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[str, ...]:
     """Describe the running maintenance that the script's output shows."""
     found = [f"{it.work} of {it.name}" for it in read_arrays(lines["arrays"]) if it.work]
     found += [f"{name} is running" for name in sorted(set(lines["programs"]))]
@@ -92,7 +104,7 @@ def work_in(lines: Mapping[str, Lines]) -> tuple[str, ...]:
     return tuple(found)
 
 
-def health_in(lines: Mapping[str, Lines]) -> StorageHealth:
+def parse_storage_health(lines: Mapping[str, Lines]) -> StorageHealth:
     """Parse the script's output into storage problems and the kinds of storage found."""
     pools = [read_pool(line) for line in lines["pools"]]
     damage = [item for array in read_arrays(lines["arrays"]) for item in _array_damage(array)]

@@ -6,14 +6,14 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from blackstart.discover.hosts import ssh_section
-from blackstart.discover.naming import dumped, one_line
+from blackstart.discover.naming import dump_yaml, one_line
 from blackstart.model.inventory import Guest, Inventory, Node
-from blackstart.model.parts import with_colons
+from blackstart.model.parts import format_fingerprint
 
 Entries = Mapping[str, Any]
 
 
-def compared(found: Inventory, declared: Inventory, file: str) -> Iterator[str]:
+def render_comparison(found: Inventory, declared: Inventory, file: str) -> Iterator[str]:
     """Yield the output of ``discover --compare``: what the inventory lacks, and what differs.
 
     Entries are matched by name or address, and mounts by host and path. Consents, budgets and other
@@ -21,7 +21,9 @@ def compared(found: Inventory, declared: Inventory, file: str) -> Iterator[str]:
     """
     same = _NameTranslator(found, declared)
     lacking = [
-        line for kind, new in lacks(found, declared).items() for line in _render_section(kind, new)
+        line
+        for kind, new in find_missing_entries(found, declared).items()
+        for line in _render_section(kind, new)
     ]
     name = one_line(file)
     yield f"# Missing from {name}:" if lacking else f"# {name} has everything that was discovered."
@@ -43,7 +45,7 @@ def compared(found: Inventory, declared: Inventory, file: str) -> Iterator[str]:
         yield from replugged
 
 
-def lacks(found: Inventory, declared: Inventory) -> dict[tuple[str, ...], Entries]:
+def find_missing_entries(found: Inventory, declared: Inventory) -> dict[tuple[str, ...], Entries]:
     """Return the discovered entries that the inventory lacks, by section path and name."""
     same = _NameTranslator(found, declared)
     every = {kind: _missing_entries(kind, found, declared, same) for kind in _KINDS}
@@ -74,7 +76,7 @@ def _node_entries(
     site: Inventory, same: Callable[[str], str]
 ) -> Iterator[tuple[object, str, Entries]]:
     for name, node in site.nodes.items():
-        pinned = {"fingerprint": with_colons(node.fingerprint)} if node.fingerprint else {}
+        pinned = {"fingerprint": format_fingerprint(node.fingerprint)} if node.fingerprint else {}
         yield same(name), name, {**_dump_fields(node, "address", "role", "api"), **pinned}
 
 
@@ -149,7 +151,7 @@ def _render_section(kind: tuple[str, ...], new: Entries) -> Iterator[str]:
     """Yield the YAML lines of a section's heading and its new entries."""
     for depth, word in enumerate(kind):
         yield f"{'  ' * depth}{word}:"
-    yield from (dumped({name: body}, 2 * len(kind)) for name, body in new.items())
+    yield from (dump_yaml({name: body}, 2 * len(kind)) for name, body in new.items())
 
 
 def _ssh_override(found: Inventory, declared: Inventory, name: str) -> Entries:

@@ -18,14 +18,14 @@ from blackstart.discover import members as nodes
 from blackstart.discover.entrance import PROXMOX_PORT, Entrance
 from blackstart.discover.hosts import HostPlacement, Hosts, ssh_hypervisors, ssh_section
 from blackstart.discover.members import Access
-from blackstart.discover.naming import dumped, label, one_line
+from blackstart.discover.naming import dump_yaml, one_line, to_host_label
 from blackstart.errors import Unproven
 from blackstart.model.guest_address import Reserved
 from blackstart.model.maas_facts import MaasNode
 from blackstart.model.observed import Observed
-from blackstart.model.parts import Domain, with_colons
+from blackstart.model.parts import Domain, format_fingerprint
 from blackstart.model.survey import BackupJob, Survey
-from blackstart.shipped import example
+from blackstart.shipped import example_inventory_path
 
 # --- Comments about discovered things that have no entry in the inventory yet.
 
@@ -33,15 +33,15 @@ NO_NODES: Mapping[str, str] = {}
 _SID = {"vm": "qemu", "ct": "lxc"}
 
 
-def to_add() -> tuple[str, ...]:
+def manual_additions_comment() -> tuple[str, ...]:
     """Return the comment lines that list what cannot be discovered and must be added by hand."""
     return (
         "decide: which services must keep working? To declare dns, services, mounts, compose, k3s,",
-        f"dhcp and never_down, see {example()}.",
+        f"dhcp and never_down, see {example_inventory_path()}.",
     )
 
 
-def closing(
+def render_closing_comments(
     survey: Survey, names: Mapping[int, str], nodes: Mapping[str, str] = NO_NODES
 ) -> Iterator[str]:
     """Yield the final comments: storages, backups, high availability, and what to add by hand.
@@ -58,7 +58,7 @@ def _closing_comment_lines(
     yield from _storage_comments(survey, nodes)
     yield from _backup_job_comments(survey, names)
     yield from _high_availability_comments(survey, names)
-    yield from to_add()
+    yield from manual_additions_comment()
 
 
 def _storage_comments(survey: Survey, nodes: Mapping[str, str]) -> Iterator[str]:
@@ -197,7 +197,7 @@ def inventory_text(
     if not found.addresses:
         gone = "; ".join(found.left_out) or "the API lists none"
         raise Unproven(f"no usable node was found, so no inventory was written: {gone}")
-    placement = guests.place(survey, found.addresses, maas.reserved if maas else {})
+    placement = guests.select_cluster_guests(survey, found.addresses, maas.reserved if maas else {})
     homes = {item.known.address: item.name for item in placement.placed}
     guests_at = {name: address for address, name in homes.items()}
     whole = not placement.left_out and survey.hidden.value == {}
@@ -211,22 +211,24 @@ def inventory_text(
         *_render_header(f"{source}{read.beside}", taken_at, site, survey.domain, hosts),
         "",
         *(_render_proxmox_section(access) if access.token else ()),
-        *nodes.written(survey.nodes, found, access, read.placement),
+        *nodes.render_nodes_section(survey.nodes, found, access, read.placement),
         *read.nodes(),
         "",
-        *guests.written(placement, survey.templates, read.placement, read.guests()),
-        *guests.hidden(survey.hidden),
+        *guests.render_guests_section(placement, survey.templates, read.placement, read.guests()),
+        *guests.render_hidden_path_comments(survey.hidden),
         "",
         *(_render_maas_section(maas, read, guests_at) if maas else ()),
         *read.served(),
-        *closing(survey, {item.guest.vmid: item.name for item in placement.placed}, read.known),
+        *render_closing_comments(
+            survey, {item.guest.vmid: item.name for item in placement.placed}, read.known
+        ),
     ]
     return "\n".join(lines) + "\n"
 
 
 def machines_text(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOSTS) -> str:
     """Render an inventory from MAAS's machines. Raises ``Unproven`` if none is usable."""
-    found = machines.place(maas.machines)
+    found = machines.classify_maas_machines(maas.machines)
     if not found.nodes and not hosts:
         gone = "; ".join(found.left_out) or "it lists no machines"
         raise Unproven(f"MAAS lists no usable node, so no inventory was written: {gone}")
@@ -239,11 +241,11 @@ def machines_text(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOSTS) -> st
     lines = [
         *_render_header(source, taken_at, domain.value or "site", domain, hosts),
         "",
-        *machines.written(found, read.placement, read.nodes(), read.guests()),
+        *machines.render_maas_machines(found, read.placement, read.nodes(), read.guests()),
         "",
         *_render_maas_section(maas, read, guests_at),
         *read.served(),
-        *(f"# {line}" for line in to_add()),
+        *(f"# {line}" for line in manual_additions_comment()),
     ]
     return "\n".join(lines) + "\n"
 
@@ -271,7 +273,7 @@ def hosts_text(hosts: Hosts, taken_at: str) -> str:
         "",
         *read.guests_alone(),
         *read.served(),
-        *(f"# {line}" for line in to_add()),
+        *(f"# {line}" for line in manual_additions_comment()),
     ]
     return "\n".join(lines) + "\n"
 
@@ -298,7 +300,7 @@ class _SshDiscovery:
     ) -> _SshDiscovery:
         """Match the hosts to an API's nodes and guests; ``whole`` means none was left out."""
         placement = hosts.place(nodes, guests)
-        inside = domains.place(placement, {**nodes, **guests}, reserved)
+        inside = domains.select_ssh_guests(placement, {**nodes, **guests}, reserved)
         if inside.placed:  # some of the hosts may be guests of another
             guests = {**guests, **inside.addresses}
             placement = hosts.place(nodes, guests)
@@ -315,7 +317,7 @@ class _SshDiscovery:
     def nodes(self) -> Iterator[str]:
         """Yield the lines below ``nodes:`` for the machines that no API lists."""
         yield from self.placement.written()
-        yield from served.stores(self.mounts)
+        yield from served.render_nas_nodes(self.mounts)
 
     @property
     def beside(self) -> str:
@@ -324,17 +326,17 @@ class _SshDiscovery:
 
     def guests(self) -> tuple[str, ...]:
         """Return the lines below ``guests:`` for the guests that were read over ssh."""
-        return tuple(domains.written(self.domains, self.placement))
+        return tuple(domains.render_ssh_guests(self.domains, self.placement))
 
     def guests_alone(self) -> Iterator[str]:
         """Yield a complete ``guests:`` section, for a site where no API lists other guests."""
         if self.domains != NO_DOMAINS:
-            yield from guests.written(NO_GUESTS, (), more=self.guests())
+            yield from guests.render_guests_section(NO_GUESTS, (), more=self.guests())
             yield ""
 
     def served(self) -> Iterator[str]:
-        yield from served.written(self.placement, self.mounts, self.known)
-        yield from power.written(self.placement, self.known)
+        yield from served.render_service_sections(self.placement, self.mounts, self.known)
+        yield from power.render_power_section(self.placement, self.known)
 
 
 def _format_host_count(hosts: Hosts) -> str:
@@ -348,21 +350,21 @@ def _render_header(
     yield "# This file permits no faults. Comments that begin with `decide:` need your attention."
     yield ""
     yield "# decide: the site's name; you pass it to --arm to permit a drill."
-    yield dumped({"site": label(name, "site")})
+    yield dump_yaml({"site": to_host_label(name, "site")})
     domain = searched.value or ""
     try:
-        yield dumped({"domain": _DOMAIN.validate_python(domain)})
+        yield dump_yaml({"domain": _DOMAIN.validate_python(domain)})
     except ValidationError:
         why = searched.error or f"the nodes' search domain is {domain!r}"
         yield f"# decide: the site's domain ({one_line(why)})."
-        yield dumped({"domain": HOME_DOMAIN})
+        yield dump_yaml({"domain": HOME_DOMAIN})
     yield ""
     if hosts:
-        yield dumped({"ssh": ssh_section(hosts.access)})
+        yield dump_yaml({"ssh": ssh_section(hosts.access)})
         return
     yield "# decide: set `ssh:` to a user and a key, so that blackstart can read mounts, units,"
     yield "# kernels and quorum votes on the hosts. Until then, those checks are unproven."
-    yield dumped({"ssh": "none"})
+    yield dump_yaml({"ssh": "none"})
 
 
 def _render_proxmox_section(access: Access) -> Iterator[str]:
@@ -374,7 +376,7 @@ def _render_proxmox_section(access: Access) -> Iterator[str]:
     if access.pinned:
         yield "# decide: a pinned certificate is rejected once renewed. To avoid that, replace"
         yield "# every `fingerprint:` with `ca:` here, a copy of /etc/pve/pve-root-ca.pem."
-    yield dumped({"proxmox": section})
+    yield dump_yaml({"proxmox": section})
     yield ""
 
 
@@ -384,7 +386,7 @@ def _render_maas_section(
     """Yield the ``maas:`` section and the machine that runs it; ``guests`` has addresses."""
     section = dict(maas.section)
     if "fingerprint" in section:
-        section["fingerprint"] = with_colons(section["fingerprint"])
+        section["fingerprint"] = format_fingerprint(section["fingerprint"])
     homes = {**guests, **read.domains.addresses, **read.known}
     inside = next((name for name, address in homes.items() if address == maas.host), None)
     if inside is None and (named := maas.host.partition(".")[0]) in homes:
@@ -397,5 +399,5 @@ def _render_maas_section(
     else:
         yield "# decide: set `guest:` to the guest or node that runs MAAS, to read dhcpd's files."
         yield "# No machine above has the URL's address; `--host` adds another machine."
-    yield dumped({"maas": section})
+    yield dump_yaml({"maas": section})
     yield ""

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from itertools import chain, count
 from typing import Any
 
-from blackstart.discover.guests import entry
+from blackstart.discover.guests import render_guest_entry
 from blackstart.discover.hosts import HostPlaced, HostPlacement, ssh_hypervisors
-from blackstart.discover.naming import MOST, label, one_line
+from blackstart.discover.naming import MOST, one_line, to_host_label
 from blackstart.model.guest_address import Known, Reserved, Unknown, address_of
-from blackstart.model.guest_network import cards
+from blackstart.model.guest_network import nic_macs
 from blackstart.model.guest_tools import Hypervisor
 from blackstart.model.host_survey import DomainSeen
 
@@ -42,7 +42,9 @@ class DomainPlacement:
         return {item.name: item.known.address for item in self.placed}
 
 
-def place(found: HostPlacement, others: Mapping[str, str], reserved: Reserved) -> DomainPlacement:
+def select_ssh_guests(
+    found: HostPlacement, others: Mapping[str, str], reserved: Reserved
+) -> DomainPlacement:
     """Select and name the guests of hosts that no API lists; each needs a unique address.
 
     ``others`` are the declared nodes and guests, with their addresses. A guest that was also read
@@ -76,7 +78,7 @@ def place(found: HostPlacement, others: Mapping[str, str], reserved: Reserved) -
     return DomainPlacement(tuple(placed), tuple(left_out))
 
 
-def written(found: DomainPlacement, hosts: HostPlacement) -> Iterator[str]:
+def render_ssh_guests(found: DomainPlacement, hosts: HostPlacement) -> Iterator[str]:
     """Yield the YAML lines below ``guests:`` for these guests."""
     for item in found.placed:
         seen = item.seen
@@ -85,7 +87,7 @@ def written(found: DomainPlacement, hosts: HostPlacement) -> Iterator[str]:
         body: dict[str, Any] = {} if seen.id == item.name else {item.hypervisor.id_key: seen.id}
         body |= {"kind": seen.kind} if len(item.hypervisor.tools) > 1 else {}
         body |= {"node": item.node, "address": item.known.address, "mac": item.known.mac}
-        yield from entry(item.name, seen.facts, body, hosts.body(item.name))
+        yield from render_guest_entry(item.name, seen.facts, body, hosts.body(item.name))
     for why in found.left_out:
         yield f"  # left out: {one_line(why)}"
 
@@ -95,7 +97,7 @@ def _find_guest_address(seen: DomainSeen, reserved: Reserved) -> Known | Unknown
     known = address_of(seen, reserved)
     if isinstance(known, Known):
         return known
-    for mac in cards(seen.facts.config.value or {}):
+    for mac in nic_macs(seen.facts.config.value or {}):
         told = [it for it in seen.outside.get(mac, ()) if not it.lower().startswith("fe80:")]
         if told:
             return Known(told[0], mac, OUTSIDE)
@@ -109,7 +111,7 @@ def _host_name_at_address(address: str, hosts: Collection[HostPlaced]) -> str | 
 
 def _unused_guest_name(seen: DomainSeen, node: str, taken: Collection[str]) -> str:
     """Return an unused name for a guest: its own, else with its node's name or a number added."""
-    plain = label(seen.name, "vm")
+    plain = to_host_label(seen.name, "vm")
     ends = chain(("", f"-{node}"), (f"-{number}" for number in count(2)))
     offered = (plain[: max(MOST - len(end), 1)].rstrip("-") + end[:MOST] for end in ends)
     return next(name for name in offered if len(name) <= MOST and name not in taken)

@@ -54,7 +54,7 @@ class LibvirtEntrance:
     known_hosts: str | None
 
 
-def proxmox_entrance(text: str) -> Entrance:
+def parse_proxmox_url(text: str) -> Entrance:
     """Parse a Proxmox VE URL such as ``https://192.0.2.11:8006``. Raises ``UsageError``.
 
     The scheme, port and final slash are optional, and a URL copied from a browser works too.
@@ -67,7 +67,7 @@ def proxmox_entrance(text: str) -> Entrance:
     return Entrance(str(parts.hostname), parts.port or PROXMOX_PORT)
 
 
-def ssh_entrance(text: str, option: str = "--host") -> tuple[str, str, int | None]:
+def parse_ssh_destination(text: str, option: str = "--host") -> tuple[str, str, int | None]:
     """Parse ``[USER@]HOST[:PORT]`` into the user (or empty), host and port (or ``None``).
 
     An IPv6 address needs brackets before a port. Raises ``UsageError``.
@@ -85,7 +85,7 @@ def ssh_entrance(text: str, option: str = "--host") -> tuple[str, str, int | Non
     return _validate_user(user, option), plain, int(port) if colon else None
 
 
-def libvirt_entrance(text: str) -> LibvirtEntrance:
+def parse_libvirt_url(text: str) -> LibvirtEntrance:
     """Parse a libvirt URL such as ``qemu+ssh://root@192.0.2.21/system``. Raises ``UsageError``.
 
     blackstart runs virsh on the host itself, so only ssh URLs are accepted.
@@ -115,7 +115,7 @@ def libvirt_entrance(text: str) -> LibvirtEntrance:
             "--libvirt: host keys are always verified; remove no_verify and known_hosts_verify "
             "from the URL"
         )
-    user, host, port = ssh_entrance(parts.netloc, "--libvirt")
+    user, host, port = parse_ssh_destination(parts.netloc, "--libvirt")
     return LibvirtEntrance(user, host, port, given.get("keyfile"), given.get("known_hosts"))
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from blackstart.discover.hosts import NO_HOSTS, HostPlacement
-from blackstart.discover.naming import dumped, guest_names, one_line
+from blackstart.discover.naming import dump_yaml, guest_names, one_line
 from blackstart.model.facts import GuestFacts
 from blackstart.model.guest_address import Known, Reserved, Unknown, address_of
 from blackstart.model.observed import Observed
@@ -33,7 +33,9 @@ class Placement:
     left_out: tuple[str, ...]
 
 
-def place(survey: Survey, nodes: Mapping[str, str], reserved: Reserved) -> Placement:
+def select_cluster_guests(
+    survey: Survey, nodes: Mapping[str, str], reserved: Reserved
+) -> Placement:
     """Select and name the guests that are on a declared node and have a known, unique address."""
     placed: list[Placed] = []
     left_out: list[str] = []
@@ -53,7 +55,7 @@ def place(survey: Survey, nodes: Mapping[str, str], reserved: Reserved) -> Place
     return Placement(tuple(placed), tuple(left_out))
 
 
-def written(
+def render_guests_section(
     found: Placement,
     templates: tuple[int, ...],
     hosts: HostPlacement = NO_HOSTS,
@@ -77,7 +79,7 @@ def has_entries(lines: Iterable[str]) -> bool:
     return any(not line.lstrip().startswith("#") for line in lines)
 
 
-def hidden(seen: Observed[dict[str, str]]) -> Iterator[str]:
+def render_hidden_path_comments(seen: Observed[dict[str, str]]) -> Iterator[str]:
     """Yield comments on the paths that the API token cannot see, and how to grant access."""
     if seen.value is None:
         error = one_line(str(seen.error))
@@ -101,10 +103,10 @@ def _render_guest(item: Placed, more: Mapping[str, Any]) -> Iterator[str]:
         "address": item.known.address,
         "mac": item.known.mac,
     }
-    yield from entry(item.name, guest.facts, body, more)
+    yield from render_guest_entry(item.name, guest.facts, body, more)
 
 
-def entry(
+def render_guest_entry(
     name: str, facts: GuestFacts, body: Mapping[str, Any], more: Mapping[str, Any]
 ) -> Iterator[str]:
     """Yield a guest's YAML entry.
@@ -121,4 +123,4 @@ def entry(
     elif facts.status.value != "running":
         yield f"  # decide: {name} was off; if it should be running, remove `running: false`."
         off["running"] = False
-    yield dumped({name: {**body, **off, **more}}, 2)
+    yield dump_yaml({name: {**body, **off, **more}}, 2)

@@ -9,7 +9,7 @@ from functools import cached_property
 from itertools import count
 from typing import Any
 
-from blackstart.discover.naming import MOST, dumped, label, one_line
+from blackstart.discover.naming import MOST, dump_yaml, one_line, to_host_label
 from blackstart.model.families import family
 from blackstart.model.guest_tools import HYPERVISORS, Hypervisor
 from blackstart.model.host_survey import Domains, HostSurvey, Kind
@@ -50,8 +50,8 @@ class HostFound:
         """The host's own name as a valid node name, or else the name that the user gave."""
         own = self.seen.own_name.value
         plain = f"host-{self.called.replace('.', '-')}" if family(self.called) else self.called
-        asked = label(plain, "host")
-        found = label(own.name if own else "", asked)
+        asked = to_host_label(plain, "host")
+        found = to_host_label(own.name if own else "", asked)
         return asked if found == "localhost" else found
 
     def runs(self, *kinds: Kind) -> bool:
@@ -195,7 +195,7 @@ class HostPlacement:
                     yield f"  # decide: {item.name} also runs {row.title}; `api:` takes only one."
             elif host.seen.kinds.known and not host.runs("proxmox"):
                 body["role"] = "host"
-            yield dumped({item.name: {**body, **_ssh_override(host, self.hosts)}}, 2)
+            yield dump_yaml({item.name: {**body, **_ssh_override(host, self.hosts)}}, 2)
         for why in self.left_out:
             yield f"  # left out: {one_line(why)}"
 
@@ -249,7 +249,7 @@ def _match_node_or_guest(
 
 def _unused_host_name(host: HostFound, taken: Collection[str]) -> str:
     """Return an unused inventory name for a host."""
-    asked = "" if family(host.called) else label(host.called, "")
+    asked = "" if family(host.called) else to_host_label(host.called, "")
     offered: Iterable[str] = (name for name in (host.name, asked) if name)
     for name in offered:
         if name not in taken:

@@ -10,7 +10,7 @@ from typing import Any
 from blackstart.discover.guests import has_entries
 from blackstart.discover.hosts import NO_HOSTS, HostPlacement
 from blackstart.discover.members import DECIDE_BMC
-from blackstart.discover.naming import dumped, label, one_line
+from blackstart.discover.naming import dump_yaml, one_line, to_host_label
 from blackstart.model.families import family
 from blackstart.model.maas_facts import MaasNode
 from blackstart.model.observed import Observed
@@ -40,7 +40,7 @@ class Found:
     left_out: tuple[str, ...]
 
 
-def place(machines: Iterable[MaasNode]) -> Found:
+def classify_maas_machines(machines: Iterable[MaasNode]) -> Found:
     """Sort MAAS machines into nodes (physical ones) and guests (virtual ones)."""
     nodes: dict[str, Machine] = {}
     guests: dict[str, Machine] = {}
@@ -48,7 +48,7 @@ def place(machines: Iterable[MaasNode]) -> Found:
     taken: set[str] = set()
     # Physical machines first: guests refer to them.
     for item in sorted(machines, key=_is_virtual):
-        name = label(item.hostname, item.system_id)
+        name = to_host_label(item.hostname, item.system_id)
         address, mac, others = _choose_address(item)
         why = ""
         if item.kind == "device":
@@ -84,7 +84,7 @@ def domain_of(machines: Iterable[MaasNode]) -> Observed[str]:
     return Observed(source="maas", value=domain)
 
 
-def written(
+def render_maas_machines(
     found: Found,
     hosts: HostPlacement = NO_HOSTS,
     more: Iterable[str] = (),
@@ -96,7 +96,7 @@ def written(
     yield "nodes:"
     for node in found.nodes:
         yield from _address_question_comment(node)
-        yield dumped({node.name: {"address": node.address, **hosts.closed(node.name)}}, 2)
+        yield dump_yaml({node.name: {"address": node.address, **hosts.closed(node.name)}}, 2)
     yield from more
     yield ""
     yield "# `vmid` is the guest's id in Proxmox VE; otherwise any unique number from 100 up."
@@ -105,7 +105,7 @@ def written(
         yield from _address_question_comment(guest)
         body: dict[str, Any] = {"vmid": vmid, "kind": "qemu", "node": guest.node}
         body |= {"address": guest.address, "mac": guest.mac, **hosts.body(guest.name)}
-        yield dumped({guest.name: body}, 2)
+        yield dump_yaml({guest.name: body}, 2)
     yield from more_guests
     for why in found.left_out:
         yield f"  # left out: {one_line(why)}"
@@ -122,7 +122,7 @@ def _is_virtual(item: MaasNode) -> bool:
 
 def _node_hosting_vm(item: MaasNode, nodes: dict[str, Machine]) -> str | None:
     """Return the node that hosts a virtual machine; MAAS names a VM host after its machine."""
-    named = label(item.pod or "", "")
+    named = to_host_label(item.pod or "", "")
     return named if named in nodes else next(iter(nodes)) if len(nodes) == 1 else None
 
 

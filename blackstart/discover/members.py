@@ -8,9 +8,9 @@ from typing import Any
 
 from blackstart.discover.entrance import Entrance
 from blackstart.discover.hosts import NO_HOSTS, HostPlacement
-from blackstart.discover.naming import dumped, is_hostname, one_line
+from blackstart.discover.naming import dump_yaml, is_hostname, one_line
 from blackstart.model.families import family
-from blackstart.model.parts import with_colons
+from blackstart.model.parts import format_fingerprint
 from blackstart.model.survey import NodeSeen
 
 DECIDE_BMC = "# decide: add `out_of_band:` to each node with a BMC, to reach it when it is down."
@@ -75,7 +75,7 @@ def members(nodes: Iterable[NodeSeen], access: Access) -> Members:
     return Members(addresses, tuple(left_out))
 
 
-def written(
+def render_nodes_section(
     nodes: Iterable[NodeSeen], found: Members, access: Access, hosts: HostPlacement = NO_HOSTS
 ) -> Iterator[str]:
     """Yield the inventory's ``nodes:`` section for the cluster's members."""
@@ -102,5 +102,5 @@ def _render_node(
         if presented is None:
             yield "  # decide: the API lists no certificate for this node; add `fingerprint:`."
         else:
-            body["fingerprint"] = with_colons(presented)
-    yield dumped({node.name: {**body, **hosts.closed(node.name)}}, 2)
+            body["fingerprint"] = format_fingerprint(presented)
+    yield dump_yaml({node.name: {**body, **hosts.closed(node.name)}}, 2)

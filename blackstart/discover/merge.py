@@ -10,11 +10,11 @@ from ruamel.yaml import YAML
 from ruamel.yaml.comments import CommentedMap
 
 from blackstart.discover.compare import Entries
-from blackstart.discover.naming import dumped
+from blackstart.discover.naming import dump_yaml
 from blackstart.errors import UsageError
 
 
-def merged(text: str, new: Mapping[tuple[str, ...], Entries]) -> str:
+def add_missing_entries(text: str, new: Mapping[tuple[str, ...], Entries]) -> str:
     """Return an inventory's text with new entries added at the end of their sections.
 
     Raises ``UsageError`` for a section that is written in braces, to which no line can be added.
@@ -34,7 +34,7 @@ def _add_to_section(text: str, keys: tuple[str, ...], entries: Entries) -> str:
             for name in reversed(keys[depth:]):
                 missing = {name: missing}
             return _insert_lines(
-                lines, _find_section_end(lines, at, indent), dumped(missing, indent)
+                lines, _find_section_end(lines, at, indent), dump_yaml(missing, indent)
             )
         at, _ = section.lc.key(key)
         section = section[key]
@@ -45,7 +45,7 @@ def _add_to_section(text: str, keys: tuple[str, ...], entries: Entries) -> str:
                 "write its entries one per line, or paste the output of --compare"
             )
         indent = section.lc.col
-    return _insert_lines(lines, _find_section_end(lines, at, indent), dumped(entries, indent))
+    return _insert_lines(lines, _find_section_end(lines, at, indent), dump_yaml(entries, indent))
 
 
 def _find_section_end(lines: list[str], at: int, indent: int) -> int:

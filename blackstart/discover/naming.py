@@ -18,7 +18,7 @@ MOST = 63
 _OTHER = re.compile(r"[^a-z0-9-]+")
 
 
-def label(text: str, otherwise: str) -> str:
+def to_host_label(text: str, otherwise: str) -> str:
     """Turn the first label of a name into a valid host name; ``otherwise`` if nothing is left."""
     first = text.lower().split(".")[0]
     return _OTHER.sub("-", first)[:MOST].strip("-") or otherwise
@@ -41,7 +41,7 @@ def guest_names(guests: tuple[GuestSeen, ...], taken: set[str]) -> dict[int, str
     names: dict[int, str] = {}
     for guest in guests:
         kind = "vm" if guest.kind == "qemu" else "ct"
-        name = label(guest.name, f"{kind}{guest.vmid}")
+        name = to_host_label(guest.name, f"{kind}{guest.vmid}")
         suffixes = chain(("", f"-{guest.vmid}"), (f"-{guest.vmid}-{turn}" for turn in count(2)))
         offered = (name[: MOST - len(end)].rstrip("-") + end for end in suffixes)
         names[guest.vmid] = next(text for text in offered if text not in used)
@@ -55,7 +55,7 @@ LONGEST_COMMENT = 160
 WIDEST = 4096
 
 
-def dumped(data: Mapping[str, Any], indent: int = 0) -> str:
+def dump_yaml(data: Mapping[str, Any], indent: int = 0) -> str:
     """Serialise a mapping as indented YAML, quoting strings where YAML would misread them."""
     yaml = YAML()
     yaml.width = WIDEST  # no text is wrapped

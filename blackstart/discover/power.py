@@ -8,13 +8,13 @@ from typing import Any
 from pydantic import ValidationError
 
 from blackstart.discover.hosts import HostPlaced, HostPlacement
-from blackstart.discover.naming import dumped, one_line
+from blackstart.discover.naming import dump_yaml, one_line
 from blackstart.model.families import family
 from blackstart.model.host_power import WatchedUps, machine_meant
 from blackstart.model.inventory import PowerSupply
 
 
-def written(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
+def render_power_section(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
     """Yield the ``power:`` section with its comments; nothing for a site without a UPS monitor.
 
     ``nodes`` are all declared nodes, with their addresses.
@@ -50,7 +50,7 @@ def written(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
         yield "# decide: `feeds` assumes that each machine is plugged into the UPS it monitors;"
         yield "#   check the cables. List switches and routers in `network:`, and in `feeds` if a"
         yield "#   UPS powers them. Test the UPS to set `cycles_on_mains` and `low_battery_lasts`."
-        yield dumped({"power": {"supplies": entries}})
+        yield dump_yaml({"power": {"supplies": entries}})
     yield from (f"# left out of `power:`: {one_line(text)}" for text in remarks)
     if entries or remarks:
         yield ""

@@ -15,8 +15,8 @@ from pydantic import TypeAdapter, ValidationError
 
 from blackstart.discover.entrance import Entrance
 from blackstart.discover.hosts import HostFound, HostPlaced, HostPlacement, is_nas, ssh_hypervisors
-from blackstart.discover.naming import dumped, label, one_line
-from blackstart.model.families import canonical, family, in_url
+from blackstart.discover.naming import dump_yaml, one_line, to_host_label
+from blackstart.model.families import bracket_ipv6, canonical, family
 from blackstart.model.host_storage import Mounted
 from blackstart.model.mounting import COMES_AND_GOES, is_from_network, is_network
 from blackstart.model.observed import Observed
@@ -95,7 +95,7 @@ def mounts_of(
             if why or node is None:
                 left_out.append(why)
                 continue
-            called = f"{item.name}-{label(posixpath.basename(mount.target), 'mount')}"
+            called = f"{item.name}-{to_host_label(posixpath.basename(mount.target), 'mount')}"
             body = {"host": item.name, "path": mount.target, "server": node}
             sure = node in nodes or _is_separate_machine(node, servers, found, whole=whole)
             kept = entries if sure else waiting
@@ -111,7 +111,7 @@ def mounts_of(
 
 def _unused_nas_name(called: str, taken: Collection[str]) -> str:
     """Return an unused node name for a file server: the one that the user gave, or ``nasN``."""
-    own = "" if family(called) else label(called, "")
+    own = "" if family(called) else to_host_label(called, "")
     numbered = (f"nas{number}" for number in count(1))
     return next(name for name in chain([own], numbered) if name and name not in taken)
 
@@ -126,15 +126,17 @@ def _is_separate_machine(
     return whole and not any(address in why for why in found.left_out)
 
 
-def stores(mounts: Mounts) -> Iterator[str]:
+def render_nas_nodes(mounts: Mounts) -> Iterator[str]:
     """Yield the lines below ``nodes:`` for file servers known only through their clients."""
     for name, address in mounts.stores.items():
         yield f"  # decide: {name} is checked only through its clients' mounts. Replace `ssh: none`"
         yield "  #   with a user and a key to check its disks and services too."
-        yield dumped({name: {"address": address, "role": "nas", "ssh": "none"}}, 2)
+        yield dump_yaml({name: {"address": address, "role": "nas", "ssh": "none"}}, 2)
 
 
-def written(found: HostPlacement, mounts: Mounts, nodes: Mapping[str, str]) -> Iterator[str]:
+def render_service_sections(
+    found: HostPlacement, mounts: Mounts, nodes: Mapping[str, str]
+) -> Iterator[str]:
     """Yield the sections after nodes and guests: mounts, DNS, Compose projects and services."""
     if not found.placed:
         return
@@ -151,7 +153,7 @@ def _render_mounts(mounts: Mounts) -> Iterator[str]:
     if mounts.entries:
         yield "# decide: how quickly must each mount recover? Set `budget:` (default: 2 minutes)."
         yield "mounts:"
-        yield from (dumped({name: dict(body)}, 2) for name, body in mounts.entries.items())
+        yield from (dump_yaml({name: dict(body)}, 2) for name, body in mounts.entries.items())
     if mounts.servers:
         yield "# decide: hosts mount from these servers. If one is a separate machine, declare"
         yield "#   it as a node. It is checked through its mounts, and with `ssh:` also directly."
@@ -188,7 +190,7 @@ def _render_dns_section(found: HostPlacement, nodes: Mapping[str, str]) -> Itera
     for name, item in servers.items():
         behind = {"guest": name} if item.section == "guests" else {}
         bodies[name] = {"address": item.host.address, **behind}
-    yield dumped({"dns": {"servers": bodies, "names": names}})
+    yield dump_yaml({"dns": {"servers": bodies, "names": names}})
 
 
 def _render_compose_suggestions(found: HostPlacement) -> Iterator[str]:
@@ -211,7 +213,7 @@ def _render_compose_suggestions(found: HostPlacement) -> Iterator[str]:
                 "services": sorted({one.service for one in containers}),
                 "sentinel": f"{inside}/FILE",
             }
-            called = _unused_label(label(name, item.name), taken)
+            called = _unused_label(to_host_label(name, item.name), taken)
             taken[called] = body
             lines += _render_commented_out({called: body})
     if lines:
@@ -231,7 +233,7 @@ def _render_service_suggestions(found: HostPlacement) -> Iterator[str]:
         ports = [port for port in ports if port < _EPHEMERAL and host.listens(port)]
         for port in ports[:MOST_PORTS]:
             behind = {"guest": item.name} if item.section == "guests" else {}
-            endpoint = {"tcp": f"{in_url(host.address)}:{port}", **behind}
+            endpoint = {"tcp": f"{bracket_ipv6(host.address)}:{port}", **behind}
             lines += _render_commented_out({f"{item.name}-{port}": endpoint})
         if len(ports) > MOST_PORTS:
             lines.append(f"#   {item.name} has {len(ports) - MOST_PORTS} more ports open.")
@@ -243,7 +245,7 @@ def _render_service_suggestions(found: HostPlacement) -> Iterator[str]:
 
 def _decision_comments(item: HostPlaced) -> Iterator[str]:
     host, name = item.host, item.name
-    seen, address = host.seen, in_url(host.address)
+    seen, address = host.seen, bracket_ipv6(host.address)
     if host.runs("proxmox") and item.section != "nodes":
         error = host.cluster.error if host.cluster is not None else None
         why = error or "an inventory describes one cluster, using that cluster's node names"
@@ -273,7 +275,7 @@ def is_dns_name(text: str) -> bool:
 
 def _render_commented_out(entry: Mapping[str, Any]) -> Iterator[str]:
     """Yield a YAML entry commented out, so that removing each ``#`` activates it."""
-    yield from (f"# {line}" for line in dumped(entry, 2).splitlines())
+    yield from (f"# {line}" for line in dump_yaml(entry, 2).splitlines())
 
 
 def _network_mounts(host: HostFound) -> Iterator[Mounted]:
@@ -314,7 +316,7 @@ def _node_of_mount_server(
     for item in found.placed:
         if item.section != "guests" and address in item.host.addresses:
             return item.name
-    named = label(server, "") if Entrance(server, 0).ip is None else ""
+    named = to_host_label(server, "") if Entrance(server, 0).ip is None else ""
     return named if named in nodes else None
 
 

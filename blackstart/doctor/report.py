@@ -9,7 +9,7 @@ from typing import Any
 
 from rich.console import Console
 
-from blackstart.invocation import program
+from blackstart.invocation import program_command
 from blackstart.model.inventory import Inventory
 from blackstart.model.reach import Reach, State, verdict_of
 from blackstart.model.verdict import Verdict
@@ -35,7 +35,7 @@ _VERDICT_STYLES = {
 }
 
 
-def document(site: str, taken_at: str, things: Sequence[Reach]) -> Mapping[str, Any]:
+def to_json_data(site: str, taken_at: str, things: Sequence[Reach]) -> Mapping[str, Any]:
     """Return the verdict and every endpoint's result as data for JSON."""
     return {
         "site": site,
@@ -45,7 +45,9 @@ def document(site: str, taken_at: str, things: Sequence[Reach]) -> Mapping[str, 
     }
 
 
-def show(console: Console, inventory: Inventory, things: Sequence[Reach], file: str) -> None:
+def print_results(
+    console: Console, inventory: Inventory, things: Sequence[Reach], file: str
+) -> None:
     """Print the verdict, the results and the next command. ``file`` is the inventory's path."""
     print_lines(console, _format_lines(inventory, things, file))
 
@@ -64,7 +66,7 @@ def _format_lines(inventory: Inventory, things: Sequence[Reach], file: str) -> I
         yield from _format_group(inventory, group)
     # An unreachable endpoint hides only some checks, and verify reports which.
     command = "doctor" if verdict is Verdict.FAIL else "verify"
-    yield "next", f"{program()} {command} --inventory {shlex.quote(file)}", ""
+    yield "next", f"{program_command()} {command} --inventory {shlex.quote(file)}", ""
 
 
 def _group_by_cause(inventory: Inventory, things: Sequence[Reach]) -> list[list[Reach]]:

@@ -10,7 +10,7 @@ import struct
 from collections.abc import Iterator, Mapping
 from functools import partial
 
-from blackstart.collect.login import look_at_login
+from blackstart.collect.login import inspect_login
 from blackstart.doctor.contacts import Contacts
 from blackstart.drivers.base import K3sApi
 from blackstart.drivers.bounded import gather
@@ -18,12 +18,17 @@ from blackstart.drivers.dhcp.client import CLIENT_PORT, Wire
 from blackstart.drivers.hypervisors import ssh_driver_of
 from blackstart.drivers.maas import answers as maas_answers
 from blackstart.drivers.maas.api import MaasApi
-from blackstart.drivers.reach import Question, failed, reached, wrong
+from blackstart.drivers.reach import (
+    Question,
+    misconfigured_result,
+    reachable_result,
+    result_for_error,
+)
 from blackstart.drivers.ssh.connection import KeyRefused
 from blackstart.drivers.sudo import Privilege
 from blackstart.drivers.switches.base import Switch, switch_of
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.closed import is_seen_by_clients, without_login
+from blackstart.model.closed import is_nas_without_login, ssh_none_hint
 from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.reach import Reach, State
 from blackstart.model.ssh_access import ssh_command
@@ -43,14 +48,14 @@ def check_bmc(contacts: Contacts, node: str, protocol: str) -> tuple[Reach, ...]
     try:
         state = contacts.power.by_protocol(node)[protocol].state(node)
     except DriverError as error:
-        seen = failed(thing, error)
+        seen = result_for_error(thing, error)
         if seen.state is not State.WRONG:
             return (seen,)
         if error.because is not None:
-            return (wrong(thing, error.because.problem, error.because.fix),)
+            return (misconfigured_result(thing, error.because.problem, error.because.fix),)
         fix = f"correct user, password, system or ca in nodes.{node}.out_of_band"
-        return (wrong(thing, seen.said, fix),)
-    return (reached(thing, f"the machine is {state}"),)
+        return (misconfigured_result(thing, seen.said, fix),)
+    return (reachable_result(thing, f"the machine is {state}"),)
 
 
 def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
@@ -58,20 +63,30 @@ def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
     switch, declared = switch_of(contacts.power, node), contacts.inventory.nodes[node].power_switch
     thing, key = f"{switch.kind} {node}", f"nodes.{node}.power_switch"
     if declared is not None and declared.by_hand:
-        return (reached(thing, "you pull the plug, so drills need a terminal and --attended"),)
+        return (
+            reachable_result(thing, "you pull the plug, so drills need a terminal and --attended"),
+        )
     try:
         switch.identify()
         state = switch.state(node)
         has_timer = state == "on" and switch.back_on_by(node) == "timer"
     except DriverError as error:
-        return (failed(thing, error, f"check that the switch has power and network; see {key}"),)
+        return (
+            result_for_error(
+                thing, error, f"check that the switch has power and network; see {key}"
+            ),
+        )
     if state == "off":
         rescue = declared.on_by_hand(node) if declared is not None else ""
         fix = f"{rescue}  # or, if {node} is running, this is the wrong outlet: correct {key}"
-        return (wrong(thing, f"{switch.label} is off", fix),)
+        return (misconfigured_result(thing, f"{switch.label} is off", fix),)
     if has_timer:
-        return (reached(thing, "the outlet is on, and has a timer that restores the power"),)
-    return (reached(thing, "the outlet is on; it has no timer, so drills need --attended"),)
+        return (
+            reachable_result(thing, "the outlet is on, and has a timer that restores the power"),
+        )
+    return (
+        reachable_result(thing, "the outlet is on; it has no timer, so drills need --attended"),
+    )
 
 
 def check_name_server(contacts: Contacts, server: str) -> tuple[Reach, ...]:
@@ -84,8 +99,8 @@ def check_name_server(contacts: Contacts, server: str) -> tuple[Reach, ...]:
         return (Reach(thing=thing, state=State.AWAY, said=f"{seen.source}: {seen.error}"),)
     if seen.source.endswith(_DNS_REFUSED):
         fix = "allow queries from this machine (BIND: allow-query; Pi-hole: interface settings)"
-        return (wrong(thing, seen.source, fix),)
-    return (reached(thing, seen.source),)
+        return (misconfigured_result(thing, seen.source, fix),)
+    return (reachable_result(thing, seen.source),)
 
 
 def dhcp_interfaces(inventory: Inventory) -> tuple[str, ...]:
@@ -114,17 +129,27 @@ def check_dhcp_interface(name: str, found: Mapping[str, bool] | None = None) -> 
     if name not in found:
         there = ", ".join(sorted(found))
         fix = "correct `interface:` under `dhcp:` in the inventory"
-        return (wrong(thing, f"this machine has no interface {name} (it has {there})", fix),)
+        return (
+            misconfigured_result(
+                thing, f"this machine has no interface {name} (it has {there})", fix
+            ),
+        )
     if not found[name]:
-        return (wrong(thing, f"this machine's {name} is down", f"ip link set {name} up"),)
+        return (
+            misconfigured_result(thing, f"this machine's {name} is down", f"ip link set {name} up"),
+        )
     try:
         Wire(name).open().close()
     except OSError as error:
         fix = f"find the program that uses the port: ss -ulpn sport = :{CLIENT_PORT}"
         if error.errno in (errno.EPERM, errno.EACCES):
             fix = f"run blackstart as root or with CAP_NET_BIND_SERVICE, for UDP port {CLIENT_PORT}"
-        return (wrong(thing, f"this machine cannot send DHCP requests: {error.strerror}", fix),)
-    return (reached(thing, f"UDP port {CLIENT_PORT} can be used"),)
+        return (
+            misconfigured_result(
+                thing, f"this machine cannot send DHCP requests: {error.strerror}", fix
+            ),
+        )
+    return (reachable_result(thing, f"UDP port {CLIENT_PORT} can be used"),)
 
 
 # --- Hosts by ssh, with one login each, because sshd penalises repeated failures.
@@ -139,40 +164,47 @@ def hosts_to_test(inventory: Inventory) -> tuple[str, ...]:
     return (*inventory.nodes, *(name for name, guest in inventory.guests.items() if guest.ssh))
 
 
-def look(contacts: Contacts, host: str) -> tuple[Reach, ...]:
+def check_host(contacts: Contacts, host: str) -> tuple[Reach, ...]:
     """Test the ssh login to one host, its privileges, and its hypervisor's command line."""
     thing, access = f"ssh {host}", contacts.inventory.ssh_of(host)
     if access is None:
         said = (
             "`ssh: none`: nothing can be read on this host; to check it, give `ssh:` a user and key"
         )
-        if is_seen_by_clients(contacts.inventory, host):
+        if is_nas_without_login(contacts.inventory, host):
             said = "`ssh: none`: verify judges this NAS by what its clients mount"
         return (Reach(thing=thing, state=State.CLOSED, said=said),)
     try:
-        login = look_at_login(contacts.runner, host, timeout_s=LOGIN_S)
+        login = inspect_login(contacts.runner, host, timeout_s=LOGIN_S)
     except KeyRefused as error:
         fix = _key_install_command(contacts.inventory, host, access)
-        return (failed(thing, error, f"{fix}{_suggest_no_login(contacts.inventory, host)}"),)
+        return (
+            result_for_error(thing, error, f"{fix}{_suggest_no_login(contacts.inventory, host)}"),
+        )
     except DriverError as error:
         return (
-            failed(
+            result_for_error(
                 thing, error, _suggest_no_login(contacts.inventory, host).removeprefix("  # or, ")
             ),
         )
     privilege = contacts.privilege(host) if contacts.privilege else Privilege.NONE
     if privilege is Privilege.WRONG_PASSWORD:
         fix = "correct the secret that `sudo_password:` refers to"
-        return (wrong(thing, f"{access.user} {privilege.value}", fix),)
+        return (misconfigured_result(thing, f"{access.user} {privilege.value}", fix),)
     # A container has no kernel, so it has no kernel journal either.
     if not login.root and not login.journal and host in contacts.inventory.nodes:
         fix = f"usermod -aG systemd-journal {shlex.quote(access.user)}  # on {host}"
-        return (wrong(thing, f"{access.user} may not read the kernel's journal", fix),)
+        return (
+            misconfigured_result(thing, f"{access.user} may not read the kernel's journal", fix),
+        )
     identity = f"{access.user}, who {privilege.value}" if privilege.uses_sudo else "root"
     if not login.root:
         why = SET_PASSWORD if privilege is Privilege.NEEDS_PASSWORD else ""
         identity = f"{access.user}, who is not root: {NEEDS_ROOT}{why}"
-    return (reached(thing, f"as {identity}"), *_check_hypervisor(contacts, host, access.user))
+    return (
+        reachable_result(thing, f"as {identity}"),
+        *_check_hypervisor(contacts, host, access.user),
+    )
 
 
 def _check_hypervisor(contacts: Contacts, host: str, user: str) -> Iterator[Reach]:
@@ -185,18 +217,20 @@ def _check_hypervisor(contacts: Contacts, host: str, user: str) -> Iterator[Reac
         greeting = driver.greet(contacts.runner, contacts.inventory, host)
     except Rejected as error:
         fix = next(it for sign, it in driver.fixes.items() if sign in str(error))
-        yield wrong(thing, str(error), f"{fix.format(user=shlex.quote(user))}  # on {host}")
+        yield misconfigured_result(
+            thing, str(error), f"{fix.format(user=shlex.quote(user))}  # on {host}"
+        )
     except DriverError as error:
-        yield failed(thing, error)
+        yield result_for_error(thing, error)
     else:
-        yield reached(thing, greeting)
+        yield reachable_result(thing, greeting)
 
 
 def _suggest_no_login(inventory: Inventory, host: str) -> str:
     """Return a shell comment that suggests ``ssh: none`` for a NAS, or an empty string."""
     node = inventory.nodes.get(host)
     is_nas = node is not None and node.role == "nas"
-    return f"  # or, {without_login(host)}" if is_nas else ""
+    return f"  # or, {ssh_none_hint(host)}" if is_nas else ""
 
 
 def _key_install_command(inventory: Inventory, host: str, access: SshAccess) -> str:
@@ -230,15 +264,15 @@ def check_maas(inventory: Inventory, api: MaasApi) -> tuple[Reach, ...]:
     """Test that MAAS responds, and that the API key belongs to an administrator."""
     thing = "maas"
     try:
-        administrator = maas_answers.administrator(api.get("users/", op="whoami"))
+        administrator = maas_answers.parse_is_administrator(api.get("users/", op="whoami"))
     except DriverError as error:
-        return (failed(thing, error),)
+        return (result_for_error(thing, error),)
     if not administrator:
         said = "the API key's owner is not an administrator, so MAAS silently omits most data"
-        return (wrong(thing, said, ADMINISTRATOR),)
+        return (misconfigured_result(thing, said, ADMINISTRATOR),)
     readable = inventory.maas is not None and inventory.maas.url.startswith("http:")
     warning = "; over http:// every host on the network can read the key"
-    return (reached(thing, f"as an administrator{warning * readable}"),)
+    return (reachable_result(thing, f"as an administrator{warning * readable}"),)
 
 
 def check_k3s_server(api: K3sApi, server: str) -> tuple[Reach, ...]:
@@ -247,9 +281,9 @@ def check_k3s_server(api: K3sApi, server: str) -> tuple[Reach, ...]:
     try:
         failing = api.failing(server)
     except DriverError as error:
-        return (failed(thing, error, _permission_fix(error)),)
+        return (result_for_error(thing, error, _permission_fix(error)),)
     readiness = f"and is not ready: {', '.join(failing)}" if failing else "and is ready"
-    return (reached(thing, f"responds {readiness}"),)
+    return (reachable_result(thing, f"responds {readiness}"),)
 
 
 def check_k3s_nodes(api: K3sApi) -> tuple[Reach, ...]:
@@ -257,8 +291,8 @@ def check_k3s_nodes(api: K3sApi) -> tuple[Reach, ...]:
     try:
         nodes = api.nodes()
     except DriverError as error:
-        return (failed("k3s nodes", error, _permission_fix(error)),)
-    return (reached("k3s nodes", f"nodes listed: {len(nodes)}"),)
+        return (result_for_error("k3s nodes", error, _permission_fix(error)),)
+    return (reachable_result("k3s nodes", f"nodes listed: {len(nodes)}"),)
 
 
 def _permission_fix(error: DriverError) -> str:
@@ -272,7 +306,7 @@ WORKERS = 32
 DEADLINE_S = paced(60.0)
 
 
-def examine(contacts: Contacts, *, deadline_s: float = DEADLINE_S) -> tuple[Reach, ...]:
+def check_all_endpoints(contacts: Contacts, *, deadline_s: float = DEADLINE_S) -> tuple[Reach, ...]:
     """Test every endpoint within ``deadline_s`` seconds. One that is late counts as away."""
     tests = _endpoint_tests(contacts)
     answers = gather(tests, workers=max(WORKERS, 1), timeout_s=deadline_s)
@@ -280,14 +314,14 @@ def examine(contacts: Contacts, *, deadline_s: float = DEADLINE_S) -> tuple[Reac
 
 
 def _as_results(thing: str, answer: tuple[Reach, ...] | DriverError) -> tuple[Reach, ...]:
-    return (failed(thing, answer),) if isinstance(answer, DriverError) else answer
+    return (result_for_error(thing, answer),) if isinstance(answer, DriverError) else answer
 
 
 def _endpoint_tests(contacts: Contacts) -> Mapping[str, Question]:
     inventory = contacts.inventory
     tests: dict[str, Question] = {}
     for host in hosts_to_test(inventory):
-        tests[f"ssh {host}"] = partial(look, contacts, host)
+        tests[f"ssh {host}"] = partial(check_host, contacts, host)
     tests |= contacts.hypervisors
     if contacts.maas is not None:
         tests["maas"] = partial(check_maas, inventory, contacts.maas)

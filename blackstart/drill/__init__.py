@@ -25,30 +25,30 @@ from blackstart.drill.ending import (
 from blackstart.drill.forecasting import Forecaster
 from blackstart.drill.log import DrillLog
 from blackstart.drill.preflight import Admission
-from blackstart.drill.progress import marked
+from blackstart.drill.progress import with_progress_marks
 from blackstart.drill.run import Run
 from blackstart.drill.scenario_lint import (
     LATE,
     NESTED,
-    Foresight,
-    block_at,
-    not_a_question,
-    not_seconds,
+    BlockLinter,
+    condition_error,
+    find_fault_block_at,
+    invariant_argument_errors,
+    seconds_error,
     wrong_faults,
-    wrong_invariants,
 )
 from blackstart.drill.source import Place
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_error
 from blackstart.faults.base import Fault, Plan
 from blackstart.invariants.base import Invariant
-from blackstart.invariants.findings import lacks_targets
+from blackstart.invariants.findings import explain_missing_targets
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.safety.journal import Journal
-from blackstart.safety.lease import hold
-from blackstart.safety.open_faults import forget_closed
-from blackstart.safety.terms import DrillObserver, Terms, fresh
+from blackstart.safety.lease import hold_site_lock
+from blackstart.safety.open_faults import unregister_closed_drills
+from blackstart.safety.terms import DrillObserver, Terms, unused_path
 
 __all__ = ["Drill", "DrillFailed", "DrillUnproven"]
 EARLY = "call drill.{} inside the `with drill.fault(...)` block"
@@ -100,7 +100,7 @@ class Drill:
         with self._recording_errors():
             if self.blocks.ended:
                 raise scenario_error(LATE.format("recovers"))
-            wrong = list(wrong_invariants(invariants, self.inventory))
+            wrong = list(invariant_argument_errors(invariants, self.inventory))
             if wrong:
                 raise scenario_error("; ".join(wrong))
         for item in invariants:
@@ -115,7 +115,7 @@ class Drill:
         Raises ``DrillAborted`` if the drill must end early.
         """
         with self._recording_errors():
-            run = self._require_open_block("hold", not_seconds(seconds))
+            run = self._require_open_block("hold", seconds_error(seconds))
             if run is not None:
                 run.hold(seconds)
 
@@ -127,7 +127,7 @@ class Drill:
         """
         with self._recording_errors():
             run = self._require_open_block(
-                "hold_until", not_a_question(over) or not_seconds(seconds)
+                "hold_until", condition_error(over) or seconds_error(seconds)
             )
             if run is not None:
                 run.wait(over, seconds)
@@ -208,10 +208,10 @@ class Drill:
     def _lint_block(self, block: Block, place: Place, faults: tuple[Fault, ...]) -> None:
         """Lint the block's source before injecting. Raises ``ScenarioError`` or ``Refusal``."""
         wrong = [f"{block.at}: {said}" for said in wrong_faults(faults, self.inventory)]
-        written = block_at(place)
+        written = find_fault_block_at(place)
         foresight = None
         if written is not None:
-            foresight = Foresight(place, written, self, type(self), self.inventory)
+            foresight = BlockLinter(place, written, self, type(self), self.inventory)
             wrong += foresight.mistakes(promised=bool(self._invariants))
             block.certain = foresight.certain
         if wrong:
@@ -221,7 +221,9 @@ class Drill:
 
     def _require_targets(self, block: Block, invariants: Sequence[Invariant], fault: Fault) -> None:
         """Raise ``Refusal`` if none of the invariants has a target on this site."""
-        lacking = [lacks_targets(item, self.inventory, fault.target) for item in invariants]
+        lacking = [
+            explain_missing_targets(item, self.inventory, fault.target) for item in invariants
+        ]
         if invariants and all(lacking):
             reasons = "; ".join(dict.fromkeys(lacking))
             raise Refusal(
@@ -234,15 +236,15 @@ class Drill:
         inventory, clock = self.site.inventory, self.site.clock
         with ExitStack() as stack:
             leases = self.terms.leases
-            stack.enter_context(hold(inventory.site, self.terms.scenario, clock, leases))
-            stack.callback(forget_closed, leases, inventory.site, self.site.made_at)
+            stack.enter_context(hold_site_lock(inventory.site, self.terms.scenario, clock, leases))
+            stack.callback(unregister_closed_drills, leases, inventory.site, self.site.made_at)
             if self._started:  # each further drill of a test gets its own directory
-                self.terms = replace(self.terms, directory=fresh(self.terms.directory))
+                self.terms = replace(self.terms, directory=unused_path(self.terms.directory))
             journal = Journal(self.terms.directory, clock)
             log = DrillLog(journal, self.observer, self.terms.directory)
             stack.callback(log.end)
             own = InterruptibleClock(clock)
-            site, self._started = marked(self.site, own), True
+            site, self._started = with_progress_marks(self.site, own), True
             admission = Admission(site, self.terms, faults, log, self._forecaster)
             if self.terms.plan_only:
                 plan, self._before = admission.plan()

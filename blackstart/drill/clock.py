@@ -100,7 +100,7 @@ class InterruptibleClock:
 
 
 @dataclass
-class TwoReadingsClock:
+class SingleRetryClock:
     """A clock that makes any polling loop time out after its first sleep.
 
     It is used to repeat a proof quickly: the loop polls at most twice.
@@ -124,7 +124,7 @@ class TwoReadingsClock:
 
 
 @dataclass
-class MustStayUp:
+class NeverDownCondition:
     """Abort condition: at least one member of a ``never_down`` group must keep responding."""
 
     name: str

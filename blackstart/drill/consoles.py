@@ -12,9 +12,13 @@ from dataclasses import dataclass, field
 from blackstart.drill.clock import DrillAborted
 from blackstart.drill.log import DrillLog
 from blackstart.drivers.base import Clock, ConsoleRecording, Site
-from blackstart.errors import DriverError, described
+from blackstart.errors import DriverError, describe_error
 from blackstart.model.reasons import Reason
-from blackstart.model.stopped_boot import stopped_at, waits_at, waits_for_login
+from blackstart.model.stopped_boot import (
+    find_boot_stop_line,
+    find_waiting_console_line,
+    waits_for_login,
+)
 from blackstart.pace import paced
 from blackstart.redaction import mask, without_secrets
 from blackstart.safety.terms import Note, NoteKind
@@ -67,7 +71,7 @@ class Consoles:
                 self._machines[host] = _MachineConsole(recording)
         self._began_at = self._polled_at = self.clock.monotonic()
 
-    def aborts(self) -> DrillAborted | None:
+    def abort_if_boot_stuck(self) -> DrillAborted | None:
         """Return the error that aborts the drill if a boot is stuck; that fails the drill."""
         for host, machine in self._find_stuck_boots():
             machine.told = True
@@ -92,7 +96,7 @@ class Consoles:
             except Exception as error:  # even a bug must not stop the revert
                 said = (
                     "its boot is stuck and power-cycling it failed; switch it off and on by "
-                    f"hand: {described(error)}"
+                    f"hand: {describe_error(error)}"
                 )
             self.log.write("boot.stopped", host=host, line=machine.line, then=said)
             self.log.note(f"{host}: {said}")
@@ -110,7 +114,7 @@ class Consoles:
                 machine.quoted_at = now
             if now - machine.quoted_at >= QUOTE_S:
                 self._show_console_line(host, machine, shown, now)
-            line = mask(stopped_at(shown[machine.before :]))
+            line = mask(find_boot_stop_line(shown[machine.before :]))
             if line != machine.line:
                 machine.line, machine.since = line, now
         return [
@@ -127,7 +131,7 @@ class Consoles:
     ) -> None:
         """Show a recent console line of a machine that is slow to boot."""
         new = shown[machine.quoted :].strip()
-        line = waits_at(new)
+        line = find_waiting_console_line(new)
         if new and not line and now - self._began_at >= LONG_S and not waits_for_login(new):
             line = new.splitlines()[-1]
         machine.quoted_at = now

@@ -6,7 +6,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import Literal
 
-from blackstart.errors import Refusal, ScenarioError, Unproven, described, scenario_error
+from blackstart.errors import Refusal, ScenarioError, Unproven, describe_error, scenario_error
 from blackstart.faults.base import Plan
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.redaction import mask
@@ -72,7 +72,7 @@ class Block:
         if self.ended_by is None or isinstance(self.ended_by, ScenarioError):
             return self.ended_by or scenario_error(NO_WITH, at=self.at)
         kind = DrillFailed if isinstance(self.ended_by, DrillFailed) else DrillUnproven
-        return kind(f"{described(self.ended_by)}\n{self.at}: {CAUGHT}")
+        return kind(f"{describe_error(self.ended_by)}\n{self.at}: {CAUGHT}")
 
 
 @dataclass

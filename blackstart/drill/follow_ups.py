@@ -70,7 +70,7 @@ class FollowUpFaults:
         A skipped fault is not reported as a failure here, because the missing service has its own
         invariant. Raises ``DriverError`` if a command is rejected.
         """
-        waiting = Needs(self.site, probes)
+        waiting = RequiredServices(self.site, probes)
         if any(plan.needs for _, plan in self.planned):
             self.site.clock.sleep(NOTICED_S)
         for fault, plan in self.planned:
@@ -123,16 +123,16 @@ class FollowUpFaults:
     def _close_fault(self, rollback: Rollback, fault: Fault, plan: Plan) -> Proof:
         if plan.target in self._injected:
             return rollback.revert(plan, fault)
-        return rollback.stand_down(plan, "untouched")
+        return rollback.disarm_and_close(plan, "untouched")
 
-    def judge_unmet(self) -> None:
+    def judge_skipped_faults(self) -> None:
         """Record an unproven judgement for each follow-up fault that was skipped."""
         for target, reason in self._skipped.items():
             self.log.unproven(Reason.NO_EFFECT, target, reason)
 
 
 @dataclass
-class Needs:
+class RequiredServices:
     """Waits for the services that follow-up faults need, once each and within its budget."""
 
     site: Site
@@ -146,11 +146,11 @@ class Needs:
     def _has_recovered(self, name: str) -> bool:
         if name not in self._known:
             budgets = {item.name: item.budget_s for item in subjects_of(self.site.inventory)}
-            self._known[name] = held_within(self.site.clock, self.probes, name, budgets[name])
+            self._known[name] = wait_until_steady(self.site.clock, self.probes, name, budgets[name])
         return self._known[name]
 
 
-def held_within(clock: Clock, probes: ProbeSession, name: str, bound_s: float) -> bool:
+def wait_until_steady(clock: Clock, probes: ProbeSession, name: str, bound_s: float) -> bool:
     """Return whether a probed subject responds for 3 s on end within ``bound_s`` seconds."""
     if name not in probes.subjects():
         return False

@@ -10,11 +10,11 @@ from functools import partial
 from typing import Protocol
 
 from blackstart.drill.log import DrillLog
-from blackstart.errors import described
+from blackstart.errors import describe_error
 from blackstart.faults.base import Fault, Plan, Reversibility
 from blackstart.forecast.expectation import NOT_MADE, SCORED, Expectation
 from blackstart.forecast.model import STEP, Occasion
-from blackstart.forecast.report import is_timed, notes
+from blackstart.forecast.report import has_interval, notes
 from blackstart.model.facts import SiteFacts
 from blackstart.rehearsal.faults import Rehearsal
 from blackstart.reports.drill.scoring import score_so_far
@@ -33,7 +33,7 @@ class Forecaster(Protocol):
         """
 
 
-def occasion_of(terms: Terms, faults: Sequence[Fault], plan: Plan) -> Occasion:
+def describe_drill_for_forecast(terms: Terms, faults: Sequence[Fault], plan: Plan) -> Occasion:
     """Describe a drill for the forecaster, based on the plan of its first fault."""
     first = faults[0]
     copies = first.turn.copies if isinstance(first, Rehearsal) else ()
@@ -58,7 +58,7 @@ def begin_forecast(
     try:
         return forecaster.begin(terms, occasion, before)
     except Exception as error:
-        return partial(Expectation, error=described(error))
+        return partial(Expectation, error=describe_error(error))
 
 
 def record_forecast(log: DrillLog, finish: Callable[[], Expectation]) -> None:
@@ -67,13 +67,13 @@ def record_forecast(log: DrillLog, finish: Callable[[], Expectation]) -> None:
         expectation = finish()
         lines = notes(expectation)
     except Exception as error:
-        expectation = Expectation(error=described(error))
+        expectation = Expectation(error=describe_error(error))
         lines = notes(expectation)
     if expectation.forecast is None:
         log.write(NOT_MADE, reason=expectation.error)
     else:
         log.write(STEP, **expectation.forecast.model_dump(mode="json"))
-    log.note(Note(lines[0], NoteKind.FORECAST, timed=is_timed(expectation)))
+    log.note(Note(lines[0], NoteKind.FORECAST, timed=has_interval(expectation)))
     for line in lines[1:]:
         log.note(Note(line, NoteKind.FORECAST_DETAIL))
 
@@ -86,7 +86,7 @@ def score_forecast(log: DrillLog) -> None:
     try:
         score = score_so_far(log.directory)
     except Exception as error:
-        log.note(f"the forecast could not be scored: {described(error)}")
+        log.note(f"the forecast could not be scored: {describe_error(error)}")
         return
     if score is not None:
         log.write(SCORED, result=str(score), **score.model_dump(mode="json"))

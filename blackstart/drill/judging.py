@@ -8,15 +8,15 @@ from datetime import UTC, datetime
 from functools import partial
 
 from blackstart.drill.log import DrillLog
-from blackstart.drill.undeclared import after_the_fault, wait_for_undeclared
+from blackstart.drill.undeclared import wait_for_undeclared, with_undeclared_guests_after
 from blackstart.drivers.base import Site
-from blackstart.errors import described
+from blackstart.errors import describe_error
 from blackstart.invariants.base import Evidence, Invariant
 from blackstart.invariants.blast_radius import outages_outside_radius
 from blackstart.invariants.never_down import never_all_down
 from blackstart.invariants.nobody_killed import NobodyKilled
-from blackstart.invariants.nothing_else_changed import changes, nothing_else_changed
-from blackstart.model.differences import compare, tolerated
+from blackstart.invariants.nothing_else_changed import differences_after_drill, nothing_else_changed
+from blackstart.model.differences import apply_tolerances, compare
 from blackstart.model.facts import SiteFacts
 from blackstart.model.quantities import format_duration
 from blackstart.model.reasons import Reason
@@ -45,13 +45,13 @@ class _WaitReporter:
 
 
 @dataclass(frozen=True, slots=True)
-class Judging:
+class InvariantEvaluator:
     """Evaluates the invariants of one drill and logs the results."""
 
     site: Site
     log: DrillLog
 
-    def settled_facts(self, before: SiteFacts) -> SiteFacts:
+    def wait_for_settled_facts(self, before: SiteFacts) -> SiteFacts:
         """Return the site's facts once slow-changing values match ``before``, or at the timeout.
 
         This also waits for undeclared guests, which have no probe.
@@ -62,7 +62,7 @@ class Judging:
         deadline = clock.monotonic() + settle
         own = partial(without_virtual, self.site.inventory)
         while True:
-            after = after_the_fault(self.site, before, self.site.facts())
+            after = with_undeclared_guests_after(self.site, before, self.site.facts())
             found = compare(own(before), own(after))
             moving = [item.path for item in found if item.klass == "converging"]
             if not moving or clock.monotonic() >= deadline:
@@ -82,8 +82,8 @@ class Judging:
                 Reason.NO_INVARIANTS, evidence.target, "the scenario declares no invariant"
             )
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
-        found = changes(evidence)
-        noted = tolerated(found, evidence.inventory.tolerate, today)
+        found = differences_after_drill(evidence)
+        noted = apply_tolerances(found, evidence.inventory.tolerate, today)
         self.log.write("differences", differences=[item.model_dump(mode="json") for item in noted])
         for invariant in invariants:
             for judgement in self._evaluate_invariant(invariant, evidence):
@@ -106,7 +106,7 @@ class Judging:
             judged = tuple(invariant.judge(evidence))
             why = "" if judged else "it returned no result"
         except Exception as error:
-            judged, why = (), described(error)
+            judged, why = (), describe_error(error)
         if judged:
             return judged
         name = str(getattr(invariant, "name", type(invariant).__name__))

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.errors import JournalError, described
+from blackstart.errors import JournalError, describe_error
 from blackstart.invocation import command_line
 from blackstart.model.facts import SiteFacts
 from blackstart.model.reasons import Reason
@@ -76,7 +76,7 @@ class DrillLog:
 
     def _record_lost_output(self, error: Exception) -> None:
         several = error.exceptions if isinstance(error, ExceptionGroup) else (error,)
-        for reason in map(described, several):
+        for reason in map(describe_error, several):
             if reason not in self.lost:
                 self.lost.append(reason)
 

@@ -67,7 +67,7 @@ class Uncaptured:
 
 
 @dataclass(frozen=True)
-class Together:
+class ObserverGroup:
     """Forwards every event to several observers; an error in one does not affect the others.
 
     After all observers were called, their errors are raised as an ``ExceptionGroup``.

@@ -11,15 +11,20 @@ from typing import Any
 
 from blackstart.drill.clock import Condition, DrillAborted, InterruptibleClock
 from blackstart.drill.follow_ups import FollowUpFaults
-from blackstart.drill.forecasting import Forecaster, begin_forecast, occasion_of, record_forecast
+from blackstart.drill.forecasting import (
+    Forecaster,
+    begin_forecast,
+    describe_drill_for_forecast,
+    record_forecast,
+)
 from blackstart.drill.log import DrillLog
 from blackstart.drill.steady_state import RecoveryWait
-from blackstart.drill.undeclared import before_the_fault, with_all_guests
+from blackstart.drill.undeclared import add_running_guests_to_plan, with_undeclared_guests_before
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import BlackstartError, Refusal
 from blackstart.faults.base import Fault, Plan, Reversibility
 from blackstart.invocation import inventory_file
-from blackstart.model.closed import is_seen_by_clients
+from blackstart.model.closed import is_nas_without_login
 from blackstart.model.deadman import DeadMan
 from blackstart.model.facts import Observed, SiteFacts
 from blackstart.model.guest_ids import identity
@@ -31,19 +36,19 @@ from blackstart.model.samples import Series
 from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Verdict
 from blackstart.pace import paced
-from blackstart.safety.chain import following
+from blackstart.safety.chain import next_chain_link
 from blackstart.safety.etc_pve import save_copies
-from blackstart.safety.guard import Request, answers
-from blackstart.safety.guards.consent import NothingOpen, still_open
-from blackstart.safety.halt import halted
+from blackstart.safety.guard import Request, run_guards
+from blackstart.safety.guards.consent import NothingOpen, describe_open_faults
+from blackstart.safety.halt import halt_reason
 from blackstart.safety.journal import SIMULATED
-from blackstart.safety.open_drills import register
-from blackstart.safety.place import who
+from blackstart.safety.open_drills import register_open_drill
+from blackstart.safety.place import user_at_host
 from blackstart.safety.private import private_directory
 from blackstart.safety.terms import Note, NoteKind, Terms
 
 
-def with_leases(site: Site, log: DrillLog, facts: SiteFacts) -> SiteFacts:
+def with_test_leases(site: Site, log: DrillLog, facts: SiteFacts) -> SiteFacts:
     """Return the facts with the result of a test lease from each DHCP server that allows one.
 
     Only the snapshots before and after a fault do this, because a lease changes the server's state.
@@ -124,7 +129,7 @@ ENDINGS = {
 
 
 @dataclass(slots=True)
-class Watch:
+class ProbeRecording:
     """The running probes of a drill and, once stopped, their samples."""
 
     session: ProbeSession
@@ -149,7 +154,7 @@ class Admitted:
     plan: Plan
     then: FollowUpFaults
     before: SiteFacts
-    watch: Watch
+    watch: ProbeRecording
     has_forecast: bool = False
 
 
@@ -158,7 +163,7 @@ def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition,
     name = site.inventory.site
 
     def stopped() -> DrillAborted | None:
-        reason = halted(terms.leases, name)
+        reason = halt_reason(terms.leases, name)
         return DrillAborted(Reason.HALTED, name, reason) if reason else None
 
     def unrecorded() -> DrillAborted | None:
@@ -171,7 +176,7 @@ def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition,
 def _unresponsive_subjects(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
     """Yield the hosts, running guests and mounts that did not respond."""
     for name, host in facts.hosts.items():
-        if not host.boot_id.known and not is_seen_by_clients(inventory, name):
+        if not host.boot_id.known and not is_nas_without_login(inventory, name):
             yield name
     for name, guest in facts.guests.items():
         if inventory.guests[name].running and not (guest.status.known and guest.booted.known):
@@ -212,7 +217,7 @@ class Admission:
             fault, *others = self.faults
             then = FollowUpFaults(self.site, self.log, tuple(zip(others, plans, strict=True)))
             end_forecast = self._begin_forecast(plan, before)
-            watch = Watch(self.site.probes(), self.log)
+            watch = ProbeRecording(self.site.probes(), self.log)
             watch.session.start()
             try:
                 with clock.watching(*stop_conditions(self.site, self.terms, self.log)):
@@ -230,7 +235,7 @@ class Admission:
         """Start the forecast, and return a function that finishes it and writes it down."""
         if self.forecaster is None:
             return lambda: None
-        occasion = occasion_of(self.terms, self.faults, plan)
+        occasion = describe_drill_for_forecast(self.terms, self.faults, plan)
         finish = begin_forecast(self.forecaster, self.terms, occasion, before)
         return lambda: record_forecast(self.log, finish)
 
@@ -255,7 +260,7 @@ class Admission:
             numbered[SIMULATED] = True
             parts = {"real": [], "stand_in": ["the whole site is simulated"]}
         elif not terms.plan_only:
-            numbered["chain"] = following(terms.drills, inventory.site).document()
+            numbered["chain"] = next_chain_link(terms.drills, inventory.site).document()
         self.log.write(
             "drill.begin",
             scenario=terms.scenario,
@@ -265,7 +270,7 @@ class Admission:
             budget_s=terms.budget_s,
             hold_s=inventory.hold,
             test=terms.test,
-            by=who(),
+            by=user_at_host(),
             **({"unattended": True} if terms.unattended else {}),
             **({"inventory": file} if (file := inventory_file()) else {}),
             **numbered,
@@ -284,18 +289,22 @@ class Admission:
             plans = self._plan_faults()
             for plan in plans:
                 self._show_plan(plan)
-            before = before_the_fault(self.site.inventory, self._read_facts_with_retry(), plans)
+            before = with_undeclared_guests_before(
+                self.site.inventory, self._read_facts_with_retry(), plans
+            )
             self.log.save_facts("facts-before.json", before)
             requests = [Request(self.site, self.terms, plan, before) for plan in plans]
             refusals = [refusal for request in requests for refusal in self._run_guards(request)]
             if refusals:
                 raise Refusal(list(dict.fromkeys(refusals)))
             if not self.terms.plan_only:
-                register(self.terms.leases, self.site.inventory.site, self.log.journal.path, plans)
+                register_open_drill(
+                    self.terms.leases, self.site.inventory.site, self.log.journal.path, plans
+                )
                 self._save_rescue_files(requests)
                 known = [item.model_dump(mode="json") for item in known_backups(self.site)]
                 self.log.write(KNOWN, backups=known)
-                before = with_leases(self.site, self.log, before)
+                before = with_test_leases(self.site, self.log, before)
                 self.log.save_facts("facts-before.json", before)
         return plans, before
 
@@ -316,10 +325,11 @@ class Admission:
         """
         try:
             first, *others = (
-                with_all_guests(self.site, fault.plan(self.site)) for fault in self.faults
+                add_running_guests_to_plan(self.site, fault.plan(self.site))
+                for fault in self.faults
             )
         except BlackstartError as error:
-            earlier = still_open(self.site, self.terms)
+            earlier = describe_open_faults(self.site, self.terms)
             if earlier is None:
                 raise
             raise Refusal([f"{NothingOpen.name}: {earlier}", str(error)]) from error
@@ -327,7 +337,7 @@ class Admission:
 
     def _run_guards(self, request: Request) -> Iterator[str]:
         """Run the guards on one plan, journal every answer, and yield the refusals."""
-        for answer in answers(request):
+        for answer in run_guards(request):
             self.log.write(
                 "guard.answer",
                 guard=answer.guard,

@@ -73,7 +73,7 @@ class MarkedGuests:
         return self.inner.starts_finished(node, since_wall)
 
 
-def marked(site: Site, clock: InterruptibleClock) -> Site:
+def with_progress_marks(site: Site, clock: InterruptibleClock) -> Site:
     """Return a copy of the site that uses the drill's clock and reports long calls to it."""
     runner, guests = MarkedRunner(site.runner, clock), MarkedGuests(site.guests, clock)
     return replace(site, clock=clock, runner=runner, guests=guests)

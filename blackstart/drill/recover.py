@@ -25,9 +25,14 @@ from blackstart.faults.registry import reverter_of
 from blackstart.invocation import command_line
 from blackstart.pace import paced
 from blackstart.safety.journal import Entry, Journal
-from blackstart.safety.lease import can_be_held, hold
-from blackstart.safety.open_faults import PUT_BACK, OpenFault, forget_closed, survey
-from blackstart.safety.private import caller
+from blackstart.safety.lease import can_lock_site, hold_site_lock
+from blackstart.safety.open_faults import (
+    PUT_BACK,
+    OpenFault,
+    find_open_faults,
+    unregister_closed_drills,
+)
+from blackstart.safety.private import sudo_caller
 
 WORKERS = 16
 TRACES_S = paced(25.0)
@@ -46,7 +51,7 @@ class Recovered:
     unwritten: str = ""
 
 
-class PatientJournal(Journal):
+class BestEffortJournal(Journal):
     """A journal that stores write errors in ``lost`` instead of raising, so an undo can go on."""
 
     def __init__(self, directory: Path, clock: Clock) -> None:
@@ -91,17 +96,17 @@ class Recovering:
     def run(self) -> tuple[Recovered, ...]:
         """Revert and confirm every open fault; a failure does not stop the next one.
 
-        A damaged journal is skipped, and ``survey`` reports it. Raises ``Refusal`` while a drill is
+        A damaged journal is skipped, and ``find_open_faults`` reports it. Raises ``Refusal`` while a drill is
         running on this site.
         """
         name, since = self.site.inventory.site, self.site.made_at
-        locked = hold(name, "recover", self.site.clock, self.leases)
-        with locked if can_be_held(name, self.leases) else nullcontext():
-            waiting = survey(self.drills, name, self.leases, since=since).open
+        locked = hold_site_lock(name, "recover", self.site.clock, self.leases)
+        with locked if can_lock_site(name, self.leases) else nullcontext():
+            waiting = find_open_faults(self.drills, name, self.leases, since=since).open
             try:
                 return tuple(self._recover_fault(fault) for fault in waiting)
             finally:
-                forget_closed(self.leases, name, since)
+                unregister_closed_drills(self.leases, name, since)
 
     def _recover_fault(self, fault: OpenFault) -> Recovered:
         """Revert one fault, unless an untrusted user registered it: an undo runs commands on the
@@ -115,7 +120,7 @@ class Recovering:
                 f"{command_line('recover', drills=drills)}"
             )
             return Recovered(fault, Proof(False, why))
-        with closing(PatientJournal(fault.journal.parent, self.site.clock)) as journal:
+        with closing(BestEffortJournal(fault.journal.parent, self.site.clock)) as journal:
             self._show_message(f"reverting {fault.plan.fault} on {fault.plan.target}")
             journal.write(PUT_BACK, fault=fault.plan.fault, target=fault.plan.target)
             proof = self._revert_plan(fault.plan, journal)
@@ -123,7 +128,7 @@ class Recovering:
         return Recovered(fault, proof, journal.lost)
 
     def _is_trusted_user(self, user: int | None) -> bool:
-        who = caller()
+        who = sudo_caller()
         return user in (None, 0, os.geteuid(), self.owner, who.uid if who else None)
 
     def _show_message(self, text: str) -> None:

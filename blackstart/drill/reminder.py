@@ -18,7 +18,7 @@ class Awaited(Protocol):
         """Describe what is still missing, from the last poll; must not query the site."""
 
 
-def describe(condition: Callable[[], object]) -> str:
+def describe_wait_condition(condition: Callable[[], object]) -> str:
     """Describe what a ``hold_until`` condition is waiting for, or else give its name."""
     owner = getattr(condition, "__self__", condition)
     if isinstance(owner, Awaited) and (described := owner.waiting_for()):

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from blackstart.drivers.base import Site
-from blackstart.errors import JournalError, Unreachable, described
+from blackstart.errors import JournalError, Unreachable, describe_error
 from blackstart.faults.base import Plan, Proof, Reverter
 from blackstart.safety.open_faults import CLOSED
 from blackstart.safety.terms import Note, NoteKind
@@ -55,8 +55,8 @@ class Rollback:
             try:
                 reverter.revert(self.site, plan)
             except Exception as error:  # even a bug must not stop the retries
-                wrong = f"; the undo failed with: {described(error)}"
-                self._try_write("fault.revert-failed", attempt=attempt, error=described(error))
+                wrong = f"; the undo failed with: {describe_error(error)}"
+                self._try_write("fault.revert-failed", attempt=attempt, error=describe_error(error))
                 if isinstance(error, Unreachable):
                     break
             else:
@@ -92,16 +92,16 @@ class Rollback:
             self._try_write("fault.revert-unproven", **named, reason=last.detail)
             return last
         self._try_write("fault.revert-proven", **named, proof=last.detail)
-        return self.stand_down(plan, "reverted")
+        return self.disarm_and_close(plan, "reverted")
 
     def _check_reverted(self, plan: Plan, reverter: Reverter, wrong: str) -> Proof:
         try:
             proof = reverter.prove_reverted(self.site, plan)
         except Exception as error:
-            return Proof(False, f"{described(error)}{wrong}")
+            return Proof(False, f"{describe_error(error)}{wrong}")
         return proof if proof.holds else Proof(False, f"{proof.detail}{wrong}")
 
-    def stand_down(self, plan: Plan, how: str) -> Proof:
+    def disarm_and_close(self, plan: Plan, how: str) -> Proof:
         """Remove the dead-man timer and close the fault in the journal.
 
         ``how`` is ``reverted`` or ``untouched``. Raises ``JournalError`` if only the closing entry
@@ -112,7 +112,7 @@ class Rollback:
             try:
                 left = self.site.deadmen.disarm(plan.deadman)
             except Exception as error:
-                left = (f"unknown ({described(error)})",)
+                left = (f"unknown ({describe_error(error)})",)
             self._try_write("deadman.disarmed", id=plan.deadman.id, left=left)
             if left:
                 where = plan.deadman.host

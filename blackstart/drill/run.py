@@ -17,18 +17,18 @@ from blackstart.drill.clock import (
     Condition,
     DrillAborted,
     InterruptibleClock,
-    MustStayUp,
-    TwoReadingsClock,
+    NeverDownCondition,
+    SingleRetryClock,
 )
 from blackstart.drill.consoles import Consoles
 from blackstart.drill.forecasting import score_forecast
-from blackstart.drill.judging import Judging
+from blackstart.drill.judging import InvariantEvaluator
 from blackstart.drill.log import DrillLog
-from blackstart.drill.preflight import Admitted, stop_conditions, with_leases
-from blackstart.drill.reminder import Reminder, describe
+from blackstart.drill.preflight import Admitted, stop_conditions, with_test_leases
+from blackstart.drill.reminder import Reminder, describe_wait_condition
 from blackstart.drill.rollback import Rollback
-from blackstart.drill.scenario_lint import answer
-from blackstart.drill.steady_state import RecoveryWait, lost_guests
+from blackstart.drill.scenario_lint import call_condition
+from blackstart.drill.steady_state import RecoveryWait, find_guests_left_stopped
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.faults.base import PLAN, Healing, Lasting, Plan, Proof, Reversibility, Stop
@@ -129,11 +129,11 @@ class Run:
 
     def _abort_conditions(self, plan: Plan) -> list[Condition]:
         """Arm the dead-man timer, and return the abort conditions that apply until the revert."""
-        conditions = [self._halted, self._recorded, self._consoles.aborts]
+        conditions = [self._halted, self._recorded, self._consoles.abort_if_boot_stuck]
         # A cold start takes everything down on purpose, with the consent of every machine.
         spared = {} if kind_of(plan.fault).takes_all_down else self._site.inventory.never_down
         for name, declared in spared.items():
-            conditions.append(MustStayUp(name, declared, self._watch.session, self._clock))
+            conditions.append(NeverDownCondition(name, declared, self._watch.session, self._clock))
         if plan.deadman is not None:
             conditions.append(self._arm_deadman(plan))
         return conditions
@@ -191,7 +191,7 @@ class Run:
 
     def _check_still_active(self, plan: Plan) -> Proof | None:
         """Check that the fault is still active; return ``None`` for one that ends by itself."""
-        twice = replace(self._site, clock=TwoReadingsClock(self._clock))
+        twice = replace(self._site, clock=SingleRetryClock(self._clock))
         if isinstance(self._fault, Lasting):
             return self._fault.prove_lasting(twice, plan)
         if plan.reversibility is not Reversibility.REVERSIBLE:
@@ -241,7 +241,7 @@ class Run:
             with self._clock.watching(self._restart_stuck_boots):
                 self._follow_ups.roll_back(rollback)
                 if not self._injecting:
-                    proof = rollback.stand_down(plan, "untouched")
+                    proof = rollback.disarm_and_close(plan, "untouched")
                 else:
                     with log.phase("revert", f"undo {plan.fault} on {plan.target}"):
                         proof = rollback.prove(plan, self._fault, wrong)
@@ -269,9 +269,9 @@ class Run:
         remind = Reminder(self._clock, self._log.note)
 
         def poll() -> bool | None:
-            if answer(over):
+            if call_condition(over):
                 return True
-            remind(Note(f"still waiting for {describe(over)}", NoteKind.WAITING))
+            remind(Note(f"still waiting for {describe_wait_condition(over)}", NoteKind.WAITING))
             return None
 
         limit = f"at most {format_duration(seconds)}" if math.isfinite(seconds) else "no timeout"
@@ -320,10 +320,10 @@ class Run:
             bit = False
         self._stop_probes()
         with self._log.phase("judge", "checking the invariants and looking for unexpected changes"):
-            judging = Judging(self._site, self._log)
-            after = judging.settled_facts(self._before)
+            judging = InvariantEvaluator(self._site, self._log)
+            after = judging.wait_for_settled_facts(self._before)
             if bit:
-                after = with_leases(self._site, self._log, after)
+                after = with_test_leases(self._site, self._log, after)
             self._log.save_facts("facts-after.json", after)
             if bit:
                 judging.judge(invariants, self._build_evidence(after))
@@ -345,7 +345,7 @@ class Run:
                     f"{name} had not been healthy for the full hold time when the drill stopped "
                     "waiting",
                 )
-        self._follow_ups.judge_unmet()
+        self._follow_ups.judge_skipped_faults()
 
     def close(self) -> None:
         """Stop the timer renewals, probes and consoles, and write the final journal entry."""
@@ -370,7 +370,7 @@ class Run:
                 self._watch.session,
                 self._site.inventory.hold,
                 progress,
-                lambda: lost_guests(self._site, plan.nodes_down, self._began_wall),
+                lambda: find_guests_left_stopped(self._site, plan.nodes_down, self._began_wall),
                 {
                     item.name: counted_from
                     + plan.later_s.get(item.name, 0.0)

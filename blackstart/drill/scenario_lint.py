@@ -10,8 +10,8 @@ from difflib import get_close_matches
 from types import FunctionType
 from typing import TypeGuard
 
-from blackstart.drill.source import PLAIN, Function, Mistake, Place, Unknown, Values, bound_in
-from blackstart.errors import scenario_error, shown_line
+from blackstart.drill.source import PLAIN, Function, Mistake, Place, Unknown, Values, names_bound_in
+from blackstart.errors import format_location, scenario_error
 from blackstart.faults.base import Fault
 from blackstart.invariants.base import Invariant
 from blackstart.model.fault_table import faults
@@ -39,7 +39,9 @@ def _has_method(value: object, method: str) -> bool:
     return callable(getattr(value, method, None)) and not isinstance(value, type)
 
 
-def wrong_invariants(given: Sequence[object], inventory: Inventory | None) -> Iterator[str]:
+def invariant_argument_errors(
+    given: Sequence[object], inventory: Inventory | None
+) -> Iterator[str]:
     """Yield a message, with a fix, for each invalid argument of ``drill.recovers``.
 
     Names of nodes and guests are only checked if an inventory is given.
@@ -132,14 +134,14 @@ def _wrong_type_message(value: object, kind: str, method: str) -> str:
     return f"{value!r} ({shown}) is not {kind}"
 
 
-def not_seconds(value: object) -> str:
+def seconds_error(value: object) -> str:
     """Return an error message if the value is not a number of seconds, else an empty string."""
     if isinstance(value, int | float) and not isinstance(value, bool) and value == value:  # noqa: PLR0124 - not nan
         return ""
     return f"{value!r} is not a number of seconds; write 90 for a minute and a half"
 
 
-def answer(question: Callable[[], object]) -> bool:
+def call_condition(question: Callable[[], object]) -> bool:
     """Call a ``hold_until`` condition and return its result.
 
     Raises ``ScenarioError`` if it returns a function, which would always be true.
@@ -153,7 +155,7 @@ def answer(question: Callable[[], object]) -> bool:
     return bool(said)
 
 
-def not_a_question(value: object) -> str:
+def condition_error(value: object) -> str:
     """Return an error message if a ``hold_until`` condition is not callable, else ``""``."""
     if callable(value):
         return ""
@@ -176,7 +178,7 @@ Problem = tuple[int, str]
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class BlockSource:
     """The syntax tree of a ``with drill.fault(...)`` block and of the statements after it."""
 
     function: Function
@@ -184,21 +186,21 @@ class Written:
     after: Sequence[ast.stmt]
 
 
-def blocks(function: Function) -> Iterator[Written]:
+def find_fault_blocks(function: Function) -> Iterator[BlockSource]:
     """Yield every ``with ....fault(...)`` block of a function."""
     waiting = list(_nested_bodies(function))
     for statements in waiting:  # grows during the loop
         for number, statement in enumerate(statements, start=1):
             if isinstance(statement, ast.With) and any(map(_is_fault_call, statement.items)):
-                yield Written(function, statement, statements[number:])
+                yield BlockSource(function, statement, statements[number:])
             if not isinstance(statement, Function | ast.ClassDef):
                 waiting += _nested_bodies(statement)
 
 
-def block_at(place: Place) -> Written | None:
+def find_fault_block_at(place: Place) -> BlockSource | None:
     """Return the block whose ``fault`` call is at ``place``, or ``None`` if not in a ``with``."""
     function = place.function()
-    for written in blocks(function) if function is not None else ():
+    for written in find_fault_blocks(function) if function is not None else ():
         for item in filter(_is_fault_call, written.block.items):
             if place.line in _line_range(item.context_expr):
                 return written
@@ -226,7 +228,7 @@ def _line_range(node: ast.expr) -> range:
 
 
 @dataclass
-class Foresight:
+class BlockLinter:
     """Lints one ``drill.fault`` block without running it.
 
     ``drill`` is the drill object, or its placeholder in ``place.names``, and ``kind`` is its class.
@@ -236,7 +238,7 @@ class Foresight:
     """
 
     place: Place
-    written: Written
+    written: BlockSource
     drill: object
     kind: type
     inventory: Inventory
@@ -246,7 +248,7 @@ class Foresight:
     _values: Values = field(init=False)
 
     def __post_init__(self) -> None:
-        bound = frozenset(bound_in(self.written.function))
+        bound = frozenset(names_bound_in(self.written.function))
         self._values = Values(self.place, self.drill, self.inventory, bound)
         for item in self.written.block.items:
             if item.optional_vars is not None:
@@ -270,7 +272,9 @@ class Foresight:
         if not (found or promised or calls or escapes):
             found.append((self.written.block.lineno, EMPTY))
         file = self.place.code.co_filename
-        return tuple(dict.fromkeys(f"{shown_line(file, it)}: {said}" for it, said in sorted(found)))
+        return tuple(
+            dict.fromkeys(f"{format_location(file, it)}: {said}" for it, said in sorted(found))
+        )
 
     def wrong_faults(self) -> Iterator[str]:
         """Yield the mistakes in the arguments of a ``drill.fault`` call that has not run."""
@@ -278,7 +282,7 @@ class Foresight:
             if isinstance(item.context_expr, ast.Call):
                 values, wrong, _ = self._evaluate_arguments(item.context_expr.args)
                 said = [said for _, said in wrong] + [*wrong_faults(values, self.inventory)]
-                at = shown_line(self.place.code.co_filename, item.context_expr.lineno)
+                at = format_location(self.place.code.co_filename, item.context_expr.lineno)
                 yield from (f"{at}: {it}" for it in said)
 
     def _is_drill(self, node: ast.expr) -> bool:
@@ -404,7 +408,7 @@ class Foresight:
             return
         if method == "recovers":
             yield from self._lint_recovers_call(call, sure=sure)
-        for name, why_not in (("over", not_a_question), ("seconds", not_seconds)):
+        for name, why_not in (("over", condition_error), ("seconds", seconds_error)):
             values, wrong, _ = self._evaluate_arguments([given[name]] if name in given else [])
             yield from wrong if sure else ()
             yield from ((call.lineno, said) for it in values if (said := why_not(it)))
@@ -418,7 +422,7 @@ class Foresight:
             yield from wrong
         self.complete = self.complete and whole
         if values or whole:  # a conditional call may name hosts of another site
-            found = wrong_invariants(values, self.inventory if sure else None)
+            found = invariant_argument_errors(values, self.inventory if sure else None)
             yield from ((call.lineno, said) for said in found)
 
     def _evaluate_arguments(
@@ -439,7 +443,7 @@ class Foresight:
         return values, wrong, whole
 
 
-def foreseen(
+def lint_scenario(
     function: FunctionType,
     kind: type,
     inventory: Inventory,
@@ -460,8 +464,8 @@ def foreseen(
     found: list[str] = []
     attributes = (it for it in ast.walk(source) if isinstance(it, ast.Attribute))
     calls = [it for it in attributes if it.attr == "recovers"]
-    for written in blocks(source):
-        foresight = Foresight(place, written, drill, kind, inventory)
+    for written in find_fault_blocks(source):
+        foresight = BlockLinter(place, written, drill, kind, inventory)
         before = promised or any(it.lineno < written.block.lineno for it in calls)
         found += [*foresight.wrong_faults(), *foresight.mistakes(promised=before)]
     return tuple(found)

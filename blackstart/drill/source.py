@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType
 
-from blackstart.errors import shown_line
+from blackstart.errors import format_location
 from blackstart.faults.base import Plan
 from blackstart.model.inventory import Inventory
 
@@ -38,7 +38,7 @@ Function = ast.FunctionDef | ast.AsyncFunctionDef
 _parsed_files: dict[str, ast.Module | None] = {}
 
 
-def read(file: str) -> ast.Module | None:
+def parse_source_file(file: str) -> ast.Module | None:
     """Parse a source file and cache the tree, since the file may be edited while drills run."""
     try:
         _parsed_files[file] = ast.parse(Path(file).read_bytes())
@@ -47,7 +47,7 @@ def read(file: str) -> ast.Module | None:
     return _parsed_files[file]
 
 
-def hides(file: str, name: str) -> int:
+def find_shadowed_test_line(file: str, name: str) -> int:
     """Return the line of a test that a later one of the same name shadows, or 0."""
     tree = _parsed_files.get(file)
     for part in ast.walk(tree) if tree is not None else ():
@@ -67,7 +67,7 @@ class Place:
     names: Mapping[str, object]
 
     def __str__(self) -> str:
-        return shown_line(self.code.co_filename, self.line)
+        return format_location(self.code.co_filename, self.line)
 
     def is_local(self, name: str) -> bool:
         """Return whether a name is local to the function rather than global."""
@@ -77,7 +77,7 @@ class Place:
     def function(self) -> Function | None:
         """Return the function's syntax tree, or ``None`` if its source cannot be read."""
         file = self.code.co_filename
-        tree = _parsed_files[file] if file in _parsed_files else read(file)
+        tree = _parsed_files[file] if file in _parsed_files else parse_source_file(file)
         for node in ast.walk(tree) if tree is not None else ():
             if isinstance(node, Function):
                 first = min([node.lineno, *(mark.lineno for mark in node.decorator_list)])
@@ -86,7 +86,7 @@ class Place:
         return None
 
 
-def bound_in(node: ast.AST) -> set[str]:
+def names_bound_in(node: ast.AST) -> set[str]:
     """Return every name that is assigned, defined or imported anywhere in a syntax tree."""
     found: set[str] = set()
     for part in ast.walk(node):
@@ -184,7 +184,7 @@ class Values:
 
     def forget(self, node: ast.AST) -> None:
         """Mark every name that a syntax tree binds as having an unknown value."""
-        names = bound_in(node)
+        names = names_bound_in(node)
         self.meanwhile |= names
         self.known = {name: value for name, value in self.known.items() if name not in names}
 

@@ -15,7 +15,7 @@ from functools import cache
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import DriverError
 from blackstart.model.guest_ids import hypervisor_of, identity
-from blackstart.model.subjects import guest_behind
+from blackstart.model.subjects import guest_hosting_subject
 from blackstart.safety.terms import Note, NoteKind
 
 POLL_S = 1.0
@@ -74,7 +74,7 @@ class RecoveryWait:
             clock.sleep(self.site.poll_s if nearly else POLL_S)
 
     def _may_still_return(self, subject: str) -> bool:
-        if guest_behind(self.site.inventory, subject) in self._lost:
+        if guest_hosting_subject(self.site.inventory, subject) in self._lost:
             return False
         deadline = self.deadlines.get(subject)
         return deadline is None or self.site.clock.monotonic() < deadline
@@ -108,7 +108,7 @@ class RecoveryWait:
         show(Note(text, NoteKind.PROGRESS))
 
 
-def left_to_high_availability(site: Site) -> Callable[[str, str], bool]:
+def make_ha_start_predicate(site: Site) -> Callable[[str, str], bool]:
     """Return a predicate that says whether high availability may still start ``(node, guest id)``.
 
     Its local resource managers begin after ``startall`` (pve-ha-lrm(8)). The list of managed guests
@@ -131,14 +131,16 @@ def left_to_high_availability(site: Site) -> Callable[[str, str], bool]:
     return may_start
 
 
-def lost_guests(site: Site, nodes: tuple[str, ...], since_wall: float) -> dict[str, str]:
+def find_guests_left_stopped(
+    site: Site, nodes: tuple[str, ...], since_wall: float
+) -> dict[str, str]:
     """Return the guests that are still stopped although their node has finished starting guests.
 
     Each maps to an explanation. Nodes whose API does not respond yet are skipped, as are nodes
     without guests, which may have no such API.
     """
     lost: dict[str, str] = {}
-    comes_later = left_to_high_availability(site)
+    comes_later = make_ha_start_predicate(site)
     for node in filter(site.inventory.guests_of, nodes):
         try:
             if not site.guests.starts_finished(node, since_wall):

@@ -9,20 +9,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
-from blackstart.drill.steady_state import left_to_high_availability
+from blackstart.drill.steady_state import make_ha_start_predicate
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
 from blackstart.faults.base import Plan
 from blackstart.faults.planned_undo import undo_host
 from blackstart.faults.running_guests import refuse_transient_guests, running_guests
-from blackstart.model.differences import inside_of
+from blackstart.model.differences import guest_boot_signs
 from blackstart.model.facts import Observed, SiteFacts
 from blackstart.model.guest_ids import (
     declared_guest,
+    guest_id_scope,
     hypervisor_of,
-    realm,
-    with_guest_lists,
+    nodes_with_hypervisor_api,
 )
 from blackstart.model.guest_tools import GuestId
 from blackstart.model.inventory import Inventory
@@ -37,7 +37,7 @@ UNDECLARED = "undeclared"
 """The key in ``Plan.prior`` that lists the undeclared guests, each as ``NODE/ID``."""
 
 
-def with_all_guests(site: Site, plan: Plan) -> Plan:
+def add_running_guests_to_plan(site: Site, plan: Plan) -> Plan:
     """Return the plan with every running guest of its ``nodes_down`` added to the blast radius.
 
     Guests that the undo starts are added too, since any of them may go down. Raises ``DriverError``
@@ -49,7 +49,7 @@ def with_all_guests(site: Site, plan: Plan) -> Plan:
         if isinstance(action, StartGuest):
             declared = declared_guest(inventory, undo_host(plan), action.vmid)
             radius.append(declared or _undeclared_guest_label(action.vmid))
-    for node in with_guest_lists(inventory, plan.nodes_down):
+    for node in nodes_with_hypervisor_api(inventory, plan.nodes_down):
         guests = running_guests(site, node)
         refuse_transient_guests(node, guests)
         for guest in guests:
@@ -60,7 +60,9 @@ def with_all_guests(site: Site, plan: Plan) -> Plan:
     return replace(plan, blast_radius=tuple(dict.fromkeys(radius)), prior=prior)
 
 
-def before_the_fault(inventory: Inventory, facts: SiteFacts, plans: Iterable[Plan]) -> SiteFacts:
+def with_undeclared_guests_before(
+    inventory: Inventory, facts: SiteFacts, plans: Iterable[Plan]
+) -> SiteFacts:
     """Return the facts with the running undeclared guests of all nodes recorded."""
     found = {key for plan in plans for key in plan.prior.get(UNDECLARED, ())}
     # The guests of other nodes must survive, too.
@@ -72,7 +74,7 @@ def before_the_fault(inventory: Inventory, facts: SiteFacts, plans: Iterable[Pla
     return facts.model_copy(update={"undeclared": seen})
 
 
-def after_the_fault(site: Site, before: SiteFacts, after: SiteFacts) -> SiteFacts:
+def with_undeclared_guests_after(site: Site, before: SiteFacts, after: SiteFacts) -> SiteFacts:
     """Return ``after`` with the current state of the undeclared guests that ran before."""
     if not before.undeclared:
         return after
@@ -101,7 +103,7 @@ def wait_for_undeclared(
         nodes = dict.fromkeys(_split_guest_key(key)[0] for key in down)
         if any(_is_starting_guests(site, node, before.taken_at) for node in nodes):
             return None
-        comes_later = left_to_high_availability(site)
+        comes_later = make_ha_start_predicate(site)
         return None if any(comes_later(*_split_guest_key(key)) for key in down) else True
 
     def booted() -> bool | None:
@@ -123,7 +125,7 @@ def _still_booting(before: SiteFacts, now: SiteFacts) -> list[str]:
         key
         for key, guest in now.undeclared_guests.items()
         if guest.status.value == "running"
-        and inside_of(before.undeclared_guests[key]).keys() - inside_of(guest).keys()
+        and guest_boot_signs(before.undeclared_guests[key]).keys() - guest_boot_signs(guest).keys()
     ]
 
 
@@ -140,8 +142,8 @@ def _read_guest_states(site: Site, keys: Iterable[str]) -> Mapping[str, Observed
     inventory = site.inventory
     running: set[tuple[str, str]] = set()
     silent: dict[str, list[str]] = {}
-    for node in with_guest_lists(inventory, inventory.nodes):
-        where = realm(inventory, node)
+    for node in nodes_with_hypervisor_api(inventory, inventory.nodes):
+        where = guest_id_scope(inventory, node)
         try:
             running |= {(where, str(guest.id)) for guest in running_guests(site, node)}
         except DriverError as error:
@@ -150,7 +152,7 @@ def _read_guest_states(site: Site, keys: Iterable[str]) -> Mapping[str, Observed
 
     def state(key: str) -> Observed[str]:
         (node, guest), source = _split_guest_key(key), _guest_list_source(inventory, key)
-        where = realm(inventory, node)
+        where = guest_id_scope(inventory, node)
         if (where, guest) in running:
             return Observed[str](value=RUNS, source=source)
         if where in silent:

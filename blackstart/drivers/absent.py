@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from blackstart.errors import Rejected
 from blackstart.model.circumstances import HighAvailability, Memory, RunningTask, Store, Vitals
-from blackstart.model.facts import GuestFacts, Observed, unread
+from blackstart.model.facts import GuestFacts, Observed, unknown_record
 from blackstart.model.inventory import Guest
 
 WHY = "the inventory declares no hypervisor API (`proxmox:` and `api: proxmox` of a node)"
@@ -21,7 +21,7 @@ class NoGuestControl:
 
     def observe(self) -> Mapping[str, GuestFacts]:
         """Return every declared guest, with all of its facts unknown."""
-        return {name: unread(GuestFacts, SOURCE, WHY) for name in self._guests}
+        return {name: unknown_record(GuestFacts, SOURCE, WHY) for name in self._guests}
 
     def status(self, guest: str) -> str:
         """Raise ``Rejected``, because no API can report the guest's status."""

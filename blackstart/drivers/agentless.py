@@ -13,12 +13,12 @@ from itertools import pairwise
 
 from blackstart.drivers.base import CommandRunner, GuestControl
 from blackstart.drivers.bounded import gather
-from blackstart.drivers.sections import run, shell
+from blackstart.drivers.sections import run, shell_section
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.census import NO_ADDRESS
 from blackstart.model.circumstances import Vitals
 from blackstart.model.facts import NEIGHBOURS, GuestFacts
-from blackstart.model.guest_network import cards
+from blackstart.model.guest_network import nic_macs
 from blackstart.model.guest_volumes import properties
 from blackstart.model.inventory import Guest, Inventory
 from blackstart.model.observed import Observed
@@ -29,7 +29,7 @@ LOOK_S = paced(16.0)
 _NOT_CONFIGURED = re.compile(r"No QEMU guest agent configured|guest agent is not configured")
 _OFF = ("0", "no", "off", "false")
 # Any packet makes the kernel confirm or drop the neighbour entry, which takes up to 8 s.
-_PING_SECTION = shell(
+_PING_SECTION = shell_section(
     "neighbour",
     13,
     """\
@@ -99,7 +99,7 @@ class WithAgentless:
     def _ping_from_node(self, facts: GuestFacts, guest: Guest) -> list[str]:
         if guest.address == NO_ADDRESS:
             raise Rejected("the guest's address is not known")
-        if guest.mac not in cards(facts.config.value or {}):
+        if guest.mac not in nic_macs(facts.config.value or {}):
             raise Rejected(
                 facts.config.error or f"the guest has no NIC with the MAC address {guest.mac}"
             )
@@ -138,7 +138,7 @@ def _merge_ping_result(
     mac = dict(pairwise(words)).get("lladdr")
     fresh = "answers" in words or "REACHABLE" in words
     # Linux answers ARP for an address on any of its NICs.
-    own = fresh and mac in cards(facts.config.value or {})
+    own = fresh and mac in nic_macs(facts.config.value or {})
     if isinstance(answer, DriverError):
         why = f"{node} cannot probe {guest.address}: {answer}"
     elif "routed" in words:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from blackstart.errors import DriverError, TimedOut, Unreachable
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -64,9 +64,9 @@ def observe(source: str, read: Callable[[], V]) -> Observed[V]:
     try:
         return Observed(source=source, value=read())
     except DriverError as error:
-        return lost(source, error)
+        return unknown_fact(source, error)
     except (ValueError, KeyError, IndexError, TypeError, AttributeError) as error:
-        return lost(source, f"the output could not be parsed: {error}")
+        return unknown_fact(source, f"the output could not be parsed: {error}")
 
 
 def _run_until_deadline(

@@ -27,7 +27,7 @@ from requests.adapters import HTTPAdapter
 
 from blackstart.drivers.bounded import call_with_timeout
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, Untrusted, UsageError
-from blackstart.model.parts import with_colons
+from blackstart.model.parts import format_fingerprint
 
 # urllib3.util.ssl_.assert_fingerprint
 _FINGERPRINT_MISMATCH = re.compile(r'^Fingerprints did not match\. .* got "([0-9a-f]{64})"$')
@@ -88,7 +88,7 @@ def read_body(chunks: Iterable[bytes]) -> bytes:
     return b"".join(parts)
 
 
-def for_private_cas(context: ssl.SSLContext) -> ssl.SSLContext:
+def allow_private_cas(context: ssl.SSLContext) -> ssl.SSLContext:
     """Turn off strict X.509 mode, to verify certificates as curl and Python 3.12 do.
 
     Python 3.13 also demands extensions that many private CAs lack, including the cluster CAs of
@@ -110,7 +110,7 @@ class SizeLimitedAdapter(HTTPAdapter):
         self, fingerprint: str | None = None, identity: ssl.SSLContext | None = None
     ) -> None:
         self._tls: dict[str, Any] = (
-            {"ssl_context": for_private_cas(identity or urllib3.util.create_urllib3_context())}
+            {"ssl_context": allow_private_cas(identity or urllib3.util.create_urllib3_context())}
             if fingerprint is None
             else {"ssl_context": identity, "assert_fingerprint": fingerprint}
         )
@@ -131,7 +131,7 @@ class SizeLimitedAdapter(HTTPAdapter):
         return response
 
 
-def limit(session: requests.Session) -> None:
+def limit_response_size(session: requests.Session) -> None:
     """Limit the size of every response that a session receives."""
     for scheme in ("https://", "http://"):
         session.mount(scheme, SizeLimitedAdapter())
@@ -247,7 +247,7 @@ class JsonApi:
             except (OSError, urllib3.exceptions.HTTPError) as error:
                 if not again or not _is_connection_broken(error):
                     # Drop the cause: it refers to the request, and so to the credentials.
-                    raise no_answer(error, self._name, self._declared, bounds) from None
+                    raise to_driver_error(error, self._name, self._declared, bounds) from None
             return send(again=False)
 
         # requests limits each read, not their sum, so a total timeout is needed too.
@@ -289,14 +289,14 @@ def _is_connection_broken(error: Exception) -> bool:
     return isinstance(cause, urllib3.exceptions.ProtocolError)
 
 
-def no_answer(error: Exception, name: str, declared: str, bounds: Bounds) -> DriverError:
+def to_driver_error(error: Exception, name: str, declared: str, bounds: Bounds) -> DriverError:
     """Convert a connection error to a ``DriverError``, quoting the OS or OpenSSL if possible."""
     kind: type[DriverError] = Unreachable
     match error:
         case TooLarge():
             kind, words = Rejected, str(error)
         case requests.exceptions.SSLError():
-            kind, words = unanswered(root_cause(error)), describe_tls_failure(error, declared)
+            kind, words = error_class_for(root_cause(error)), describe_tls_failure(error, declared)
         case requests.exceptions.ConnectTimeout():
             words = f"no connection within {bounds.connect_s:.0f} s"
         case requests.exceptions.Timeout() if any(
@@ -321,7 +321,7 @@ def describe_tls_failure(error: BaseException, declared: str) -> str:
     cause = root_cause(error)
     if cause.code == "closed":
         return CLOSED
-    if not issubclass(unanswered(cause), Untrusted):
+    if not issubclass(error_class_for(cause), Untrusted):
         return cause
     entry = "fingerprint" if cause.code == "not_pinned" else "ca"
     return f"{cause}; see {declared.format(entry)}"
@@ -344,7 +344,7 @@ def trust_store(ca: Path | None) -> str:
     return store
 
 
-def unanswered(cause: RootCause) -> type[Unreachable]:
+def error_class_for(cause: RootCause) -> type[Unreachable]:
     """Choose the exception class for a connection error: ``Untrusted``, ``NoTls`` or generic."""
     if cause.code == "no_tls":
         return NoTls
@@ -366,7 +366,7 @@ def root_cause(error: BaseException) -> RootCause:
             str(seen)
         )
         if another:
-            return RootCause(_PRESENTED + with_colons(another[1]), "not_pinned")
+            return RootCause(_PRESENTED + format_fingerprint(another[1]), "not_pinned")
         if isinstance(seen, OSError) and seen.strerror:
             words = seen.strerror
     closed = "EOF occurred" in words or "closed (EOF)" in words  # the latter on Python 3.11.2
@@ -385,7 +385,7 @@ def _exception_chain(error: BaseException) -> Iterator[BaseException]:
 _WORD = re.compile(r"[!-~]+")
 
 
-def header_word(text: str, what: str) -> str:
+def validate_header_secret(text: str, what: str) -> str:
     """Return a secret that is safe to put into an HTTP header: printable ASCII, no spaces.
 
     Raises ``UsageError`` otherwise, without showing the secret.

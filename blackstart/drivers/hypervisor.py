@@ -20,7 +20,7 @@ from blackstart.drivers.base import (
 from blackstart.drivers.reach import Question
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.sections import Answer
-from blackstart.model.guest_ids import nodes_with
+from blackstart.model.guest_ids import nodes_with_api
 from blackstart.model.guest_tools import Api
 from blackstart.model.host_survey import Domains
 from blackstart.model.inventory import Inventory
@@ -104,7 +104,7 @@ class SshHypervisor(HypervisorDriver, Generic[F_co]):
 
     def connect(self, wires: Wires) -> Connected | None:
         """Build the guest control, if any node is declared with this hypervisor."""
-        if not nodes_with(wires.inventory, self.api):
+        if not nodes_with_api(wires.inventory, self.api):
             return None
         return Connected(self.control(wires.runner, wires.inventory))
 

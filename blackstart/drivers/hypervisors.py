@@ -14,8 +14,8 @@ from blackstart.drivers.libvirt.driver import LibvirtDriver
 from blackstart.drivers.proxmox.driver import ProxmoxDriver
 from blackstart.errors import DriverError
 from blackstart.model.circumstances import Vitals
-from blackstart.model.facts import GuestFacts, unread
-from blackstart.model.guest_ids import guests_under, hypervisor_of
+from blackstart.model.facts import GuestFacts, unknown_record
+from blackstart.model.guest_ids import guests_on_hypervisor, hypervisor_of
 from blackstart.model.guest_tools import WITHOUT_API, Api
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
@@ -40,7 +40,7 @@ def connect_all(wires: Wires) -> Connected:
     """Combine all hypervisors of a site. Guests that none of them controls get unknown facts."""
     inventory = wires.inventory
     connected = {api: it for api, driver in DRIVERS.items() if (it := driver.connect(wires))}
-    absent = NoGuestControl(guests_under(inventory, WITHOUT_API))
+    absent = NoGuestControl(guests_on_hypervisor(inventory, WITHOUT_API))
     if not connected:
         return Connected(absent)
     controls = {WITHOUT_API: absent, **{api: it.guests for api, it in connected.items()}}
@@ -64,7 +64,7 @@ class GuestsByNode:
         for name, guest in self._inventory.guests.items():
             answer = answers[hypervisor_of(self._inventory, guest.node).api]
             found[name] = (
-                unread(GuestFacts, "hypervisor", answer)
+                unknown_record(GuestFacts, "hypervisor", answer)
                 if isinstance(answer, DriverError)
                 else answer[name]
             )

@@ -17,11 +17,11 @@ from typing import TypeVar
 from pydantic import BaseModel, Field, ValidationError
 
 from blackstart.drivers.bounded import combine_errors
-from blackstart.drivers.https import Answer, Bounds, JsonApi, Trust, header_word
+from blackstart.drivers.https import Answer, Bounds, JsonApi, Trust, validate_header_secret
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.invocation import command_line
-from blackstart.model.cause import Cause, common
-from blackstart.model.families import in_url
+from blackstart.model.cause import Cause, shared_cause
+from blackstart.model.families import bracket_ipv6
 from blackstart.model.k3s_facts import K3sNode
 from blackstart.pace import paced
 
@@ -80,14 +80,14 @@ class K3sServers:
             source: Where the token and CA came from, if not from the inventory; used in errors.
         """
         if token or identity is None:
-            header_word(token, "the token of k3s")
+            validate_header_secret(token, "the token of k3s")
         self.servers: Mapping[str, tuple[str, int]] = dict(servers)
         self.ca = ca
         self._source = source or "`token:` of k3s"
         self._login = "login" if source else "token"
         self._apis = {
             name: JsonApi(
-                f"https://{in_url(address)}:{port}",
+                f"https://{bracket_ipv6(address)}:{port}",
                 name=name,
                 declared=source.replace("{", "{{").replace("}", "}}") or "`{}:` of k3s",
                 headers=lambda: {"Authorization": f"Bearer {token}"} if token else {},
@@ -167,7 +167,7 @@ class K3sServers:
         if rejected := [it for it in failures.values() if isinstance(it, Rejected)]:
             raise rejected[0]
         lost = combine_errors(list(failures.values()))
-        lost.because = common(failure.because for failure in failures.values())
+        lost.because = shared_cause(failure.because for failure in failures.values())
         raise lost
 
     def _get_from_server(

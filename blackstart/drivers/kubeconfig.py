@@ -20,8 +20,8 @@ from ruamel.yaml.error import YAMLError
 from urllib3.util.ssl_ import create_urllib3_context
 
 from blackstart.errors import UsageError
-from blackstart.model.saved_text import decode, fences, strays
-from blackstart.redaction import remember
+from blackstart.model.saved_text import decode, find_markdown_fences, find_stray_characters
+from blackstart.redaction import register_secret
 
 MAX_BYTES = 1 << 20
 DEFAULT_PORT = 443
@@ -87,7 +87,7 @@ def read_login(
     if not token and (named := files.referenced_file(user, "tokenFile", private=True)):
         token = _read_text(named).strip()
     if token:
-        remember(token)
+        register_secret(token)
     identity = _load_client_certificate(files, user)
     if not token and identity is None:
         why = next(
@@ -219,6 +219,6 @@ def _read_text(path: Path) -> str:
     if len(content) > MAX_BYTES:
         raise UsageError(f"{path} is larger than {MAX_BYTES >> 20} MiB; name another file")
     text = decode(content, "replace")
-    if pasted := min((*fences(text), *strays(text)), default=None):
+    if pasted := min((*find_markdown_fences(text), *find_stray_characters(text)), default=None):
         raise UsageError(f"{path}:{pasted[0]}: {pasted[1]}")
     return text

@@ -12,17 +12,17 @@ from blackstart.model.reach import Reach, State
 Question = Callable[[], tuple[Reach, ...]]
 
 
-def reached(thing: str, said: str) -> Reach:
+def reachable_result(thing: str, said: str) -> Reach:
     """Build the result for an endpoint that answers and provides what is needed."""
     return Reach(thing=thing, state=State.REACHED, said=said)
 
 
-def wrong(thing: str, said: str, fix: str) -> Reach:
+def misconfigured_result(thing: str, said: str, fix: str) -> Reach:
     """Build the result for an endpoint that answers but is misconfigured."""
     return Reach(thing=thing, state=State.WRONG, said=said, fix=fix)
 
 
-def failed(thing: str, error: DriverError, fix: str = "") -> Reach:
+def result_for_error(thing: str, error: DriverError, fix: str = "") -> Reach:
     """Build the result for an error: "wrong" if the endpoint refused, "away" if it is silent."""
     refusing = isinstance(error, LoginRefused | Untrusted | NoTls)
     away = isinstance(error, Unreachable | TimedOut) and not refusing

@@ -164,7 +164,7 @@ def parse_yes_no(lines: tuple[str, ...], yes: str, no: str) -> bool:
     return lines == (yes,)
 
 
-def program(
+def program_section(
     name: str, seconds: int, *words: str, statuses: tuple[int, ...] = (0,), source: str = ""
 ) -> Section:
     """Build a section that runs a program with its arguments under a timeout."""
@@ -173,7 +173,7 @@ def program(
     return Section(name, seconds, line, statuses, source)
 
 
-def shell(
+def shell_section(
     name: str, seconds: int, text: str, *, statuses: tuple[int, ...] = (0,), source: str = ""
 ) -> Section:
     """Build a section that runs shell text in its own shell, under a timeout.
@@ -186,7 +186,7 @@ def shell(
     return Section(name, seconds, line, statuses, source)
 
 
-def builtin(name: str, text: str, *, source: str = "") -> Section:
+def builtin_section(name: str, text: str, *, source: str = "") -> Section:
     """Build a section without its own process or timeout, for reads that cannot hang (procfs)."""
     return Section(name, 0, text, source=source)
 
@@ -212,7 +212,7 @@ def require_file_access(
     return replace(section, line="\n".join([*tests, section.line]))
 
 
-def where_there_is(section: Section, *paths: str, otherwise: str = ":") -> Section:
+def only_if_path_exists(section: Section, *paths: str, otherwise: str = ":") -> Section:
     """Make a section run only on hosts where one of these paths exists, to save processes.
 
     ``otherwise`` is the shell text for the other hosts. If the login cannot tell whether the paths
@@ -223,7 +223,7 @@ def where_there_is(section: Section, *paths: str, otherwise: str = ":") -> Secti
     return replace(section, line=f"if {asked}; then {section.line}\nelse {otherwise}; fi")
 
 
-def where_installed(section: Section, name: str, otherwise: str) -> Section:
+def only_if_installed(section: Section, name: str, otherwise: str) -> Section:
     """Make a section run only if the named program is installed, and ``otherwise`` if not."""
     asked = f"command -v {name} >/dev/null 2>&1"
     return replace(section, line=f"if {asked}; then {section.line}\nelse {otherwise}; fi")
@@ -233,13 +233,13 @@ def _timeout_prefix(seconds: int) -> str:
     return f"timeout -k {KILL_AFTER_S} {seconds}"
 
 
-def script(sections: Iterable[Section], token: str) -> str:
+def build_script(sections: Iterable[Section], token: str) -> str:
     """Build a POSIX shell script that runs the sections one after another."""
     runs = [f"begin {item.name}\n{{ {item.line}\n}} </dev/null; end $?" for item in sections]
     return "\n".join([f"mark={shlex.quote(f'@@{token}')}", _PROLOGUE, _BLOCKED, *runs, ""])
 
 
-def longest(sections: Iterable[Section]) -> int:
+def max_duration_s(sections: Iterable[Section]) -> int:
     """Return the longest time in seconds that a script of these sections can take."""
     return sum(item.seconds + KILL_AFTER_S for item in sections) + 1
 
@@ -258,32 +258,34 @@ def run(
     at all.
     """
     token = secrets.token_hex(8)
-    bound_s = min(timeout_s, longest(sections) + LOGIN_S)
+    bound_s = min(timeout_s, max_duration_s(sections) + LOGIN_S)
     command = shlex.join(["exec", "sh", "-s", "--", *arguments])
     try:
-        result = runner.run(host, command, stdin=script(sections, token), timeout_s=bound_s)
+        result = runner.run(host, command, stdin=build_script(sections, token), timeout_s=bound_s)
     except TimedOut as error:
         if not error.stdout:
             raise
-        return read(sections, token, error.stdout, error.stderr)
-    return read(sections, token, result.stdout, result.stderr)
+        return split_output(sections, token, error.stdout, error.stderr)
+    return split_output(sections, token, result.stdout, result.stderr)
 
 
-def output_of(
+def run_section(
     runner: CommandRunner, host: str, section: Section, *, timeout_s: float
 ) -> tuple[str, ...]:
     """Run one section and return its lines. Raises ``DriverError``."""
     return run(runner, host, (section,), timeout_s=timeout_s)[section.name].output()
 
 
-def outputs(answers: Mapping[str, Answer]) -> dict[str, tuple[str, ...]]:
+def require_outputs(answers: Mapping[str, Answer]) -> dict[str, tuple[str, ...]]:
     """Return the lines of each section. Raises ``Rejected``, naming all failed sections."""
     if failed := [f"{name}: {it.error}" for name, it in answers.items() if it.error is not None]:
         raise Rejected("; ".join(failed))
     return {name: answer.lines for name, answer in answers.items()}
 
 
-def read(sections: Iterable[Section], token: str, stdout: str, stderr: str) -> Mapping[str, Answer]:
+def split_output(
+    sections: Iterable[Section], token: str, stdout: str, stderr: str
+) -> Mapping[str, Answer]:
     """Split a script's output by section, ignoring other text such as a login banner."""
     out, errors = _split_at_markers(stdout, token), _split_at_markers(stderr, token)
     return {

@@ -17,10 +17,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
 from blackstart.drivers.base import Tunnel
-from blackstart.drivers.https import VERIFY_FAILED, for_private_cas, root_cause, trust_store
+from blackstart.drivers.https import VERIFY_FAILED, allow_private_cas, root_cause, trust_store
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.facts import CertificateFacts, Observed
-from blackstart.model.parts import with_colons
+from blackstart.model.parts import format_fingerprint
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(5.0)
@@ -47,7 +47,7 @@ class TlsLook:
         verified: Observed[bool]
         try:
             certificate = self._fetch_certificate(
-                host, port, for_private_cas(_verifying_context(ca))
+                host, port, allow_private_cas(_verifying_context(ca))
             )
             verified = Observed(source=source, value=True)
         except ssl.SSLCertVerificationError as error:
@@ -128,7 +128,7 @@ def _unreadable_certificate(
     )
 
 
-def compare_first(host: str, port: int, error: str) -> str:
+def untrusted_certificate_advice(host: str, port: int, error: str) -> str:
     """Suggest how to handle a rejected certificate; return an empty text for any other error.
 
     The advice shows the fingerprint that is presented now, possibly by an impostor, so the user
@@ -140,7 +140,7 @@ def compare_first(host: str, port: int, error: str) -> str:
     if seen.value is None:
         return ""
     return (
-        f"the server presents a certificate with the fingerprint {with_colons(seen.value)}: "
+        f"the server presents a certificate with the fingerprint {format_fingerprint(seen.value)}: "
         "compare it with the one on the host itself (openssl x509 -noout -fingerprint -sha256 "
         f"-in CERTIFICATE; on Proxmox VE that is {OWN_CERTIFICATE}), then pin it as the "
         "fingerprint, or supply its CA"

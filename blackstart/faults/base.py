@@ -18,7 +18,7 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
 from blackstart.faults.steps import read_undo
-from blackstart.invocation import program
+from blackstart.invocation import program_command
 from blackstart.model.deadman import DeadMan
 from blackstart.model.inventory import Inventory
 from blackstart.model.ssh_access import ssh_command
@@ -91,7 +91,7 @@ class Proof:
 
 
 class Final(Proof):
-    """A result that waiting cannot change, so ``until`` stops polling even if it is negative."""
+    """A result that waiting cannot change, so ``poll_until_proven`` stops polling even if it is negative."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +101,7 @@ class Stop(Proof):
     stop_s: float | None
 
 
-def until(
+def poll_until_proven(
     site: Site,
     ask: Callable[[], Proof],
     *,
@@ -131,11 +131,11 @@ def until(
     return proof or Proof(False, f"{otherwise}: {last}" if otherwise else last)
 
 
-def by_hand(inventory: Inventory, host: str, command: str) -> str:
+def manual_command(inventory: Inventory, host: str, command: str) -> str:
     """Return the shell command with which a person can run ``command`` on a host."""
     words = shlex.quote(command)
     if inventory.rack is not None:
-        return f"{program()} rack ssh {host} -- {words}"
+        return f"{program_command()} rack ssh {host} -- {words}"
     node, access = inventory.nodes.get(host), inventory.ssh_of(host)
     address = node.address if node else inventory.guests[host].address
     if access is None:
@@ -198,3 +198,7 @@ class Healing(Protocol):
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
         """Wait for the site to recover without help; a negative result fails the drill."""
+
+
+# Earlier names, which copies of released checks and scenarios import.
+by_hand = manual_command

@@ -27,7 +27,7 @@ class Sighting:
         return self.state in {"running", "degraded"}
 
 
-def look_at(site: Site, node: str) -> Sighting:
+def read_boot(site: Site, node: str) -> Sighting:
     """Read a node's boot ID and system state over ssh. Raises ``DriverError`` if that fails."""
     result = site.runner.run(node, LOOK, timeout_s=COMMAND_TIMEOUT_S)
     lines = result.stdout.split()
@@ -39,7 +39,7 @@ def look_at(site: Site, node: str) -> Sighting:
 def try_read_boot(site: Site, node: str) -> Sighting | None:
     """Read a node's boot ID and system state, or drop its connection and return ``None``."""
     try:
-        return look_at(site, node)
+        return read_boot(site, node)
     except DriverError:
         site.runner.forget(node)
         return None

@@ -15,10 +15,10 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected
 from blackstart.faults.base import Plan, Proof, Reversibility
-from blackstart.faults.boot_state import BITE_WINDOW_S, Sighting, look_at
+from blackstart.faults.boot_state import BITE_WINDOW_S, Sighting, read_boot
 from blackstart.faults.outlets import add_switches, uses_switches
 from blackstart.faults.switched_cut import SwitchedCut
-from blackstart.invocation import program
+from blackstart.invocation import program_command
 from blackstart.model.inventory import Inventory, NfsMount
 from blackstart.model.subjects import subject
 from blackstart.pace import paced
@@ -73,7 +73,7 @@ class PowerLossWatch:
             return self._handle_still_off(host, passed)
         before = self.plan.prior["boot_id"][host]
         try:
-            seen = look_at(self.site, host)
+            seen = read_boot(self.site, host)
         except DriverError:
             self.site.runner.forget(host)
             return None
@@ -153,7 +153,7 @@ class ColdStart:
         Raises ``DriverError`` if a machine cannot be read. A machine that nothing could switch on
         again is recorded in the plan, and the ``witness`` guard then refuses the drill.
         """
-        inventory, machines = site.inventory, in_order(site.inventory)
+        inventory, machines = site.inventory, nodes_storage_last(site.inventory)
         by_bmc = tuple(host for host in machines if inventory.nodes[host].power_switch is None)
         back_on_by, unwitnessed = _find_restorers(site, by_bmc)
         timed = all(by == "timer" for by in back_on_by.values()) and not unwitnessed
@@ -173,7 +173,7 @@ class ColdStart:
                 "unwitnessed": unwitnessed,
             },
             prior={
-                "boot_id": {host: look_at(site, host).boot_id for host in machines},
+                "boot_id": {host: read_boot(site, host).boot_id for host in machines},
                 "restore_policy": {host: _read_restore_policy(site, host) for host in machines},
             },
             off_s=self.off_s,
@@ -255,7 +255,7 @@ class ColdStart:
                 if host in booted:
                     continue
                 try:
-                    power, seen = site.power.state(host), look_at(site, host)
+                    power, seen = site.power.state(host), read_boot(site, host)
                 except DriverError as error:
                     site.runner.forget(host)
                     waits[host] = str(error)
@@ -299,7 +299,7 @@ def _mounts(inventory: Inventory) -> dict[str, NfsMount]:
     return {subject("mount", name): mount for name, mount in inventory.mounts.items()}
 
 
-def in_order(inventory: Inventory) -> tuple[str, ...]:
+def nodes_storage_last(inventory: Inventory) -> tuple[str, ...]:
     """Return all nodes in the inventory's order, but with the storage servers last."""
     return tuple(sorted(inventory.nodes, key=lambda host: _is_storage(inventory, host)))
 
@@ -325,13 +325,13 @@ def _read_restore_policy(site: Site, host: str) -> str:
 
 def _rescue_command(inventory: Inventory, host: str) -> str:
     switch = inventory.nodes[host].power_switch
-    return switch.on_by_hand(host) if switch else on_by_hand(inventory, host)
+    return switch.on_by_hand(host) if switch else manual_power_on_command(inventory, host)
 
 
-def on_by_hand(inventory: Inventory, host: str) -> str:
+def manual_power_on_command(inventory: Inventory, host: str) -> str:
     """Return the command with which a person switches a machine on without blackstart."""
     if inventory.rack is not None:
-        return f"{program()} rack power {host} on"
+        return f"{program_command()} rack power {host} on"
     known = [access.on_by_hand() for access in inventory.nodes[host].controllers.values()]
     return "  # or: ".join(known) or f"# press the power button of {host}"
 
@@ -339,3 +339,7 @@ def on_by_hand(inventory: Inventory, host: str) -> str:
 def cold_start(site: str, *, off_s: float = 30.0, nas_later_s: float = 120.0) -> ColdStart:
     """Cut the power of a whole site for ``off_s`` seconds, and of its storage for longer."""
     return ColdStart(site, off_s, nas_later_s)
+
+
+# Earlier names, which copies of released checks and scenarios import.
+in_order = nodes_storage_last

@@ -12,7 +12,7 @@ from pydantic import Field
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, scenario_error
-from blackstart.faults.base import Plan, Proof, until
+from blackstart.faults.base import Plan, Proof, poll_until_proven
 from blackstart.faults.on_host import HostFault
 from blackstart.model.steps import Answers, Change, Simulated, Undo
 from blackstart.model.undo import EndOwnUnit
@@ -96,7 +96,7 @@ class CpuLoad(HostFault):
             return Proof(busy >= LEAST_BUSY * count, detail)
 
         late = f"{self.target}: the CPU load was not reached within {EFFECT_S:.0f} s"
-        return until(site, loaded, bound_s=EFFECT_S, host=self.target, otherwise=late)
+        return poll_until_proven(site, loaded, bound_s=EFFECT_S, host=self.target, otherwise=late)
 
 
 def _busy_share(first: str, second: str) -> float:

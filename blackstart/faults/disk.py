@@ -116,7 +116,7 @@ class DiskFill(HostFault):
 
     def _read_space_mib(self, site: Site) -> tuple[int, int]:
         """Return the used and free space in MiB. Raises ``DriverError``."""
-        result = site.runner.run(self.target, space(self.directory), timeout_s=LOOK_TIMEOUT_S)
+        result = site.runner.run(self.target, df_command(self.directory), timeout_s=LOOK_TIMEOUT_S)
         figures = result.stdout.split()[-2:]
         if not result.ok or not all(map(str.isdecimal, figures)) or len(figures) < 2:
             raise Rejected(
@@ -125,7 +125,7 @@ class DiskFill(HostFault):
         return int(figures[0]), int(figures[1])
 
 
-def space(directory: str) -> str:
+def df_command(directory: str) -> str:
     """Return the df(1) command that prints used and available MiB for a directory."""
     return f"df -B1M --output=used,avail '{directory}'"
 
@@ -153,4 +153,4 @@ def _simulated_space(host: Simulated) -> str:
 
 
 CHANGES = (FillDisk(path=f"/example/{FILL}", mib=735173),)
-ANSWERS: Answers = {space(ANY): _simulated_space}
+ANSWERS: Answers = {df_command(ANY): _simulated_space}

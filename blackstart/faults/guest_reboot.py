@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.faults.base import Plan, Proof, Reversibility, by_hand, until
+from blackstart.faults.base import Plan, Proof, Reversibility, manual_command, poll_until_proven
 from blackstart.model.guest_ids import identity
 from blackstart.pace import paced
 
@@ -41,7 +41,7 @@ class GuestReboot:
             blast_radius=(self.target,),
             rescue=(
                 f"# if {self.target} stays off, start it:",
-                by_hand(site.inventory, guest.node, own.tool.start.format(id=own.id)),
+                manual_command(site.inventory, guest.node, own.tool.start.format(id=own.id)),
             ),
             parameters={"budget_s": guest.budget},
             prior={"started_at": site.clock.monotonic() - vitals.uptime_s},
@@ -76,7 +76,7 @@ class GuestReboot:
             return Proof(True, f"{self.target} was started {vitals.uptime_s:.0f} s ago")
 
         late = f"{self.target} did not restart within {bound_s:.0f} s"
-        proof = until(site, started, bound_s=bound_s, otherwise=late)
+        proof = poll_until_proven(site, started, bound_s=bound_s, otherwise=late)
         if off:
             return Proof(
                 True, f"{self.target} was shut down and is still off {bound_s:.0f} s later"
@@ -100,7 +100,7 @@ class GuestReboot:
             )
 
         late = f"{self.target} did not come back within {bound_s:.0f} s"
-        return until(site, booted, bound_s=bound_s, otherwise=late)
+        return poll_until_proven(site, booted, bound_s=bound_s, otherwise=late)
 
 
 def reboot_guest(guest: str) -> GuestReboot:

@@ -12,10 +12,10 @@ from dataclasses import dataclass, field, replace
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.faults.base import Plan, Proof, by_hand, until
+from blackstart.faults.base import Plan, Proof, manual_command, poll_until_proven
 from blackstart.faults.on_host import HostFault
-from blackstart.faults.planned_undo import PlannedUndo, run_all
-from blackstart.faults.redeploying import redeployment
+from blackstart.faults.planned_undo import PlannedUndo, run_undo_actions
+from blackstart.faults.redeploying import plan_redeployment
 from blackstart.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.invocation import command_line
 from blackstart.model.changes import StopGuest
@@ -82,11 +82,11 @@ class GuestStop(HostFault):
             raise Rejected(
                 f"the inventory declares no Compose project {self.wipe} on {self.target}"
             )
-        again = redeployment(site, self.wipe, declared)
+        again = plan_redeployment(site, self.wipe, declared)
         return replace(
             plan,
             undo=(*plan.undo, again),
-            rescue=(*plan.rescue, by_hand(site.inventory, self.target, again.by_hand())),
+            rescue=(*plan.rescue, manual_command(site.inventory, self.target, again.by_hand())),
             parameters={**plan.parameters, "wipe": self.wipe, "redeployed_by": "the site itself"},
         )
 
@@ -101,7 +101,7 @@ class GuestStop(HostFault):
                     f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
                 )
             site.deadmen.renew(plan.deadman)
-            result = site.runner.run(self.target, wiping(again), timeout_s=WIPE_TIMEOUT_S)
+            result = site.runner.run(self.target, wipe_command(again), timeout_s=WIPE_TIMEOUT_S)
             if not result.ok:
                 said = result.stderr.strip() or f"exit {result.exit_code}"
                 raise Rejected(
@@ -118,7 +118,7 @@ class GuestStop(HostFault):
                 return Proof(True, f"{self.target} is stopped")
             return Proof(False, status)
 
-        return until(
+        return poll_until_proven(
             site,
             stopped,
             bound_s=BITE_S,
@@ -128,7 +128,7 @@ class GuestStop(HostFault):
     def revert(self, site: Site, plan: Plan) -> None:
         """Start the guest, but leave redeploying its containers to the site."""
         ours = [action for action in plan.undo if not isinstance(action, Redeploy)]
-        run_all(site, plan, ours)
+        run_undo_actions(site, plan, ours)
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
         """Confirm that the guest runs within 60 s, and a wiped project again within 120 s."""
@@ -139,7 +139,7 @@ class GuestStop(HostFault):
         lost = _redeploy_actions(plan)
         for action in lost:
             if not self._wait_for_redeploy(site, plan, action):
-                by_person = by_hand(site.inventory, self.target, action.by_hand())
+                by_person = manual_command(site.inventory, self.target, action.by_hand())
                 return Proof(
                     False,
                     f"{self.target} is running, but did not redeploy the Compose project "
@@ -153,14 +153,14 @@ class GuestStop(HostFault):
         def running() -> Proof:
             return Proof(self._test_succeeds(site, plan, action.proof(), action), action.kind)
 
-        return until(site, running, bound_s=REDEPLOY_S).holds
+        return poll_until_proven(site, running, bound_s=REDEPLOY_S).holds
 
 
 def _redeploy_actions(plan: Plan) -> tuple[Redeploy, ...]:
     return tuple(action for action in plan.undo if isinstance(action, Redeploy))
 
 
-def wiping(again: Redeploy) -> str:
+def wipe_command(again: Redeploy) -> str:
     """Return the command that removes a project's containers but keeps volumes and images.
 
     One-off containers of ``docker compose run`` are kept too. The command succeeds if no service
@@ -173,3 +173,7 @@ def wiping(again: Redeploy) -> str:
 def stop_guest(guest: str, wipe: str | None = None) -> GuestStop:
     """Stop a guest hard; with ``wipe``, also delete that Compose project's containers."""
     return GuestStop(guest, wipe)
+
+
+# Earlier names, which copies of released checks and scenarios import.
+wiping = wipe_command

@@ -12,12 +12,12 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers.base import ImageSync, Site
 from blackstart.errors import DriverError, Rejected
-from blackstart.faults.base import Plan, Proof, Reversibility, by_hand, until
+from blackstart.faults.base import Plan, Proof, Reversibility, manual_command, poll_until_proven
 from blackstart.faults.memory import (
     UNHEARD_S,
-    look_at_kernel,
+    read_oom_kills,
     require_protected_sshd,
-    starts_of_running,
+    start_actions_for_running_guests,
 )
 from blackstart.faults.planned_undo import PlannedUndo
 from blackstart.model.guest_ids import identity
@@ -52,15 +52,15 @@ class BootImageSync(PlannedUndo):
             raise Rejected("MAAS is already importing images; wait until that import has finished")
         node, guest = site.inventory.guests[self.target].node, site.inventory.guests[self.target]
         require_protected_sshd(site, node)
-        starts = starts_of_running(site, node)
-        kernel = look_at_kernel(site, node)
+        starts = start_actions_for_running_guests(site, node)
+        kernel = read_oom_kills(site, node)
         return Plan(
             fault=self.name,
             target=self.target,
             reversibility=Reversibility.SELF_HEALING,
             blast_radius=tuple(site.inventory.guests_of(node)),
             rescue=(
-                *(by_hand(site.inventory, node, start.by_hand()) for start in starts),
+                *(manual_command(site.inventory, node, start.by_hand()) for start in starts),
                 "# if the import is still running: maas ADMIN boot-resources stop-import",
             ),
             parameters={
@@ -105,13 +105,13 @@ class BootImageSync(PlannedUndo):
                 details.append(detail)
             return Proof(False, "; ".join(details))
 
-        return until(
+        return poll_until_proven(
             site, began, bound_s=BITE_S, otherwise=f"no image import started within {BITE_S:.0f} s"
         )
 
     def _check_oom_kill(self, site: Site, plan: Plan) -> tuple[bool, str]:
         node = site.inventory.guests[self.target].node
-        kernel = look_at_kernel(site, node)
+        kernel = read_oom_kills(site, node)
         if kernel.boot_id != plan.prior["boot_id"]:
             return False, f"{node} has rebooted"
         own = identity(site.inventory, self.target).id
@@ -166,7 +166,7 @@ class BootImageSync(PlannedUndo):
             return Proof(True, f"{proof.detail}; MAAS is not importing images")
 
         unknown = "could not confirm that the image import has ended"
-        return until(site, ended, bound_s=bound_s, otherwise=unknown)
+        return poll_until_proven(site, ended, bound_s=bound_s, otherwise=unknown)
 
 
 @dataclass

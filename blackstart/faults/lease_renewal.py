@@ -16,8 +16,8 @@ from typing import Any
 
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.faults.base import Plan, Proof, Reversibility, by_hand, until
-from blackstart.faults.service import first_active, invocation
+from blackstart.faults.base import Plan, Proof, Reversibility, manual_command, poll_until_proven
+from blackstart.faults.service import first_active_unit, read_invocation_id
 from blackstart.model.changes import RestartUnit
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import subject
@@ -47,15 +47,15 @@ class Lease:
     others: tuple[str, ...] = ()
 
 
-def look_at_lease(site: Site, guest: str) -> Lease | None:
+def read_current_lease(site: Site, guest: str) -> Lease | None:
     """Return the longest-lasting lease on the guest's declared NIC, or ``None``.
 
     Raises ``DriverError``.
     """
-    return read_lease(site, guest, site.runner.run(guest, LOOK, timeout_s=LOOK_TIMEOUT_S).stdout)
+    return parse_lease(site, guest, site.runner.run(guest, LOOK, timeout_s=LOOK_TIMEOUT_S).stdout)
 
 
-def read_lease(site: Site, guest: str, said: str) -> Lease | None:
+def parse_lease(site: Site, guest: str, said: str) -> Lease | None:
     """Parse a lease from the output of ``ip -j address``. Raises ``Rejected`` if it is invalid."""
     mac = site.inventory.guests[guest].mac
     try:
@@ -133,7 +133,7 @@ class LeaseRenewal:
                 f"cannot make {self.target} renew its DHCP lease without a login; set `ssh: true` "
                 "for this guest"
             )
-        held = look_at_lease(site, self.target)
+        held = read_current_lease(site, self.target)
         if held is None:
             raise Rejected(
                 f"{self.target} has no DHCP lease to renew: no address on {guest.mac} has a "
@@ -150,7 +150,7 @@ class LeaseRenewal:
             blast_radius=(self.target,),
             rescue=(
                 f"# if {self.target} stays unreachable, restart {unit} from its console",
-                by_hand(inventory, self.target, command),
+                manual_command(inventory, self.target, command),
             ),
             parameters={
                 "unit": unit,
@@ -158,7 +158,7 @@ class LeaseRenewal:
                 "bound_s": max(budgets, default=LEASE_S),
             },
             prior={
-                "invocation": invocation(site, self.target, unit),
+                "invocation": read_invocation_id(site, self.target, unit),
                 "address": held.address,
                 "ends_at": held.ends_at,
             },
@@ -180,7 +180,7 @@ class LeaseRenewal:
                 f"{self.target}: the command to renew the DHCP lease failed: "
                 f"{result.stderr.strip()}"
             )
-        self._lease_at_injection = read_lease(site, self.target, result.stdout)
+        self._lease_at_injection = parse_lease(site, self.target, result.stdout)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm that the lease now expires later, or that the hypervisor sees a new address.
@@ -201,7 +201,7 @@ class LeaseRenewal:
                 return outside if outside and outside.holds else Proof(False, str(error))
 
         late = f"{self.target} got no new DHCP lease within {bound_s:.0f} s"
-        proof = until(site, renewed, bound_s=bound_s, otherwise=late)
+        proof = poll_until_proven(site, renewed, bound_s=bound_s, otherwise=late)
         if not proof.holds and outside is not None:
             return Proof(True, f"{outside.detail} after {bound_s:.0f} s")
         return proof
@@ -209,9 +209,9 @@ class LeaseRenewal:
     def _confirm_over_ssh(self, site: Site, plan: Plan) -> Proof:
         """Confirm the renewal over ssh. Raises ``DriverError``."""
         unit, before = str(plan.parameters["unit"]), str(plan.prior["invocation"])
-        if unit not in RENEWS and invocation(site, self.target, unit) == before:
+        if unit not in RENEWS and read_invocation_id(site, self.target, unit) == before:
             return Proof(False, f"{unit} has not restarted (its invocation id is still {before})")
-        held = look_at_lease(site, self.target)
+        held = read_current_lease(site, self.target)
         if held is None:
             return Proof(False, f"{unit} was asked to renew and has no lease yet")
         ended_at = (
@@ -250,8 +250,8 @@ class LeaseRenewal:
 
         def has_address() -> Proof:
             try:
-                held = look_at_lease(site, self.target)
-                if first_active(site, self.target, (plan.parameters["unit"],)) and held:
+                held = read_current_lease(site, self.target)
+                if first_active_unit(site, self.target, (plan.parameters["unit"],)) and held:
                     return Proof(True, f"{self.target} has a lease for {held.address}")
                 return Proof(False, "the guest has no DHCP lease")
             except (Unreachable, TimedOut) as error:  # ssh fails if the address changed
@@ -265,7 +265,7 @@ class LeaseRenewal:
                 return Proof(True, f"{self.target} has {', '.join(addresses)} ({cards.source})")
 
         late = f"{self.target} got no address within {bound_s:.0f} s"
-        return until(site, has_address, bound_s=bound_s, otherwise=late)
+        return poll_until_proven(site, has_address, bound_s=bound_s, otherwise=late)
 
 
 def _find_dhcp_client_unit(site: Site, guest: str, held: Lease) -> str:
@@ -274,7 +274,7 @@ def _find_dhcp_client_unit(site: Site, guest: str, held: Lease) -> str:
     managed = f"networkctl --no-legend list {shlex.quote(held.device)} | grep -q configur"
     if not site.runner.run(guest, managed, timeout_s=RESTART_TIMEOUT_S).ok:
         units = tuple(unit for unit in units if unit != NETWORKD)
-    unit = first_active(site, guest, units)
+    unit = first_active_unit(site, guest, units)
     if unit == IFUPDOWN:
         seen = site.runner.run(guest, FOREIGN, timeout_s=RESTART_TIMEOUT_S)
         foreign = [*held.others, *(" ".join(line.split()) for line in seen.stdout.splitlines())]

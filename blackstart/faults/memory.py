@@ -20,10 +20,10 @@ from pydantic import Field
 
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, Unreachable, scenario_error
-from blackstart.faults.base import Final, Plan, Proof, by_hand, until
+from blackstart.faults.base import Final, Plan, Proof, manual_command, poll_until_proven
 from blackstart.faults.on_host import HostFault
 from blackstart.faults.running_guests import refuse_transient_guests, running_guests
-from blackstart.model.guest_ids import is_same, name_of_killed
+from blackstart.model.guest_ids import matches_kernel_log_id, name_of_oom_killed_guest
 from blackstart.model.guest_tools import TOOLS, GuestId
 from blackstart.model.oom import killed_guest
 from blackstart.model.steps import Change, Simulated, Undo
@@ -98,7 +98,7 @@ exec sleep infinity
 """
 
 
-def writer(path: str, mib: int) -> str:
+def fill_script(path: str, mib: int) -> str:
     """Return a script that writes ``mib`` MiB below ``path``, stopping at the first OOM kill.
 
     After a kill, or if 256 KiB take 30 s, it releases an eighth (at least 128 MiB), so that the
@@ -167,7 +167,7 @@ class FillMemory(Change):
         """Return the command that mounts the tmpfs and starts a unit that fills it."""
         # systemd expands $ in a unit's command line before the shell sees it; $$ is its $
         # (systemd.service(5)). systemd-run's --expand-environment=no is newer than Debian 12.
-        quoted = shlex.quote(writer(self.path, self.mib).replace("$", "$$"))
+        quoted = shlex.quote(fill_script(self.path, self.mib).replace("$", "$$"))
         return (
             f"mkdir -p {self.path} && "
             f"mount -t tmpfs -o size=$(({self.mib} + {CHUNK_MIB}))M,mode=0700 "
@@ -214,7 +214,7 @@ done
 true"""
 
 
-def require_only_the_kernel(site: Site, host: str) -> None:
+def require_no_userspace_oom_killer(site: Site, host: str) -> None:
     """Raise ``Rejected``, with a fix, if a userspace OOM killer could kill guests on the host.
 
     systemd-oomd(8) is allowed if it only watches the cgroups of logged-in users.
@@ -299,7 +299,7 @@ class Kill:
 
     def took(self, guest: GuestId) -> bool:
         """Return whether the killed process belonged to this guest."""
-        return self.guest is not None and is_same(self.guest, guest)
+        return self.guest is not None and matches_kernel_log_id(self.guest, guest)
 
 
 @dataclass(frozen=True, slots=True)
@@ -311,7 +311,7 @@ class Kernel:
     kills: tuple[Kill, ...]
 
 
-def look_at_memory(site: Site, host: str) -> Memory:
+def read_memory_use(site: Site, host: str) -> Memory:
     """Read the current memory use of a node or guest. Raises ``DriverError``."""
     result = site.runner.run(host, MEMORY, timeout_s=LOOK_TIMEOUT_S)
     words = (re.split(r"[: ]+", line) for line in result.stdout.splitlines())
@@ -351,7 +351,7 @@ def require_protected_sshd(site: Site, host: str) -> None:
         )
 
 
-def look_at_kernel(site: Site, host: str) -> Kernel:
+def read_oom_kills(site: Site, host: str) -> Kernel:
     """Read the host's boot id and the OOM kills of this boot. Raises ``DriverError``."""
     result = site.runner.run(host, KILLS, timeout_s=LOOK_TIMEOUT_S)
     lines = result.stdout.splitlines()
@@ -374,7 +374,7 @@ def count_guests(site: Site, host: str) -> int:
     return int(result.stdout)
 
 
-def starts_of_running(site: Site, node: str) -> tuple[StartGuest, ...]:
+def start_actions_for_running_guests(site: Site, node: str) -> tuple[StartGuest, ...]:
     """Return a start action for each guest now running on a node, to undo an OOM kill.
 
     Undeclared guests are included. Raises ``DriverError``, also if no guest is running.
@@ -415,7 +415,7 @@ class _MemoryFault(HostFault):
         """Check that filling is safe, and return the step that fills the tmpfs."""
         require_protected_sshd(site, self.target)
         if self.left < ACTS_BELOW:
-            require_only_the_kernel(site, self.target)
+            require_no_userspace_oom_killer(site, self.target)
         return (FillMemory(name=NAME, mib=self.mib(site)),)
 
     def plan(self, site: Site) -> Plan:
@@ -425,7 +425,7 @@ class _MemoryFault(HostFault):
         first.
         """
         plan = super().plan(site)
-        swap = look_at_memory(site, self.target).swap_mib
+        swap = read_memory_use(site, self.target).swap_mib
         if not swap:
             return plan
         note = (
@@ -450,7 +450,7 @@ class MemoryUntilOom(_MemoryFault):
 
     def mib(self, site: Site) -> int:
         """Return the size of memory plus swap; the kernel kills before that much is filled."""
-        memory = look_at_memory(site, self.target)
+        memory = read_memory_use(site, self.target)
         return memory.total_mib + memory.swap_mib
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
@@ -459,7 +459,7 @@ class MemoryUntilOom(_MemoryFault):
 
     def prior(self, site: Site) -> Mapping[str, Any]:
         """Record the boot id, the latest kernel log record and the number of running guests."""
-        kernel, guests = look_at_kernel(site, self.target), count_guests(site, self.target)
+        kernel, guests = read_oom_kills(site, self.target), count_guests(site, self.target)
         return {"boot_id": kernel.boot_id, "newest": kernel.newest, "guests": guests}
 
     def plan(self, site: Site) -> Plan:
@@ -469,8 +469,10 @@ class MemoryUntilOom(_MemoryFault):
         Raises ``Rejected`` if no guest is running.
         """
         plan = super().plan(site)
-        starts = starts_of_running(site, self.target)
-        by_person = (by_hand(site.inventory, self.target, start.by_hand()) for start in starts)
+        starts = start_actions_for_running_guests(site, self.target)
+        by_person = (
+            manual_command(site.inventory, self.target, start.by_hand()) for start in starts
+        )
         return replace(
             plan,
             undo=(*plan.undo, *starts),
@@ -491,7 +493,7 @@ class MemoryUntilOom(_MemoryFault):
         def killed() -> Proof:
             nonlocal gone
             try:
-                kernel = look_at_kernel(site, self.target)
+                kernel = read_oom_kills(site, self.target)
                 if kernel.boot_id != plan.prior["boot_id"]:
                     return Final(False, f"{self.target} has rebooted")
                 kills = [kill for kill in kernel.kills if kill.number > plan.prior["newest"]]
@@ -515,7 +517,7 @@ class MemoryUntilOom(_MemoryFault):
             )
             return Proof(False, f"the kernel of {self.target} killed {what}")
 
-        return until(site, killed, bound_s=bound_s, host=self.target)
+        return poll_until_proven(site, killed, bound_s=bound_s, host=self.target)
 
     def _is_killed_guest_down(self, site: Site, plan: Plan, kill: Kill) -> bool:
         """Return whether the kill stopped a guest; a container can survive losing a process."""
@@ -529,7 +531,9 @@ class MemoryUntilOom(_MemoryFault):
 
     def _describe_kills(self, site: Site, taken: list[Kill]) -> Proof:
         killed = dict.fromkeys(kill.guest for kill in taken if kill.guest is not None)
-        guests = ", ".join(name_of_killed(site.inventory, self.target, it) for it in killed)
+        guests = ", ".join(
+            name_of_oom_killed_guest(site.inventory, self.target, it) for it in killed
+        )
         return Proof(
             True,
             f"the kernel of {self.target} killed {guests}, which stays down until the drill "
@@ -552,7 +556,7 @@ class MemoryShare(_MemoryFault):
 
     def mib(self, site: Site) -> int:
         """Return the MiB needed to reach the share. Raises ``Rejected`` if already reached."""
-        memory = look_at_memory(site, self.target)
+        memory = read_memory_use(site, self.target)
         used_mib = memory.total_mib - memory.available_mib
         missing = round(self.share * memory.total_mib) - used_mib
         if missing < 1:
@@ -568,7 +572,7 @@ class MemoryShare(_MemoryFault):
 
     def prior(self, site: Site) -> Mapping[str, Any]:
         """Record the available memory before the fault."""
-        return {"available_mib": look_at_memory(site, self.target).available_mib}
+        return {"available_mib": read_memory_use(site, self.target).available_mib}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm that MemAvailable has dropped by about the amount filled."""
@@ -576,7 +580,7 @@ class MemoryShare(_MemoryFault):
         held_mib, before_mib = int(fill["mib"]), int(plan.prior["available_mib"])
 
         def held() -> Proof:
-            now_mib = look_at_memory(site, self.target).available_mib
+            now_mib = read_memory_use(site, self.target).available_mib
             fell_mib = before_mib - now_mib
             if fell_mib < LEAST_SEEN * held_mib:
                 return Proof(
@@ -585,7 +589,7 @@ class MemoryShare(_MemoryFault):
             available = f"available memory fell from {before_mib} MiB to {now_mib} MiB"
             return Proof(True, f"{self.target}: {available}; {self.share:.0%} in use")
 
-        return until(
+        return poll_until_proven(
             site, held, bound_s=_fill_timeout_s(held_mib), host=self.target, otherwise=self.target
         )
 

@@ -18,13 +18,19 @@ from pydantic import Field, ValidationError
 
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected
-from blackstart.faults.base import Plan, Proof, until
+from blackstart.faults.base import Plan, Proof, poll_until_proven
 from blackstart.faults.on_host import LOOK_TIMEOUT_S, HostFault
-from blackstart.faults.service import stops
+from blackstart.faults.service import stop_steps_for_unit
 from blackstart.model.inventory import NfsMount
-from blackstart.model.mount_answer import PORTS, MountAnswer, MountState, question, understand
+from blackstart.model.mount_answer import (
+    PORTS,
+    MountAnswer,
+    MountState,
+    mount_probe_command,
+    parse_mount_probe,
+)
 from blackstart.model.steps import Answers, Change, Export, Simulated, Undo
-from blackstart.model.subjects import mounts_asked, subject
+from blackstart.model.subjects import mounts_to_probe, subject
 from blackstart.model.undo import DropTable, OwnTable
 from blackstart.pace import paced, paced_seconds
 
@@ -155,7 +161,7 @@ class NasFault(HostFault):
 
     def mounts(self, site: Site) -> dict[str, NfsMount]:
         """Return the declared NFS mounts of this server. Raises ``Rejected`` if there is none."""
-        declared = mounts_asked(site.inventory)
+        declared = mounts_to_probe(site.inventory)
         mounts = {
             name: mount
             for name, mount in declared.items()
@@ -189,7 +195,7 @@ class NasFault(HostFault):
         ill = [
             f"{subject('mount', name)} on {mount.host} {seen.state}: {seen.detail}"
             for name, mount in self.mounts(site).items()
-            if (seen := ask(site, mount)).state is not MountState.ANSWERS
+            if (seen := probe_mount(site, mount)).state is not MountState.ANSWERS
         ]
         if ill:
             raise Rejected(
@@ -240,7 +246,9 @@ class NasFault(HostFault):
             return Proof(all(it.holds for it in proofs), "; ".join(it.detail for it in proofs))
 
         late = f"not every client was affected within {BITE_WINDOW_S:.0f} s of {self.name}"
-        return until(site, all_affected, bound_s=BITE_WINDOW_S, otherwise=late), observed
+        return poll_until_proven(
+            site, all_affected, bound_s=BITE_WINDOW_S, otherwise=late
+        ), observed
 
     def _read_lines(self, site: Site, question: str) -> Iterator[str]:
         return filter(None, map(str.strip, self.read(site, question).splitlines()))
@@ -254,7 +262,7 @@ class NasFault(HostFault):
         observed: set[MountState],
     ) -> Proof:
         try:
-            answer = ask(site, mount)
+            answer = probe_mount(site, mount)
         except DriverError as error:
             site.runner.forget(mount.host)
             return Proof(False, f"{subject('mount', name)} could not be tested: {error}")
@@ -285,14 +293,14 @@ class NasStop(NasFault):
         declared = {line.split()[0].strip('"') for line in lines}
         roots = [line.split()[0].strip('"') for line in lines if _ROOT.search(line)]
         paths = sorted({str(mount.export) for mount in mounts.values()})
-        lost = [path for path in paths if as_served(path, roots, declared) is None]
+        lost = [path for path in paths if server_path_of_export(path, roots, declared) is None]
         if lost:
             raise Rejected(
                 f"{self.target}: {', '.join(lost)} is not listed in /etc/exports or "
                 "/etc/exports.d, so the NFS server would not export it after a restart; add it "
                 "there"
             )
-        return stops(site, self.target, self._find_nfs_unit(site))
+        return stop_steps_for_unit(site, self.target, self._find_nfs_unit(site))
 
     def _find_nfs_unit(self, site: Site) -> str:
         # Blocks of KEY=VALUE, separated by empty lines (systemctl(1)).
@@ -339,7 +347,7 @@ class NasStale(NasFault):
         exported = {match[1] for match in shown}
         roots = [match[1] for match in shown if _ROOT.search(f"({match[3]})")]
         paths = sorted({str(mount.export) for mount in mounts.values()})
-        served = {path: as_served(path, roots, exported) for path in paths}
+        served = {path: server_path_of_export(path, roots, exported) for path in paths}
         for path in [path for path, there in served.items() if there is None]:
             # exportfs lists a symlink's target, while clients may mount the link.
             led = next(self._read_lines(site, f"readlink -f {shlex.quote(path)} || true"), "")
@@ -362,7 +370,9 @@ class NasStale(NasFault):
             ) from error
 
 
-def as_served(export: str, roots: Iterable[str], exported: Container[str]) -> str | None:
+def server_path_of_export(
+    export: str, roots: Iterable[str], exported: Container[str]
+) -> str | None:
     """Return the server-side path of the export that a client mounts, or ``None``.
 
     With ``fsid=0`` (exports(5)), an NFSv4 client's paths are relative to that root.
@@ -371,11 +381,11 @@ def as_served(export: str, roots: Iterable[str], exported: Container[str]) -> st
     return next((path for path in (*below, export) if path in exported), None)
 
 
-def ask(site: Site, mount: NfsMount) -> MountAnswer:
+def probe_mount(site: Site, mount: NfsMount) -> MountAnswer:
     """Test whether a mount responds on its client, within seconds. Raises ``DriverError``."""
-    line = question(mount.path, QUESTION_S)
+    line = mount_probe_command(mount.path, QUESTION_S)
     result = site.runner.run(mount.host, line, timeout_s=LOOK_TIMEOUT_S)
-    seen = understand(mount.path, QUESTION_S, result.exit_code, result.stdout, result.stderr)
+    seen = parse_mount_probe(mount.path, QUESTION_S, result.exit_code, result.stdout, result.stderr)
     if seen is None:
         raise Rejected(f"the mounts on {mount.host} could not be tested: {result.stderr.strip()}")
     return seen
@@ -414,3 +424,8 @@ ANSWERS: Answers = {
     EXPORTS: lambda host: _format_exports(host.exported),
     DECLARED: lambda host: _format_exports(host.declared_exports),
 }
+
+
+# Earlier names, which copies of released checks and scenarios import.
+as_served = server_path_of_export
+ask = probe_mount

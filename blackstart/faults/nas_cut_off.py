@@ -21,7 +21,7 @@ from blackstart.model.deadman import HOME
 from blackstart.model.inventory import NfsMount
 from blackstart.model.mount_answer import PORTS, MountState
 from blackstart.model.steps import Answers, Change, Simulated, Undo
-from blackstart.model.subjects import mounts_asked
+from blackstart.model.subjects import mounts_to_probe
 from blackstart.model.undo import DropTable, OwnTable
 
 MOUNTED = (
@@ -101,7 +101,7 @@ class NasCutOff(NasFault):
         """Return this client's declared mounts. Raises ``Rejected`` if there is none."""
         mounts = {
             name: mount
-            for name, mount in mounts_asked(site.inventory).items()
+            for name, mount in mounts_to_probe(site.inventory).items()
             if mount.host == self.target and self.nas in (None, mount.server)
         }
         if not mounts:

@@ -12,7 +12,7 @@ from typing import Any
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.faults.base import Plan, Proof, Reversibility, by_hand
+from blackstart.faults.base import Plan, Proof, Reversibility, manual_command
 from blackstart.faults.planned_undo import PlannedUndo
 from blackstart.faults.registry import changes_of
 from blackstart.model.changes import undo_of
@@ -89,7 +89,7 @@ class HostFault(PlannedUndo, ABC):
             reversibility=self.reversibility,
             blast_radius=self.blast_radius(site),
             rescue=tuple(
-                by_hand(site.inventory, action.on(host), action.by_hand()) for action in undo
+                manual_command(site.inventory, action.on(host), action.by_hand()) for action in undo
             ),
             parameters={"changes": [change.model_dump() for change in changes]},
             prior=self.prior(site),

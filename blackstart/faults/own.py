@@ -14,7 +14,7 @@ from typing import Any, Literal
 from pydantic import ValidationError
 
 from blackstart.drivers.base import Site
-from blackstart.faults.base import Plan, Proof, until
+from blackstart.faults.base import Plan, Proof, poll_until_proven
 from blackstart.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.model.changes import RunOwn
 from blackstart.model.fault_table import FaultKind, Kind, add
@@ -57,7 +57,7 @@ class OwnFault(HostFault):
             return Proof(False, f"{self.step.active_if!r} exited with {result.exit_code}")
 
         late = f"{self.target}: the fault did not take effect within {BITE_S:.0f} s"
-        return until(site, active, bound_s=BITE_S, host=self.target, otherwise=late)
+        return poll_until_proven(site, active, bound_s=BITE_S, host=self.target, otherwise=late)
 
 
 def own_fault(  # noqa: PLR0913 - one argument per shell command

@@ -17,7 +17,7 @@ from pydantic import Field
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, scenario_error
-from blackstart.faults.base import Plan, Proof, until
+from blackstart.faults.base import Plan, Proof, poll_until_proven
 from blackstart.faults.on_host import HostFault
 from blackstart.faults.registry import changes_of
 from blackstart.model.steps import ANY, Answers, Change, Simulated, Undo
@@ -225,7 +225,7 @@ class PacketLoss(HostFault):
             return Proof(any(counts.values()), f"{self.target} {verb} {figures}")
 
         late = f"no packet was {verb} within {EFFECT_S:.0f} s"
-        return until(site, counted, bound_s=EFFECT_S, host=self.target, otherwise=late)
+        return poll_until_proven(site, counted, bound_s=EFFECT_S, host=self.target, otherwise=late)
 
 
 def _underlying_nics(link: Link, links: Mapping[str, Link]) -> Iterator[str]:

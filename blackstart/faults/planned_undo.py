@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, Unreachable
-from blackstart.faults.base import Plan, Proof, until
+from blackstart.faults.base import Plan, Proof, poll_until_proven
 from blackstart.model.undo import START_BOUND_S, Undo
 from blackstart.pace import paced
 
@@ -26,7 +26,7 @@ class PlannedUndo:
 
         Raises ``Rejected`` or ``Unreachable`` at the end if any failed.
         """
-        run_all(site, plan, plan.undo)
+        run_undo_actions(site, plan, plan.undo)
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
         """Confirm each undo action, waiting 60 s, or longer while one is still in progress."""
@@ -42,7 +42,7 @@ class PlannedUndo:
             state = f"undo not confirmed after {SETTLE_S:.0f} s" if waiting else "undo confirmed"
             return Proof(not waiting, f"{undo_host(plan)}: {state}: {kinds}")
 
-        while not (proof := until(site, undone, bound_s=SETTLE_S)).holds:
+        while not (proof := poll_until_proven(site, undone, bound_s=SETTLE_S)).holds:
             if site.clock.monotonic() >= end or not self._is_undo_in_progress(site, plan, waiting):
                 break
         return proof
@@ -63,7 +63,7 @@ class PlannedUndo:
             return False
 
 
-def run_all(site: Site, plan: Plan, actions: Iterable[Undo]) -> None:
+def run_undo_actions(site: Site, plan: Plan, actions: Iterable[Undo]) -> None:
     """Run undo actions in order, skipping the rest of those for a host that is unreachable.
 
     At the end, raises ``Unreachable`` if only unreachable hosts caused failures, or else

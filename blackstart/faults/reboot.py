@@ -12,8 +12,15 @@ from dataclasses import dataclass, field, replace
 from blackstart.drivers.base import Site
 from blackstart.drivers.switches.base import CYCLE_S
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.faults.base import Final, Plan, Proof, Reversibility, by_hand, until
-from blackstart.faults.boot_state import BITE_WINDOW_S, COMMAND_TIMEOUT_S, LOOK, Sighting, look_at
+from blackstart.faults.base import (
+    Final,
+    Plan,
+    Proof,
+    Reversibility,
+    manual_command,
+    poll_until_proven,
+)
+from blackstart.faults.boot_state import BITE_WINDOW_S, COMMAND_TIMEOUT_S, LOOK, Sighting, read_boot
 from blackstart.faults.outlets import add_switches, uses_switches
 from blackstart.faults.switched_cut import SwitchedCut
 
@@ -25,8 +32,8 @@ __all__ = [
     "Reboot",
     "Sighting",
     "has_booted",
-    "look_at",
     "power_cut",
+    "read_boot",
     "reboot",
 ]
 
@@ -64,7 +71,9 @@ class Reboot:
     def plan(self, site: Site) -> Plan:
         """Record the boot ID, so that a command without effect can be detected."""
         node = site.inventory.nodes[self.target]
-        inspect = by_hand(site.inventory, self.target, "systemctl --failed; journalctl -b -p err")
+        inspect = manual_command(
+            site.inventory, self.target, "systemctl --failed; journalctl -b -p err"
+        )
         where = "at its BMC" if node.controllers else "with its power button"
         switch_on = f"# if {self.target} does not come back, switch it on {where}"
         plan = Plan(
@@ -76,7 +85,7 @@ class Reboot:
             needs_out_of_band=self.power_cut,
             nodes_down=(self.target,),
             parameters={"boot_budget_s": node.boot_budget},
-            prior={"boot_id": look_at(site, self.target).boot_id},
+            prior={"boot_id": read_boot(site, self.target).boot_id},
         )
         if not self.power_cut or node.power_switch is None:
             return plan
@@ -112,7 +121,7 @@ class Reboot:
 
         def check_rebooted() -> Proof:
             try:
-                now = look_at(site, self.target)
+                now = read_boot(site, self.target)
             except DriverError as error:
                 raise Unreachable(f"the node does not respond: {error}") from error
             if now.boot_id != before:
@@ -127,7 +136,9 @@ class Reboot:
 
         timeout_s = float(plan.parameters["boot_budget_s"])
         late = f"{self.target} showed no new boot within {timeout_s:.0f} s"
-        return until(site, check_rebooted, bound_s=timeout_s, host=self.target, otherwise=late)
+        return poll_until_proven(
+            site, check_rebooted, bound_s=timeout_s, host=self.target, otherwise=late
+        )
 
     def revert(self, site: Site, plan: Plan) -> None:
         """Switch the node's outlet on if it may be off. Other reboots leave nothing to undo."""
@@ -146,7 +157,7 @@ class Reboot:
         began = site.clock.monotonic()
 
         def check_booted() -> Proof:
-            now = look_at(site, self.target)
+            now = read_boot(site, self.target)
             if now.boot_id != plan.prior.get("boot_id"):
                 if now.settled:
                     return Proof(True, f"{self.target} has finished booting: {now.state}")
@@ -156,7 +167,9 @@ class Reboot:
             return Proof(False, f"systemd reports {now.state}, and the boot ID has not changed")
 
         late = f"{self.target} had not finished booting after {timeout_s:.0f} s"
-        return until(site, check_booted, bound_s=timeout_s, host=self.target, otherwise=late)
+        return poll_until_proven(
+            site, check_booted, bound_s=timeout_s, host=self.target, otherwise=late
+        )
 
 
 def reboot(node: str) -> Reboot:
@@ -167,3 +180,7 @@ def reboot(node: str) -> Reboot:
 def power_cut(node: str) -> Reboot:
     """Cut and restore a node's power, through its power switch or its BMC."""
     return Reboot(node, power_cut=True)
+
+
+# Earlier names, which copies of released checks and scenarios import.
+look_at = read_boot

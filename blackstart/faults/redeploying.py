@@ -22,7 +22,7 @@ from ruamel.yaml.error import YAMLError
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.host_docker import compose_question
+from blackstart.model.host_docker import compose_inspect_script
 from blackstart.model.inventory import ComposeProject
 from blackstart.model.undo import Redeploy
 from blackstart.pace import paced
@@ -64,7 +64,7 @@ class Container:
         return self.label("service")
 
     @property
-    def did_its_work(self) -> bool:
+    def is_finished_job(self) -> bool:
         """Whether this is a one-time job that exited successfully; a redeployment reruns it."""
         return not self.running and self.exit_code == 0 and self.restarts in {"", "no"}
 
@@ -78,15 +78,15 @@ class Container:
         }
 
 
-def containers_question(directory: str) -> str:
+def list_containers_command(directory: str) -> str:
     """Return the command that prints the directory's real path and all Compose containers.
 
     It queries Docker only if it is already running, because a query would start it.
     """
-    return compose_question(shlex.quote(directory), _FIELDS)
+    return compose_inspect_script(shlex.quote(directory), _FIELDS)
 
 
-def read_container(line: str) -> Container:
+def parse_container(line: str) -> Container:
     """Parse one line of ``docker inspect`` output. Raises ``Rejected`` if it is malformed."""
     try:
         id_, running, pid, code, created, started, restarts, labels, environment, mounts = (
@@ -108,7 +108,7 @@ def read_container(line: str) -> Container:
         raise Rejected(f"the output of docker inspect could not be parsed: {error}") from error
 
 
-def ask(site: Site, guest: str, question: str, what: str) -> str:
+def run_on_guest(site: Site, guest: str, question: str, what: str) -> str:
     """Run a command on a guest and return its output. Raises ``Rejected`` if it fails."""
     result = site.runner.run(guest, question, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
@@ -138,22 +138,24 @@ kept() { inside=$(ls -A "$2") || exit 1; [ -z "$inside" ] || echo "$1 volume $2"
 """
 
 
-def data_question(containers: Iterable[Container]) -> str:
+def list_container_data_command(containers: Iterable[Container]) -> str:
     """Return the command that lists files in containers' writable layers and anonymous volumes."""
     lines = []
     for item in containers:
         if item.running:
             lines.append(f"layer {item.id} {item.pid}")
-        elif not item.did_its_work:
+        elif not item.is_finished_job:
             lines.append(f"ended {item.id}")
         lines += [f"kept {item.id} {shlex.quote(path)}" for path in item.anonymous.values()]
     return _LIST_DATA + "\n".join([*lines, "true"])
 
 
-def require_no_data(site: Site, guest: str, name: str, containers: tuple[Container, ...]) -> None:
+def require_no_data_in_containers(
+    site: Site, guest: str, name: str, containers: tuple[Container, ...]
+) -> None:
     """Raise ``Rejected`` if removing the containers would lose files."""
     what = f"whether {name} keeps data in its containers"
-    asked = ask(site, guest, data_question(containers), what)
+    asked = run_on_guest(site, guest, list_container_data_command(containers), what)
     said: dict[str, list[str]] = {item.id: [] for item in containers}
     for line in asked.splitlines():
         id_, _, rest = line.partition(" ")
@@ -234,7 +236,7 @@ ONLY_FIRST = "! docker compose version >/dev/null 2>&1 && docker-compose version
 """A test that only Compose 1 is installed, as with Debian's and Ubuntu's own packages."""
 
 
-def definition_question(again: Redeploy) -> str:
+def compose_config_command(again: Redeploy) -> str:
     """Return the command that prints the project's resolved definition, or fails if invalid.
 
     Compose 1 has no JSON output, and includes services with a profile by default.
@@ -244,7 +246,7 @@ def definition_question(again: Redeploy) -> str:
     return f"{again.compose} --profile '*' config --format json"
 
 
-def redeployment(site: Site, name: str, declared: ComposeProject) -> Redeploy:
+def plan_redeployment(site: Site, name: str, declared: ComposeProject) -> Redeploy:
     """Return the action that redeploys a declared project as it runs now, with its data.
 
     Raises ``Rejected``, with a fix, if the project is not running, is ambiguous, cannot be
@@ -254,7 +256,7 @@ def redeployment(site: Site, name: str, declared: ComposeProject) -> Redeploy:
     again = _redeploy_from_labels(name, declared, containers)
     again, definition = _read_definition(site, name, again)
     _require_same_definition(name, again, containers, definition)
-    require_no_data(site, declared.guest, name, containers)
+    require_no_data_in_containers(site, declared.guest, name, containers)
     return again
 
 
@@ -262,11 +264,11 @@ def _find_project_containers(
     site: Site, name: str, declared: ComposeProject
 ) -> tuple[Container, ...]:
     """Return the containers of the one project in the directory that runs the declared services."""
-    question = containers_question(declared.directory)
-    asked = ask(site, declared.guest, question, f"which containers belong to {name}")
+    question = list_containers_command(declared.directory)
+    asked = run_on_guest(site, declared.guest, question, f"which containers belong to {name}")
     real, *lines = asked.splitlines()
     projects: dict[str, list[Container]] = {}
-    for item in map(read_container, lines):
+    for item in map(parse_container, lines):
         here = posixpath.normpath(item.label("project.working_dir") or "/")
         if (
             here in {posixpath.normpath(declared.directory), real}
@@ -323,10 +325,12 @@ def _redeploy_from_labels(
 
 def _read_definition(site: Site, name: str, again: Redeploy) -> tuple[Redeploy, Mapping[str, Any]]:
     """Return the redeploy action adapted to the host's Compose version, and its definition."""
-    result = site.runner.run(again.guest, definition_question(again), timeout_s=LOOK_TIMEOUT_S)
+    result = site.runner.run(again.guest, compose_config_command(again), timeout_s=LOOK_TIMEOUT_S)
     if not result.ok and site.runner.run(again.guest, ONLY_FIRST, timeout_s=LOOK_TIMEOUT_S).ok:
         again = again.model_copy(update={"program": "docker-compose"})
-        result = site.runner.run(again.guest, definition_question(again), timeout_s=LOOK_TIMEOUT_S)
+        result = site.runner.run(
+            again.guest, compose_config_command(again), timeout_s=LOOK_TIMEOUT_S
+        )
     if not result.ok:
         said = (result.stderr.strip().splitlines() or [f"exit {result.exit_code}"])[-1]
         raise Rejected(

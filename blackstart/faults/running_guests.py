@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.model.guest_ids import hypervisor_of
-from blackstart.model.guest_network import cards
+from blackstart.model.guest_network import nic_macs
 from blackstart.model.guest_tools import TOOLS, GuestId, Tool
 from blackstart.model.undo import StartGuest
 from blackstart.pace import paced
@@ -64,7 +64,7 @@ def running_guests(site: Site, node: str) -> tuple[RunningGuest, ...]:
             tool=tool,
             ids=(own, *filter(None, [config.get("uuid")])),
             name=config.get("name") or config.get("hostname", ""),
-            cards=cards(config),
+            cards=nic_macs(config),
             transient=config.get("transient") == "yes",
         )
         for tool, own, config in found

@@ -13,9 +13,9 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from blackstart.drivers.base import Site
-from blackstart.drivers.libvirt.hooks import must_survive_a_restart
+from blackstart.drivers.libvirt.hooks import require_guests_survive_restart
 from blackstart.errors import Rejected, scenario_error
-from blackstart.faults.base import Plan, Proof, Reversibility, until
+from blackstart.faults.base import Plan, Proof, Reversibility, poll_until_proven
 from blackstart.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.model.changes import RestartUnit, StopUnit
 from blackstart.model.guest_ids import connection_of
@@ -57,7 +57,7 @@ class ServiceRestart(HostFault):
 
         Raises ``Rejected`` if none of the units is active, or the restart would stop guests.
         """
-        return (RestartUnit(unit=restartable(site, self.target, self.units)),)
+        return (RestartUnit(unit=first_restartable_unit(site, self.target, self.units)),)
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
         """Return only the target, which stays up although its services may fail."""
@@ -65,15 +65,15 @@ class ServiceRestart(HostFault):
 
     def prior(self, site: Site) -> Mapping[str, Any]:
         """Record the active unit and its invocation id."""
-        unit = first_active(site, self.target, self.units)
-        return {"unit": unit, "invocation": invocation(site, self.target, unit)}
+        unit = first_active_unit(site, self.target, self.units)
+        return {"unit": unit, "invocation": read_invocation_id(site, self.target, unit)}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm within 90 s that the unit has a new invocation id."""
         unit, before = str(plan.prior["unit"]), str(plan.prior["invocation"])
 
         def restarted() -> Proof:
-            now = invocation(site, self.target, unit)
+            now = read_invocation_id(site, self.target, unit)
             if now == before:
                 return Proof(
                     False, f"{unit} has not restarted (its invocation id is still {before})"
@@ -83,10 +83,10 @@ class ServiceRestart(HostFault):
             )
 
         late = f"{self.target}: the service did not restart within {BITE_S:.0f} s"
-        return until(site, restarted, bound_s=BITE_S, host=self.target, otherwise=late)
+        return poll_until_proven(site, restarted, bound_s=BITE_S, host=self.target, otherwise=late)
 
 
-def first_active(site: Site, host: str, units: tuple[str, ...]) -> str:
+def first_active_unit(site: Site, host: str, units: tuple[str, ...]) -> str:
     """Return the first of the units that is active on a host. Raises ``Rejected`` if none is."""
     for unit in units:
         active = RestartUnit(unit=unit).possible()
@@ -95,15 +95,15 @@ def first_active(site: Site, host: str, units: tuple[str, ...]) -> str:
     raise Rejected(f"{host}: none of these units is active: {', '.join(units)}")
 
 
-def restartable(site: Site, host: str, units: tuple[str, ...]) -> str:
+def first_restartable_unit(site: Site, host: str, units: tuple[str, ...]) -> str:
     """Return the first active unit. Raises ``Rejected`` if restarting it would stop guests."""
-    unit = first_active(site, host, units)
+    unit = first_active_unit(site, host, units)
     if unit in LIBVIRT:
-        must_survive_a_restart(site.runner, host, connection_of(site.inventory, host))
+        require_guests_survive_restart(site.runner, host, connection_of(site.inventory, host))
     return unit
 
 
-def invocation(site: Site, host: str, unit: str) -> str:
+def read_invocation_id(site: Site, host: str, unit: str) -> str:
     """Return a unit's systemd invocation id. Raises ``Rejected`` if it has none."""
     command = f"systemctl show --property=InvocationID --value '{unit}'"
     result = site.runner.run(host, command, timeout_s=LOOK_TIMEOUT_S)
@@ -115,7 +115,7 @@ def invocation(site: Site, host: str, unit: str) -> str:
     return found
 
 
-def named(units: tuple[str, ...]) -> tuple[str, ...]:
+def full_unit_names(units: tuple[str, ...]) -> tuple[str, ...]:
     """Return the full names of the units: as for systemctl(1), ``.service`` is the default.
 
     Raises ``ScenarioError`` if there is none, or for an invalid name.
@@ -142,7 +142,7 @@ def _full_unit_name(unit: str) -> str:
 
 def restart_service(host: str, *units: str) -> ServiceRestart:
     """Restart a service on a node or guest: the first of ``units`` that is active there."""
-    return ServiceRestart(host, named(units))
+    return ServiceRestart(host, full_unit_names(units))
 
 
 # --- Finding the units that stop with a unit, and those that would start it again.
@@ -189,16 +189,16 @@ class Chain:
     triggers: tuple[str, ...]
 
 
-def question(units: Iterable[str]) -> str:
+def unit_state_command(units: Iterable[str]) -> str:
     """Return the command that prints the state and dependencies of units, one block each."""
     wanted = ",".join(("Id", "ActiveState", *FALLING_WITH_IT, STARTING_IT, MADE_BY_A_COMMAND))
     return f"systemctl show --property={wanted} -- " + " ".join(f"'{unit}'" for unit in units)
 
 
-def look_at_units(site: Site, host: str, units: Iterable[str]) -> Mapping[str, UnitState]:
+def read_unit_states(site: Site, host: str, units: Iterable[str]) -> Mapping[str, UnitState]:
     """Read the state and dependencies of units, keyed by the given name. Raises ``DriverError``."""
     asked = tuple(_require_supported_unit(host, unit) for unit in units)
-    result = site.runner.run(host, question(asked), timeout_s=LOOK_TIMEOUT_S)
+    result = site.runner.run(host, unit_state_command(asked), timeout_s=LOOK_TIMEOUT_S)
     blocks = [block for block in re.split(r"\n\s*\n", result.stdout.strip()) if block]
     if not result.ok or len(blocks) != len(asked):
         said = result.stderr.strip() or f"systemctl described {len(blocks)} of {len(asked)} units"
@@ -209,7 +209,7 @@ def look_at_units(site: Site, host: str, units: Iterable[str]) -> Mapping[str, U
     }
 
 
-def look_at_chain(site: Site, host: str, unit: str) -> Chain:
+def find_dependent_units(site: Site, host: str, unit: str) -> Chain:
     """Find the running units that would stop with ``unit``, directly or indirectly.
 
     Raises ``Rejected`` if the undo could not restart one of them: a target, or a transient unit.
@@ -217,7 +217,7 @@ def look_at_chain(site: Site, host: str, unit: str) -> Chain:
     seen: dict[str, UnitState] = {}
     waiting = [unit]
     while waiting:
-        found = look_at_units(site, host, waiting)
+        found = read_unit_states(site, host, waiting)
         seen |= found
         if len(seen) > MOST_UNITS:
             raise Rejected(f"{host}: more than {MOST_UNITS} units would stop with {unit}")
@@ -226,7 +226,7 @@ def look_at_chain(site: Site, host: str, unit: str) -> Chain:
     stopped = [name for name, state in seen.items() if name == unit or state.state in RUNS]
     named = dict.fromkeys(trigger for name in stopped for trigger in seen[name].triggers)
     fresh = [name for name in named if name not in seen]
-    seen |= look_at_units(site, host, fresh) if fresh else {}
+    seen |= read_unit_states(site, host, fresh) if fresh else {}
     triggers = tuple(name for name in named if seen[name].state in RUNS)
     for name in (*stopped, *triggers):
         if seen[name].transient:
@@ -237,13 +237,13 @@ def look_at_chain(site: Site, host: str, unit: str) -> Chain:
     return Chain(unit=unit, along=tuple(along), triggers=triggers)
 
 
-def stops(site: Site, host: str, unit: str) -> tuple[StopUnit, ...]:
+def stop_steps_for_unit(site: Site, host: str, unit: str) -> tuple[StopUnit, ...]:
     """Return a stop step for ``unit`` and each dependent and trigger, so the undo starts them all.
 
     The undo runs in reverse order, triggers first, because systemd does not start the socket of a
     running service. Raises ``Rejected`` if a unit could not be started again.
     """
-    chain = look_at_chain(site, host, unit)
+    chain = find_dependent_units(site, host, unit)
     return tuple(StopUnit(unit=name) for name in (*chain.along, chain.unit, *chain.triggers))
 
 
@@ -269,3 +269,9 @@ def _require_supported_unit(host: str, unit: str) -> str:
         raise Rejected(
             f"{host}: {unit} would stop too, and the drill cannot restart a unit of that type"
         ) from None
+
+
+# Earlier names, which copies of released checks and scenarios import.
+first_active = first_active_unit
+restartable = first_restartable_unit
+invocation = read_invocation_id

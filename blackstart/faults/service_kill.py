@@ -12,9 +12,15 @@ from typing import Any, Literal
 
 from blackstart.drivers.base import Site
 from blackstart.errors import scenario_error
-from blackstart.faults.base import Plan, Proof, Reversibility, until
+from blackstart.faults.base import Plan, Proof, Reversibility, poll_until_proven
 from blackstart.faults.on_host import HostFault
-from blackstart.faults.service import invocation, look_at_chain, look_at_units, named, restartable
+from blackstart.faults.service import (
+    find_dependent_units,
+    first_restartable_unit,
+    full_unit_names,
+    read_invocation_id,
+    read_unit_states,
+)
 from blackstart.model.network_changes import is_network_unit
 from blackstart.model.steps import Change, Simulated, Undo
 from blackstart.model.undo import StartUnit, Unit
@@ -60,7 +66,9 @@ class ServiceKill(HostFault):
 
     def changes(self, site: Site) -> tuple[Change, ...]:
         """Return the kill step. Raises ``Rejected`` if the unit could not be stopped safely."""
-        chain = look_at_chain(site, self.target, restartable(site, self.target, self.units))
+        chain = find_dependent_units(
+            site, self.target, first_restartable_unit(site, self.target, self.units)
+        )
         return (KillMainProcess(unit=chain.unit, along=chain.along),)
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
@@ -69,37 +77,37 @@ class ServiceKill(HostFault):
 
     def prior(self, site: Site) -> Mapping[str, Any]:
         """Record the active unit and its invocation id."""
-        unit = restartable(site, self.target, self.units)
-        return {"unit": unit, "invocation": invocation(site, self.target, unit)}
+        unit = first_restartable_unit(site, self.target, self.units)
+        return {"unit": unit, "invocation": read_invocation_id(site, self.target, unit)}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm within 30 s that the unit is down or has a new invocation id."""
         unit, before = str(plan.prior["unit"]), str(plan.prior["invocation"])
 
         def died() -> Proof:
-            state = look_at_units(site, self.target, [unit])[unit].state
+            state = read_unit_states(site, self.target, [unit])[unit].state
             if state not in ("active", "reloading"):
                 return Proof(True, f"{self.target}: {unit} was killed, and is {state}")
-            if invocation(site, self.target, unit) != before:
+            if read_invocation_id(site, self.target, unit) != before:
                 return Proof(True, f"{self.target}: {unit} was killed and has already restarted")
             return Proof(False, f"{unit} is still running with the same invocation id, {before}")
 
         late = f"{self.target}: the service was not killed within {EFFECT_S:.0f} s"
-        return until(site, died, bound_s=EFFECT_S, host=self.target, otherwise=late)
+        return poll_until_proven(site, died, bound_s=EFFECT_S, host=self.target, otherwise=late)
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
         """Confirm that the unit and its dependents are active again before the undo runs."""
         units = [action.unit for action in plan.undo if isinstance(action, StartUnit)]
 
         def back() -> Proof:
-            states = look_at_units(site, self.target, units).values()
+            states = read_unit_states(site, self.target, units).values()
             if down := [f"{it.name} is {it.state}" for it in states if it.state != "active"]:
                 return Proof(False, f"{', '.join(down)}; see Restart= in systemd.service(5)")
             return Proof(True, f"{self.target}: {units[0]} came back by itself")
 
         bound_s = paced(self.within_s)
         late = f"{self.target}, {bound_s:.0f} s after the service was killed"
-        return until(site, back, bound_s=bound_s, host=self.target, otherwise=late)
+        return poll_until_proven(site, back, bound_s=bound_s, host=self.target, otherwise=late)
 
 
 def kill_service(host: str, *units: str, within_s: float = 60) -> ServiceKill:
@@ -109,7 +117,7 @@ def kill_service(host: str, *units: str, within_s: float = 60) -> ServiceKill:
     """
     if type(within_s) not in (int, float) or not within_s > 0:
         raise scenario_error(f"within_s={within_s!r}: write a number of seconds, such as 60")
-    return ServiceKill(host, named(units), within_s)
+    return ServiceKill(host, full_unit_names(units), within_s)
 
 
 CHANGES = (KillMainProcess(unit="example.service"),)

@@ -10,9 +10,16 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from blackstart.drivers.base import Site
-from blackstart.faults.base import Plan, Proof, until
+from blackstart.faults.base import Plan, Proof, poll_until_proven
 from blackstart.faults.on_host import HostFault
-from blackstart.faults.service import BITE_S, STOPPED, look_at_units, named, restartable, stops
+from blackstart.faults.service import (
+    BITE_S,
+    STOPPED,
+    first_restartable_unit,
+    full_unit_names,
+    read_unit_states,
+    stop_steps_for_unit,
+)
 from blackstart.model.steps import Change
 
 
@@ -26,7 +33,9 @@ class ServiceStop(HostFault):
 
     def changes(self, site: Site) -> tuple[Change, ...]:
         """Return a stop step for each affected unit. Raises ``Rejected`` if no unit is active."""
-        return stops(site, self.target, restartable(site, self.target, self.units))
+        return stop_steps_for_unit(
+            site, self.target, first_restartable_unit(site, self.target, self.units)
+        )
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
         """Return only the target, which stays up although its services may fail."""
@@ -42,7 +51,9 @@ class ServiceStop(HostFault):
             return Proof(True, f"{self.target}: {states}")
 
         late = f"{self.target}: the service did not stop within {BITE_S:.0f} s"
-        return until(site, all_stopped, bound_s=BITE_S, host=self.target, otherwise=late)
+        return poll_until_proven(
+            site, all_stopped, bound_s=BITE_S, host=self.target, otherwise=late
+        )
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """Confirm that none of the units has been started again."""
@@ -57,7 +68,7 @@ class ServiceStop(HostFault):
         Raises ``DriverError``.
         """
         units = [str(change["unit"]) for change in plan.parameters["changes"]]
-        seen = look_at_units(site, self.target, units)
+        seen = read_unit_states(site, self.target, units)
         running = [name for name, state in seen.items() if state.state not in STOPPED]
         said = ", ".join(f"{name} is {state.state}" for name, state in seen.items())
         return running, said
@@ -65,4 +76,4 @@ class ServiceStop(HostFault):
 
 def stop_service(host: str, *units: str) -> ServiceStop:
     """Stop a service on a node or guest: the first of ``units`` that is active there."""
-    return ServiceStop(host, named(units))
+    return ServiceStop(host, full_unit_names(units))

@@ -33,7 +33,7 @@ def _fault_modules() -> Iterable[ModuleType]:
     return map(import_module, dict.fromkeys(row.module for row in SHIPPED.values() if row.module))
 
 
-def examples() -> tuple[Change | Undo, ...]:
+def example_steps() -> tuple[Change | Undo, ...]:
     """Return an example instance of each change that a fault module defines, and of its undo."""
     changes: list[Change] = [change for module in _fault_modules() for change in module.CHANGES]
     undo = (action for change in changes for action in change.undo())
@@ -47,18 +47,18 @@ def simulated_answers() -> Answers:
 
 
 @cache
-def kinds(base: type[Step]) -> Mapping[str, type[Step]]:
+def step_classes_by_kind(base: type[Step]) -> Mapping[str, type[Step]]:
     """Return every allowed subclass of ``Change`` or ``Undo``, keyed by its name in journals."""
     named: Iterable[type[Step]] = (
         resolve_name(name) for row in SHIPPED.values() for name in row.steps
     )
-    classes = (it for it in (*SHARED, *named, *map(type, examples())) if issubclass(it, base))
+    classes = (it for it in (*SHARED, *named, *map(type, example_steps())) if issubclass(it, base))
     return {str(it.model_fields["kind"].default): it for it in classes}
 
 
 @cache
 def _step_parser(base: type[Step]) -> TypeAdapter[Any]:
-    union: Any = reduce(or_, kinds(base).values())
+    union: Any = reduce(or_, step_classes_by_kind(base).values())
     return TypeAdapter(Annotated[union, Field(discriminator="kind")])
 
 

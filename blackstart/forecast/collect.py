@@ -11,8 +11,8 @@ from functools import partial
 
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import call_with_timeout, gather
-from blackstart.errors import DriverError, described
-from blackstart.forecast.critical_path import longest_chain, proposals
+from blackstart.errors import DriverError, describe_error
+from blackstart.forecast.critical_path import longest_chain, suggest_speedups
 from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion, PastDrill
 from blackstart.forecast.past_boots import PastBoots
@@ -23,7 +23,7 @@ from blackstart.graph.builder import BootInputs
 from blackstart.model.act import COLD_START, REBOOT, UPGRADE
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.subjects import AT_ONCE, hosts_with_login
 from blackstart.pace import paced
 from blackstart.redaction import mask
@@ -35,7 +35,7 @@ CALCULATE_S = paced(20.0)
 Boots = Mapping[str, Observed[PastBoots]]
 
 
-def booting(inventory: Inventory, occasion: Occasion) -> tuple[str, ...]:
+def hosts_that_boot(inventory: Inventory, occasion: Occasion) -> tuple[str, ...]:
     """Return the hosts with a login that boot during this operation."""
     nodes = set(occasion.nodes_down)
     if occasion.fault in (COLD_START, UPGRADE):
@@ -55,22 +55,22 @@ def read_boots(site: Site, facts: SiteFacts, occasion: Occasion) -> Boots:
     Hosts that did not answer for ``facts`` are skipped, and a slow host does not block the others.
     """
     silent = {name for name, host in facts.hosts.items() if not host.boot_id.known}
-    hosts = [host for host in booting(site.inventory, occasion) if host not in silent]
+    hosts = [host for host in hosts_that_boot(site.inventory, occasion) if host not in silent]
 
     def read(host: str) -> Observed[PastBoots]:
         try:
             return past_boots(site, [host])[host]
         except Exception as error:
-            return lost(f"ssh {host}", described(error))
+            return unknown_fact(f"ssh {host}", describe_error(error))
 
     calls = {host: partial(read, host) for host in hosts}
     return {
-        host: lost(f"ssh {host}", answer) if isinstance(answer, DriverError) else answer
+        host: unknown_fact(f"ssh {host}", answer) if isinstance(answer, DriverError) else answer
         for host, answer in gather(calls, workers=AT_ONCE, timeout_s=READ_S).items()
     }
 
 
-def expect(  # noqa: PLR0913 - a keyword each
+def calculate_expectation(  # noqa: PLR0913 - a keyword each
     given: BootInputs,
     occasion: Occasion,
     earlier: Callable[[], Sequence[PastDrill]],
@@ -95,10 +95,10 @@ def expect(  # noqa: PLR0913 - a keyword each
         made = made.model_copy(update={"forecast": forecast(sources, occasion)})
         if advise:
             made = made.model_copy(update={"chain": longest_chain(sources, occasion)})
-            made = made.model_copy(update={"proposals": proposals(sources, occasion)})
+            made = made.model_copy(update={"proposals": suggest_speedups(sources, occasion)})
 
     try:
         call_with_timeout(calculate, timeout_s=bound_s, what="the calculation")
     except Exception as error:
-        return made.model_copy(update={"error": mask(described(error))})
+        return made.model_copy(update={"error": mask(describe_error(error))})
     return made

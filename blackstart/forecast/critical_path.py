@@ -14,17 +14,23 @@ from math import ceil
 from statistics import median
 from typing import cast
 
-from blackstart.forecast.drill_times import ran_out
-from blackstart.forecast.journal_times import guests_from_s
+from blackstart.forecast.drill_times import reached_shutdown_timeout
+from blackstart.forecast.journal_times import seconds_until_guests_start
 from blackstart.forecast.model import Basis, Chain, Occasion, Proposal, ProposalKind, Return, Step
 from blackstart.forecast.past_boots import Boot
 from blackstart.forecast.predict import Calculation, Sources, calculations
-from blackstart.forecast.timing import STOP, Settings, name_of, startup_of, stop_timeout_s
+from blackstart.forecast.timing import (
+    STOP,
+    Settings,
+    name_of,
+    parse_startup_options,
+    stop_timeout_s,
+)
 from blackstart.model.boot_graph import Part, PartKind
 from blackstart.model.guest_ids import hypervisor_of, identity
-from blackstart.model.incus_guests import DELAY, PRIORITY, as_arguments
+from blackstart.model.incus_guests import DELAY, PRIORITY, instance_cli_arguments
 from blackstart.model.inventory import Guest, Node
-from blackstart.model.quantities import whole_duration
+from blackstart.model.quantities import format_duration_compact
 
 LEAST_GAIN_S, LEAST_SHARE = 10.0, 0.05
 """The minimum gain, in seconds and as a share of the outage, that justifies a change."""
@@ -142,7 +148,7 @@ class _Change:
     saved_s: Mapping[str, float] = field(default_factory=dict)
 
 
-def proposals(sources: Sources, occasion: Occasion) -> tuple[Proposal, ...]:
+def suggest_speedups(sources: Sources, occasion: Occasion) -> tuple[Proposal, ...]:
     """Suggest changes that shorten the longest outage and those of DNS and DHCP, best first.
 
     Each gain applies to that change alone. A guest's start is never moved earlier if it needs
@@ -286,7 +292,7 @@ class _Advisor:
         return self._settings_change(
             "start-delay",
             {guest: self._with_startup_values(guest, up=delay_s)},
-            f"wait {whole_duration(delay_s)} instead of {whole_duration(order[guest].delay_s)} "
+            f"wait {format_duration_compact(delay_s)} instead of {format_duration_compact(order[guest].delay_s)} "
             f"after starting {guest}, which responds by then",
             f"keep the delay if later guests have an undeclared dependency on {guest}",
         )
@@ -327,7 +333,7 @@ class _Advisor:
         return identity(self._inventory, guest).tool.name == "incus"
 
     def _has_order(self, guest: str) -> bool:
-        return self._is_incus(guest) or "order" in startup_of(self._settings[guest])
+        return self._is_incus(guest) or "order" in parse_startup_options(self._settings[guest])
 
     def _with_startup_values(self, guest: str, **values: int) -> dict[str, str]:
         """Return a guest's settings with a new ``order``, ``up`` or ``down`` value."""
@@ -335,7 +341,9 @@ class _Advisor:
         if self._is_incus(guest):
             keys = {"order": (PRIORITY, -1), "up": (DELAY, 1)}
             return settings | {keys[key][0]: str(keys[key][1] * it) for key, it in values.items()}
-        startup = startup_of(settings) | {key: str(max(0, it)) for key, it in values.items()}
+        startup = parse_startup_options(settings) | {
+            key: str(max(0, it)) for key, it in values.items()
+        }
         keys_set = (key for key in ("order", "up", "down") if key in startup)
         return settings | {"startup": ",".join(f"{key}={startup[key]}" for key in keys_set)}
 
@@ -348,8 +356,8 @@ class _Advisor:
                 (it for it in (PRIORITY, DELAY) if before.get(it) != after.get(it)), PRIORITY
             )
             if key not in after:
-                return f"incus config unset {as_arguments(own.id)} {key}"
-            return f"incus config set {as_arguments(own.id)} {shlex.quote(f'{key}={after[key]}')}"
+                return f"incus config unset {instance_cli_arguments(own.id)} {key}"
+            return f"incus config set {instance_cli_arguments(own.id)} {shlex.quote(f'{key}={after[key]}')}"
         if "startup" not in after:
             return f"{own.tool.name} set {own.id} --delete startup"
         return f"{own.tool.name} set {own.id} --startup {shlex.quote(after['startup'])}"
@@ -391,7 +399,8 @@ class _Advisor:
                 {
                     guest
                     for guest, span in shutdown.guests.items()
-                    if guest in order and ran_out(span.done_s - span.begun_s, self._settings[guest])
+                    if guest in order
+                    and reached_shutdown_timeout(span.done_s - span.begun_s, self._settings[guest])
                 }
                 for shutdown in self._sources.boots[node].shutdowns[-2:]
             ]
@@ -441,7 +450,7 @@ class _Advisor:
             kind="slow-unit",
             host=node,
             text=f"make {unit} on {node} wait only for {address}; the unit now delays the guests "
-            f"by {whole_duration(idle_s)}",
+            f"by {format_duration_compact(idle_s)}",
             command=f"mkdir -p {folder} && printf '%s\\n' {shlex.join(lines)} "
             f"> {folder}/own-address.conf && systemctl daemon-reload",
             undo=f"rm {folder}/own-address.conf && systemctl daemon-reload",
@@ -477,7 +486,7 @@ def _wait_online_delay(boot: Boot) -> tuple[str, float] | None:
     unit = max(waited, key=lambda name: boot.units[name].done_s, default=None)
     done_s = boot.ready_s(unit or "network-online.target")
     unit = unit or next((it for owner, it in WAITS_ONLINE.items() if owner in boot.units), None)
-    guests_s = guests_from_s(boot)
+    guests_s = seconds_until_guests_start(boot)
     if unit is None or done_s is None or guests_s is None or guests_s < done_s:
         return None
     begun_s = boot.units[unit].begun_s if unit in boot.units else 0.0

@@ -18,7 +18,7 @@ KILLED_WITHIN_S = (-3.0, 20.0)
 """A guest that went off within this range around its shutdown timeout was killed."""
 
 
-def ran_out(took_s: float, settings: Mapping[str, str]) -> bool:
+def reached_shutdown_timeout(took_s: float, settings: Mapping[str, str]) -> bool:
     """Return whether a Proxmox VE guest's shutdown lasted until its timeout."""
     return KILLED_WITHIN_S[0] <= took_s - stop_timeout_s(settings) <= KILLED_WITHIN_S[1]
 
@@ -44,14 +44,14 @@ class Replay:
         self._seen = {
             name: seen
             for name, seen in drill.measured.seen.items()
-            if seen.upper_s is not None and not self.has_moved(name)
+            if seen.upper_s is not None and not self.guest_has_moved(name)
         }
         self._past_settings: Settings = {
             name: drill.settings.get(name, now)
             for name in (it.label for it in scene.down.values() if it.kind is PartKind.START)
             if (now := layout.settings.get(name)) is not None
             and (name in drill.placed or not drill.placed)
-            and not self.has_moved(f"guest/{name}")
+            and not self.guest_has_moved(f"guest/{name}")
         }
         self.own: dict[str, Own] = {}
         self.waited: set[str] = set()
@@ -83,7 +83,7 @@ class Replay:
             ) != layout.settings.get(guest):
                 self.changed.add(name)
 
-    def has_moved(self, subject: str) -> bool:
+    def guest_has_moved(self, subject: str) -> bool:
         """Return whether the subject's guest was on another node during the drill."""
         part = self._layout.graph.by_id.get(subject)
         return part is not None and self.drill.placed.get(part.guest or "", part.host) != part.host
@@ -124,7 +124,7 @@ class Replay:
                     begun_s, place = ended_s, turn.place[0]
                 if seen := self._seen.get(f"guest/{guest}"):
                     ended_s = max(ended_s, seen.gone_s)
-                    if ran_out(seen.gone_s - begun_s, self._past_settings[guest]):
+                    if reached_shutdown_timeout(seen.gone_s - begun_s, self._past_settings[guest]):
                         killed[guest] = turn.place[0]
         return killed
 

@@ -10,14 +10,21 @@ from statistics import median
 from typing import NamedTuple
 
 from blackstart.forecast.drill_times import Replay
-from blackstart.forecast.intervals import Sample, Spread, between, interval, level_of, pooled
+from blackstart.forecast.intervals import (
+    Sample,
+    Spread,
+    level_of,
+    ordered_interval,
+    pool_spread,
+    prediction_interval,
+)
 from blackstart.forecast.journal_times import (
     GAP,
     Logged,
-    answers_s,
-    event_of,
+    boot_time_slot,
+    guest_launch_times,
     journal_times,
-    start_times,
+    seconds_until_reachable,
 )
 from blackstart.forecast.model import COVERAGE, Basis, Interval, Occasion, Outcome, PastDrill
 from blackstart.forecast.past_boots import PastBoots
@@ -56,14 +63,14 @@ BUSY = 10.0
 after installation, or one on an overloaded hypervisor.
 """
 
-NOTHING = between(0, 0, 0)
-LAG = between(0, 1, 15)
+NOTHING = ordered_interval(0, 0, 0)
+LAG = ordered_interval(0, 1, 15)
 """The time from a lease or server becoming available until its client retries."""
 USUAL = {
-    "shutdown": between(2, 20, 120),
-    "firmware": between(1, 15, 90),
-    "qemu": between(5, 20, 90),
-    "lxc": between(1, 4, 20),
+    "shutdown": ordered_interval(2, 20, 120),
+    "firmware": ordered_interval(1, 15, 90),
+    "qemu": ordered_interval(5, 20, 90),
+    "lxc": ordered_interval(1, 4, 20),
 }
 """Typical durations, for steps that no journal shows while the rest of the boot is known."""
 
@@ -106,7 +113,7 @@ Kind = tuple[str, str, str, tuple[tuple[str, float], ...]]
 """The key that drills of one operation share: fault, target, scenario, and delayed power-ons."""
 
 
-def kind_of_occasion(occasion: Occasion) -> Kind:
+def operation_key(occasion: Occasion) -> Kind:
     """Return the key that groups drills of the same operation.
 
     The scenario is ignored for a rehearsal, which restores a guest the same way in every scenario.
@@ -117,7 +124,7 @@ def kind_of_occasion(occasion: Occasion) -> Kind:
     return occasion.fault, target, "" if row.beside else occasion.scenario, later
 
 
-def counted(count: int, what: str) -> str:
+def count_noun(count: int, what: str) -> str:
     """Format a count with its noun: ``1 drill``, ``3 drills``."""
     return f"{count} {what}{'' if count == 1 else 's'}"
 
@@ -138,7 +145,7 @@ class Sources:
     @cached_property
     def layout(self) -> Layout:
         """Return the boot graph, indexed by host and guest."""
-        return Layout(self.inventory, self.graph, self.facts, start_times(self.boots))
+        return Layout(self.inventory, self.graph, self.facts, guest_launch_times(self.boots))
 
     @cached_property
     def budgets(self) -> Mapping[str, float]:
@@ -156,15 +163,15 @@ class Sources:
         replays: dict[Kind, list[Replay]] = {}
         for event, drill in enumerate(self.drills):
             replay = Replay(self.layout, self.logged, drill, event)
-            replays.setdefault(kind_of_occasion(drill.occasion), []).append(replay)
+            replays.setdefault(operation_key(drill.occasion), []).append(replay)
         return replays
 
-    def same_act(self, occasion: Occasion) -> Sequence[Replay]:
+    def drills_of_operation(self, occasion: Occasion) -> Sequence[Replay]:
         """Return the past drills of this operation.
 
         If no scenario is given, use those of the most recently drilled single-fault scenario.
         """
-        fault, target, scenario, later = kind = kind_of_occasion(occasion)
+        fault, target, scenario, later = kind = operation_key(occasion)
         if scenario or kind in self.replays:
             return self.replays.get(kind, ())
         plain = (
@@ -189,8 +196,10 @@ class Sources:
     def _variations(self) -> Mapping[bool, Variation]:
         series: dict[bool, list[list[Sample]]] = {True: [], False: []}
         for (fault, *_), replays in self.replays.items():
-            series[fault in BOOTS_NODES] += [returns_of(replays, it) for it in replays[-1].back]
-        priors = {it: pooled(series[not it], RETURNS, RELATED) for it in series}
+            series[fault in BOOTS_NODES] += [
+                recovery_samples(replays, it) for it in replays[-1].back
+            ]
+        priors = {it: pool_spread(series[not it], RETURNS, RELATED) for it in series}
         priors[True] = self._prior_with_past_boots(priors[True])
         return {it: _compute_variation(series[it], priors[it]) for it in series}
 
@@ -200,12 +209,16 @@ class Sources:
         The end of the boot is not used, because it waits for units that nothing needs.
         """
         boots = [
-            [Sample(seconds, event_of(it)) for it in past.ordinary if (seconds := answers_s(it))]
+            [
+                Sample(seconds, boot_time_slot(it))
+                for it in past.ordinary
+                if (seconds := seconds_until_reachable(it))
+            ]
             for host, past in self.boots.items()
             if host in self.inventory.nodes
         ]
-        related = pooled(boots, prior, RELATED)
-        return related if related.variance <= prior.variance else pooled(boots, prior, MIXED)
+        related = pool_spread(boots, prior, RELATED)
+        return related if related.variance <= prior.variance else pool_spread(boots, prior, MIXED)
 
     @cached_property
     def departure_spread(self) -> Spread:
@@ -216,7 +229,7 @@ class Sources:
             if replays[-1].scene.stops
             for subject in replays[-1].gone
         )
-        return pooled(series, DEPARTURES)
+        return pool_spread(series, DEPARTURES)
 
     @cached_property
     def widening(self) -> Mapping[bool, float]:
@@ -262,15 +275,15 @@ class Sources:
             for replays in self.replays.values()
             for part in replays[-1].own
         )
-        return pooled(series, OWN_TIMES)
+        return pool_spread(series, OWN_TIMES)
 
     @cached_property
     def _journal_spread(self) -> Spread:
-        return pooled((logged.samples for logged in self.logged.values()), OWN_TIMES)
+        return pool_spread((logged.samples for logged in self.logged.values()), OWN_TIMES)
 
     def estimates(self, scene: Scene) -> dict[str, Estimate]:
         """Estimate the own time of every part and every shutdown in an outage."""
-        same = frozenset(replay.event for replay in self.same_act(scene.occasion))
+        same = frozenset(replay.event for replay in self.drills_of_operation(scene.occasion))
         wanted = Wanted(same, len(scene.nodes))
         estimates = {
             name: self._estimate_own_time(part, wanted, booting=part.host in scene.nodes)
@@ -353,9 +366,11 @@ class Sources:
             shift = CROWD if way[1] else -CROWD
         elif then and wanted.nodes and then != wanted.nodes:
             shift = TOGETHER if wanted.nodes > then else -TOGETHER
-        seconds = interval(level_of(samples, spread), spread, doubt=least, widen=widen, shift=shift)
+        seconds = prediction_interval(
+            level_of(samples, spread), spread, doubt=least, widen=widen, shift=shift
+        )
         if held_up:
-            seconds = between(0.0, seconds.likely_s, seconds.upper_s)
+            seconds = ordered_interval(0.0, seconds.likely_s, seconds.upper_s)
         lag_s = median(it.own[part].lag_s for it in replays)
         lag = Interval(lower_s=min(lag_s, 0), likely_s=lag_s, upper_s=lag_s + LAG.upper_s)
         source = "drills of other operations" if least else "drills of this operation"
@@ -369,9 +384,11 @@ class Sources:
         if logged is None:
             return None
         spread, widen = self._journal_spread, self.widening[False]
-        seconds = interval(level_of(logged.samples, spread), spread, doubt=JOURNAL, widen=widen)
+        seconds = prediction_interval(
+            level_of(logged.samples, spread), spread, doubt=JOURNAL, widen=widen
+        )
         if len(logged.samples) == 1:
-            seconds = between(seconds.likely_s / BUSY, seconds.likely_s, seconds.upper_s)
+            seconds = ordered_interval(seconds.likely_s / BUSY, seconds.likely_s, seconds.upper_s)
         if logged.rough:
             seconds = _widened_interval([seconds])
         basis = Basis.PRESENT_BOOT if logged.only_present else Basis.BOOTS
@@ -416,7 +433,7 @@ class Sources:
         return UNMEASURED
 
 
-def returns_of(replays: Sequence[Replay], subject: str) -> list[Sample]:
+def recovery_samples(replays: Sequence[Replay], subject: str) -> list[Sample]:
     """Return a subject's recovery times in these drills, minus the configured delays.
 
     Configured delays do not vary. The newest drill with the subject decides whether the times count
@@ -435,13 +452,13 @@ def returns_of(replays: Sequence[Replay], subject: str) -> list[Sample]:
 
 
 def _compute_variation(series: Sequence[Sequence[Sample]], prior: Spread) -> Variation:
-    spread, repeated = pooled(series, prior), [it for it in series if len(it) > 1]
+    spread, repeated = pool_spread(series, prior), [it for it in series if len(it) > 1]
     newest = max((it[-1].event for it in repeated), default=0)
     off = [level_of(it, spread).outlier for it in repeated if it[-1].event == newest]
     return Variation(spread, newest, median(off or [0.0]))
 
 
-def worst(*bases: Basis) -> Basis:
+def weakest_basis(*bases: Basis) -> Basis:
     """Return the least reliable of these bases."""
     return max(bases, key=_RANK.__getitem__)
 
@@ -455,17 +472,17 @@ def _typical_duration(what: str, source: str) -> Estimate:
 
 def _sum_estimates(one: Estimate, other: Estimate) -> Estimate:
     first, second = one.seconds, other.seconds
-    seconds = between(
+    seconds = ordered_interval(
         first.lower_s + second.lower_s,
         first.likely_s + second.likely_s,
         first.upper_s + second.upper_s,
     )
-    return Estimate(seconds, worst(one.basis, other.basis), (*one.sources, *other.sources))
+    return Estimate(seconds, weakest_basis(one.basis, other.basis), (*one.sources, *other.sources))
 
 
 def _widened_interval(intervals: Sequence[Interval]) -> Interval:
     """Return a wide interval for a part that only resembles the ones measured."""
-    return between(
+    return ordered_interval(
         min(it.lower_s for it in intervals) / 3,
         median(it.likely_s for it in intervals),
         1.5 * max(it.upper_s for it in intervals) + 10,

@@ -58,7 +58,7 @@ class Spread(NamedTuple):
     offset_s: float
 
     @property
-    def cautious(self) -> float:
+    def variance_inflation(self) -> float:
         """Return the factor that inflates the variance for long tails and for its uncertainty."""
         return 1.4 + 2 * self.uncertainty
 
@@ -94,7 +94,7 @@ class Level:
         """Add the next sample. Two consecutive outliers on the same side start a new level."""
         error = _log_duration(sample.seconds, spread) - self.mean
         blur = _resolution_variance(sample, spread)
-        limit = FAR * sqrt((spread.variance * spread.cautious + blur) * self.inflation)
+        limit = FAR * sqrt((spread.variance * spread.variance_inflation + blur) * self.inflation)
         if self.outlier * error > 0 and abs(error) > min(limit, abs(error - self.outlier)):
             self.mean, self.weights, self.squared_weights = self.mean + self.outlier, 1.0, 1.0
             error, limit = error - self.outlier, max(limit, FAR * sqrt(2 * spread.variance))
@@ -123,7 +123,7 @@ def level_of(samples: Sequence[Sample], spread: Spread) -> Level:
     return level
 
 
-def pooled(series: Iterable[Sequence[Sample]], prior: Spread, likeness: float = 1.0) -> Spread:
+def pool_spread(series: Iterable[Sequence[Sample]], prior: Spread, likeness: float = 1.0) -> Spread:
     """Estimate one spread from all series together.
 
     The durations of one event tend to be late together, so each event counts once. Which samples
@@ -182,7 +182,7 @@ def _series_variance(level: Level, spread: Spread) -> float:
     return max(total / weight, LEAST_SHARE * spread.variance)
 
 
-def interval(
+def prediction_interval(
     level: Level, spread: Spread, *, doubt: float = 0.0, widen: float = 1.0, shift: float = 0.0
 ) -> Interval:
     """Return the prediction interval for the next sample.
@@ -191,16 +191,16 @@ def interval(
     multiplies the width. ``shift`` is a possible change of level; the interval covers both levels,
     as it does after an outlier.
     """
-    variance = _series_variance(level, spread) * spread.cautious + _resolution_variance(
+    variance = _series_variance(level, spread) * spread.variance_inflation + _resolution_variance(
         level.newest, spread
     )
     deviation = widen * sqrt(variance * level.inflation + doubt**2)
     lower = level.mean + min(0.0, level.outlier, shift) - BELOW * deviation
     upper = level.mean + max(0.0, level.outlier, shift) + ABOVE * deviation
-    return between(*(exp(it) - spread.offset_s for it in (lower, level.mean, upper)))
+    return ordered_interval(*(exp(it) - spread.offset_s for it in (lower, level.mean, upper)))
 
 
-def between(lower_s: float, likely_s: float, upper_s: float) -> Interval:
+def ordered_interval(lower_s: float, likely_s: float, upper_s: float) -> Interval:
     """Build an ordered, non-negative interval, rounded to a tenth of a second."""
     likely_s = max(0.0, likely_s)
     return Interval(

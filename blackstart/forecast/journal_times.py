@@ -59,7 +59,7 @@ class Logged:
         return f"{count} {self.what}{'s' if count > 1 else ''} of {self.host}"
 
 
-def start_times(boots: Mapping[str, PastBoots]) -> dict[str, float]:
+def guest_launch_times(boots: Mapping[str, PastBoots]) -> dict[str, float]:
     """Return the median time that each guest's node takes to launch it."""
     spans: dict[str, list[float]] = {}
     for past in boots.values():
@@ -69,12 +69,12 @@ def start_times(boots: Mapping[str, PastBoots]) -> dict[str, float]:
     return {guest: median(seconds) for guest, seconds in spans.items()}
 
 
-def event_of(boot: Boot) -> int:
+def boot_time_slot(boot: Boot) -> int:
     """Return a boot's ten-minute time slot; a node and its guests in one slot are slow together."""
     return int(boot.began_at // 600)
 
 
-def answers_s(boot: Boot) -> float | None:
+def seconds_until_reachable(boot: Boot) -> float | None:
     """Return how many seconds into a boot the host was reachable.
 
     ``network-online.target`` is only a fallback, because it may wait for unneeded interfaces.
@@ -83,7 +83,7 @@ def answers_s(boot: Boot) -> float | None:
     return next((seconds for seconds in times if seconds is not None), None)
 
 
-def guests_from_s(boot: Boot) -> float | None:
+def seconds_until_guests_start(boot: Boot) -> float | None:
     """Return how many seconds into a boot the node began to start guests."""
     begun = [span.begun_s for span in boot.guests.values()]
     begun = begun or [boot.units[unit].begun_s for unit in STARTERS if unit in boot.units]
@@ -109,7 +109,9 @@ class _Journals:
     def __init__(self, layout: Layout, boots: Mapping[str, PastBoots]) -> None:
         self._layout, self._boots = layout, boots
         self._first_s = {
-            id(boot): guests_from_s(boot) for past in boots.values() for boot in past.boots
+            id(boot): seconds_until_guests_start(boot)
+            for past in boots.values()
+            for boot in past.boots
         }
         self._boots_without_nas_wait = cache(self._find_boots_without_nas_wait)
         self.times: dict[str, Logged] = {}
@@ -125,7 +127,7 @@ class _Journals:
     ) -> None:
         known = [(boot, seconds) for boot, seconds in times if seconds is not None]
         if known:
-            samples = tuple(Sample(max(0.0, it), event_of(boot)) for boot, it in known)
+            samples = tuple(Sample(max(0.0, it), boot_time_slot(boot)) for boot, it in known)
             present = what == "boot" and known[0][0] is self._boots[host].boots[-1]
             self.times[key] = Logged(samples, host, what, present, rough)
 
@@ -179,27 +181,43 @@ class _Journals:
         """Add the own startup time of a part from this host's journal."""
         boots = self._boots[host].ordinary
         if part.kind is PartKind.NODE:
-            self._add_samples(part.id, host, ((it, answers_s(it)) for it in boots))
+            self._add_samples(part.id, host, ((it, seconds_until_reachable(it)) for it in boots))
         elif part.kind is PartKind.GUEST:
             self._add_samples(part.id, host, self._guest_boot_times(part))
         elif part.kind is PartKind.BOOT:
             self._add_samples(
                 part.id,
                 host,
-                ((it, _subtract_optional(guests_from_s(it), answers_s(it))) for it in boots),
+                (
+                    (
+                        it,
+                        _subtract_optional(
+                            seconds_until_guests_start(it), seconds_until_reachable(it)
+                        ),
+                    )
+                    for it in boots
+                ),
             )
         elif part.kind is PartKind.MOUNT:
             unit = _mount_unit(part.label)
             mounted = ((it, it.ready_s(unit)) for it in self._boots_without_nas_wait(host))
             self._add_samples(
-                part.id, host, ((it, _subtract_optional(at, answers_s(it))) for it, at in mounted)
+                part.id,
+                host,
+                ((it, _subtract_optional(at, seconds_until_reachable(it))) for it, at in mounted),
             )
         elif part.kind in (PartKind.DNS, PartKind.DHCP, PartKind.SERVICE):
             units = [f"{name}.service" for name in UNITS.get(part.kind, (part.label,))]
-            ready = [(it, _subtract_optional(it.ready_s(*units), answers_s(it))) for it in boots]
+            ready = [
+                (it, _subtract_optional(it.ready_s(*units), seconds_until_reachable(it)))
+                for it in boots
+            ]
             rough = all(seconds is None for _, seconds in ready)
             if rough:
-                ready = [(it, _subtract_optional(it.finished_s, answers_s(it))) for it in boots]
+                ready = [
+                    (it, _subtract_optional(it.finished_s, seconds_until_reachable(it)))
+                    for it in boots
+                ]
             self._add_samples(part.id, host, ready, rough=rough)
 
     def _guest_boot_times(self, part: Part) -> Iterator[tuple[Boot, float | None]]:
@@ -212,7 +230,10 @@ class _Journals:
             if name in it.host.guests
         ]
         loader_s = median(loaders) if loaders else LOADER_S["lxc" if own.container else "qemu"]
-        return ((boot, _subtract_optional(answers_s(boot), -loader_s)) for boot in own.ordinary)
+        return (
+            (boot, _subtract_optional(seconds_until_reachable(boot), -loader_s))
+            for boot in own.ordinary
+        )
 
 
 def _subtract_optional(seconds: float | None, other_s: float | None) -> float | None:

@@ -13,9 +13,16 @@ from functools import cached_property
 from typing import Literal
 
 from blackstart.forecast.drill_times import Replay
-from blackstart.forecast.estimates import NOTHING, Estimate, Sources, counted, returns_of, worst
-from blackstart.forecast.intervals import between, interval, level_of
-from blackstart.forecast.journal_times import GONE, answers_s
+from blackstart.forecast.estimates import (
+    NOTHING,
+    Estimate,
+    Sources,
+    count_noun,
+    recovery_samples,
+    weakest_basis,
+)
+from blackstart.forecast.intervals import level_of, ordered_interval, prediction_interval
+from blackstart.forecast.journal_times import GONE, seconds_until_reachable
 from blackstart.forecast.model import Basis, Forecast, Interval, Occasion, Origin, Return
 from blackstart.forecast.timing import Own, Scene, Settings, Walk
 from blackstart.model.act import COLD_START, REBOOT, UPGRADE
@@ -83,7 +90,7 @@ class Calculation:
     def __init__(self, sources: Sources, occasion: Occasion) -> None:
         self.sources, self.occasion = sources, occasion
         self.scene = Scene(sources.layout, occasion)
-        self.replays: Sequence[Replay] = sources.same_act(occasion)
+        self.replays: Sequence[Replay] = sources.drills_of_operation(occasion)
         self.estimates = sources.estimates(self.scene)
         self._turns = self.scene.turns(sources.layout.settings)
 
@@ -127,7 +134,7 @@ class Calculation:
         summed: dict[str, Estimate] = {}
         for part, reached in self.likely.items():
             own = self.estimates[part]
-            weakest = worst(own.basis, *(summed[it].basis for it in reached.waited))
+            weakest = weakest_basis(own.basis, *(summed[it].basis for it in reached.waited))
             behind = [
                 it for it in reached.waited if it == reached.by or summed[it].basis is weakest
             ]
@@ -166,7 +173,7 @@ class Calculation:
         for host in (part.guest, part.host) if part is not None else ():
             past = self.sources.boots.get(host or "")
             for boot in reversed(past.boots if past is not None else ()):
-                if (seconds := boot.finished_s or answers_s(boot)) is not None:
+                if (seconds := boot.finished_s or seconds_until_reachable(boot)) is not None:
                     return f"the last boot of {host} took {format_duration(seconds)}"
         return None
 
@@ -181,14 +188,15 @@ class Calculation:
         falls: dict[str, int] = {}
         for replay in recent:
             for name in replay.drill.measured.seen:
-                falls[name] = falls.get(name, 0) + (not replay.has_moved(name))
+                falls[name] = falls.get(name, 0) + (not replay.guest_has_moved(name))
         stayed = [{*it.drill.measured.stayed_up} for it in recent]
         expected = (
             name
             for name in (*self.scene.down, *self._subjects_from_fault_plan())
             if not stayed
             or any(
-                name not in up or it.has_moved(name) for it, up in zip(recent, stayed, strict=True)
+                name not in up or it.guest_has_moved(name)
+                for it, up in zip(recent, stayed, strict=True)
             )
         )
         fallen = (name for name, count in falls.items() if 2 * count >= len(recent))
@@ -211,7 +219,7 @@ class Calculation:
 
     def _forecast_subject(self, subject: str) -> Return:
         having = [it for it in self.replays if subject in it.drill.measured.seen]
-        last = next((it for it in reversed(having) if not it.has_moved(subject)), None)
+        last = next((it for it in reversed(having) if not it.guest_has_moved(subject)), None)
         is_back = last is not None and subject in last.back
         # A graph built from few facts misses high availability, but a drill has seen it work.
         proven = last is not None and is_back and subject not in last.changed
@@ -236,7 +244,7 @@ class Calculation:
             source=", ".join(summed.sources),
             counted_from=_time_origin(self.occasion),
             gone=self._estimate_time_down(subject),
-            back=between(
+            back=ordered_interval(
                 self._lower[subject].at_s - blur_s,
                 self.likely[subject].at_s,
                 self.upper[subject].at_s + blur_s,
@@ -244,10 +252,10 @@ class Calculation:
         )
 
     def _forecast_from_drills(self, subject: str, last: Replay) -> Return:
-        sources, samples = self.sources, returns_of(self.replays, subject)
+        sources, samples = self.sources, recovery_samples(self.replays, subject)
         usual, surprising, shift = sources.variation(self.occasion)
         changed = subject in last.changed
-        varying = interval(
+        varying = prediction_interval(
             level_of(samples, usual),
             usual,
             doubt=CHANGED if changed else 0.0,
@@ -262,12 +270,12 @@ class Calculation:
         return Return(
             subject=subject,
             basis=Basis.DRILLS,
-            source=counted(len(samples), "drill") + corrected,
+            source=count_noun(len(samples), "drill") + corrected,
             counted_from="start"
             if last.came_back_by_itself(subject)
             else _time_origin(self.occasion),
-            gone=NOTHING if abrupt else interval(level_of(departures, spread), spread),
-            back=between(
+            gone=NOTHING if abrupt else prediction_interval(level_of(departures, spread), spread),
+            back=ordered_interval(
                 varying.lower_s + fixed_s, varying.likely_s + fixed_s, varying.upper_s + fixed_s
             ),
         )
@@ -310,7 +318,7 @@ class Calculation:
         off = (logged or self.estimates[stops[0]]).seconds
         if stops[0].endswith(f"/{subject}") or (logged and part.kind is PartKind.GUEST):
             return off
-        return between(0.0, off.likely_s * (0.8 if logged else 0.5), off.upper_s)
+        return ordered_interval(0.0, off.likely_s * (0.8 if logged else 0.5), off.upper_s)
 
     def _autostart_error(self, subject: str) -> str | None:
         part = self.scene.down.get(subject)
@@ -326,7 +334,9 @@ class Calculation:
         """Return the root cause for each part that would not come back."""
         scene = self.scene
         stuck = {name: part for name, part in scene.down.items() if name not in scene.returning}
-        why = {name: reason for name, part in stuck.items() if (reason := scene.why_not(part))}
+        why = {
+            name: reason for name, part in stuck.items() if (reason := scene.why_not_started(part))
+        }
         queue = [*why]
         for cause in queue:  # the loop appends to the queue
             for part in self.sources.layout.needed_by.get(cause, ()):

@@ -23,10 +23,10 @@ from blackstart.drivers.sections import (
     NO_RIGHT,
     Answer,
     ShellFile,
-    longest,
+    max_duration_s,
+    only_if_path_exists,
     run,
-    shell,
-    where_there_is,
+    shell_section,
 )
 from blackstart.errors import DriverError
 from blackstart.forecast.past_boots import (
@@ -42,7 +42,7 @@ from blackstart.forecast.past_boots import (
 )
 from blackstart.model.guest_ids import identity
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.subjects import AT_ONCE, hosts_with_login
 from blackstart.pace import paced_seconds
 
@@ -96,16 +96,16 @@ _BOOTS = _SH(
     ENOUGH_S=paced_seconds(12),
 )
 SECTIONS = (
-    shell("boots", 30, HIDDEN + _BOOTS),
-    shell(
+    shell_section("boots", 30, HIDDEN + _BOOTS),
+    shell_section(
         "restarts",
         8,
         _SH("restarts", JOBS=_message_id_matches(STOPPING, STOPPED, STARTING, STARTED)),
     ),
-    where_there_is(shell("tasks", 4, _SH("tasks")), "/var/log/pve/tasks"),
-    where_there_is(shell("started", 4, _SH("started")), "/run/incus", "/run/libvirt"),
+    only_if_path_exists(shell_section("tasks", 4, _SH("tasks")), "/var/log/pve/tasks"),
+    only_if_path_exists(shell_section("started", 4, _SH("started")), "/run/incus", "/run/libvirt"),
 )
-HOST_S = longest(SECTIONS) + LOGIN_S
+HOST_S = max_duration_s(SECTIONS) + LOGIN_S
 """The timeout for reading one host."""
 
 
@@ -120,7 +120,9 @@ def past_boots(site: Site, hosts: Iterable[str]) -> Mapping[str, Observed[PastBo
     }
     answers = gather(calls, workers=AT_ONCE, timeout_s=HOST_S * (len(calls) // AT_ONCE + 1))
     return {
-        host: lost(_journal_source(host), answer) if isinstance(answer, DriverError) else answer
+        host: unknown_fact(_journal_source(host), answer)
+        if isinstance(answer, DriverError)
+        else answer
         for host, answer in answers.items()
     }
 
@@ -136,7 +138,7 @@ def _read_host_boots(runner: CommandRunner, inventory: Inventory, host: str) -> 
             access = inventory.ssh_of(host)
             user = shlex.quote(access.user if access else "USER")
             error += f"; as root on {host}, run `usermod -aG systemd-journal {user}`"
-        return lost(_journal_source(host), error)
+        return unknown_fact(_journal_source(host), error)
     names = {
         str(identity(inventory, name).id): name
         for name, guest in inventory.guests.items()
@@ -146,7 +148,7 @@ def _read_host_boots(runner: CommandRunner, inventory: Inventory, host: str) -> 
         return Observed(source=_journal_source(host), value=read_past_boots(answers, names))
     except (ValueError, LookupError, OverflowError) as error:
         reason = str(error).partition("\n")[0][:80]
-        return lost(
+        return unknown_fact(
             _journal_source(host), f"could not parse the journal ({reason}); please report this"
         )
 

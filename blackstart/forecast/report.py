@@ -14,7 +14,7 @@ from blackstart.forecast.model import (
     Score,
     Scored,
 )
-from blackstart.model.quantities import format_duration, whole_duration
+from blackstart.model.quantities import format_duration, format_duration_compact
 
 FEW = 3
 """How many recovery times are shown without ``--all``."""
@@ -33,7 +33,7 @@ _BASES = {
 }
 
 
-def is_timed(expectation: Expectation) -> bool:
+def has_interval(expectation: Expectation) -> bool:
     """Return whether the forecast has an interval for any subject."""
     return expectation.forecast is not None and any(it.back for it in expectation.forecast.returns)
 
@@ -86,7 +86,7 @@ def _format_recovery(item: Return) -> str:
     return f"{verb} {_ORIGINS[item.counted_from].format(item.back)}"
 
 
-def in_words(item: Return) -> str:
+def format_subject_forecast(item: Return) -> str:
     """Describe when one subject goes down and recovers, and the source of that forecast."""
     if item.back is not None:
         when = _format_recovery(item)
@@ -96,7 +96,7 @@ def in_words(item: Return) -> str:
         when = f"recovery time unknown: {TOO_WIDE}"
     else:
         limits = (("at least {}", item.not_before_s), ("up to {} allowed", item.budget_s))
-        known = [text.format(whole_duration(limit)) for text, limit in limits if limit]
+        known = [text.format(format_duration_compact(limit)) for text, limit in limits if limit]
         when = ", ".join(["recovery time unknown", *known])
     return f"{item.subject}: {_format_going_down(item)}{when} ({item.source})"
 
@@ -105,7 +105,7 @@ def _format_going_down(item: Return) -> str:
     return f"goes down after {item.gone}, " if item.gone and item.gone.upper_s >= 1 else ""
 
 
-def returns(expectation: Expectation, most: int | None) -> list[Line]:
+def recovery_lines(expectation: Expectation, most: int | None) -> list[Line]:
     """Return a line for each subject in order of time, or only for the ``most`` latest."""
     forecast = expectation.forecast
     if forecast is None:
@@ -116,12 +116,12 @@ def returns(expectation: Expectation, most: int | None) -> list[Line]:
         return [("", f"  {only.subject}: {_format_going_down(only)}based on {only.source}")]
     if most is not None and len(shown) > most:
         shown = [it for it in _sort_latest_first(forecast, shown)[:most] if it.back][::-1]
-    lines = [("", f"  {in_words(item)}") for item in shown]
+    lines = [("", f"  {format_subject_forecast(item)}") for item in shown]
     rest = len(forecast.returns) - len(shown)
     return [*lines, *([("", f"  {rest} more; use --all to list them")] if shown and rest else [])]
 
 
-def chain(expectation: Expectation, *, steps: bool) -> list[Line]:
+def critical_path_lines(expectation: Expectation, *, steps: bool) -> list[Line]:
     """Return a line that summarises the critical path and, with ``steps``, one for each step."""
     longest = expectation.chain
     if longest is None:
@@ -130,7 +130,7 @@ def chain(expectation: Expectation, *, steps: bool) -> list[Line]:
     return [("longest", str(longest)), *(each if steps and len(each) > 1 else ())]
 
 
-def shorter(expectation: Expectation, most: int | None) -> list[Line]:
+def suggestion_lines(expectation: Expectation, most: int | None) -> list[Line]:
     """Return the lines for the best suggested changes; a command always comes with its caution."""
     shown = expectation.proposals[:most]
     lines = [line for item in shown for line in _proposal_lines(item, undo=most is None)]
@@ -153,7 +153,7 @@ def _proposal_lines(item: Proposal, *, undo: bool) -> Iterator[Line]:
         yield "", f"  undo: {item.undo}"
 
 
-def details(expectation: Expectation, *, everything: bool) -> list[list[Line]]:
+def detail_blocks(expectation: Expectation, *, everything: bool) -> list[list[Line]]:
     """Return the lines that follow the headline, in blocks that must not be split."""
     gaps = [
         f"  could not read the past boots of {host}: {why}"
@@ -161,21 +161,27 @@ def details(expectation: Expectation, *, everything: bool) -> list[list[Line]]:
     ]
     if not everything:
         first = (
-            returns(expectation, FEW) if is_timed(expectation) else [("", it) for it in gaps[:1]]
+            recovery_lines(expectation, FEW)
+            if has_interval(expectation)
+            else [("", it) for it in gaps[:1]]
         )
-        return [first, chain(expectation, steps=False), shorter(expectation, 1)]
+        return [
+            first,
+            critical_path_lines(expectation, steps=False),
+            suggestion_lines(expectation, 1),
+        ]
     if expectation.forecast is not None and expectation.error:
         gaps.append(f"  the calculation is incomplete: {expectation.error}")
     return [
-        [*returns(expectation, None), *(("", text) for text in gaps)],
-        chain(expectation, steps=True),
-        shorter(expectation, None),
+        [*recovery_lines(expectation, None), *(("", text) for text in gaps)],
+        critical_path_lines(expectation, steps=True),
+        suggestion_lines(expectation, None),
     ]
 
 
 def lines(expectation: Expectation, *, everything: bool, label: str = "downtime") -> list[Line]:
     """Return the headline and its details as labelled lines."""
-    blocks = details(expectation, everything=everything)
+    blocks = detail_blocks(expectation, everything=everything)
     return [(label, headline(expectation)), *(line for block in blocks for line in block)]
 
 
@@ -188,7 +194,7 @@ def notes(expectation: Expectation) -> list[str]:
 # --- Accuracy.
 
 
-def result(score: Score) -> str:
+def format_score(score: Score) -> str:
     """Summarise how many recovery times were within their forecast, and name the first misses."""
     misses = [_format_miss(item) for item in score.misses]
     more = f" and {len(misses) - FEW} more" * (len(misses) > FEW)
@@ -203,7 +209,7 @@ def _format_miss(item: Scored) -> str:
     return f"{item.subject} was {word} at {took} (forecast: {item.expected})"
 
 
-def rows(forecast: Forecast | None, score: Score | None) -> Iterator[tuple[str, ...]]:
+def score_table_rows(forecast: Forecast | None, score: Score | None) -> Iterator[tuple[str, ...]]:
     """Yield table rows of subject, forecast, measured recovery time, outcome and source."""
     sources = {it.subject: it.source for it in forecast.returns} if forecast else {}
     for item in score.returns if score else ():

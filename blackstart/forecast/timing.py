@@ -108,7 +108,7 @@ class Layout:
     def pause_s(self, guest: str, settings: Settings) -> float:
         """Return how long starting a guest delays the next one, excluding a configured delay."""
         is_vm = identity(self.inventory, guest).tool.name == "qm"
-        waits = is_vm and "up" not in startup_of(settings[guest])
+        waits = is_vm and "up" not in parse_startup_options(settings[guest])
         return self.start_s.get(guest, 0.0) + (VM_PAUSE_S if waits else 0.0)
 
 
@@ -117,7 +117,7 @@ def name_of(part: str) -> str:
     return part.partition("/")[2]
 
 
-def startup_of(settings: Mapping[str, str]) -> dict[str, str]:
+def parse_startup_options(settings: Mapping[str, str]) -> dict[str, str]:
     """Return those of ``order``, ``up`` and ``down`` that a Proxmox VE guest has set."""
     given = properties(settings.get("startup", ""), "order")
     return {key: given[key] for key in ("order", "up", "down") if given.get(key, "").isdecimal()}
@@ -125,7 +125,7 @@ def startup_of(settings: Mapping[str, str]) -> dict[str, str]:
 
 def stop_timeout_s(settings: Mapping[str, str]) -> float:
     """Return how long Proxmox VE waits for a guest to shut down before killing it."""
-    return float(startup_of(settings).get("down", DOWN_S))
+    return float(parse_startup_options(settings).get("down", DOWN_S))
 
 
 class Own(NamedTuple):
@@ -186,7 +186,7 @@ class Scene:
         self._enough = {
             name: self._count_awaited_needs(part)
             for name, part in self.down.items()
-            if not self.why_not(part)
+            if not self.why_not_started(part)
         }
         self.returning = Support(self._needs, self._enough).parts
         self._leads_to: dict[str, list[str]] = {part: [] for part in self.down}
@@ -214,7 +214,7 @@ class Scene:
         up = sum(it.id not in self.down and not _is_stopped_guest(it) for it in needs)
         return (len(needs) if part.at_least is None else part.at_least) - up
 
-    def why_not(self, part: Part) -> str | None:
+    def why_not_started(self, part: Part) -> str | None:
         """Return why a part would not start even if its dependencies did, or ``None``.
 
         A guest that is the target of a drill is started by the drill.

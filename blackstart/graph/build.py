@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from blackstart.graph.builder import BootInputs, Growing, part_id
+from blackstart.graph.builder import BootInputs, GraphBuilder, part_id
 from blackstart.graph.guests import add_guests, dhcp_servers
-from blackstart.graph.hosts import add_hosts, behind
+from blackstart.graph.hosts import add_hosts, find_machine_at
 from blackstart.model.boot_graph import BootGraph, Part, PartKind
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Service
@@ -16,7 +16,7 @@ from blackstart.model.subjects import subject
 # --- Services: DNS, DHCP, Compose projects and declared services.
 
 
-def add_served(builder: Growing) -> None:
+def add_services(builder: GraphBuilder) -> None:
     """Add every declared DNS server, DHCP server, Compose project and service to the graph."""
     inventory = builder.given.inventory
     for name, server in (inventory.dns.servers if inventory.dns else {}).items():
@@ -58,7 +58,7 @@ class _Placement:
     evidence: tuple[str, ...]
 
 
-def _find_placement(builder: Growing, key: str, guest: str | None, address: str) -> _Placement:
+def _find_placement(builder: GraphBuilder, key: str, guest: str | None, address: str) -> _Placement:
     """Return the guest or node named in an inventory entry, or else the machine at ``address``."""
     if guest in builder.given.inventory.nodes:
         return _Placement(subject("node", guest), (f"{key}.guest {guest}",))
@@ -66,11 +66,11 @@ def _find_placement(builder: Growing, key: str, guest: str | None, address: str)
         return _Placement(
             subject("guest", guest), (f"{key}.guest {guest}", *_node_evidence(builder, guest))
         )
-    part, known = behind(builder, address)
+    part, known = find_machine_at(builder, address)
     return _Placement(part, (key, *([known] if known else [])))
 
 
-def _add_service(builder: Growing, kind: PartKind, name: str, placement: _Placement) -> None:
+def _add_service(builder: GraphBuilder, kind: PartKind, name: str, placement: _Placement) -> None:
     on, _, carrier = placement.part.partition("/")
     host, guest = None, None
     if on == PartKind.NODE:
@@ -81,7 +81,7 @@ def _add_service(builder: Growing, kind: PartKind, name: str, placement: _Placem
     builder.needs(part, placement.part, "runs on it", *placement.evidence)
 
 
-def _node_evidence(builder: Growing, guest: str) -> tuple[str, ...]:
+def _node_evidence(builder: GraphBuilder, guest: str) -> tuple[str, ...]:
     """Return the evidence for which node a guest is on."""
     facts = builder.given.facts.guests.get(guest)
     if facts is not None and facts.node.value is not None:
@@ -89,7 +89,7 @@ def _node_evidence(builder: Growing, guest: str) -> tuple[str, ...]:
     return (f"inventory: guests.{guest}.node {builder.given.inventory.guests[guest].node}",)
 
 
-def node_of(builder: Growing, guest: str) -> str:
+def node_of(builder: GraphBuilder, guest: str) -> str:
     """Return the guest's current node, or its declared node if that is unknown."""
     facts = builder.given.facts.guests.get(guest)
     seen = facts.node.value if facts else None
@@ -104,8 +104,8 @@ def boot_graph(given: BootInputs) -> BootGraph:
 
     This is a pure function. Anything that could not be read is listed in ``unknown``.
     """
-    builder = Growing(given)
+    builder = GraphBuilder(given)
     add_hosts(builder)
     add_guests(builder)
-    add_served(builder)
+    add_services(builder)
     return builder.whole()

@@ -16,7 +16,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import ProxmoxFacts, StoreDefinition
 from blackstart.model.redundancy import etcd_members
-from blackstart.model.subjects import mounts_asked
+from blackstart.model.subjects import mounts_to_probe
 
 # --- Inputs.
 
@@ -89,7 +89,7 @@ def part_id(kind: PartKind, name: str) -> str:
 
 
 @dataclass
-class Growing:
+class GraphBuilder:
     """Collects the parts, links and unknowns of a boot graph, ignoring duplicates."""
 
     given: BootInputs
@@ -123,7 +123,7 @@ class Growing:
     def mounts(self) -> dict[tuple[str, str], str]:
         """Return the names of the declared mounts, keyed by host and path."""
         found: dict[tuple[str, str], str] = {}
-        for name, mount in mounts_asked(self.given.inventory).items():
+        for name, mount in mounts_to_probe(self.given.inventory).items():
             found.setdefault((mount.host, mount.path), name)
         return found
 

@@ -65,12 +65,12 @@ def _part_kind(part: str) -> str:
     return part.partition("/")[0]
 
 
-def stuck(graph: BootGraph) -> frozenset[str]:
+def parts_that_never_start(graph: BootGraph) -> frozenset[str]:
     """Return the ids of all parts that would not start by themselves."""
     return frozenset(graph.by_id) - graph.starting()
 
 
-def cycles(graph: BootGraph) -> tuple[Cycle, ...]:
+def find_cycles(graph: BootGraph) -> tuple[Cycle, ...]:
     """Return the shortest cycle for every deadlock and for every start that comes too early.
 
     A part that needs any one of several alternatives is in a cycle only if none of them starts.
@@ -180,3 +180,8 @@ def _shortest_cycle(before: _IncomingLinks, begin: str) -> tuple[Link, ...]:
     while way[-1].after != begin:
         way.append(onward[way[-1].after])
     return tuple(way)
+
+
+# Earlier names, which copies of released checks and scenarios import.
+stuck = parts_that_never_start
+cycles = find_cycles

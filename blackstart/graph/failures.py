@@ -46,7 +46,7 @@ class Shared(Record):
     domains: tuple[Failure, ...]
 
 
-def failures(graph: BootGraph, groups: Mapping[str, Group]) -> tuple[Failure, ...]:
+def single_points_of_failure(graph: BootGraph, groups: Mapping[str, Group]) -> tuple[Failure, ...]:
     """Return every part whose failure affects others in a cold start, most severe first.
 
     Omits guests that affect only their own services, and parts that depend on exactly one other
@@ -76,7 +76,7 @@ def _depends_only_on_one_of(graph: BootGraph, part: str, fails: set[str]) -> boo
     return len(needs) == 1 and needs[0].before in fails
 
 
-def shared(graph: BootGraph, groups: Mapping[str, Group]) -> tuple[Shared, ...]:
+def shared_failure_domains(graph: BootGraph, groups: Mapping[str, Group]) -> tuple[Shared, ...]:
     """Return the failure domains of each redundant group while the site is running.
 
     Power is ignored because all members share it. DHCP leases are ignored because a running guest
@@ -125,3 +125,8 @@ def _has_enough_members(
 ) -> bool:
     there = sum(member in ready and member not in lost for member in _member_ids(group))
     return there >= group.needed
+
+
+# Earlier names, which copies of released checks and scenarios import.
+failures = single_points_of_failure
+shared = shared_failure_domains

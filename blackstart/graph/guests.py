@@ -7,12 +7,12 @@ from collections.abc import Mapping
 from dataclasses import replace
 from itertools import pairwise
 
-from blackstart.graph.builder import NOT_READ, Growing, part_id
-from blackstart.graph.hosts import mount_on, need_server
+from blackstart.graph.builder import NOT_READ, GraphBuilder, part_id
+from blackstart.graph.hosts import add_mount_holding, add_server_dependency
 from blackstart.model.boot_graph import Link, LinkKind, Part, PartKind
 from blackstart.model.circumstances import Managed
 from blackstart.model.guest_ids import Identity, hypervisor_of, identity
-from blackstart.model.guest_volumes import opened
+from blackstart.model.guest_volumes import volumes_opened_at_start
 from blackstart.model.hypervisor import StartTurn
 from blackstart.model.inventory import Guest
 from blackstart.model.proxmox_facts import StoreDefinition
@@ -21,22 +21,22 @@ from blackstart.model.subjects import subject
 # --- Storage that guests need, and what that storage needs.
 
 
-def need_volumes(
-    builder: Growing, start: str, node: str, config: Mapping[str, str], source: str
+def add_volume_dependencies(
+    builder: GraphBuilder, start: str, node: str, config: Mapping[str, str], source: str
 ) -> None:
     """Make a guest's start depend on the storage of its volumes and on its bind mounts."""
-    for item in opened(config):
+    for item in volumes_opened_at_start(config):
         evidence_line = f"{source}: {item.key}: {config.get(item.key, item.volid)}"
         if item.store is not None:
             store = _add_storage(builder, node, item.store, evidence_line)
             builder.needs(start, store, f"has its volume {item.key} on it", evidence_line)
             continue
-        mount = mount_on(builder, node, item.volid)
+        mount = add_mount_holding(builder, node, item.volid)
         if mount is not None:
             builder.needs(start, mount, f"has its volume {item.key} on it", evidence_line)
 
 
-def _add_storage(builder: Growing, node: str, name: str, evidence_line: str) -> str:
+def _add_storage(builder: GraphBuilder, node: str, name: str, evidence_line: str) -> str:
     store = part_id(PartKind.STORE, f"{name} on {node}")
     if builder.has(store):
         return store
@@ -57,14 +57,16 @@ def _add_storage(builder: Growing, node: str, name: str, evidence_line: str) -> 
     return store
 
 
-def _add_storage_backing(builder: Growing, store: str, node: str, found: StoreDefinition) -> None:
+def _add_storage_backing(
+    builder: GraphBuilder, store: str, node: str, found: StoreDefinition
+) -> None:
     """Add a storage's dependency: its server if it is remote, else the mount that holds it."""
     evidence_line = f"{builder.given.stores.source}: {found.kind} {found.name}"
     if found.servers:
         server = found.servers[0]
-        need_server(builder, node, store, server, f"{evidence_line}, server {server}")
+        add_server_dependency(builder, node, store, server, f"{evidence_line}, server {server}")
     elif found.path is not None:
-        mount = mount_on(builder, node, found.path)
+        mount = add_mount_holding(builder, node, found.path)
         if mount is not None:
             builder.needs(
                 store, mount, f"is located at {found.path}", f"{evidence_line}, path {found.path}"
@@ -76,7 +78,7 @@ def _add_storage_backing(builder: Growing, store: str, node: str, found: StoreDe
 _ADDRESS_KEY = re.compile(r"^(ipconfig|net)\d+$")
 
 
-def add_guests(builder: Growing) -> None:
+def add_guests(builder: GraphBuilder) -> None:
     """Add every guest that is declared as running, on its current node."""
     turns: dict[str, dict[str, StartTurn]] = {}
     for name, guest in builder.given.inventory.guests.items():
@@ -89,7 +91,7 @@ def add_guests(builder: Growing) -> None:
     _add_dhcp_leases(builder)
 
 
-def _add_guest(builder: Growing, name: str, guest: Guest) -> tuple[str, StartTurn | None]:
+def _add_guest(builder: GraphBuilder, name: str, guest: Guest) -> tuple[str, StartTurn | None]:
     facts = builder.given.facts.guests.get(name)
     node = (facts.node.value if facts else None) or guest.node
     placed = facts.node.source if facts and facts.node.value else f"inventory: guests.{name}.node"
@@ -137,14 +139,14 @@ def _add_guest(builder: Growing, name: str, guest: Guest) -> tuple[str, StartTur
     builder.needs(whole, start, "boots", source)
     if config is None or config.value is None:
         return node, None
-    need_volumes(builder, start, node, config.value, source)
+    add_volume_dependencies(builder, start, node, config.value, source)
     turn = hypervisor_of(builder.given.inventory, node).start_turn(own.id, config.value)
     if turn is None or not in_turn or never is not None:
         return node, None
     return node, replace(turn, written=f"{source}: {turn.written}")
 
 
-def _ha_status(builder: Growing, start: str, own: Identity) -> tuple[Managed | None, bool]:
+def _ha_status(builder: GraphBuilder, start: str, own: Identity) -> tuple[Managed | None, bool]:
     """Return a guest's high availability entry, and whether it takes part in the start order.
 
     A managed guest is started regardless of ``onboot``, later and in no order (ha-manager(1)).
@@ -163,7 +165,7 @@ def _ha_status(builder: Growing, start: str, own: Identity) -> tuple[Managed | N
     return found, found is None
 
 
-def _link_start_order(builder: Growing, turns: Mapping[str, StartTurn]) -> None:
+def _link_start_order(builder: GraphBuilder, turns: Mapping[str, StartTurn]) -> None:
     """Link the guests of a node in start order; each follows even if the previous one failed."""
     for one, other in pairwise(sorted(turns, key=lambda name: turns[name].place)):
         builder.link(
@@ -178,7 +180,7 @@ def _link_start_order(builder: Growing, turns: Mapping[str, StartTurn]) -> None:
         )
 
 
-def _add_dhcp_leases(builder: Growing) -> None:
+def _add_dhcp_leases(builder: GraphBuilder) -> None:
     """Make guests that use DHCP depend on any one of the declared DHCP servers."""
     inventory = builder.given.inventory
     lease = part_id(PartKind.LEASE, inventory.site)
@@ -187,7 +189,7 @@ def _add_dhcp_leases(builder: Growing) -> None:
         facts = builder.given.facts.guests.get(name)
         if not guest.running or facts is None or facts.config.value is None or not servers:
             continue
-        key = by_dhcp(facts.config.value)
+        key = dhcp_config_key(facts.config.value)
         if key is None:
             continue
         label = f"a DHCP lease (any of {len(servers)})" if len(servers) > 1 else "a DHCP lease"
@@ -199,7 +201,7 @@ def _add_dhcp_leases(builder: Growing) -> None:
             builder.needs(lease, server, "comes from this DHCP server", evidence)
 
 
-def dhcp_servers(builder: Growing) -> dict[str, str]:
+def dhcp_servers(builder: GraphBuilder) -> dict[str, str]:
     """Return the part id of each declared DHCP server, with its inventory key."""
     inventory = builder.given.inventory
     found = {subject("dhcp", name): f"inventory: dhcp.{name}" for name in inventory.dhcp}
@@ -208,7 +210,7 @@ def dhcp_servers(builder: Growing) -> dict[str, str]:
     return found
 
 
-def by_dhcp(config: Mapping[str, str]) -> str | None:
+def dhcp_config_key(config: Mapping[str, str]) -> str | None:
     """Return the guest's configuration key that selects DHCP, or ``None`` if there is none."""
     for key, value in config.items():
         if _ADDRESS_KEY.fullmatch(key) and "ip=dhcp" in value.split(","):

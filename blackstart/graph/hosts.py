@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from blackstart.graph.builder import NOT_READ, Growing, part_id
-from blackstart.graph.spec import is_mounted_at_boot, lies_on, written
+from blackstart.graph.builder import NOT_READ, GraphBuilder, part_id
+from blackstart.graph.spec import format_fstab_entry, is_mounted_at_boot, mount_point_holding
 from blackstart.model import mounting
 from blackstart.model.boot_graph import Link, LinkKind, Part, PartKind
-from blackstart.model.closed import is_seen_by_clients
+from blackstart.model.closed import is_nas_without_login
 from blackstart.model.guest_ids import cluster_members
 from blackstart.model.host_boot import FstabLine
 from blackstart.model.inventory import Inventory, NfsMount
-from blackstart.model.subjects import mounts_asked, subject
+from blackstart.model.subjects import mounts_to_probe, subject
 
 # --- Name resolution. A name that is not in /etc/hosts needs any one DNS server that knows it.
 
@@ -23,16 +23,18 @@ RESOLVERS = "/etc/resolv.conf"
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class ResolverPart:
     """A DNS server that may resolve a name: its part id and the evidence."""
 
     part: str
     evidence: tuple[str, ...]
 
 
-def need_server(builder: Growing, host: str, asker: str, server: str, *evidence: str) -> None:
+def add_server_dependency(
+    builder: GraphBuilder, host: str, asker: str, server: str, *evidence: str
+) -> None:
     """Make ``asker``, a part on ``host``, depend on ``server`` and on resolving its name."""
-    part, known = behind(builder, server)
+    part, known = find_machine_at(builder, server)
     builder.needs(asker, part, f"connects to {server}", *evidence, *([known] if known else []))
     if not mounting.is_address(server) and _hosts_file_entry(builder, host, server) is None:
         name = _add_name_lookup(builder, host, full_name(builder.given.inventory, server))
@@ -45,7 +47,7 @@ def full_name(inventory: Inventory, name: str) -> str:
     return name if "." in name else f"{name}.{inventory.domain}"
 
 
-def behind(builder: Growing, server: str) -> tuple[str, str | None]:
+def find_machine_at(builder: GraphBuilder, server: str) -> tuple[str, str | None]:
     """Return the part id of the node or guest at an address or name, and the evidence.
 
     A name is looked up in the inventory, then in the DNS answers. An undeclared machine becomes an
@@ -69,7 +71,7 @@ def behind(builder: Growing, server: str) -> tuple[str, str | None]:
     return builder.outside(server), None
 
 
-def _hosts_file_entry(builder: Growing, host: str, server: str) -> str | None:
+def _hosts_file_entry(builder: GraphBuilder, host: str, server: str) -> str | None:
     """Return the file and line of the host's /etc/hosts entry for a name, if it has one."""
     names = builder.given.names.get(host)
     table = (names.table.value if names else None) or {}
@@ -77,7 +79,7 @@ def _hosts_file_entry(builder: Growing, host: str, server: str) -> str | None:
     return table.get(server.rstrip(".").lower()) or table.get(fqdn)
 
 
-def _add_name_lookup(builder: Growing, host: str, fqdn: str) -> str:
+def _add_name_lookup(builder: GraphBuilder, host: str, fqdn: str) -> str:
     """Add the part for resolving a name on one host, with its DNS servers; return its id."""
     name = part_id(PartKind.NAME, f"{fqdn} for {host}")
     if builder.has(name):
@@ -88,7 +90,9 @@ def _add_name_lookup(builder: Growing, host: str, fqdn: str) -> str:
     return name
 
 
-def _resolvers_for_name(builder: Growing, host: str, fqdn: str, name: str) -> Iterator[Asked]:
+def _resolvers_for_name(
+    builder: GraphBuilder, host: str, fqdn: str, name: str
+) -> Iterator[ResolverPart]:
     """Yield the host's DNS servers that know the name, or the declared ones if it is unreadable."""
     given = builder.given
     names = given.names.get(host)
@@ -113,12 +117,12 @@ def _resolvers_for_name(builder: Growing, host: str, fqdn: str, name: str) -> It
         if not known and not _is_declared_resolver(given.inventory, resolver):
             what = f"{resolver} is not a declared DNS server, so it was not queried for {fqdn}"
             builder.unknown(name, what, own.source)
-            yield Asked(builder.outside(resolver), (cited,))
+            yield ResolverPart(builder.outside(resolver), (cited,))
 
 
 def _declared_resolvers(
-    builder: Growing, fqdn: str, address: str | None, *evidence: str
-) -> Iterator[Asked]:
+    builder: GraphBuilder, fqdn: str, address: str | None, *evidence: str
+) -> Iterator[ResolverPart]:
     """Yield the declared DNS servers, optionally at ``address``, that may know the name."""
     dns = builder.given.inventory.dns
     for server, declared in (dns.servers if dns else {}).items():
@@ -128,7 +132,7 @@ def _declared_resolvers(
         if answer is not None and answer.known and not answer.value:
             continue  # the server was queried and does not know the name
         cited = f"{answer.source}: {', '.join(answer.value)}" if answer and answer.value else None
-        yield Asked(
+        yield ResolverPart(
             part_id(PartKind.DNS, server),
             (*evidence, cited or f"inventory: dns.servers.{server}"),
         )
@@ -152,7 +156,7 @@ def _is_stub_resolver(address: str) -> bool:
 FSTAB = "/etc/fstab"
 
 
-def add_hosts(builder: Growing) -> None:
+def add_hosts(builder: GraphBuilder) -> None:
     """Add the power supply, every node, its boot, and its network mounts."""
     site = builder.given.inventory.site
     power = builder.part(Part(id=part_id(PartKind.POWER, site), kind=PartKind.POWER, label="power"))
@@ -175,19 +179,19 @@ def add_hosts(builder: Growing) -> None:
     _add_quorum(builder)
 
 
-def mount_on(builder: Growing, host: str, path: str) -> str | None:
+def add_mount_holding(builder: GraphBuilder, host: str, path: str) -> str | None:
     """Add the fstab mount that holds a path and return its id; ``None`` for the root."""
     entries = {line.path: line for line in fstab_of(builder, host)}
-    top = lies_on(path, list(entries))
+    top = mount_point_holding(path, list(entries))
     return None if top is None else _add_mount(builder, host, entries[top], entries)
 
 
-def fstab_of(builder: Growing, host: str) -> tuple[FstabLine, ...]:
+def fstab_of(builder: GraphBuilder, host: str) -> tuple[FstabLine, ...]:
     """Return the host's fstab entries that are mounted at boot; record an unknown if unreadable.
 
     A NAS without a login is assumed to need nothing from this site to boot.
     """
-    if is_seen_by_clients(builder.given.inventory, host):
+    if is_nas_without_login(builder.given.inventory, host):
         return ()
     read = builder.given.fstab.get(host)
     if read is None or read.value is None:
@@ -201,27 +205,29 @@ def fstab_of(builder: Growing, host: str) -> tuple[FstabLine, ...]:
     return tuple(line for line in read.value if is_mounted_at_boot(line))
 
 
-def _add_network_mounts(builder: Growing, host: str) -> None:
+def _add_network_mounts(builder: GraphBuilder, host: str) -> None:
     """Add a host's network mounts and bind mounts of them; local mounts are added on demand."""
     entries = {line.path: line for line in fstab_of(builder, host)}
     for line in entries.values():
-        if mounting.is_from_network(mounting.origin(line, entries.values())):
+        if mounting.is_from_network(mounting.follow_bind_mount(line, entries.values())):
             _add_mount(builder, host, line, entries)
 
 
-def _add_mount(builder: Growing, host: str, line: FstabLine, entries: dict[str, FstabLine]) -> str:
+def _add_mount(
+    builder: GraphBuilder, host: str, line: FstabLine, entries: dict[str, FstabLine]
+) -> str:
     mount = mount_id(builder, host, line.path)
     if builder.has(mount):
         return mount
-    cited = written(host, line)
+    cited = format_fstab_entry(host, line)
     builder.part(Part(id=mount, kind=PartKind.MOUNT, label=line.path, host=host, evidence=(cited,)))
     builder.needs(mount, subject("node", host), f"is mounted by {host}", cited)
     for server in mounting.servers(line)[:1] if mounting.is_from_network(line) else ():
-        need_server(builder, host, mount, server, cited)
+        add_server_dependency(builder, host, mount, server, cited)
     # A mount needs the mount that holds its mount point, and the one that holds a bind source.
     others = [path for path in entries if path != line.path]
     is_file = line.spec.startswith("/") and not line.spec.startswith(("//", "/dev/"))
-    tops = (lies_on(path, others) for path in (*[line.spec] * is_file, line.path))
+    tops = (mount_point_holding(path, others) for path in (*[line.spec] * is_file, line.path))
     for top in dict.fromkeys(filter(None, tops)):
         under = _add_mount(builder, host, entries[top], entries)
         builder.needs(mount, under, f"is located below {top}", cited)
@@ -230,7 +236,7 @@ def _add_mount(builder: Growing, host: str, line: FstabLine, entries: dict[str, 
 
 
 def _link_boot_to_mount(
-    builder: Growing, host: str, mount: str, line: FstabLine, cited: str
+    builder: GraphBuilder, host: str, mount: str, line: FstabLine, cited: str
 ) -> None:
     boot = part_id(PartKind.BOOT, host)
     if not builder.has(boot):
@@ -242,15 +248,15 @@ def _link_boot_to_mount(
         builder.link(Link(before=mount, after=boot, kind=wants, why=why, evidence=(cited,)))
 
 
-def mount_id(builder: Growing, host: str, path: str) -> str:
+def mount_id(builder: GraphBuilder, host: str, path: str) -> str:
     """Return the part id of a mount: its declared name, as for probes, or else host and path."""
     name = builder.mounts.get((host, path))
     return part_id(PartKind.MOUNT, f"{host}:{path}") if name is None else subject("mount", name)
 
 
-def _add_mounts_not_in_fstab(builder: Growing) -> None:
+def _add_mounts_not_in_fstab(builder: GraphBuilder) -> None:
     """Add the declared mounts that are in no known fstab, depending on their host and server."""
-    for name, mount in mounts_asked(builder.given.inventory).items():
+    for name, mount in mounts_to_probe(builder.given.inventory).items():
         declared = subject("mount", name)
         if builder.has(declared):
             continue
@@ -277,7 +283,7 @@ def _add_mounts_not_in_fstab(builder: Growing) -> None:
             _note_if_never_mounted(builder, declared, mount)
 
 
-def _note_if_never_mounted(builder: Growing, declared: str, mount: NfsMount) -> None:
+def _note_if_never_mounted(builder: GraphBuilder, declared: str, mount: NfsMount) -> None:
     read = builder.given.fstab.get(mount.host)
     by_store = any(
         store.servers
@@ -290,7 +296,7 @@ def _note_if_never_mounted(builder: Growing, declared: str, mount: NfsMount) -> 
         builder.unknown(declared, what, read.source)
 
 
-def _add_quorum(builder: Growing) -> None:
+def _add_quorum(builder: GraphBuilder) -> None:
     """Make guest starts depend on cluster quorum (pvecm(1)); a standalone node always has it."""
     inventory, cluster = builder.given.inventory, builder.given.facts.cluster
     members = cluster_members(inventory)

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from blackstart.graph.cycles import Cycle, cycles, stuck
-from blackstart.graph.failures import Failure, Shared, failures, shared
+from blackstart.graph.cycles import Cycle, find_cycles, parts_that_never_start
+from blackstart.graph.failures import (
+    Failure,
+    Shared,
+    shared_failure_domains,
+    single_points_of_failure,
+)
 from blackstart.model.boot_graph import SEEN, BootGraph
-from blackstart.model.boot_schedule import Expected, Own, Prediction, own_times
+from blackstart.model.boot_schedule import Expected, Own, Prediction, derive_start_durations
 from blackstart.model.cause import Cause
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
@@ -18,7 +23,7 @@ from blackstart.model.verdict import Verdict
 # --- Start times, from the graph and from earlier drills.
 
 
-def predict(
+def predict_cold_start(
     graph: BootGraph, inventory: Inventory, measured: Sequence[tuple[str, Mapping[str, float]]]
 ) -> Prediction:
     """Predict when each part would be back after a cold start.
@@ -28,7 +33,7 @@ def predict(
     """
     own: dict[str, Own] = {}
     for drill, back_s in measured:
-        own = own_times(graph, back_s, drill) | own
+        own = derive_start_durations(graph, back_s, drill) | own
     probed = frozenset(item.name for item in subjects_of(inventory))
     return Prediction(graph=graph, own=own, probed=probed)
 
@@ -84,20 +89,20 @@ class Outlook(Record):
         return Verdict.PASS
 
 
-def outlook(
+def analyse_boot_graph(
     graph: BootGraph,
     inventory: Inventory,
     measured: Sequence[tuple[str, Mapping[str, float]]] = (),
 ) -> Outlook:
     """Analyse a boot graph; ``measured`` has the recovery times of earlier drills, by drill id."""
-    prediction = predict(graph, inventory, measured)
+    prediction = predict_cold_start(graph, inventory, measured)
     declared = groups(inventory, graph.etcd)
-    waiting = stuck(graph)
+    waiting = parts_that_never_start(graph)
     return Outlook(
         prediction=prediction,
-        cycles=cycles(graph),
+        cycles=find_cycles(graph),
         never=tuple(x.id for x in graph.parts if x.id in waiting and x.kind in SEEN),
         path=critical_path(prediction.expected()),
-        failures=failures(graph, declared),
-        pairs=shared(graph, declared),
+        failures=single_points_of_failure(graph, declared),
+        pairs=shared_failure_domains(graph, declared),
     )

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
 from blackstart.model.facts import Observed, SiteFacts
-from blackstart.model.families import alike
+from blackstart.model.families import same_family_addresses
 from blackstart.model.inventory import Guest, Inventory
 from blackstart.model.virtual_addresses import without_virtual
 
@@ -171,7 +171,7 @@ def _declared_nic_addresses(
     """Return the addresses of the guest's NIC that are in the declared address's family."""
     cards = interfaces.items()
     found = [item for key, items in cards if key.lower() == guest.mac for item in items]
-    return alike((address.partition("/")[0] for address in found), guest.address)
+    return same_family_addresses((address.partition("/")[0] for address in found), guest.address)
 
 
 def _format_addresses(items: tuple[str, ...]) -> str:

@@ -11,13 +11,13 @@ from collections.abc import Iterator
 from blackstart.invariants.base import Evidence
 from blackstart.model.inventory import Inventory
 from blackstart.model.samples import Outage, Series, longest_silence_s, outages
-from blackstart.model.subjects import guest_behind
+from blackstart.model.subjects import guest_hosting_subject
 
 HICCUP_S = 10.0
 """Seconds for which a busy host may fail to respond without that counting as an outage."""
 
 
-def may_fall(evidence: Evidence, full_name: str) -> bool:
+def is_in_blast_radius(evidence: Evidence, full_name: str) -> bool:
     """Return whether a subject is in the blast radius, or depends on something that is.
 
     If the DHCP server is affected, any lease may expire. A subject on no declared host may depend
@@ -31,7 +31,7 @@ def may_fall(evidence: Evidence, full_name: str) -> bool:
         return name in radius
     if kind == "mount" and {inventory.mounts[name].server, inventory.mounts[name].host} & radius:
         return True
-    guest = guest_behind(inventory, full_name)
+    guest = guest_hosting_subject(inventory, full_name)
     if guest is None:
         return True
     stored = kind != "guest" and any(_is_on_guest(inventory, guest, item) for item in radius)
@@ -66,7 +66,7 @@ def outages_outside_radius(evidence: Evidence) -> Iterator[tuple[str, float]]:
         return
     for series in evidence.during:
         host = series.subject.partition("/")[0] in {"node", "guest"}
-        if host and not may_fall(evidence, series.subject):
+        if host and not is_in_blast_radius(evidence, series.subject):
             outage = longest_outage(series, evidence)
             if outage is not None and outage.lower_s > HICCUP_S:
                 yield series.subject, outage.lower_s

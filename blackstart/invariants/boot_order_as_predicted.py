@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, nothing_to_judge
-from blackstart.model.boot_graph import SEEN, BootGraph, PartKind, instant
+from blackstart.model.boot_graph import SEEN, BootGraph, PartKind, time_dependencies_are_met
 from blackstart.model.boot_schedule import Expected, Prediction
 from blackstart.model.quantities import format_duration
-from blackstart.model.samples import Series, distrust, longest_silence_s
+from blackstart.model.samples import Series, longest_silence_s, why_samples_are_unreliable
 from blackstart.model.verdict import Judgement
 
 FACTOR, GRACE_S = 2.0, 60.0
@@ -155,7 +155,9 @@ class _ObservedBoot:
             return f"{part} was not probed during the drill"
         found: list[Came] = []
         for series in asked:
-            doubt = distrust(series, self.evidence.began_at, self.evidence.ended_at)
+            doubt = why_samples_are_unreliable(
+                series, self.evidence.began_at, self.evidence.ended_at
+            )
             if doubt is not None:
                 return doubt
             came = _comeback_from_samples(series, self.evidence)
@@ -177,7 +179,9 @@ class _ObservedBoot:
             needed = [self.earliest(link.before, above | {part}) for link in self.graph.needs[part]]
             own = self.came(part) if declared.kind is not PartKind.MOUNT else None
             seen_s = own.lower_s - own.margin_s if isinstance(own, Came) else 0.0
-            self._earliest[part] = max(seen_s, min(instant(declared, needed), _END_S))
+            self._earliest[part] = max(
+                seen_s, min(time_dependencies_are_met(declared, needed), _END_S)
+            )
         return self._earliest[part]
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
-from blackstart.invariants.recovering import summary, within_budget
+from blackstart.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.inventory import DhcpServer, Inventory
 from blackstart.model.subjects import subject
 
@@ -52,11 +52,9 @@ class DhcpAnswers(ForEachDeclared[DhcpServer]):
                 )
         if server.lease:
             self._check_test_lease(findings, evidence, name, server)
-        answered = within_budget(findings, evidence, subject("dhcp", name), server.budget)
+        answered = check_recovery_budget(findings, evidence, subject("dhcp", name), server.budget)
         does = "offers, grants and renews leases" if server.lease else "offers addresses"
-        return (
-            f"the server {does}, and no undeclared server does; {summary(answered, server.budget)}"
-        )
+        return f"the server {does}, and no undeclared server does; {describe_slowest_recovery(answered, server.budget)}"
 
     def _check_test_lease(
         self, findings: Findings, evidence: Evidence, name: str, server: DhcpServer

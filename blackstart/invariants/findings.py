@@ -128,7 +128,7 @@ class _PlaceholderEvidence:
         raise LookupError
 
 
-def lacks_targets(invariant: Invariant, inventory: Inventory, target: str) -> str:
+def explain_missing_targets(invariant: Invariant, inventory: Inventory, target: str) -> str:
     """Return why a built-in invariant would have no targets after a fault on ``target``.
 
     The invariant is run on placeholder evidence. If it tries to read facts or produces evidence, it

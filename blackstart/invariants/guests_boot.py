@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, nothing_to_judge
-from blackstart.invariants.recovering import summary, within_budget
+from blackstart.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.guest_ids import identity
 from blackstart.model.inventory import Guest
 from blackstart.model.subjects import subject
@@ -40,11 +40,11 @@ class GuestsBoot:
         findings = Findings(self.name, name)
         node = self._check_state_before(findings, evidence, name)
         self._check_state_after(findings, evidence, name, node)
-        seen = within_budget(findings, evidence, subject("guest", name), guest.budget)
+        seen = check_recovery_budget(findings, evidence, subject("guest", name), guest.budget)
         if seen and not any(item.fell for item in seen):
             self._check_probe_missed_reboot(findings, evidence, guest.node)
         return findings.judgement(
-            f"the guest is running and has booted; {summary(seen, guest.budget)}"
+            f"the guest is running and has booted; {describe_slowest_recovery(seen, guest.budget)}"
         )
 
     def _check_state_before(self, findings: Findings, evidence: Evidence, name: str) -> str | None:

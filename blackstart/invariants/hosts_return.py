@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
-from blackstart.invariants.recovering import summary, within_budget
+from blackstart.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.inventory import Inventory, Node
 from blackstart.model.subjects import subject
 
@@ -46,8 +46,8 @@ class HostsReturn(ForEachDeclared[Node]):
             )
             if state is not None and state not in UP:
                 findings.failed(f"{name} has not finished booting: systemd reports {state}")
-        seen = within_budget(findings, evidence, subject("node", name), node.boot_budget)
-        return summary(seen, node.boot_budget)
+        seen = check_recovery_budget(findings, evidence, subject("node", name), node.boot_budget)
+        return describe_slowest_recovery(seen, node.boot_budget)
 
 
 def hosts_return() -> HostsReturn:

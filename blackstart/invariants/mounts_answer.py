@@ -11,11 +11,11 @@ from dataclasses import dataclass
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
-from blackstart.invariants.recovering import summary, within_budget
+from blackstart.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.facts import Mount
 from blackstart.model.families import canonical
 from blackstart.model.inventory import Inventory, NfsMount
-from blackstart.model.subjects import mounts_asked, subject
+from blackstart.model.subjects import mounts_to_probe, subject
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +27,7 @@ class MountsAnswer(ForEachDeclared[NfsMount]):
 
     def targets(self, inventory: Inventory) -> Mapping[str, NfsMount]:
         """Return the declared mounts whose client can be queried."""
-        return mounts_asked(inventory)
+        return mounts_to_probe(inventory)
 
     def examine(self, findings: Findings, evidence: Evidence, name: str, mount: NfsMount) -> str:
         """Check that the declared export is mounted and responds within its budget."""
@@ -41,12 +41,12 @@ class MountsAnswer(ForEachDeclared[NfsMount]):
         if now is not None:
             for reason in _mount_problems(evidence.inventory, mount, now):
                 findings.failed(reason)
-        seen = within_budget(findings, evidence, full_name, mount.budget)
+        seen = check_recovery_budget(findings, evidence, full_name, mount.budget)
         if seen and full_name in evidence.blast_radius and not any(item.fell for item in seen):
             findings.unproven(
                 f"{evidence.fault} should have interrupted this mount, but no probe failed"
             )
-        return f"{where}: {summary(seen, mount.budget)}"
+        return f"{where}: {describe_slowest_recovery(seen, mount.budget)}"
 
 
 def _mount_problems(

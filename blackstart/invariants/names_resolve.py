@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
-from blackstart.invariants.recovering import summary, within_budget
+from blackstart.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.facts import Observed, SiteFacts
 from blackstart.model.inventory import Inventory, NameServer
 from blackstart.model.subjects import subject
@@ -35,8 +35,8 @@ class NamesResolve(ForEachDeclared[NameServer]):
         for asked, declared in dns.names.items():
             addresses = {str(address) for address in declared.addresses}
             self._check_name(findings, evidence, (name, asked), addresses)
-        seen = within_budget(findings, evidence, subject("dns", name), server.budget)
-        return f"{len(dns.names)} names resolve; {summary(seen, server.budget)}"
+        seen = check_recovery_budget(findings, evidence, subject("dns", name), server.budget)
+        return f"{len(dns.names)} names resolve; {describe_slowest_recovery(seen, server.budget)}"
 
     def _check_name(
         self, findings: Findings, evidence: Evidence, asked: tuple[str, str], right: set[str]

@@ -19,11 +19,11 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.samples import (
     Sample,
     Series,
-    distrust,
+    certain_downtime_periods,
     gaps,
     longest_silence_s,
     outages,
-    surely_down,
+    why_samples_are_unreliable,
 )
 from blackstart.model.verdict import Judgement
 
@@ -56,11 +56,11 @@ class NeverAllDown:
                 down.append([])
                 in_doubt.append([(began_at, ended_at)])
             for item in series:
-                why = distrust(item, began_at, ended_at)
+                why = why_samples_are_unreliable(item, began_at, ended_at)
                 if why is not None:
                     findings.unproven(why)
                 asked = [it for it in item.samples if began_at <= it.at <= ended_at]
-                down.append(surely_down(asked, longest_silence_s(item.period_s)))
+                down.append(certain_downtime_periods(asked, longest_silence_s(item.period_s)))
                 in_doubt.append(_possible_outages(item, asked, began_at, ended_at))
         sure_s, perhaps_s = _longest_common_outage_s(down), _longest_common_outage_s(in_doubt)
         grace = format_duration(group.grace)

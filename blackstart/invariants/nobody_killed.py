@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
 from blackstart.model.facts import HostFacts
-from blackstart.model.guest_ids import name_of_killed
+from blackstart.model.guest_ids import name_of_oom_killed_guest
 from blackstart.model.inventory import Inventory
 from blackstart.model.oom import OOM_KILL, killed_guest
 
@@ -41,7 +41,7 @@ class NobodyKilled(ForEachDeclared[None]):
             killed = killed_guest(line)
             whom = "a process outside any guest"
             if killed is not None:
-                whom = name_of_killed(evidence.inventory, node, killed)
+                whom = name_of_oom_killed_guest(evidence.inventory, node, killed)
             findings.failed(f"the kernel of {node} killed {whom} ({source}): {line}")
         counted = (now or 0) - (was or 0 if same_boot else 0)
         if was is not None and counted > 0 and not lines:

@@ -11,8 +11,14 @@ from datetime import date
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings
-from blackstart.model.closed import is_seen_by_clients
-from blackstart.model.differences import Difference, compare, expired, undeclared, unread
+from blackstart.model.closed import is_nas_without_login
+from blackstart.model.differences import (
+    Difference,
+    compare,
+    describe_uncompared_facts,
+    find_expired_tolerance,
+    unexpected_differences,
+)
 from blackstart.model.fault_table import kind_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import subject
@@ -31,14 +37,14 @@ class NothingElseChanged:
         """Return a single judgement for the whole site."""
         inventory = evidence.inventory
         findings = Findings(self.name, inventory.site)
-        found = changes(evidence)
+        found = differences_after_drill(evidence)
         found = tuple(item for item in found if not _is_inside_stopped_guest(item.path, inventory))
-        for item in undeclared(found, inventory.tolerate, self.today):
+        for item in unexpected_differences(found, inventory.tolerate, self.today):
             findings.failed(
                 f"{item}{_fix_hint(item)}{self._expired_tolerance_hint(item, inventory)}"
             )
         closed = _unaffected_nas_without_login(evidence)
-        for line in unread(inventory, evidence.before, evidence.after):
+        for line in describe_uncompared_facts(inventory, evidence.before, evidence.after):
             path = line.split()[0]
             if path.startswith(tuple(f"hosts/{name}/" for name in closed)):
                 findings.seen(f"could not be read: {line}")
@@ -55,36 +61,38 @@ class NothingElseChanged:
         return (findings.judgement(good),)
 
     def _expired_tolerance_hint(self, item: Difference, inventory: Inventory) -> str:
-        gone = expired(item.path, inventory.tolerate, self.today)
+        gone = find_expired_tolerance(item.path, inventory.tolerate, self.today)
         return f" (tolerated until {gone.until})" if gone is not None else ""
 
 
-def rebooted(evidence: Evidence) -> frozenset[str]:
+def rebooted_hosts(evidence: Evidence) -> frozenset[str]:
     """Return the hosts that the drill's faults rebooted."""
     if not kind_of(evidence.fault).reboots:
         return evidence.rebooted
     return frozenset(name for name in evidence.blast_radius if name in evidence.inventory.nodes)
 
 
-def filled(evidence: Evidence) -> frozenset[str]:
+def hosts_with_expected_oom_kill(evidence: Evidence) -> frozenset[str]:
     """Return the hosts on which the fault deliberately causes an OOM kill of a guest."""
     killing = kind_of(evidence.fault).kills and evidence.target in evidence.inventory.nodes
     others = set(evidence.blast_radius) - {evidence.target}
     return frozenset({evidence.target}) if killing and others else frozenset()
 
 
-def changes(evidence: Evidence) -> tuple[Difference, ...]:
+def differences_after_drill(evidence: Evidence) -> tuple[Difference, ...]:
     """Return every difference after the drill, with the fault's expected effects marked."""
     was, now = (
         without_virtual(evidence.inventory, facts) for facts in (evidence.before, evidence.after)
     )
-    return compare(was, now, rebooted=rebooted(evidence), filled=filled(evidence))
+    return compare(
+        was, now, rebooted=rebooted_hosts(evidence), filled=hosts_with_expected_oom_kill(evidence)
+    )
 
 
 def _unaffected_nas_without_login(evidence: Evidence) -> tuple[str, ...]:
     """Return each unaffected NAS that has no login and is only observed through its clients."""
     inventory, hit = evidence.inventory, {evidence.target, *evidence.blast_radius}
-    closed = (name for name in inventory.nodes if is_seen_by_clients(inventory, name))
+    closed = (name for name in inventory.nodes if is_nas_without_login(inventory, name))
     return tuple(name for name in closed if hit.isdisjoint({name, subject("node", name)}))
 
 

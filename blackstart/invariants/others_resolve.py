@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, nothing_to_judge
-from blackstart.invariants.recovering import summary, within_budget
+from blackstart.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.inventory import Dns, NameServer
 from blackstart.model.quantities import format_duration
 from blackstart.model.samples import FROM_CACHE, Series
@@ -54,7 +54,7 @@ class OthersResolve:
             if series.subject == asked
         )
         held = replace(evidence, during=asked_of, ended_at=ended_at, withheld_s=0.0, later_s={})
-        seen = within_budget(findings, held, asked, server.budget)
+        seen = check_recovery_budget(findings, held, asked, server.budget)
         samples = [
             sample
             for series in asked_of
@@ -75,7 +75,7 @@ class OthersResolve:
                 f"{name} forwards to the server that was down, and could only answer "
                 f"{cached[-1]}; make it a secondary for the zone, or give it a second forwarder"
             )
-        good = f"{len(dns.names)} names resolved during the outage; {summary(seen, server.budget)}"
+        good = f"{len(dns.names)} names resolved during the outage; {describe_slowest_recovery(seen, server.budget)}"
         return findings.judgement(good)
 
 

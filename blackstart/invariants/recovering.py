@@ -11,10 +11,16 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from blackstart.invariants.base import Evidence
-from blackstart.invariants.blast_radius import longest_outage, may_fall
+from blackstart.invariants.blast_radius import is_in_blast_radius, longest_outage
 from blackstart.invariants.findings import Findings
 from blackstart.model.quantities import format_duration
-from blackstart.model.samples import Outage, Series, distrust, held_since, longest_silence_s
+from blackstart.model.samples import (
+    Outage,
+    Series,
+    healthy_since,
+    longest_silence_s,
+    why_samples_are_unreliable,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +38,7 @@ class Recovery:
     fell: bool
 
 
-def recovery(
+def measure_recovery(
     series: Series, began_at: float, ended_at: float, hold_s: float, withheld_s: float = 0.0
 ) -> Recovery:
     """Compute one probe's recovery time from its samples between ``began_at`` and ``ended_at``."""
@@ -40,7 +46,7 @@ def recovery(
     seen = [sample for sample in series.samples if sample.at <= ended_at]
     failures = [sample.at for sample in seen if not sample.ok and sample.at >= began_at]
     silence_s = longest_silence_s(series.period_s)
-    since = held_since(seen, silence_s)
+    since = healthy_since(seen, silence_s)
     if since is None or ended_at - seen[-1].at > silence_s:
         lower_s = max(0.0, failures[-1] - counted_from) if failures else 0.0
         return Recovery(lower_s, None, None, fell=bool(failures))
@@ -52,7 +58,7 @@ def recovery(
     return Recovery(lower_s, upper_s if held_s >= hold_s else None, held_s, fell=bool(failures))
 
 
-def within_budget(
+def check_recovery_budget(
     findings: Findings, evidence: Evidence, subject: str, budget_s: float
 ) -> tuple[Recovery, ...]:
     """Check every probe of a subject against its budget, and return their recovery times."""
@@ -61,13 +67,15 @@ def within_budget(
         findings.unproven(f"{subject} was not probed during the drill")
     seen: list[Recovery] = []
     for series in asked:
-        doubt = distrust(series, evidence.began_at, evidence.ended_at)
+        doubt = why_samples_are_unreliable(series, evidence.began_at, evidence.ended_at)
         if doubt is not None:
             findings.unproven(doubt)
             continue
         withheld_s = evidence.withheld_s + evidence.later_s.get(subject, 0.0)
-        found = recovery(series, evidence.began_at, evidence.ended_at, evidence.hold_s, withheld_s)
-        if not may_fall(evidence, subject):
+        found = measure_recovery(
+            series, evidence.began_at, evidence.ended_at, evidence.hold_s, withheld_s
+        )
+        if not is_in_blast_radius(evidence, subject):
             found = _extend_to_outage(found, longest_outage(series, evidence))
         seen.append(found)
         _compare_with_budget(findings, found, series.probe, budget_s, evidence.hold_s)
@@ -118,7 +126,7 @@ def _describe_recovery(found: Recovery) -> str:
     return f"recovered after {format_duration(found.lower_s)} to {format_duration(found.upper_s)}"
 
 
-def summary(recoveries: tuple[Recovery, ...], budget_s: float) -> str:
+def describe_slowest_recovery(recoveries: tuple[Recovery, ...], budget_s: float) -> str:
     """Describe the slowest recovery and the budget, for the reason of a passing judgement."""
     ended = [item for item in recoveries if item.upper_s is not None]
     slowest = (

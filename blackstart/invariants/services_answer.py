@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
-from blackstart.invariants.recovering import summary, within_budget
+from blackstart.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import subject
 
@@ -29,8 +29,8 @@ class ServicesAnswer(ForEachDeclared[float]):
 
     def examine(self, findings: Findings, evidence: Evidence, name: str, budget_s: float) -> str:
         """Check the service's probes against its budget."""
-        seen = within_budget(findings, evidence, subject("service", name), budget_s)
-        return summary(seen, budget_s)
+        seen = check_recovery_budget(findings, evidence, subject("service", name), budget_s)
+        return describe_slowest_recovery(seen, budget_s)
 
 
 def services_answer() -> ServicesAnswer:

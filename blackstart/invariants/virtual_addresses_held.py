@@ -13,7 +13,7 @@ from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
 from blackstart.model.facts import NEIGHBOURS, Observed, SiteFacts
 from blackstart.model.inventory import Inventory, VirtualAddress
-from blackstart.model.virtual_addresses import cards_of, plain
+from blackstart.model.virtual_addresses import interface_addresses_of, strip_prefix_length
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,14 +48,16 @@ class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
         """Return the hosts that have the address, and whether every candidate could be read."""
         read, found, all_seen = findings.after if after else findings.before, [], True
         for name in declared.held_by:
-            seen = cards_of(facts, name)
+            seen = interface_addresses_of(facts, name)
             if seen is not None and NEIGHBOURS in seen.source:
                 seen = Observed(
                     source=seen.source, error="no guest agent reports its other addresses"
                 )
             cards = read(seen, f"the addresses of {name}")
             all_seen = all_seen and cards is not None
-            shown = [plain(item) for items in (cards or {}).values() for item in items]
+            shown = [
+                strip_prefix_length(item) for items in (cards or {}).values() for item in items
+            ]
             if str(declared.address) in shown:
                 found.append(name)
         return found, all_seen

@@ -16,9 +16,9 @@ from string import ascii_letters
 
 from blackstart.errors import DocumentError
 from blackstart.loader.document import NotReadable, YamlDocument, read_yaml
-from blackstart.loader.file import text_of, told
+from blackstart.loader.file import format_problems, read_text_file
 from blackstart.model.families import family
-from blackstart.model.saved_text import fences, strays
+from blackstart.model.saved_text import find_markdown_fences, find_stray_characters
 
 MOST_HOSTS = 256
 MOST_GROUPS = 1000
@@ -98,7 +98,7 @@ def read_ansible(path: Path) -> tuple[AnsibleHost, ...]:
     Raises ``DocumentError`` with the line and a remedy.
     """
     try:
-        text = text_of(path, _REMEDY)
+        text = read_text_file(path, _REMEDY)
         if text.startswith("#!"):
             raise NotReadable(
                 1, f"the file is a script, which blackstart does not run; {_EXPORT_HINT}"
@@ -108,7 +108,7 @@ def read_ansible(path: Path) -> tuple[AnsibleHost, ...]:
         if not hosts:
             raise NotReadable(1, f"the file lists no hosts; {_REMEDY}")
     except NotReadable as error:
-        raise DocumentError(told(str(path), [error.problem])) from None
+        raise DocumentError(format_problems(str(path), [error.problem])) from None
     return hosts
 
 
@@ -122,7 +122,7 @@ def _is_yaml(path: Path, text: str) -> bool:
 
 def _parse_ini(text: str) -> _ParsedInventory:
     found, name, kind = _ParsedInventory(), "ungrouped", "hosts"
-    if fence := next(fences(text), None):
+    if fence := next(find_markdown_fences(text), None):
         raise NotReadable(*fence)
     for number, whole in enumerate(text.splitlines(), 1):
         line = whole.strip()
@@ -130,7 +130,7 @@ def _parse_ini(text: str) -> _ParsedInventory:
             continue
         names = line.partition("=")[0].strip() if kind == "vars" else line
         section = _SECTION.match(line)
-        if stray := next(strays(section[1] if section else names), None):
+        if stray := next(find_stray_characters(section[1] if section else names), None):
             raise NotReadable(number, stray[1])
         if section is not None:
             name, kind = section[1], section[2] or "hosts"

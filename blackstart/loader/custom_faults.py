@@ -21,7 +21,7 @@ GROUP = "blackstart.faults"
 FOLDER, BESIDE = "faults", "scenarios"
 
 
-def import_own(inventory: Path) -> None:
+def import_custom_faults(inventory: Path) -> None:
     """Import the custom faults of the ``blackstart.faults`` entry points and of ``faults/``.
 
     That folder must be next to ``scenarios/``, in the current directory, the inventory's directory
@@ -57,7 +57,7 @@ def _installed_entry_points(_: tuple[str, ...]) -> tuple[EntryPoint, ...]:
     return tuple(entry_points(group=GROUP))
 
 
-def accept_unknown(document: object) -> None:
+def accept_unknown_faults(document: object) -> None:
     """Register a placeholder for each unknown fault in ``may_break``; import no user code."""
     for kind in ("nodes", "guests"):
         for _, body in entries(document, kind):

@@ -28,7 +28,14 @@ from ruamel.yaml.reader import ReaderError
 from ruamel.yaml.scanner import Scanner
 
 from blackstart.model.document import Path
-from blackstart.model.saved_text import INVISIBLE, ODD_SPACE, STRAY, fences, stray_problem, strays
+from blackstart.model.saved_text import (
+    INVISIBLE,
+    ODD_SPACE,
+    STRAY,
+    find_markdown_fences,
+    find_stray_characters,
+    stray_problem,
+)
 
 # Values that YAML parsers disagree on are rejected: numbers that YAML 1.1 reads as octal,
 # sexagesimal or grouped must be quoted. Merge keys and tags, which YAML 1.2
@@ -76,7 +83,7 @@ class YamlDocument:
         return self.lines.get(path, 1)
 
 
-def shown(value: object, path: Path) -> str:
+def format_value_for_error(value: object, path: Path) -> str:
     """Format a value for an error message: truncated, and hidden if it might be a secret."""
     if _may_be_secret(path):
         return "the value"
@@ -168,7 +175,7 @@ class NodeReader:
             )
             return None
         if node.tag not in {f"{_TAG}str", f"{_TAG}value"} or _SURROGATE.search(node.value):
-            quoted = shown(node.value, ())
+            quoted = format_value_for_error(node.value, ())
             self._record_problem(
                 place, node, f"YAML does not read the key {quoted} as text; quote it"
             )
@@ -190,7 +197,7 @@ class NodeReader:
         if tag == "float" and _DECIMAL.fullmatch(text):
             return float(text)
         if tag in {"int", "float"} and not _may_be_secret(path):
-            quoted = shown(text, path)
+            quoted = format_value_for_error(text, path)
             advice = "quote it if it is text, or write it as a plain decimal number"
             self._record_problem(path, node, f"{quoted} is ambiguous in YAML; {advice}")
         elif tag not in {"str", "timestamp", "value", "int", "float"}:
@@ -252,11 +259,13 @@ def _compose_nodes(text: str) -> Node | None:
 def _find_paste_artifact(text: str, problem: tuple[int, str]) -> tuple[int, str] | None:
     """Return the Markdown fence or stray character that caused a syntax error, if any did."""
     lines = text.split("\n")
-    for number, fence in fences(text):
+    for number, fence in find_markdown_fences(text):
         # otherwise it is in a block scalar
         if number == problem[0] or not lines[number - 1].startswith(" "):
             return number, fence
-    nearest = max((stray for stray in strays(text) if stray[0] <= problem[0]), default=None)
+    nearest = max(
+        (stray for stray in find_stray_characters(text) if stray[0] <= problem[0]), default=None
+    )
     if nearest is None:
         return None
     try:

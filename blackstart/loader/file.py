@@ -11,7 +11,7 @@ from typing import TypeVar
 from pydantic import BaseModel, ValidationError
 
 from blackstart.loader.document import LineProblem, NotReadable, YamlDocument
-from blackstart.loader.messages import wording
+from blackstart.loader.messages import describe_validation_error
 from blackstart.model.document import Problem
 from blackstart.model.saved_text import decode, encoding_of
 
@@ -24,7 +24,7 @@ _NO_KEYS = frozenset({"[key]", "[access]", "[none]"})
 M = TypeVar("M", bound=BaseModel)
 
 
-def text_of(path: Path, remedy: str, *, too_large: str = "") -> str:
+def read_text_file(path: Path, remedy: str, *, too_large: str = "") -> str:
     """Return the text of a regular file. Raises ``NotReadable``.
 
     ``remedy`` tells the user which file to pass; ``too_large`` replaces it for a file over the size
@@ -55,7 +55,7 @@ def text_of(path: Path, remedy: str, *, too_large: str = "") -> str:
         raise NotReadable(line, text) from None
 
 
-def understood(document: YamlDocument, model: type[M]) -> tuple[M | None, list[LineProblem]]:
+def validate_document(document: YamlDocument, model: type[M]) -> tuple[M | None, list[LineProblem]]:
     """Validate a document against a model; return the instance (or ``None``) and all problems.
 
     Pydantic's strict JSON mode rejects a number as an address and text as a number, but accepts
@@ -68,13 +68,13 @@ def understood(document: YamlDocument, model: type[M]) -> tuple[M | None, list[L
         return None, [*found, *_validation_problems(document, error, model)]
 
 
-def at_line(document: YamlDocument, problem: Problem) -> LineProblem:
+def with_line_numbers(document: YamlDocument, problem: Problem) -> LineProblem:
     """Attach line numbers to a problem: its own, and that of the conflicting entry, if any."""
     also = f" (line {document.line_of(problem.also)})" if problem.also is not None else ""
     return LineProblem(document.line_of(problem.path), f"{problem.what}{also}; {problem.remedy}")
 
 
-def told(name: str, found: Iterable[LineProblem]) -> list[str]:
+def format_problems(name: str, found: Iterable[LineProblem]) -> list[str]:
     """Format each problem as ``FILE:LINE: what is wrong; remedy``, sorted by line."""
     ordered = sorted(set(found), key=lambda problem: (problem.line, problem.text))
     return [_printable_single_line(f"{name}:{problem.line}: {problem.text}") for problem in ordered]
@@ -86,7 +86,9 @@ def _validation_problems(
     for detail in error.errors(include_url=False):
         path = tuple(step for step in detail["loc"] if step not in _NO_KEYS)
         if path not in document.problems:
-            yield LineProblem(document.line_of(path), wording(detail, path, model))
+            yield LineProblem(
+                document.line_of(path), describe_validation_error(detail, path, model)
+            )
 
 
 def _printable_single_line(text: str) -> str:

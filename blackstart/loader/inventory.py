@@ -10,13 +10,18 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from blackstart.errors import InventoryError
-from blackstart.loader.custom_faults import accept_unknown, import_own
+from blackstart.loader.custom_faults import accept_unknown_faults, import_custom_faults
 from blackstart.loader.document import NotReadable, read_yaml
-from blackstart.loader.file import at_line, text_of, told, understood
+from blackstart.loader.file import (
+    format_problems,
+    read_text_file,
+    validate_document,
+    with_line_numbers,
+)
 from blackstart.model import consents, contradictions, power_switch, references, tolerances
 from blackstart.model.document import Problem
 from blackstart.model.inventory import Inventory
-from blackstart.shipped import example
+from blackstart.shipped import example_inventory_path
 
 _TOO_LARGE = (
     "if it is an inventory, leave out guests that need no settings (blackstart finds them by "
@@ -31,12 +36,12 @@ def load(path: Path, *, own_faults: bool = True) -> Inventory:
     broken custom fault cannot stop ``recover``.
     """
     try:
-        remedy = f"pass an inventory file (for an example, see {example()})"
-        text = text_of(path, remedy, too_large=_TOO_LARGE)
+        remedy = f"pass an inventory file (for an example, see {example_inventory_path()})"
+        text = read_text_file(path, remedy, too_large=_TOO_LARGE)
     except NotReadable as error:
-        raise InventoryError(told(str(path), [error.problem])) from None
+        raise InventoryError(format_problems(str(path), [error.problem])) from None
     if own_faults:
-        import_own(path)
+        import_custom_faults(path)
     return parse(text, str(path), any_fault=not own_faults)
 
 
@@ -51,19 +56,19 @@ def parse(text: str, name: str, *, any_fault: bool = False) -> Inventory:
         document = read_yaml(text)
         data = document.data
         if data is None:
-            remedy = f"write an inventory (for an example, see {example()})"
+            remedy = f"write an inventory (for an example, see {example_inventory_path()})"
             raise NotReadable(1, f"the file is empty; {remedy}")
         if not isinstance(data, dict):
             what = "the file is not a YAML mapping; begin with `site: NAME`"
-            raise NotReadable(1, f"{what} (for an example, see {example()})")
+            raise NotReadable(1, f"{what} (for an example, see {example_inventory_path()})")
     except NotReadable as error:
-        raise InventoryError(told(name, [error.problem])) from None
+        raise InventoryError(format_problems(name, [error.problem])) from None
     if any_fault:
-        accept_unknown(data)
-    inventory, found = understood(document, Inventory)
-    found += (at_line(document, problem) for problem in _run_cross_reference_rules(data))
+        accept_unknown_faults(data)
+    inventory, found = validate_document(document, Inventory)
+    found += (with_line_numbers(document, problem) for problem in _run_cross_reference_rules(data))
     if inventory is None or found:
-        raise InventoryError(told(name, found))
+        raise InventoryError(format_problems(name, found))
     return inventory
 
 

@@ -11,13 +11,15 @@ from typing import Annotated, Any, TypeGuard, Union, get_args, get_origin
 from pydantic import BaseModel
 from pydantic_core import ErrorDetails
 
-from blackstart.loader.document import shown
+from blackstart.loader.document import format_value_for_error
 from blackstart.model.document import Path, did_you_mean
 from blackstart.model.inventory import Inventory
 from blackstart.model.parts import NoAddress
 
 
-def wording(detail: ErrorDetails, path: Path, root: type[BaseModel] = Inventory) -> str:
+def describe_validation_error(
+    detail: ErrorDetails, path: Path, root: type[BaseModel] = Inventory
+) -> str:
     """Describe a validation error as ``what is wrong; remedy``, without quoting possible secrets.
 
     ``root`` is the model of the whole document, from which valid keys are suggested.
@@ -35,12 +37,12 @@ class _ValidationIssue:
         self.path = path
         self.key = str(path[-1]) if path else "the document"
         self.value = detail["input"]
-        self.quoted = shown(self.value, path)
+        self.quoted = format_value_for_error(self.value, path)
         self.context: Mapping[str, Any] = detail.get("ctx", {})
 
     @property
     def secret(self) -> bool:
-        return self.quoted != shown(self.value, ())
+        return self.quoted != format_value_for_error(self.value, ())
 
 
 def _describe_unknown_key(finding: _ValidationIssue) -> str:

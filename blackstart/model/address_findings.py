@@ -70,7 +70,7 @@ class Judged(Record):
         return Verdict.UNPROVEN if self.gaps else Verdict.PASS
 
 
-def findings(book: Book) -> Judged:
+def evaluate_address_book(book: Book) -> Judged:
     """Evaluate an address book. One without rows is unproven, not a pass."""
     found: list[Finding | Gap | Waived] = []
     for row in book.rows:

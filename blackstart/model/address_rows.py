@@ -23,12 +23,16 @@ from blackstart.model.address_book import (
 from blackstart.model.cause import Cause
 from blackstart.model.dhcp_facts import AddressRange, DhcpFacts, HostEntry
 from blackstart.model.facts import SiteFacts
-from blackstart.model.families import alike, family
-from blackstart.model.guest_ids import if_without_agent, is_asked_about
-from blackstart.model.guest_network import Configured, configured, reaches_the_guest
+from blackstart.model.families import family, same_family_addresses
+from blackstart.model.guest_ids import has_queryable_hypervisor, missing_agent_hint
+from blackstart.model.guest_network import (
+    Configured,
+    address_setting_takes_effect,
+    nic_address_config,
+)
 from blackstart.model.inventory import Guest, Inventory
 from blackstart.model.maas_facts import DnsRecord, MaasFacts, Reservation
-from blackstart.model.observed import Observed, missing_because, remembered, unread
+from blackstart.model.observed import Observed, cache_last_call, propagate_unknown, unknown_record
 
 # --- Cells for reservations and leases, from MAAS and the DHCP servers' files.
 
@@ -36,7 +40,7 @@ NOT_READ = "not read"
 NO_HOME = "the inventory does not say where MAAS runs; set maas.guest to its guest or node"
 
 
-def addresses_of(facts: SiteFacts, name: str, mac: str) -> tuple[str, ...] | None:
+def reported_addresses(facts: SiteFacts, name: str, mac: str) -> tuple[str, ...] | None:
     """Return the addresses that a guest's agent reports for a MAC address; ``None`` if unknown."""
     guest = facts.guests.get(name)
     if guest is None or guest.interfaces.value is None:
@@ -54,7 +58,7 @@ def unread_cell(column: Column, seen: Observed[Any] | None, source: str, note: s
     return Cell(column=column, source=seen.source, error=error, note=note, because=because)
 
 
-def reserved(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[Cell]:
+def reservation_cells(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[Cell]:
     """Yield cells for MAAS's reservations that have the guest's MAC address or its IP address."""
     if inventory.maas is None:
         return
@@ -83,18 +87,18 @@ def _is_additional_address(address: str, guest: Guest, kept: Collection[str]) ->
     return other or (address != str(guest.address) and str(guest.address) in kept)
 
 
-def other_servers(inventory: Inventory) -> tuple[str, ...]:
+def non_maas_dhcp_servers(inventory: Inventory) -> tuple[str, ...]:
     """Return the machines that run declared DHCP servers, except the one that runs MAAS."""
     maas = inventory.maas.guest if inventory.maas is not None else None
     found = dict.fromkeys(server.guest for server in inventory.dhcp.values())
     return tuple(name for name in found if name is not None and name != maas)
 
 
-def served(
+def dhcp_server_cells(
     inventory: Inventory, facts: SiteFacts, name: str, guest: Guest, settings: Configured | None
 ) -> Iterator[Cell]:
     """Yield cells for the DHCP servers' host entries and leases that concern a guest."""
-    for other in other_servers(inventory):
+    for other in non_maas_dhcp_servers(inventory):
         if other in facts.dhcp:
             yield from _host_entry_cells(facts.dhcp[other], guest, f"{ELSEWHERE}{other}")
             yield from _lease_cells(facts.dhcp[other], facts, name, guest, f"{ELSEWHERE}{other}")
@@ -189,7 +193,7 @@ def _lease_cells(
     if seen.value is None:
         yield unread_cell("leased", seen, "dhcpd")
         return
-    own = addresses_of(facts, name, guest.mac)
+    own = reported_addresses(facts, name, guest.mac)
     for lease in seen.value:
         ours = lease.mac == guest.mac
         if not lease.held_at(facts.taken_at) or not (ours or lease.address == str(guest.address)):
@@ -221,8 +225,8 @@ def row_of(inventory: Inventory, facts: SiteFacts, name: str) -> Row:
     settings = _configured_nic_settings(facts, name, guest)
     cells = [
         *_hypervisor_config_cells(inventory, settings, name, guest),
-        *reserved(inventory, facts, guest),
-        *served(inventory, facts, name, guest, settings.value),
+        *reservation_cells(inventory, facts, guest),
+        *dhcp_server_cells(inventory, facts, name, guest, settings.value),
         *_reported_address_cells(inventory, facts, name, guest),
         *_forward_dns_cells(inventory, facts, guest),
         *_reverse_dns_cells(inventory, facts, name, guest),
@@ -242,10 +246,10 @@ def _configured_nic_settings(facts: SiteFacts, name: str, guest: Guest) -> Obser
     if seen is None:
         return Observed(source="api", error=NOT_READ)
     if seen.config.value is None:
-        return missing_because(seen.config)
-    found = configured(guest.kind, seen.config.value, guest.mac, guest.address.version)
+        return propagate_unknown(seen.config)
+    found = nic_address_config(guest.kind, seen.config.value, guest.mac, guest.address.version)
     other = found.address not in (None, str(guest.address))
-    if other and not reaches_the_guest(seen.config.value, found):
+    if other and not address_setting_takes_effect(seen.config.value, found):
         found = Configured(mode="inside", key=found.key)
     return Observed(source=seen.config.source, value=found)
 
@@ -256,7 +260,7 @@ def _hypervisor_config_cells(
     """Yield the cell for the hypervisor's configuration, if the inventory declares a hypervisor."""
     found = settings.value
     if found is None:
-        if is_asked_about(inventory, name):
+        if has_queryable_hypervisor(inventory, name):
             yield unread_cell("configured", settings, "api")
         return
     source = f"{settings.source}, {found.key}" if found.key else settings.source
@@ -273,16 +277,16 @@ def _reported_address_cells(
 ) -> Iterator[Cell]:
     """Yield cells for the addresses that a guest reports, and for others that use its address."""
     shown = facts.guests[name].interfaces if name in facts.guests else None
-    own = addresses_of(facts, name, guest.mac)
+    own = reported_addresses(facts, name, guest.mac)
     if shown is None or own is None:
-        if is_asked_about(inventory, name):
+        if has_queryable_hypervisor(inventory, name):
             cell, state = unread_cell("seen", shown, "api"), facts.guests.get(name)
             silent = state and state.status.value == "running" and state.booted.value is False
-            hint = if_without_agent(inventory, name) if silent else ""
+            hint = missing_agent_hint(inventory, name) if silent else ""
             yield cell.model_copy(update={"error": f"{cell.error}{hint}"})
     else:
         agrees = str(guest.address) in own
-        says = alike(own, guest.address)
+        says = same_family_addresses(own, guest.address)
         yield Cell(column="seen", says=says, agrees=agrees, source=shown.source)
     address = str(guest.address)
     for other, mac in _nics_by_address(facts).get(address, ()):
@@ -291,13 +295,13 @@ def _reported_address_cells(
             yield Cell(column="seen", says=(address,), agrees=False, note=note, source=source)
 
 
-@remembered
+@cache_last_call
 def _nics_by_address(facts: SiteFacts) -> dict[str, list[tuple[str, str]]]:
     """Map each reported IP address to the guests and MAC addresses that have it."""
     found: dict[str, list[tuple[str, str]]] = {}
     for name, seen in facts.guests.items():
         for mac in seen.interfaces.value or ():
-            for address in set(addresses_of(facts, name, mac.lower()) or ()):
+            for address in set(reported_addresses(facts, name, mac.lower()) or ()):
                 found.setdefault(address, []).append((name, mac))
     return found
 
@@ -311,14 +315,14 @@ def _forward_dns_cells(inventory: Inventory, facts: SiteFacts, guest: Guest) -> 
             seen = facts.names.get(f"{server}/{name}")
             given = [str(address) for address in declared.addresses]
             # A name with addresses of the other family only cannot be compared.
-            wanted = {str(guest.address)} if alike(given, guest.address) else None
+            wanted = {str(guest.address)} if same_family_addresses(given, guest.address) else None
             yield _dns_answer_cell("DNS", seen, f"{name} at {server}", wanted)
     records = facts.maas.dns_records.value if facts.maas is not None else None
     for record in records or ():
         name = record.fqdn.rstrip(".").lower()
         if record.rrtype in ("A", "AAAA") and name in guest.names:
             several = asked[name].addresses if name in asked else ()
-            right = alike({str(guest.address), *map(str, several)}, record.value)
+            right = same_family_addresses({str(guest.address), *map(str, several)}, record.value)
             yield Cell(
                 column="DNS",
                 says=(record.value,),
@@ -423,7 +427,7 @@ def address_book(inventory: Inventory, facts: SiteFacts) -> Book:
         servers=tuple(filter(None, serving)),
         asked=tuple(
             name
-            for name in other_servers(inventory)
+            for name in non_maas_dhcp_servers(inventory)
             if name in facts.dhcp and facts.dhcp[name].declared.known
         ),
     )
@@ -473,9 +477,9 @@ def _gather_dhcp_sources(inventory: Inventory, facts: SiteFacts) -> _Sources | N
     """Gather the DHCP and MAAS facts; return ``None`` if the inventory declares no MAAS."""
     if inventory.maas is None:
         return None
-    unseen = unread(DhcpFacts, "dhcpd", NOT_READ if inventory.maas.guest else NO_HOME)
+    unseen = unknown_record(DhcpFacts, "dhcpd", NOT_READ if inventory.maas.guest else NO_HOME)
     server = facts.dhcp.get(inventory.maas.guest, unseen) if inventory.maas.guest else unseen
-    maas = facts.maas or unread(MaasFacts, "MAAS", NOT_READ)
+    maas = facts.maas or unknown_record(MaasFacts, "MAAS", NOT_READ)
     return _Sources(inventory, server, maas, facts.taken_at)
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from blackstart.model.cause import SSH_FAILED
-from blackstart.model.closed import BY_CLIENTS, closed, is_seen_by_clients, without_login
+from blackstart.model.closed import BY_CLIENTS, is_nas_without_login, ssh_none_cause, ssh_none_hint
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
@@ -25,7 +25,7 @@ DECLARED = "inventory: not_applicable"
 """The evidence line of a finding that passes only because the inventory says so."""
 
 
-def declared(
+def apply_not_applicable(
     findings: Iterable[Finding], inventory: Inventory, *, whole: bool = True
 ) -> tuple[Finding, ...]:
     """Mark the findings that the inventory declares not applicable as passed, with the reason.
@@ -34,12 +34,12 @@ def declared(
     passes anyway, or matches no check and target, becomes a finding itself, because it would hide a
     future failure. That is detected only if all checks ran (``whole``).
     """
-    reasons = reasons_of(inventory)
+    reasons = not_applicable_reasons(inventory)
     told: list[Finding] = []
     used: set[tuple[str, str]] = set()
     for finding in findings:
         reason = reasons.get(finding.key)
-        if reason is None and (without := seen_by_clients(finding, inventory)):
+        if reason is None and (without := nas_without_login_reason(finding, inventory)):
             changes = {
                 "verdict": Verdict.PASS,
                 "not_applicable": without,
@@ -67,10 +67,12 @@ def declared(
     return tuple(told)
 
 
-def seen_by_clients(finding: Finding, inventory: Inventory) -> str | None:
+def nas_without_login_reason(finding: Finding, inventory: Inventory) -> str | None:
     """Return why a check does not apply if it needs a login on a NAS with ``ssh: none``."""
-    hidden = finding.verdict is Verdict.UNPROVEN and finding.because == closed(finding.target)
-    return BY_CLIENTS if hidden and is_seen_by_clients(inventory, finding.target) else None
+    hidden = finding.verdict is Verdict.UNPROVEN and finding.because == ssh_none_cause(
+        finding.target
+    )
+    return BY_CLIENTS if hidden and is_nas_without_login(inventory, finding.target) else None
 
 
 def _add_ssh_none_hint(finding: Finding, inventory: Inventory) -> Finding:
@@ -79,11 +81,11 @@ def _add_ssh_none_hint(finding: Finding, inventory: Inventory) -> Finding:
     node = inventory.nodes.get(cause.name) if cause is not None else None
     if cause is None or node is None or node.role != "nas" or cause.kind != SSH_FAILED:
         return finding
-    fix = "; ".join(filter(None, (cause.fix, without_login(cause.name))))
+    fix = "; ".join(filter(None, (cause.fix, ssh_none_hint(cause.name))))
     return finding.model_copy(update={"because": replace(cause, fix=fix)})
 
 
-def reasons_of(inventory: Inventory) -> dict[tuple[str, str], str]:
+def not_applicable_reasons(inventory: Inventory) -> dict[tuple[str, str], str]:
     """Map each check and target in ``not_applicable`` to the user's reason."""
     return {
         (item.check, target): item.reason

@@ -273,7 +273,7 @@ class BootGraph(Record):
         for part in turns:
             if part in ordered:
                 continue
-            later = reached(part, turns)
+            later = reachable_parts(part, turns)
             if part not in support.parts or later.isdisjoint(self.behind(part)):
                 continue
             if part in support.without(later):
@@ -288,7 +288,7 @@ class BootGraph(Record):
 
     def behind(self, part: str) -> frozenset[str]:
         """Return the ids of a component and of all its direct and indirect dependencies."""
-        return reached(part, self._dependency_ids) | {part}
+        return reachable_parts(part, self._dependency_ids) | {part}
 
     def starting(
         self, *, gone: Iterable[str] = (), given: Iterable[PartKind] = ()
@@ -297,7 +297,7 @@ class BootGraph(Record):
         return self.ready(gone=(*gone, *self.too_early), given=given)
 
 
-def reached(part: str, turns: Mapping[str, Collection[str]]) -> frozenset[str]:
+def reachable_parts(part: str, turns: Mapping[str, Collection[str]]) -> frozenset[str]:
     """Return every component reachable from ``part``, including itself only if it is in a cycle."""
     found: set[str] = set()
     left = [part]
@@ -308,7 +308,7 @@ def reached(part: str, turns: Mapping[str, Collection[str]]) -> frozenset[str]:
     return frozenset(found)
 
 
-def instant(part: Part, times: Iterable[float]) -> float:
+def time_dependencies_are_met(part: Part, times: Iterable[float]) -> float:
     """Return the time at which a component's dependencies are met, given when each is up.
 
     The result is 0 if it has no dependencies, and infinity if too few of them come up.

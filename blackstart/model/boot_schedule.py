@@ -11,7 +11,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from blackstart.model.boot_graph import SEEN, BootGraph, Link, LinkKind, Part, instant
+from blackstart.model.boot_graph import (
+    SEEN,
+    BootGraph,
+    Link,
+    LinkKind,
+    Part,
+    time_dependencies_are_met,
+)
 from blackstart.model.observed import Record
 
 
@@ -66,7 +73,9 @@ class Prediction(Record):
         )
 
 
-def own_times(graph: BootGraph, back_s: Mapping[str, float], drill: str) -> dict[str, Own]:
+def derive_start_durations(
+    graph: BootGraph, back_s: Mapping[str, float], drill: str
+) -> dict[str, Own]:
     """Derive each component's own start duration from the times at which a drill saw it recover."""
     sweep = _Sweep(Prediction(graph=graph), {}, fixed=back_s)
     sweep.expected()
@@ -150,7 +159,7 @@ class _Sweep:
         def at(link: Link) -> float:
             return there[link.before].at_s + link.delay_s
 
-        since = instant(part, [at(link) for link in met])
+        since = time_dependencies_are_met(part, [at(link) for link in met])
         self.since[part.id] = since
         last = max(met, key=at, default=None)
         needed = [there[link.before] for link in met if link.kind is LinkKind.NEEDS]

@@ -25,7 +25,7 @@ SSH_FAILED = "ssh-failed"
 """The ``kind`` of a cause that is a failed ssh connection or login."""
 
 
-def common(causes: Iterable[Cause | None]) -> Cause | None:
+def shared_cause(causes: Iterable[Cause | None]) -> Cause | None:
     """Return the first cause if every item has one; ``None`` if any item has no known cause."""
     found = list(causes)
     return found[0] if found and None not in found else None
@@ -40,12 +40,12 @@ def inactive(store: str) -> Cause:
     )
 
 
-def offline(node: str) -> Cause:
+def offline_node_cause(node: str) -> Cause:
     """Return the cause for a node that its cluster reports as offline."""
     return Cause(node, f"the other cluster nodes report {node} as offline", f"switch {node} on")
 
 
-def only_root(host: str) -> Cause:
+def needs_root_cause(host: str) -> Cause:
     """Return the cause for facts that cannot be read without root privileges."""
     problem = f"some facts on {host} can be read only by root"
     fix = (
@@ -55,7 +55,7 @@ def only_root(host: str) -> Cause:
     return Cause(f"root on {host}", problem, fix)
 
 
-def not_booted(host: str, container: str = "") -> Cause:
+def no_systemd_cause(host: str, container: str = "") -> Cause:
     """Return the cause for a host, often a container, whose boot is unknown without systemd."""
     name = f"boot of {host}"
     if container:
@@ -65,3 +65,9 @@ def not_booted(host: str, container: str = "") -> Cause:
         return Cause(name, what, "verify that host instead: blackstart verify root@HOST")
     what = f"{host} does not run systemd, so blackstart cannot tell what it starts at boot"
     return Cause(name, what, "if it is a container, verify its host: blackstart verify root@HOST")
+
+
+# Earlier names, which copies of released checks and scenarios import.
+common = shared_cause
+offline = offline_node_cause
+only_root = needs_root_cause

@@ -14,13 +14,13 @@ from itertools import chain, count
 from typing import Any
 
 from blackstart.model.cause import Cause
-from blackstart.model.closed import names_of
+from blackstart.model.closed import node_names_and_address
 from blackstart.model.families import canonical
 from blackstart.model.guest_ids import hypervisor_of, identity
 from blackstart.model.guest_tools import Api, Kind
 from blackstart.model.inventory import Guest, Inventory, NfsMount, Node, ProxmoxAccess
 from blackstart.model.libvirt_guests import LibvirtUri
-from blackstart.model.observed import Record, remembered
+from blackstart.model.observed import Record, cache_last_call
 
 NO_ADDRESS = ip_address(0)
 NO_MAC = "00:00:00:00:00:00"
@@ -91,7 +91,7 @@ def with_hypervisors(inventory: Inventory, census: Census) -> Inventory:
     return inventory.model_copy(update={"nodes": nodes, "proxmox": proxmox})
 
 
-def completed(inventory: Inventory, census: Census) -> Inventory:
+def with_census_additions(inventory: Inventory, census: Census) -> Inventory:
     """Return the inventory with the hypervisors, guests and mounts that the census has found."""
     inventory = with_hypervisors(inventory, census)
     guests, mounts = dict(inventory.guests), dict(inventory.mounts)
@@ -112,7 +112,7 @@ def completed(inventory: Inventory, census: Census) -> Inventory:
     return inventory.model_copy(update={"guests": guests, "mounts": mounts})
 
 
-@remembered
+@cache_last_call
 def without_undeclared_guests(inventory: Inventory) -> Inventory:
     """Return the inventory with only the declared guests; the others have no fixed address."""
     guests = {name: it for name, it in inventory.guests.items() if not is_undeclared(it)}
@@ -155,7 +155,9 @@ def _to_undeclared_guest(inventory: Inventory, node: str, found: FoundGuest) -> 
 def _to_mount_entry(inventory: Inventory, host: str, found: FoundMount) -> NfsMount | None:
     """Return the entry for an NFS or SMB mount whose server is a node."""
     called = canonical(found.server).lower()
-    server = next((it for it in inventory.nodes if called in names_of(inventory, it)), None)
+    server = next(
+        (it for it in inventory.nodes if called in node_names_and_address(inventory, it)), None
+    )
     protocol: Any = _PROTOCOLS.get(found.fstype)
     if server is None or protocol is None:
         return None

@@ -16,18 +16,18 @@ LOGIN = (
 BY_CLIENTS = "a NAS with `ssh: none` is checked only through its clients' mounts"
 
 
-def closed(host: str) -> Cause:
+def ssh_none_cause(host: str) -> Cause:
     """Return the cause for facts that were not read because the host has ``ssh: none``."""
     return Cause(host, f"{host} is not inspected (`ssh: none` in the inventory)", LOGIN)
 
 
-def is_seen_by_clients(inventory: Inventory, host: str) -> bool:
+def is_nas_without_login(inventory: Inventory, host: str) -> bool:
     """Return whether a host is a NAS without an ssh login, checked only through its clients."""
     node = inventory.nodes.get(host)
     return node is not None and node.role == "nas" and inventory.ssh_of(host) is None
 
 
-def names_of(inventory: Inventory, host: str) -> frozenset[str]:
+def node_names_and_address(inventory: Inventory, host: str) -> frozenset[str]:
     """Return a node's name, address and DNS names, in lower case, as its clients may use them."""
     address = str(inventory.nodes[host].address)
     declared = inventory.dns.names.items() if inventory.dns else ()
@@ -36,9 +36,14 @@ def names_of(inventory: Inventory, host: str) -> frozenset[str]:
     return frozenset(name.rstrip(".").lower() for name in names)
 
 
-def without_login(host: str) -> str:
+def ssh_none_hint(host: str) -> str:
     """Return the hint to declare ``ssh: none`` for a NAS that has no login."""
     return (
         f"if {host} has no ssh login, write `ssh: none` below nodes.{host}, so that it is checked "
         "through its clients' mounts"
     )
+
+
+# Earlier names, which copies of released checks and scenarios import.
+is_seen_by_clients = is_nas_without_login
+names_of = node_names_and_address

@@ -10,7 +10,16 @@ import re
 from collections.abc import Iterator, Mapping
 from urllib.parse import urlsplit
 
-from blackstart.model.document import Document, Path, Problem, Rule, entries, section, text, texts
+from blackstart.model.document import (
+    Document,
+    Path,
+    Problem,
+    Rule,
+    entries,
+    section,
+    string_items,
+    text,
+)
 from blackstart.model.guest_tools import hypervisor
 from blackstart.model.undo import COMPOSE_PATH, SERVICE_NAME
 
@@ -220,7 +229,7 @@ def _find_rack_references(value: object, path: Path) -> Iterator[Path]:
 def _check_power_network_names(document: Document) -> Iterator[Problem]:
     machines = {*section(document, "nodes"), *section(document, "guests")}
     named: set[str] = set()
-    for index, name in texts(section(document, "power"), "network"):
+    for index, name in string_items(section(document, "power"), "network"):
         path: Path = ("power", "network", index)
         if name in machines:
             what = f"device '{name}' has the name of a node or guest"
@@ -244,7 +253,7 @@ def _check_power_supplies_are_unique(document: Document) -> Iterator[Problem]:
             what = f"supply {label} has the same name as `ups`, but describes another UPS"
             yield Problem(path, what, "give it another label, or remove `ups`", also=("ups",))
         for key, verb in (("feeds", "fed by"), ("secondaries", "a secondary of")):
-            for index, machine in texts(supply, key):
+            for index, machine in string_items(supply, key):
                 place = (*path, key, index)
                 if key == "secondaries" and machine == host:
                     what = f"'{machine}' is both the primary of {label} and one of its secondaries"

@@ -25,7 +25,7 @@ from blackstart.model.facts import (
     SiteFacts,
 )
 from blackstart.model.guest_ids import cluster_members
-from blackstart.model.guest_network import cards
+from blackstart.model.guest_network import nic_macs
 from blackstart.model.inventory import Inventory, Tolerance
 from blackstart.model.k3s_facts import K3sFacts, K3sNode
 from blackstart.model.maas_facts import (
@@ -40,7 +40,7 @@ from blackstart.model.maas_facts import (
     Subnet,
 )
 from blackstart.model.observed import Observed
-from blackstart.model.subjects import mounts_asked
+from blackstart.model.subjects import mounts_to_probe
 
 # For comparison, a snapshot is flattened: every fact gets a path and a class of change.
 # ``identity`` must be equal; a ``set`` must have the same members; ``converging`` must be equal
@@ -66,7 +66,7 @@ class Reading:
     only_old: bool = False
 
 
-def reading(
+def to_reading(
     observed: Observed[Any],
     klass: Klass,
     members: Callable[[Any], Members],
@@ -79,17 +79,17 @@ def reading(
     return Reading(klass, members(observed.value), only_new=only_new)
 
 
-def plain(value: object) -> Members:
+def single_member(value: object) -> Members:
     """Convert a value to a single member, so that it is compared as a whole."""
     return {"": str(value)}
 
 
-def in_order(values: Iterable[str]) -> Members:
+def sorted_single_member(values: Iterable[str]) -> Members:
     """Sort values and join them into a single member, so that their order does not matter."""
     return {"": ", ".join(sorted(values)) or "none"}
 
 
-def present(values: Iterable[str]) -> Members:
+def presence_members(values: Iterable[str]) -> Members:
     """Make each value its own member, so that each is compared by presence."""
     return dict.fromkeys(values, "present")
 
@@ -104,18 +104,21 @@ def maas_readings(maas: MaasFacts) -> Iterator[tuple[str, Reading]]:
     and go with their clients and are not compared. Neither are image versions, because MAAS imports
     images every hour.
     """
-    yield "version", reading(maas.version, "identity", lambda version: plain(version.text))
-    yield "administrator", reading(maas.administrator, "identity", plain)
-    yield "reservations", reading(maas.reservations, "identity", _reservation_members)
-    yield "nodes", reading(maas.nodes, "set", _maas_node_members)
-    yield "subnets", reading(maas.subnets, "identity", _subnet_members)
-    yield "dynamic_ranges", reading(maas.dynamic_ranges, "identity", _range_members)
+    yield (
+        "version",
+        to_reading(maas.version, "identity", lambda version: single_member(version.text)),
+    )
+    yield "administrator", to_reading(maas.administrator, "identity", single_member)
+    yield "reservations", to_reading(maas.reservations, "identity", _reservation_members)
+    yield "nodes", to_reading(maas.nodes, "set", _maas_node_members)
+    yield "subnets", to_reading(maas.subnets, "identity", _subnet_members)
+    yield "dynamic_ranges", to_reading(maas.dynamic_ranges, "identity", _range_members)
     yield "dns_records", _dns_records_reading(maas)
-    yield "racks", reading(maas.racks, "converging", _rack_service_members)
-    yield "images", reading(maas.images, "converging", _boot_image_members)
-    yield "importing", reading(maas.importing, "volatile", plain)
-    yield "syncs_by_itself", reading(maas.syncs_by_itself, "identity", plain)
-    yield "events", reading(maas.events, "volatile", _newest_event_members)
+    yield "racks", to_reading(maas.racks, "converging", _rack_service_members)
+    yield "images", to_reading(maas.images, "converging", _boot_image_members)
+    yield "importing", to_reading(maas.importing, "volatile", single_member)
+    yield "syncs_by_itself", to_reading(maas.syncs_by_itself, "identity", single_member)
+    yield "events", to_reading(maas.events, "volatile", _newest_event_members)
 
 
 def _reservation_members(reservations: Iterable[Reservation]) -> Members:
@@ -155,14 +158,14 @@ def _subnet_members(subnets: Iterable[Subnet]) -> Members:
 
 
 def _range_members(ranges: Iterable[DynamicRange]) -> Members:
-    return present(f"{found.first}-{found.last}" for found in ranges)
+    return presence_members(f"{found.first}-{found.last}" for found in ranges)
 
 
 def _dns_records_reading(maas: MaasFacts) -> Reading:
     """Return MAAS's DNS records for comparison, omitting those of leases and dynamic ranges."""
     pools = maas.dynamic_ranges
     if maas.dns_records.known and not pools.known:
-        return reading(pools, "converging", plain)
+        return to_reading(pools, "converging", single_member)
     ranges = [AddressRange(first=pool.first, last=pool.last) for pool in pools.value or ()]
 
     def members(records: Iterable[DnsRecord]) -> Members:
@@ -172,7 +175,7 @@ def _dns_records_reading(maas: MaasFacts) -> Reading:
             if not record.leased and not any(record.value in pool for pool in ranges)
         )
 
-    return reading(maas.dns_records, "converging", members)
+    return to_reading(maas.dns_records, "converging", members)
 
 
 def _rack_service_members(racks: Iterable[RackController]) -> Members:
@@ -191,7 +194,7 @@ def _boot_image_members(images: Iterable[BootImage]) -> Members:
 
 
 def _newest_event_members(events: tuple[MaasEvent, ...]) -> Members:
-    return plain(events[0].id if events else "none")
+    return single_member(events[0].id if events else "none")
 
 
 def _join_values_by_name(pairs: Iterable[tuple[str, str]]) -> Members:
@@ -220,7 +223,7 @@ _VOLATILE_CONFIG = frozenset({"digest"})
 HANGS = ", which does not answer"
 
 
-def fingerprint(facts: SiteFacts) -> dict[str, Reading]:
+def flatten_facts(facts: SiteFacts) -> dict[str, Reading]:
     """Flatten a snapshot into its facts by path, such as ``hosts/pve1/kernel``."""
     found: dict[str, Reading] = {}
     for name, host in facts.hosts.items():
@@ -230,7 +233,7 @@ def fingerprint(facts: SiteFacts) -> dict[str, Reading]:
     told = {"names": facts.names, "reverse": facts.reverse, "offers": facts.offers}
     for section, answers in told.items():
         for name, answer in answers.items():
-            found[f"{section}/{name}"] = reading(answer, "converging", in_order)
+            found[f"{section}/{name}"] = to_reading(answer, "converging", sorted_single_member)
     for name, server in facts.dhcp.items():
         found |= _prefix_paths(f"dhcp/{name}", _dhcp_readings(server))
     for name, project in facts.compose.items():
@@ -238,9 +241,9 @@ def fingerprint(facts: SiteFacts) -> dict[str, Reading]:
     for name, certificate in facts.certificates.items():
         found |= _prefix_paths(f"certificates/{name}", _certificate_readings(certificate))
     for name, mounted in facts.mounts.items():
-        found[f"mounts/{name}"] = reading(mounted, "converging", _mount_members)
+        found[f"mounts/{name}"] = to_reading(mounted, "converging", _mount_members)
     for key, runs in facts.undeclared.items():
-        found[f"undeclared/{key}"] = reading(runs, "converging", plain)
+        found[f"undeclared/{key}"] = to_reading(runs, "converging", single_member)
     found |= _prefix_paths("undeclared", _undeclared_readings(facts))
     if facts.cluster is not None:
         found |= _prefix_paths("cluster", _cluster_readings(facts.cluster))
@@ -261,12 +264,12 @@ def _undeclared_readings(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
     """Yield the facts about undeclared guests, containers and mounts; only a loss counts."""
 
     def kept(seen: Observed[Any], members: Callable[[Any], Members]) -> Reading:
-        return replace(reading(seen, "converging", members), only_old=True)
+        return replace(to_reading(seen, "converging", members), only_old=True)
 
     for key, guest in facts.undeclared_guests.items():
         if guest.status.value == "running":
-            yield f"{key}/inside", Reading("converging", inside_of(guest), only_old=True)
-            yield f"{key}/config", reading(guest.config, "identity", _config_members)
+            yield f"{key}/inside", Reading("converging", guest_boot_signs(guest), only_old=True)
+            yield f"{key}/config", to_reading(guest.config, "identity", _config_members)
     for host, names in facts.undeclared_containers.items():
         yield f"{host}/containers", kept(names, lambda found: dict.fromkeys(found, "running"))
     for host, states in facts.undeclared_mounts.items():
@@ -274,9 +277,9 @@ def _undeclared_readings(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
             yield f"{host}/mounts", kept(states, _available_mount_members)
 
 
-def inside_of(guest: GuestFacts) -> Members:
+def guest_boot_signs(guest: GuestFacts) -> Members:
     """Return the signs that a guest has booted: its agent or init, and its NICs' addresses."""
-    own = cards(guest.config.value or {})
+    own = nic_macs(guest.config.value or {})
     addresses = {
         mac.lower(): _join_ipv4_addresses(found)
         for mac, found in (guest.interfaces.value or {}).items()
@@ -290,17 +293,17 @@ def _available_mount_members(states: Mapping[str, str]) -> Members:
 
 
 def _host_readings(host: HostFacts) -> Iterator[tuple[str, Reading]]:
-    yield "boot_id", reading(host.boot_id, "identity", plain)
-    yield "uptime_s", reading(host.uptime_s, "volatile", plain)
-    yield "kernel", reading(host.kernel, "identity", plain)
-    yield "system_state", reading(host.system_state, "converging", plain)
-    yield "failed_units", reading(host.failed_units, "set", present)
-    yield "mounts", reading(host.mounts, "set", _mount_members)
-    yield "addresses", reading(host.addresses, "set", _interface_members)
-    yield "memory_available_kib", reading(host.memory_available_kib, "volatile", plain)
+    yield "boot_id", to_reading(host.boot_id, "identity", single_member)
+    yield "uptime_s", to_reading(host.uptime_s, "volatile", single_member)
+    yield "kernel", to_reading(host.kernel, "identity", single_member)
+    yield "system_state", to_reading(host.system_state, "converging", single_member)
+    yield "failed_units", to_reading(host.failed_units, "set", presence_members)
+    yield "mounts", to_reading(host.mounts, "set", _mount_members)
+    yield "addresses", to_reading(host.addresses, "set", _interface_members)
+    yield "memory_available_kib", to_reading(host.memory_available_kib, "volatile", single_member)
     # The kernel's log begins anew with every boot: only new lines are a difference.
-    yield "oom_lines", reading(host.oom_lines, "set", present, only_new=True)
-    yield "oom_kills", reading(host.oom_kills, "volatile", plain)
+    yield "oom_lines", to_reading(host.oom_lines, "set", presence_members, only_new=True)
+    yield "oom_kills", to_reading(host.oom_kills, "volatile", single_member)
 
 
 def _mount_members(mounts: Iterable[Mount]) -> Members:
@@ -326,12 +329,12 @@ def _join_ipv4_addresses(addresses: Iterable[str]) -> str:
 
 
 def _guest_readings(guest: GuestFacts) -> Iterator[tuple[str, Reading]]:
-    yield "node", reading(guest.node, "converging", plain)
-    yield "status", reading(guest.status, "converging", plain)
-    yield "onboot", reading(guest.onboot, "identity", plain)
-    yield "config", reading(guest.config, "identity", _config_members)
-    yield "booted", reading(guest.booted, "converging", plain)
-    yield "interfaces", reading(guest.interfaces, "converging", _address_members_by_mac)
+    yield "node", to_reading(guest.node, "converging", single_member)
+    yield "status", to_reading(guest.status, "converging", single_member)
+    yield "onboot", to_reading(guest.onboot, "identity", single_member)
+    yield "config", to_reading(guest.config, "identity", _config_members)
+    yield "booted", to_reading(guest.booted, "converging", single_member)
+    yield "interfaces", to_reading(guest.interfaces, "converging", _address_members_by_mac)
 
 
 def _config_members(config: Mapping[str, str]) -> Members:
@@ -352,8 +355,8 @@ def _address_members_by_mac(interfaces: Mapping[str, Iterable[str]]) -> Members:
 
 
 def _compose_readings(project: ComposeFacts) -> Iterator[tuple[str, Reading]]:
-    yield "containers", reading(project.containers, "set", _container_members_by_service)
-    yield "sentinel_sha256", reading(project.sentinel_sha256, "identity", plain)
+    yield "containers", to_reading(project.containers, "set", _container_members_by_service)
+    yield "sentinel_sha256", to_reading(project.sentinel_sha256, "identity", single_member)
 
 
 def _container_members_by_service(containers: Iterable[Container]) -> Members:
@@ -369,18 +372,24 @@ def _container_members_by_service(containers: Iterable[Container]) -> Members:
 
 
 def _certificate_readings(certificate: CertificateFacts) -> Iterator[tuple[str, Reading]]:
-    yield "fingerprint_sha256", reading(certificate.fingerprint_sha256, "identity", plain)
-    yield "addresses", reading(certificate.addresses, "identity", in_order)
-    yield "verified", reading(certificate.verified, "identity", plain)
+    yield (
+        "fingerprint_sha256",
+        to_reading(certificate.fingerprint_sha256, "identity", single_member),
+    )
+    yield "addresses", to_reading(certificate.addresses, "identity", sorted_single_member)
+    yield "verified", to_reading(certificate.verified, "identity", single_member)
 
 
 def _dhcp_readings(server: DhcpFacts) -> Iterator[tuple[str, Reading]]:
-    yield "declared", reading(server.declared, "set", _host_entry_members)
-    yield "recorded", reading(server.recorded, "set", _host_entry_members)
-    yield "leases", reading(server.leases, "volatile", plain)
-    yield "ranges", reading(server.ranges, "set", lambda ranges: present(map(str, ranges)))
-    yield "partners", reading(server.partners, "set", present)
-    yield "lease_s", reading(server.lease_s, "volatile", plain)
+    yield "declared", to_reading(server.declared, "set", _host_entry_members)
+    yield "recorded", to_reading(server.recorded, "set", _host_entry_members)
+    yield "leases", to_reading(server.leases, "volatile", single_member)
+    yield (
+        "ranges",
+        to_reading(server.ranges, "set", lambda ranges: presence_members(map(str, ranges))),
+    )
+    yield "partners", to_reading(server.partners, "set", presence_members)
+    yield "lease_s", to_reading(server.lease_s, "volatile", single_member)
 
 
 def _host_entry_members(hosts: Iterable[HostEntry]) -> Members:
@@ -393,19 +402,25 @@ def _host_entry_members(hosts: Iterable[HostEntry]) -> Members:
 
 
 def _cluster_readings(cluster: ClusterFacts) -> Iterator[tuple[str, Reading]]:
-    yield "quorate", reading(cluster.quorate, "converging", plain)
-    yield "online", reading(cluster.online, "converging", in_order)
-    yield "votes", reading(cluster.votes, "converging", plain)
-    yield "quorum", reading(cluster.quorum, "identity", plain)
+    yield "quorate", to_reading(cluster.quorate, "converging", single_member)
+    yield "online", to_reading(cluster.online, "converging", sorted_single_member)
+    yield "votes", to_reading(cluster.votes, "converging", single_member)
+    yield "quorum", to_reading(cluster.quorum, "identity", single_member)
 
 
 def _k3s_readings(k3s: K3sFacts) -> Iterator[tuple[str, Reading]]:
-    yield "version", reading(k3s.version, "identity", plain)
-    yield "nodes", reading(k3s.nodes, "converging", _k3s_node_members)
+    yield "version", to_reading(k3s.version, "identity", single_member)
+    yield "nodes", to_reading(k3s.nodes, "converging", _k3s_node_members)
     for name, server in k3s.servers.items():
-        yield f"servers/{name}/failing", reading(server.failing, "converging", in_order)
-        yield f"servers/{name}/carried", reading(server.carried, "identity", in_order)
-        yield f"servers/{name}/verified", reading(server.verified, "identity", plain)
+        yield (
+            f"servers/{name}/failing",
+            to_reading(server.failing, "converging", sorted_single_member),
+        )
+        yield (
+            f"servers/{name}/carried",
+            to_reading(server.carried, "identity", sorted_single_member),
+        )
+        yield f"servers/{name}/verified", to_reading(server.verified, "identity", single_member)
 
 
 def _k3s_node_members(nodes: Iterable[K3sNode]) -> Members:
@@ -460,7 +475,7 @@ def compare(
     ``rebooted`` hosts, and OOM kills on the ``filled`` ones. A fact that only one snapshot could
     read is ``converging``, because it may be readable again in a moment.
     """
-    was, now = fingerprint(before), fingerprint(after)
+    was, now = flatten_facts(before), flatten_facts(after)
     inner = tuple(f"undeclared/{key}/" for key in before.undeclared_guests)
     found: list[Difference] = []
     for path in sorted({*was, *now}):
@@ -512,7 +527,7 @@ def _is_unread(reading: Reading | None) -> bool:
     return reading is None or reading.members is None
 
 
-def tolerated(
+def apply_tolerances(
     found: Iterable[Difference], tolerate: Iterable[Tolerance], today: date
 ) -> tuple[Difference, ...]:
     """Return the differences, adding the user's reason to each that a tolerance covers today.
@@ -536,7 +551,9 @@ def is_tolerated(path: str, tolerate: Iterable[Tolerance], today: date) -> bool:
     return any(today <= item.until and _tolerance_covers(item, path) for item in tolerate)
 
 
-def expired(path: str, tolerate: Iterable[Tolerance], today: date) -> Tolerance | None:
+def find_expired_tolerance(
+    path: str, tolerate: Iterable[Tolerance], today: date
+) -> Tolerance | None:
     """Return an expired tolerance that covered a path, if there is one."""
     gone = (item for item in tolerate if today > item.until and _tolerance_covers(item, path))
     return next(gone, None)
@@ -546,22 +563,24 @@ def _tolerance_covers(tolerance: Tolerance, path: str) -> bool:
     return fnmatchcase(path, tolerance.path) or fnmatchcase(path, f"{tolerance.path}/*")
 
 
-def undeclared(
+def unexpected_differences(
     found: Iterable[Difference], tolerate: Iterable[Tolerance], today: date
 ) -> tuple[Difference, ...]:
     """Return the differences that are not volatile, expected, unreadable or tolerated."""
     return tuple(
         item
-        for item in tolerated(found, tolerate, today)
+        for item in apply_tolerances(found, tolerate, today)
         if item.klass not in {"volatile", "expected"} and not item.unread and item.tolerated is None
     )
 
 
-def unread(inventory: Inventory, before: SiteFacts, after: SiteFacts) -> tuple[str, ...]:
+def describe_uncompared_facts(
+    inventory: Inventory, before: SiteFacts, after: SiteFacts
+) -> tuple[str, ...]:
     """List the facts that could not be compared because a snapshot lacks them, with the reasons."""
     found: list[str] = []
     for when, facts in (("before", before), ("after", after)):
-        readings = fingerprint(facts)
+        readings = flatten_facts(facts)
         found += (
             f"{path} {when}: {reading.why}"
             for path, reading in readings.items()
@@ -585,7 +604,7 @@ def _paths_missing_from_facts(inventory: Inventory, facts: SiteFacts) -> Iterato
         ("offers", {server.interface for server in inventory.dhcp.values()}, facts.offers),
         ("compose", inventory.compose, facts.compose),
         ("certificates", inventory.certificates, facts.certificates),
-        ("mounts", mounts_asked(inventory), facts.mounts),
+        ("mounts", mounts_to_probe(inventory), facts.mounts),
     )
     for section, declared, seen in wanted:
         yield from (f"{section}/{name}" for name in sorted({*declared} - {*seen}))

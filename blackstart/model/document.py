@@ -64,7 +64,7 @@ def text(body: Document, key: str) -> str | None:
     return value if isinstance(value, str) else None
 
 
-def texts(body: Document, key: str) -> Iterator[tuple[int, str]]:
+def string_items(body: Document, key: str) -> Iterator[tuple[int, str]]:
     """Yield the index and value of each string in the list at ``key``."""
     items = body.get(key)
     for index, item in enumerate(items if isinstance(items, list) else []):

@@ -9,6 +9,6 @@ MARK = "/var/lib/blackstart-incident"
 """The marker file, on the last declared machine; it contains ``INCIDENT@DRIFT``."""
 
 
-def look_for(mark: str) -> str:
+def print_marker_command(mark: str) -> str:
     """Return a shell command that prints the marker file, or nothing if it does not exist."""
     return f"[ ! -e {mark} ] || cat {mark}"

@@ -10,7 +10,7 @@ from blackstart.model.census import Census
 from blackstart.model.dhcp_facts import DhcpFacts, LeaseTrial
 from blackstart.model.k3s_facts import K3sFacts
 from blackstart.model.maas_facts import MaasFacts
-from blackstart.model.observed import Observed, Record, lost, unread
+from blackstart.model.observed import Observed, Record, unknown_fact, unknown_record
 
 __all__ = [
     "ABSENT",
@@ -24,8 +24,8 @@ __all__ = [
     "Observed",
     "Record",
     "SiteFacts",
-    "lost",
-    "unread",
+    "unknown_fact",
+    "unknown_record",
 ]
 
 

@@ -20,7 +20,7 @@ def family(address: object) -> int | None:
         return None
 
 
-def alike(addresses: Iterable[str], to: object) -> tuple[str, ...]:
+def same_family_addresses(addresses: Iterable[str], to: object) -> tuple[str, ...]:
     """Return the addresses that have the same IP version as ``to``."""
     wanted = family(to)
     return tuple(address for address in addresses if family(address) == wanted)
@@ -34,7 +34,7 @@ def canonical(text: str) -> str:
         return text
 
 
-def in_url(address: object) -> str:
+def bracket_ipv6(address: object) -> str:
     """Format an address or name for use before a port, with IPv6 in brackets (RFC 3986)."""
     return f"[{address}]" if family(address) == 6 else str(address)
 

@@ -98,7 +98,7 @@ FINDINGS: TypeAdapter[tuple[Finding, ...]] = TypeAdapter(tuple[Finding, ...])
 """Serialises and validates stored findings; raises ``pydantic.ValidationError``."""
 
 
-def each_once(found: Iterable[Finding]) -> tuple[Finding, ...]:
+def deduplicate_findings(found: Iterable[Finding]) -> tuple[Finding, ...]:
     """Remove duplicate findings of the same check and target.
 
     A custom check may have the name of a built-in one, often as an old copy of it. A pass counts
@@ -224,14 +224,14 @@ def decide(
     )
 
 
-def in_part(decision: Decision) -> Decision:
+def downgrade_partial_decision(decision: Decision) -> Decision:
     """Downgrade GO to unproven, since a subset of the checks cannot approve an operation."""
     if decision.verdict is not Verdict.PASS:
         return decision
     return decision.model_copy(update={"verdict": Verdict.UNPROVEN})
 
 
-def expired(inventory: Inventory, today: date) -> tuple[Finding, ...]:
+def expired_acceptance_findings(inventory: Inventory, today: date) -> tuple[Finding, ...]:
     """Return a warning for each acceptance in the inventory that has expired."""
     return tuple(
         Finding(

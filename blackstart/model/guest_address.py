@@ -9,7 +9,7 @@ from typing import Protocol
 
 from blackstart.model.facts import GuestFacts
 from blackstart.model.families import Ip
-from blackstart.model.guest_network import cards, configured
+from blackstart.model.guest_network import nic_address_config, nic_macs
 from blackstart.model.guest_tools import Kind
 from blackstart.model.maas_facts import Reservation
 
@@ -68,7 +68,7 @@ def _address_of_ip_version(guest: Shown, reserved: Reserved, version: int) -> Kn
     config = guest.facts.config
     if config.value is None:
         return Unknown(f"its configuration could not be read: {config.error}")
-    macs = cards(config.value)
+    macs = nic_macs(config.value)
     if not macs:
         return Unknown("it has no NIC")
     seen = guest.facts.interfaces.value or {}
@@ -77,7 +77,7 @@ def _address_of_ip_version(guest: Shown, reserved: Reserved, version: int) -> Kn
         if found:
             return _choose_reported_address(guest, mac, found, reserved.get(mac, ()))
     for mac in macs:
-        static = configured(guest.kind, config.value, mac, version)
+        static = nic_address_config(guest.kind, config.value, mac, version)
         for address in _usable_addresses([static.address or ""], version):
             return Known(
                 str(address), mac, f"configured in {static.key}, but the guest did not report it"
@@ -94,7 +94,7 @@ def _choose_reported_address(
 ) -> Known:
     """Choose among a guest's reported addresses: a configured or reserved one, else the lowest."""
     config = guest.facts.config.value or {}
-    static = configured(guest.kind, config, mac, found[0].version).address
+    static = nic_address_config(guest.kind, config, mac, found[0].version).address
     kept = [address for address in found if str(address) in (static, *reserved)]
     chosen = (kept or found)[0]
     others = ", ".join(str(address) for address in found if address != chosen)

@@ -42,20 +42,20 @@ def identity(inventory: Inventory, name: str) -> Identity:
     return Identity(tool, getattr(guest, row.id_key) or name)
 
 
-def if_without_agent(inventory: Inventory, guest: str) -> str:
+def missing_agent_hint(inventory: Inventory, guest: str) -> str:
     """Return the hint to declare ``agent: false``, to append to a message; only for QEMU."""
     if identity(inventory, guest).tool.kind != "qemu":
         return ""
     return f"; if no guest agent is installed there, write `agent: false` at guests.{guest}"
 
 
-def is_asked_about(inventory: Inventory, name: str) -> bool:
+def has_queryable_hypervisor(inventory: Inventory, name: str) -> bool:
     """Return whether a guest's hypervisor can be queried, over ssh or the Proxmox VE API."""
     row = hypervisor_of(inventory, inventory.guests[name].node)
     return row.over_ssh or inventory.proxmox is not None
 
 
-def with_guest_lists(inventory: Inventory, nodes: Iterable[str]) -> tuple[str, ...]:
+def nodes_with_hypervisor_api(inventory: Inventory, nodes: Iterable[str]) -> tuple[str, ...]:
     """Return those of the given nodes that have a hypervisor ``api``."""
     return tuple(name for name in nodes if inventory.nodes[name].api is not None)
 
@@ -64,17 +64,19 @@ def cluster_members(inventory: Inventory, nodes: Iterable[str] | None = None) ->
     """Return the nodes, optionally among ``nodes``, that belong to a Proxmox VE cluster."""
     return tuple(
         name
-        for name in with_guest_lists(inventory, inventory.nodes if nodes is None else nodes)
+        for name in nodes_with_hypervisor_api(
+            inventory, inventory.nodes if nodes is None else nodes
+        )
         if hypervisor_of(inventory, name).clustered
     )
 
 
-def nodes_with(inventory: Inventory, api: Api) -> tuple[str, ...]:
+def nodes_with_api(inventory: Inventory, api: Api) -> tuple[str, ...]:
     """Return the nodes that are declared with the given ``api:``."""
     return tuple(name for name, node in inventory.nodes.items() if node.api == api)
 
 
-def guests_under(inventory: Inventory, api: Api) -> dict[str, Guest]:
+def guests_on_hypervisor(inventory: Inventory, api: Api) -> dict[str, Guest]:
     """Return the declared guests on all nodes that have the given hypervisor."""
     return {
         name: guest
@@ -83,12 +85,12 @@ def guests_under(inventory: Inventory, api: Api) -> dict[str, Guest]:
     }
 
 
-def asked_over_ssh(inventory: Inventory) -> tuple[str, ...]:
+def ssh_controlled_hypervisors(inventory: Inventory) -> tuple[str, ...]:
     """Return the nodes whose guests are controlled over ssh instead of through an API."""
     return tuple(name for name in inventory.nodes if hypervisor_of(inventory, name).over_ssh)
 
 
-def realm(inventory: Inventory, node: str) -> str:
+def guest_id_scope(inventory: Inventory, node: str) -> str:
     """Return the scope in which a guest id is unique: the node, or "" for the whole cluster."""
     return "" if hypervisor_of(inventory, node).clustered else node
 
@@ -100,15 +102,15 @@ def declared_guest(inventory: Inventory, node: str, *ids: GuestId) -> str | None
     )
 
 
-def name_of_killed(inventory: Inventory, node: str, killed: GuestId) -> str:
+def name_of_oom_killed_guest(inventory: Inventory, node: str, killed: GuestId) -> str:
     """Return the name of a guest that a node's OOM killer ended, given its id in the kernel log."""
     for name, own in _guests_in_same_id_scope(inventory, node):
-        if is_same(killed, own):
+        if matches_kernel_log_id(killed, own):
             return name
     return f"guest {killed}"
 
 
-def is_same(killed: GuestId, own: GuestId) -> bool:
+def matches_kernel_log_id(killed: GuestId, own: GuestId) -> bool:
     """Return whether a guest id from the kernel log matches a declared id.
 
     libvirt names a domain's control group after the domain, minus any characters that are invalid
@@ -122,7 +124,11 @@ def is_same(killed: GuestId, own: GuestId) -> bool:
 
 def _guests_in_same_id_scope(inventory: Inventory, node: str) -> Iterable[tuple[str, GuestId]]:
     """Yield the name and id of each declared guest that can run on a node."""
-    there = realm(inventory, node)
+    there = guest_id_scope(inventory, node)
     for name, guest in inventory.guests.items():
-        if realm(inventory, guest.node) == there:
+        if guest_id_scope(inventory, guest.node) == there:
             yield name, identity(inventory, name).id
+
+
+# Earlier names, which copies of released checks and scenarios import.
+is_asked_about = has_queryable_hypervisor

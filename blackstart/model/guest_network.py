@@ -26,7 +26,7 @@ class Configured(Record):
     key: str | None = None
 
 
-def configured(
+def nic_address_config(
     kind: Kind | None, config: Mapping[str, str], mac: str, version: int = 4
 ) -> Configured:
     """Return how the NIC with this MAC gets its address, from a Proxmox VE guest configuration.
@@ -53,14 +53,14 @@ def configured(
     return Configured(mode="no such card")
 
 
-def reaches_the_guest(config: Mapping[str, str], found: Configured) -> bool:
+def address_setting_takes_effect(config: Mapping[str, str], found: Configured) -> bool:
     """Return whether an address setting takes effect: ``ipconfigN`` needs a cloud-init drive."""
     if not (found.key or "").startswith("ipconfig"):
         return True
     return any("cloudinit" in text for name, text in config.items() if name != "name")
 
 
-def cards(config: Mapping[str, str]) -> tuple[str, ...]:
+def nic_macs(config: Mapping[str, str]) -> tuple[str, ...]:
     """Return the MAC addresses of a guest's NICs, in lower case and in the order of ``netN``."""
     found: dict[int, str] = {}
     for key, value in config.items():
@@ -71,7 +71,7 @@ def cards(config: Mapping[str, str]) -> tuple[str, ...]:
     return tuple(found[number] for number in sorted(found))
 
 
-def bridged(config: Mapping[str, str]) -> dict[str, tuple[str, int | None]]:
+def nic_bridges(config: Mapping[str, str]) -> dict[str, tuple[str, int | None]]:
     """Return the bridge and VLAN tag of each of a guest's NICs."""
     found = {}
     for key, value in sorted(config.items()):
@@ -94,3 +94,7 @@ def _parse_ip_setting(ip: str | None, key: str) -> Configured:
     if ip is None or family(ip) is None:  # manual, or auto (SLAAC)
         return Configured(mode="inside", key=key)
     return Configured(mode="static", address=canonical(ip.partition("/")[0]), key=key)
+
+
+# Earlier names, which copies of released checks and scenarios import.
+bridged = nic_bridges

@@ -32,7 +32,7 @@ class StorageProblem(str):
         return problem
 
 
-def trouble(
+def find_storage_problem(
     item: Opened,
     node: str,
     definitions: Iterable[StoreDefinition],
@@ -53,7 +53,7 @@ def trouble(
     )
 
 
-def is_inactive(
+def is_storage_inactive(
     item: Opened,
     node: str,
     definitions: Iterable[StoreDefinition],

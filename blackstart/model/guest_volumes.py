@@ -65,7 +65,7 @@ class Opened(Record):
 
 
 @lru_cache(maxsize=8192)  # each guest's check looks up all volumes of its storage
-def own_name(volid: str) -> str:
+def volid_without_template(volid: str) -> str:
     """Return a linked clone's volume id without the template prefix.
 
     A storage drops that prefix once the clone is separated from its template (``rbd flatten``), and
@@ -116,7 +116,7 @@ def pinned_machine(config: Mapping[str, str]) -> str | None:
     return name if name.rpartition("-")[2][:1].isdigit() else None
 
 
-def opened(config: Mapping[str, str]) -> Iterator[Opened]:
+def volumes_opened_at_start(config: Mapping[str, str]) -> Iterator[Opened]:
     """Yield every volume and path that a guest opens at its start, sorted by configuration key."""
     for key in sorted(config):
         if _DRIVE.fullmatch(key):
@@ -202,7 +202,7 @@ def boot_order(config: Mapping[str, str]) -> tuple[str, ...]:
     return tuple(key for letter in named.get("legacy", "cdn") for key in kinds.get(letter, ()))
 
 
-def boots_from(config: Mapping[str, str]) -> str | None:
+def first_bootable_device(config: Mapping[str, str]) -> str | None:
     """Return the first device in a VM's boot order at which the firmware boots or stops.
 
     The firmware skips a network where no server answers or MAAS says to boot from disk, an empty
@@ -227,3 +227,8 @@ def memory_mib(kind: str, config: Mapping[str, str]) -> tuple[int, int]:
     balloon = config.get("balloon", "")
     least = int(balloon) if kind == "qemu" and balloon.isdigit() and int(balloon) else most
     return min(least, most), most
+
+
+# Earlier names, which copies of released checks and scenarios import.
+opened = volumes_opened_at_start
+boots_from = first_bootable_device

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from blackstart.model.cause import Cause, only_root
+from blackstart.model.cause import Cause, needs_root_cause
 from blackstart.model.host_units import Unit
 from blackstart.model.observed import Record
 
@@ -23,18 +23,23 @@ class BootAct(Record):
 
 
 ONLY_ROOT = ("/var/spool/cron", "/var/spool/cron/crontabs")
-"""The crontab directories, which ``unclear`` returns if the login may not read them."""
+"""The crontab directories, which ``find_script_with_computed_argument`` returns if the login may not read them."""
 STARTS = ("start", "restart", "reload-or-restart", "try-restart", "--now")
 
 
-def starts(acts: Iterable[BootAct], units: Iterable[Unit], name: str) -> bool:
+def boot_script_starts_unit(acts: Iterable[BootAct], units: Iterable[Unit], name: str) -> bool:
     """Return whether a boot script starts the unit ``name``, as with ``systemctl start web``."""
     started = [act for act in acts if {*act.words} & {*STARTS}]
     names = (name, name.removesuffix(".service"))
-    return any(named(started, units, program, *names) for program in ("systemctl", "service"))
+    return any(
+        find_boot_script_running(started, units, program, *names)
+        for program in ("systemctl", "service")
+    )
 
 
-def named(acts: Iterable[BootAct], units: Iterable[Unit], program: str, *words: str) -> str:
+def find_boot_script_running(
+    acts: Iterable[BootAct], units: Iterable[Unit], program: str, *words: str
+) -> str:
     """Return the boot script that runs ``program`` with any of these arguments, or ""."""
     found = (
         act.file
@@ -58,12 +63,14 @@ def at_boot(acts: Iterable[BootAct], units: Iterable[Unit]) -> tuple[BootAct, ..
     )
 
 
-def behind(script: str, host: str) -> Cause | None:
-    """Return the cause ``only_root`` if a script is a crontab directory that only root can read."""
-    return only_root(host) if script in ONLY_ROOT else None
+def unreadable_crontab_cause(script: str, host: str) -> Cause | None:
+    """Return the cause ``needs_root_cause`` if a script is a crontab directory that only root can read."""
+    return needs_root_cause(host) if script in ONLY_ROOT else None
 
 
-def unclear(acts: Iterable[BootAct], units: Iterable[Unit], *programs: str) -> str:
+def find_script_with_computed_argument(
+    acts: Iterable[BootAct], units: Iterable[Unit], *programs: str
+) -> str:
     """Return a boot script that runs one of these programs on a computed argument; empty if none.
 
     Examples are ``mount "$DISK"`` and ``docker start $(docker ps -aq)``.
@@ -85,3 +92,10 @@ def unclear(acts: Iterable[BootAct], units: Iterable[Unit], *programs: str) -> s
         if blind:
             return act.file
     return ""
+
+
+# Earlier names, which copies of released checks and scenarios import.
+starts = boot_script_starts_unit
+named = find_boot_script_running
+behind = unreadable_crontab_cause
+unclear = find_script_with_computed_argument

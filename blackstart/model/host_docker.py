@@ -14,7 +14,7 @@ def inspect_format(fields: Iterable[str]) -> str:
     return shlex.quote("[" + ",".join(f"{{{{json ({field})}}}}" for field in fields) + "]")
 
 
-def compose_question(directory: str, fields: Iterable[str]) -> str:
+def compose_inspect_script(directory: str, fields: Iterable[str]) -> str:
     """Return a script that prints a directory's real path and each Compose container's fields.
 
     ``directory`` must be shell-quoted. If the engine is stopped, the script fails without querying

@@ -142,7 +142,7 @@ class Unit(Record):
     nfs_options: tuple[str, ...] = ()
 
 
-def expanded(text: str, unit: str) -> str:
+def expand_unit_specifiers(text: str, unit: str) -> str:
     """Replace systemd's specifiers, such as ``%i``, with their values for a unit."""
     stem = unit.rpartition(".")[0]
     prefix, _, instance = stem.partition("@")
@@ -152,7 +152,7 @@ def expanded(text: str, unit: str) -> str:
     return text
 
 
-def before(units: Iterable[Unit], name: str) -> frozenset[str]:
+def units_ordered_before(units: Iterable[Unit], name: str) -> frozenset[str]:
     """Return all units that are ordered before this one, directly or indirectly (``After=``)."""
     after = {unit.name: unit.after for unit in units}
     found: set[str] = set()
@@ -165,19 +165,21 @@ def before(units: Iterable[Unit], name: str) -> frozenset[str]:
     return frozenset(found - {name})
 
 
-def came_with(unit: Unit | None, target: Unit | None) -> bool:
+def started_with_target(unit: Unit | None, target: Unit | None) -> bool:
     """Return whether a unit became active about when the last boot reached the target."""
     if unit is None or target is None or not (unit.since_s and target.since_s):
         return False
     return abs(unit.since_s - target.since_s) <= AT_ONCE_S
 
 
-def came_later(unit: Unit | None, target: Unit | None) -> bool:
+def missed_target_at_boot(unit: Unit | None, target: Unit | None) -> bool:
     """Return whether the last boot is known to have reached the target without the unit."""
-    return target is not None and target.since_s > 0 and not came_with(unit, target)
+    return target is not None and target.since_s > 0 and not started_with_target(unit, target)
 
 
-def waits_for_network(units: Iterable[Unit], declared: Iterable[Stanza]) -> tuple[str, ...]:
+def services_awaited_by_network_online(
+    units: Iterable[Unit], declared: Iterable[Stanza]
+) -> tuple[str, ...]:
     """Return the services that ``network-online.target`` waits for at boot.
 
     These are the services that it wants. Among those ordered before it, custom units count too, and
@@ -205,3 +207,10 @@ def waits_for_network(units: Iterable[Unit], declared: Iterable[Stanza]) -> tupl
             or (name == NETWORK_BY_MAKER and unit.active == "active")
         )
     )
+
+
+# Earlier names, which copies of released checks and scenarios import.
+before = units_ordered_before
+came_with = started_with_target
+came_later = missed_target_at_boot
+waits_for_network = services_awaited_by_network_online

@@ -54,7 +54,7 @@ def split_id(guest: GuestId) -> tuple[str, str]:
     return project or DEFAULT_PROJECT, name
 
 
-def as_arguments(guest: GuestId) -> str:
+def instance_cli_arguments(guest: GuestId) -> str:
     """Format an instance id as command-line arguments: ``web``, or ``web --project media``."""
     project, name = split_id(guest)
     return name if project == DEFAULT_PROJECT else f"{name} --project {project}"
@@ -67,7 +67,7 @@ class _CommandTemplate:
     text: str
 
     def format(self, *, id: GuestId, mac: str = "") -> str:  # noqa: A002
-        return self.text.format(id=as_arguments(id), mac=mac)
+        return self.text.format(id=instance_cli_arguments(id), mac=mac)
 
 
 _SHOW = f"{INCUS_CLI} config show --expanded"

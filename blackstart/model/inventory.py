@@ -43,7 +43,7 @@ from blackstart.model.parts import (
     hostname,
 )
 from blackstart.model.power_switch import PowerSwitch
-from blackstart.model.quantities import Budget, Duration, within
+from blackstart.model.quantities import Budget, Duration, duration_range_validator
 from blackstart.model.ssh_access import SshAccess as SshAccess  # noqa: PLC0414 - public here
 
 # --- Address assignment, and the clusters that depend most on stable addresses.
@@ -419,7 +419,7 @@ class NeverDown(Part):
 
     any_of: Annotated[tuple[str, ...], Field(min_length=1)]
     """The members, named as in reports, such as ``dns/maas`` or ``service/web``."""
-    grace: Annotated[float, within("0s", "1h")] = 5.0
+    grace: Annotated[float, duration_range_validator("0s", "1h")] = 5.0
     """How long all members may be down before the drill stops and reverts its fault."""
 
 
@@ -565,7 +565,7 @@ class Probing(Part):
 
     rate_hz: Annotated[float, Field(ge=0.1, le=20)] = 1.0
     """Probes per second for each target. A DNS server gets at most 5 queries per second."""
-    timeout: Annotated[float, within("100ms", "30s")] = 2.0
+    timeout: Annotated[float, duration_range_validator("100ms", "30s")] = 2.0
     """How long a probe waits for an answer."""
     looks_at_once: Annotated[int, Field(ge=1, le=3)] = 3
     """How many of the three snapshots that ``verify`` and ``graph`` take (site state, boot
@@ -609,7 +609,7 @@ class Inventory(Part):
     """The IP addresses that move between machines."""
     never_down: dict[Label, NeverDown] = {}
     """The redundant groups that no drill may take down completely."""
-    dead_man: Annotated[float, within("10s", "1h")] = 60.0
+    dead_man: Annotated[float, duration_range_validator("10s", "1h")] = 60.0
     """The dead-man timer: how long a target waits without contact from blackstart before it reverts
     a fault by itself."""
     backups: Backups = Backups.model_construct()
@@ -642,9 +642,9 @@ class Inventory(Part):
     """The checks that do not apply to some targets."""
     probing: Probing = Probing.model_construct()
     """The rate and timeout of probes."""
-    hold: Annotated[float, within("1s", "1h")] = 60.0
+    hold: Annotated[float, duration_range_validator("1s", "1h")] = 60.0
     """The hold time: how long everything must answer without interruption to count as recovered."""
-    settle: Annotated[float, within("0s", "1h")] = 30.0
+    settle: Annotated[float, duration_range_validator("0s", "1h")] = 30.0
     """How long after a recovery the site may take to return to its earlier state, for example while
     DNS caches expire."""
     real: tuple[str, ...] = ()

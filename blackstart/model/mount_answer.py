@@ -44,22 +44,22 @@ class MountAnswer:
     detail: str = ""
 
 
-def question(path: str, bound_s: int) -> str:
+def mount_probe_command(path: str, bound_s: int) -> str:
     """Return the shell command that probes the mount at ``path``, with a timeout of ``bound_s``.
 
     timeout(1) kills itself as well, which ``exit $?`` turns into an exit status.
     """
-    look = f'stat -f -c %T -- "$1" || exit; {open_in("$1")}'
+    look = f'stat -f -c %T -- "$1" || exit; {wait_for_open_command("$1")}'
     asked = f"timeout -s KILL {bound_s} sh -c {shlex.quote(look)} sh {shlex.quote(path)}"
     return f"export LC_ALL=C; {asked}; exit $?"
 
 
-def open_in(directory: str) -> str:
+def wait_for_open_command(directory: str) -> str:
     """Return a shell command that waits until files in a directory can be opened."""
     return f'{{ true <"{directory}/{MISSING}"; }} 2>/dev/null || true'
 
 
-def understand(
+def parse_mount_probe(
     path: str, bound_s: int, exit_code: int, stdout: str, stderr: str
 ) -> MountAnswer | None:
     """Parse the result of a mount probe; return ``None`` if the host could not run the probe."""

@@ -103,7 +103,7 @@ def is_network(fstype: str) -> bool:
     return fstype in NETWORK
 
 
-def waits_by_itself(line: FstabLine) -> bool:
+def systemd_knows_network_type(line: FstabLine) -> bool:
     """Return whether systemd recognises an entry's type as a network one, without ``_netdev``."""
     return line.fstype.removeprefix("fuse.") in _KNOWN_TO_SYSTEMD
 
@@ -150,14 +150,14 @@ def is_remote(line: FstabLine) -> bool:
     return is_from_network(line) or "_netdev" in line.options
 
 
-def origin(line: FstabLine, lines: Iterable[FstabLine]) -> FstabLine:
+def follow_bind_mount(line: FstabLine, lines: Iterable[FstabLine]) -> FstabLine:
     """Follow a bind mount to the fstab entry that holds its data; return others unchanged."""
     others = [item for item in lines if item.path != line.path]
-    found = None if line.spec.startswith("/dev/") else below(line.spec, others)
-    return line if found is None else origin(found, others)
+    found = None if line.spec.startswith("/dev/") else fstab_entry_containing(line.spec, others)
+    return line if found is None else follow_bind_mount(found, others)
 
 
-def below(path: str, lines: Iterable[FstabLine]) -> FstabLine | None:
+def fstab_entry_containing(path: str, lines: Iterable[FstabLine]) -> FstabLine | None:
     """Return the fstab entry whose file system contains a path; ``None`` for the root."""
     found = (it for it in lines if it.path != "/" and f"{path}/".startswith(f"{it.path}/"))
     return max(found, key=lambda item: len(item.path), default=None)
@@ -168,27 +168,27 @@ def is_swap(line: FstabLine) -> bool:
     return line.fstype == "swap"
 
 
-def at_boot(line: FstabLine) -> bool:
+def is_mounted_automatically(line: FstabLine) -> bool:
     """Return whether an fstab entry is mounted automatically, at boot or on first access."""
-    return "noauto" not in line.options or on_demand(line)
+    return "noauto" not in line.options or is_automount(line)
 
 
-def on_demand(line: FstabLine) -> bool:
+def is_automount(line: FstabLine) -> bool:
     """Return whether an fstab entry is mounted on first access (``x-systemd.automount``)."""
     return "x-systemd.automount" in line.options
 
 
-def mounted_with(line: FstabLine) -> tuple[str, ...]:
+def units_pulling_in_mount(line: FstabLine) -> tuple[str, ...]:
     """Return the units that pull in an fstab entry when they start, instead of every boot."""
     return tuple(it.partition("=")[2] for it in line.options if it.startswith(_WITH))
 
 
 def is_required(line: FstabLine) -> bool:
     """Return whether a boot fails, or stops in the emergency shell, without this fstab entry."""
-    if not at_boot(line) or on_demand(line):
+    if not is_mounted_automatically(line) or is_automount(line):
         return False
     return any(f"{_WITH[1]}{it}" in line.options for it in ALL_OF_FSTAB) or not (
-        is_optional(line) or mounted_with(line)
+        is_optional(line) or units_pulling_in_mount(line)
     )
 
 
@@ -223,14 +223,14 @@ def remedy(lines: Iterable[FstabLine], facts: HostBootFacts) -> str:
     )
 
 
-def is_bounded(line: FstabLine) -> bool:
+def has_mount_timeout(line: FstabLine) -> bool:
     """Return whether an entry limits how long an unreachable server can delay the boot.
 
     ``x-systemd.device-timeout`` applies only to devices, so systemd ignores it here. A timeout of 0
     or ``infinity`` is no limit.
     """
     return (
-        on_demand(line)
+        is_automount(line)
         or _is_nfs_background_mount(line)
         or any(
             _parse_time_span(it.removeprefix(BOUND)) < inf
@@ -240,13 +240,13 @@ def is_bounded(line: FstabLine) -> bool:
     )
 
 
-def tries_s(line: FstabLine) -> float:
+def mount_retry_duration_s(line: FstabLine) -> float:
     """Return for how many seconds a boot retries a network mount; 0 for a single attempt.
 
     systemd stops a mount after 90 s by default, and mount.nfs after ``retry`` minutes, 2 by
     default. With ``bg`` neither does (systemd.mount(5), nfs(5)). Other types are tried once.
     """
-    if on_demand(line):
+    if is_automount(line):
         return inf
     given = dict(option.partition("=")[::2] for option in line.options)
     nfs, background = line.fstype in NFS, "bg" in given and "fg" not in given
@@ -322,7 +322,7 @@ def is_kernel_name(spec: str) -> bool:
     return _KERNEL_NAME.match(spec) is not None
 
 
-def is_alone(spec: str, devices: Iterable[BlockDevice]) -> bool:
+def is_on_only_disk_of_kind(spec: str, devices: Iterable[BlockDevice]) -> bool:
     """Return whether a device has a stable name, being on the only disk of its kind (/dev/vda)."""
     kind = _LASTS_ALONE.match(spec)
     found = {it.path.replace("/mapper/", "/dm-") for it in devices if it.kind != "part"}
@@ -379,14 +379,14 @@ def _device_tag_value(item: BlockDevice, tag: str) -> str:
     return str(getattr(item, _TAGS[tag]))
 
 
-def same_type(declared: str, real: str) -> bool:
+def is_compatible_fstype(declared: str, real: str) -> bool:
     """Return whether a file system of type ``real`` mounts with the fstab type ``declared``."""
     return any(
         kind in ("auto", real) or real in _SAME.get(kind, ()) for kind in declared.split(",")
     )
 
 
-def on_top(mounted: Iterable[Mounted], path: str) -> Mounted | None:
+def visible_mount_at(mounted: Iterable[Mounted], path: str) -> Mounted | None:
     """Return the mount that is visible at a mount point: the last one, if there are several."""
     for link, target in _LINKED.items():
         if f"{path}/".startswith(f"{link}/"):
@@ -394,14 +394,14 @@ def on_top(mounted: Iterable[Mounted], path: str) -> Mounted | None:
     return next((item for item in reversed([*mounted]) if item.target == path), None)
 
 
-def holder(mounted: Iterable[Mounted], path: str) -> Mounted | None:
+def non_root_mount_containing(mounted: Iterable[Mounted], path: str) -> Mounted | None:
     """Return the mounted file system that contains a path; ``None`` for the root file system."""
     holding = [item for item in mounted if f"{path}/".startswith(f"{item.target.rstrip('/')}/")]
     deepest = max((item.target for item in holding), key=len, default="/")
-    return None if deepest == "/" else on_top(holding, deepest)
+    return None if deepest == "/" else visible_mount_at(holding, deepest)
 
 
-def holding(mounts: Iterable[Mount], path: str) -> Mount | None:
+def mount_containing(mounts: Iterable[Mount], path: str) -> Mount | None:
     """Return the innermost mount that contains a path; of two at one mount point, the later."""
     found = [item for item in mounts if PurePosixPath(path).is_relative_to(item.target)]
     return max(reversed(found), key=lambda item: len(item.target), default=None)
@@ -412,8 +412,8 @@ def _is_mounted_with_root(item: Mounted, mounted: Iterable[Mounted]) -> bool:
 
     That covers /usr, the layers of an overlay, the disk behind an ostree root, and the NixOS store.
     """
-    root = on_top(mounted, "/")
-    disk = on_top(mounted, "/sysroot")
+    root = visible_mount_at(mounted, "/")
+    disk = visible_mount_at(mounted, "/sysroot")
     options = root.options if root is not None and root.fstype == "overlay" else ()
     layers = [option.partition("=")[2] for option in options]
     return (
@@ -428,7 +428,7 @@ def _is_mounted_with_root(item: Mounted, mounted: Iterable[Mounted]) -> bool:
     )
 
 
-def mounted_by_others(item: Mounted, mounted: Iterable[Mounted]) -> bool:
+def is_mounted_by_other_program(item: Mounted, mounted: Iterable[Mounted]) -> bool:
     """Return whether the initrd, autofs, a container engine or a login recreates this mount."""
     if _is_mounted_with_root(item, mounted):
         return True
@@ -448,7 +448,7 @@ def mounted_by_others(item: Mounted, mounted: Iterable[Mounted]) -> bool:
     )
 
 
-def holds_anothers_data(item: Mounted, mounted: Iterable[Mounted]) -> bool:
+def is_dedicated_engine_disk(item: Mounted, mounted: Iterable[Mounted]) -> bool:
     """Return whether a dedicated disk holds a container engine's data or a Proxmox VE storage.
 
     Those programs do not mount such a disk themselves. Docker and kubelet may bind such a directory
@@ -464,9 +464,13 @@ def is_in_memory(item: Mounted) -> bool:
     return item.fstype in ("tmpfs", "ramfs") or _IN_MEMORY.match(item.source) is not None
 
 
-def is_lasting(item: Mounted) -> bool:
+def needs_fstab_entry(item: Mounted) -> bool:
     """Return whether this is a disk or network mount that needs an fstab entry or a mount unit."""
     owned = (*COMES_AND_GOES, *_ENGINES, *_LOGS_ON_DISK)
     theirs = any(f"{item.target}/".startswith(f"{directory}/") for directory in owned)
     lasts = item.fstype in DISK or is_network(item.fstype)
     return lasts and not (theirs or item.target == "/" or is_in_memory(item))
+
+
+# Earlier names, which copies of released checks and scenarios import.
+holding = mount_containing

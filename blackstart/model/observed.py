@@ -50,22 +50,22 @@ class Observed(Record, Generic[T]):
 R = TypeVar("R", bound=Record)
 
 
-def lost(source: str, why: str | Exception) -> Observed[Any]:
+def unknown_fact(source: str, why: str | Exception) -> Observed[Any]:
     """Return a fact that could not be read, keeping the ``because`` of a driver's exception."""
     return Observed[Any](source=source, error=str(why), because=getattr(why, "because", None))
 
 
-def missing_because(seen: Observed[Any]) -> Observed[Any]:
+def propagate_unknown(seen: Observed[Any]) -> Observed[Any]:
     """Return an unknown fact that has the same source and error as the one it is derived from."""
     return Observed[Any](source=seen.source, error=seen.error, because=seen.because)
 
 
-def unread(kind: type[R], source: str, why: str | Exception) -> R:
+def unknown_record(kind: type[R], source: str, why: str | Exception) -> R:
     """Return a record of the given type whose facts are all unknown, with this source and error."""
-    return kind(**dict.fromkeys(kind.model_fields, lost(source, why)))
+    return kind(**dict.fromkeys(kind.model_fields, unknown_fact(source, why)))
 
 
-def remembered(function: Callable[[*Ts], T]) -> Callable[[*Ts], T]:
+def cache_last_call(function: Callable[[*Ts], T]) -> Callable[[*Ts], T]:
     """Cache a function's last result for as long as it is called with the identical records.
 
     Records are immutable but not hashable, so ``functools.cache`` does not work for them.

@@ -12,7 +12,7 @@ WAITED = ("budget", "boot_budget", "dead_man", "grace", "restore_budget", "settl
 T = TypeVar("T")
 
 
-def at_pace(inventory: Inventory, slowness: float) -> Inventory:
+def scale_for_slow_hosts(inventory: Inventory, slowness: float) -> Inventory:
     """Return the inventory with its timeouts multiplied and its probe rate divided by ``slowness``.
 
     ``hold``, for which a recovered target must stay up, is not a timeout and is not changed.

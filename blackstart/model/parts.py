@@ -22,7 +22,7 @@ from pydantic import (
 )
 from pydantic_core import core_schema
 
-from blackstart.model.families import Ip, endpoint_parts, in_url
+from blackstart.model.families import Ip, bracket_ipv6, endpoint_parts
 
 _MAC = re.compile(r"^([0-9a-f]{2}:){5}[0-9a-f]{2}$")
 _REFERENCE = re.compile(r"^(env:[A-Za-z_][A-Za-z0-9_]*|file:[~/].+|rack:[\w.+-]+)$")
@@ -137,7 +137,7 @@ def endpoint(text: str) -> str:
         port = 0
     if not 1 <= port <= 65535:
         raise ValueError(f"{text!r} is not an endpoint; write address and port as 192.0.2.10:6443")
-    return f"{in_url(address)}:{port}" if address.version == 6 else text
+    return f"{bracket_ipv6(address)}:{port}" if address.version == 6 else text
 
 
 class NoAddress(ValueError):
@@ -245,7 +245,7 @@ class Part(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
 
-def with_colons(fingerprint: str) -> str:
+def format_fingerprint(fingerprint: str) -> str:
     """Format a fingerprint as openssl(1) prints it, so that a user can compare the two."""
     digits = fingerprint.replace(":", "").upper()
     return ":".join(digits[at : at + 2] for at in range(0, len(digits), 2))

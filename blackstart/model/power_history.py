@@ -8,7 +8,7 @@ from typing import Annotated, Literal, Self
 from pydantic import Field, model_validator
 
 from blackstart.model.observed import Record
-from blackstart.model.quantities import whole_duration
+from blackstart.model.quantities import format_duration_compact
 
 LONGEST_WAIT_S = 86400.0
 Happening = Literal["mains-fail", "battery-low", "mains-return"]
@@ -39,7 +39,7 @@ class PowerStep(Record):
 
     def __str__(self) -> str:
         """Describe the step, as in ``mains return while pve1 stops``."""
-        what, later = _WORDS[self.what], whole_duration(self.after_s)
+        what, later = _WORDS[self.what], format_duration_compact(self.after_s)
         if self.while_stopping is not None:
             if self.after_s:
                 return f"{what} {later} after {self.while_stopping} begins to stop"
@@ -72,7 +72,7 @@ def mains_return(
     )
 
 
-def in_words(history: Iterable[PowerStep]) -> str:
+def describe_power_history(history: Iterable[PowerStep]) -> str:
     """Describe a history, as in ``mains fail, battery low 10s later, mains return``."""
     return ", ".join(map(str, history))
 

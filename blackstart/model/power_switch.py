@@ -16,10 +16,10 @@ from blackstart.model.document import (
     did_you_mean,
     entries,
     section,
+    string_items,
     text,
-    texts,
 )
-from blackstart.model.families import canonical, in_url
+from blackstart.model.families import bracket_ipv6, canonical
 from blackstart.model.parts import Address, Part, Port, Reference, ShellLine
 
 KINDS = ("shelly", "tasmota", "fence", "commands", "by_hand")
@@ -76,7 +76,7 @@ class _Plug(Part):
     @property
     def url(self) -> str:
         """The base URL of the plug's HTTP API."""
-        return f"http://{in_url(self.address)}{f':{self.port}' * (self.port != HTTP_PORT)}"
+        return f"http://{bracket_ipv6(self.address)}{f':{self.port}' * (self.port != HTTP_PORT)}"
 
     @property
     def hosts(self) -> tuple[str, ...]:
@@ -249,7 +249,7 @@ def _shared_outlets(document: Document) -> Iterator[Problem]:
 def _unknown_dependencies(document: Document) -> Iterator[Problem]:
     known = [*section(document, "nodes"), *section(document, "guests")]
     for name, node in entries(document, "nodes"):
-        for index, other in texts(section(node, "power_switch"), "reached_through"):
+        for index, other in string_items(section(node, "power_switch"), "reached_through"):
             if other not in known:
                 path: Path = ("nodes", name, "power_switch", "reached_through", index)
                 problem = f"'{other}' is not a node or guest of this inventory"

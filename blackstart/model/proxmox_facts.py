@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.cause import Cause, offline
+from blackstart.model.cause import Cause, offline_node_cause
 from blackstart.model.circumstances import HighAvailability
 from blackstart.model.observed import Observed, Record
 
@@ -292,7 +292,7 @@ class ProxmoxFacts(Record):
 _KEYED = ("hypervisors", "plans", "content", "rights")
 
 
-def nothing_of(
+def unknown_proxmox_facts(
     who: str, taken_at: float, source: str, error: str, because: Cause | None = None
 ) -> ProxmoxFacts:
     """Return the facts of a cluster that could not be read, each with this source and error."""
@@ -305,7 +305,9 @@ def nothing_of(
     return ProxmoxFacts(who=who, taken_at=taken_at, **empty, **facts)
 
 
-def silent_hypervisor(source: str, node: str) -> HypervisorFacts:
+def offline_node_facts(source: str, node: str) -> HypervisorFacts:
     """Return the facts of an offline node, all of which are unknown."""
-    nothing = Observed[Any](source=source, error=f"{node} is offline", because=offline(node))
+    nothing = Observed[Any](
+        source=source, error=f"{node} is offline", because=offline_node_cause(node)
+    )
     return HypervisorFacts(**dict.fromkeys(HypervisorFacts.model_fields, nothing))

@@ -30,10 +30,10 @@ def grant(who: str, path: str, *more: str) -> str:
     ``more`` are extra privileges; an existing role is extended. A token never has more privileges
     than its user, so both get the role.
     """
-    return f"{define(*more)} && {assign(path, with_user(who))}"
+    return f"{define_role_command(*more)} && {assign_role_command(path, token_and_its_user(who))}"
 
 
-def define(*more: str) -> str:
+def define_role_command(*more: str) -> str:
     """Return the command that creates or extends the role, with the extra privileges ``more``."""
     privileges = ",".join(sorted({*PRIVILEGES, *more}))
     return (
@@ -42,17 +42,17 @@ def define(*more: str) -> str:
     )
 
 
-def assign(path: str, holders: Iterable[str]) -> str:
+def assign_role_command(path: str, holders: Iterable[str]) -> str:
     """Return the command that grants the role on a path to the given users and tokens."""
     return f"pveum acl modify {shlex.quote(path)} {_holder_options(holders)} --roles {ROLE}"
 
 
-def unbar(path: str, holders: Iterable[str]) -> str:
+def remove_no_access_command(path: str, holders: Iterable[str]) -> str:
     """Return the command that removes the role ``NoAccess``, which overrides all other roles."""
     return f"pveum acl delete {shlex.quote(path)} {_holder_options(holders)} --roles {NO_ACCESS}"
 
 
-def with_user(who: str) -> tuple[str, ...]:
+def token_and_its_user(who: str) -> tuple[str, ...]:
     """Return a token's user followed by the token; for a user, return only that user."""
     user, _, realm = who.rpartition("@")
     return tuple(dict.fromkeys((f"{user}@{realm.partition('!')[0]}", who)))
@@ -60,5 +60,6 @@ def with_user(who: str) -> tuple[str, ...]:
 
 def _holder_options(holders: Iterable[str]) -> str:
     return " ".join(
-        f"--{'users' if with_user(it) == (it,) else 'tokens'} {shlex.quote(it)}" for it in holders
+        f"--{'users' if token_and_its_user(it) == (it,) else 'tokens'} {shlex.quote(it)}"
+        for it in holders
     )

@@ -44,12 +44,12 @@ def format_duration(seconds: float) -> str:
     return f"{whole // 3600}h{whole % 3600 // 60:02d}m"
 
 
-def whole_duration(seconds: float) -> str:
+def format_duration_compact(seconds: float) -> str:
     """Format seconds like ``format_duration``, but ``5s`` instead of ``5.0s``."""
     return format_duration(seconds).replace(".0s", "s")
 
 
-def within(least: str, most: str) -> BeforeValidator:
+def duration_range_validator(least: str, most: str) -> BeforeValidator:
     """Return a validator that parses a duration between ``least`` and ``most``, inclusive."""
     shortest_s, longest_s = parse_duration(least), parse_duration(most)
 
@@ -64,5 +64,5 @@ def within(least: str, most: str) -> BeforeValidator:
 
 Duration = Annotated[float, BeforeValidator(parse_duration, json_schema_input_type=Written)]
 """A pydantic field holding seconds, written with a unit."""
-Budget = Annotated[float, within("1s", "1d")]
+Budget = Annotated[float, duration_range_validator("1s", "1d")]
 """Recovery time objective (RTO), at least 1 s."""

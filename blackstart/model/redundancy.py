@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from blackstart.model.inventory import Inventory
 from blackstart.model.k3s_facts import K3sFacts
 from blackstart.model.observed import Observed, Record
-from blackstart.model.subjects import guest_behind
+from blackstart.model.subjects import guest_hosting_subject
 
 
 class Group(Record):
@@ -52,7 +52,7 @@ def groups(inventory: Inventory, etcd: Observed[tuple[str, ...]] | None = None) 
         "dhcp": [server.guest for server in inventory.dhcp.values()],
     }
     for name, promise in inventory.never_down.items():
-        behind = [guest_behind(inventory, subject) for subject in promise.any_of]
+        behind = [guest_hosting_subject(inventory, subject) for subject in promise.any_of]
         alike[f"never-down/{name}"] = behind
     found = {
         name: Group(members=_sorted_guest_names(each))
@@ -84,7 +84,7 @@ def critical_guests(inventory: Inventory) -> dict[str, str]:
             found[dhcp.guest] = "DHCP"
     for name, promise in inventory.never_down.items():
         for subject in promise.any_of:
-            guest = guest_behind(inventory, subject)
+            guest = guest_hosting_subject(inventory, subject)
             if guest is not None:
                 found[guest] = name
     return found

@@ -16,10 +16,10 @@ from blackstart.model.document import (
     did_you_mean,
     entries,
     section,
+    string_items,
     text,
-    texts,
 )
-from blackstart.model.families import alike, canonical, family
+from blackstart.model.families import canonical, family, same_family_addresses
 from blackstart.model.guest_tools import HYPERVISORS, Hypervisor, hypervisor
 from blackstart.model.out_of_band import IPMI_PORT
 
@@ -233,7 +233,7 @@ def _check_guest_names_are_in_dns(document: Document) -> Iterator[Problem]:
             addresses, own = known.get("addresses"), canonical(str(body.get("address")))
             given = [canonical(str(it)) for it in addresses] if isinstance(addresses, list) else []
             # A name may have addresses of the guest's other family only.
-            comparable = not given or family(own) is None or bool(alike(given, own))
+            comparable = not given or family(own) is None or bool(same_family_addresses(given, own))
             if isinstance(addresses, list) and comparable and own not in given:
                 what = (
                     f"the addresses of '{name}' in dns.names do not include that of guest {guest}"
@@ -332,21 +332,21 @@ def _check_never_down_members_are_probed(document: Document) -> Iterator[Problem
 def _check_ups_machines_exist(document: Document) -> Iterator[Problem]:
     """Report undeclared machines in a UPS's ``host``, ``feeds`` and ``secondaries``."""
     nodes, guests = [*section(document, "nodes")], [*section(document, "guests")]
-    devices = [name for _, name in texts(section(document, "power"), "network")]
+    devices = [name for _, name in string_items(section(document, "power"), "network")]
     for label, supply in entries(document, "power", "supplies"):
         path: Path = ("power", "supplies", label)
         host, known = text(supply, "host"), [*nodes, *guests, *devices]
         if host is not None and host not in known and not {".", ":"} & set(host):
             what = f"'{host}' is not a node, a guest, a device or the address of another machine"
             yield Problem((*path, "host"), what, did_you_mean(host, known))
-        for index, name in texts(supply, "feeds"):
+        for index, name in string_items(supply, "feeds"):
             if name in guests:
                 what = f"guest '{name}' gets its power from its node"
                 yield Problem((*path, "feeds", index), what, "name the node instead")
             elif name not in (*nodes, *devices):
                 what = f"'{name}' is neither a node nor a device of power.network"
                 yield Problem((*path, "feeds", index), what, did_you_mean(name, nodes + devices))
-        for index, name in texts(supply, "secondaries"):
+        for index, name in string_items(supply, "secondaries"):
             if name not in (*nodes, *guests):
                 what, remedy = f"there is no node or guest '{name}'", did_you_mean(name, nodes)
                 yield Problem((*path, "secondaries", index), what, remedy)

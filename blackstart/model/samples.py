@@ -107,12 +107,14 @@ def _build_outage(
     return Outage(
         began_at=began,
         ended_at=ended,
-        lower_s=max(last - first for first, last in surely_down(failed, max_gap_s)),
+        lower_s=max(last - first for first, last in certain_downtime_periods(failed, max_gap_s)),
         upper_s=None if ended is None or last_good is None else ended - last_good,
     )
 
 
-def surely_down(samples: Sequence[Sample], max_gap_s: float) -> tuple[tuple[float, float], ...]:
+def certain_downtime_periods(
+    samples: Sequence[Sample], max_gap_s: float
+) -> tuple[tuple[float, float], ...]:
     """Return the start and end of each period in which consecutive samples failed.
 
     A good sample ends such a period, and so does a pause of more than ``max_gap_s``.
@@ -140,7 +142,7 @@ def _first_certain_downtime(failed: Sequence[Sample]) -> float:
     return min(first.at + first.latency_s, second.at)
 
 
-def held_since(samples: Sequence[Sample], max_gap_s: float | None = None) -> float | None:
+def healthy_since(samples: Sequence[Sample], max_gap_s: float | None = None) -> float | None:
     """Return when the current run of good samples began; ``None`` if the last sample failed.
 
     With ``max_gap_s``, a longer pause between two samples also ends a run.
@@ -182,7 +184,7 @@ def coverage(series: Series, began_at: float, ended_at: float) -> float:
     return min(1.0, seen / promised)
 
 
-def distrust(series: Series, began_at: float, ended_at: float) -> str | None:
+def why_samples_are_unreliable(series: Series, began_at: float, ended_at: float) -> str | None:
     """Return why a probe's samples between two times are unreliable; ``None`` if they are fine.
 
     The reasons are a broken probe, lost samples, or less than ``MIN_COVERAGE`` of the expected

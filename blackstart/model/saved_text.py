@@ -44,14 +44,14 @@ def stray_problem(character: str) -> str:
     return f"there is an invisible character, {name}; remove it"
 
 
-def fences(text: str) -> Iterator[tuple[int, str]]:
+def find_markdown_fences(text: str) -> Iterator[tuple[int, str]]:
     """Yield the line number and an error message for each Markdown code fence in a text."""
     for number, line in enumerate(text.split("\n"), 1):
         if fence := _FENCE.fullmatch(line):
             yield number, f"{fence[1][:3]} is a Markdown code fence; remove the lines that have one"
 
 
-def strays(text: str) -> Iterator[tuple[int, str]]:
+def find_stray_characters(text: str) -> Iterator[tuple[int, str]]:
     """Yield the line number and a message for each stray character outside quotes and comments."""
     for number, line in enumerate(text.split("\n"), 1):
         if stray := STRAY.search(_FREE_TEXT.sub("", line)):

@@ -9,7 +9,7 @@ from typing import Annotated
 
 from pydantic import AfterValidator
 
-from blackstart.model.families import family, in_url
+from blackstart.model.families import bracket_ipv6, family
 from blackstart.model.parts import FileReference, Part, Port, Reference
 
 _HOST_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,252}")
@@ -81,7 +81,10 @@ def _ssh_options(login: SshLogin, jumps: Sequence[JumpHost]) -> Iterator[str]:
     if not jumps:
         return
     if all(_fits_proxy_jump_option(hop) for hop in jumps):
-        yield from ("-J", ",".join(f"{it.user}@{in_url(it.address)}:{it.port}" for it in jumps))
+        yield from (
+            "-J",
+            ",".join(f"{it.user}@{bracket_ipv6(it.address)}:{it.port}" for it in jumps),
+        )
         return
     *before, last = jumps
     proxy = shlex.join(["ssh", *_ssh_options(last, before), f"{last.user}@{last.address}"])

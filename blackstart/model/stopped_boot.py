@@ -30,7 +30,7 @@ _WAITS = re.compile(
 )
 
 
-def waits_at(console: str) -> str:
+def find_waiting_console_line(console: str) -> str:
     """Return the last console line that says what the kernel or systemd is waiting for, if any."""
     found = ""
     for line in console.splitlines():
@@ -41,7 +41,7 @@ def waits_at(console: str) -> str:
     return found
 
 
-def stopped_at(console: str) -> str:
+def find_boot_stop_line(console: str) -> str:
     """Return the console line at which the last boot stopped; empty if it did not stop.
 
     A later boot, a login prompt, or a panic that ends in a reboot means that it went on.

@@ -16,7 +16,7 @@ def subject(kind: SubjectKind, name: str) -> str:
     return f"{kind}/{name}"
 
 
-def guest_behind(inventory: Inventory, full_name: str) -> str | None:
+def guest_hosting_subject(inventory: Inventory, full_name: str) -> str | None:
     """Return the guest that a subject runs on; ``None`` for a node or an external subject."""
     kind, _, name = full_name.partition("/")
     if kind == "guest":
@@ -32,7 +32,7 @@ def guest_behind(inventory: Inventory, full_name: str) -> str | None:
     return None
 
 
-def hosts_asked(inventory: Inventory) -> tuple[str, ...]:
+def hosts_to_read(inventory: Inventory) -> tuple[str, ...]:
     """Return the hosts to read over ssh: every node, and running guests with ``ssh: true``."""
     guests = (name for name, guest in inventory.guests.items() if guest.ssh and guest.running)
     return (*inventory.nodes, *guests)
@@ -40,19 +40,19 @@ def hosts_asked(inventory: Inventory) -> tuple[str, ...]:
 
 def hosts_with_login(inventory: Inventory) -> tuple[str, ...]:
     """Return the hosts to read over ssh, except those that are declared with ``ssh: none``."""
-    return tuple(host for host in hosts_asked(inventory) if inventory.ssh_of(host) is not None)
+    return tuple(host for host in hosts_to_read(inventory) if inventory.ssh_of(host) is not None)
 
 
 AT_ONCE = 32
 """The number of hosts that are read in parallel."""
 
 
-def times_as_long(inventory: Inventory) -> int:
+def host_batch_count(inventory: Inventory) -> int:
     """Return the number of parallel batches needed to read all hosts, to scale timeouts by."""
-    return max(1, -(-len(hosts_asked(inventory)) // AT_ONCE))
+    return max(1, -(-len(hosts_to_read(inventory)) // AT_ONCE))
 
 
-def mounts_asked(inventory: Inventory) -> dict[str, NfsMount]:
+def mounts_to_probe(inventory: Inventory) -> dict[str, NfsMount]:
     """Return the declared mounts by name, except those on guests that are meant to be off."""
     off = {name for name, guest in inventory.guests.items() if not guest.running}
     return {name: mount for name, mount in inventory.mounts.items() if mount.host not in off}
@@ -76,7 +76,7 @@ def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
     """Return every subject to probe, nodes first, except guests that are meant to be off."""
 
     def behind(full_name: str) -> str | None:
-        guest = guest_behind(inventory, full_name)
+        guest = guest_hosting_subject(inventory, full_name)
         return None if guest is None else subject("guest", guest)
 
     found = [
@@ -106,7 +106,7 @@ def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
             under=behind(subject("mount", name)) or subject("node", mount.host),
             budget_s=mount.budget,
         )
-        for name, mount in mounts_asked(inventory).items()
+        for name, mount in mounts_to_probe(inventory).items()
     ]
     return tuple(found)
 
@@ -123,3 +123,7 @@ def behind_jump_hosts(inventory: Inventory) -> dict[str, str]:
         if (access := inventory.ssh_of(host)) is not None and access.jump:
             found[str(declared.address)] = host
     return found
+
+
+# Earlier names, which copies of released checks and scenarios import.
+hosts_asked = hosts_to_read

@@ -19,20 +19,22 @@ _OF_A_GROUP = ("00:00:5e:00:01:", "00:00:5e:00:02:", "vrrp")
 """The MAC and name prefixes of VRRP's own interfaces (``vrrp.51``, ``vrrp6.51``, ``vrrp4-2-1``)."""
 
 
-def virtual_of(inventory: Inventory, name: str) -> frozenset[str]:
+def virtual_addresses_of(inventory: Inventory, name: str) -> frozenset[str]:
     """Return the virtual addresses that a node or guest may hold."""
     declared = inventory.virtual_addresses.values()
     return frozenset(str(it.address) for it in declared if not it.held_by or name in it.held_by)
 
 
-def cards_of(facts: SiteFacts, name: str) -> Observed[dict[str, tuple[str, ...]]] | None:
+def interface_addresses_of(
+    facts: SiteFacts, name: str
+) -> Observed[dict[str, tuple[str, ...]]] | None:
     """Return a node's addresses by interface, or a guest's by MAC; ``None`` if it was not read."""
     if name in facts.hosts:
         return facts.hosts[name].addresses
     return facts.guests[name].interfaces if name in facts.guests else None
 
 
-def plain(address: str) -> str:
+def strip_prefix_length(address: str) -> str:
     """Strip the prefix length from an address in CIDR notation."""
     return address.partition("/")[0]
 
@@ -42,11 +44,11 @@ def without_virtual(inventory: Inventory, facts: SiteFacts) -> SiteFacts:
     if not inventory.virtual_addresses:
         return facts
     hosts = {
-        name: _host_without_virtual(host, virtual_of(inventory, name))
+        name: _host_without_virtual(host, virtual_addresses_of(inventory, name))
         for name, host in facts.hosts.items()
     }
     guests = {
-        name: _guest_without_virtual(it, virtual_of(inventory, name))
+        name: _guest_without_virtual(it, virtual_addresses_of(inventory, name))
         for name, it in facts.guests.items()
     }
     return facts.model_copy(update={"hosts": hosts, "guests": guests})
@@ -75,6 +77,10 @@ def _interfaces_without_virtual(
 ) -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield each interface without its virtual addresses, skipping VRRP's own interfaces."""
     for card, addresses in cards.items():
-        own = tuple(address for address in addresses if plain(address) not in virtual)
+        own = tuple(address for address in addresses if strip_prefix_length(address) not in virtual)
         if own or not card.lower().startswith(_OF_A_GROUP):
             yield card, own
+
+
+# Earlier names, which copies of released checks and scenarios import.
+virtual_of = virtual_addresses_of

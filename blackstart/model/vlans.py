@@ -23,7 +23,7 @@ def read_vlans(text: str) -> frozenset[int]:
     return frozenset(found)
 
 
-def read_default(text: str) -> int:
+def parse_default_vlan(text: str) -> int:
     """Parse a bridge's default VLAN; ``none`` and 0 mean that there is none."""
     if not text:
         return DEFAULT
@@ -83,10 +83,10 @@ def _describe_port_vlan_differences(
         ("does not carry the configured VLAN {}", wanted - {*passes.vlans}),
     ):
         if vlans := vlans - {*may_pass}:
-            yield f"{port} {what.format(spans(vlans))}"
+            yield f"{port} {what.format(format_vlan_ranges(vlans))}"
 
 
-def set_by_hand(passes: Bridging, written: GuestCard, default: int) -> frozenset[int]:
+def vlans_lost_at_restart(passes: Bridging, written: GuestCard, default: int) -> frozenset[int]:
     """Return the VLANs that a guest's bridge port carries now but would lose at its next start.
 
     A port without VLANs of its own gets its bridge's ``default`` (0 for none).
@@ -102,7 +102,7 @@ def set_by_hand(passes: Bridging, written: GuestCard, default: int) -> frozenset
     return (now - wanted) | frozenset(vlan for vlan in other if vlan is not None)
 
 
-def as_xml(passes: Bridging) -> str:
+def format_libvirt_vlan_xml(passes: Bridging) -> str:
     """Format a port's VLANs as the ``<vlan>`` element of a libvirt domain's ``<interface>``."""
     if len(passes.vlans) == 1 and passes.untagged is not None:
         return f"<vlan><tag id='{passes.untagged}'/></vlan>"
@@ -112,7 +112,7 @@ def as_xml(passes: Bridging) -> str:
     return f"<vlan trunk='yes'>{''.join(tags)}</vlan>"
 
 
-def spans(vlans: Iterable[int]) -> str:
+def format_vlan_ranges(vlans: Iterable[int]) -> str:
     """Format VLAN ids as ranges, such as ``2-4, 10``."""
     runs: list[list[int]] = []
     for vlan in sorted(vlans):
@@ -121,3 +121,9 @@ def spans(vlans: Iterable[int]) -> str:
         else:
             runs.append([vlan, vlan])
     return ", ".join(str(first) if first == last else f"{first}-{last}" for first, last in runs)
+
+
+# Earlier names, which copies of released checks and scenarios import.
+set_by_hand = vlans_lost_at_restart
+as_xml = format_libvirt_vlan_xml
+spans = format_vlan_ranges

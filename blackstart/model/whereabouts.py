@@ -7,11 +7,11 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from blackstart.model.facts import SiteFacts
 from blackstart.model.guest_ids import declared_guest
-from blackstart.model.guest_network import cards, configured
+from blackstart.model.guest_network import nic_address_config, nic_macs
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Guest, Inventory, Node
 from blackstart.model.proxmox_facts import ProxmoxFacts
-from blackstart.model.virtual_addresses import cards_of, plain
+from blackstart.model.virtual_addresses import interface_addresses_of, strip_prefix_length
 
 Address = IPv4Address | IPv6Address
 
@@ -19,13 +19,13 @@ Address = IPv4Address | IPv6Address
 def address(text: str) -> Address | None:
     """Parse an IP address, ignoring a prefix length, zone or brackets; ``None`` for a name."""
     try:
-        found = ip_address(plain(text).strip("[]").partition("%")[0])
+        found = ip_address(strip_prefix_length(text).strip("[]").partition("%")[0])
     except ValueError:
         return None
     return getattr(found, "ipv4_mapped", None) or found
 
 
-def meanings(
+def possible_addresses_of_name(
     name: str, inventory: Inventory, facts: SiteFacts, boots: Mapping[str, HostBootFacts]
 ) -> dict[Address, str]:
     """Return every address that a name or address may resolve to, with the source of each.
@@ -74,7 +74,7 @@ def _short_host_name(name: str, inventory: Inventory) -> str:
     return name.rstrip(".").lower().removesuffix(f".{inventory.domain}")
 
 
-def inside(
+def cluster_address_owners(
     inventory: Inventory, facts: SiteFacts, proxmox: ProxmoxFacts
 ) -> Mapping[Address, tuple[str, ...]]:
     """Map each known address to the cluster nodes and guests that have it."""
@@ -99,7 +99,7 @@ def _iter_owners_and_addresses(
     for name, guest in inventory.guests.items():
         yield name, str(guest.address)
     for name in (*members, *inventory.guests):
-        seen = cards_of(facts, name)
+        seen = interface_addresses_of(facts, name)
         for addresses in (seen.value or {} if seen else {}).values():
             yield from ((name, text) for text in addresses)
     for it in inventory.virtual_addresses.values():
@@ -118,7 +118,12 @@ def _configured_guest_addresses(
     for row in proxmox.guests.value or ():
         plan = proxmox.plans.get(row.path)
         config = (plan.config.value if plan else None) or {}
-        for mac in cards(config):
-            has = configured("lxc" if row.kind == "lxc" else "qemu", config, mac).address
+        for mac in nic_macs(config):
+            has = nic_address_config("lxc" if row.kind == "lxc" else "qemu", config, mac).address
             if has is not None:
                 yield declared_guest(inventory, row.node, row.vmid) or row.path, has
+
+
+# Earlier names, which copies of released checks and scenarios import.
+meanings = possible_addresses_of_name
+inside = cluster_address_owners

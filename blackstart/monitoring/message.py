@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from blackstart.model.verdict import Verdict, worst
 from blackstart.reports.drill.directory import Recorded
-from blackstart.reports.drill.gist import MOST, cause
+from blackstart.reports.drill.gist import MOST, explain_verdict
 from blackstart.reports.drill.summary import Summary, summary_of
 
 TITLE, LINE = 150, 300
@@ -23,7 +23,7 @@ class Message:
     body: str
 
 
-def message(
+def compose_drill_message(
     site: str,
     drills: Sequence[Recorded],
     more: Collection[str] = (),
@@ -46,12 +46,14 @@ def message(
         lines += _describe_drill(recorded, item)
     late = ", slower than usual" if slower and verdict is Verdict.PASS else ""
     simulated = "SIMULATED, proves nothing about the site: " if summary.simulated else ""
-    headline = f"{simulated}{summary.scenario}: {cause(first, summary)}{late}{others}"
+    headline = f"{simulated}{summary.scenario}: {explain_verdict(first, summary)}{late}{others}"
     lines += (f"slower: {item}" for item in slower)
-    return compose(verdict, site, headline, [*lines, *more])
+    return compose_message(verdict, site, headline, [*lines, *more])
 
 
-def compose(verdict: Verdict, site: str, headline: str, lines: Sequence[str] = ()) -> Message:
+def compose_message(
+    verdict: Verdict, site: str, headline: str, lines: Sequence[str] = ()
+) -> Message:
     """Build a notification, shortening the title and each line to the maximum length."""
     title = shorten(f"{verdict.upper()} {site}: {headline}", TITLE)
     return Message(verdict, title, "\n".join(shorten(line, LINE) for line in lines))
@@ -59,7 +61,7 @@ def compose(verdict: Verdict, site: str, headline: str, lines: Sequence[str] = (
 
 def _describe_drill(recorded: Recorded, summary: Summary) -> Iterator[str]:
     simulated = "SIMULATED " if summary.simulated else ""
-    yield f"{summary.verdict.upper()} {simulated}{summary.scenario}: {cause(recorded, summary)}"
+    yield f"{summary.verdict.upper()} {simulated}{summary.scenario}: {explain_verdict(recorded, summary)}"
     if summary.open_faults:
         yield f"  to revert the fault: {recorded.command_line('recover')}"
     if summary.verdict is not Verdict.PASS:

@@ -58,7 +58,7 @@ class Decided:
     cause: str = ""
 
 
-def last_decision(file: Path) -> Decided | None:
+def read_last_decision(file: Path) -> Decided | None:
     """Read the decision that ``verify`` stored; return ``None`` if it is missing or damaged."""
     try:
         document = json.loads(file.read_bytes())

@@ -12,16 +12,16 @@ from pathlib import Path
 import click
 
 from blackstart.drivers.time import SystemClock
-from blackstart.errors import BlackstartError, JournalError, not_installed
+from blackstart.errors import BlackstartError, JournalError, missing_dependency_error
 from blackstart.model.inventory import Inventory
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
-from blackstart.monitoring.message import Message, compose, message
+from blackstart.monitoring.message import Message, compose_drill_message, compose_message
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.findings.table import shortened
-from blackstart.reports.findings.update import kept
+from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.record import history
-from blackstart.safety.afterwards import TOLD, add
+from blackstart.safety.afterwards import TOLD, append_to_finished_journal
 from blackstart.safety.journal import journals
 from blackstart.safety.place import machine_directory
 from blackstart.secrets import resolve
@@ -44,7 +44,7 @@ class Delivery:
 
 
 @contextmanager
-def told(inventory: Inventory, pytest_args: Sequence[str]) -> Iterator[None]:
+def notifying_about_drills(inventory: Inventory, pytest_args: Sequence[str]) -> Iterator[None]:
     """Send one notification about the drills that ran in the block, even if it is interrupted.
 
     The deliveries are recorded in each drill's journal. Nothing is sent without ``--unattended``.
@@ -52,12 +52,12 @@ def told(inventory: Inventory, pytest_args: Sequence[str]) -> Iterator[None]:
     if inventory.notify is None or "--unattended" not in pytest_args:
         yield
         return
-    drills = drills_in(pytest_args)
-    before = journals_in(drills)
+    drills = drills_directory(pytest_args)
+    before = list_journal_files(drills)
     try:
         yield
     finally:
-        recorded = tuple(_read_drills_of_site(inventory, journals_in(drills) - before))
+        recorded = tuple(_read_drills_of_site(inventory, list_journal_files(drills) - before))
         summary = _summarize_drills(inventory, drills, recorded)
         sent_at = datetime.now(UTC)
         _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
@@ -83,12 +83,14 @@ def _record_deliveries(
     for item in recorded:
         try:
             leases = machine_directory()
-            add(item.directory, SystemClock(), leases, TOLD, sent=when, title=sent.title, to=to)
+            append_to_finished_journal(
+                item.directory, SystemClock(), leases, TOLD, sent=when, title=sent.title, to=to
+            )
         except (BlackstartError, OSError) as error:
             click.echo(f"could not record the notification in {item.directory}: {error}", err=True)
 
 
-def drills_in(pytest_args: Sequence[str]) -> Path:
+def drills_directory(pytest_args: Sequence[str]) -> Path:
     """Return the directory that ``--drills`` names in pytest's arguments, or the default."""
     for argument, following in pairwise((*pytest_args, "")):
         if argument.startswith("--drills="):
@@ -98,7 +100,7 @@ def drills_in(pytest_args: Sequence[str]) -> Path:
     return DRILLS
 
 
-def journals_in(drills: Path) -> frozenset[Path]:
+def list_journal_files(drills: Path) -> frozenset[Path]:
     """Return the journal files in a directory of drills; none if it cannot be read."""
     with suppress(JournalError):
         return frozenset(journals(drills))
@@ -106,14 +108,14 @@ def journals_in(drills: Path) -> frozenset[Path]:
 
 
 def _summarize_drills(inventory: Inventory, drills: Path, recorded: Sequence[Recorded]) -> Message:
-    late, _ = kept(inventory, drills)
+    late, _ = save_findings(inventory, drills)
     lines = [f"overdue: {item}" for item in shortened(late)]
     if not recorded:
         headline = "no drill was run; run the same command by hand to see why"
-        return compose(Verdict.UNPROVEN, inventory.site, headline, lines)
+        return compose_message(Verdict.UNPROVEN, inventory.site, headline, lines)
     names = {item.directory.name for item in recorded}
     slower = tuple(_describe_slow_recoveries(inventory, drills, names))
-    return message(inventory.site, recorded, lines, slower)
+    return compose_drill_message(inventory.site, recorded, lines, slower)
 
 
 def _describe_slow_recoveries(
@@ -174,7 +176,7 @@ def _deliver_to_references(
         services |= {reference: service_name(url) for reference, url in urls.items()}
         errors |= send_to(urls) if urls else {}
     except ModuleNotFoundError as error:
-        errors |= dict.fromkeys(urls, str(not_installed(error) or error))
+        errors |= dict.fromkeys(urls, str(missing_dependency_error(error) or error))
     for reference, reason in errors.items():
         click.echo(f"could not notify {reference}: {reason}", err=True)
     # Deliveries end up in evidence packs, which should not name the user's secret files.

@@ -10,11 +10,11 @@ from typing import Any
 import click
 
 from blackstart.directories import VERIFIED
-from blackstart.errors import BlackstartError, UsageError, not_installed
+from blackstart.errors import BlackstartError, UsageError, missing_dependency_error
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.monitoring.home_assistant import messages
-from blackstart.monitoring.metrics import Decided, last_decision, metrics, watch_metrics
+from blackstart.monitoring.metrics import Decided, metrics, read_last_decision, watch_metrics
 from blackstart.monitoring.watch.state import WatchState, read_state, state_file
 from blackstart.reports.findings.book import Book, current
 from blackstart.reports.history.record import History, history
@@ -27,7 +27,7 @@ from blackstart.reports.history.verifications import (
 )
 from blackstart.safety.private import private_directory
 from blackstart.secrets import resolve
-from blackstart.ui.output import put
+from blackstart.ui.output import write_atomically
 
 READABLE = 0o644
 """The mode of the metrics file, which the collector reads as another user."""
@@ -36,9 +36,9 @@ PRIVATE = 0o600
 """The mode of the status page and the ``verify`` log, which show the site's weaknesses."""
 
 
-def write(inventory: Inventory, drills: Path, file: Path) -> None:
+def write_metrics(inventory: Inventory, drills: Path, file: Path) -> None:
     """Write the metrics atomically. Raises ``OSError`` or ``BlackstartError``."""
-    put(render_metrics(inventory, drills), file, mode=READABLE)
+    write_atomically(render_metrics(inventory, drills), file, mode=READABLE)
 
 
 def render_metrics(inventory: Inventory, drills: Path) -> str:
@@ -57,7 +57,7 @@ def write_page(
 
     ``inventory_files`` maps each additional site to its inventory file, for printed commands.
     """
-    put(render_page(inventories, drills, inventory_files), file, mode=PRIVATE)
+    write_atomically(render_page(inventories, drills, inventory_files), file, mode=PRIVATE)
 
 
 def render_page(
@@ -89,9 +89,9 @@ def read_status(
         errors.append(str(error))
     power = ""
     if inventory.supplies:
-        from blackstart.power.page import file_of, predicted_failure
+        from blackstart.power.page import forecast_path, predicted_failure
 
-        power = predicted_failure(file_of(drills, inventory.site))
+        power = predicted_failure(forecast_path(drills, inventory.site))
     now = datetime.now(UTC)
     watch, watch_error = _read_watch_state(inventory.site)
     errors += [watch_error] if watch_error else []
@@ -117,19 +117,21 @@ def log_verification(inventory: Inventory, document: Mapping[str, Any]) -> None:
         file = log_file(VERIFIED, inventory.site)
         log = with_run(read_log(file), document, inventory)
         private_directory(file.parent)
-        put(log.model_dump_json(indent=1) + "\n", file, mode=PRIVATE)
+        write_atomically(log.model_dump_json(indent=1) + "\n", file, mode=PRIVATE)
 
     _run_or_print_error("could not add this run to the status page's history", append)
 
 
-def tell_declared(inventory: Inventory, drills: Path) -> None:
+def publish_results(inventory: Inventory, drills: Path) -> None:
     """Publish to the destinations in the inventory. Errors are printed, never raised.
 
     A site with a nightly watch gets a status page even without ``page:``, beside the watch's state.
     """
     if inventory.metrics is not None:
         file = Path(inventory.metrics).expanduser()
-        _run_or_print_error("could not write the metrics", lambda: write(inventory, drills, file))
+        _run_or_print_error(
+            "could not write the metrics", lambda: write_metrics(inventory, drills, file)
+        )
     if inventory.page is not None or state_file(inventory.site).exists():
         shown = status_page_file(inventory)
         _run_or_print_error(
@@ -160,7 +162,7 @@ def _load_results(
     inventory: Inventory, drills: Path
 ) -> tuple[Inventory, History, Book, Decided | None, date]:
     today = datetime.now(UTC).date()
-    decided = last_decision(VERIFIED / f"{inventory.site}.json")
+    decided = read_last_decision(VERIFIED / f"{inventory.site}.json")
     past = history(inventory, drills, today)
     return inventory, past, current(drills, inventory.site), decided, today
 
@@ -171,4 +173,4 @@ def _run_or_print_error(failure: str, action: Callable[[], None]) -> None:
     except (BlackstartError, OSError) as error:
         click.echo(f"{failure}: {error}", err=True)
     except ModuleNotFoundError as error:
-        click.echo(f"{failure}: {not_installed(error) or error}", err=True)
+        click.echo(f"{failure}: {missing_dependency_error(error) or error}", err=True)

@@ -95,7 +95,7 @@ class Schedule(BaseModel):
         return [python, "-P", "-m", "blackstart", "drill", *options, *["--unattended"] * unattended]
 
 
-def service(schedule: Schedule, python: str, state: str = "") -> str:
+def format_service(schedule: Schedule, python: str, state: str = "") -> str:
     """Return the text of the service file.
 
     systemd sends SIGTERM only to the main process, so that the drill can revert its faults.
@@ -198,4 +198,6 @@ def install_schedule(schedule: Schedule) -> None:
             + command_line(f"schedule remove {schedule.name}")
         )
     state = os.environ.get("BLACKSTART_STATE", "")
-    systemd.install_timer(unit, service(schedule, sys.executable, state), format_timer(schedule))
+    systemd.install_timer(
+        unit, format_service(schedule, sys.executable, state), format_timer(schedule)
+    )

@@ -46,7 +46,7 @@ def delete_outcome(schedule: Schedule) -> None:
 
 
 def _result_file(schedule: Schedule) -> Path:
-    from blackstart.monitoring.notify import drills_in
+    from blackstart.monitoring.notify import drills_directory
 
-    reports = Path(schedule.directory, drills_in(schedule.words)).parent
+    reports = Path(schedule.directory, drills_directory(schedule.words)).parent
     return reports / "schedules" / f"{schedule.name}.json"

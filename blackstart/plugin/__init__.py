@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import BlackstartError, Unproven, UsageError
-from blackstart.invocation import command_line, started_with
+from blackstart.invocation import command_line, repeating_options
 from blackstart.model.cause import Cause
 from blackstart.model.printable import printable
 from blackstart.pace import SLOWNESS, paced
@@ -51,15 +51,15 @@ from blackstart.plugin.simulated import Simulated, add_options, check_options
 from blackstart.plugin.targets import (
     TARGETS,
     guests_checked,
-    is_owners,
+    is_provided_by_user,
     node,
-    parametrize,
+    parametrize_drill_targets,
     parametrize_servers,
-    tour,
+    split_tour,
     whole_site,
     willing_guest,
 )
-from blackstart.plugin.together import YOUNG, AllTargets, parameters
+from blackstart.plugin.together import YOUNG, AllTargets, target_parameters
 from blackstart.ui.streams import filter_streams
 
 if TYPE_CHECKING:
@@ -215,14 +215,14 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
             from blackstart.loader.inventory import load
             from blackstart.locate import location_of
             from blackstart.location import HERE
-            from blackstart.model.pacing import at_pace
-            from blackstart.safety.private import for_owner_only
-            from blackstart.shipped import named
+            from blackstart.model.pacing import scale_for_slow_hosts
+            from blackstart.safety.private import private_umask
+            from blackstart.shipped import resolve_shipped
 
-            inventory = early_config.stash[INVENTORY] = load(named(given.inventory))
+            inventory = early_config.stash[INVENTORY] = load(resolve_shipped(given.inventory))
             unread = ExitStack()
-            unread.enter_context(for_owner_only())
-            unread.enter_context(started_with(inventory=given.inventory, drills=given.drills))
+            unread.enter_context(private_umask())
+            unread.enter_context(repeating_options(inventory=given.inventory, drills=given.drills))
             early_config.add_cleanup(unread.close)
             if given.simulated:
                 early_config.stash[SIMULATED] = Simulated.of(given, inventory)
@@ -232,7 +232,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
                 words = [str(word) for word in early_config.invocation_params.args]
                 location.enter(pytest_command(*words))
                 if inventory.rack is not None and not given.simulated:
-                    early_config.stash[INVENTORY] = at_pace(inventory, SLOWNESS)
+                    early_config.stash[INVENTORY] = scale_for_slow_hosts(inventory, SLOWNESS)
     except BlackstartError as error:
         sys.stderr.write(printable(f"{error}\n"))
         sys.exit(error.exit_code)
@@ -291,9 +291,9 @@ def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Ite
     """Print a plan from the inventory alone if the rack is not running."""
     if not config.stash.get(UNASKED, False):
         return []
-    from blackstart.plugin.targets import planned
+    from blackstart.plugin.targets import describe_planned_drill
 
-    told = [planned(item, _inventory_of(config)) for item in items]
+    told = [describe_planned_drill(item, _inventory_of(config)) for item in items]
     return [
         "the rack is not running, so this plan comes from the inventory and no guard was run; "
         f"to include the guards, first run: {command_line('rack up')}",
@@ -341,13 +341,15 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     check, stash = metafunc.definition.get_closest_marker("check"), metafunc.config.stash
     if check and INVENTORY in stash and SIMULATED not in stash and not stash.get(UNASKED, False):
         prepare_checks(metafunc, stash[INVENTORY])
-    if check and "guest" in metafunc.fixturenames and not is_owners(metafunc, "guest"):
+    if check and "guest" in metafunc.fixturenames and not is_provided_by_user(metafunc, "guest"):
         running = guests_checked(_checked_inventory(metafunc.config), metafunc.fixturenames)
-        guests = parameters(metafunc, "guest", running, TARGETS)
+        guests = target_parameters(metafunc, "guest", running, TARGETS)
         metafunc.parametrize("guest", guests or [None], indirect=True)
     parametrize_servers(metafunc, lambda: _checked_inventory(metafunc.config))
     assumed = SIMULATED in metafunc.config.stash
-    parametrize(metafunc, lambda: _inventory_of(metafunc.config), consent_assumed=assumed)
+    parametrize_drill_targets(
+        metafunc, lambda: _inventory_of(metafunc.config), consent_assumed=assumed
+    )
     parametrize_turns(metafunc)
     parametrize_restores(metafunc, lambda: _inventory_of(metafunc.config))
 
@@ -358,7 +360,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     never fail a drill or check, even if the project turns them into errors.
     """
     if config.getoption("tour"):
-        items[:], left_out = tour(items)
+        items[:], left_out = split_tour(items)
         config.hook.pytest_deselected(items=left_out)
     if config.stash.get(UNASKED, False):
         for item in items:
@@ -420,7 +422,7 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
     from blackstart.plugin.display import drill_observers
     from blackstart.plugin.drill_forecast import DrillForecaster
     from blackstart.safety.lease import lease_directory
-    from blackstart.safety.terms import Terms, fresh
+    from blackstart.safety.terms import Terms, unused_path
 
     marker = request.node.get_closest_marker("drill")
     if marker is None or "budget" not in marker.kwargs:
@@ -434,7 +436,7 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
     name = f"{stamp}-{request.node.name}".translate(str.maketrans("[]/", "--_")).rstrip("-")
     simulated = config.stash.get(SIMULATED, None)
     scratch = plan_only and simulated is None
-    directory = fresh((request.getfixturevalue("tmp_path") if scratch else drills) / name)
+    directory = unused_path((request.getfixturevalue("tmp_path") if scratch else drills) / name)
     terms = Terms(
         scenario=request.node.name,
         budget_s=paced(parse_duration(marker.kwargs["budget"])),

@@ -21,8 +21,14 @@ from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict
 from blackstart.plugin.own import PREFIX, added_directories
 from blackstart.plugin.targets import NothingDeclared
-from blackstart.plugin.together import EXPECTED_TARGETS, Ending, arguments, call_check, endings
-from blackstart.shipped import PACKAGE, module_of
+from blackstart.plugin.together import (
+    EXPECTED_TARGETS,
+    Ending,
+    call_check,
+    parameter_names,
+    results_by_target,
+)
+from blackstart.shipped import PACKAGE, shipped_module_name
 
 SHIPPED = PACKAGE / "checks"
 SUPPRESSED = Cause(
@@ -35,7 +41,7 @@ SUPPRESSED = Cause(
 
 def is_shipped(item: pytest.Item) -> bool:
     """Return whether the item is one of blackstart's checks."""
-    return (module_of(item.path) or "").startswith(f"{PACKAGE.name}.{SHIPPED.name}.")
+    return (shipped_module_name(item.path) or "").startswith(f"{PACKAGE.name}.{SHIPPED.name}.")
 
 
 class Accounting:
@@ -63,7 +69,7 @@ class Accounting:
         targets = self._config.stash.get(EXPECTED_TARGETS, {})
         due = self._config.known_args_namespace.due
         for function in shipped_checks():
-            if "host_dues" in arguments(function) and not due:
+            if "host_dues" in parameter_names(function) and not due:
                 continue
             check = function.__name__.removeprefix(PREFIX)
             seen = reported.get(check, set())
@@ -87,15 +93,17 @@ class Accounting:
 def shipped_checks() -> Iterator[Callable[..., Any]]:
     """Yield the function of every shipped check."""
     for file in sorted(SHIPPED.glob(f"{PREFIX}*.py")):
-        members = vars(import_module(str(module_of(file))))
+        members = vars(import_module(str(shipped_module_name(file))))
         yield from (
             it for name, it in members.items() if name.startswith(PREFIX) and isfunction(it)
         )
 
 
-def verified_endings(item: pytest.Item, error: BaseException | None) -> Iterator[Ending]:
+def verified_results(item: pytest.Item, error: BaseException | None) -> Iterator[Ending]:
     """Yield the result for each target of a shipped check; unproven where it was suppressed."""
-    for target, raised in endings(item, error or _suppressed_error("this check was not called")):
+    for target, raised in results_by_target(
+        item, error or _suppressed_error("this check was not called")
+    ):
         skipped = isinstance(raised, pytest.skip.Exception | pytest.xfail.Exception)
         if skipped and raised is not None and not _is_skipped_by_blackstart(item, raised):
             yield (

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from blackstart.errors import BlackstartError, not_installed
+from blackstart.errors import BlackstartError, missing_dependency_error
 
 if TYPE_CHECKING:
     from blackstart.drivers.base import Site
@@ -86,12 +86,12 @@ def _checked_site(config: pytest.Config) -> Site | None:
 
 def read_site(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[str, Any]:
     """Collect the snapshots for checks, on this computer or on the workers of ``--engine``."""
-    from blackstart.collect.looking import FACTS, look_at_all
+    from blackstart.collect.looking import FACTS, take_snapshots
 
     config = request.config
     site, engine = _checked_site(config), config.getoption("engine")
     if engine is None:
-        return look_at_all(site or request.getfixturevalue("site"))
+        return take_snapshots(site or request.getfixturevalue("site"))
     looks = dict(_import_dask_engine().look_on_workers(engine, inventory))
     if CHECKED in config.stash and not isinstance(looks[FACTS], BlackstartError):
         looks[FACTS] = looks[FACTS].model_copy(update={"census": config.stash[CHECKED].census})
@@ -102,7 +102,7 @@ def _import_dask_engine() -> ModuleType:
     try:
         from blackstart.plugin import engine
     except ModuleNotFoundError as error:
-        raise not_installed(error) or error from None
+        raise missing_dependency_error(error) or error from None
     return engine
 
 
@@ -128,7 +128,7 @@ def _overrides_site_fixtures(metafunc: pytest.Metafunc) -> bool:
 
 
 def _take_census(config: pytest.Config, declared: Inventory) -> Checked:
-    from blackstart.model.census import completed
+    from blackstart.model.census import with_census_additions
 
     site = None
     if engine := config.getoption("engine"):
@@ -138,7 +138,9 @@ def _take_census(config: pytest.Config, declared: Inventory) -> Checked:
         config.add_cleanup(stack.close)
         site = stack.enter_context(_connect_site(config, declared, "checks"))
         census = getattr(site, "census", None)
-    return Checked(declared, completed(declared, census) if census else declared, census, site)
+    return Checked(
+        declared, with_census_additions(declared, census) if census else declared, census, site
+    )
 
 
 @contextmanager

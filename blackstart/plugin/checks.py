@@ -13,15 +13,15 @@ import pytest
 
 from blackstart.errors import BlackstartError, Found, Unproven
 from blackstart.model.act import REBOOT, Act
-from blackstart.model.applicability import reasons_of, seen_by_clients
+from blackstart.model.applicability import nas_without_login_reason, not_applicable_reasons
 from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.printable import printable
 from blackstart.model.verdict import Verdict
-from blackstart.plugin.accounting import SUPPRESSED, Accounting, is_shipped, verified_endings
+from blackstart.plugin.accounting import SUPPRESSED, Accounting, is_shipped, verified_results
 from blackstart.plugin.targets import TARGETS
 from blackstart.redaction import mask
-from blackstart.shipped import module_of
+from blackstart.shipped import shipped_module_name
 
 WHERE = " +  where "
 NOTES = re.compile(r"\n\s*\n\s*Notes:")
@@ -69,7 +69,7 @@ class Findings:
         if not ended or self._inventory is None or item.get_closest_marker("check") is None:
             return report
         error = call.excinfo.value if call.excinfo else None
-        endings = verified_endings(item, error) if is_shipped(item) else [(None, error)]
+        endings = verified_results(item, error) if is_shipped(item) else [(None, error)]
         found = [
             finding_of(item, raised, self._inventory.site, self._names, target)
             for target, raised in endings
@@ -101,8 +101,8 @@ class Findings:
         """Return the inventory's reason for accepting a finding, or ``None``."""
         if self._inventory is None:
             return None
-        declared = reasons_of(self._inventory).get(finding.key)
-        declared = declared or seen_by_clients(finding, self._inventory)
+        declared = not_applicable_reasons(self._inventory).get(finding.key)
+        declared = declared or nas_without_login_reason(finding, self._inventory)
         if declared is not None:
             return f"not applicable: {declared}"
         leave = finding.accepted_by(self._inventory.accept, today)
@@ -178,7 +178,7 @@ def finding_of(
         "harms": tuple(given.get("harms", ())),
         "claim": _describe_check(item),
         "touches": elsewhere,
-        "own": None if module_of(item.path) else item.nodeid.partition("::")[0],
+        "own": None if shipped_module_name(item.path) else item.nodeid.partition("::")[0],
     }
     if isinstance(error, Unproven) and error.because == SUPPRESSED:  # concerns every operation
         said |= {"severity": Severity.CRITICAL, "harms": (), "touches": (site,)}

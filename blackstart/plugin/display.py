@@ -16,7 +16,7 @@ from blackstart.model.printable import printable
 from blackstart.ui.streams import can_redraw
 
 if TYPE_CHECKING:
-    from blackstart.drill.observers import Together
+    from blackstart.drill.observers import ObserverGroup
     from blackstart.drivers.base import Clock
     from blackstart.ui.console import Console
     from blackstart.ui.status import StatusLine
@@ -142,9 +142,9 @@ def is_quiet(config: pytest.Config) -> bool:
     return bool(config.getoption("drill_log")) and config.get_verbosity() < -1
 
 
-def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> Together:
+def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> ObserverGroup:
     """Return the observers of one drill: terminal output, evidence files, and Allure."""
-    from blackstart.drill.observers import Progress, Together, Uncaptured
+    from blackstart.drill.observers import ObserverGroup, Progress, Uncaptured
     from blackstart.plugin.unblocked import Unblocked
     from blackstart.reports.drill.allure_live import AllureObserver
     from blackstart.reports.drill.files import EvidenceFiles
@@ -168,13 +168,13 @@ def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> 
     files = (EvidenceFiles(), AllureObserver()) if full else (EvidenceFiles(pictures=False),)
     if not log:
         summary = Uncaptured(TerminalSummary(Console()), uncaptured)
-        return Together((Progress(clock, write), *files, summary))
+        return ObserverGroup((Progress(clock, write), *files, summary))
     logged = Progress(clock, _line_appender(Path(log)))
     if config.getoption("plan"):
-        return Together((logged, PlanLines(write, write.finish, display.reported)))
+        return ObserverGroup((logged, PlanLines(write, write.finish, display.reported)))
     brief = Headlines(clock.monotonic, write, write.finish, display.set_status, display.reported)
     # Pictures take seconds, so print the verdict first; without them, reuse summary.json.
-    return Together((logged, brief, *files) if full else (logged, *files, brief))
+    return ObserverGroup((logged, brief, *files) if full else (logged, *files, brief))
 
 
 def _line_appender(file: Path) -> Callable[[str], None]:

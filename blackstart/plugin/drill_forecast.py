@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 from pydantic import TypeAdapter
 
-from blackstart.collect.looking import HOSTS, READINESS, require_all
+from blackstart.collect.looking import HOSTS, READINESS, require_snapshots
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
-from blackstart.forecast.collect import Boots, expect, read_boots
+from blackstart.forecast.collect import Boots, calculate_expectation, read_boots
 from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion, PastDrill
 from blackstart.graph.builder import BootInputs, boot_inputs
@@ -64,11 +64,13 @@ class DrillForecaster:
         inventory, earlier = self.site.inventory, partial(self._past_drills, terms)
         given = inputs_of_a_drill(inventory, before)
         if not isinstance(self.site.clock, SystemClock):
-            return partial(expect, given, occasion, earlier, {}, advise=terms.plan_only)
+            return partial(
+                calculate_expectation, given, occasion, earlier, {}, advise=terms.plan_only
+            )
         if terms.plan_only:
             boots = read_boots(self.site, before, occasion)
             whole = self._read_boot_inputs(before) if occasion.nodes_down else None
-            return partial(expect, whole or given, occasion, earlier, boots)
+            return partial(calculate_expectation, whole or given, occasion, earlier, boots)
         read: list[Boots] = []
         reader = threading.Thread(
             target=lambda: read.append(read_boots(self.site, before, occasion)), daemon=True
@@ -81,7 +83,9 @@ class DrillForecaster:
             if boots:
                 with suppress(OSError):
                     write_private(terms.directory / PAST_BOOTS, BOOTS.dump_json(boots))
-            return expect(given, occasion, earlier, boots, advise=False, bound_s=CALCULATION_S)
+            return calculate_expectation(
+                given, occasion, earlier, boots, advise=False, bound_s=CALCULATION_S
+            )
 
         return finish
 
@@ -93,7 +97,7 @@ class DrillForecaster:
         """Read all inputs of the boot graph, once for all plans; ``None`` if that fails."""
         if self._looks is None:
             try:
-                self._looks = require_all(self.site, (HOSTS, READINESS))
+                self._looks = require_snapshots(self.site, (HOSTS, READINESS))
             except Unproven:
                 self._looks = {}
         if not self._looks:

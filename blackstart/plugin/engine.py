@@ -18,16 +18,16 @@ from urllib.parse import urlsplit
 from distributed import CancelledError, Client, Future, KilledWorker, get_worker
 
 from blackstart.collect.host.boot import HostBoots
-from blackstart.collect.looking import ALL, FACTS, HOSTS, LOOK_S, READINESS, look_at_all
+from blackstart.collect.looking import ALL, FACTS, HOSTS, LOOK_S, READINESS, take_snapshots
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable, UsageError
 from blackstart.model.cause import Cause
 from blackstart.model.census import Census
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unread
-from blackstart.model.subjects import hosts_asked, times_as_long
+from blackstart.model.observed import unknown_record
+from blackstart.model.subjects import host_batch_count, hosts_to_read
 from blackstart.pace import paced
-from blackstart.upgrades.collect import LONGEST_S, look_at_dues
+from blackstart.upgrades.collect import LONGEST_S, read_pending_upgrades
 from blackstart.upgrades.pending import HostDue
 from blackstart.wiring import connect
 
@@ -38,8 +38,8 @@ WHOLE_S = 4 * LOOK_S
 START = "dask worker {scheduler} --resources {label}=1"
 
 
-def look_on_workers(engine: str, inventory: Inventory) -> Mapping[str, Any]:
-    """Run ``look_at_all`` on the site's workers, and return the merged snapshots.
+def read_site_on_workers(engine: str, inventory: Inventory) -> Mapping[str, Any]:
+    """Run ``take_snapshots`` on the site's workers, and return the merged snapshots.
 
     A part that no worker could read in time becomes a ``DriverError``, separately for each host.
     Raises ``UsageError`` if the site has no worker, and ``Unproven`` if the scheduler does not
@@ -48,7 +48,7 @@ def look_on_workers(engine: str, inventory: Inventory) -> Mapping[str, Any]:
     with _connect_scheduler(engine, inventory) as (client, label, count):
         asked = {
             part: client.submit(_take_snapshots, inventory, *part, resources={label: 1}, pure=False)
-            for part in _split_tasks(hosts_asked(inventory), count)
+            for part in _split_tasks(hosts_to_read(inventory), count)
         }
         end = time.monotonic() + WHOLE_S
         return _merge_results(
@@ -57,7 +57,7 @@ def look_on_workers(engine: str, inventory: Inventory) -> Mapping[str, Any]:
 
 
 def census_on_workers(engine: str, inventory: Inventory) -> Census:
-    """Take the census of the site on a worker. Raises as ``look_on_workers``."""
+    """Take the census of the site on a worker. Raises as ``read_site_on_workers``."""
     with _connect_scheduler(engine, inventory) as (client, label, _):
         asked = client.submit(_take_census, inventory, resources={label: 1}, pure=False)
         answer = _await_task(asked, time.monotonic() + WHOLE_S)
@@ -71,10 +71,10 @@ def _take_census(inventory: Inventory) -> Mapping[str, Any]:
         return (site.census or Census()).model_dump()
 
 
-def dues_on_workers(
+def read_upgrades_on_workers(
     engine: str, inventory: Inventory, boots: Mapping[str, HostBootFacts]
 ) -> Mapping[str, HostDue]:
-    """Read each host's pending upgrades on the site's workers. Raises as ``look_on_workers``."""
+    """Read each host's pending upgrades on the site's workers. Raises as ``read_site_on_workers``."""
     with _connect_scheduler(engine, inventory) as (client, label, count):
         shares = [dict([*boots.items()][first::count]) for first in range(min(count, len(boots)))]
         asked = [
@@ -83,13 +83,13 @@ def dues_on_workers(
             )
             for share in shares
         ]
-        bound_s = 2 * LONGEST_S * times_as_long(inventory)  # one share may have to be repeated
+        bound_s = 2 * LONGEST_S * host_batch_count(inventory)  # one share may have to be repeated
         end = time.monotonic() + bound_s
         dues: dict[str, HostDue] = {}
         for share, future in zip(shares, asked, strict=True):
             answer = _await_task(future, end, bound_s)
             if isinstance(answer, DriverError):
-                answer = {host: unread(HostDue, f"ssh {host}", answer) for host in share}
+                answer = {host: unknown_record(HostDue, f"ssh {host}", answer) for host in share}
             dues |= answer
         return {host: dues[host] for host in boots}
 
@@ -99,7 +99,7 @@ def _read_pending_upgrades(
 ) -> Mapping[str, HostDue]:
     """Read the pending upgrades of some hosts; runs on a worker."""
     with unprofiled(), connect(inventory) as site:
-        return look_at_dues(site.runner, boots)
+        return read_pending_upgrades(site.runner, boots)
 
 
 @contextmanager
@@ -169,7 +169,7 @@ def _take_snapshots(
         boots = HostBoots(inventory, site.runner, reachability=site.reachability, only=hosts)
         greeted = hosts if tuple(only) == (HOSTS,) else site.greetings
         greetings = {name: ask for name, ask in site.greetings.items() if name in greeted}
-        return look_at_all(replace(site, host_boots=boots, greetings=greetings), only)
+        return take_snapshots(replace(site, host_boots=boots, greetings=greetings), only)
 
 
 def _await_task(
@@ -208,10 +208,10 @@ def _merge_results(
         found = dict.fromkeys(only, answer) if isinstance(answer, DriverError) else answer
         seen: Mapping[str, HostBootFacts] | DriverError = found.get(HOSTS, {})
         if isinstance(seen, DriverError):
-            seen = {host: unread(HostBootFacts, f"ssh {host}", seen) for host in hosts}
+            seen = {host: unknown_record(HostBootFacts, f"ssh {host}", seen) for host in hosts}
         boots |= seen
         whole |= found
-    return {**whole, HOSTS: {host: boots[host] for host in hosts_asked(inventory)}}
+    return {**whole, HOSTS: {host: boots[host] for host in hosts_to_read(inventory)}}
 
 
 def _scheduler_address(engine: str) -> str:

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.errors import described
-from blackstart.forecast.collect import expect, read_boots
+from blackstart.errors import describe_error
+from blackstart.forecast.collect import calculate_expectation, read_boots
 from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion
 from blackstart.graph.builder import boot_inputs
@@ -33,7 +33,7 @@ def _write_forecast(request: pytest.FixtureRequest) -> None:
     try:
         expectation = _forecast_operation(request)
     except Exception as error:  # if the site caused it, the checks report it too
-        expectation = Expectation(error=mask(described(error)))
+        expectation = Expectation(error=mask(describe_error(error)))
     with suppress(OSError, ValueError):
         Path(request.config.getoption("forecast")).write_bytes(
             expectation.model_dump_json().encode()
@@ -49,4 +49,6 @@ def _forecast_operation(request: pytest.FixtureRequest) -> Expectation:
     # With --engine, this computer may not be able to reach the site.
     boots = {} if config.getoption("engine") else read_boots(fixture("site"), facts, occasion)
     drills = config.invocation_params.dir / str(config.getoption("drills"))
-    return expect(given, occasion, partial(past_drills, inventory.site, drills), boots)
+    return calculate_expectation(
+        given, occasion, partial(past_drills, inventory.site, drills), boots
+    )

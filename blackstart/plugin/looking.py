@@ -62,17 +62,19 @@ def host_dues(
     request: pytest.FixtureRequest, inventory: Inventory, host_boots: Mapping[str, HostBootFacts]
 ) -> Mapping[str, HostDue]:
     """Return each host's pending upgrades. A check that uses this runs only with ``--due``."""
-    from blackstart.upgrades.collect import due_lines, look_at_dues
+    from blackstart.upgrades.collect import read_pending_upgrades, summarise_pending_upgrades
 
     engine, file = map(request.config.getoption, ("engine", "due_lines"))
     if engine is None:
-        dues = look_at_dues(request.getfixturevalue("site").runner, host_boots)
+        dues = read_pending_upgrades(request.getfixturevalue("site").runner, host_boots)
     else:
-        from blackstart.plugin.engine import dues_on_workers
+        from blackstart.plugin.engine import read_upgrades_on_workers
 
-        dues = dues_on_workers(engine, inventory, host_boots)
+        dues = read_upgrades_on_workers(engine, inventory, host_boots)
     if file is not None:
-        Path(file).write_text(json.dumps(due_lines(dues, host_boots), indent=1) + "\n", "utf-8")
+        Path(file).write_text(
+            json.dumps(summarise_pending_upgrades(dues, host_boots), indent=1) + "\n", "utf-8"
+        )
     return dues
 
 
@@ -127,13 +129,13 @@ def boot_prediction(site: Site, pytestconfig: pytest.Config) -> Prediction:
     """Predict when each part of the site is up after a cold start, from facts and past drills."""
     from blackstart.collect.looking import boot_inputs_of
     from blackstart.graph.build import boot_graph as built
-    from blackstart.graph.outlook import predict
-    from blackstart.reports.drill.earlier import comebacks_of
+    from blackstart.graph.outlook import predict_cold_start
+    from blackstart.reports.drill.earlier import boot_recovery_history
 
     drills = pytestconfig.rootpath / str(pytestconfig.getoption("drills"))
     inventory = site.inventory
-    measured = [(item.drill, item.back_s) for item in comebacks_of(inventory.site, drills)]
-    return predict(built(boot_inputs_of(site)), inventory, measured)
+    measured = [(item.drill, item.back_s) for item in boot_recovery_history(inventory.site, drills)]
+    return predict_cold_start(built(boot_inputs_of(site)), inventory, measured)
 
 
 @pytest.fixture(scope="session")
@@ -157,7 +159,7 @@ def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> Fore
     if with_allure:
         import allure
 
-        from blackstart.power.picture import svg_file
+        from blackstart.power.picture import render_svg_file
 
-        allure.attach(svg_file(forecast), "Power failure", allure.attachment_type.SVG)
+        allure.attach(render_svg_file(forecast), "Power failure", allure.attachment_type.SVG)
     return forecast

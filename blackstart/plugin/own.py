@@ -9,8 +9,14 @@ from types import ModuleType
 
 import pytest
 
-from blackstart.plugin.targets import spare_testinfra
-from blackstart.shipped import PACKAGE, TESTS, beside, is_source_copy, module_of
+from blackstart.plugin.targets import disable_testinfra_hosts
+from blackstart.shipped import (
+    PACKAGE,
+    TESTS,
+    is_source_copy,
+    shipped_counterpart,
+    shipped_module_name,
+)
 
 WITH: Mapping[str, tuple[str, ...]] = {"none": (), "checks": ("checks",), "all": TESTS}
 """For each value of ``--shipped``, the shipped directories that are added to the user's."""
@@ -26,7 +32,7 @@ class Shipped(pytest.Module):
     """
 
     def _getobj(self) -> ModuleType:
-        return import_module(str(module_of(self.path)))
+        return import_module(str(shipped_module_name(self.path)))
 
     def funcnamefilter(self, name: str) -> bool:
         """Ignore ``python_functions``, which describes the user's tests."""
@@ -77,7 +83,7 @@ class Own:
         self, module_path: Path, parent: pytest.Collector
     ) -> pytest.Module | None:
         """Import a shipped file as part of the package, even if it was given as an argument."""
-        if module_of(module_path) is None:
+        if shipped_module_name(module_path) is None:
             return None
         module: pytest.Module = Shipped.from_parent(parent, path=module_path)
         return module
@@ -87,7 +93,7 @@ class Own:
         """Mark an unmarked test in ``checks/`` as a check before its targets are generated."""
         if _is_unmarked_check(metafunc.definition):
             metafunc.definition.add_marker(PLACED)
-        spare_testinfra(metafunc)
+        disable_testinfra_hosts(metafunc)
 
     def pytest_itemcollected(self, item: pytest.Item) -> None:
         """Mark an unmarked test in ``checks/`` as a check, so that ``verify`` reports it."""
@@ -106,8 +112,12 @@ class Own:
     ) -> None:
         """Deselect each shipped scenario that the user overrides with one of the same name."""
         drills = [item for item in items if item.get_closest_marker("drill") is not None]
-        own = {_scenario_key(item): item for item in drills if module_of(item.path) is None}
-        twice = [item for item in drills if module_of(item.path) and _scenario_key(item) in own]
+        own = {
+            _scenario_key(item): item for item in drills if shipped_module_name(item.path) is None
+        }
+        twice = [
+            item for item in drills if shipped_module_name(item.path) and _scenario_key(item) in own
+        ]
         for item in twice:
             file, function = _scenario_key(item)
             names = self._replaced.setdefault(own[file, function].nodeid.partition("::")[0], [])
@@ -132,7 +142,7 @@ def added_directories(
     wanted = WITH[shipped]
     named = [config.invocation_params.dir / path for path in paths]
     directories = [path.resolve() if path.name == ".." else path for path in named if path.is_dir()]
-    found = dict.fromkeys(beside(path) for path in directories if path.name in wanted)
+    found = dict.fromkeys(shipped_counterpart(path) for path in directories if path.name in wanted)
     return tuple(
         ours
         for ours in found

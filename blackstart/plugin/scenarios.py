@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from blackstart.errors import ScenarioError, Unproven, scenario_error, shown_line
-from blackstart.signals import interrupting
+from blackstart.errors import ScenarioError, Unproven, format_location, scenario_error
+from blackstart.signals import signals_as_interrupts
 
 if TYPE_CHECKING:
     from blackstart.drill import Drill
@@ -44,9 +44,9 @@ class Scenarios:
         """Cache the source of all scenarios now, because a file may be edited during the run."""
         drills = (item for item in session.items if item.get_closest_marker("drill") is not None)
         for file in dict.fromkeys(str(item.path) for item in drills):
-            from blackstart.drill.source import read
+            from blackstart.drill.source import parse_source_file
 
-            read(file)
+            parse_source_file(file)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
@@ -68,7 +68,7 @@ class Scenarios:
 
     def _lint_scenario(self, item: pytest.Item, inventory: Inventory) -> None:
         from blackstart.drill import Drill
-        from blackstart.drill.scenario_lint import foreseen
+        from blackstart.drill.scenario_lint import lint_scenario
         from blackstart.plugin.targets import FIXTURES
 
         function = getattr(item, "function", None)
@@ -77,7 +77,7 @@ class Scenarios:
         if isinstance(function, FunctionType):
             fixtures = getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {}).values()
             others = any("drill" in it.argnames for definitions in fixtures for it in definitions)
-            wrong = foreseen(function, Drill, inventory, targets, promised=others)
+            wrong = lint_scenario(function, Drill, inventory, targets, promised=others)
             if wrong:
                 raise ScenarioError(list(wrong))
 
@@ -120,12 +120,12 @@ class Scenarios:
 
 def _reject_duplicate_name(item: pytest.Item) -> None:
     """Raise ``ScenarioError`` if two scenarios in a file have the same name; only one would run."""
-    from blackstart.drill.source import hides
+    from blackstart.drill.source import find_shadowed_test_line
 
     name = str(getattr(item, "originalname", item.name))
-    hidden = hides(str(item.path), name)
+    hidden = find_shadowed_test_line(str(item.path), name)
     if hidden:
-        at = shown_line(str(item.path), hidden)
+        at = format_location(str(item.path), hidden)
         raise scenario_error(
             f"{name} is defined again below, so this one never runs; rename one", at=at
         )
@@ -184,7 +184,7 @@ class Signals:
 
     def pytest_sessionstart(self) -> None:
         """Handle signals from the first test on."""
-        self._handlers.enter_context(interrupting())
+        self._handlers.enter_context(signals_as_interrupts())
 
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self) -> None:

@@ -69,12 +69,12 @@ class Simulated:
         for name, why in EXCLUDED.items():
             if getattr(given, name):
                 raise UsageError(f"--simulated cannot be combined with --{name}: {why}")
-        from blackstart.shipped import named
+        from blackstart.shipped import resolve_shipped
         from blackstart.simulation.drivers import simulated_site
-        from blackstart.simulation.failure_modes import read_lies
+        from blackstart.simulation.failure_modes import load_world_file
         from blackstart.simulation.world import World
 
-        lies = read_lies(named(given.world), inventory) if given.world else None
+        lies = load_world_file(resolve_shipped(given.world), inventory) if given.world else None
         world = World(inventory, lies)
         return cls(world, simulated_site(world))
 
@@ -82,7 +82,7 @@ class Simulated:
         """Reset the simulated site for a drill, and return a temporary directory for its locks."""
         from blackstart.safety.private import private_directory
 
-        self.world.begin_again(time.time())
+        self.world.reset_to_initial_state(time.time())
         locks = directory / "locks"
         private_directory(locks)
         request.addfinalizer(lambda: shutil.rmtree(locks, ignore_errors=True))

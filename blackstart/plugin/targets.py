@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import Refusal
-from blackstart.plugin.together import parameters
-from blackstart.shipped import module_of
+from blackstart.plugin.together import target_parameters
+from blackstart.shipped import shipped_module_name
 
 if TYPE_CHECKING:
     from blackstart.drivers.testinfra_host import NamedHost
@@ -120,9 +120,9 @@ def _standalone_hypervisors(inventory: Inventory) -> list[str]:
 
 
 def _hypervisors_read_over_ssh(inventory: Inventory) -> list[str]:
-    from blackstart.model.guest_ids import asked_over_ssh
+    from blackstart.model.guest_ids import ssh_controlled_hypervisors
 
-    return list(asked_over_ssh(inventory))
+    return list(ssh_controlled_hypervisors(inventory))
 
 
 def _libvirt_hosts(inventory: Inventory) -> list[str]:
@@ -135,9 +135,9 @@ def _incus_hosts(inventory: Inventory) -> list[str]:
 
 def _hosts_with_ssh(inventory: Inventory) -> list[str]:
     """Return the hosts with an ssh login: nodes, and running guests with ``ssh: true``."""
-    from blackstart.model.subjects import hosts_asked
+    from blackstart.model.subjects import hosts_to_read
 
-    return list(hosts_asked(inventory))
+    return list(hosts_to_read(inventory))
 
 
 def _redundancy_groups(inventory: Inventory) -> list[str]:
@@ -203,7 +203,7 @@ def _missing_power_control(inventory: Inventory, fault: str) -> str | None:
     return NO_POWER_CONTROL[row.needs].format(fault=fault)
 
 
-def parametrize(
+def parametrize_drill_targets(
     metafunc: pytest.Metafunc, inventory: Callable[[], Inventory], *, consent_assumed: bool = False
 ) -> None:
     """Generate one drill for each target that consents to the scenario's fault.
@@ -263,7 +263,7 @@ def _is_fault_overridden(metafunc: pytest.Metafunc, fault: str | None) -> bool:
     """Return whether a shipped scenario uses a fault that a custom one has replaced."""
     from blackstart.model.fault_table import kind_of
 
-    shipped = module_of(metafunc.definition.path) is not None
+    shipped = shipped_module_name(metafunc.definition.path) is not None
     return shipped and fault is not None and bool(kind_of(fault).runs)
 
 
@@ -277,14 +277,14 @@ def _simulatable_targets(
     inventory: Inventory, fault: str, names: list[str], *, whole: bool, serving: str | None
 ) -> list[str]:
     """Return the targets on which the simulation can inject the fault."""
-    from blackstart.simulation.targets import fitting
+    from blackstart.simulation.targets import suitable_targets
 
     members = list(inventory.nodes) if whole else names
-    able = fitting(inventory, fault, members, serving)
+    able = suitable_targets(inventory, fault, members, serving)
     return (names if able == members else []) if whole else able
 
 
-def planned(item: pytest.Item, inventory: Inventory) -> str:
+def describe_planned_drill(item: pytest.Item, inventory: Inventory) -> str:
     """Describe a drill's fault, target and consent in one line; return "" for other tests."""
     marker = item.get_closest_marker("drill")
     if marker is None:
@@ -318,9 +318,9 @@ def parametrize_servers(metafunc: pytest.Metafunc, inventory: Callable[[], Inven
     marker = metafunc.definition.get_closest_marker("check")
     if marker is None:
         return
-    own = module_of(metafunc.definition.path) is None
+    own = shipped_module_name(metafunc.definition.path) is None
     for fixture in CHECKED.keys() & set(metafunc.fixturenames):
-        if is_owners(metafunc, fixture):
+        if is_provided_by_user(metafunc, fixture):
             continue
         declared, serving = CHECKED[fixture]
         skip = pytest.mark.skip(reason=_not_applicable(serving))
@@ -333,7 +333,7 @@ def parametrize_servers(metafunc: pytest.Metafunc, inventory: Callable[[], Inven
             # Module scope, as in testinfra, so that a user's module fixtures can use it.
             metafunc.parametrize(fixture, hosts or [pytest.param(None, marks=skip)], scope="module")
         else:
-            targets = parameters(metafunc, fixture, servers, TARGETS)
+            targets = target_parameters(metafunc, fixture, servers, TARGETS)
             metafunc.parametrize(fixture, targets or [pytest.param(None, marks=skip)])
 
 
@@ -350,15 +350,15 @@ TESTINFRA = "_testinfra_host"
 """The fixture behind testinfra's ``host``, which testinfra parametrises."""
 
 
-def spare_testinfra(metafunc: pytest.Metafunc) -> None:
+def disable_testinfra_hosts(metafunc: pytest.Metafunc) -> None:
     """Stop testinfra from adding its hosts to a check whose ``host`` is from the inventory."""
     marker = metafunc.definition.get_closest_marker("check")
-    ours = marker is not None and not is_owners(metafunc, "host")
+    ours = marker is not None and not is_provided_by_user(metafunc, "host")
     if ours and {"host", TESTINFRA} <= set(metafunc.fixturenames):
         metafunc.fixturenames.remove(TESTINFRA)
 
 
-def is_owners(metafunc: pytest.Metafunc, fixture: str) -> bool:
+def is_provided_by_user(metafunc: pytest.Metafunc, fixture: str) -> bool:
     """Return whether the user, not the inventory, provides a target fixture for an unmarked check.
 
     That is so if the user defines a fixture of that name, or names hosts for testinfra.
@@ -374,7 +374,7 @@ def is_owners(metafunc: pytest.Metafunc, fixture: str) -> bool:
     return not module.startswith("blackstart.")
 
 
-def tour(items: list[pytest.Item]) -> tuple[list[pytest.Item], list[pytest.Item]]:
+def split_tour(items: list[pytest.Item]) -> tuple[list[pytest.Item], list[pytest.Item]]:
     """Split the tests into those of the tour (one drill for each kind of fault) and the rest.
 
     The tour takes the first scenario of each fault, and varies the targets to cover the site. If
@@ -409,14 +409,16 @@ def _node_id_without_target(item: pytest.Item) -> str:
 
 def _require_known_fault(request: pytest.FixtureRequest, fault: str) -> None:
     """Raise ``ScenarioError`` if the fault in a scenario's marker does not exist."""
-    from blackstart.errors import scenario_error, shown_line
+    from blackstart.errors import format_location, scenario_error
     from blackstart.model.fault_table import faults
 
     if fault not in faults():
         path, line, _ = request.node.location
         known = ", ".join(faults())
         said = f"there is no fault {fault!r}; use one of {known}"
-        raise scenario_error(said, at=shown_line(str(request.config.rootpath / path), line + 1))
+        raise scenario_error(
+            said, at=format_location(str(request.config.rootpath / path), line + 1)
+        )
 
 
 def _target_or_refuse(request: pytest.FixtureRequest) -> str:

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from blackstart.errors import BlackstartError
-from blackstart.shipped import module_of
+from blackstart.shipped import shipped_module_name
 
 ITEM_HOOKS = (
     *("generate_tests", "itemcollected", "collection_modifyitems", "collection_finish"),
@@ -49,11 +49,11 @@ class _Targets:
     names: tuple[str, ...]
 
 
-def parameters(
+def target_parameters(
     metafunc: pytest.Metafunc, fixture: str, names: Sequence[str], target_fixtures: frozenset[str]
 ) -> Sequence[object]:
     """Return the pytest parameters for a check: one per target, or one for all if that is safe."""
-    if module_of(metafunc.definition.path) is not None:
+    if shipped_module_name(metafunc.definition.path) is not None:
         metafunc.config.stash.setdefault(EXPECTED_TARGETS, {})[metafunc.definition.name] = names
     if len(names) < 2 or not _can_combine_targets(metafunc, fixture, target_fixtures):
         return names
@@ -67,7 +67,7 @@ def _can_combine_targets(
     fixtures that do not depend on the target.
     """
     config, definition = metafunc.config, metafunc.definition
-    if not config.getoption("together") or module_of(definition.path) is None:
+    if not config.getoption("together") or shipped_module_name(definition.path) is None:
         return False
     if _ALLOWED not in config.stash:
         config.stash[_ALLOWED] = not _needs_separate_items(config)
@@ -103,18 +103,18 @@ def _targets_of(item: pytest.Item) -> _Targets | None:
     return next((it for it in given if isinstance(it, _Targets)), None)
 
 
-def arguments(function: Callable[..., Any]) -> tuple[str, ...]:
+def parameter_names(function: Callable[..., Any]) -> tuple[str, ...]:
     """Return the names of a function's positional parameters."""
     return function.__code__.co_varnames[: function.__code__.co_argcount]
 
 
 def call_check(item: pytest.Function) -> None:
-    """Call a shipped check for each target of its item, and record the results for ``endings``.
+    """Call a shipped check for each target of its item, and record the results for ``results_by_target``.
 
     Raises the error that decides the exit code.
     """
     function = getattr(item.module, item.originalname)
-    given = {name: item.funcargs[name] for name in arguments(function)}
+    given = {name: item.funcargs[name] for name in parameter_names(function)}
     targets = _targets_of(item)
     calls: Mapping[str | None, Mapping[str, object]] = (
         {name: given | {targets.fixture: name} for name in targets.names}
@@ -135,7 +135,7 @@ def call_check(item: pytest.Function) -> None:
         raise skip
 
 
-def endings(item: pytest.Item, error: BaseException) -> Iterator[Ending]:
+def results_by_target(item: pytest.Item, error: BaseException) -> Iterator[Ending]:
     """Yield what ``call_check`` recorded, and ``error`` for each target that it did not reach."""
     targets = _targets_of(item)
     names = (None,) if targets is None else targets.names

@@ -14,15 +14,15 @@ from functools import partial
 from blackstart.drivers.base import PracticeUps, Site
 from blackstart.drivers.bounded import observe
 from blackstart.errors import Rejected, scenario_error
-from blackstart.faults.base import Final, Plan, Proof, Reversibility, until
-from blackstart.faults.cold_start import in_order, on_by_hand
-from blackstart.faults.reboot import look_at
-from blackstart.model.power_history import Outcome, PowerStep, check_history, in_words
+from blackstart.faults.base import Final, Plan, Proof, Reversibility, poll_until_proven
+from blackstart.faults.cold_start import manual_power_on_command, nodes_storage_last
+from blackstart.faults.reboot import read_boot
+from blackstart.model.power_history import Outcome, PowerStep, check_history, describe_power_history
 from blackstart.model.practice_ups import Course, Order, Traits
 from blackstart.model.subjects import subject
 from blackstart.pace import paced
 from blackstart.power.play import play
-from blackstart.power.setup import setup_of
+from blackstart.power.setup import build_power_setup
 from blackstart.power.topology import PowerSetup
 
 NOT_THE_RACK = (
@@ -48,7 +48,7 @@ class PowerHistory:
 
     def plan(self, site: Site) -> Plan:
         """Read the hosts' NUT configuration and predict the outcome. Raises ``DriverError``."""
-        inventory, machines = site.inventory, in_order(site.inventory)
+        inventory, machines = site.inventory, nodes_storage_last(site.inventory)
         if (phase := _rack_ups(site).course().phase) != "idle":
             raise Rejected(
                 f"the rack's UPS is still {phase} after an earlier drill; try again later"
@@ -57,11 +57,11 @@ class PowerHistory:
             host: observe(f"BMC of {host}", partial(site.power.restore_policy, host))
             for host in machines
         }
-        setup = setup_of(inventory, (site.host_power or site.host_boots)(), policies)
+        setup = build_power_setup(inventory, (site.host_power or site.host_boots)(), policies)
         try:
             predicted = play(setup, self.history)
         except ValueError as error:
-            raise Rejected(f"{in_words(self.history)}: {error}") from error
+            raise Rejected(f"{describe_power_history(self.history)}: {error}") from error
         boot_s = max(node.boot_budget for node in inventory.nodes.values())
         quiet_s = _longest_delay_s(setup) + NOTICE_S
         order = Order(
@@ -80,7 +80,7 @@ class PowerHistory:
             target=self.target,
             reversibility=Reversibility.REVERSIBLE,
             blast_radius=(*machines, *inventory.guests, *mounts),
-            rescue=tuple(on_by_hand(inventory, host) for host in reversed(machines)),
+            rescue=tuple(manual_power_on_command(inventory, host) for host in reversed(machines)),
             needs_out_of_band=True,
             nodes_down=machines,
             consents=machines,
@@ -89,7 +89,7 @@ class PowerHistory:
                 "lost": sorted(predicted.lost),
                 "unproven": sorted(predicted.unproven),
                 "foretold": [
-                    f"outage sequence: {in_words(self.history)}",
+                    f"outage sequence: {describe_power_history(self.history)}",
                     *_prediction_lines(predicted),
                 ],
                 "boot_budget_s": boot_s,
@@ -125,7 +125,7 @@ class PowerHistory:
 
         bound_s = plan.parameters["order"]["bound_s"] + ANSWER_S
         late = f"the outage sequence did not finish within {bound_s:.0f} s"
-        return until(site, over, bound_s=bound_s, otherwise=late)
+        return poll_until_proven(site, over, bound_s=bound_s, otherwise=late)
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """Always succeed, because a finished sequence cannot be reverted early."""
@@ -175,15 +175,15 @@ class PowerHistory:
 
         bound_s = 2 * plan.parameters["boot_budget_s"]
         late = f"the machines did not recover within {bound_s:.0f} s"
-        return until(site, restored, bound_s=bound_s, otherwise=late)
+        return poll_until_proven(site, restored, bound_s=bound_s, otherwise=late)
 
 
 def _wait_for_boot(site: Site, host: str) -> Proof:
     def settled() -> Proof:
-        seen = look_at(site, host)
+        seen = read_boot(site, host)
         return Proof(seen.settled, f"{host}: systemd state is {seen.state}")
 
-    return until(site, settled, bound_s=ANSWER_S, host=host)
+    return poll_until_proven(site, settled, bound_s=ANSWER_S, host=host)
 
 
 def _rack_ups(site: Site) -> PracticeUps:

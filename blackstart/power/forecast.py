@@ -13,13 +13,13 @@ from typing import Literal
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, Record
-from blackstart.model.power_history import Loss, in_words
-from blackstart.model.quantities import whole_duration
+from blackstart.model.power_history import Loss, describe_power_history
+from blackstart.model.quantities import format_duration_compact
 from blackstart.model.readiness import Readiness
 from blackstart.model.verdict import Verdict
-from blackstart.power.model import Number, PowerOutlook, Race, and_list
-from blackstart.power.outlook import outlook
-from blackstart.power.setup import setup_of
+from blackstart.power.model import Number, PowerOutlook, Race, join_with_and
+from blackstart.power.outlook import calculate_outlook
+from blackstart.power.setup import build_power_setup
 from blackstart.power.topology import PowerSetup
 
 NO_UPS = "the inventory declares no UPS (`ups:`)"
@@ -96,13 +96,13 @@ class Forecast(Record):
         return tuple(it for it in self.outlook.numbers if it.of in wanted)
 
 
-def forecast_of(site: str, setup: PowerSetup) -> Forecast:
+def calculate_power_forecast(site: str, setup: PowerSetup) -> Forecast:
     """Simulate the outages of a site and return its forecast."""
     return Forecast(
         site=site,
         supplies=tuple(setup.supplies),
         machines={name: machine.supply for name, machine in setup.machines.items()},
-        outlook=outlook(setup),
+        outlook=calculate_outlook(setup),
     )
 
 
@@ -114,15 +114,17 @@ def site_forecast(
 ) -> Forecast:
     """Build the forecast from host facts, BMC facts and the shutdown times of earlier drills."""
     policies = {name: it.restore_policy for name, it in readiness.controllers.items()}
-    return forecast_of(inventory.site, setup_of(inventory, hosts, policies, stops))
+    return calculate_power_forecast(
+        inventory.site, build_power_setup(inventory, hosts, policies, stops)
+    )
 
 
-def cited(number: Number) -> str:
+def format_input_with_source(number: Number) -> str:
     """Format an input with its source: ``pve1: shutdown time: 4m10s (ssh pve1: journalctl)``."""
     return f"{number.of}: {number.what}: {number.value or 'unknown'} ({number.source})"
 
 
-def by_reason(gaps: Iterable[Gap]) -> list[str]:
+def group_by_reason(gaps: Iterable[Gap]) -> list[str]:
     """Return one line for each reason, prefixed with the machines that it leaves unproven."""
     machines: dict[str, dict[str, None]] = {}
     for gap in gaps:
@@ -167,15 +169,15 @@ def _find_problems(result: PowerOutlook) -> Iterator[Problem]:
             yield Problem("battery", str(need), (need.machine,), (Remedy("", fix),))
     for kind, race in _races_by_kind(result):
         if not race.unproven:
-            margin = f" ({whole_duration(race.late_s)} too early)" if race.late_s else ""
+            margin = f" ({format_duration_compact(race.late_s)} too early)" if race.late_s else ""
             text = re.sub(r"^the ", "The ", f"{race.why}{margin}.")
             fix = race.fix or f"make {race.machine} start its shutdown earlier, or shut down faster"
             machines = (race.machine, race.other) if kind == "nas" else (race.machine,)
             yield Problem(kind, text, machines, (Remedy("", fix),))
     if result.shortest is not None:
         lost = result.shortest.outcome.lost
-        steps = in_words(result.shortest.history)
-        text = f"The shortest outage sequence that leaves {and_list([*lost])} off: {steps}."
+        steps = describe_power_history(result.shortest.history)
+        text = f"The shortest outage sequence that leaves {join_with_and([*lost])} off: {steps}."
         yield Problem("history", text, tuple(lost), _group_remedies(lost))
 
 
@@ -196,3 +198,8 @@ def _races_by_kind(result: PowerOutlook) -> Iterator[tuple[Kind, Race]]:
         yield "cut", race
     for race in result.nas_first:
         yield "nas", race
+
+
+# Earlier names, which copies of released checks and scenarios import.
+cited = format_input_with_source
+by_reason = group_by_reason

@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 
 from blackstart.model.observed import Record
 from blackstart.model.power_history import Change, Loss, Outcome, PowerStep
-from blackstart.model.quantities import whole_duration
+from blackstart.model.quantities import format_duration_compact
 
 
-def and_list(names: Sequence[str]) -> str:
+def join_with_and(names: Sequence[str]) -> str:
     """Join names as in ``nas1, pve1 and pve2``."""
     return " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
 
@@ -48,12 +48,12 @@ class Window(Record):
     @property
     def when(self) -> str:
         """Describe the range, as in ``between 2m10s and 3m40s after it fails``."""
-        start = whole_duration(self.start.at_s)
+        start = format_duration_compact(self.start.at_s)
         if self.end is None:
             return f"{start} or more after it fails" if self.start.at_s else "at any time"
         if not self.start.at_s:
-            return f"within {whole_duration(self.end.at_s)} after it fails"
-        return f"between {start} and {whole_duration(self.end.at_s)} after it fails"
+            return f"within {format_duration_compact(self.end.at_s)} after it fails"
+        return f"between {start} and {format_duration_compact(self.end.at_s)} after it fails"
 
     def __str__(self) -> str:
         off, cut = "off until switched on by hand", "power without a clean shutdown"
@@ -63,7 +63,7 @@ class Window(Record):
             (self.unproven, "may or may not come back", "may or may not come back"),
         )
         parts = [
-            f"{and_list(sorted(names))} {one if len(names) == 1 else several}"
+            f"{join_with_and(sorted(names))} {one if len(names) == 1 else several}"
             for names, one, several in kinds
             if names
         ]
@@ -91,8 +91,10 @@ class Need(Record):
         return self.needs_s is not None and self.gives_s is not None and self.needs_s > self.gives_s
 
     def __str__(self) -> str:
-        needs = "an unknown time" if self.needs_s is None else whole_duration(self.needs_s)
-        gives = "an unknown amount" if self.gives_s is None else whole_duration(self.gives_s)
+        needs = "an unknown time" if self.needs_s is None else format_duration_compact(self.needs_s)
+        gives = (
+            "an unknown amount" if self.gives_s is None else format_duration_compact(self.gives_s)
+        )
         return f"{self.machine} needs {needs} to shut down, and has {gives} of battery to do it."
 
 

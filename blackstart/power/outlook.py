@@ -16,13 +16,19 @@ from blackstart.model.power_history import (
     mains_fail,
     mains_return,
 )
-from blackstart.model.quantities import whole_duration
+from blackstart.model.quantities import format_duration_compact
 from blackstart.power.model import Edge, Losing, Need, Number, PowerOutlook, Race, Window
-from blackstart.power.play import USUAL_PHASE, course, outcome
+from blackstart.power.play import USUAL_PHASE, agreed_state_changes, simulate_sequence
 from blackstart.power.remedies import CAUSES, Remedies
 from blackstart.power.rules import Plan, Run, run
 from blackstart.power.topology import PowerSetup
-from blackstart.power.unknowns import Doubts, Fact, Possible, differing, doubts_of
+from blackstart.power.unknowns import (
+    Fact,
+    PossibleSetups,
+    UnprovenMachines,
+    find_unproven_machines,
+    machines_with_other_outcome,
+)
 
 History = tuple[PowerStep, ...]
 _Sample = tuple[float, object, Run]
@@ -33,7 +39,7 @@ MOMENTS = 9
 """How many moments of a shutdown are tried for a return that a second failure follows."""
 
 
-def outlook(setup: PowerSetup) -> PowerOutlook:
+def calculate_outlook(setup: PowerSetup) -> PowerOutlook:
     """Calculate what a power failure would do to this site, consistently with ``play.py``."""
     if not setup.supplies:
         return PowerOutlook()
@@ -42,7 +48,7 @@ def outlook(setup: PowerSetup) -> PowerOutlook:
     histories = site.sequences_to_search(windows)
     return PowerOutlook(
         windows=windows,
-        course=course(site.possible, site.outages[0], site.outages[1:]),
+        course=agreed_state_changes(site.possible, site.outages[0], site.outages[1:]),
         needs=tuple(site.battery_needs()),
         early_cuts=tuple(site.early_cuts()),
         nas_first=tuple(site.nas_races()),
@@ -57,7 +63,7 @@ def _format_input(fact: Fact) -> Number:
     if isinstance(value, bool):
         value = "yes" if value else "no"
     elif fact.is_time and not fact.problem:
-        value = whole_duration(value)
+        value = format_duration_compact(value)
     return Number(
         of=fact.of,
         what=fact.kind.what,
@@ -140,7 +146,7 @@ class _OutcomeByLength:
 
 class _OutlookBuilder:
     def __init__(self, setup: PowerSetup) -> None:
-        self.possible = Possible(setup)
+        self.possible = PossibleSetups(setup)
         self.names = list(setup.machines)
         self.variants = self.possible.variants()
         self.plans = [self.possible.usual, *(it.plan for it in self.variants)]
@@ -160,13 +166,13 @@ class _OutlookBuilder:
         for start_s in sorted({start for it in (usual, *others) for start in it.starts}):
             played = usual.run_at(start_s)
             runs = zip(self.variants, (it.run_at(start_s) for it in others), strict=True)
-            doubts = doubts_of(self.names, played, runs).by_machine
+            doubts = find_unproven_machines(self.names, played, runs).by_machine
             ends = [None if it in doubts else _failure_causes(played, it) for it in self.names]
             parts.append((ends, start_s, doubts))
         merged = [list(group) for _, group in groupby(parts, key=lambda part: part[0])]
         edges = [self._boundary_with_margin(group[0][1]) for group in merged]
         for group, start, end in zip(merged, edges, [*edges[1:], None], strict=True):
-            missing = Doubts({})
+            missing = UnprovenMachines({})
             for _, _, doubts in group:
                 for name, facts in doubts.items():
                     missing.by_machine.setdefault(name, {}).update(facts)
@@ -257,7 +263,7 @@ class _OutlookBuilder:
 
     def _inputs_that_matter(self, name: str, values: Sequence[object]) -> list[str]:
         """Return the unknown inputs that make ``values``, one for each plan, differ."""
-        doubts = Doubts({})
+        doubts = UnprovenMachines({})
         for variant, value in zip(self.variants, values[1:], strict=True):
             if value != values[0]:
                 doubts.add(name, variant)
@@ -382,14 +388,16 @@ class _OutlookBuilder:
         return None
 
     def _with_outcome(self, history: History) -> Losing:
-        ending = outcome(self.possible, self.variants, history, USUAL_PHASE)
+        ending = simulate_sequence(self.possible, self.variants, history, USUAL_PHASE)
         return Losing(history=history, outcome=ending)
 
     def _off_in_all_variants(self, history: History) -> list[str]:
         usual = run(self.possible.usual, history)
         names = [it for it in self.names if it in usual.lost]
         for variant in self._variants_to_try if names else ():
-            unproven = differing(names, usual, variant, run(variant.plan, history))
+            unproven = machines_with_other_outcome(
+                names, usual, variant, run(variant.plan, history)
+            )
             if not (names := [it for it in names if it not in unproven]):
                 # Try this variant first next time: it is likely to rule out that sequence too.
                 self._variants_to_try.insert(

@@ -10,8 +10,8 @@ from xml.etree.ElementTree import Element, SubElement
 from blackstart.model.observed import Record
 from blackstart.model.verdict import Verdict
 from blackstart.power import report as text
-from blackstart.power.forecast import Forecast, cited
-from blackstart.power.picture import picture
+from blackstart.power.forecast import Forecast, format_input_with_source
+from blackstart.power.picture import draw_timeline
 from blackstart.safety.private import private_directory, write_private
 from blackstart.ui import web
 
@@ -23,14 +23,14 @@ class Saved(Record):
     forecast: Forecast
 
 
-def file_of(drills: Path, site: str) -> Path:
+def forecast_path(drills: Path, site: str) -> Path:
     """Return the path of a site's forecast, in ``power`` beside the directory of drills."""
     return drills.absolute().parent / "power" / f"{site}.json"
 
 
 def save(drills: Path, site: str, forecast: Forecast | None) -> str:
     """Store a site's forecast, or delete it for ``None``. Return the error, if any."""
-    file = file_of(drills, site)
+    file = forecast_path(drills, site)
     try:
         if forecast is not None:
             private_directory(file.parent)
@@ -45,7 +45,7 @@ def save(drills: Path, site: str, forecast: Forecast | None) -> str:
 
 def saved_files(drills: Path) -> list[Path]:
     """Return the forecast files of all sites."""
-    return sorted(file_of(drills, "any").parent.glob("*.json"))
+    return sorted(forecast_path(drills, "any").parent.glob("*.json"))
 
 
 def predicted_failure(file: Path) -> str:
@@ -77,9 +77,9 @@ def _add_section(body: Element, saved: Saved) -> None:
     when = f"{saved.taken_at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
     note = f"Calculated from the site's configuration on {when}; not tested by a drill."
     web.paragraph(body, note, "faint")
-    if (drawn := picture(forecast)) is not None:
+    if (drawn := draw_timeline(forecast)) is not None:
         body.append(drawn)
-    web.points(body, text.sentences(forecast))
+    web.bullet_list(body, text.explanation_sentences(forecast))
     fixes: dict[str, str] = {}
     for problem in forecast.problems():
         for remedy in problem.remedies:
@@ -91,4 +91,4 @@ def _add_section(body: Element, saved: Saved) -> None:
         SubElement(line, "span", {"class": "faint"}).text = f" ({why.removesuffix('.')})"
     numbers = SubElement(body, "details")
     SubElement(numbers, "summary").text = "Inputs and their sources"
-    web.points(numbers, map(cited, forecast.outlook.numbers))
+    web.bullet_list(numbers, map(format_input_with_source, forecast.outlook.numbers))

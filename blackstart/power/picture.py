@@ -13,9 +13,9 @@ from itertools import accumulate, pairwise
 from textwrap import shorten, wrap
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-from blackstart.model.quantities import whole_duration
+from blackstart.model.quantities import format_duration_compact
 from blackstart.power.forecast import Forecast
-from blackstart.power.report import headline, sentences
+from blackstart.power.report import explanation_sentences, headline
 from blackstart.ui.web import printable
 
 STYLE = """
@@ -80,7 +80,10 @@ def _build_lanes(forecast: Forecast) -> Iterator[Lane]:
     notes = {name: "has no UPS" for name, its in forecast.machines.items() if its is None}
     for need in outlook.needs:
         if need.needs_s is not None and need.gives_s is not None:
-            needs, gives = whole_duration(need.needs_s), whole_duration(need.gives_s)
+            needs, gives = (
+                format_duration_compact(need.needs_s),
+                format_duration_compact(need.gives_s),
+            )
             times = f"shutdown {needs}, battery {gives}"
             notes[need.machine] = times + ", TOO LONG" * need.short
     for name in forecast.machines:
@@ -122,7 +125,7 @@ def _dwarfs_other_stretches(longest: Sequence[float], count: int) -> bool:
     return longest[count - 1] > max(2 * sum(longest[count:]), 300)
 
 
-def picture(forecast: Forecast) -> Element | None:
+def draw_timeline(forecast: Forecast) -> Element | None:
     """Return the SVG for a page that includes ``STYLE``, or ``None`` if no time is known."""
     lanes = list(_build_lanes(forecast))
     ends = sorted({at for lane in lanes for it in lane.windows for at in it[1:] if at is not None})
@@ -197,7 +200,9 @@ def _draw_axis(svg: Element, axis: Axis, ends: Sequence[float], top: int) -> int
         lines[line].append(x)
         place, bottom = f"{x:.2f}%", top + 5 + line * LINE
         SubElement(svg, "line", {"class": "grid"}, x1=place, x2=place, y1=f"{top}", y2=f"{bottom}")
-        label = _draw_text(svg, whole_duration(at_s) if at_s else "0", place, bottom + 12, "faint")
+        label = _draw_text(
+            svg, format_duration_compact(at_s) if at_s else "0", place, bottom + 12, "faint"
+        )
         label.set("text-anchor", "middle" if x > TICK_GAP / 2 else "start")
     for x in axis.breaks:
         _draw_text(svg, "//", f"{x:.2f}%", top + 5, "name").set("text-anchor", "middle")
@@ -213,19 +218,19 @@ def _draw_text(svg: Element, text: str, x: str, y: int, kind: str = "") -> Eleme
     return element
 
 
-def svg_file(forecast: Forecast) -> str:
+def render_svg_file(forecast: Forecast) -> str:
     """Return the picture as an SVG file, with the verdict above and the explanation below it."""
     root = Element("svg", {"xmlns": "http://www.w3.org/2000/svg", "class": "power"})
     SubElement(root, "style").text = STYLE
     SubElement(root, "rect", width="100%", height="100%", fill="#fff")
     top = _draw_paragraph(root, ": ".join(headline(forecast)), FILE_MARGIN, "name")
-    drawn = picture(forecast)
+    drawn = draw_timeline(forecast)
     if drawn is not None:
         drawn.attrib |= {"x": f"{FILE_MARGIN}", "y": f"{top}", "overflow": "visible"}
         drawn.set("width", f"{FILE_WIDTH - 2 * FILE_MARGIN}")
         root.append(drawn)
         top += int(drawn.attrib["height"])
-    for sentence in sentences(forecast):
+    for sentence in explanation_sentences(forecast):
         top = _draw_paragraph(root, sentence, top)
     size = {"width": f"{FILE_WIDTH}", "height": f"{top + FILE_MARGIN}"}
     root.attrib |= {**size, "viewBox": f"0 0 {' '.join(size.values())}"}

@@ -9,7 +9,7 @@ from blackstart.model.power_history import Change, Outcome, PowerStep, check_his
 from blackstart.power.remedies import Remedies
 from blackstart.power.rules import DECIDED, Run, run
 from blackstart.power.topology import PowerSetup
-from blackstart.power.unknowns import Possible, Variant, doubts_of
+from blackstart.power.unknowns import PossibleSetups, Variant, find_unproven_machines
 
 USUAL_PHASE = 0.5
 
@@ -33,12 +33,15 @@ def play(setup: PowerSetup, history: tuple[PowerStep, ...], phase: float = USUAL
     for number, step in enumerate(history, start=1):
         if step.while_stopping not in {None, *setup.machines}:
             raise ValueError(f"step {number} ({step}) names a machine that this site does not have")
-    possible = Possible(setup)
-    return outcome(possible, possible.variants(), history, phase)
+    possible = PossibleSetups(setup)
+    return simulate_sequence(possible, possible.variants(), history, phase)
 
 
-def outcome(
-    possible: Possible, variants: Sequence[Variant], history: Sequence[PowerStep], phase: float
+def simulate_sequence(
+    possible: PossibleSetups,
+    variants: Sequence[Variant],
+    history: Sequence[PowerStep],
+    phase: float,
 ) -> Outcome:
     """Simulate an outage sequence for a setup whose variants are already built."""
     usual = run(possible.usual, history, phase)
@@ -51,18 +54,20 @@ def outcome(
             f"{'the outlets never go off' if step.once_dark else never} after the step before it"
         )
     names = list(possible.setup.machines)
-    unproven = doubts_of(names, usual, others).texts()
+    unproven = find_unproven_machines(names, usual, others).texts()
     proven = [it for it in names if it not in unproven]
     remedies = Remedies(possible, [history], phase)
     return Outcome(
-        changes=course(possible, usual, [other for _, other in others]),
+        changes=agreed_state_changes(possible, usual, [other for _, other in others]),
         lost=remedies.losses(usual.lost, proven, lost=True),
         hard_cut=remedies.losses(usual.hard_cut, proven, lost=False),
         unproven=unproven,
     )
 
 
-def course(possible: Possible, usual: Run, others: Sequence[Run]) -> tuple[Change, ...]:
+def agreed_state_changes(
+    possible: PossibleSetups, usual: Run, others: Sequence[Run]
+) -> tuple[Change, ...]:
     """Return the state changes of each machine and UPS; ``unknown`` once the runs differ."""
     hidden = possible.machines.keys() - possible.setup.machines.keys()
     runs: list[dict[str, list[tuple[float, int, str]]]] = []

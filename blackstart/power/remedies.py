@@ -9,10 +9,10 @@ from typing import Any, Literal, NamedTuple
 from blackstart.model.host_power import HOOK_TIMEOUT_S
 from blackstart.model.observed import Observed
 from blackstart.model.power_history import Edit, Loss, PowerStep, mains_fail
-from blackstart.power.model import and_list
+from blackstart.power.model import join_with_and
 from blackstart.power.rules import Harm, MonitorPlan, Plan, Run, run
 from blackstart.power.topology import Monitor, PowerSetup
-from blackstart.power.unknowns import Possible
+from blackstart.power.unknowns import PossibleSetups
 
 CAUSES: Mapping[str, str] = {
     "no-ups": "{name} is not on a UPS",
@@ -59,7 +59,7 @@ HOOK_SPARE_S = 5.0
 History = Sequence[PowerStep]
 
 
-def apply(setup: PowerSetup, edits: Iterable[Edit]) -> PowerSetup:
+def apply_edits(setup: PowerSetup, edits: Iterable[Edit]) -> PowerSetup:
     """Return the setup with the edits of a fix applied."""
     supplies, machines, network = dict(setup.supplies), dict(setup.machines), dict(setup.network)
     for edit in edits:
@@ -265,7 +265,7 @@ class _Advice:
         names = [name for name, supply in self.plan.network.items() if supply != self.supply]
         edits = (Edit(part="network", name=it, field="supply", value=self.supply) for it in names)
         if names:
-            text = f"plug {and_list(names)} into a battery outlet of UPS {self.supply}"
+            text = f"plug {join_with_and(names)} into a battery outlet of UPS {self.supply}"
             yield _Step("network", text, tuple(edits))
 
     def keep_nas_available(self, nas: str, short_s: float) -> Iterator[_Step]:
@@ -366,7 +366,7 @@ class _Advice:
         if early := [name for name, gap in gaps.items() if gap >= waits[name]]:
             text += (
                 f" (this is the longest wait that systemd allows, so in a long outage "
-                f"{and_list(early)} will be booting when the outlets go off; only a UPS that "
+                f"{join_with_and(early)} will be booting when the outlets go off; only a UPS that "
                 "cycles its outlets on mains power avoids both problems)"
             )
         edits = (
@@ -383,17 +383,17 @@ def _poweroff_wait_instructions(
     """Yield the instructions that make these machines reboot after ``seconds`` in their hook."""
     nut = [name for name, it in monitors.items() if not it.apcupsd]
     if old := [it for it in nut if monitors[it].ignores_poweroff_wait]:
-        yield f"on {and_list(old)} install NUT 2.8 or later, whose hook reads POWEROFF_WAIT"
+        yield f"on {join_with_and(old)} install NUT 2.8 or later, whose hook reads POWEROFF_WAIT"
     if nut:
-        yield f"on {and_list(nut)} set POWEROFF_WAIT={seconds:.0f} in /etc/nut/nut.conf"
+        yield f"on {join_with_and(nut)} set POWEROFF_WAIT={seconds:.0f} in /etc/nut/nut.conf"
     if bare := [it for it in nut if not monitors[it].runs_hook]:
         yield (
-            f"on {and_list(bare)} also install nut-server, which has the hook, and set "
+            f"on {join_with_and(bare)} also install nut-server, which has the hook, and set "
             "POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf"
         )
     if apcupsd := [name for name in monitors if name not in nut]:
         yield (
-            f"on {and_list(apcupsd)} add an executable script to /lib/systemd/system-shutdown "
+            f"on {join_with_and(apcupsd)} add an executable script to /lib/systemd/system-shutdown "
             f"that runs: test -f /etc/apcupsd/powerfail && sleep {seconds:.0f} && systemctl "
             "reboot --force --force"
         )
@@ -402,13 +402,17 @@ def _poweroff_wait_instructions(
 class Remedies:
     """Finds fixes that work in all the given outage sequences, by simulating them with the fix."""
 
-    def __init__(self, possible: Possible, histories: Sequence[History], phase: float) -> None:
+    def __init__(
+        self, possible: PossibleSetups, histories: Sequence[History], phase: float
+    ) -> None:
         self.possible, self.histories, self.phase = possible, histories, phase
         self._played: dict[tuple[Edit, ...], tuple[Plan, list[Run]]] = {}
 
     def _simulate_with_edits(self, edits: tuple[Edit, ...]) -> tuple[Plan, list[Run]]:
         if edits not in self._played:
-            possible = Possible(apply(self.possible.setup, edits)) if edits else self.possible
+            possible = (
+                PossibleSetups(apply_edits(self.possible.setup, edits)) if edits else self.possible
+            )
             runs = [run(possible.usual, it, self.phase) for it in self.histories]
             self._played[edits] = possible.usual, runs
         return self._played[edits]

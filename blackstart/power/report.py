@@ -13,9 +13,15 @@ from typing import Any
 from rich.console import Console
 
 from blackstart.invocation import command_line
-from blackstart.model.power_history import in_words
+from blackstart.model.power_history import describe_power_history
 from blackstart.model.verdict import Verdict
-from blackstart.power.forecast import Forecast, Kind, Problem, by_reason, cited
+from blackstart.power.forecast import (
+    Forecast,
+    Kind,
+    Problem,
+    format_input_with_source,
+    group_by_reason,
+)
 from blackstart.power.model import Number
 from blackstart.ui.terminal import Line, print_line
 
@@ -44,12 +50,12 @@ def headline(forecast: Forecast) -> tuple[str, str]:
     return DECISIONS[forecast.verdict][0], f"power failure on {forecast.site}: {reasons}"
 
 
-def sentences(forecast: Forecast) -> list[str]:
+def explanation_sentences(forecast: Forecast) -> list[str]:
     """Return the explanation that accompanies the chart, in the SVG file and on the pages."""
     texts = [problem.text for problem in forecast.problems()]
     if forecast.outlook.shortest is None and not forecast.has_unread_hosts:
         texts.append(_describe_safe_search(forecast))
-    return [*texts, *(f"Unproven for {text}" for text in by_reason(forecast.gaps()))]
+    return [*texts, *(f"Unproven for {text}" for text in group_by_reason(forecast.gaps()))]
 
 
 def show(console: Console, forecast: Forecast, *, everything: bool) -> None:
@@ -88,9 +94,9 @@ def _report_lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
             yield from _problem_lines(label, problem, explained)
     if outlook.shortest is None and not forecast.has_unread_hosts:
         yield "sequence", _describe_safe_search(forecast), ""
-    yield from (("unproven", text, YELLOW) for text in by_reason(forecast.gaps()))
+    yield from (("unproven", text, YELLOW) for text in group_by_reason(forecast.gaps()))
     shown = [it for it in outlook.numbers if everything or _is_main_input(it)]
-    yield from (("input", cited(it), "") for it in shown)
+    yield from (("input", format_input_with_source(it), "") for it in shown)
     if len(shown) < len(outlook.numbers):
         yield "more", f"{len(outlook.numbers) - len(shown)} more inputs; use --all to list them", ""
     yield "next", _next_step(forecast), ""
@@ -133,7 +139,7 @@ def document(forecast: Forecast) -> Mapping[str, Any]:
     for key, items in (("windows", outlook.windows), ("needs", outlook.needs)):
         plain[key] = [{"text": str(it), **it.model_dump(mode="json")} for it in items]
     if outlook.shortest is not None:
-        plain["shortest"]["text"] = in_words(outlook.shortest.history)
+        plain["shortest"]["text"] = describe_power_history(outlook.shortest.history)
     return {
         "site": forecast.site,
         "decision": DECISIONS[forecast.verdict][0].lower(),

@@ -23,8 +23,8 @@ from blackstart.model.host_power import (
 from blackstart.model.inventory import Inventory, PowerSupply
 from blackstart.model.observed import Observed
 from blackstart.model.versions import at_least
-from blackstart.power.model import and_list
-from blackstart.power.readings import Readings, number
+from blackstart.power.model import join_with_and
+from blackstart.power.readings import Readings, parse_reading
 from blackstart.power.topology import Machine, Monitor, PowerSetup, Seconds, Supply, Timer
 
 Hosts = Mapping[str, HostBootFacts]
@@ -44,7 +44,7 @@ _EARLY_HOOK = "ix-upsshutdown.service"
 _UPS_DEVICE = re.compile(r"/dev(/?$|/(bus|usb|hidraw|tty|serial))")
 
 
-def setup_of(
+def build_power_setup(
     inventory: Inventory,
     hosts: Mapping[str, HostBootFacts],
     policies: Mapping[str, Observed[str]],
@@ -89,7 +89,7 @@ class PowerSite:
         for host, facts in hosts.items():
             software = monitor_of(facts)
             for watched in software.watched if software is not None else ():
-                server = machine_called(watched.server, host, inventory, hosts)
+                server = resolve_machine_name(watched.server, host, inventory, hosts)
                 any_name = software is not None and software.program == "apcupsd"
                 label = _find_supply_label(
                     server, None if any_name else watched.name, supplies, inventory
@@ -104,7 +104,7 @@ class PowerSite:
 
     def server_of(self, label: str) -> str:
         """Return the host of a UPS, by its inventory name if it has one."""
-        return machine_called(self.supplies[label].host, "", self.inventory, {})
+        return resolve_machine_name(self.supplies[label].host, "", self.inventory, {})
 
     def declared_feed(self, name: str) -> str | None:
         """Return the UPS that is declared to feed a node or device, if any."""
@@ -174,7 +174,7 @@ def monitor_of(facts: HostBootFacts | None) -> UpsSoftware | None:
     return power.monitor if power is not None else None
 
 
-def machine_called(written: str, on: str, inventory: Inventory, hosts: Hosts) -> str:
+def resolve_machine_name(written: str, on: str, inventory: Inventory, hosts: Hosts) -> str:
     """Resolve a name or address, as used on the host ``on``, to a node or guest of the inventory.
 
     Return ``written`` unchanged if it matches none.
@@ -201,7 +201,7 @@ def _find_supply_label(
 ) -> str | None:
     named = {label: it for label, it in supplies.items() if name in (None, it.name)}
     for label, supply in named.items():
-        if machine_called(supply.host, "", inventory, {}) == server:
+        if resolve_machine_name(supply.host, "", inventory, {}) == server:
             return label
     # The server name cannot be resolved, so match by the name of the UPS alone.
     declared = [label for label in named if label in inventory.supplies]
@@ -291,7 +291,7 @@ def _build_machine(
     elif obeyed:
         monitor = _build_monitor(name, facts, *next(iter(obeyed.items())))
     else:
-        unread = unread_monitor(name, facts)
+        unread = describe_unsupported_monitor(name, facts)
     return Machine(
         supply=site.feed(name),
         monitor=monitor,
@@ -316,7 +316,7 @@ def _restore_policies(
         return policies
     cause = Cause(
         "power restore policy",
-        f"the power restore policy of {and_list(names)} is not known, because no BMC reports it",
+        f"the power restore policy of {join_with_and(names)} is not known, because no BMC reports it",
         "declare `power_returns` or a BMC for each of these nodes",
     )
     return policies | {name: _with_cause(policies[name], cause) for name in names}
@@ -359,7 +359,7 @@ def _file_servers_of(site: PowerSite, name: str) -> tuple[str, ...]:
     facts = site.hosts.get(name)
     for mount in (facts.mounted.value if facts is not None else None) or ():
         if written := mounting.server_in(mount.source, mount.fstype):
-            servers.add(machine_called(written, name, site.inventory, site.hosts))
+            servers.add(resolve_machine_name(written, name, site.inventory, site.hosts))
     return tuple(node for node in site.inventory.nodes if node in servers and node != name)
 
 
@@ -403,7 +403,7 @@ def _monitor_timers(software: UpsSoftware, file: str, *, primary: bool) -> dict[
         text = software.settings.get(key)
         if text is None:
             return Observed(source=f"{whose} default of {key}", value=float(default_s))
-        if (seconds := number(text)) is None:
+        if (seconds := parse_reading(text)) is None:
             return Observed(source=f"{file}: {key}", error=f"{text!r} is not a number of seconds")
         return Observed(source=f"{file}: {key}", value=seconds)
 
@@ -485,7 +485,7 @@ def _hook_wait_s(software: UpsSoftware, hook: ShutdownHook) -> float | None:
     return 0.0 if None in times else float(sum(filter(None, times)))
 
 
-def unread_monitor(host: str, facts: HostBootFacts) -> str:
+def describe_unsupported_monitor(host: str, facts: HostBootFacts) -> str:
     """Describe a UPS monitor on the host that blackstart cannot analyse; empty if there is none."""
     if facts.power.value is not None and (appliance := facts.power.value.appliance):
         return f"{appliance.system} shuts {host} down with its own scripts, which are not analysed"
@@ -508,3 +508,8 @@ def nut_containers(facts: HostBootFacts) -> tuple[str, ...]:
         and {"nut", "upsd", "apcupsd"} & {*re.split(r"[\W_]+", f"{it.name} {it.service}".lower())}
         and any(map(_UPS_DEVICE.match, (*it.devices, *it.paths)))
     )
+
+
+# Earlier names, which copies of released checks and scenarios import.
+machine_called = resolve_machine_name
+unread_monitor = describe_unsupported_monitor

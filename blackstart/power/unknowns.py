@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from blackstart.model.cause import Cause
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.versions import at_least
 from blackstart.power.rules import (
     APCUPSD_FAST_POLL_S,
@@ -180,14 +180,16 @@ def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
     for number, timer in enumerate(monitor.timers):
         yield _make_fact(name, f"timer {number}", _TIMER, name, timer.after_s)
         if timer.action == "unknown":
-            unknown = lost(timer.after_s.source, "the CMDSCRIPT could not be interpreted")
+            unknown = unknown_fact(timer.after_s.source, "the CMDSCRIPT could not be interpreted")
             yield _make_fact(name, f"action {number}", _ACTION, name, unknown)
     version = _parse_version(monitor.version)
     if nut and not version:
-        yield _make_fact(name, "version", _VERSION, name, lost("upsmon -V", "it could not be read"))
+        yield _make_fact(
+            name, "version", _VERSION, name, unknown_fact("upsmon -V", "it could not be read")
+        )
     if nut and monitor.stays_logged_in and (not version or at_least(version, "2.8.1")):
         if not at_least(version, "2.8.5"):
-            unknown = lost("upsmon.conf", "before NUT 2.8.5, upsmon may log out despite it")
+            unknown = unknown_fact("upsmon.conf", "before NUT 2.8.5, upsmon may log out despite it")
             yield _make_fact(name, "stays_logged_in", _LOGIN, name, unknown)
         else:
             seen = Observed[bool](value=True, source=f"upsmon.conf on {name}")
@@ -207,7 +209,7 @@ class Variant(NamedTuple):
         return any(it.is_time for it in self.changed)
 
 
-class Possible:
+class PossibleSetups:
     """The simulation plans that are consistent with a partly unknown setup.
 
     ``usual`` is the plan with a typical value for each unknown input.
@@ -351,7 +353,7 @@ class Possible:
 
 
 @dataclass(frozen=True)
-class Doubts:
+class UnprovenMachines:
     """For each machine, the unknown inputs on which its outcome depends."""
 
     by_machine: dict[str, dict[Fact, None]]
@@ -371,7 +373,9 @@ class Doubts:
         }
 
 
-def differing(names: Iterable[str], usual: Run, variant: Variant, other: Run) -> list[str]:
+def machines_with_other_outcome(
+    names: Iterable[str], usual: Run, variant: Variant, other: Run
+) -> list[str]:
     """Return the machines whose outcome in a variant's run differs from the typical run."""
     if usual.stalled != other.stalled:
         return list(names)
@@ -385,10 +389,12 @@ def differing(names: Iterable[str], usual: Run, variant: Variant, other: Run) ->
     ]
 
 
-def doubts_of(names: Sequence[str], usual: Run, others: Iterable[tuple[Variant, Run]]) -> Doubts:
+def find_unproven_machines(
+    names: Sequence[str], usual: Run, others: Iterable[tuple[Variant, Run]]
+) -> UnprovenMachines:
     """Return which of these machines have an unproven outcome, and because of which inputs."""
-    doubts = Doubts({})
+    doubts = UnprovenMachines({})
     for variant, other in others:
-        for name in differing(names, usual, variant, other):
+        for name in machines_with_other_outcome(names, usual, variant, other):
             doubts.add(name, variant)
     return doubts

@@ -19,9 +19,16 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.sections import ShellFile
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Refusal, Rejected, TimedOut, Unreachable, scenario_error
-from blackstart.faults.base import Plan, Proof, Reversibility, Stop, by_hand, until
-from blackstart.faults.cold_start import on_by_hand
-from blackstart.faults.reboot import Sighting, look_at
+from blackstart.faults.base import (
+    Plan,
+    Proof,
+    Reversibility,
+    Stop,
+    manual_command,
+    poll_until_proven,
+)
+from blackstart.faults.cold_start import manual_power_on_command
+from blackstart.faults.reboot import Sighting, read_boot
 from blackstart.model.quantities import format_duration
 from blackstart.pace import paced
 
@@ -67,7 +74,7 @@ class _ShutdownWatcher:
     def poll(self) -> tuple[Sighting, bool]:
         """Return the node's boot state, and whether it stays up. Raises ``DriverError``."""
         since, self.since = self.since, None
-        seen = look_at(self.site, self.plan.target)
+        seen = read_boot(self.site, self.plan.target)
         if seen.boot_id != self.plan.prior["boot_id"] or seen.state == "stopping":
             return seen, False
         if _run_script(self.site, self.plan.target, "look").get("under-way") != "no":
@@ -108,8 +115,8 @@ class UpsShutdown:
             reversibility=Reversibility.REVERSIBLE,
             blast_radius=(node, *inventory.guests_of(node)),
             rescue=(
-                on_by_hand(inventory, node),
-                by_hand(inventory, node, "journalctl -b -1 -n 100 --no-pager"),
+                manual_power_on_command(inventory, node),
+                manual_command(inventory, node, "journalctl -b -1 -n 100 --no-pager"),
             ),
             needs_out_of_band=True,
             nodes_down=(node,),
@@ -119,7 +126,7 @@ class UpsShutdown:
                 "boot_budget_s": inventory.nodes[node].boot_budget,
                 "wake_at": wake_at,
             },
-            prior={"boot_id": look_at(site, node).boot_id},
+            prior={"boot_id": read_boot(site, node).boot_id},
         )
 
     def inject(self, site: Site, plan: Plan) -> None:
@@ -182,7 +189,7 @@ class UpsShutdown:
         """
         site.runner.forget(self.target)
         with suppress(DriverError):
-            look_at(site, self.target)
+            read_boot(site, self.target)
             return Proof(
                 False, f"the BMC reports {self.target} as off, but the node accepts logins"
             )
@@ -229,7 +236,7 @@ class UpsShutdown:
 
         bound = float(plan.parameters["within_s"]) + float(plan.parameters["boot_budget_s"])
         late = f"{node} did not recover within {bound:.0f} s; blackstart will not force it off"
-        return until(site, back, bound_s=bound, host=node, otherwise=late)
+        return poll_until_proven(site, back, bound_s=bound, host=node, otherwise=late)
 
 
 def ups_shutdown(node: str, *, within_s: float | None = None) -> UpsShutdown:

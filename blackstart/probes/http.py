@@ -13,7 +13,7 @@ from pathlib import Path
 
 import httpx
 
-from blackstart.drivers.https import for_private_cas
+from blackstart.drivers.https import allow_private_cas
 from blackstart.errors import UsageError
 from blackstart.probes.base import Answer, failure_from_error
 
@@ -24,7 +24,7 @@ def create_tls_context(ca: Path | None) -> ssl.SSLContext:
     Raises ``UsageError`` if the file does not contain readable certificates.
     """
     try:
-        return for_private_cas(ssl.create_default_context(cafile=None if ca is None else str(ca)))
+        return allow_private_cas(ssl.create_default_context(cafile=None if ca is None else str(ca)))
     except (OSError, ssl.SSLError) as error:
         raise UsageError(f"cannot use {ca} as a CA: {error}; give a PEM file") from error
 

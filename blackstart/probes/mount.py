@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, ProbeBroken, TimedOut, Unreachable
-from blackstart.model.mount_answer import MountState, question, understand
+from blackstart.model.mount_answer import MountState, mount_probe_command, parse_mount_probe
 from blackstart.pace import paced
 from blackstart.probes.base import Answer
 
@@ -62,14 +62,16 @@ class MountProbe:
             return Answer(False, f"{self.host}: no answer within {self.timeout_s:g} s")
 
     def _test_mount(self) -> Answer:
-        line = question(self.path, self.bound_s)
+        line = mount_probe_command(self.path, self.bound_s)
         try:
             result = self.runner.run(self.host, line, timeout_s=self.bound_s + LOGIN_S)
         except (Unreachable, TimedOut) as error:
             return Answer(False, str(error))
         except DriverError as error:
             raise ProbeBroken(str(error)) from error
-        seen = understand(self.path, self.bound_s, result.exit_code, result.stdout, result.stderr)
+        seen = parse_mount_probe(
+            self.path, self.bound_s, result.exit_code, result.stdout, result.stderr
+        )
         if seen is None:
             message = result.stderr.strip() or f"exit {result.exit_code}"
             raise ProbeBroken(f"the mount probe cannot run on {self.host}: {message}")

@@ -14,7 +14,7 @@ from blackstart.drivers.base import CommandRunner, Tunnel
 from blackstart.drivers.dhcp.client import Wire
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, SshAccess
-from blackstart.model.subjects import mounts_asked, subject
+from blackstart.model.subjects import mounts_to_probe, subject
 from blackstart.probes import jump
 from blackstart.probes.base import Answer, Probe
 from blackstart.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
@@ -143,7 +143,7 @@ def _via_jump_host(probe: Probe, request: Callable[[], Answer]) -> Probe:
 
 
 def _mount_probes(inventory: Inventory, runner: CommandRunner) -> Iterator[Probe]:
-    mounts = mounts_asked(inventory)
+    mounts = mounts_to_probe(inventory)
     rate_hz = RACK_QUESTIONS_HZ if inventory.rack else MAX_QUESTIONS_HZ
     shared_by = Counter(mount.host for mount in mounts.values())
     for name, mount in mounts.items():

@@ -20,7 +20,13 @@ from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.errors import ProbeBroken, UsageError
-from blackstart.model.samples import Sample, Series, held_since, longest_silence_s, surely_down
+from blackstart.model.samples import (
+    Sample,
+    Series,
+    certain_downtime_periods,
+    healthy_since,
+    longest_silence_s,
+)
 from blackstart.pace import paced
 from blackstart.probes.base import Answer, NotAsked, OnAnswer, Probe, QuickProbe
 
@@ -81,7 +87,7 @@ class _Track:
         """Return the seconds of continuous success; ``None`` if down, silent or broken."""
         settled = self.settled()
         silence_s = longest_silence_s(self.period_s)
-        since = held_since(settled, silence_s)
+        since = healthy_since(settled, silence_s)
         if self.broken is not None or since is None:
             return None
         last = settled[-1].at
@@ -97,7 +103,7 @@ class _Track:
         silence_s = longest_silence_s(self.period_s)
         if now - settled[-1].at > silence_s + self.probe.timeout_s:
             return False
-        return surely_down(settled, silence_s)[-1][0] <= since
+        return certain_downtime_periods(settled, silence_s)[-1][0] <= since
 
 
 def _sample_time(sample: Sample) -> float:

@@ -11,7 +11,7 @@ from typing import ParamSpec, TypeVar
 
 import click
 
-from blackstart.invocation import command_line, program
+from blackstart.invocation import command_line, program_command
 from blackstart.rack import client, enter, host, lifecycle, record, ssh, status
 from blackstart.rack.errors import HostError, RackError
 from blackstart.rack.phases import Phases
@@ -97,7 +97,7 @@ def show_status(as_json: bool) -> None:
     is applied.
     """
     host.require_root()
-    now = status.look_inside(status.observe())
+    now = status.add_machine_details(status.read_status())
     click.echo(json.dumps(now.as_json(), indent=1) if as_json else now.as_text())
     sys.exit(0 if now.healthy else 1)
 
@@ -109,13 +109,13 @@ def show_status(as_json: bool) -> None:
 def open_ssh(name: str, command: tuple[str, ...]) -> None:
     """Open a root shell on a machine or guest of the rack, or run one command there."""
     running, machine, guest = status.running_host(name)
-    if not enter.inside():
+    if not enter.is_inside_rack():
         host.require_root()
     command = command[1:] if command[:1] == ("--",) else command
     words = ssh.arguments(
         running.files(),
         machine.address,
-        ssh.in_guest(guest, command) if guest else command,
+        ssh.guest_command(guest, command) if guest else command,
         terminal=not command,
     )
     sys.stdout.flush()
@@ -129,7 +129,7 @@ def execute(command: tuple[str, ...]) -> None:
     """Run a command inside the rack's network, with the current directory and environment."""
     words = command[1:] if command[0] == "--" else command
     if not words:
-        raise HostError("no command was given", f"{program()} rack exec -- CMD ...")
+        raise HostError("no command was given", f"{program_command()} rack exec -- CMD ...")
     enter.execute(words)
 
 

@@ -20,7 +20,7 @@ from aiohttp import web
 
 from blackstart.rack import ipmi, redfish, ups_ports
 from blackstart.rack.disks import seed_hash
-from blackstart.rack.doors import opened
+from blackstart.rack.doors import find_listening
 from blackstart.rack.errors import MachineError
 from blackstart.rack.home import CONTROLLER_SOCKET, Home
 from blackstart.rack.image import Image
@@ -100,7 +100,7 @@ def command_app(controller: Controller, topology: Topology) -> web.Application:
 
     async def list_open_ports(request: web.Request) -> web.Response:
         asked = request.query.getall("name", [])
-        return web.json_response({"open": await opened(topology, asked)})
+        return web.json_response({"open": await find_listening(topology, asked)})
 
     async def run_command(request: web.Request) -> web.Response:
         verb = request.match_info["verb"]
@@ -133,7 +133,9 @@ async def _plug_in_ups(
         return []
     names = sorted(controller.machines, key=lambda name: name != topology.ups)
     consoles = {name: home.machine(name).serial_log for name in names}
-    controller.ups = Ups(controller.machines, consoles, partial(ups_ports.rearm, home, topology))
+    controller.ups = Ups(
+        controller.machines, consoles, partial(ups_ports.restart_nut, home, topology)
+    )
     controller.cable = ups_ports.Cable(controller.ups)
     await controller.cable.plug(str(topology.controller))
     return ups_ports.routes(controller.ups)

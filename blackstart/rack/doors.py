@@ -28,16 +28,16 @@ connect without logging in (sshd_config(5)).
 """
 
 
-def doors(topology: Topology) -> Mapping[str, tuple[str, int]]:
+def tested_ports(topology: Topology) -> Mapping[str, tuple[str, int]]:
     """Return the address and port to test by name: machines first, then guests in start order."""
     machines = {it.name: (str(it.address), PORTS[it.role]) for it in topology.machines}
     guests = sorted(topology.guests, key=lambda guest: (guest.order, guest.vmid))
     return machines | {it.name: (str(it.address), PORTS[it.role]) for it in guests}
 
 
-async def opened(topology: Topology, names: Collection[str]) -> list[str]:
+async def find_listening(topology: Topology, names: Collection[str]) -> list[str]:
     """Return those of ``names`` that accept a connection within 2 s."""
-    asked = [(name, door) for name, door in doors(topology).items() if name in names]
+    asked = [(name, door) for name, door in tested_ports(topology).items() if name in names]
     answers = await asyncio.gather(*(_accepts_connection(*door) for _, door in asked))
     return [name for (name, _), answer in zip(asked, answers, strict=True) if answer]
 

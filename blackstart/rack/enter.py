@@ -21,14 +21,14 @@ ENTERED = "BLACKSTART_ENTERED"
 """The environment variable that marks a command as already restarted in the rack's namespace."""
 
 
-def inside() -> bool:
+def is_inside_rack() -> bool:
     """Return whether this process is in the rack's network namespace."""
     return HANDLE.exists() and HANDLE.stat().st_ino == Path("/proc/self/ns/net").stat().st_ino
 
 
-def prefix() -> list[str]:
+def nsenter_prefix() -> list[str]:
     """Return the command prefix that enters the rack's network namespace, which needs root."""
-    return [] if inside() else ["nsenter", f"--net={HANDLE}"]
+    return [] if is_inside_rack() else ["nsenter", f"--net={HANDLE}"]
 
 
 def rack_home() -> Path | None:
@@ -61,12 +61,12 @@ def execute(argv: Sequence[str]) -> NoReturn:
     """
     if rack_home() is None:
         raise HostError("no rack is up", command_line("rack up"))
-    outside = not inside()
+    outside = not is_inside_rack()
     if outside:
         host.require_root()
     if shutil.which(argv[0]) is None:
         raise HostError(f"there is no command '{argv[0]}'", "check its name and PATH")
-    words = [*prefix(), *caller_prefix(), *argv] if outside else list(argv)
+    words = [*nsenter_prefix(), *caller_prefix(), *argv] if outside else list(argv)
     sys.stdout.flush()
     sys.stderr.flush()
     os.execvpe(words[0], words, environment())  # noqa: S606 - exec is the contract
@@ -78,7 +78,7 @@ def ensure_inside(argv: Sequence[str]) -> None:
     ``argv`` is the whole command line, interpreter included. Raises `HostError`
     when no rack is up, or when the command comes back from there and is still outside.
     """
-    if inside():
+    if is_inside_rack():
         return
     entered = str(HANDLE.stat().st_ino) if HANDLE.exists() else ""
     if entered and os.environ.get(ENTERED) == entered:

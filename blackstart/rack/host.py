@@ -44,7 +44,7 @@ RIGHTS = {"CAP_SYS_ADMIN": 21, "CAP_NET_ADMIN": 12}
 ENVIRONMENT_FILE = "BLACKSTART_ENVIRONMENT_FILE"
 
 
-def missing() -> list[str]:
+def missing_packages() -> list[str]:
     """Return the required Debian packages that are not installed on this computer."""
     return [
         package
@@ -59,7 +59,7 @@ def ensure_packages(say: Say) -> None:
     Waits up to 15 min while another program installs packages. Raises `HostError` elsewhere, with
     the exact list, and when apt-get fails.
     """
-    lacking = missing()
+    lacking = missing_packages()
     if not lacking:
         return
     listing = " ".join(lacking)
@@ -105,7 +105,7 @@ def _run_apt_get(words: Sequence[str], log: Path, environment: Mapping[str, str]
         time.sleep(LOCK_POLL_S)
 
 
-def obstacle() -> str | None:
+def find_obstacle() -> str | None:
     """Return why this computer can never run a rack, with the remedy; ``None`` if it can.
 
     In a container root lacks some capabilities, and sudo cannot restore them.
@@ -166,7 +166,7 @@ def ask_for_root() -> None:
         _authenticated_sudo()
 
 
-def stay_root() -> None:
+def renew_sudo() -> None:
     """Renew sudo's timestamp; call it more often than that expires.
 
     It expires after 15 minutes, on some systems after 5 (sudoers(5), timestamp_timeout). This never
@@ -220,7 +220,7 @@ def adopt_caller_environment() -> None:
     os.environ.update({**kept, **identity})
 
 
-def make_for_caller(path: Path) -> None:
+def make_directory_for_caller(path: Path) -> None:
     """Create a directory and its missing parents, owned by the user who called sudo."""
     for directory in [*reversed(path.parents), path]:
         if not directory.exists():

@@ -24,15 +24,15 @@ def works(image: Image, cache: Path) -> bool:
     if not os.access("/dev/kvm", os.R_OK | os.W_OK):
         return False
     proof = cache / "kvm.json"
-    known = kept(proof)
+    known = load_measurement(proof)
     if known is not None:
         return bool(known)
-    proven = boot(image, ["-accel", "kvm", "-cpu", "host"], PROOF_LIMIT_S) is not None
-    keep(proof, proven)
+    proven = time_test_boot(image, ["-accel", "kvm", "-cpu", "host"], PROOF_LIMIT_S) is not None
+    save_measurement(proof, proven)
     return proven
 
 
-def kept(file: Path) -> float | bool | None:
+def load_measurement(file: Path) -> float | bool | None:
     """Return the cached measurement, or ``None`` if there is none since this computer booted."""
     try:
         known = json.loads(file.read_text("utf-8"))
@@ -41,7 +41,7 @@ def kept(file: Path) -> float | bool | None:
         return None
 
 
-def keep(file: Path, found: float | bool) -> None:
+def save_measurement(file: Path, found: float | bool) -> None:
     """Cache a measurement until the next reboot, which may change the kernel or the firmware."""
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(json.dumps({"boot": _boot_id(), "works": found}), "utf-8")
@@ -51,7 +51,7 @@ def _boot_id() -> str:
     return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
-def boot(image: Image, processor: Sequence[str], limit_s: float) -> float | None:
+def time_test_boot(image: Image, processor: Sequence[str], limit_s: float) -> float | None:
     """Boot the image's kernel into user space; returns the processor seconds used.
 
     ``processor`` are QEMU's options for it. ``None`` when it takes longer than ``limit_s``.
@@ -79,7 +79,7 @@ def boot(image: Image, processor: Sequence[str], limit_s: float) -> float | None
         "-append",
         "console=ttyS0 panic=-1",
     ]
-    before = children_s()
+    before = children_cpu_seconds()
     with subprocess.Popen(
         words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
     ) as process:
@@ -88,10 +88,10 @@ def boot(image: Image, processor: Sequence[str], limit_s: float) -> float | None
             reached = any(REACHED in line for line in process.stdout)
         finally:
             process.terminate()  # timeout(1) passes it on
-    return children_s() - before if reached else None
+    return children_cpu_seconds() - before if reached else None
 
 
-def children_s() -> float:
+def children_cpu_seconds() -> float:
     """Return the CPU seconds used by all child processes that have exited."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime

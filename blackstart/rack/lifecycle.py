@@ -42,7 +42,7 @@ from blackstart.rack.topology import TOPOLOGIES, Topology
 CONTROLLER_START_S = 150.0
 
 
-def start(settings: Settings, home: Home, slowness: float) -> Process:
+def start_controller(settings: Settings, home: Home, slowness: float) -> Process:
     """Start the controller process inside the rack's network, with timeouts scaled by
     ``slowness``.
     """
@@ -81,7 +81,7 @@ def start(settings: Settings, home: Home, slowness: float) -> Process:
     return started
 
 
-def await_answer(entry: Record) -> None:
+def wait_for_controller(entry: Record) -> None:
     """Wait until all machines are switched on and the command socket answers."""
     limit_s = entry.slowness * CONTROLLER_START_S
     deadline = time.monotonic() + limit_s
@@ -110,7 +110,7 @@ ALREADY = "the rack is up already"
 
 
 @contextmanager
-def exclusive() -> Iterator[None]:
+def lifecycle_lock() -> Iterator[None]:
     """Hold the lock that serialises ``rack up``, ``down`` and ``reset``, waiting up to
     30 s for it.
     """
@@ -139,7 +139,7 @@ def prepare(phases: Phases) -> None:
 
 def build(topology: Topology, phases: Phases) -> image.Image:
     """Return the disk image for the machines, building it if it is not cached."""
-    host.make_for_caller(cache())
+    host.make_directory_for_caller(cache())
     with phases.phase("image", "Building the machines' image, once") as say:
         return image.ensure(cache(), say, topology.packages)
 
@@ -153,7 +153,7 @@ def up(topology: Topology, phases: Phases, *, take_over: bool, fresh: bool) -> s
     this call started, but no rack of another call.
     """
     prepare(phases)
-    with exclusive():
+    with lifecycle_lock():
         home = Home(cache() / disks.home_name(topology))
         running = record.read()
         if running is not None and running.alive:
@@ -177,7 +177,7 @@ def _start_machines(home: Home, topology: Topology, phases: Phases, *, fresh: bo
     with phases.phase("virtualisation", "Measuring how fast this computer runs machines"):
         accelerated = kvm.works(base, cache())
         slowness = speed.slowness(base, cache(), accelerated=accelerated)
-    if words := speed.in_words(slowness):
+    if words := speed.slowness_notice(slowness):
         phases.tell(words)
     load = not fresh and _saved_build(home) == base.build
     if not load:
@@ -200,9 +200,9 @@ def _start_machines(home: Home, topology: Topology, phases: Phases, *, fresh: bo
         settings = Settings(
             topology.name, str(home.directory), str(base.directory), kvm=accelerated, load=load
         )
-        entry = replace(entry, controller=start(settings, home, slowness))
+        entry = replace(entry, controller=start_controller(settings, home, slowness))
         entry.write()
-        await_answer(entry)
+        wait_for_controller(entry)
     _wait_until_ready(entry, topology, phases, loaded=load)
     return "the rack is up" + (" from its saved state" if load else "")
 
@@ -231,7 +231,7 @@ def _is_current(running: Record, topology: Topology, home: Home) -> bool:
     mine = (str(CLONE), topology.name, str(home.directory))
     if (running.clone, running.topology, running.home) != mine:
         return False
-    machines = status.observe().machines.values()
+    machines = status.read_status().machines.values()
     on = bool(machines) and all(machine["power"] == "On" for machine in machines)
     return on and (running.phase == "ready" or not home.saved.exists())
 
@@ -287,7 +287,7 @@ def reset(topology: Topology, phases: Phases) -> None:
 
     Raises `HostError` when no rack of this clone is up or it has no saved state.
     """
-    with exclusive():
+    with lifecycle_lock():
         entry = record.read()
         if entry is None or not entry.alive:
             raise HostError("no rack is up", command_line("rack up"))
@@ -302,7 +302,7 @@ def reset(topology: Topology, phases: Phases) -> None:
 
 def down() -> bool:
     """End any rack on this host and remove everything it left; returns whether there was one."""
-    with exclusive():
+    with lifecycle_lock():
         return _stop_and_clean_up()
 
 
@@ -311,7 +311,7 @@ def _stop_and_clean_up() -> bool:
     found = entry is not None or network.exists() or RUNTIME.exists()
     if entry is not None and entry.controller is not None:
         entry.controller.end(CONTROLLER_END_S)
-    for machine in record.noted_machines():
+    for machine in record.recorded_machine_processes():
         machine.end(0)
     for process in network.processes():
         process.end(STRAY_END_S)

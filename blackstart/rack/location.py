@@ -7,10 +7,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from blackstart.errors import Refusal
-from blackstart.invocation import program
+from blackstart.invocation import program_command
 from blackstart.location import Location, caller_prefix
 from blackstart.rack import enter, host, record
-from blackstart.signals import interrupting, run_to_its_end, undisturbed
+from blackstart.signals import deferring_signals, run_forwarding_signals, signals_as_interrupts
 
 STAY_ROOT_S = 120.0
 
@@ -43,13 +43,13 @@ class RackLocation(Location):
         """Return a note for reports on whether the machines use KVM or are emulated."""
         from blackstart.rack import status
 
-        accelerated = status.observe().kvm
+        accelerated = status.read_status().kvm
         return {"machines": "QEMU, hardware virtualisation" if accelerated else "QEMU, emulated"}
 
     @property
     def obstacle(self) -> str | None:
         """Why this computer cannot run a rack even as root, or ``None`` if it can."""
-        return host.obstacle()
+        return host.find_obstacle()
 
     def prepare(self) -> bool:
         """Become root through sudo if necessary, and return whether the image still has to be
@@ -78,15 +78,15 @@ class RackLocation(Location):
         host.require_root()
         was_up = self.is_up
         done = lifecycle.ALREADY
-        with interrupting():
+        with signals_as_interrupts():
             try:
                 topology = TOPOLOGIES[self._topology]
                 done = lifecycle.up(topology, Phases(), take_over=False, fresh=False)
-                inside = [*enter.prefix(), *caller_prefix(), *words]
-                return run_to_its_end(inside, enter.environment())
+                inside = [*enter.nsenter_prefix(), *caller_prefix(), *words]
+                return run_forwarding_signals(inside, enter.environment())
             finally:
                 if not (was_up or keep or done == lifecycle.ALREADY):
-                    with undisturbed():
+                    with deferring_signals():
                         lifecycle.down()
 
     @contextmanager
@@ -102,7 +102,7 @@ class RackLocation(Location):
         host.ask_for_root()
         running = record.read()
         if running is not None and running.topology != self._topology:
-            up = f"{program()} rack up --replace --topology {self._topology}"
+            up = f"{program_command()} rack up --replace --topology {self._topology}"
             raise Refusal([f"the rack that is up has the topology {running.topology}; run: {up}"])
-        with every(STAY_ROOT_S, host.stay_root):
+        with every(STAY_ROOT_S, host.renew_sudo):
             yield

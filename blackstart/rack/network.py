@@ -25,7 +25,7 @@ PRIVILEGES = {
 """The sysctls that are set inside the rack's namespace only (ip(7), icmp(7))."""
 
 
-def tap(machine: str) -> str:
+def tap_name(machine: str) -> str:
     """Return the name of a machine's tap device, cut to 15 characters."""
     return f"tap-{machine}"[:15]
 
@@ -51,8 +51,8 @@ def create(topology: Topology) -> None:
     for machine in topology.machines:
         commands += [
             f"address add {machine.bmc_address}/{prefix} dev {BRIDGE}",
-            f"tuntap add dev {tap(machine.name)} mode tap",
-            f"link set {tap(machine.name)} master {BRIDGE} up",
+            f"tuntap add dev {tap_name(machine.name)} mode tap",
+            f"link set {tap_name(machine.name)} master {BRIDGE} up",
         ]
     commands.append(f"link set {BRIDGE} up")
     run(["ip", "-n", NAMESPACE, "-batch", "-"], timeout=TIMEOUT_S, stdin="\n".join(commands) + "\n")

@@ -9,7 +9,7 @@ from typing import Literal
 from blackstart.rack.errors import MachineError
 from blackstart.rack.qemu import Qemu
 from blackstart.rack.qemu_command import Boot
-from blackstart.rack.record import note_machine
+from blackstart.rack.record import record_machine_process
 from blackstart.rack.topology import Machine
 
 PowerState = Literal["On", "Off"]
@@ -107,7 +107,7 @@ class MachinePower:
         if self._qemu is not None:
             await self._qemu.kill()
         self._qemu = await Qemu.start(self.machine, self._boot, load=load)
-        note_machine(self.name, self._qemu.pid)
+        record_machine_process(self.name, self._qemu.pid)
         self._watch = asyncio.create_task(self._restart_after_crash(self._qemu))
         log.info("%s: on, QEMU process %d%s", self.name, self._qemu.pid, " (saved)" * load)
 

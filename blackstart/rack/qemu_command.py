@@ -7,7 +7,7 @@ from pathlib import Path
 
 from blackstart.rack.home import RUNTIME, Home, MachineFiles
 from blackstart.rack.image import Image
-from blackstart.rack.network import tap
+from blackstart.rack.network import tap_name
 from blackstart.rack.topology import Machine
 
 # MiB of translated code of the emulator; part of the rack's 6 GiB.
@@ -92,7 +92,7 @@ def command_line(machine: Machine, boot: Boot) -> list[str]:
         "-device",
         "virtio-rng-pci,rng=entropy,addr=0x10",
         "-netdev",
-        f"tap,id=lan,ifname={tap(machine.name)},script=no,downscript=no",
+        f"tap,id=lan,ifname={tap_name(machine.name)},script=no,downscript=no",
         "-device",
         f"virtio-net-pci,netdev=lan,mac={machine.mac},addr={NIC_SLOT},romfile=",
     ]

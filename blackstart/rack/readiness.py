@@ -18,7 +18,7 @@ from urllib.parse import urlencode
 
 from blackstart.invocation import command_line
 from blackstart.rack import client, record, ssh
-from blackstart.rack.doors import doors
+from blackstart.rack.doors import tested_ports
 from blackstart.rack.errors import MachineError
 from blackstart.rack.failed_units import FailedUnits
 from blackstart.rack.home import Home
@@ -59,7 +59,7 @@ class Reason:
         return f"{self.name}{place} {STATES[self.state]}{said}"
 
 
-def reasons(
+def diagnose_silent_hosts(
     home: Home, topology: Topology, silent: Collection[str], bound_s: float
 ) -> tuple[Reason, ...]:
     """Diagnose each machine and guest that does not answer, the likeliest root causes first.
@@ -193,7 +193,7 @@ def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
     ``slowness``), and at once for a kernel panic or a failed unit that a restart does not fix.
     """
     watch, failed = _StartProgress(home, topology, slowness), FailedUnits(home, topology, say)
-    waiting = list(doors(topology))
+    waiting = list(tested_ports(topology))
     count = len(waiting)
     while waiting:
         query = urlencode([("name", name) for name in waiting])
@@ -336,7 +336,7 @@ class _StartProgress:
         """
         now, wanted = (
             time.monotonic(),
-            [_demanded_cpu_seconds(it.pid) for it in record.noted_machines()],
+            [_demanded_cpu_seconds(it.pid) for it in record.recorded_machine_processes()],
         )
         before, self._wanted = self._wanted, (now, wanted)
         if before is None or len(before[1]) != len(wanted) or now - before[0] < 1:
@@ -376,7 +376,7 @@ class _StartProgress:
         return MachineError(f"the rack does not become ready{said}", look)
 
     def _diagnose(self, silent: Collection[str]) -> tuple[Reason, ...]:
-        return reasons(self.home, self.topology, silent, self.slowness * ASK_S)
+        return diagnose_silent_hosts(self.home, self.topology, silent, self.slowness * ASK_S)
 
 
 def _demanded_cpu_seconds(pid: int) -> float:

@@ -107,14 +107,14 @@ def read() -> Record | None:
         return None
 
 
-def note_machine(name: str, pid: int) -> None:
+def record_machine_process(name: str, pid: int) -> None:
     """Record a machine's QEMU process, in case the controller is killed."""
     process = Process.of(pid)
     if process is not None:
         (RUNTIME / f"{name}.pid").write_text(json.dumps(asdict(process)))
 
 
-def noted_machines() -> list[Process]:
+def recorded_machine_processes() -> list[Process]:
     """Return all recorded QEMU processes, including those that have exited."""
     found = []
     for path in RUNTIME.glob("*.pid"):

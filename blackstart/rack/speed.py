@@ -31,37 +31,37 @@ def slowness(image: Image, cache: Path, *, accelerated: bool) -> float:
     ``BLACKSTART_SLOWNESS`` in the caller's environment overrides the measurement.
     """
     if VARIABLE in os.environ:
-        return pace.slowness(os.environ[VARIABLE])
+        return pace.parse_slowness(os.environ[VARIABLE])
     own = 1.0 if accelerated else max(_emulated_boot_seconds(image, cache) / USUAL_S, 1.0)
-    return own * contention()
+    return own * measure_contention()
 
 
 def _emulated_boot_seconds(image: Image, cache: Path) -> float:
     file = cache / "emulation.json"
-    known = kvm.kept(file)
+    known = kvm.load_measurement(file)
     if known is None:
-        known = kvm.boot(image, EMULATED, LIMIT_S) or LIMIT_S
-        kvm.keep(file, known)
+        known = kvm.time_test_boot(image, EMULATED, LIMIT_S) or LIMIT_S
+        kvm.save_measurement(file, known)
     return float(known)
 
 
-def contention() -> float:
+def measure_contention() -> float:
     """Return the factor by which other programs slow this computer down; at least 1.
 
     It is measured by loading every CPU for half a second and comparing the CPU time received.
     """
     count = os.cpu_count() or 1
     words = ["timeout", f"{SPIN_S:g}", "sh", "-c", "while :; do :; done"]
-    before = kvm.children_s()
+    before = kvm.children_cpu_seconds()
     begun = time.monotonic()
     spinning = [subprocess.Popen(words, stdin=subprocess.DEVNULL) for _ in range(count)]
     for process in spinning:
         process.wait()
-    given = kvm.children_s() - before
+    given = kvm.children_cpu_seconds() - before
     return max(count * (time.monotonic() - begun) / max(given, 0.01), 1.0)
 
 
-def in_words(factor: float) -> str:
+def slowness_notice(factor: float) -> str:
     """Return a notice about a slow computer, or an empty string if its speed is about normal."""
     if factor < 1.5:
         return ""

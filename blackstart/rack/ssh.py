@@ -38,14 +38,14 @@ def arguments(
         f"ServerAliveInterval={ALIVE_S}",
         f"ServerAliveCountMax={math.ceil(ALIVE_COUNT * slowness)}",
     ]
-    words = [*enter.prefix(), "ssh", "-F", "none", "-i", str(home.secrets / "id_ed25519")]
+    words = [*enter.nsenter_prefix(), "ssh", "-F", "none", "-i", str(home.secrets / "id_ed25519")]
     for option in options:
         words += ["-o", option]
     words += ["-t"] if terminal else ["-T"]
     return [*words, f"root@{address}", *(["--", *command] if command else [])]
 
 
-def in_guest(guest: Guest, command: Sequence[str]) -> list[str]:
+def guest_command(guest: Guest, command: Sequence[str]) -> list[str]:
     """Build the command that a hypervisor runs to execute a command inside one of its guests.
 
     Without a command it opens a login shell. Arguments are joined by spaces and passed to a shell,

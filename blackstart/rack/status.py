@@ -12,9 +12,9 @@ from typing import Any
 from urllib.parse import urlencode
 
 from blackstart.invocation import command_line
-from blackstart.model.drift_mark import MARK, look_for
+from blackstart.model.drift_mark import MARK, print_marker_command
 from blackstart.rack import client, record, ssh
-from blackstart.rack.doors import doors
+from blackstart.rack.doors import tested_ports
 from blackstart.rack.errors import HostError, RackError
 from blackstart.rack.record import Record
 from blackstart.rack.topology import TOPOLOGIES, Guest, Machine
@@ -99,7 +99,7 @@ class Status:
         return "\n".join([*lines, self.problem] if self.problem else lines)
 
 
-def observe() -> Status:
+def read_status() -> Status:
     """Return the status from the run-time record and the controller, without raising for a broken
     rack.
     """
@@ -121,15 +121,15 @@ def observe() -> Status:
     return Status(entry, machines, kvm=bool(answer["kvm"]), problem="")
 
 
-def look_inside(now: Status) -> Status:
+def add_machine_details(now: Status) -> Status:
     """Add what only the machines know to a status: the applied drift and retried guest starts."""
     with ThreadPoolExecutor(max_workers=1) as beside:
-        starts = beside.submit(look_for_starts, now)
-        told = look_for_drift(now)
+        starts = beside.submit(add_retried_starts, now)
+        told = add_applied_drift(now)
     return replace(told, repeated=starts.result().repeated, silent=starts.result().silent)
 
 
-def look_for_drift(now: Status) -> Status:
+def add_applied_drift(now: Status) -> Status:
     """Add whether an incident's drift is applied, within 15 s.
 
     A faulty rack raises nothing. The marker is on the last machine, which is read only when the
@@ -144,7 +144,7 @@ def look_for_drift(now: Status) -> Status:
         why = f"the rack is {entry.phase}, and the power state of {keeper.name} is {power}"
         return replace(now, drift_unread=why)
     try:
-        done = ssh.run(entry.files(), keeper.address, look_for(MARK), timeout=DRIFT_S)
+        done = ssh.run(entry.files(), keeper.address, print_marker_command(MARK), timeout=DRIFT_S)
     except subprocess.TimeoutExpired:
         return replace(now, drift_unread=f"{keeper.name} gave no answer within {DRIFT_S:.0f} s")
     if done.returncode != 0:
@@ -152,7 +152,7 @@ def look_for_drift(now: Status) -> Status:
     return replace(now, drift=done.stdout.strip())
 
 
-def look_for_starts(now: Status) -> Status:
+def add_retried_starts(now: Status) -> Status:
     """Add the guests whose start was retried or, for a rack that is not ready, the silent hosts.
 
     Takes at most 15 s, and does not raise for a broken rack.
@@ -162,7 +162,7 @@ def look_for_starts(now: Status) -> Status:
         return now
     topology = TOPOLOGIES[entry.topology]
     if entry.phase != "ready":
-        names = list(doors(topology))
+        names = list(tested_ports(topology))
         try:
             query = urlencode([("name", name) for name in names])
             opened = client.call("GET", f"/doors?{query}")["open"]

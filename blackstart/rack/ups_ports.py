@@ -102,7 +102,7 @@ def routes(ups: Ups) -> list[web.RouteDef]:
     ]
 
 
-async def rearm(home: Home, topology: Topology, name: str) -> None:
+async def restart_nut(home: Home, topology: Topology, name: str) -> None:
     """Restart NUT on a machine. Raises `MachineError`."""
     address = topology.machine(name).address
     try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from blackstart.checking.guests import backups_of, row_of
+from blackstart.checking.guests import find_guest_row, guest_backups
 from blackstart.drivers.base import ArchiveLook
 from blackstart.errors import Unproven
 from blackstart.invocation import command_line
@@ -53,8 +53,8 @@ def _newest_backup(
         why = "only Proxmox VE guests can be restored, and this is not one"
         return Refused(guest=guest, why=why, remedy="leave this guest out of the rehearsal")
     try:
-        row = row_of(proxmox, inventory, guest)
-        found, sources = backups_of(proxmox, row)
+        row = find_guest_row(proxmox, inventory, guest)
+        found, sources = guest_backups(proxmox, row)
     except Unproven as error:
         remedy = error.because.fix if error.because is not None else ""
         return Refused(guest=guest, why=str(error), remedy=remedy or _doctor_hint(), known=False)

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 from blackstart.model.families import canonical, endpoint_parts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, Record
-from blackstart.model.stopped_boot import stopped_at, waits_for_login
+from blackstart.model.stopped_boot import find_boot_stop_line, waits_for_login
 from blackstart.rehearsal.model import Copy, Turn
 from blackstart.rehearsal.steps import NOT_STARTED
 
@@ -58,7 +58,7 @@ _LONG_COMMAND = re.compile(r"(command '.{30}).{30,}(' failed)")
 _WEB = {"http": 80, "https": 443}
 
 
-def why_broken(output: str) -> str:
+def explain_restore_failure(output: str) -> str:
     """Build the error for a copy from the last lines of its restore log.
 
     The last line says which step failed. The one before usually names only a command and its exit
@@ -159,10 +159,10 @@ class CopyFacts(Record):
     @property
     def has_ended_its_boot(self) -> bool:
         """Return whether the console shows a login prompt, or a boot that is stuck."""
-        return waits_for_login(self.console) or bool(stopped_at(self.console))
+        return waits_for_login(self.console) or bool(find_boot_stop_line(self.console))
 
 
-class Promise(Record):
+class DeclaredEndpoint(Record):
     """The address and port of a declared service. Unless ``tcp`` is set, UDP is accepted too."""
 
     address: str
@@ -187,15 +187,15 @@ class Promise(Record):
         )
 
 
-def promises(inventory: Inventory, guest: str) -> Mapping[str, Promise]:
+def declared_endpoints(inventory: Inventory, guest: str) -> Mapping[str, DeclaredEndpoint]:
     """Return the endpoint of each service, DNS server and DHCP server declared on a guest."""
-    found: dict[str, Promise] = {}
+    found: dict[str, DeclaredEndpoint] = {}
     for name, service in inventory.services.items():
         if service.guest != guest:
             continue
         if service.tcp is not None:
             address, port = endpoint_parts(service.tcp)
-            found[f"service/{name}"] = Promise(address=address, port=port)
+            found[f"service/{name}"] = DeclaredEndpoint(address=address, port=port)
         elif service.http is not None:
             found[f"service/{name}"] = _endpoint_of_url(service.http)
     names = inventory.dns.servers if inventory.dns is not None else {}
@@ -204,23 +204,23 @@ def promises(inventory: Inventory, guest: str) -> Mapping[str, Promise]:
         (f"dhcp/{name}", DHCP_PORT, it.address, it.guest) for name, it in inventory.dhcp.items()
     ]
     return found | {
-        name: Promise(address=str(address), port=port, tcp=False)
+        name: DeclaredEndpoint(address=str(address), port=port, tcp=False)
         for name, port, address, on in servers
         if on == guest
     }
 
 
-def promised_ports(inventory: Inventory, guest: str) -> Mapping[str, int]:
+def declared_ports(inventory: Inventory, guest: str) -> Mapping[str, int]:
     """Return the port of each service, DNS server and DHCP server declared on a guest."""
-    return {name: promise.port for name, promise in promises(inventory, guest).items()}
+    return {name: promise.port for name, promise in declared_endpoints(inventory, guest).items()}
 
 
-def _endpoint_of_url(text: str) -> Promise:
+def _endpoint_of_url(text: str) -> DeclaredEndpoint:
     url = urlsplit(text)
-    return Promise(address=url.hostname or "", port=url.port or _WEB.get(url.scheme, 80))
+    return DeclaredEndpoint(address=url.hostname or "", port=url.port or _WEB.get(url.scheme, 80))
 
 
-def lacking(inventory: Inventory, guest: str, facts: CopyFacts) -> tuple[str, ...]:
+def find_copy_problems(inventory: Inventory, guest: str, facts: CopyFacts) -> tuple[str, ...]:
     """Describe each way in which a copy differs from its declaration, using only known facts."""
     declared = inventory.guests[guest]
     found = []
@@ -233,7 +233,7 @@ def lacking(inventory: Inventory, guest: str, facts: CopyFacts) -> tuple[str, ..
         every = {it for some in (facts.interfaces.value or {}).values() for it in some}
         found += [
             f"{name}: nothing listens on port {promise.port}"
-            for name, promise in promises(inventory, guest).items()
+            for name, promise in declared_endpoints(inventory, guest).items()
             if not promise.is_kept(running.sockets, every)
         ]
         if running.read_only:
@@ -241,7 +241,9 @@ def lacking(inventory: Inventory, guest: str, facts: CopyFacts) -> tuple[str, ..
     return tuple(found)
 
 
-def out_of_reach(inventory: Inventory, turn: Turn, copy: Copy, facts: CopyFacts) -> str | None:
+def explain_by_isolation(
+    inventory: Inventory, turn: Turn, copy: Copy, facts: CopyFacts
+) -> str | None:
     """Return how the isolation could explain a copy's problems, or ``None`` if it cannot.
 
     Only other copies are on its network, so a guest that it needs, or its DHCP server, may be

@@ -15,7 +15,7 @@ from blackstart.drivers.base import CommandResult, Site
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.facts import ABSENT
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 from blackstart.pace import paced
 from blackstart.rehearsal.copy_facts import (
     AGENT_SILENT,
@@ -25,15 +25,15 @@ from blackstart.rehearsal.copy_facts import (
     Isolation,
     Listening,
     Running,
-    lacking,
-    out_of_reach,
-    why_broken,
+    explain_by_isolation,
+    explain_restore_failure,
+    find_copy_problems,
 )
 from blackstart.rehearsal.faults import Rehearsal
 from blackstart.rehearsal.model import Copy
-from blackstart.rehearsal.steps import network_of_copies, why_not_there
-from blackstart.rehearsal.undo import has_mark
-from blackstart.upgrades.read_state import bound_to
+from blackstart.rehearsal.steps import failure_log_command, isolation_status_command
+from blackstart.rehearsal.undo import has_mark_test
+from blackstart.upgrades.read_state import parse_proc_net_address
 
 # --- The serial console, for a copy without a guest agent (qm.conf(5), ``serial0: socket``).
 
@@ -44,7 +44,7 @@ $| = 1; $SIG{ALRM} = sub { exit }; alarm $ARGV[1]; syswrite $at, "\\r"; \
 print while sysread $at, $_, 4096"""
 
 
-def console(vmid: int) -> str:
+def console_command(vmid: int) -> str:
     """Return a command that presses Enter on a VM's serial console and prints the response."""
     place = f"/var/run/qemu-server/{vmid}.serial0"
     return f"perl -MIO::Socket::UNIX -e '{_ASK}' {place} {LISTENED_S}"
@@ -75,20 +75,20 @@ _FRAME = re.compile(r'"(\S+)" \. ([0-9a-f:]{17}) \. ([0-9a-f:]{17}) \. (\w+)')
 T = TypeVar("T")
 
 
-def interfaces(vmid: int, kind: str = "qemu") -> str:
+def interfaces_command(vmid: int, kind: str = "qemu") -> str:
     """Return the command that lists the network interfaces of a running guest."""
     if kind == "lxc":
         return _guest_exec_command(vmid, kind, "ip -j address")
     return f"qm guest cmd {vmid} network-get-interfaces"
 
 
-def sockets(vmid: int, kind: str = "qemu") -> str:
+def sockets_command(vmid: int, kind: str = "qemu") -> str:
     """Return the command that prints a guest's sockets and mounts; the guest needs only cat(1)."""
     files = " ".join(f"/proc/net/{name}" for name in ("tcp", "tcp6", "udp", "udp6"))
     return _guest_exec_command(vmid, kind, f"cat {files} /proc/self/mountinfo /etc/fstab")
 
 
-def digest(vmid: int, file: str, kind: str = "qemu") -> str:
+def sha256_command(vmid: int, file: str, kind: str = "qemu") -> str:
     """Return the command that prints the SHA-256 of a file in a guest."""
     return _guest_exec_command(vmid, kind, f"sha256sum {shlex.quote(file)}")
 
@@ -99,7 +99,7 @@ def _guest_exec_command(vmid: int, kind: str, line: str) -> str:
     return f"qm guest exec {vmid} --timeout {ANSWER_S} -- {line}"
 
 
-def linked(answer: Any) -> dict[str, tuple[str, ...]]:
+def parse_ip_addresses(answer: Any) -> dict[str, tuple[str, ...]]:
     """Parse the output of ``ip -j address`` into addresses by MAC."""
     return addresses_by_mac(
         {
@@ -114,7 +114,7 @@ def linked(answer: Any) -> dict[str, tuple[str, ...]]:
     )
 
 
-def digested(answer: Any) -> str:
+def parse_sha256(answer: Any) -> str:
     """Parse the output of sha256sum; return ``ABSENT`` for a missing file. Raises ``Rejected``."""
     if answer.get("exitcode") == 0:
         return str(answer["out-data"]).partition("  ")[0]
@@ -124,14 +124,14 @@ def digested(answer: Any) -> str:
     raise Rejected(output)
 
 
-def running(answer: Any) -> Running:
+def parse_sockets_and_root(answer: Any) -> Running:
     """Parse a guest's sockets and mounts. Raises ``Rejected`` if there is no socket table."""
     text = str(answer.get("out-data", ""))
     if "local_address" not in text:
         output = answer.get("err-data") or f"exit {answer.get('exitcode')}"
         raise Rejected(f"could not read the copy's listening sockets: {output}")
     found = [
-        (bound_to(match[1]), int(match[2], 16), match[3] == "0A")
+        (parse_proc_net_address(match[1]), int(match[2], 16), match[3] == "0A")
         for match in map(_OPEN.match, text.splitlines())
         if match is not None
     ]
@@ -145,7 +145,7 @@ def running(answer: Any) -> Running:
     )
 
 
-def isolation(text: str, copies: Iterable[int]) -> Isolation:
+def parse_isolation(text: str, copies: Iterable[int]) -> Isolation:
     """Parse the ports and nftables counters of the copies' bridge.
 
     A port's name contains the id of its guest (``tap9000i0``, ``veth9000i0``).
@@ -206,7 +206,7 @@ class CopiesAsked:
             return "to boot"
         if error := facts.interfaces.error or facts.running.error:
             return f"to boot ({error})"
-        problems = lacking(self.site.inventory, guest, facts)
+        problems = find_copy_problems(self.site.inventory, guest, facts)
         return f"to be ready ({'; '.join(problems)})" if problems else "to stay up"
 
     def ask_all(self) -> bool:
@@ -234,7 +234,7 @@ class CopiesAsked:
         if self.site.clock.monotonic() <= self._up_at.get(guest, math.inf) + ALONE_S:
             return False
         turn, facts = self.rehearsal.turn, self.facts[guest]
-        return out_of_reach(self.site.inventory, turn, copy, facts) is not None
+        return explain_by_isolation(self.site.inventory, turn, copy, facts) is not None
 
     def _poll_copy(self, copy: Copy) -> None:
         """Poll one copy; a healthy one is polled once more, after the hold time."""
@@ -256,16 +256,16 @@ class CopiesAsked:
         """Check the copies' network, and return false only if the isolation is known to have
         failed.
         """
-        host, line = self.rehearsal.target, network_of_copies(self.rehearsal.bridge)
+        host, line = self.rehearsal.target, isolation_status_command(self.rehearsal.bridge)
         source = f"ssh {host}: {line}"
         try:
             result = self.site.runner.run(host, line, timeout_s=LOOK_S)
             if not result.ok:
                 raise Rejected(result.stderr.strip() or f"exit {result.exit_code}")
         except DriverError as error:
-            self.network.setdefault(host, lost(source, error))
+            self.network.setdefault(host, unknown_fact(source, error))
             return True
-        seen = isolation(result.stdout, (copy.vmid for copy in self.rehearsal.turn.copies))
+        seen = parse_isolation(result.stdout, (copy.vmid for copy in self.rehearsal.turn.copies))
         self.network[host] = Observed(source=source, value=seen)
         return seen.holds
 
@@ -278,40 +278,44 @@ class CopiesAsked:
         if facts.has_no_agent:
             return facts.has_ended_its_boot
         known = facts.interfaces.known and facts.running.known
-        return known and not lacking(self.site.inventory, guest, facts)
+        return known and not find_copy_problems(self.site.inventory, guest, facts)
 
     def ask(self, copy: Copy) -> CopyFacts:
         """Read the current facts of a copy."""
         kind = copy.point.kind
         found: Observed[dict[str, tuple[str, ...]]] = self._read_fact(
-            copy, interfaces(copy.vmid, kind), linked if kind == "lxc" else addresses_by_mac
+            copy,
+            interfaces_command(copy.vmid, kind),
+            parse_ip_addresses if kind == "lxc" else addresses_by_mac,
         )
         if found.known:
-            inside = self._read_fact(copy, sockets(copy.vmid, kind), running)
+            inside = self._read_fact(copy, sockets_command(copy.vmid, kind), parse_sockets_and_root)
             projects = self.site.inventory.compose.items()
             sentinels = {
                 name: self._read_fact(
                     copy,
-                    digest(copy.vmid, posixpath.join(project.directory, project.sentinel), kind),
-                    digested,
+                    sha256_command(
+                        copy.vmid, posixpath.join(project.directory, project.sentinel), kind
+                    ),
+                    parse_sha256,
                 )
                 for name, project in projects
                 if project.guest == copy.point.guest
             }
             return CopyFacts(interfaces=found, running=inside, sentinels=sentinels)
         # Either the agent is not running yet, or the restore or the start failed.
-        why = self._try_run_on_host(why_not_there(self.rehearsal.mark_of(copy)))
+        why = self._try_run_on_host(failure_log_command(self.rehearsal.mark_of(copy)))
         if why is not None and why.ok:
-            found = lost(found.source, why_broken(why.stdout))
+            found = unknown_fact(found.source, explain_restore_failure(why.stdout))
         elif not copy.point.agent and AGENT_SILENT in (found.error or ""):
-            found = lost(found.source, f"{NO_AGENT}: the agent is disabled in the backup")
+            found = unknown_fact(found.source, f"{NO_AGENT}: the agent is disabled in the backup")
         facts = CopyFacts(
             interfaces=found,
-            running=lost(sockets(copy.vmid, kind), found.error or ""),
+            running=unknown_fact(sockets_command(copy.vmid, kind), found.error or ""),
             never_ran=why is not None and why.ok,
         )
         shown = (
-            self._try_run_on_host(self._mark_check_prefix(copy) + console(copy.vmid))
+            self._try_run_on_host(self._mark_check_prefix(copy) + console_command(copy.vmid))
             if facts.has_no_agent
             else None
         )
@@ -320,7 +324,7 @@ class CopiesAsked:
     def _mark_check_prefix(self, copy: Copy) -> str:
         if not self.guarded:
             return ""
-        ours = has_mark(copy.vmid, self.rehearsal.mark_of(copy), copy.tool)
+        ours = has_mark_test(copy.vmid, self.rehearsal.mark_of(copy), copy.tool)
         return f"{ours} || {{ echo '{copy.vmid} is not our copy' >&2; exit 1; }}; "
 
     def _try_run_on_host(self, line: str) -> CommandResult | None:
@@ -338,9 +342,9 @@ class CopiesAsked:
                 output = {"out-data": result.stdout, "err-data": result.stderr}
                 return Observed(source=source, value=read(output | {"exitcode": result.exit_code}))
             if not result.ok:
-                return lost(source, result.stderr.strip() or f"exit {result.exit_code}")
+                return unknown_fact(source, result.stderr.strip() or f"exit {result.exit_code}")
             return Observed(source=source, value=read(json.loads(result.stdout)))
         except (ValueError, TypeError, AttributeError, LookupError) as error:
-            return lost(source, f"could not parse the output: {error!r}")
+            return unknown_fact(source, f"could not parse the output: {error!r}")
         except DriverError as error:
-            return lost(source, error)
+            return unknown_fact(source, error)

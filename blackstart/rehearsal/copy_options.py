@@ -138,12 +138,12 @@ MAY_BE_NEEDED = re.compile(
 """Matches removed options whose absence may stop a service even though the backup is good."""
 
 
-def allowed_lines(tool: CopyTool) -> str:
+def allowed_lines_pattern(tool: CopyTool) -> str:
     """Return a pattern that matches every line that a copy's configuration may contain."""
     return "|".join(["(#.*)?", *(option.line for option in ALLOWED[tool])])
 
 
-def taken_out(tool: CopyTool, key: str, value: str) -> tuple[str, ...]:
+def disallowed_parts(tool: CopyTool, key: str, value: str) -> tuple[str, ...]:
     """Return what to remove from an option: nothing, ``key``, or sub-options as ``key.name``."""
     option = next((it for it in ALLOWED[tool] if re.fullmatch(_names_pattern(it.names), key)), None)
     if option is None:

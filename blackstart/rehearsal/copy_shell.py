@@ -19,8 +19,8 @@ from blackstart.errors import Rejected
 from blackstart.pace import paced_seconds
 from blackstart.rehearsal.model import MIB, Copy
 from blackstart.rehearsal.steps import NOT_STARTED
-from blackstart.rehearsal.undo import DestroyCopy, claim, has_mark
-from blackstart.upgrades.guest_shell import Inside
+from blackstart.rehearsal.undo import DestroyCopy, claim_file_path, has_mark_test
+from blackstart.upgrades.guest_shell import GuestRunner
 
 ANSWER_S = paced_seconds(100)
 NOT_OURS = 97
@@ -58,7 +58,7 @@ class Parcel:
         self._file.flush()
         self._sums.append(f"{digest.hexdigest()}  {name}\n")
 
-    def seal(self, job: str) -> None:
+    def add_job_and_digests(self, job: str) -> None:
         """Append the script that uses the files, and the list of their digests."""
         self._append("job.sh", job.encode())
         self._append("sums", "".join(self._sums).encode())
@@ -129,7 +129,7 @@ class InsideCopy:
 
         Raises ``NotOurs``, or another ``DriverError`` if the script could not be run.
         """
-        inside = Inside(self._guarded_runner, self.host, self.copy.vmid, self.copy.point.kind)
+        inside = GuestRunner(self._guarded_runner, self.host, self.copy.vmid, self.copy.point.kind)
         command = f"{shlex.join(['set', '--', *arguments])}\n{script}"
         return inside.run(f"copy {self.copy.vmid}", command, timeout_s=timeout_s, data=data)
 
@@ -139,7 +139,7 @@ class InsideCopy:
         The unit has the same name as the restore's, which the undo stops first. Raises
         ``DriverError``.
         """
-        log, tool, vmid = claim(self.mark), self.copy.tool, self.copy.vmid
+        log, tool, vmid = claim_file_path(self.mark), self.copy.tool, self.copy.vmid
         steps = (
             f"{self._mark_test} || exit; : >{log}; {tool} shutdown {vmid} --timeout {within_s} "
             f">>{log} 2>&1 || {{ echo {NOT_SHUT_DOWN} >>{log}; exit; }}; "
@@ -155,15 +155,13 @@ class InsideCopy:
 
     def rebooted(self) -> list[str] | None:
         """Return the reboot's output, or ``None`` until it ends. Raises ``DriverError``."""
-        line = (
-            f"! systemctl is-active --quiet {self._restore_unit} && tail -n 20 {claim(self.mark)}"
-        )
+        line = f"! systemctl is-active --quiet {self._restore_unit} && tail -n 20 {claim_file_path(self.mark)}"
         result = self._run_on_host(line)
         return result.stdout.splitlines() if result.ok else None
 
     @property
     def _mark_test(self) -> str:
-        return has_mark(self.copy.vmid, self.mark, self.copy.tool)
+        return has_mark_test(self.copy.vmid, self.mark, self.copy.tool)
 
     @property
     def _restore_unit(self) -> str:

@@ -25,7 +25,7 @@ from blackstart.rehearsal.steps import (
     IsolateNetwork,
     RestoreCopy,
     StartCopy,
-    why_not_there,
+    failure_log_command,
 )
 
 RESTORE_POLL_S = 2.0
@@ -106,7 +106,7 @@ class Rehearsal(HostFault):
 
     def _has_failed(self, site: Site, copy: StartCopy) -> bool:
         """Return whether a copy's restore or start has failed with a logged reason."""
-        line = why_not_there(copy.mark)
+        line = failure_log_command(copy.mark)
         return site.runner.run(self.target, line, timeout_s=LOOK_TIMEOUT_S).ok
 
     def _wait_for_restores(self, site: Site, steps: tuple[Change, ...]) -> None:

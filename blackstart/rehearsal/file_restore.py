@@ -12,10 +12,10 @@ from dataclasses import dataclass, field
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, scenario_error
 from blackstart.faults.base import Plan, Proof
-from blackstart.faults.disk import space
+from blackstart.faults.disk import df_command
 from blackstart.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.own_restores import OwnRestore
 from blackstart.model.steps import Change
 from blackstart.pace import paced
@@ -54,7 +54,7 @@ class FileRestore(HostFault):
     def changes(self, site: Site) -> tuple[Change, ...]:
         """Return the restore step. Raises ``Rejected`` if the file system is already too full."""
         into = self.declared.into
-        result = site.runner.run(self.target, space(into), timeout_s=LOOK_TIMEOUT_S)
+        result = site.runner.run(self.target, df_command(into), timeout_s=LOOK_TIMEOUT_S)
         figures = [int(word) for word in result.stdout.split() if word.isdecimal()]
         if not result.ok or len(figures) != 2:
             raise Rejected(f"{self.target}: df {into} failed: {result.stderr.strip()}")
@@ -126,7 +126,7 @@ class FilesAsked:
         longer_s = {"proof": PROOF_S}
         return {
             name: self._read_output(line, LOOK_TIMEOUT_S + longer_s.get(name, 0.0))
-            for name, line in questions(self.restore).items()
+            for name, line in verification_commands(self.restore).items()
         }
 
     def _read_output(self, line: str, timeout_s: float = LOOK_TIMEOUT_S) -> Observed[str]:
@@ -136,13 +136,13 @@ class FilesAsked:
         try:
             result = self.site.runner.run(host, line, timeout_s=timeout_s)
         except DriverError as error:
-            return lost(source, error)
+            return unknown_fact(source, error)
         if not result.ok:
-            return lost(source, result.stderr.strip() or f"exit {result.exit_code}")
+            return unknown_fact(source, result.stderr.strip() or f"exit {result.exit_code}")
         return Observed(source=source, value=result.stdout.strip())
 
 
-def questions(restore: FileRestore) -> dict[str, str]:
+def verification_commands(restore: FileRestore) -> dict[str, str]:
     """Return the shell command for each declared check of the restored files."""
     files, declared = restore.step.files, restore.declared
     found: dict[str, str] = {}

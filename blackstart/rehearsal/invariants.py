@@ -11,20 +11,20 @@ from blackstart.model.facts import ABSENT
 from blackstart.model.observed import Observed
 from blackstart.model.quantities import format_duration
 from blackstart.model.restore_points import SERVING_AFTER
-from blackstart.model.stopped_boot import stopped_at, waits_for_login
+from blackstart.model.stopped_boot import find_boot_stop_line, waits_for_login
 from blackstart.model.verdict import Judgement
 from blackstart.rehearsal.copy_facts import (
     SAYS_NOTHING,
     Capture,
     CopyFacts,
     Isolation,
-    lacking,
-    out_of_reach,
-    promised_ports,
+    declared_ports,
+    explain_by_isolation,
+    find_copy_problems,
 )
 from blackstart.rehearsal.copy_options import MAY_BE_NEEDED
 from blackstart.rehearsal.model import Copy, Turn
-from blackstart.rehearsal.upgrade_model import JUDGEMENT, Trial, counted
+from blackstart.rehearsal.upgrade_model import JUDGEMENT, Trial, summarise_upgrade_size
 
 SILENT = "not running"
 """Part of Proxmox VE's error for a stopped guest, and for a configured agent that does not answer
@@ -64,7 +64,7 @@ class CopiesWell:
             (findings.unproven if SAYS_NOTHING.search(error) else findings.failed)(error)
         elif facts.console:
             projects = (name for name, it in inventory.compose.items() if it.guest == guest)
-            unasked = [*promised_ports(inventory, guest), *(f"compose/{it}" for it in projects)]
+            unasked = [*declared_ports(inventory, guest), *(f"compose/{it}" for it in projects)]
             return _judge_by_console(findings, facts.console, unasked)
         elif SILENT in error and _is_original_agent_down(evidence, guest):
             findings.unproven(f"{error}, but the original guest's agent does not respond either")
@@ -74,10 +74,10 @@ class CopiesWell:
         else:
             findings.after(facts.interfaces, f"the addresses of the copy of {guest}")
             findings.after(facts.running, f"the listening ports of the copy of {guest}")
-            problems = lacking(inventory, guest, facts)
-            missing = out_of_reach(inventory, self.turn, copy, facts) or _describe_removed_options(
-                copy
-            )
+            problems = find_copy_problems(inventory, guest, facts)
+            missing = explain_by_isolation(
+                inventory, self.turn, copy, facts
+            ) or _describe_removed_options(copy)
             for problem in problems:
                 if missing is not None:
                     findings.unproven(f"{problem}; {missing}")
@@ -89,7 +89,7 @@ class CopiesWell:
                 findings.unproven(
                     "the drill timed out before the copy was checked again after `hold`"
                 )
-        promised = promised_ports(inventory, guest)
+        promised = declared_ports(inventory, guest)
         findings.seen(f"expected to listen: {', '.join(promised) or 'no services declared'}")
         # Name the services that users would notice, if there are any.
         noticed = [name for name in promised if not name.startswith("dhcp/")] or promised
@@ -134,7 +134,7 @@ def _is_original_agent_down(evidence: Evidence, guest: str) -> bool:
 
 def _judge_by_console(findings: Findings, console: str, promised: list[str]) -> Judgement:
     """Judge a copy without a guest agent by its console, which shows the boot but no services."""
-    if stopped := stopped_at(console):
+    if stopped := find_boot_stop_line(console):
         findings.failed(f"the copy's boot is stuck; its console shows: {stopped}")
     elif not waits_for_login(console):
         findings.unproven("the copy has no guest agent, and its console shows no login prompt")
@@ -219,7 +219,7 @@ class CopiesCameBack:
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
         """Return one judgement for each copy that had a pending upgrade."""
         judged = tuple(
-            self._judge_copy(copy.point.guest, counted(copy.upgrade))
+            self._judge_copy(copy.point.guest, summarise_upgrade_size(copy.upgrade))
             for copy in self.turn.copies
             if copy.upgrade is not None
         )

@@ -16,7 +16,7 @@ from blackstart.rehearsal.copy_options import (
     DISKS,
     READ_ONLY_MEDIUM,
     SET_BY_RESTORE,
-    taken_out,
+    disallowed_parts,
 )
 from blackstart.rehearsal.undo import CopyTool
 from blackstart.upgrades.model import Upgrade
@@ -111,7 +111,7 @@ class ArchivedGuest(ArchivedConfig):
             # The restore replaces the disk with a new volume, even if it was a host disk.
             parts = properties(text, "volume") | {"volume": "store:new"}
             text = ",".join(f"{name}={value}" for name, value in parts.items() if name != "file")
-        return taken_out(self._tool, key, text)
+        return disallowed_parts(self._tool, key, text)
 
 
 def _parse_disk_size(text: str) -> int | None:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from itertools import count
 from types import MappingProxyType
 
-from blackstart.graph.outlook import predict
+from blackstart.graph.outlook import predict_cold_start
 from blackstart.invocation import command_line
 from blackstart.model.boot_graph import BootGraph, PartKind
 from blackstart.model.inventory import Inventory, Rehearse
@@ -25,12 +25,14 @@ GIB = 1 << 30
 
 def boot_order(graph: BootGraph, inventory: Inventory) -> tuple[str, ...]:
     """Return all declared guests in cold start order, followed by those that would not start."""
-    expected = [graph.by_id[item.part] for item in predict(graph, inventory, ()).expected()]
+    expected = [
+        graph.by_id[item.part] for item in predict_cold_start(graph, inventory, ()).expected()
+    ]
     started = [part.guest for part in expected if part.kind is PartKind.GUEST and part.guest]
     return tuple(dict.fromkeys([*started, *inventory.guests]))
 
 
-def rooms(proxmox: ProxmoxFacts, allowed: Rehearse) -> tuple[Room, ...]:
+def host_capacities(proxmox: ProxmoxFacts, allowed: Rehearse) -> tuple[Room, ...]:
     """Return the capacity for copies on each host whose memory and storage could be read."""
     found = []
     for host, facts in proxmox.hypervisors.items():
@@ -59,7 +61,7 @@ def rooms(proxmox: ProxmoxFacts, allowed: Rehearse) -> tuple[Room, ...]:
     return tuple(found)
 
 
-def unseen(proxmox: ProxmoxFacts) -> dict[str, str]:
+def capacity_errors(proxmox: ProxmoxFacts) -> dict[str, str]:
     """Return the error for each host whose memory or storage could not be read."""
     asked = {host: (it.memory, it.stores) for host, it in proxmox.hypervisors.items()}
     errors = {
@@ -76,13 +78,15 @@ def free_ids(proxmox: ProxmoxFacts, start: int) -> Iterator[int]:
     return (vmid for vmid in count(start) if vmid not in taken)
 
 
-def may_need(graph: BootGraph, guests: Collection[str]) -> frozenset[str]:
+def possible_dependencies(graph: BootGraph, guests: Collection[str]) -> frozenset[str]:
     """Return all other guests that these guests depend on, including every alternative."""
     needs = _Dependencies(graph)
     return frozenset(other for guest in guests for other in needs.of(guest)) - {*guests}
 
 
-def without_host(points: Sequence[Point], host: str) -> tuple[list[Point], list[Refused]]:
+def points_surviving_host_loss(
+    points: Sequence[Point], host: str
+) -> tuple[list[Point], list[Refused]]:
     """Split restore points into those that survive the loss of ``host``, and refusals."""
     left = {point.guest: tuple(it for it in point.readers if it != host) for point in points}
     refused = [

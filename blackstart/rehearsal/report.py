@@ -15,7 +15,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.rehearsal.model import MIB, Copy, RehearsalPlan, Turn
-from blackstart.rehearsal.upgrade_model import JUDGEMENT, Trial, counted
+from blackstart.rehearsal.upgrade_model import JUDGEMENT, Trial, summarise_upgrade_size
 from blackstart.reports.drill.directory import Recorded
 from blackstart.ui.terminal import print_line, print_lines
 from blackstart.upgrades.model import Upgrade
@@ -64,7 +64,7 @@ def show(
     print_lines(console, lines(plan, inventory, now, expected))
 
 
-def show_unchanged(console: Console) -> None:
+def show_nothing_changed(console: Console) -> None:
     """Print that nothing was changed, because only a plan was requested."""
     print_line(console, "plan", "nothing was changed")
 
@@ -114,8 +114,8 @@ def lines(
 def _forecast_lines(expectation: Expectation) -> Iterator[tuple[str, str, str]]:
     """Yield the forecast of when a batch's copies will serve, counted from the restore's start."""
     yield "forecast", forecast.headline(expectation), ""
-    if forecast.is_timed(expectation):
-        yield from ((label, text, "") for label, text in forecast.returns(expectation, None))
+    if forecast.has_interval(expectation):
+        yield from ((label, text, "") for label, text in forecast.recovery_lines(expectation, None))
 
 
 def _format_resources(turn: Turn) -> str:
@@ -148,7 +148,7 @@ def _copy_remarks(copy: Copy) -> Iterator[str]:
 
 
 def _pending_upgrade_lines(upgrade: Upgrade) -> Iterator[str]:
-    yield f"pending upgrade: {counted(upgrade)} ({upgrade.size / MIB:.1f} MiB)"
+    yield f"pending upgrade: {summarise_upgrade_size(upgrade)} ({upgrade.size / MIB:.1f} MiB)"
     for package in upgrade.packages:
         yield f"  {package.name} {package.replaces or '(new)'} -> {package.version}"
     yield from (f"  {name} will be removed" for name in upgrade.removed)
@@ -182,7 +182,9 @@ class Outcome:
     trial: Trial
 
 
-def outcomes(upgrades: Mapping[str, Upgrade], drills: Iterable[Recorded]) -> dict[str, Outcome]:
+def upgrade_outcomes(
+    upgrades: Mapping[str, Upgrade], drills: Iterable[Recorded]
+) -> dict[str, Outcome]:
     """Return the result for each guest with a pending upgrade, from the drills' journals."""
     untried = Outcome(Verdict.UNPROVEN, "the rehearsal ended before the upgrade finished", Trial())
     found = {guest: untried for guest, it in upgrades.items() if not it.is_empty}
@@ -199,7 +201,7 @@ def outcomes(upgrades: Mapping[str, Upgrade], drills: Iterable[Recorded]) -> dic
     return found
 
 
-def show_nothing_due(console: Console, upgrades: Mapping[str, Upgrade]) -> None:
+def show_up_to_date_guests(console: Console, upgrades: Mapping[str, Upgrade]) -> None:
     """Print the guests that have no pending upgrade, with the notes on how that is known."""
     current = (it for it in upgrades.values() if it.is_empty)
     texts = ("; ".join([f"{it.guest}: no pending upgrades", *it.notes]) for it in current)

@@ -14,7 +14,7 @@ from pydantic import Field
 
 from blackstart.model.guest_tools import Vmid
 from blackstart.model.steps import Change
-from blackstart.rehearsal.copy_options import DISKS, READ_ONLY_MEDIUM, allowed_lines
+from blackstart.rehearsal.copy_options import DISKS, READ_ONLY_MEDIUM, allowed_lines_pattern
 from blackstart.rehearsal.undo import (
     CLAIMS,
     DIRECTORIES,
@@ -23,9 +23,9 @@ from blackstart.rehearsal.undo import (
     Mark,
     OwnBridge,
     RemoveNetwork,
-    claim,
-    has_mark,
-    is_ours,
+    claim_file_path,
+    has_mark_test,
+    is_our_copy_test,
 )
 
 RESTORE_BOUND_S = 12 * 3600
@@ -111,7 +111,7 @@ class IsolateNetwork(Change):
         return (self._undo_step,)
 
 
-def network_of_copies(bridge: OwnBridge) -> str:
+def isolation_status_command(bridge: OwnBridge) -> str:
     """Return a command that prints the bridge's ports and its existing nftables tables."""
     table = RemoveNetwork(bridge=bridge).table
     tables = "; ".join(f"nft list table {it} {table} 2>/dev/null" for it in ("netdev", "bridge"))
@@ -150,7 +150,7 @@ class RestoreCopy(Change):
         cards = "".join(
             f" --{key} {card},bridge={self.bridge}" for key, card in sorted(self.cards.items())
         )
-        log = claim(self.mark)
+        log = claim_file_path(self.mark)
         create = {
             "qm": f"qm create {self.vmid} --archive {self.archive}",
             "pct": f"pct restore {self.vmid} {self.archive}",
@@ -174,9 +174,9 @@ class RestoreCopy(Change):
         return (self._undo_step,)
 
 
-def why_not_there(mark: Mark) -> str:
+def failure_log_command(mark: Mark) -> str:
     """Return a command that succeeds, and prints the log's end, if the restore or start failed."""
-    log = claim(mark)
+    log = claim_file_path(mark)
     failed = f"grep -qx -e '{NOT_RESTORED}' -e '{NOT_STARTED}'"
     return f"tail -n 1 {log} | {failed} && tail -n {SAID_LINES} {log}"
 
@@ -212,13 +212,14 @@ class StartCopy(Change):
         """
         file = self._config_file
         # Only keys are shown: a value may hold a secret.
-        unlisted = (
-            f"{{ lines=$(LC_ALL=C grep -avxE '{allowed_lines(self.tool)}' {file}); [ $? = 1 ]; }}"
-        )
+        unlisted = f"{{ lines=$(LC_ALL=C grep -avxE '{allowed_lines_pattern(self.tool)}' {file}); [ $? = 1 ]; }}"
         keys = "$(printf '%s\\n' \"$lines\" | sed 's/[:= ].*//' | paste -sd,)"
         checks = (
-            (is_ours(self.vmid, self.mark, self.tool), "was not created by this rehearsal"),
-            (has_mark(self.vmid, self.mark, self.tool), "was not restored"),
+            (
+                is_our_copy_test(self.vmid, self.mark, self.tool),
+                "was not created by this rehearsal",
+            ),
+            (has_mark_test(self.vmid, self.mark, self.tool), "was not restored"),
             (f"! grep -q '^lock:' {file}", "is locked"),
             (self._remove_options_command(), "still has a device of its host"),
             (f"{self._list_volumes_command()} | grep -qv cloudinit", "has no disk"),
@@ -237,7 +238,7 @@ class StartCopy(Change):
             f'{{ {check} || {{ echo "the copy {self.vmid} {why}" >&2; false; }}; }}'
             for check, why in checks
         )
-        said = f"printf '%s\\n' \"$why\" '{NOT_STARTED}' >>{claim(self.mark)}"
+        said = f"printf '%s\\n' \"$why\" '{NOT_STARTED}' >>{claim_file_path(self.mark)}"
         return (
             f"{proven} && {{ why=$(timeout --kill-after=5 {self.within_s} {self.tool} start "
             f'{self.vmid} 2>&1) || {{ [ $? != 124 ] || why="got timeout: {self.within_s} s"; '
@@ -309,7 +310,7 @@ class StartCopy(Change):
     def active(self) -> str:
         """Return a shell test that succeeds while the copy is running."""
         running = f"{self.tool} status {self.vmid} | grep -q 'status: running'"
-        return f"{has_mark(self.vmid, self.mark, self.tool)} && {running}"
+        return f"{has_mark_test(self.vmid, self.mark, self.tool)} && {running}"
 
     def undo(self) -> tuple[DestroyCopy, ...]:
         """Return no undo steps, because destroying the copy also stops it."""

@@ -29,25 +29,25 @@ _EMPTY = "(memory: 128|lock: create)?"
 """Matches each line of a placeholder configuration, whose restore is running or has failed."""
 
 
-def claim(mark: Mark) -> str:
+def claim_file_path(mark: Mark) -> str:
     """Return the path of a copy's claim file, which also serves as the log of its restore."""
     return f"{CLAIMS}/{mark}"
 
 
-def has_mark(vmid: Vmid, mark: Mark, tool: CopyTool) -> str:
+def has_mark_test(vmid: Vmid, mark: Mark, tool: CopyTool) -> str:
     """Return a shell test that succeeds if the guest on this node is the fully restored copy."""
     return f'grep -qsx "#{mark}" {DIRECTORIES[tool]}/{vmid}.conf'
 
 
-def is_ours(vmid: Vmid, mark: Mark, tool: CopyTool) -> str:
+def is_our_copy_test(vmid: Vmid, mark: Mark, tool: CopyTool) -> str:
     """Return a shell test that succeeds if the guest is the copy, fully restored or not.
 
     If the restore was refused because the id is taken, the guest belongs to someone else.
     """
-    file, log = f"{DIRECTORIES[tool]}/{vmid}.conf", claim(mark)
+    file, log = f"{DIRECTORIES[tool]}/{vmid}.conf", claim_file_path(mark)
     claimed = f'[ -e {log} ] && ! grep -q "[CV][MT] {vmid} already exists" {log}'
     empty = f'[ -e {file} ] && ! grep -qvxE "{_EMPTY}" {file}'
-    return f"{{ {has_mark(vmid, mark, tool)} || {{ {claimed} && {empty}; }}; }}"
+    return f"{{ {has_mark_test(vmid, mark, tool)} || {{ {claimed} && {empty}; }}; }}"
 
 
 class DestroyCopy(Undo):
@@ -88,7 +88,7 @@ class DestroyCopy(Undo):
     def by_hand(self) -> str:
         return (
             f"if {self._copy_exists_test()}; then systemctl --quiet stop {self.restoring}; "
-            f"if {is_ours(self.vmid, self.mark, self.tool)}; then "
+            f"if {is_our_copy_test(self.vmid, self.mark, self.tool)}; then "
             f"{self.tool} unlock {self.vmid}; {self.tool} stop {self.vmid}; "
             f"{self.tool} destroy {self.vmid} --purge 1 --destroy-unreferenced-disks 1; fi; fi; "
             f"{self._remove_claim_command()}"
@@ -107,11 +107,11 @@ class DestroyCopy(Undo):
     def _copy_exists_test(self) -> str:
         """Return a shell test that succeeds while the copy exists or is being restored."""
         restoring = f"systemctl is-active --quiet {self.restoring}"
-        return f"{{ {is_ours(self.vmid, self.mark, self.tool)} || {restoring}; }}"
+        return f"{{ {is_our_copy_test(self.vmid, self.mark, self.tool)} || {restoring}; }}"
 
     def _remove_claim_command(self) -> str:
         return (
-            f"{self._copy_gone_test()} && rm -f {claim(self.mark)} && "
+            f"{self._copy_gone_test()} && rm -f {claim_file_path(self.mark)} && "
             f"{{ rmdir {CLAIMS} 2>/dev/null || true; }}"
         )
 

@@ -18,10 +18,15 @@ from blackstart.drivers.base import CommandResult, CommandRunner, Site
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import BlackstartError, DriverError, Rejected, Unproven
 from blackstart.faults.base import Plan, Proof
-from blackstart.model.host_docker import compose_question
+from blackstart.model.host_docker import compose_inspect_script
 from blackstart.model.quantities import format_duration
 from blackstart.pace import paced
-from blackstart.rehearsal.copy_facts import AGENT_SILENT, SAYS_NOTHING, lacking, why_broken
+from blackstart.rehearsal.copy_facts import (
+    AGENT_SILENT,
+    SAYS_NOTHING,
+    explain_restore_failure,
+    find_copy_problems,
+)
 from blackstart.rehearsal.copy_inspection import CopiesAsked
 from blackstart.rehearsal.copy_shell import (
     NOT_SHUT_DOWN,
@@ -41,20 +46,20 @@ from blackstart.rehearsal.upgrade_model import (
     Installed,
     Log,
     Trial,
-    is_final,
-    last_words,
-    missed,
-    not_as_due,
-    on_old_images,
+    deviations_from_plan,
+    is_permanent_loss,
+    join_last_lines,
+    packages_in_upgrade,
     read_containers,
+    removed_manual_packages,
+    services_on_old_images,
     step_label,
-    touched,
 )
 from blackstart.upgrades.downloads import fetch_package
 from blackstart.upgrades.model import Upgrade
 from blackstart.upgrades.read_state import STATE_S, STATE_SCRIPT, read_state
 from blackstart.upgrades.registry import fetch_image
-from blackstart.upgrades.system_state import StateChanges, SystemState, compare, some
+from blackstart.upgrades.system_state import StateChanges, SystemState, compare, join_first_names
 
 SHELL = ShellFile(__file__)
 PLACES = {
@@ -228,7 +233,7 @@ class _CopyUpgrade:
             yield from self._wait_until(is_over)
         facts = asked.facts.get(guest)
         if facts is None or not facts.stayed:
-            problems = lacking(self._inventory, guest, facts) if facts else ()
+            problems = find_copy_problems(self._inventory, guest, facts) if facts else ()
             error = facts and (facts.interfaces.error or facts.running.error)
             why = "; ".join(problems) or error or "the copy was not observed to stay up"
             raise _UpgradeEnded(f"{not_tried}: {why}", proven=False)
@@ -242,13 +247,13 @@ class _CopyUpgrade:
         upgrade = self._upgrade
         before = Installed.read((yield from self._run_script_part("packages")))
         differing = before.differing(upgrade.installed)
-        if matter := touched(differing, upgrade):
+        if matter := packages_in_upgrade(differing, upgrade):
             raise self._outdated_backup_error(
-                f"different packages than {self._guest} has now ({some(matter)})"
+                f"different packages than {self._guest} has now ({join_first_names(matter)})"
             )
         if differing:
             self._notes.append(
-                f"the backup differs from the guest in unrelated packages: {some(differing)}"
+                f"the backup differs from the guest in unrelated packages: {join_first_names(differing)}"
             )
         wanted = [f"./{it.file}" for it in upgrade.packages] + [f"{it}-" for it in upgrade.removed]
         code, log = yield from self._run_job("packages", SHELL("apt", WANTED=shlex.join(wanted)))
@@ -258,14 +263,14 @@ class _CopyUpgrade:
             wrong = f"apt failed before the first package: {log.words}"
         else:
             after = Installed.read((yield from self._run_script_part("packages")))
-            wrong = some(not_as_due(before, after, upgrade))
+            wrong = join_first_names(deviations_from_plan(before, after, upgrade))
         if wrong and differing:
             raise self._outdated_backup_error(
-                f"different packages ({some(differing)}), and then {wrong}"
+                f"different packages ({join_first_names(differing)}), and then {wrong}"
             )
         if wrong:
             raise _UpgradeEnded(f"the copy was not upgraded as planned: {wrong}", proven=False)
-        self._removed_manual = missed(before, after)
+        self._removed_manual = removed_manual_packages(before, after)
         self._failed += [
             f"{name} was installed manually, and the upgrade removes it"
             for name in self._removed_manual
@@ -283,7 +288,7 @@ class _CopyUpgrade:
             due = {service for it in images if it.project == name for service in it.services}
             if absent := due - {it.service for it in containers}:
                 raise self._outdated_backup_error(
-                    f"no container for {some(sorted(absent))} in compose/{name}"
+                    f"no container for {join_first_names(sorted(absent))} in compose/{name}"
                 )
             steps.append(
                 SHELL(
@@ -310,9 +315,9 @@ class _CopyUpgrade:
             inspection = yield from self._inspect_until_stable(self._inspect_containers)
         if inspection.problems:
             raise self._failure_during_upgrade(inspection=inspection)
-        if old := on_old_images(self._upgrade, inspection.projects):
+        if old := services_on_old_images(self._upgrade, inspection.projects):
             raise self._outdated_backup_error(
-                f"a Compose file that names other images ({some(old)})"
+                f"a Compose file that names other images ({join_first_names(old)})"
             )
 
     def _reboot_and_check(self) -> Waiting[None]:
@@ -329,15 +334,15 @@ class _CopyUpgrade:
             )
         if output[-1:] == [NOT_SHUT_DOWN] and "can't lock file" in "".join(output):
             raise _UpgradeEnded(
-                f"could not reboot the copy: {last_words(output[:-1])}", proven=False
+                f"could not reboot the copy: {join_last_lines(output[:-1])}", proven=False
             )
         if output[-1:] == [NOT_SHUT_DOWN]:
             self._came_back = False
             raise _UpgradeEnded(
-                f"the copy did not shut down: {last_words(output[:-1])}", proven=True
+                f"the copy did not shut down: {join_last_lines(output[:-1])}", proven=True
             )
         if output[-1:] == [NOT_STARTED]:
-            why = why_broken("\n".join(output))
+            why = explain_restore_failure("\n".join(output))
             raise _UpgradeEnded(why, proven=not SAYS_NOTHING.search(why))
         began = self._now()
         inspection = yield from self._inspect_until_stable(self._inspect_after_reboot)
@@ -356,13 +361,13 @@ class _CopyUpgrade:
     def _failure_after_reboot(self, inspection: _Inspection) -> _UpgradeEnded:
         """Build the failure for a copy that has problems after its reboot."""
         end = _classify_failure(*self._problems_with_logs(inspection))
-        if down := self._batch.not_back(self._copy):
-            why = f"the guest depends on {some(down)}, whose copy did not recover"
+        if down := self._batch.unrecovered_dependencies(self._copy):
+            why = f"the guest depends on {join_first_names(down)}, whose copy did not recover"
             return _UpgradeEnded(f"{end.reasons[0]}; {why}", proven=False)
         if end.proven:
             self._came_back = False
         if others := [it for it in self._upgrade.removed if it not in self._removed_manual]:
-            removed = f"{end.reasons[0]} (the upgrade removes {some(others)})"
+            removed = f"{end.reasons[0]} (the upgrade removes {join_first_names(others)})"
             return _UpgradeEnded(removed, *end.reasons[1:], proven=end.proven)
         return end
 
@@ -389,7 +394,7 @@ class _CopyUpgrade:
     def _run_job(self, name: str, script: str) -> Waiting[tuple[int, Log]]:
         """Transfer a parcel to the copy and run a script on it; return exit code and log."""
         parcel = self.parcels[name]
-        parcel.seal(SHELL("prologue") + SHELL("verify", DAMAGED=DAMAGED) + script)
+        parcel.add_job_and_digests(SHELL("prologue") + SHELL("verify", DAMAGED=DAMAGED) + script)
         with self._timed_step(f"hand in {name}"):
             yield from self._transfer_parcel(name, parcel)
         self._report_progress(f"is installing {name}")
@@ -468,7 +473,7 @@ class _CopyUpgrade:
             )
             well_at = min(well_at, self._now()) if well else math.inf
             booting = ["systemd has not finished booting"] * inspection.booting
-            reasons = some([*inspection.problems, *booting, *inspection.unseen])
+            reasons = join_first_names([*inspection.problems, *booting, *inspection.unseen])
             self._awaited = f"to be ready ({reasons})" if reasons else "to stay up"
             hopeless = inspection.final or (bool(self._failed) and inspection.answers)
             final = hopeless and bool(inspection.problems) and not inspection.booting
@@ -493,7 +498,7 @@ class _CopyUpgrade:
                 return _Inspection([f"the copy did not boot: {error}"], final=off, answers=False)
             return _Inspection(unseen=[f"could not query the copy: {error}"], answers=False)
         inspection = self._inspect()
-        inspection.problems[:0] = lacking(self._inventory, self._guest, facts)
+        inspection.problems[:0] = find_copy_problems(self._inventory, self._guest, facts)
         if not facts.running.known:
             inspection.unseen.append(f"could not read the copy's ports: {facts.running.error}")
         for name, was in self._batch.before.facts[self._guest].sentinels.items():
@@ -504,7 +509,7 @@ class _CopyUpgrade:
                 inspection.problems.append(f"sentinel {file} changed during the upgrade")
         if inspection.changes is not None and inspection.state is not None:
             inspection.problems += inspection.changes.losses
-            inspection.final |= any(map(is_final, inspection.changes.lost))
+            inspection.final |= any(map(is_permanent_loss, inspection.changes.lost))
             # Anything that is still starting when the budget runs out has not recovered.
             waiting = inspection.unseen if self._before.booting else inspection.problems
             waiting += [it.text for it in inspection.changes.pending]
@@ -519,7 +524,7 @@ class _CopyUpgrade:
         """Inspect the copy's Compose services that are declared or that ran before the upgrade."""
         inspection = _Inspection()
         for name, project in self._projects.items():
-            script = SHELL("prologue") + compose_question('"$1"', CONTAINER_FIELDS)
+            script = SHELL("prologue") + compose_inspect_script('"$1"', CONTAINER_FIELDS)
             try:
                 text = _stdout_or_raise(self._inside.run(script, project.directory))
                 containers = inspection.projects[name] = read_containers(text, project.directory)
@@ -564,7 +569,7 @@ class _CopyUpgrade:
         causes = []
         for problem, (part, name) in list(inspection.logs.items())[:MOST_LOGS]:
             try:
-                words = last_words(
+                words = join_last_lines(
                     self._inside.run(_script_with_prologue(part), name).stdout.splitlines()
                 )
             except DriverError:
@@ -588,7 +593,7 @@ class _CopyUpgrade:
         )
         if result.ok:
             return result.stdout
-        words = last_words(result.stderr.splitlines()) or f"exit {result.exit_code}"
+        words = join_last_lines(result.stderr.splitlines()) or f"exit {result.exit_code}"
         if NO_ROOM.search(words):
             raise _UpgradeEnded(
                 f"the copy has no disk space for the upgrade files: {words}", proven=False
@@ -641,7 +646,9 @@ class _ScriptFailed(Rejected):
 
 def _stdout_or_raise(result: CommandResult) -> str:
     if not result.ok:
-        raise _ScriptFailed(last_words(result.stderr.splitlines()) or f"exit {result.exit_code}")
+        raise _ScriptFailed(
+            join_last_lines(result.stderr.splitlines()) or f"exit {result.exit_code}"
+        )
     return result.stdout
 
 
@@ -751,7 +758,7 @@ class CopiesUpgraded:
         """Return whether the copies that this one needs have finished their own upgrades."""
         return not self._running.keys() & {*copy.needs}
 
-    def not_back(self, copy: Copy) -> list[str]:
+    def unrecovered_dependencies(self, copy: Copy) -> list[str]:
         """Return the copies that this one needs and that their own upgrade may have broken."""
         changed = [it for it in copy.needs if it in self._courses and self._courses[it].was_read]
         return [it for it in changed if not self.trials[it].came_back]

@@ -75,13 +75,13 @@ def step_label(step: str) -> str:
     return _STEP_LABELS.get(step, step)
 
 
-def counted(upgrade: Upgrade) -> str:
+def summarise_upgrade_size(upgrade: Upgrade) -> str:
     """Summarise the size of an upgrade, as in ``3 packages, 1 image``."""
     parts = {"package": upgrade.packages, "removal": upgrade.removed, "image": upgrade.images}
     return ", ".join(f"{len(it)} {what}{'s' * (len(it) > 1)}" for what, it in parts.items() if it)
 
 
-def last_words(lines: Iterable[str]) -> str:
+def join_last_lines(lines: Iterable[str]) -> str:
     """Join the last lines of a program's output into one line, without control characters.
 
     A long line is cut between words, because half a secret would not be recognised and masked.
@@ -95,7 +95,7 @@ def last_words(lines: Iterable[str]) -> str:
     )
 
 
-def is_final(loss: Problem) -> bool:
+def is_permanent_loss(loss: Problem) -> bool:
     """Return whether waiting cannot undo a loss; a port may open late, and a loop may end."""
     return loss.part in ("packages", "modules", "units") and not loss.looping
 
@@ -139,13 +139,13 @@ def _package_name(key: str) -> str:
     return key.partition(":")[0]
 
 
-def touched(keys: Iterable[str], upgrade: Upgrade) -> list[str]:
+def packages_in_upgrade(keys: Iterable[str], upgrade: Upgrade) -> list[str]:
     """Return those of the package ``keys`` that the upgrade installs or removes."""
     names = {it.name for it in upgrade.packages} | {*map(_package_name, upgrade.removed)}
     return [key for key in keys if _package_name(key) in names]
 
 
-def not_as_due(before: Installed, after: Installed, upgrade: Upgrade) -> Iterator[str]:
+def deviations_from_plan(before: Installed, after: Installed, upgrade: Upgrade) -> Iterator[str]:
     """Describe each package that the upgrade of the copy did not change as planned."""
     for package in upgrade.packages:
         version = after.versions.get(package.key)
@@ -160,7 +160,7 @@ def not_as_due(before: Installed, after: Installed, upgrade: Upgrade) -> Iterato
     )
 
 
-def missed(before: Installed, after: Installed) -> list[str]:
+def removed_manual_packages(before: Installed, after: Installed) -> list[str]:
     """Return the manually installed packages that were removed without a replacement."""
     new = (key for key, it in after.versions.items() if before.versions.get(key) != it)
     replaced = {name for key in new for name in after.stand_in_for[key]}
@@ -201,8 +201,8 @@ class Log:
         )
         return cls(
             package,
-            last_words(output[steps[-1] + 1 :] if steps else output) or "no output",
-            tuple(dict.fromkeys(last_words([it]) for it in asked)),
+            join_last_lines(output[steps[-1] + 1 :] if steps else output) or "no output",
+            tuple(dict.fromkeys(join_last_lines([it]) for it in asked)),
         )
 
 
@@ -268,7 +268,9 @@ def read_containers(text: str, directory: str) -> tuple[Container, ...]:
     return tuple(found)
 
 
-def on_old_images(upgrade: Upgrade, projects: Mapping[str, Collection[Container]]) -> list[str]:
+def services_on_old_images(
+    upgrade: Upgrade, projects: Mapping[str, Collection[Container]]
+) -> list[str]:
     """Return the services that should have a new image but whose container uses another."""
     return sorted(
         {

@@ -22,7 +22,7 @@ from ruamel.yaml import YAML
 
 from blackstart.errors import Unproven, UsageError
 from blackstart.invocation import module_command, pytest_command
-from blackstart.model.drift_mark import MARK, look_for
+from blackstart.model.drift_mark import MARK, print_marker_command
 from blackstart.model.finding import Finding
 from blackstart.model.inventory import Inventory
 from blackstart.model.saved_text import decode
@@ -30,7 +30,7 @@ from blackstart.model.verdict import Judgement, Verdict
 from blackstart.replay.model import Changes, DrillOf, Step
 from blackstart.replay.records import Drilled, Verified
 from blackstart.shipped import shipped_argument
-from blackstart.signals import child_environment, undisturbed
+from blackstart.signals import child_environment, deferring_signals
 
 # --- Runs one of our commands as a child process, and ends it gracefully if possible.
 #
@@ -60,7 +60,7 @@ def run(
     command = pytest_command(*words) if module == "pytest" else module_command(module, *words)
     with TemporaryFile() as out, TemporaryFile() as err:
         try:
-            with undisturbed():  # otherwise a signal could leave an unknown child
+            with deferring_signals():  # otherwise a signal could leave an unknown child
                 child = _spawn(command, directory, out, err)
             try:
                 child.wait(timeout_s)
@@ -140,7 +140,9 @@ def _read_output(file: IO[bytes]) -> str:
 # shorter budgets, a guest that is meant to be off.
 
 
-def declaring(inventory: Path, values: Mapping[str, str | bool], directory: Path) -> Path:
+def inventory_with_changes(
+    inventory: Path, values: Mapping[str, str | bool], directory: Path
+) -> Path:
     """Write a copy of the inventory with some values changed, and return its path.
 
     Without ``values`` the original is returned. Their keys are paths like ``guests/k3s1/budget``.
@@ -197,7 +199,7 @@ class RackBench:
 
     def marked(self) -> str:
         """Return the content of the drift marker file. Raises ``Unproven``."""
-        return self._run_on_host(self._marker_host, look_for(MARK), LOGIN_S).strip()
+        return self._run_on_host(self._marker_host, print_marker_command(MARK), LOGIN_S).strip()
 
     def run(self, step: Step) -> None:
         """Run a step in root's shell. Raises ``Unproven``."""
@@ -223,13 +225,13 @@ class RackBench:
         with tempfile.TemporaryDirectory() as scratch:
             os.chmod(scratch, 0o755)  # noqa: PTH101, S103 - the caller may be another user
             output = Path(scratch) / "decision.json"
-            inventory = declaring(self.file, declares, Path(scratch))
+            inventory = inventory_with_changes(self.file, declares, Path(scratch))
             words = ["verify", "--inventory", str(inventory), "--json", str(output)]
             words += ["--before", act] if act is not None else []
             done = self._run_module("blackstart", *words, timeout_s=VERIFY_S)
             if not output.exists():
                 raise Unproven(f"verify gave no decision: {_output_tail(done)}")
-            return verified(json.loads(output.read_text("utf-8")))
+            return parse_verify_result(json.loads(output.read_text("utf-8")))
 
     def drill(self, drill: DrillOf, declares: Changes, directory: Path) -> Drilled:
         """Run a drill and return its result. Raises ``Unproven`` if it wrote no summary.
@@ -239,7 +241,7 @@ class RackBench:
         """
         if directory.exists():
             shutil.rmtree(directory)
-        inventory = declaring(self.file, {**declares, **drill.declares}, directory)
+        inventory = inventory_with_changes(self.file, {**declares, **drill.declares}, directory)
         words = [
             shipped_argument(f"scenarios/{drill.scenario}", self.checkout),
             "--inventory",
@@ -252,7 +254,7 @@ class RackBench:
         made = [*directory.glob("*/summary.json")]
         if len(made) != 1:
             raise Unproven(f"{drill.scenario} left {len(made)} summaries: {_output_tail(done)}")
-        return drilled(json.loads(made.pop().read_text("utf-8")))
+        return parse_drill_summary(json.loads(made.pop().read_text("utf-8")))
 
     @property
     def _marker_host(self) -> str:
@@ -287,7 +289,7 @@ class RackBench:
         return run(module, words, directory=self.checkout, log=self.log, timeout_s=timeout_s)
 
 
-def verified(document: Mapping[str, Any]) -> Verified:
+def parse_verify_result(document: Mapping[str, Any]) -> Verified:
     """Parse the output of ``verify --json``. Raises ``pydantic.ValidationError``."""
     found = [
         (
@@ -306,7 +308,7 @@ def verified(document: Mapping[str, Any]) -> Verified:
     )
 
 
-def drilled(summary: Mapping[str, Any]) -> Drilled:
+def parse_drill_summary(summary: Mapping[str, Any]) -> Drilled:
     """Parse a drill's ``summary.json``."""
     return Drilled(
         verdict=Verdict(summary["verdict"]),

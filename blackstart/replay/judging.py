@@ -41,7 +41,7 @@ class Foresight(Record):
     unknown: tuple[str, ...]
 
 
-def foresight(act: str, seen: Verified, drill: Drilled, inventory: Inventory) -> Foresight:
+def compare_prediction(act: str, seen: Verified, drill: Drilled, inventory: Inventory) -> Foresight:
     """Compare the blockers that concern the operation ``act`` with the failures of its drill."""
     scope = parse_act(act, inventory).touches(inventory)
     blockers = [
@@ -50,7 +50,7 @@ def foresight(act: str, seen: Verified, drill: Drilled, inventory: Inventory) ->
         if item.severity is Severity.CRITICAL and item.is_touched_by(scope)
     ]
     lost = {
-        key: carriers(inventory, key[1])
+        key: dependencies_of(inventory, key[1])
         for key in drill.of(Verdict.FAIL)
         if key[0] not in SEES_EVERYTHING
     }
@@ -68,7 +68,7 @@ def foresight(act: str, seen: Verified, drill: Drilled, inventory: Inventory) ->
     )
 
 
-def carriers(inventory: Inventory, name: str) -> frozenset[str]:
+def dependencies_of(inventory: Inventory, name: str) -> frozenset[str]:
     """Return a component's name with those of all that it depends on: guest, node, mount server."""
     found: set[str] = set()
     left = [name]
@@ -144,7 +144,7 @@ def outcome(
     before, drill = record.before, record.drill
     told = None
     if before is not None and drill is not None and not drill.refused:
-        told = foresight(case.drift.before, before, drill, inventory)
+        told = compare_prediction(case.drift.before, before, drill, inventory)
     verdict = Verdict.FAIL if judging.reasons else Verdict.PASS
     if judging.gaps and verdict is Verdict.PASS:
         verdict = Verdict.UNPROVEN

@@ -11,7 +11,7 @@ from blackstart.invariants import everything_well, nobody_killed, others_resolve
 from blackstart.model.act import parse_act
 from blackstart.model.inventory import Inventory
 from blackstart.model.redundancy import groups
-from blackstart.safety.guard import NEVER_WAIVED, names
+from blackstart.safety.guard import NEVER_WAIVED, guard_names
 
 OF_EVERY_DRILL = ("reverted", "healed", "never-down", "stop-condition")
 """The judgements that every drill makes in addition to its invariants."""
@@ -41,7 +41,7 @@ class Known:
                 f"{file}::test_{name}" for file, name in _test_functions(scenarios)
             ),
             promises=frozenset((*(item.name for item in promised), *OF_EVERY_DRILL)),
-            guards=frozenset(names()) - NEVER_WAIVED,
+            guards=frozenset(guard_names()) - NEVER_WAIVED,
             hosts=frozenset((*inventory.nodes, *inventory.guests)),
             targets=frozenset(_target_names(inventory)),
             inventory=inventory,

@@ -8,7 +8,12 @@ from pathlib import Path
 
 from blackstart.errors import IncidentError, UsageError
 from blackstart.loader.document import NotReadable, read_yaml
-from blackstart.loader.file import at_line, text_of, told, understood
+from blackstart.loader.file import (
+    format_problems,
+    read_text_file,
+    validate_document,
+    with_line_numbers,
+)
 from blackstart.model.document import did_you_mean
 from blackstart.replay.known import Known
 from blackstart.replay.model import Drift, Incident
@@ -39,16 +44,16 @@ def load(directory: Path, known: Known) -> Incident:
     """
     path = directory / FILE
     try:
-        document = read_yaml(text_of(path, FORMAT))
+        document = read_yaml(read_text_file(path, FORMAT))
         if not isinstance(document.data, dict):
             raise NotReadable(1, f"this is not a mapping; begin with `title: ...`, {FORMAT}")
     except NotReadable as error:
-        raise IncidentError(told(str(path), [error.problem])) from None
-    incident, found = understood(document, Incident)
+        raise IncidentError(format_problems(str(path), [error.problem])) from None
+    incident, found = validate_document(document, Incident)
     if incident is not None and incident.rack == known.inventory.rack:
-        found += (at_line(document, problem) for problem in problems(incident, known))
+        found += (with_line_numbers(document, problem) for problem in problems(incident, known))
     if incident is None or found:
-        raise IncidentError(told(str(path), found))
+        raise IncidentError(format_problems(str(path), found))
     return incident
 
 
@@ -83,7 +88,7 @@ def cases(incidents: Mapping[str, Incident]) -> tuple[Case, ...]:
     )
 
 
-def chosen(found: tuple[Case, ...], incident: str, drift: str | None) -> tuple[Case, ...]:
+def select_cases(found: tuple[Case, ...], incident: str, drift: str | None) -> tuple[Case, ...]:
     """Select all drifts of one incident, or a single one. Raises ``UsageError``."""
     of_it = tuple(case for case in found if case.incident == incident)
     if not of_it:

@@ -9,14 +9,14 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from blackstart.model.parts import Hostname, Label, Part
-from blackstart.model.quantities import within
+from blackstart.model.quantities import duration_range_validator
 
 Key = tuple[str, str]
 """A check or invariant, and its target."""
 Text = Annotated[str, Field(min_length=1)]
 Changes = dict[str, str | bool]
 """Values to change in the inventory, by a path such as ``guests/k3s1/budget``."""
-StepTime = Annotated[float, within("1s", "10m")]
+StepTime = Annotated[float, duration_range_validator("1s", "10m")]
 
 
 class Step(Part):

@@ -98,7 +98,7 @@ def digest(*paths: Path) -> str:
     return whole.hexdigest()
 
 
-def done_by(code: str, case: Case) -> str:
+def replay_digest(code: str, case: Case) -> str:
     """Hash a replay's code and commands, leaving out its expectations."""
     text = case.drift.model_dump_json(exclude=EXPECTED | {"drill"})
     drill = case.drift.drill
@@ -128,7 +128,7 @@ class Records:
         Raises ``UsageError`` for an invalid file.
         """
         found = self._read(self.path(case.id), Replayed)
-        return found if found is not None and found.done == done_by(self.code, case) else None
+        return found if found is not None and found.done == replay_digest(self.code, case) else None
 
     def keep_healthy(self, seen: Verified) -> None:
         """Write the findings of the site before any change."""

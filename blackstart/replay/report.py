@@ -24,7 +24,7 @@ COLUMNS = ("", "incident", "drift", "decision", "found", "wrong", "unproven", "p
 LABEL_WIDTH = 14
 
 
-def listed(cases: Iterable[Case]) -> list[Mapping[str, Any]]:
+def cases_as_json(cases: Iterable[Case]) -> list[Mapping[str, Any]]:
     """Return each drift as JSON data."""
     return [
         {
@@ -43,7 +43,7 @@ def listed(cases: Iterable[Case]) -> list[Mapping[str, Any]]:
 
 def show_list(console: Console, cases: Iterable[Case]) -> None:
     """Print each drift in two lines: what it changes, and the drill that demonstrates it."""
-    for item in listed(cases):
+    for item in cases_as_json(cases):
         console.print(
             Text(f"{item['incident']} {item['drift']}: {item['changes']}"), soft_wrap=True
         )

@@ -19,7 +19,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.replay.judging import GO, label
 from blackstart.replay.loading import Case
 from blackstart.replay.model import Changes, DrillOf, Step
-from blackstart.replay.records import Drilled, Records, Replayed, Verified, done_by
+from blackstart.replay.records import Drilled, Records, Replayed, Verified, replay_digest
 
 WELL_S = 300.0
 """Seconds in which the site must become healthy: a boot of its machines, and a margin."""
@@ -118,7 +118,7 @@ class Replay:
         record = Replayed(
             incident=case.incident,
             drift=case.name,
-            done=done_by(self.records.code, case),
+            done=replay_digest(self.records.code, case),
             took_s=took_s,
             before=taken.before,
             drill=taken.drill,

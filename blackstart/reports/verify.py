@@ -18,7 +18,7 @@ from rich.console import Console
 
 from blackstart.forecast import report as forecast
 from blackstart.forecast.expectation import Expectation
-from blackstart.invocation import command_line, program
+from blackstart.invocation import command_line, program_command
 from blackstart.model.act import COLD_START, UPGRADE
 from blackstart.model.applicability import DECLARED
 from blackstart.model.cause import Cause
@@ -29,7 +29,7 @@ from blackstart.ui.terminal import LABEL_WIDTH, Line, count, count_rows, print_l
 
 
 @dataclass(frozen=True, slots=True)
-class Behind:
+class CauseGroup:
     """A group of findings with one cause, such as an unreachable host, shown as one line."""
 
     cause: Cause
@@ -44,10 +44,10 @@ class Behind:
         return f"{self.cause.problem}: {count(failed, 'check')} failed{rest}"
 
 
-FindingOrGroup = Finding | Behind
+FindingOrGroup = Finding | CauseGroup
 
 
-def causes(findings: Iterable[Finding]) -> Mapping[str, Behind]:
+def findings_by_cause(findings: Iterable[Finding]) -> Mapping[str, CauseGroup]:
     """Group findings by cause, for each cause that leaves a check unproven or fails several.
 
     If findings describe a cause differently, the description from the host's own unproven findings
@@ -62,16 +62,16 @@ def causes(findings: Iterable[Finding]) -> Mapping[str, Behind]:
         if len(group) > 1 or group[0].verdict is Verdict.UNPROVEN:
             own = [it for it in group if (it.target, it.verdict) == (name, Verdict.UNPROVEN)]
             wordings = Counter(item.because for item in own or group if item.because is not None)
-            groups[name] = Behind(wordings.most_common(1)[0][0], tuple(group))
+            groups[name] = CauseGroup(wordings.most_common(1)[0][0], tuple(group))
     return groups
 
 
-def together(
+def group_by_cause(
     sections: Iterable[Iterable[Finding]],
 ) -> tuple[tuple[FindingOrGroup, ...], ...]:
     """Replace the findings of each cause with one group, at the position of its first finding."""
     listed = [list(section) for section in sections]
-    groups = causes(item for section in listed for item in section)
+    groups = findings_by_cause(item for section in listed for item in section)
     placed: set[str] = set()
     result = []
     for section in listed:
@@ -129,7 +129,7 @@ def document(
     }
 
 
-def in_order(decision: Decision, found: Sequence[Finding]) -> tuple[Finding, ...]:
+def sort_findings(decision: Decision, found: Sequence[Finding]) -> tuple[Finding, ...]:
     """Sort findings for numbering: blockers, unproven critical checks, warnings, other unproven
     checks, accepted findings, findings unrelated to the operation, and passes."""
     wrong = [*decision.blockers, *decision.unseen, *decision.warnings, *decision.unread]
@@ -138,7 +138,7 @@ def in_order(decision: Decision, found: Sequence[Finding]) -> tuple[Finding, ...
     return (*wrong, *(item for item in found if item.verdict is Verdict.PASS))
 
 
-def explained(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple[str, str]]:
+def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple[str, str]]:
     """Yield a label and a text for each field of a stored finding."""
     yield finding["verdict"].upper(), f"{finding['check']} [{finding['target']}], {taken_at}"
     yield "check", finding["claim"]
@@ -234,7 +234,6 @@ ROOMS = (
     LineLimits(3, 1, 0, 2),
     LineLimits(5, 1, 0, 1),
     LineLimits(4, 1, 0, 1),
-    LineLimits(3, 1, 0, 1),
 )
 """The limits to try, in order; the first with which the output fits on one screen is used."""
 
@@ -253,23 +252,27 @@ def lines(report: Report, *, everything: bool = False) -> tuple[Line, ...]:
 
 def _fit_to_screen(report: Report, *, everything: bool) -> tuple[Line, ...]:
     """Return as many lines as fit; details of the forecast get the rows that findings leave."""
-    blocks = forecast.details(report.expected, everything=everything) if report.expected else []
+    blocks = (
+        forecast.detail_blocks(report.expected, everything=everything) if report.expected else []
+    )
     if everything:
         return tuple(_build_lines(report, LineLimits(), [it for block in blocks for it in block]))
     left = 0
     for limits in ROOMS:
-        left = HEIGHT - sum(rows(text) for _, text, _ in _build_lines(report, limits, ()))
+        left = HEIGHT - sum(
+            count_screen_rows(text) for _, text, _ in _build_lines(report, limits, ())
+        )
         if left >= 0:
             break
     details: list[forecast.Line] = []
     for block in blocks:
-        if (needed := sum(rows(text) for _, text in block)) <= left:
+        if (needed := sum(count_screen_rows(text) for _, text in block)) <= left:
             details += block
             left -= needed
     return tuple(_build_lines(report, limits, details))
 
 
-def rows(text: str) -> int:
+def count_screen_rows(text: str) -> int:
     """Return how many rows a labelled line with this text takes on a terminal of 80 columns."""
     return count_rows(text, WIDTH)
 
@@ -288,7 +291,7 @@ def _build_lines(
     elif report.beside:
         yield "checks", _truncate(report.beside, limits), ""
     wrong = (decision.blockers, decision.unseen, decision.warnings, decision.unread)
-    blockers, unproven, warnings, minor = wrong if limits.rows is None else together(wrong)
+    blockers, unproven, warnings, minor = wrong if limits.rows is None else group_by_cause(wrong)
     listed = _FindingLines(report, limits)
     yield from listed.section("blocker", blockers, limits.blockers, Verdict.FAIL)
     yield from _downtime_lines(report, limits, details)
@@ -350,10 +353,10 @@ def _changed_service_lines(report: Report, limits: LineLimits) -> Iterator[Line]
 def _truncate(text: str, limits: LineLimits) -> str:
     """Return the text as one line that fits its rows; an ellipsis replaces the rest."""
     text = printable(text).replace("\r\n", " ").replace("\n", " ")
-    if limits.rows is None or rows(text) <= limits.rows:
+    if limits.rows is None or count_screen_rows(text) <= limits.rows:
         return text
     text = text[: limits.rows * WIDTH]
-    while rows(f"{text}…") > limits.rows:
+    while count_screen_rows(f"{text}…") > limits.rows:
         words = text.rpartition(" ")[0]
         # A single name may be longer than a row.
         text = words if words and len(text) - len(words) < WIDTH // 2 else text[:-1]
@@ -382,7 +385,7 @@ class _FindingLines:
             for number, item in reversed([*enumerate(self.report.findings, 1)])
         }
         for item in entries[:most]:
-            if isinstance(item, Behind):
+            if isinstance(item, CauseGroup):
                 number = min(numbers.get((each.key, each.problem), 0) for each in item.findings)
                 text, fix = f"{item} (such as #{number})", item.cause.fix
             else:
@@ -396,10 +399,10 @@ class _FindingLines:
     def _fix_line(self, fix: str, number: int) -> str:
         """Return the whole fix or a pointer to it; half a command could do something else."""
         text = f"  fix: {fix}"
-        if self.limits.rows is None or rows(text) <= self.limits.rows:
+        if self.limits.rows is None or count_screen_rows(text) <= self.limits.rows:
             return text
         words = f"explain {number}"
-        command = f"{program()} {words}" if self.report.hosts else command_line(words)
+        command = f"{program_command()} {words}" if self.report.hosts else command_line(words)
         return f"  fix: see {command}"
 
 
@@ -465,7 +468,7 @@ def _downtime_lines(
 ) -> Iterator[Line]:
     if report.expected is None:
         return
-    timed = forecast.is_timed(report.expected)
+    timed = forecast.has_interval(report.expected)
     if report.hosts and not timed and not details and len(report.down) < 2:
         return  # only the named host goes down, which the user knows
     yield "downtime", _truncate(forecast.headline(report.expected), limits), ""
@@ -481,7 +484,7 @@ def _describe_new_findings(report: Report, limits: LineLimits) -> str:
     decision = report.decision
     wrong = [*decision.blockers, *decision.unseen, *decision.warnings, *decision.unread]
     wrong += decision.elsewhere
-    groups = causes(wrong)
+    groups = findings_by_cause(wrong)
     new = dict.fromkeys(
         item.because.name if item.because and item.because.name in groups else _title(item)
         for item in wrong
@@ -496,13 +499,17 @@ def _next_command(report: Report) -> str:
     decision, file = report.decision, shlex.quote(report.inventory)
     site = report.hosts or f"--inventory {file}"
     if report.possible is not None:
-        return f"{program()} verify {site} --before {report.possible}"
+        return f"{program_command()} verify {site} --before {report.possible}"
     if decision.blockers or decision.unseen:
-        return f"{program()} explain 1" if report.hosts else f"{program()} explain {site} 1"
+        return (
+            f"{program_command()} explain 1"
+            if report.hosts
+            else f"{program_command()} explain {site} 1"
+        )
     if report.own_checks is not None:
-        return f"{program()} verify {site}"
+        return f"{program_command()} verify {site}"
     if report.then:
         return report.then
     if not report.inventory:
-        return f"{program()} verify {site} --save {report.save}"
-    return f"{program()} drill --inventory {file} --plan"
+        return f"{program_command()} verify {site} --save {report.save}"
+    return f"{program_command()} drill --inventory {file} --plan"

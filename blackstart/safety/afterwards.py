@@ -8,14 +8,16 @@ from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.safety.journal import FILE_NAME, Journal, read
-from blackstart.safety.lease import hold
-from blackstart.safety.open_faults import open_in
+from blackstart.safety.lease import hold_site_lock
+from blackstart.safety.open_faults import open_plans_in
 
 TOLD = "people.told"
 """The journal step that records a notification. Another process writes it, on its own clock."""
 
 
-def add(directory: Path, clock: Clock, leases: Path, step: str, **data: Any) -> None:
+def append_to_finished_journal(
+    directory: Path, clock: Clock, leases: Path, step: str, **data: Any
+) -> None:
     """Append one entry to the journal of a finished drill.
 
     If the drill was killed or left a fault open, ``blackstart recover`` may also write to its
@@ -23,8 +25,12 @@ def add(directory: Path, clock: Clock, leases: Path, step: str, **data: Any) -> 
     ``JournalError``.
     """
     reading = read(directory / FILE_NAME)
-    over = bool(reading.of("drill.end")) and not open_in(reading)
+    over = bool(reading.of("drill.end")) and not open_plans_in(reading)
     site = reading.entries[0].data["site"] if reading.entries else directory.name
-    locked = nullcontext() if over else hold(site, "adding an entry to a journal", clock, leases)
+    locked = (
+        nullcontext()
+        if over
+        else hold_site_lock(site, "adding an entry to a journal", clock, leases)
+    )
     with locked, closing(Journal(directory, clock)) as journal:
         journal.write(step, **data)

@@ -29,7 +29,7 @@ class Link:
         return asdict(self)
 
 
-def link_of(journal: Path) -> tuple[str, Link] | None:
+def read_chain_link(journal: Path) -> tuple[str, Link] | None:
     """Return a journal's site and chain link, or ``None`` if it has no link."""
     if not journal.is_file():  # reading a pipe would block
         return None
@@ -41,22 +41,22 @@ def link_of(journal: Path) -> tuple[str, Link] | None:
         return None
 
 
-def chain(drills: Path, site: str) -> Iterator[tuple[Path, Link]]:
+def numbered_drills(drills: Path, site: str) -> Iterator[tuple[Path, Link]]:
     """Yield the directory and link of each numbered drill of a site, in order.
 
     Raises ``JournalError`` if the drills directory cannot be read.
     """
-    found = [(journal.parent, link_of(journal)) for journal in journals(drills)]
+    found = [(journal.parent, read_chain_link(journal)) for journal in journals(drills)]
     own = [(path, place[1]) for path, place in found if place is not None and place[0] == site]
     yield from sorted(own, key=lambda item: item[1].number)
 
 
-def following(drills: Path, site: str) -> Link:
+def next_chain_link(drills: Path, site: str) -> Link:
     """Return the chain link for a site's next drill. Call this only while the site is locked.
 
     Raises ``JournalError`` if the drills directory cannot be read.
     """
-    earlier = tuple(chain(drills, site))
+    earlier = tuple(numbered_drills(drills, site))
     if not earlier:
         return Link(1)
     directory, last = earlier[-1]

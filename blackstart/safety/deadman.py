@@ -97,7 +97,7 @@ class DeadMen:
             raise ValueError("a dead-man timer needs at least one undo action for its host")
         timer = f"{deadman.unit}.timer"
         lines = ["set -eu", "umask 077", f"mkdir -p {deadman.home} {deadman.run}"]
-        for path, content in files(deadman, here).items():
+        for path, content in deadman_files(deadman, here).items():
             lines.append(f"printf %s {shlex.quote(content)} >{path}")
         lines += [
             f"chmod 0644 {UNITS}/{timer} {UNITS}/{deadman.unit}.service",
@@ -162,7 +162,7 @@ class DeadMen:
         return tuple(result.stdout.split())
 
 
-def files(deadman: DeadMan, actions: Sequence[Undo]) -> dict[str, str]:
+def deadman_files(deadman: DeadMan, actions: Sequence[Undo]) -> dict[str, str]:
     """Return the scripts and unit files of a dead-man timer, keyed by their path on the host."""
     check = CHECK.format(
         home=deadman.home,

@@ -15,10 +15,10 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
 from blackstart.drivers.base import CommandRunner, Site
-from blackstart.drivers.sections import outputs, run, shell
+from blackstart.drivers.sections import require_outputs, run, shell_section
 from blackstart.errors import DriverError, Refusal, Rejected
 from blackstart.pace import paced
-from blackstart.redaction import without_private
+from blackstart.redaction import redact_config_lines
 from blackstart.safety.private import private_directory, write_private
 
 DIRECTORY = "/etc/pve"
@@ -60,10 +60,10 @@ def read(runner: CommandRunner, node: str) -> EtcPve:
     """Read ``/etc/pve`` of a node in one round trip. Raises ``DriverError``."""
     directory = shlex.quote(DIRECTORY)
     sections = (
-        shell("archive", 30, _ARCHIVE.format(directory)),
-        shell("keys", 10, _BACKUP_KEYS.format(directory)),
+        shell_section("archive", 30, _ARCHIVE.format(directory)),
+        shell_section("keys", 10, _BACKUP_KEYS.format(directory)),
     )
-    lines = outputs(run(runner, node, sections, arguments=("", ""), timeout_s=TIMEOUT_S))
+    lines = require_outputs(run(runner, node, sections, arguments=("", ""), timeout_s=TIMEOUT_S))
     try:
         files = dict(_extract_without_secrets(base64.b64decode("".join(lines["archive"]))))
     except (tarfile.TarError, ValueError, EOFError, OSError) as error:
@@ -78,7 +78,7 @@ def _extract_without_secrets(archive: bytes) -> Iterator[tuple[str, str]]:
             content = tar.extractfile(member) if member.isfile() else None
             if content is not None and not path.is_absolute() and ".." not in path.parts:
                 lines = content.read().decode("utf-8", "surrogateescape").splitlines()
-                yield str(path), "".join(f"{line}\n" for line in without_private(lines))
+                yield str(path), "".join(f"{line}\n" for line in redact_config_lines(lines))
 
 
 def save_copies(site: Site, nodes: Iterable[str], directory: Path) -> list[Path]:

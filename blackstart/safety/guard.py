@@ -28,7 +28,16 @@ from blackstart.safety.guards.undeclared import WithUndeclaredGuests
 from blackstart.safety.guards.upkeep import NothingAtWork, OnMains, StorageSound
 from blackstart.safety.guards.witness import Witnessed
 
-__all__ = ["GUARDS", "Answer", "Guard", "Pass", "Request", "answers", "check_waivers", "names"]
+__all__ = [
+    "GUARDS",
+    "Answer",
+    "Guard",
+    "Pass",
+    "Request",
+    "check_waivers",
+    "guard_names",
+    "run_guards",
+]
 
 GUARDS: tuple[Guard, ...] = (
     Armed(),
@@ -65,14 +74,14 @@ PERMISSIONS = frozenset({"armed", "consent", "window", "etc-pve-backup"})
 """The guards that require the user's permission. A simulated drill reports them and continues."""
 
 
-def names() -> tuple[str, ...]:
+def guard_names() -> tuple[str, ...]:
     """Return the names of all guards, in the order in which they run."""
     return tuple(guard.name for guard in GUARDS)
 
 
 def check_waivers(waive: Mapping[str, str]) -> None:
     """Raise ``UsageError`` if a waiver names an unknown or unwaivable guard, or has no reason."""
-    waivable = [name for name in names() if name not in NEVER_WAIVED]
+    waivable = [name for name in guard_names() if name not in NEVER_WAIVED]
     for name, reason in waive.items():
         if name in NEVER_WAIVED:
             raise UsageError(
@@ -84,7 +93,7 @@ def check_waivers(waive: Mapping[str, str]) -> None:
             raise UsageError(f"the guard '{name}' is waived without a reason; write {name}=REASON")
 
 
-def answers(request: Request, guards: Iterable[Guard] = GUARDS) -> tuple[Answer, ...]:
+def run_guards(request: Request, guards: Iterable[Guard] = GUARDS) -> tuple[Answer, ...]:
     """Run every guard in order and return the answers; a driver error counts as a refusal.
 
     Raises ``UsageError`` for an invalid waiver.

@@ -11,7 +11,13 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.errors import UsageError
-from blackstart.safety.place import earlier_directories, no_place, read_shared, who, write_shared
+from blackstart.safety.place import (
+    earlier_directories,
+    read_shared,
+    unwritable_state_message,
+    user_at_host,
+    write_shared,
+)
 
 
 def _halt_file(leases: Path, site: str) -> Path:
@@ -27,11 +33,11 @@ def halt(leases: Path, site: str, why: str) -> None:
     path = _halt_file(leases, site)
     now = datetime.now(UTC).isoformat(timespec="seconds")
     try:
-        write_shared(path, json.dumps({"who": who(), "since": now, "why": why}))
+        write_shared(path, json.dumps({"who": user_at_host(), "since": now, "why": why}))
     except OSError as error:
         if isinstance(error, PermissionError) and path.is_file():
             return
-        raise UsageError(no_place(path, error)) from error
+        raise UsageError(unwritable_state_message(path, error)) from error
 
 
 def resume(leases: Path, site: str) -> bool:
@@ -48,11 +54,11 @@ def resume(leases: Path, site: str) -> bool:
             said = _describe_halt_file(path) or "drills are halted"
             raise UsageError(f"{site}: {said}; only that user or root can resume drills") from error
         except OSError as error:
-            raise UsageError(no_place(path, error)) from error
+            raise UsageError(unwritable_state_message(path, error)) from error
     return found
 
 
-def halted(leases: Path, site: str) -> str | None:
+def halt_reason(leases: Path, site: str) -> str | None:
     """Describe who halted this site's drills, when and why, or return ``None`` if nobody did.
 
     An unreadable halt file counts as a halt.

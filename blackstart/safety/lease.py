@@ -19,13 +19,13 @@ from blackstart.drivers.base import Clock
 from blackstart.errors import Refusal, UsageError
 from blackstart.invocation import command_line
 from blackstart.safety.place import (
+    create_shared_directory,
     earlier_directories,
     machine_directory,
-    no_place,
     open_shared,
-    prepare,
     read_shared,
-    who,
+    unwritable_state_message,
+    user_at_host,
 )
 
 lease_directory = machine_directory
@@ -33,7 +33,9 @@ lease_directory = machine_directory
 
 
 @contextmanager
-def hold(site: str, why: str, clock: Clock, directory: Path, *, stop: str = "") -> Iterator[None]:
+def hold_site_lock(
+    site: str, why: str, clock: Clock, directory: Path, *, stop: str = ""
+) -> Iterator[None]:
     """Hold the site's lock during the block; ``stop`` is the command that stops a holder.
 
     Raises ``Refusal`` at once, naming the holder, if another process has the lock, and
@@ -45,7 +47,7 @@ def hold(site: str, why: str, clock: Clock, directory: Path, *, stop: str = "") 
         for older in earlier_directories(directory):
             if (older / f"{site}.json").exists():  # an earlier version may be running
                 _acquire_lock(held, older / f"{site}.json", stop)
-        holder = {"who": who(), "pid": os.getpid(), "since": clock.wall(), "why": why}
+        holder = {"who": user_at_host(), "pid": os.getpid(), "since": clock.wall(), "why": why}
         _write_holder(file, json.dumps(holder))
         try:
             yield
@@ -55,7 +57,7 @@ def hold(site: str, why: str, clock: Clock, directory: Path, *, stop: str = "") 
 
 def _acquire_lock(held: ExitStack, path: Path, stop: str) -> int:
     try:
-        prepare(path.parent)
+        create_shared_directory(path.parent)
         file = open_shared(path)
         held.callback(os.close, file)
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -63,11 +65,11 @@ def _acquire_lock(held: ExitStack, path: Path, stop: str) -> int:
         by = f"lease: site {path.stem} is locked by {_describe_holder(path)}"
         raise Refusal([f"{by}; wait for that run to finish, or stop it: {stop}"]) from None
     except OSError as error:
-        raise UsageError(no_place(path, error)) from error
+        raise UsageError(unwritable_state_message(path, error)) from error
     return file
 
 
-def can_be_held(site: str, directory: Path) -> bool:
+def can_lock_site(site: str, directory: Path) -> bool:
     """Return whether the site's lock file exists or can be created.
 
     If not, no drill can be running, so ``recover`` may proceed without the lock on a full or
@@ -75,7 +77,7 @@ def can_be_held(site: str, directory: Path) -> bool:
     """
     path = directory / f"{site}.json"
     try:
-        prepare(directory)
+        create_shared_directory(directory)
         os.close(open_shared(path))
     except OSError:
         return os.path.lexists(path)

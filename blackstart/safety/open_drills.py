@@ -19,7 +19,12 @@ from pathlib import Path
 from blackstart.errors import JournalError, UsageError
 from blackstart.faults.base import Plan
 from blackstart.invocation import command_line
-from blackstart.safety.place import no_place, read_shared, who, write_shared
+from blackstart.safety.place import (
+    read_shared,
+    unwritable_state_message,
+    user_at_host,
+    write_shared,
+)
 
 SUFFIX = ".open"
 MOST_SAID = 4000
@@ -59,29 +64,29 @@ class Listed:
         return None
 
 
-def register(directory: Path, site: str, journal: Path, plans: Iterable[Plan]) -> None:
+def register_open_drill(directory: Path, site: str, journal: Path, plans: Iterable[Plan]) -> None:
     """Add a drill to the list of open drills on disk. Raises ``UsageError`` on failure."""
     whole = journal.absolute()
     said = "; ".join(
         " ".join([f"{plan.fault} on {plan.target}", *(f"[{line}]" for line in plan.rescue)])
         for plan in plans
     )
-    entry = {"journal": str(whole), "said": f"{said[:MOST_SAID]} (by {who()})"}
+    entry = {"journal": str(whole), "said": f"{said[:MOST_SAID]} (by {user_at_host()})"}
     name = hashlib.sha256(os.fsencode(whole)).hexdigest()[:16]
     path = directory / f"{site}.{name}{SUFFIX}"
     try:
         write_shared(path, json.dumps(entry))
     except OSError as error:
-        raise UsageError(no_place(path, error)) from error
+        raise UsageError(unwritable_state_message(path, error)) from error
 
 
-def unregister(listed: Listed) -> None:
+def unregister_open_drill(listed: Listed) -> None:
     """Remove a drill from the list of open drills, unless permissions forbid that."""
     with suppress(OSError):
         listed.file.unlink()
 
 
-def listed(
+def read_open_drills(
     directory: Path, site: str, since: float = 0.0
 ) -> tuple[list[Listed], list[JournalError]]:
     """Return a site's entries in the list of open drills, and an error for each unreadable one.
@@ -119,7 +124,7 @@ def listed(
     return found, unread
 
 
-def sites_listed(directory: Path) -> list[str]:
+def sites_with_open_drills(directory: Path) -> list[str]:
     """Return the names of the sites that have an entry in the list of open drills."""
     return sorted({file.stem.rpartition(".")[0] for file in directory.glob(f"*.*{SUFFIX}")})
 

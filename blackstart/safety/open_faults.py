@@ -20,7 +20,11 @@ from blackstart.errors import JournalError
 from blackstart.faults.base import PLAN, Plan
 from blackstart.model.fault_table import faults
 from blackstart.safety.journal import BY_HAND, Reading, journals, read
-from blackstart.safety.open_drills import listed, sites_listed, unregister
+from blackstart.safety.open_drills import (
+    read_open_drills,
+    sites_with_open_drills,
+    unregister_open_drill,
+)
 
 PLANNED = "fault.planned"
 CLOSED = "fault.closed"
@@ -47,7 +51,7 @@ class OpenFault:
         return f"{self.plan.fault} on {self.plan.target} ({self.journal})"
 
 
-def open_in(reading: Reading) -> tuple[dict[str, Any], ...]:
+def open_plans_in(reading: Reading) -> tuple[dict[str, Any], ...]:
     """Return the raw plans of the faults that one journal leaves open, newest first."""
     waiting: list[dict[str, Any]] = []
     for entry in reading.entries:
@@ -67,14 +71,16 @@ class Survey:
     unread: tuple[JournalError, ...]
 
 
-def survey(drills: Path, site: str, leases: Path | None = None, *, since: float = 0.0) -> Survey:
+def find_open_faults(
+    drills: Path, site: str, leases: Path | None = None, *, since: float = 0.0
+) -> Survey:
     """Find every open fault of a site; an unreadable journal does not hide the others.
 
     This searches the drills directory and, if ``leases`` is given, the list of open drills. Drills
     that began before ``since`` are ignored (see ``Site.made_at``).
     """
     found: list[OpenFault] = []
-    entries, unread = listed(leases, site, since) if leases is not None else ([], [])
+    entries, unread = read_open_drills(leases, site, since) if leases is not None else ([], [])
     on_list = {os.path.realpath(entry.journal): entry for entry in entries}
     looked: dict[Path, int | None] = {}
     try:
@@ -97,9 +103,13 @@ def survey(drills: Path, site: str, leases: Path | None = None, *, since: float 
     return Survey(tuple(found), tuple(unread))
 
 
-def of_other_sites(drills: Path, site: str, leases: Path) -> dict[str, Survey]:
+def open_faults_of_other_sites(drills: Path, site: str, leases: Path) -> dict[str, Survey]:
     """Return the open faults of every other site on this machine's list of open drills."""
-    return {name: survey(drills, name, leases) for name in sites_listed(leases) if name != site}
+    return {
+        name: find_open_faults(drills, name, leases)
+        for name in sites_with_open_drills(leases)
+        if name != site
+    }
 
 
 def open_faults(drills: Path, site: str, leases: Path | None = None) -> tuple[OpenFault, ...]:
@@ -107,24 +117,24 @@ def open_faults(drills: Path, site: str, leases: Path | None = None) -> tuple[Op
 
     Raises ``JournalError`` if a journal is damaged, since it may hide an open fault.
     """
-    found = survey(drills, site, leases)
+    found = find_open_faults(drills, site, leases)
     if found.unread:
         raise found.unread[0]
     return found.open
 
 
-def forget_closed(leases: Path, site: str, since: float = 0.0) -> None:
+def unregister_closed_drills(leases: Path, site: str, since: float = 0.0) -> None:
     """Remove the drills with no open fault, or older than ``since``, from the list of open drills.
 
     A drill whose journal is missing or unreadable stays on the list. Nothing is raised.
     """
-    for entry in listed(leases, site)[0]:
+    for entry in read_open_drills(leases, site)[0]:
         with suppress(JournalError):
             if entry.made_at < since or (
                 entry.trouble is None
                 and not tuple(_open_faults_in_journal(entry.journal, site, begun=True))
             ):
-                unregister(entry)
+                unregister_open_drill(entry)
 
 
 def _open_faults_in_journal(
@@ -142,7 +152,7 @@ def _open_faults_in_journal(
         )
     try:
         ours = bool(begins) and begins[0].data["site"] == site
-        waiting = open_in(reading) if ours and begins[0].wall >= since else ()
+        waiting = open_plans_in(reading) if ours and begins[0].wall >= since else ()
     except (KeyError, TypeError) as error:  # complete, but written by another version
         raise JournalError(
             f"{path}: this version cannot parse an entry ({error!r}); {BY_HAND}"

@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from blackstart.errors import UsageError
-from blackstart.safety.private import as_caller, caller, sync_directory
+from blackstart.safety.private import chown_to_sudo_caller, sudo_caller, sync_directory
 
 VARIABLE = "BLACKSTART_STATE"
 DEFAULT = Path("/var/tmp/blackstart")  # noqa: S108 - symlinks and pipes are refused
@@ -48,7 +48,7 @@ def earlier_directories(directory: Path) -> tuple[Path, ...]:
     if directory != machine_directory():
         return ()
     states = [os.environ.get("XDG_STATE_HOME") or "~/.local/state"]
-    who = caller()
+    who = sudo_caller()
     if who is not None:
         states.append(f"~{who.name}/.local/state")
     found: list[Path] = []
@@ -58,13 +58,13 @@ def earlier_directories(directory: Path) -> tuple[Path, ...]:
     return tuple(path for path in found if os.access(path, os.R_OK | os.X_OK))
 
 
-def prepare(directory: Path) -> None:
+def create_shared_directory(directory: Path) -> None:
     """Create a world-writable sticky directory and its parents, if they are missing.
 
     Raises ``OSError``, also if the path is a symlink.
     """
     if not directory.parent.exists():
-        prepare(directory.parent)
+        create_shared_directory(directory.parent)
     try:
         directory.mkdir()
     except FileExistsError:
@@ -115,14 +115,14 @@ def read_shared(path: Path) -> str:
 
 def write_shared(path: Path, text: str) -> None:
     """Write a world-readable file atomically. Raises ``OSError``."""
-    prepare(path.parent)
+    create_shared_directory(path.parent)
     made, name = tempfile.mkstemp(dir=path.parent, prefix=".")
     try:
         with os.fdopen(made, "w") as file:
             file.write(text)
             file.flush()
             _set_sticky_mode(made, 0o644)
-            as_caller(made)
+            chown_to_sudo_caller(made)
             os.fsync(made)
         Path(name).replace(path)
     except BaseException:
@@ -138,7 +138,7 @@ def _set_sticky_mode(file: int, mode: int) -> None:
         os.fchmod(file, mode | stat.S_ISVTX)
 
 
-def who() -> str:
+def user_at_host() -> str:
     """Return ``user@host`` for this process, using the uid if the user has no name."""
     try:
         user = getpass.getuser()
@@ -147,7 +147,7 @@ def who() -> str:
     return f"{user}@{socket.gethostname()}"
 
 
-def no_place(path: Path, error: OSError) -> str:
+def unwritable_state_message(path: Path, error: OSError) -> str:
     """Return the error message for a file in the state directory that cannot be written."""
     return (
         f"cannot write {path}: {error.strerror}; fix that, or set {VARIABLE} to a directory that "

@@ -23,7 +23,7 @@ class Caller(NamedTuple):
     gid: int
 
 
-def caller() -> Caller | None:
+def sudo_caller() -> Caller | None:
     """Return the user who ran sudo, or ``None`` if this process is not root through sudo."""
     given = os.environ.get("SUDO_UID", ""), os.environ.get("SUDO_GID", "")
     if os.geteuid() != 0 or not all(part.isdecimal() for part in given):
@@ -31,15 +31,15 @@ def caller() -> Caller | None:
     return Caller(os.environ.get("SUDO_USER", ""), int(given[0]), int(given[1]))
 
 
-def as_caller(file: int) -> None:
+def chown_to_sudo_caller(file: int) -> None:
     """Give an open file to the user who ran sudo, if there is one."""
-    who = caller()
+    who = sudo_caller()
     if who is not None:
         os.fchown(file, who.uid, who.gid)
 
 
 @contextmanager
-def for_owner_only() -> Iterator[None]:
+def private_umask() -> Iterator[None]:
     """Set the umask during the block, so that libraries and child processes write private files."""
     before = os.umask(0o077)
     try:
@@ -91,7 +91,7 @@ def sync_directory(path: Path) -> None:
         os.close(handle)
 
 
-def keep_private(directory: Path) -> None:
+def make_tree_private(directory: Path) -> None:
     """Make everything below a directory private, after other programs have written there.
 
     Raises ``OSError``.
@@ -113,5 +113,5 @@ def _owner_for_new_file(directory: Path) -> tuple[int, int] | None:
     found = directory.stat()
     if found.st_uid != 0:
         return found.st_uid, found.st_gid
-    who = caller()
+    who = sudo_caller()
     return (who.uid, who.gid) if who is not None else None

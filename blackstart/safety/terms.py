@@ -96,7 +96,7 @@ class Terms:
     environment: Mapping[str, str] = field(default_factory=dict)
 
 
-def fresh(directory: Path) -> Path:
+def unused_path(directory: Path) -> Path:
     """Return the path, with a numeric suffix if needed, so that it does not exist yet."""
     names = (directory.with_name(f"{directory.name}-{turn}") for turn in count(2))
     return next(path for path in chain([directory], names) if not path.exists())

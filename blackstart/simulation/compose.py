@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from functools import cache
 
 from blackstart.drivers.base import CommandResult
-from blackstart.faults.guest_stop import wiping
+from blackstart.faults.guest_stop import wipe_command
 from blackstart.faults.redeploying import (
-    containers_question,
-    data_question,
-    definition_question,
-    read_container,
+    compose_config_command,
+    list_container_data_command,
+    list_containers_command,
+    parse_container,
 )
 from blackstart.model.inventory import ComposeProject
 from blackstart.model.undo import Redeploy
@@ -24,10 +24,10 @@ OK = CommandResult(0, "", "")
 MISSING = CommandResult(127, "", "docker: not found")
 
 
-def answer(world: World, host: str, line: str) -> CommandResult | None:
+def run_docker_command(world: World, host: str, line: str) -> CommandResult | None:
     """Run a Docker command on a simulated host; return ``None`` if it concerns no known project."""
     for name, project in world.inventory.compose.items():
-        asked = lines_of(name, project).get(line)
+        asked = project_commands(name, project).get(line)
         if asked is not None:
             return (
                 _run_project_command(world, host, name, asked) if project.guest == host else MISSING
@@ -57,17 +57,17 @@ def _run_project_command(world: World, host: str, name: str, asked: str) -> Comm
 
 
 @cache
-def lines_of(name: str, project: ComposeProject) -> Mapping[str, str]:
+def project_commands(name: str, project: ComposeProject) -> Mapping[str, str]:
     """Map each command that a fault may send about a Compose project to the operation's name."""
     again = _redeploy_action(name, project)
-    containers = map(read_container, _inspect_lines(name, project))
+    containers = map(parse_container, _inspect_lines(name, project))
     return {
-        wiping(again): "wipe",
+        wipe_command(again): "wipe",
         again.command(): "redeploy",
         again.proof(): "runs",
-        containers_question(project.directory): "containers",
-        definition_question(again): "definition",
-        data_question(containers): "data",
+        list_containers_command(project.directory): "containers",
+        compose_config_command(again): "definition",
+        list_container_data_command(containers): "data",
     }
 
 

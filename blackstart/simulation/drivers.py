@@ -17,23 +17,23 @@ from blackstart.drivers.power import PreferredPower
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.circumstances import Vitals
 from blackstart.model.deadman import DeadMan
-from blackstart.model.facts import CertificateFacts, GuestFacts, Observed, unread
-from blackstart.model.guest_ids import cluster_members, is_asked_about
+from blackstart.model.facts import CertificateFacts, GuestFacts, Observed, unknown_record
+from blackstart.model.guest_ids import cluster_members, has_queryable_hypervisor
 from blackstart.model.proxmox_facts import Volume
-from blackstart.model.samples import Sample, Series, longest_silence_s, surely_down
+from blackstart.model.samples import Sample, Series, certain_downtime_periods, longest_silence_s
 from blackstart.model.subjects import subjects_of
 from blackstart.model.undo import Undo
 from blackstart.simulation.imports import IDLE_MIB
-from blackstart.simulation.shell import Shell, sections
+from blackstart.simulation.shell import Shell, answer_libvirt_hooks_script
 from blackstart.simulation.snapshot import (
     DAY_S,
     QuietCluster,
     SimulatedCircumstances,
-    boots,
-    leases,
+    host_boot_facts,
     readiness,
+    simulated_lease_trials,
     snapshot,
-    unseen,
+    unavailable,
 )
 from blackstart.simulation.switches import SimulatedSwitch
 from blackstart.simulation.ups import SimulatedUps
@@ -56,7 +56,7 @@ class SimulatedRunner:
         world.clock.sleep(TICK_S)
         if not world.reachable(host):
             raise Unreachable(f"{host}: no route to host")
-        script = sections(stdin) if stdin is not None else None
+        script = answer_libvirt_hooks_script(stdin) if stdin is not None else None
         return script or world.run(host, command)
 
     def forget(self, host: str) -> None:
@@ -124,7 +124,7 @@ class SimulatedGuests:
         return snapshot(self.world).guests
 
     def status(self, guest: str) -> str:
-        if not is_asked_about(self.world.inventory, guest):
+        if not has_queryable_hypervisor(self.world.inventory, guest):
             raise Rejected(f"{guest}: {WHY}")
         self._require_api_up(self.world.guests[guest].node)
         return "running" if self.world.guests[guest].up_at is not None else "stopped"
@@ -211,7 +211,7 @@ class SimulatedProbes:
 
     def seen_down(self, subject: str, since: float) -> bool:
         samples = self._samples[subject]
-        down = surely_down(samples, longest_silence_s(TICK_S))
+        down = certain_downtime_periods(samples, longest_silence_s(TICK_S))
         return bool(samples) and not samples[-1].ok and down[-1][0] <= since
 
     def subjects(self) -> frozenset[str]:
@@ -274,17 +274,17 @@ class NoNames:
     """A DNS driver that supports no queries; simulated DNS facts come from the snapshot."""
 
     def ask(self, server: str, name: str, kind: str = "A") -> Observed[tuple[str, ...]]:
-        return unseen(NOT_SIMULATED)
+        return unavailable(NOT_SIMULATED)
 
     def pointers(self, server: str, address: str) -> Observed[tuple[str, ...]]:
-        return unseen(NOT_SIMULATED)
+        return unavailable(NOT_SIMULATED)
 
 
 class NoCertificates:
     """A TLS driver that supports no queries; simulated certificate facts come from the snapshot."""
 
     def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
-        return unread(CertificateFacts, "simulation", NOT_SIMULATED)
+        return unknown_record(CertificateFacts, "simulation", NOT_SIMULATED)
 
 
 @dataclass
@@ -332,7 +332,9 @@ class SimulatedDeadMen:
 
 
 @contextmanager
-def every(clock: SimulatedClock, seconds: float, action: Callable[[], None]) -> Iterator[None]:
+def repeat_on_simulated_clock(
+    clock: SimulatedClock, seconds: float, action: Callable[[], None]
+) -> Iterator[None]:
     """Call ``action`` every ``seconds`` of simulated time during the block, never re-entrantly."""
     due, busy = clock.now + seconds, False
 
@@ -353,7 +355,7 @@ def every(clock: SimulatedClock, seconds: float, action: Callable[[], None]) -> 
         clock.on_tick.remove(tick)
 
 
-def backups(world: World) -> dict[str, Observed[tuple[Volume, ...]]]:
+def simulated_backups(world: World) -> dict[str, Observed[tuple[Volume, ...]]]:
     """Return a simulated storage listing with a recent backup of each guest, and an ISO image."""
     now, inventory = world.clock.wall(), world.inventory
     found = (
@@ -387,14 +389,14 @@ def simulated_site(world: World, *, blind: frozenset[str] = frozenset()) -> Site
         certificates=NoCertificates(),
         facts=lambda: snapshot(world),
         probes=lambda: SimulatedProbes(world, blind),
-        leases=lambda: leases(world),
+        leases=lambda: simulated_lease_trials(world),
         deadmen=SimulatedDeadMen(world),
         circumstances=SimulatedCircumstances.of(inventory),
-        every=partial(every, world.clock),
+        every=partial(repeat_on_simulated_clock, world.clock),
         images=SimulatedImages(world) if inventory.maas else None,
-        host_boots=lambda: boots(world),
+        host_boots=lambda: host_boot_facts(world),
         readiness=lambda: readiness(world),
-        backups=partial(backups, world) if inventory.proxmox else None,
+        backups=partial(simulated_backups, world) if inventory.proxmox else None,
         simulated=True,
         ups=SimulatedUps(world) if inventory.rack is not None and inventory.supplies else None,
     )

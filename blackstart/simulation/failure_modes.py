@@ -11,9 +11,14 @@ from typing import Annotated, Any, Literal, get_args
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, WithJsonSchema
 
 from blackstart.errors import DocumentError
-from blackstart.faults.steps import kinds
+from blackstart.faults.steps import step_classes_by_kind
 from blackstart.loader.document import NotReadable, read_yaml
-from blackstart.loader.file import at_line, text_of, told, understood
+from blackstart.loader.file import (
+    format_problems,
+    read_text_file,
+    validate_document,
+    with_line_numbers,
+)
 from blackstart.model.document import Path as Place
 from blackstart.model.document import Problem, did_you_mean
 from blackstart.model.inventory import Inventory
@@ -189,21 +194,24 @@ class Lies(BaseModel):
     """When the machine running the drill is suspended, and for how many seconds."""
 
 
-def read_lies(path: Path, inventory: Inventory) -> Lies:
+def load_world_file(path: Path, inventory: Inventory) -> Lies:
     """Load the failures of a simulated site from a ``--world`` file.
 
     Raises ``DocumentError`` with a line ``FILE:LINE: problem; fix`` for each problem.
     """
     try:
-        document = read_yaml(text_of(path, f"name a file such as {EXAMPLE}"))
+        document = read_yaml(read_text_file(path, f"name a file such as {EXAMPLE}"))
     except NotReadable as error:
-        raise DocumentError(told(str(path), [error.problem])) from None
+        raise DocumentError(format_problems(str(path), [error.problem])) from None
     document.data = {} if document.data is None else document.data
-    lies, found = understood(document, Lies)
+    lies, found = validate_document(document, Lies)
     if isinstance(document.data, dict):
-        found += (at_line(document, it) for it in _unknown_name_problems(document.data, inventory))
+        found += (
+            with_line_numbers(document, it)
+            for it in _unknown_name_problems(document.data, inventory)
+        )
     if lies is None or found:
-        raise DocumentError(told(str(path), found))
+        raise DocumentError(format_problems(str(path), found))
     return lies
 
 
@@ -229,8 +237,8 @@ def _valid_names_by_kind(inventory: Inventory) -> Mapping[str, tuple[str, ...]]:
         "host": (*inventory.nodes, *inventory.guests),
         "subject": tuple(item.name for item in subjects_of(inventory)),
         "DHCP server": tuple(inventory.dhcp),
-        "change": tuple(kinds(Change)),
-        "undo": tuple(kinds(Undo)),
+        "change": tuple(step_classes_by_kind(Change)),
+        "undo": tuple(step_classes_by_kind(Undo)),
     }
 
 

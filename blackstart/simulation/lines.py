@@ -15,18 +15,18 @@ from functools import cache
 
 from pydantic import ValidationError
 
-from blackstart.faults.service import question as units_question
-from blackstart.faults.steps import examples, simulated_answers
+from blackstart.faults.service import unit_state_command as units_question
+from blackstart.faults.steps import example_steps, simulated_answers
 from blackstart.model.changes import RestartUnit, RunOwn, StopGuest, StopUnit
 from blackstart.model.deadman import RUN, DeadMan
 from blackstart.model.fault_table import faults
 from blackstart.model.guest_ids import identity
 from blackstart.model.guest_tools import TOOLS, GuestId, Tool
 from blackstart.model.inventory import Inventory
-from blackstart.model.mount_answer import question
+from blackstart.model.mount_answer import mount_probe_command
 from blackstart.model.steps import ANY, Change, Simulated, Step, Undo
 from blackstart.model.undo import StartGuest, StartUnit
-from blackstart.rehearsal.file_restore import FileRestore, questions, restore_files
+from blackstart.rehearsal.file_restore import FileRestore, restore_files, verification_commands
 
 UNIT, PATH, VMID = "unit-5137.service", "/sample/7351", 735173517
 Samples = Mapping[str, tuple[str, str]]
@@ -45,7 +45,7 @@ Meaning = tuple[str, Mapping[str, str]]
 Patterns = tuple[tuple[str, re.Pattern[str]], ...]
 
 
-def pattern(line: str, samples: Samples = SAMPLES) -> re.Pattern[str]:
+def command_pattern(line: str, samples: Samples = SAMPLES) -> re.Pattern[str]:
     """Compile a regex that matches the command with any values in place of the samples."""
     text = re.escape(line)
     for name, (sample, values) in samples.items():
@@ -60,7 +60,7 @@ def patterns_of(steps: Iterable[Step], samples: Samples = SAMPLES) -> Patterns:
     for step in steps:
         for role in ROLES:
             if hasattr(step, role) and (line := getattr(step, role)()) is not None:
-                found.append((f"{step.kind} {role}", pattern(line, samples)))
+                found.append((f"{step.kind} {role}", command_pattern(line, samples)))
     return tuple(sorted(found, key=lambda item: ROLES[item[0].split()[-1]]))
 
 
@@ -68,16 +68,16 @@ def patterns_of(steps: Iterable[Step], samples: Samples = SAMPLES) -> Patterns:
 def patterns() -> Patterns:
     """Return the patterns of the unit steps and the mount test, which every site may need."""
     steps = (StartUnit(unit=UNIT), StopUnit(unit=UNIT), RestartUnit(unit=UNIT))
-    return (*patterns_of(steps), ("mount", pattern(question(PATH, VMID))))
+    return (*patterns_of(steps), ("mount", command_pattern(mount_probe_command(PATH, VMID))))
 
 
 @cache
-def meaning(line: str) -> Meaning | None:
+def recognise_shared_command(line: str) -> Meaning | None:
     """Recognise a unit step or a mount test, or return ``None`` for any other command."""
-    return fitting(line, patterns())
+    return match_first_pattern(line, patterns())
 
 
-def fitting(line: str, known: Patterns) -> Meaning | None:
+def match_first_pattern(line: str, known: Patterns) -> Meaning | None:
     """Return the label and values of the first pattern that matches a command, or ``None``."""
     for kind, wanted in known:
         match = wanted.fullmatch(line)
@@ -86,7 +86,7 @@ def fitting(line: str, known: Patterns) -> Meaning | None:
     return None
 
 
-def guest_line_of(line: str, inventory: Inventory) -> Meaning | None:
+def recognise_guest_command(line: str, inventory: Inventory) -> Meaning | None:
     """Recognise a command that queries, stops or starts a declared guest, or return ``None``."""
     card = re.search(r"([0-9a-f]{2}:){5}[0-9a-f]{2}", line)
     mac = card[0] if card is not None else None
@@ -111,7 +111,7 @@ def _guest_commands(tool: Tool, guest: GuestId, mac: str | None) -> Mapping[str,
     }
 
 
-def own_fault_of(line: str) -> Meaning | None:
+def recognise_custom_fault_command(line: str) -> Meaning | None:
     """Recognise a command of a custom fault; the keys of its values are the faults' names.
 
     A user's command cannot be interpreted, so it is assumed to do exactly what it is declared to
@@ -137,7 +137,7 @@ def _custom_fault_commands(_: tuple[str, ...]) -> Mapping[str, Meaning]:
     return found
 
 
-def restore_of(line: str, inventory: Inventory) -> Meaning | None:
+def recognise_restore_command(line: str, inventory: Inventory) -> Meaning | None:
     """Recognise a command of a restore that the inventory declares, or return ``None``."""
     run = re.search(r"/\.blackstart-restore-([a-z0-9]+)", line)
     for name in inventory.restores:
@@ -152,7 +152,7 @@ def _restore_commands(restore: FileRestore) -> Mapping[str, str]:
     step = restore.step
     (back,) = step.undo()
     return {
-        **{line: f"ask-restore {name}" for name, line in questions(restore).items()},
+        **{line: f"ask-restore {name}" for name, line in verification_commands(restore).items()},
         step.possible(): "restore-files possible",
         step.command(): "restore-files command",
         step.ended(): "ask-restore ended",
@@ -164,7 +164,7 @@ def _restore_commands(restore: FileRestore) -> Mapping[str, str]:
 
 
 @cache
-def guarded(line: str) -> tuple[str, str] | None:
+def split_deadman_guard(line: str) -> tuple[str, str] | None:
     """Split a command wrapped in a dead-man check into the timer's id and the inner command.
 
     Return ``None`` if the command is not wrapped.
@@ -179,7 +179,7 @@ def guarded(line: str) -> tuple[str, str] | None:
 
 
 @cache
-def units_of(line: str) -> tuple[str, ...] | None:
+def parse_unit_state_query(line: str) -> tuple[str, ...] | None:
     """Return the units that a ``systemctl show`` state query names, or else ``None``."""
     before = units_question(())
     if not line.startswith(before):
@@ -188,7 +188,7 @@ def units_of(line: str) -> tuple[str, ...] | None:
 
 
 @cache
-def invocation_of(line: str) -> str | None:
+def parse_invocation_query(line: str) -> str | None:
     """Return the unit whose invocation id a command reads, or ``None`` if it reads none."""
     match = re.fullmatch(r"systemctl show --property=InvocationID --value '([^']+)'", line)
     return match[1] if match else None
@@ -202,7 +202,7 @@ def example_patterns() -> tuple[tuple[Change | Undo, str, re.Pattern[str]], ...]
     """Return a regex for each command of each example step, with a group for each field."""
     return tuple(
         (step, role, _pattern_with_field_groups(line, step))
-        for step in examples()
+        for step in example_steps()
         for role in ROLES
         if hasattr(step, role) and (line := getattr(step, role)()) is not None
     )
@@ -224,7 +224,7 @@ def _pattern_with_field_groups(line: str, step: Step) -> re.Pattern[str]:
 
 
 @cache
-def step_of(line: str) -> tuple[Change | Undo, str] | None:
+def recognise_step(line: str) -> tuple[Change | Undo, str] | None:
     """Return the step that generates exactly this command and its method's name, or ``None``."""
     for example, role, wanted in example_patterns():
         if (match := wanted.fullmatch(line)) is not None:
@@ -236,7 +236,7 @@ def step_of(line: str) -> tuple[Change | Undo, str] | None:
 
 
 @cache
-def answer_to(line: str) -> Callable[[Simulated], str] | None:
+def find_simulated_answer(line: str) -> Callable[[Simulated], str] | None:
     """Return the function that simulates the output of a fault's query, or ``None``."""
     for asked, answer in simulated_answers().items():
         if re.fullmatch(r"\S+".join(map(re.escape, asked.split(ANY))), line):

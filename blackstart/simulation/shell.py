@@ -21,9 +21,9 @@ from blackstart.faults.lease_renewal import LOOK as LEASE
 from blackstart.faults.memory import GUESTS, KILLERS, KILLS, MEMORY, SSHD
 from blackstart.faults.reboot import BOOTED, LOOK
 from blackstart.faults.service import COROSYNC, DHCP, DNS, DOCKER, LIBVIRT, MAAS
-from blackstart.faults.steps import kinds
+from blackstart.faults.steps import step_classes_by_kind
 from blackstart.model.deadman import FIRED
-from blackstart.model.drift_mark import MARK, look_for
+from blackstart.model.drift_mark import MARK, print_marker_command
 from blackstart.model.guest_ids import cluster_members, declared_guest, identity
 from blackstart.model.guest_tools import ROWS
 from blackstart.model.mount_answer import KILLED, MountState
@@ -35,15 +35,15 @@ from blackstart.simulation.host import SimulatedHost
 from blackstart.simulation.leases import CLIENT, MANAGED, RENEW
 from blackstart.simulation.lines import (
     Meaning,
-    answer_to,
-    guarded,
-    guest_line_of,
-    invocation_of,
-    meaning,
-    own_fault_of,
-    restore_of,
-    step_of,
-    units_of,
+    find_simulated_answer,
+    parse_invocation_query,
+    parse_unit_state_query,
+    recognise_custom_fault_command,
+    recognise_guest_command,
+    recognise_restore_command,
+    recognise_shared_command,
+    recognise_step,
+    split_deadman_guard,
 )
 from blackstart.simulation.world import SERVING, WATCHED_S, World
 
@@ -70,7 +70,7 @@ ASKED = {
     MANAGED: "_test_networkd_active",
     RENEW: "_renew_lease",
     VOTES: "_print_votes",
-    look_for(MARK): "_succeed_silently",
+    print_marker_command(MARK): "_succeed_silently",
     **{row.running: "_print_running_guests" for row in ROWS},
 }
 """Maps each fixed command to the name of the method that handles it."""
@@ -103,17 +103,17 @@ class Shell:
 
     def run(self, host: str, line: str) -> CommandResult:
         """Execute a command on a host that is up. Raises ``NotSimulated`` if it is unknown."""
-        guard = guarded(line)
+        guard = split_deadman_guard(line)
         if guard is not None:
             return self._run_under_deadman(host, *guard)
         answer = self._run_fixed_command(host, line) or self._run_unit_query(host, line)
-        answer = answer or compose.answer(self.world, host, line)
+        answer = answer or compose.run_docker_command(self.world, host, line)
         if answer is not None:
             return answer
         known = self.recognise_command(line)
         if known is not None:
             return self._run_recognised_command(host, *known)
-        read = step_of(line)
+        read = recognise_step(line)
         if read is None:
             raise NotSimulated(host, line)
         step, role = read
@@ -137,11 +137,11 @@ class Shell:
             return _stdout_result(
                 self._ups_shutdown(host, *line.removeprefix(UPS_SHUTDOWN).split())
             )
-        simulated = answer_to(line)
+        simulated = find_simulated_answer(line)
         return None if simulated is None else _stdout_result(simulated(self.world.hosts[host]))
 
     def _run_unit_query(self, host: str, line: str) -> CommandResult | None:
-        units, unit = units_of(line), invocation_of(line)
+        units, unit = parse_unit_state_query(line), parse_invocation_query(line)
         if units is not None:
             return _stdout_result(
                 "\n\n".join(self._format_unit_properties(host, it) for it in units) + "\n"
@@ -153,8 +153,14 @@ class Shell:
 
     def recognise_command(self, line: str) -> Meaning | None:
         """Recognise a command of a custom fault, restore, unit or guest, or return ``None``."""
-        own = own_fault_of(line) or restore_of(line, self.world.inventory)
-        return own or meaning(line) or guest_line_of(line, self.world.inventory)
+        own = recognise_custom_fault_command(line) or recognise_restore_command(
+            line, self.world.inventory
+        )
+        return (
+            own
+            or recognise_shared_command(line)
+            or recognise_guest_command(line, self.world.inventory)
+        )
 
     def _run_under_deadman(self, host: str, deadman: str, line: str) -> CommandResult:
         armed = self.world.deadmen.get(deadman)
@@ -300,7 +306,7 @@ class Shell:
         """Call ``carry_out``, unless the world file makes this step's command fail or a no-op."""
         if role != "command":
             return carry_out()
-        lies, is_change = self.world.lies, kind in kinds(Change)
+        lies, is_change = self.world.lies, kind in step_classes_by_kind(Change)
         if not is_change and lies.undo_fails.get(kind, 0) > 0:
             lies.undo_fails[kind] -= 1
             return CommandResult(1, "", "Device or resource busy")
@@ -453,7 +459,7 @@ class Shell:
         return _stdout_result("nfs\n" if mount.protocol == "nfs" else "smb2\n")
 
 
-def sections(stdin: str) -> CommandResult | None:
+def answer_libvirt_hooks_script(stdin: str) -> CommandResult | None:
     """Answer the script that lists libvirt hooks with an empty list; ``None`` for other scripts."""
     mark = re.search(r"^mark='?(@@\w+)", stdin, re.MULTILINE)
     asked = re.findall(r"^begin (\w+)$", stdin, re.MULTILINE)

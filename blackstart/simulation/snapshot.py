@@ -9,7 +9,7 @@ from ipaddress import IPv4Network, IPv6Network
 from typing import Any, TypeVar
 
 from blackstart.drivers.absent import WHY
-from blackstart.model.address_rows import other_servers
+from blackstart.model.address_rows import non_maas_dhcp_servers
 from blackstart.model.circumstances import (
     Capacity,
     Here,
@@ -33,19 +33,19 @@ from blackstart.model.facts import (
     Mount,
     Observed,
     SiteFacts,
-    unread,
+    unknown_record,
 )
-from blackstart.model.families import in_url
-from blackstart.model.guest_ids import cluster_members, identity, is_asked_about
+from blackstart.model.families import bracket_ipv6
+from blackstart.model.guest_ids import cluster_members, has_queryable_hypervisor, identity
 from blackstart.model.host_boot import FstabLine, HostBootFacts
 from blackstart.model.host_power import HostPower, ShutdownHook, UpsSoftware, WatchedUps
 from blackstart.model.inventory import Inventory, NfsMount
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.model.maas_facts import MaasFacts, MaasVersion
 from blackstart.model.mount_answer import MountState
-from blackstart.model.proxmox_facts import GuestPlan, GuestRow, ProxmoxFacts, nothing_of
+from blackstart.model.proxmox_facts import GuestPlan, GuestRow, ProxmoxFacts, unknown_proxmox_facts
 from blackstart.model.readiness import Readiness
-from blackstart.model.subjects import hosts_asked, mounts_asked
+from blackstart.model.subjects import hosts_to_read, mounts_to_probe
 from blackstart.simulation.leases import LEASE_S
 from blackstart.simulation.world import World
 
@@ -67,11 +67,11 @@ SOUND = StorageHealth(damage=(), seen=("no md", "no zfs", "no btrfs", "no ceph")
 CLOSED = "`ssh: none` in the inventory"
 
 
-def seen(value: T) -> Observed[T]:
+def observed(value: T) -> Observed[T]:
     return Observed[T](source="simulation", value=value)
 
 
-def unseen(error: str = "no response") -> Observed[T]:
+def unavailable(error: str = "no response") -> Observed[T]:
     return Observed[T](source="simulation", error=error)
 
 
@@ -81,20 +81,20 @@ class QuietCluster:
     world: World
 
     def tasks(self) -> Observed[tuple[RunningTask, ...]]:
-        return seen(())
+        return observed(())
 
     def stores(self) -> Observed[tuple[Store, ...]]:
         members = cluster_members(self.world.inventory)
-        return seen(tuple(Store(node=it, name="local", active=True) for it in members))
+        return observed(tuple(Store(node=it, name="local", active=True) for it in members))
 
     def high_availability(self) -> Observed[HighAvailability]:
-        return seen(HighAvailability(managed=(), maintenance=(), disarmed=False))
+        return observed(HighAvailability(managed=(), maintenance=(), disarmed=False))
 
     def memory(self) -> Observed[Memory]:
         capacity = Capacity(total=16 * GIB, used=4 * GIB)
         guests = {f"vm:{g.vmid}": GIB for g in self.world.inventory.guests.values()}
         members = cluster_members(self.world.inventory)
-        return seen(Memory(nodes=dict.fromkeys(members, capacity), guests=guests))
+        return observed(Memory(nodes=dict.fromkeys(members, capacity), guests=guests))
 
 
 @dataclass(frozen=True)
@@ -105,10 +105,10 @@ class SimulatedCircumstances:
     arrays: Mapping[str, Observed[StorageHealth]] = field(default_factory=dict)
     mounted: Mapping[str, Observed[tuple[Mount, ...]]] = field(default_factory=dict)
     backup: Observed[NewestFile] = field(
-        default_factory=lambda: seen(NewestFile(path="./etc-pve.tar", age_s=DAY_S))
+        default_factory=lambda: observed(NewestFile(path="./etc-pve.tar", age_s=DAY_S))
     )
-    supply: Observed[str] = field(default_factory=lambda: seen("OL CHRG"))
-    machine: Observed[Here] = field(default_factory=lambda: seen(HERE))
+    supply: Observed[str] = field(default_factory=lambda: observed("OL CHRG"))
+    machine: Observed[Here] = field(default_factory=lambda: observed(HERE))
     notes: Mapping[str, Observed[str]] = field(default_factory=dict)
     sources: Mapping[str, Observed[str]] = field(default_factory=dict)
     carrying: Mapping[str, Observed[tuple[str, ...]]] = field(default_factory=dict)
@@ -120,33 +120,33 @@ class SimulatedCircumstances:
         declared = inventory.backups.etc_pve
         age_s = DAY_S if declared is None else min(DAY_S, declared.max_age / 2)
         return cls(
-            at_work={name: unseen(CLOSED) for name in closed},
-            arrays={name: unseen(CLOSED) for name in closed},
-            notes={name: unseen(CLOSED) for name in closed},
-            backup=seen(NewestFile(path="./etc-pve.tar", age_s=age_s)),
+            at_work={name: unavailable(CLOSED) for name in closed},
+            arrays={name: unavailable(CLOSED) for name in closed},
+            notes={name: unavailable(CLOSED) for name in closed},
+            backup=observed(NewestFile(path="./etc-pve.tar", age_s=age_s)),
         )
 
     def here(self) -> Observed[Here]:
         return self.machine
 
     def login_sources(self, hosts: Iterable[str]) -> Mapping[str, Observed[str]]:
-        return {host: self.sources.get(host, seen("127.0.0.1")) for host in hosts}
+        return {host: self.sources.get(host, observed("127.0.0.1")) for host in hosts}
 
     def carried(
         self,
         hosts: Iterable[str],
         addresses: Sequence[str],
     ) -> Mapping[str, Observed[tuple[str, ...]]]:
-        return {host: self.carrying.get(host, seen(())) for host in hosts}
+        return {host: self.carrying.get(host, observed(())) for host in hosts}
 
     def work(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
-        return {host: self.at_work.get(host, seen(())) for host in hosts}
+        return {host: self.at_work.get(host, observed(())) for host in hosts}
 
     def storage(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
-        return {host: self.arrays.get(host, seen(SOUND)) for host in hosts}
+        return {host: self.arrays.get(host, observed(SOUND)) for host in hosts}
 
     def mounts(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[Mount, ...]]]:
-        return {host: self.mounted.get(host, seen(())) for host in hosts}
+        return {host: self.mounted.get(host, observed(())) for host in hosts}
 
     def newest_file(self, host: str, directory: str) -> Observed[NewestFile]:
         return self.backup
@@ -155,7 +155,7 @@ class SimulatedCircumstances:
         return self.supply
 
     def by_hand(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
-        return {host: self.notes.get(host, seen(f"# {host}\n")) for host in hosts}
+        return {host: self.notes.get(host, observed(f"# {host}\n")) for host in hosts}
 
 
 # --- Snapshots.
@@ -184,7 +184,7 @@ def snapshot(world: World) -> SiteFacts:
         compose={name: _compose_facts(world, name) for name in inventory.compose},
         certificates={name: _certificate_facts(world, name) for name in inventory.certificates},
         mounts={
-            name: _mount_facts(world, mount) for name, mount in mounts_asked(inventory).items()
+            name: _mount_facts(world, mount) for name, mount in mounts_to_probe(inventory).items()
         },
         cluster=_cluster_facts(world),
         dhcp=_dhcp_facts_by_host(world),
@@ -198,7 +198,7 @@ def _host_facts(world: World, name: str) -> HostFacts:
     node = world.nodes[name]
     if not world.reachable(name):
         closed = world.inventory.ssh_of(name) is None
-        return unread(HostFacts, "simulation", CLOSED if closed else "no response")
+        return unknown_record(HostFacts, "simulation", CLOSED if closed else "no response")
     kills = tuple(it for it in world.hosts[name].kernel_log if "oom-kill:" in it)
     return HostFacts(
         boot_id=_observed(node.boot_id),
@@ -216,10 +216,10 @@ def _host_facts(world: World, name: str) -> HostFacts:
 
 def _guest_facts(world: World, name: str) -> GuestFacts:
     guest = world.guests[name]
-    if not is_asked_about(world.inventory, name):
-        return unread(GuestFacts, "simulation", WHY)
+    if not has_queryable_hypervisor(world.inventory, name):
+        return unknown_record(GuestFacts, "simulation", WHY)
     if not world.pings(guest.node):
-        return unread(GuestFacts, "simulation", "no response")
+        return unknown_record(GuestFacts, "simulation", "no response")
     up, unreadable = world.guest_up(name), name in world.lies.unreadable
     addresses = (guest.address, *world.holds(name)) if guest.address else ()
     return GuestFacts(
@@ -255,7 +255,7 @@ def _dns_answers(world: World) -> dict[str, Observed[tuple[str, ...]]]:
 def _compose_facts(world: World, name: str) -> ComposeFacts:
     project = world.inventory.compose[name]
     if not world.reachable(project.guest):
-        return unread(ComposeFacts, "simulation", "no response")
+        return unknown_record(ComposeFacts, "simulation", "no response")
     host = world.hosts[project.guest]
     runs = host.active("docker.service") and project.directory not in host.wiped
     containers = tuple(
@@ -268,7 +268,7 @@ def _compose_facts(world: World, name: str) -> ComposeFacts:
 def _certificate_facts(world: World, name: str) -> CertificateFacts:
     host = world.inventory.certificates[name].guest
     if not world.host_up(host):
-        return unread(CertificateFacts, "simulation", "no response")
+        return unknown_record(CertificateFacts, "simulation", "no response")
     declared = world.declared_address(host)
     return CertificateFacts(
         fingerprint_sha256=_observed("ab"),
@@ -326,7 +326,7 @@ def _maas_facts(world: World) -> MaasFacts | None:
         return None
     for reason, (begins, ends) in world.lies.maas_refuses.items():
         if begins <= world.elapsed < ends:
-            return unread(MaasFacts, "simulation", reason)
+            return unknown_record(MaasFacts, "simulation", reason)
     return QUIET_MAAS
 
 
@@ -334,7 +334,9 @@ def _dhcp_facts_by_host(world: World) -> dict[str, DhcpFacts]:
     """Return the configuration facts of each DHCP server; only the lease time is simulated."""
     inventory = world.inventory
     guest = inventory.maas.guest if inventory.maas is not None else None
-    others = (name for name in other_servers(inventory) if inventory.ssh_of(name) is not None)
+    others = (
+        name for name in non_maas_dhcp_servers(inventory) if inventory.ssh_of(name) is not None
+    )
     return {
         name: _dhcp_server_facts(world, name) for name in (*([guest] if guest else ()), *others)
     }
@@ -342,7 +344,7 @@ def _dhcp_facts_by_host(world: World) -> dict[str, DhcpFacts]:
 
 def _dhcp_server_facts(world: World, guest: str) -> DhcpFacts:
     if not world.reachable(guest):
-        return unread(DhcpFacts, "simulation", "no response")
+        return unknown_record(DhcpFacts, "simulation", "no response")
     return DhcpFacts(
         declared=_observed(()),
         recorded=_observed(()),
@@ -363,7 +365,7 @@ def _dhcp_offers_by_interface(world: World) -> dict[str, Observed[tuple[str, ...
     return {interface: _observed(tuple(sorted(servers))) for interface, servers in found.items()}
 
 
-def leases(world: World) -> dict[str, Observed[LeaseTrial]]:
+def simulated_lease_trials(world: World) -> dict[str, Observed[LeaseTrial]]:
     """Return the result of a test lease from each DHCP server that allows one."""
     offers = _dhcp_offers_by_interface(world)
     found: dict[str, Observed[LeaseTrial]] = {}
@@ -412,9 +414,9 @@ def _k3s_facts(world: World) -> K3sFacts | None:
     )
 
 
-def boots(world: World) -> dict[str, HostBootFacts]:
+def host_boot_facts(world: World) -> dict[str, HostBootFacts]:
     """Return each host's boot configuration; only ``nofail`` mounts and NUT are simulated."""
-    return {name: _boot_facts(world, name) for name in hosts_asked(world.inventory)}
+    return {name: _boot_facts(world, name) for name in hosts_to_read(world.inventory)}
 
 
 def _boot_facts(world: World, name: str) -> HostBootFacts:
@@ -423,14 +425,14 @@ def _boot_facts(world: World, name: str) -> HostBootFacts:
         FstabLine(
             file="/etc/fstab",
             line=number,
-            spec=_mount_source(in_url(world.declared_address(mount.server)), mount),
+            spec=_mount_source(bracket_ipv6(world.declared_address(mount.server)), mount),
             path=mount.path,
             fstype=_FSTYPES[mount.protocol],
             options=("nofail",),
         )
         for number, mount in enumerate(mounts, start=1)
     )
-    unknown = unread(HostBootFacts, "simulation", NOBODY)
+    unknown = unknown_record(HostBootFacts, "simulation", NOBODY)
     known = {"fstab": _observed(lines), "hosts_file": _observed(()), "resolvers": _observed(())}
     power = {"power": _observed(_power_facts(world.inventory, name)), "shutdowns": _observed(())}
     return unknown.model_copy(update=known | (power if world.inventory.supplies else {}))
@@ -499,7 +501,7 @@ def readiness(world: World) -> Readiness:
         )
         rows.append(row)
         plans[row.path] = GuestPlan(config=facts.guests[name].config, pending=_observed(()))
-    unknown = nothing_of("simulation", facts.taken_at, "simulation", NOBODY)
+    unknown = unknown_proxmox_facts("simulation", facts.taken_at, "simulation", NOBODY)
     quiet = HighAvailability(managed=(), maintenance=(), disarmed=False)
     known = {
         "guests": _observed(tuple(rows)),

@@ -9,7 +9,7 @@ from blackstart.model.fault_table import kind_of
 from blackstart.model.inventory import Inventory
 
 
-def fitting(
+def suitable_targets(
     inventory: Inventory, fault: str, names: Sequence[str], serving: str | None = None
 ) -> list[str]:
     """Return those of the named nodes and guests to which the fault could be applied."""

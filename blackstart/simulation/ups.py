@@ -12,9 +12,9 @@ from blackstart.errors import Rejected
 from blackstart.model.power_history import Change
 from blackstart.model.practice_ups import Course, Order
 from blackstart.power.play import play
-from blackstart.power.setup import setup_of
+from blackstart.power.setup import build_power_setup
 from blackstart.power.topology import Machine, PowerSetup
-from blackstart.simulation.snapshot import boots, seen
+from blackstart.simulation.snapshot import host_boot_facts, observed
 from blackstart.simulation.world import TICK_S, World
 
 
@@ -104,18 +104,18 @@ class SimulatedUps:
     def _true_power_setup(self) -> PowerSetup:
         """Return the world's true power setup, which may differ from what a drill can read."""
         world = self.world
-        policies = {name: seen(world.restore_policy(name)) for name in world.nodes}
-        setup = setup_of(world.inventory, boots(world), policies)
+        policies = {name: observed(world.restore_policy(name)) for name in world.nodes}
+        setup = build_power_setup(world.inventory, host_boot_facts(world), policies)
         machines = {
             name: self._with_simulated_timings(name, it) for name, it in setup.machines.items()
         }
         traits: dict[str, object] = {"waits_for_charge": False}  # the rack's UPS never does
         if world.lies.ups_ignores_cut:
-            traits["cycles_on_mains"] = seen(False)
+            traits["cycles_on_mains"] = observed(False)
         supplies = {name: it.model_copy(update=traits) for name, it in setup.supplies.items()}
         return setup.model_copy(update={"machines": machines, "supplies": supplies})
 
     def _with_simulated_timings(self, name: str, machine: Machine) -> Machine:
         stop_s = self.world.lies.stops_in.get(name, machine.stop_s.value or World.STOP_S)
-        times = {"stop_s": seen(stop_s), "boot_s": seen(self.world.boot_s(name))}
+        times = {"stop_s": observed(stop_s), "boot_s": observed(self.world.boot_s(name))}
         return machine.model_copy(update=times)

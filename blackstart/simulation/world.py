@@ -19,7 +19,7 @@ from blackstart.model.guest_ids import cluster_members, hypervisor_of, identity
 from blackstart.model.inventory import Guest, Inventory, NfsMount, Node
 from blackstart.model.mount_answer import PORTS, MountState
 from blackstart.model.practice_ups import Course
-from blackstart.model.subjects import guest_behind
+from blackstart.model.subjects import guest_hosting_subject
 from blackstart.model.undo import Undo
 from blackstart.safety.deadman import TICK_S as LOOKS_EVERY_S
 from blackstart.simulation.clock import BEGAN_AT, TICK_S, SimulatedClock
@@ -128,7 +128,7 @@ class World:
         """Executes a command on a host that is up."""
         self._reset_state(self._given)
 
-    def begin_again(self, wall: float) -> None:
+    def reset_to_initial_state(self, wall: float) -> None:
         """Reset the world to its initial state, with the wall clock at ``wall`` (Unix time)."""
         self.clock.lies = self._given.model_copy(deep=True)
         self.clock.now, self.clock.epoch = BEGAN_AT, wall - BEGAN_AT
@@ -248,7 +248,7 @@ class World:
         found = [f"{name}: {it}" for name, host in self.hosts.items() for it in host.ours]
         return (*found, *(f"{armed.host}: dead-man {it}" for it, armed in self.deadmen.items()))
 
-    def ails(self) -> tuple[str, ...]:
+    def differences_from_initial_state(self) -> tuple[str, ...]:
         """List every difference from the world's initial state, including leftovers of drills."""
         found = [
             f"{name} is down" for name in self.hosts if self._should_run(name) != self.host_up(name)
@@ -323,7 +323,7 @@ class World:
     def host_behind(self, subject: str) -> str | None:
         """Return the host of a service, DNS server or DHCP server, or ``None`` if external."""
         if subject not in self._behind:
-            guest = guest_behind(self.inventory, subject)
+            guest = guest_hosting_subject(self.inventory, subject)
             self._behind[subject] = guest or self._node_at_address(
                 _probed_address(self.inventory, subject)
             )

@@ -100,10 +100,10 @@ class Examiner:
             return []
         queries = {f"loss{n}": self._query(it) for n, it in enumerate(losses[:MOST_EXPLAINED])}
         queries["kernel"] = SH("kernel", PATTERN=shlex.quote(_KERNEL_TROUBLE))
-        wanted = [sections.shell(key, 60, text) for key, text in queries.items() if text]
+        wanted = [sections.shell_section(key, 60, text) for key, text in queries.items() if text]
         logs: dict[str, list[str]] = {}
         with suppress(DriverError):
-            answers = sections.run(runner, name, wanted, timeout_s=sections.longest(wanted))
+            answers = sections.run(runner, name, wanted, timeout_s=sections.max_duration_s(wanted))
             logs = {key: [*map(clean, answer.lines)] for key, answer in answers.items()}
         kernel = logs.get("kernel", [])
         general = self.lack_of_machine("\n".join(kernel))

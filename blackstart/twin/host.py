@@ -10,21 +10,21 @@ from typing import Any
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import ShellFile, program, shell
+from blackstart.drivers.sections import ShellFile, program_section, shell_section
 from blackstart.errors import Unproven
 from blackstart.twin.segments import Segment, segments_of
 
 SECTOR = 512
 _SH = ShellFile(__file__)
 SECTIONS = (
-    shell("machine", 60, _SH("machine")),
-    shell("devices", 60, _SH("devices")),
-    shell("efi", 30, _SH("efi")),
-    program("mounted", 30, "lsblk", "-J", "-o", "KNAME,NAME,MOUNTPOINT"),
-    program("links", 30, "ip", "-j", "-d", "address"),
-    program("routes", 30, "ip", "-j", "route"),
-    program("routes6", 30, "ip", "-j", "-6", "route"),
-    program("vlans", 30, "bridge", "-j", "vlan"),
+    shell_section("machine", 60, _SH("machine")),
+    shell_section("devices", 60, _SH("devices")),
+    shell_section("efi", 30, _SH("efi")),
+    program_section("mounted", 30, "lsblk", "-J", "-o", "KNAME,NAME,MOUNTPOINT"),
+    program_section("links", 30, "ip", "-j", "-d", "address"),
+    program_section("routes", 30, "ip", "-j", "route"),
+    program_section("routes6", 30, "ip", "-j", "-6", "route"),
+    program_section("vlans", 30, "bridge", "-j", "vlan"),
 )
 _NOT_A_DISK = re.compile(r"(sr|fd|rbd|nbd|zd|pmem)\d.*|mmcblk\d+(boot\d|rpmb)")
 _OVER_THE_NETWORK = re.compile(r"/session\d+/|/nvme-fabrics/")
@@ -124,7 +124,7 @@ def describe(runner: CommandRunner, name: str) -> Host:
         DriverError: The host does not answer.
         Unproven: The host cannot have a twin; the message gives the reason.
     """
-    return parse(sections.run(runner, name, SECTIONS, timeout_s=sections.longest(SECTIONS)))
+    return parse(sections.run(runner, name, SECTIONS, timeout_s=sections.max_duration_s(SECTIONS)))
 
 
 def parse(answers: Mapping[str, sections.Answer]) -> Host:

@@ -18,7 +18,7 @@ import dns.exception
 import dns.message
 import dns.rcode
 
-from blackstart.drivers.https import for_private_cas
+from blackstart.drivers.https import allow_private_cas
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, Service
 from blackstart.pace import paced
@@ -158,7 +158,7 @@ def _get(address: str, port: int, service: Service, ca: Path | None, network: Ne
         connection.sock = network.connect(address, port, TWIN_TIMEOUT_S)
         connection.sock.settimeout(2 * TWIN_TIMEOUT_S)
         if url.scheme == "https":
-            context = for_private_cas(ssl.create_default_context(cafile=ca))
+            context = allow_private_cas(ssl.create_default_context(cafile=ca))
             connection.sock = context.wrap_socket(connection.sock, server_hostname=url.hostname)
         connection.request("GET", (url.path or "/") + f"?{url.query}" * bool(url.query))
         with connection.getresponse() as response:

@@ -15,7 +15,7 @@ from contextlib import closing, contextmanager, suppress
 
 from paramiko import Channel, SSHException
 
-from blackstart.drivers.ssh.connection import dial
+from blackstart.drivers.ssh.connection import connect_verified
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError
 from blackstart.twin.boot import COMMAND_S, twin_target
@@ -69,7 +69,9 @@ def _is_rebooting(trial: Trial) -> bool:
 def _session(trial: Trial) -> None:
     # With the host's own name in the prompt, the user could take the host for the twin later.
     _run(trial, f"echo {shlex.quote(f'twin-of-{trial.name}'[:63])} >/proc/sys/kernel/hostname")
-    connection = dial(trial.name, twin_target(trial.machine, trial.expected), timeout_s=COMMAND_S)
+    connection = connect_verified(
+        trial.name, twin_target(trial.machine, trial.expected), timeout_s=COMMAND_S
+    )
     with closing(connection.client), suppress(OSError, EOFError, SSHException):
         channel = connection.transport.open_session(timeout=COMMAND_S)
         if sys.stdin.isatty():

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import ShellFile, program, shell
+from blackstart.drivers.sections import ShellFile, program_section, shell_section
 from blackstart.twin.segments import is_comparable
 from blackstart.upgrades import read_state as system_state
 from blackstart.upgrades.system_state import Part, SystemState
@@ -23,12 +23,12 @@ BOOT_ENDED = ("systemctl", "is-active", "default.target")
 """systemd calls itself starting for as long as any job is queued, as in a restart loop."""
 SECTIONS = (
     *(section for section in system_state.SECTIONS if section.name in PARTS),
-    program("addresses", 30, "ip", "-j", "-d", "address"),
-    program("routes", 30, "ip", "-j", "route"),
-    program("routes6", 30, "ip", "-j", "-6", "route"),
-    sections.where_there_is(program("target", 30, *BOOT_ENDED), "/run/systemd/system"),
-    program("mounts", 30, "cat", "/proc/1/mountinfo"),
-    sections.where_installed(shell("podman", 60, SH("podman")), "podman", ":"),
+    program_section("addresses", 30, "ip", "-j", "-d", "address"),
+    program_section("routes", 30, "ip", "-j", "route"),
+    program_section("routes6", 30, "ip", "-j", "-6", "route"),
+    sections.only_if_path_exists(program_section("target", 30, *BOOT_ENDED), "/run/systemd/system"),
+    program_section("mounts", 30, "cat", "/proc/1/mountinfo"),
+    sections.only_if_installed(shell_section("podman", 60, SH("podman")), "podman", ":"),
 )
 NETWORK_FILE_SYSTEMS = re.compile(
     r"nfs4?|cifs|smb3|ceph|9p|virtiofs|fuse\.(sshfs|rclone|gluster.*)"
@@ -85,15 +85,15 @@ def take(runner: CommandRunner, host: str, earlier: Snapshot | None = None) -> S
     """
     modules = earlier.state.modules if earlier and earlier.state.modules.known else None
     wanted = [section for section in SECTIONS if not (modules and section.name == "modules")]
-    script = sections.script(wanted, system_state.TOKEN)
-    timeout_s = sections.longest(wanted) + sections.LOGIN_S
+    script = sections.build_script(wanted, system_state.TOKEN)
+    timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
     now = parse(runner.run(host, "exec sh -s", stdin=script, timeout_s=timeout_s).stdout)
     return replace(now, state=now.state.model_copy(update={"modules": modules})) if modules else now
 
 
 def parse(output: str) -> Snapshot:
     """Build a snapshot from the output of ``SECTIONS``."""
-    answers = sections.read(SECTIONS, system_state.TOKEN, output, "")
+    answers = sections.split_output(SECTIONS, system_state.TOKEN, output, "")
 
     def part(
         name: str, parser: Callable[[Sequence[str]], Iterator[tuple[str, T]]]

@@ -29,7 +29,7 @@ def console(output: Path | None, width: int | None = None) -> Console:
     return Console(highlight=False, width=width, stderr=output in _STDOUTS)
 
 
-def put(text: str, output: Path, mode: int | None = None) -> None:
+def write_atomically(text: str, output: Path, mode: int | None = None) -> None:
     """Write text to a file atomically.
 
     Raises ``OSError``. An existing file keeps its mode, and ``mode`` applies to a new one. A device

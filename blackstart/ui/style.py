@@ -33,7 +33,7 @@ _SETTINGS: Any = {
 }
 
 
-def look() -> AbstractContextManager[None]:
+def figure_style() -> AbstractContextManager[None]:
     """Return a context in which figures are drawn and saved in this style."""
     return mpl.rc_context(_SETTINGS)
 

@@ -103,7 +103,7 @@ def paragraph(body: Element, text: str, kind: str = "") -> None:
     SubElement(body, "p", {"class": kind} if kind else {}).text = text
 
 
-def points(body: Element, items: Iterable[str]) -> None:
+def bullet_list(body: Element, items: Iterable[str]) -> None:
     """Add a bulleted list."""
     held = SubElement(body, "ul")
     for item in items:
@@ -151,7 +151,7 @@ def table(body: Element, title: str, columns: Row, rows: Iterable[Row], tag: str
                 cell.set("data-of", columns[number])
 
 
-def written(root: Element) -> str:
+def serialise_page(root: Element) -> str:
     """Serialise the page."""
     for part in root.iter():
         part.text, part.tail = printable(part.text), printable(part.tail)

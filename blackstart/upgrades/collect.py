@@ -13,19 +13,26 @@ from functools import partial
 
 from blackstart.collect.host.access import with_access_checks
 from blackstart.collect.host.modules import IN_USE
-from blackstart.collect.host.subject import Lines, Reader, part
+from blackstart.collect.host.subject import Lines, Reader, derive_fact
 from blackstart.collect.host.timeouts import explain_timeout, run_with_retry
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
-from blackstart.drivers.sections import HIDDEN, Answer, NotUnderstood, ShellFile, longest, shell
+from blackstart.drivers.sections import (
+    HIDDEN,
+    Answer,
+    NotUnderstood,
+    ShellFile,
+    max_duration_s,
+    shell_section,
+)
 from blackstart.errors import DriverError
 from blackstart.model.cause import Cause
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.observed import Observed, missing_because, unread
+from blackstart.model.observed import Observed, propagate_unknown, unknown_record
 from blackstart.model.subjects import AT_ONCE
 from blackstart.pace import paced
 from blackstart.redaction import mask
-from blackstart.upgrades.package_plan import StaleLists, read_plan, tagged
+from blackstart.upgrades.package_plan import StaleLists, group_by_first_word, read_plan
 from blackstart.upgrades.pending import ForeignRules, Ground, HostDue, Plan, Space
 
 _SH = ShellFile(__file__)
@@ -53,20 +60,24 @@ _CHECKER = _SH("checker_wanted") + _read_only_script(
 )
 SECTIONS = with_access_checks(
     (
-        shell("due_ground", 20, _SH("ground"), source="stat -f, /boot, /etc/kernel, daemon.json"),
-        shell("due", 240, _PLAN, source="apt-get -s dist-upgrade, or dnf --assumeno upgrade"),
-        shell("due_checker", 120, _CHECKER, source="pve8to9"),
-        shell(
+        shell_section(
+            "due_ground", 20, _SH("ground"), source="stat -f, /boot, /etc/kernel, daemon.json"
+        ),
+        shell_section(
+            "due", 240, _PLAN, source="apt-get -s dist-upgrade, or dnf --assumeno upgrade"
+        ),
+        shell_section("due_checker", 120, _CHECKER, source="pve8to9"),
+        shell_section(
             "due_rules", 10, HIDDEN + _SH("rules"), source="ip rule, networkd.conf, /etc/wireguard"
         ),
     )
 )
-_ATTEMPT_S = longest(SECTIONS) + paced(20.0)
+_ATTEMPT_S = max_duration_s(SECTIONS) + paced(20.0)
 LONGEST_S = 2 * _ATTEMPT_S
 """The timeout for one parallel batch of hosts, including the retry of timed-out sections."""
 
 
-def look_at_dues(
+def read_pending_upgrades(
     runner: CommandRunner, boots: Mapping[str, HostBootFacts]
 ) -> Mapping[str, HostDue]:
     """Read the pending upgrades of these hosts, skipping any that was already unreachable."""
@@ -76,30 +87,30 @@ def look_at_dues(
         timeout_s=LONGEST_S * max(1, -(-len(boots) // AT_ONCE)),
     )
     return {
-        host: unread(HostDue, f"ssh {host}", it) if isinstance(it, DriverError) else it
+        host: unknown_record(HostDue, f"ssh {host}", it) if isinstance(it, DriverError) else it
         for host, it in answers.items()
     }
 
 
 def _read_host_upgrades(runner: CommandRunner, host: str, boot: HostBootFacts) -> HostDue:
     if not boot.container.known:
-        return HostDue(**dict.fromkeys(HostDue.model_fields, missing_because(boot.container)))
-    return understand(host, run_with_retry(runner, host, SECTIONS, timeout_s=_ATTEMPT_S))
+        return HostDue(**dict.fromkeys(HostDue.model_fields, propagate_unknown(boot.container)))
+    return parse_pending_upgrade(host, run_with_retry(runner, host, SECTIONS, timeout_s=_ATTEMPT_S))
 
 
-def understand(host: str, answers: Mapping[str, Answer]) -> HostDue:
+def parse_pending_upgrade(host: str, answers: Mapping[str, Answer]) -> HostDue:
     """Parse one host's script output into facts; each unreadable fact records why."""
     masked = {
         name: replace(it, error=mask(it.error)) if it.error else it for name, it in answers.items()
     }
     reader = Reader(host, SECTIONS, masked)
-    checked = explain_timeout(reader.fact("due_checker", read_checker))
+    checked = explain_timeout(reader.fact("due_checker", parse_release_checker))
     return HostDue(
         plan=_parse_plan_fact(host, reader),
-        ground=explain_timeout(reader.fact("due_ground", read_ground)),
-        checker=part(checked, lambda it: it[0]),
-        obstacles=part(checked, lambda it: it[1]),
-        rules=explain_timeout(reader.fact("due_rules", read_rules)),
+        ground=explain_timeout(reader.fact("due_ground", parse_upgrade_conditions)),
+        checker=derive_fact(checked, lambda it: it[0]),
+        obstacles=derive_fact(checked, lambda it: it[1]),
+        rules=explain_timeout(reader.fact("due_rules", parse_routing_rules)),
     )
 
 
@@ -117,13 +128,13 @@ def _parse_plan_fact(host: str, reader: Reader) -> Observed[Plan]:
     return plan.model_copy(update={"because": Cause(f"packages of {host}", problem, fix)})
 
 
-def read_ground(lines: Lines) -> Ground:
+def parse_upgrade_conditions(lines: Lines) -> Ground:
     """Parse the host's free space, kernel sizes, initrd tools and Docker's live-restore setting.
 
     The lines are ``space PATH DEVICE BLOCK FREE``, ``image BYTES``, ``initrd BYTES``, ``copy
     PATH``, ``maker NAME`` and ``live-restore``. Raises ``ValueError``.
     """
-    rows = tagged(lines)
+    rows = group_by_first_word(lines)
     return Ground(
         spaces=tuple(
             Space(path=path.rstrip("/"), device=device, free=int(block) * int(free))
@@ -136,12 +147,12 @@ def read_ground(lines: Lines) -> Ground:
     )
 
 
-def read_rules(lines: Lines) -> ForeignRules:
+def parse_routing_rules(lines: Lines) -> ForeignRules:
     """Parse the routing rule lines ``setting FILE [VALUE]``, ``tunnel NAME`` and ``rule PRIORITY``.
 
     Among files with the same name the first wins; drop-ins follow the main file, sorted by name.
     """
-    rows = tagged(lines)
+    rows = group_by_first_word(lines)
     files: dict[str, str] = {}
     for name, _, value in (row.partition(" ") for row in rows["setting"]):
         files.setdefault(name, value.strip().lower())
@@ -153,11 +164,11 @@ def read_rules(lines: Lines) -> ForeignRules:
     )
 
 
-def read_checker(lines: Lines) -> tuple[str, tuple[str, ...]]:
+def parse_release_checker(lines: Lines) -> tuple[str, tuple[str, ...]]:
     """Return the release checker's name and failures; raise ``ValueError`` if it ended early."""
     if not lines:
         return "", ()
-    rows = tagged(_COLOUR.sub("", line) for line in lines)
+    rows = group_by_first_word(_COLOUR.sub("", line) for line in lines)
     if not rows["FAILURES:"]:
         raise NotUnderstood("the checker exited before printing its summary")
     count = int(rows["FAILURES:"][0])
@@ -166,7 +177,9 @@ def read_checker(lines: Lines) -> tuple[str, tuple[str, ...]]:
     return rows["checker"][0], failures + unnamed
 
 
-def due_lines(dues: Mapping[str, HostDue], boots: Mapping[str, HostBootFacts]) -> dict[str, str]:
+def summarise_pending_upgrades(
+    dues: Mapping[str, HostDue], boots: Mapping[str, HostBootFacts]
+) -> dict[str, str]:
     """Return a one-line summary of the pending upgrades of each host."""
 
     def running(host: str) -> Iterable[str]:

@@ -17,27 +17,27 @@ from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from blackstart.drivers.base import CommandRunner, Site
-from blackstart.drivers.sections import LOGIN_S, ShellFile, longest, run, shell
+from blackstart.drivers.sections import LOGIN_S, ShellFile, max_duration_s, run, shell_section
 from blackstart.errors import DriverError, Unproven, Untrusted
-from blackstart.upgrades.downloads import LOGIN_WANTED, NOT_FOUND, HttpError, mirrors_at
-from blackstart.upgrades.guest_shell import Inside
+from blackstart.upgrades.downloads import LOGIN_WANTED, NOT_FOUND, HttpError, fetch_mirror_list
+from blackstart.upgrades.guest_shell import GuestRunner
 from blackstart.upgrades.model import Image, Package, Upgrade
 from blackstart.upgrades.pending import DAY_S
 from blackstart.upgrades.registry import Engine, Manifest, Reference, Repository, remedy_for
 
 _SHELL = ShellFile(__file__)
 APT = (
-    shell("installed", 20, _SHELL("installed")),
-    shell("sources", 30, _SHELL("sources")),
-    shell("plan", 120, _SHELL("plan")),
+    shell_section("installed", 20, _SHELL("installed")),
+    shell_section("sources", 30, _SHELL("sources")),
+    shell_section("plan", 120, _SHELL("plan")),
 )
-PROJECT = shell("project", 60, _SHELL("project"))
+PROJECT = shell_section("project", 60, _SHELL("project"))
 OLD_LISTS_DAYS = 3
 MAX_MIRRORS = 4
 Lines = tuple[str, ...]
 
 
-def upgrade_of(site: Site, guest: str) -> Upgrade:
+def read_guest_upgrade(site: Site, guest: str) -> Upgrade:
     """Return the pending upgrade of a declared guest. Raises ``Unproven`` with a remedy."""
     runner, address = _runner_for(site, guest), str(site.inventory.guests[guest].address)
     try:
@@ -76,11 +76,11 @@ def _runner_for(site: Site, guest: str) -> CommandRunner:
             "a Proxmox VE host with one",
             fix="give the guest `ssh: true` in the inventory",
         )
-    return Inside(site.runner, declared.node, declared.vmid, declared.kind)
+    return GuestRunner(site.runner, declared.node, declared.vmid, declared.kind)
 
 
 def _access_remedy(runner: CommandRunner) -> str:
-    if not isinstance(runner, Inside):
+    if not isinstance(runner, GuestRunner):
         return "check that the guest is running and that its ssh login works"
     agent = "" if runner.kind == "lxc" else " with its guest agent"
     return f"check that the guest runs on {runner.node}{agent}, or declare it with `ssh: true`"
@@ -111,7 +111,7 @@ _LEFT_OUT = {
 
 
 def _read_package_upgrade(runner: CommandRunner, guest: str, address: str) -> Upgrade:
-    answers = run(runner, guest, APT, timeout_s=longest(APT) + LOGIN_S)
+    answers = run(runner, guest, APT, timeout_s=max_duration_s(APT) + LOGIN_S)
     if answers["installed"].lines == ("no apt",):
         raise Unproven(
             f"{guest} has no apt: upgrades are rehearsed only for Debian, Ubuntu and their "
@@ -270,7 +270,7 @@ class _Sources:
             return [line for path, line in self._tagged_rows("mirror", 2) if path == place]
         url = f"{scheme.partition('+')[2] or 'http'}:{place}"
         try:
-            lines = mirrors_at(_rewrite_loopback_url(url, self.address))
+            lines = fetch_mirror_list(_rewrite_loopback_url(url, self.address))
         except DriverError as error:
             raise Unproven(
                 f"the list of mirrors that {self.guest} uses cannot be fetched: {error}",
@@ -302,7 +302,7 @@ def _package_mirrors(lines: list[str]) -> list[str]:
 
 
 def _read_compose_project(runner: CommandRunner, guest: str, directory: str) -> Lines:
-    bound_s = longest([PROJECT]) + LOGIN_S
+    bound_s = max_duration_s([PROJECT]) + LOGIN_S
     answer = run(runner, guest, [PROJECT], arguments=[directory], timeout_s=bound_s)[PROJECT.name]
     if answer.error is not None:
         raise Unproven(
@@ -409,7 +409,7 @@ class _Project:
             project=self.label,
             services=(service,),
             reference=text,
-            name="{}/{}:{}".format(*self.engine.in_full(reference)),
+            name="{}/{}:{}".format(*self.engine.fully_qualified(reference)),
             url=url,
             manifest=manifest.digest,
             config=manifest.config.digest,
@@ -423,7 +423,7 @@ class _Project:
         errors: list[DriverError] = []
         for url in (_rewrite_loopback_url(it, self.address) for it in self.engine.urls(reference)):
             try:
-                return url, Repository(url).newer_than(known, reference.tag, platform)
+                return url, Repository(url).fetch_manifest_if_new(known, reference.tag, platform)
             except DriverError as error:
                 errors.append(error)
         # If an insecure registry's certificate was refused, its plain http error is only noise.

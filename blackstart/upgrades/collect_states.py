@@ -8,14 +8,14 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
-from blackstart.model.observed import lost, unread
-from blackstart.model.subjects import AT_ONCE, hosts_with_login, times_as_long
+from blackstart.model.observed import unknown_fact, unknown_record
+from blackstart.model.subjects import AT_ONCE, host_batch_count, hosts_with_login
 from blackstart.upgrades import read_rollback
 from blackstart.upgrades.read_state import STATE_S, run_state_script
 from blackstart.upgrades.rollback import HostReading
 from blackstart.upgrades.system_state import SystemState
 
-WAY_BACK_S = sections.longest(read_rollback.SECTIONS) + sections.LOGIN_S
+WAY_BACK_S = sections.max_duration_s(read_rollback.SECTIONS) + sections.LOGIN_S
 HOST_S = STATE_S + sections.LOGIN_S + WAY_BACK_S
 """The timeout for reading one host."""
 
@@ -25,18 +25,20 @@ def read_hosts(site: Site) -> dict[str, HostReading]:
     answers = gather(
         {host: partial(_read_host, site.runner, host) for host in hosts_with_login(site.inventory)},
         workers=AT_ONCE,
-        timeout_s=HOST_S * times_as_long(site.inventory),
+        timeout_s=HOST_S * host_batch_count(site.inventory),
     )
     return {
-        host: unread_host(answer) if isinstance(answer, DriverError) else answer
+        host: unreadable_host_reading(answer) if isinstance(answer, DriverError) else answer
         for host, answer in answers.items()
     }
 
 
-def unread_host(why: str | Exception) -> HostReading:
+def unreadable_host_reading(why: str | Exception) -> HostReading:
     """Return a reading in which every fact is unknown for this reason."""
     return HostReading(
-        state=unread(SystemState, "ssh", why), menu=lost("ssh", why), root=lost("ssh", why)
+        state=unknown_record(SystemState, "ssh", why),
+        menu=unknown_fact("ssh", why),
+        root=unknown_fact("ssh", why),
     )
 
 
@@ -45,6 +47,6 @@ def _read_host(runner: CommandRunner, host: str) -> HostReading:
     try:
         answers = sections.run(runner, host, read_rollback.SECTIONS, timeout_s=WAY_BACK_S)
     except DriverError as error:
-        return unread_host(error).model_copy(update={"state": state})
-    menu, root = read_rollback.read_way_back(answers)
+        return unreadable_host_reading(error).model_copy(update={"state": state})
+    menu, root = read_rollback.parse_rollback_options(answers)
     return HostReading(state=state, menu=menu, root=root)

@@ -26,10 +26,16 @@ from requests.utils import get_environ_proxies
 from tenacity import Retrying, retry_if_exception, stop_after_attempt, wait_exponential
 
 from blackstart.drivers.bounded import call_with_timeout
-from blackstart.drivers.https import CHUNK, for_private_cas, root_cause, trust_store, unanswered
+from blackstart.drivers.https import (
+    CHUNK,
+    allow_private_cas,
+    error_class_for,
+    root_cause,
+    trust_store,
+)
 from blackstart.errors import DriverError, Rejected, TimedOut, Unproven, Unreachable, Untrusted
 from blackstart.pace import paced
-from blackstart.redaction import remember
+from blackstart.redaction import register_secret
 from blackstart.upgrades.model import Package
 
 CONNECT_S = paced(10.0)
@@ -65,7 +71,7 @@ class Corrupt(Rejected):
 
 class _Connections(HTTPAdapter):
     def init_poolmanager(self, *args: object, **settings: object) -> None:
-        context = for_private_cas(urllib3.util.create_urllib3_context())
+        context = allow_private_cas(urllib3.util.create_urllib3_context())
         super().init_poolmanager(*args, ssl_context=context, **settings)  # type: ignore[arg-type]
 
 
@@ -78,7 +84,7 @@ def server_of(url: str) -> str:
 def basic_login(user: str, password: str) -> str:
     """Return the ``Authorization`` header value for HTTP basic authentication (RFC 7617)."""
     encoded = b64encode(f"{user}:{password}".encode()).decode()
-    remember(encoded)
+    register_secret(encoded)
     return f"Basic {encoded}"
 
 
@@ -148,7 +154,7 @@ def _send(
         except (OSError, urllib3.exceptions.HTTPError) as error:
             cause = root_cause(error)
             text = "no connection" if "url: " in cause else cause  # urllib3 quotes the path
-            raise unanswered(cause)(f"{name}: {text}") from None
+            raise error_class_for(cause)(f"{name}: {text}") from None
 
     # The timeout of requests applies to each read, not to the whole response.
     return call_with_timeout(send, timeout_s=CONNECT_S + 2 * READ_S, what=name)
@@ -173,12 +179,12 @@ def _iter_body(response: requests.Response, most: int) -> Iterator[bytes]:
         yield chunk
 
 
-def document(response: requests.Response) -> bytes:
+def read_small_body(response: requests.Response) -> bytes:
     """Read a size-limited response body into memory. Raises ``DriverError``."""
     return b"".join(_iter_body(response, MAX_DOCUMENT_BYTES))
 
 
-def save(response: requests.Response, file: BinaryIO, size: int, digest: str) -> None:
+def save_verified_body(response: requests.Response, file: BinaryIO, size: int, digest: str) -> None:
     """Append a response body to a file, verifying its size and digest (``sha256:HEX``).
 
     On ``DriverError`` the file is left as it was.
@@ -216,7 +222,7 @@ def with_retries(call: Callable[[], T]) -> T:
 
 
 @contextmanager
-def nameless_file(what: str, size: int) -> Iterator[BinaryIO]:
+def unnamed_temporary_file(what: str, size: int) -> Iterator[BinaryIO]:
     """Yield an unnamed temporary file, which leaves nothing behind however the process ends.
 
     After the block the file is rewound and stays open; after an error it is closed. Raises
@@ -243,12 +249,12 @@ def remedy_for_connection(error: DriverError) -> str:
     return "check that this computer can reach the server (http_proxy and https_proxy are used)"
 
 
-def mirrors_at(url: str) -> list[str]:
+def fetch_mirror_list(url: str) -> list[str]:
     """Download a mirror list (apt-transport-mirror(1)) as lines. Raises ``DriverError``."""
 
     def read() -> bytes:
         with request(url) as response:
-            return document(response)
+            return read_small_body(response)
 
     return with_retries(read).decode(errors="replace").splitlines()
 
@@ -261,7 +267,7 @@ def fetch_package(package: Package) -> BinaryIO:
     """
     what = f"{package.name} {package.version}"
     errors: list[DriverError] = []
-    with nameless_file(what, package.size) as file:
+    with unnamed_temporary_file(what, package.size) as file:
         for url in package.urls:
             for proxy in dict.fromkeys((package.proxy, None)):
                 try:
@@ -279,7 +285,7 @@ def _download(package: Package, url: str, proxy: str | None, file: BinaryIO) -> 
 
     def attempt() -> None:
         with request(url, headers, proxy=proxy) as response:
-            save(response, file, package.size, package.digest)
+            save_verified_body(response, file, package.size, package.digest)
 
     try:
         with_retries(attempt)

@@ -29,7 +29,7 @@ _WRAPPER = (
 
 
 @dataclass(frozen=True, slots=True)
-class Inside:
+class GuestRunner:
     """A ``CommandRunner`` for the guest ``vmid`` (``kind``: ``lxc`` or ``qemu``) on ``node``.
 
     The command and ``stdin`` are passed as arguments, so keep them to a few tens of kilobytes.

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from blackstart.model.guest_ids import cluster_members
 from blackstart.model.inventory import DhcpServer, Inventory, NameServer
-from blackstart.upgrades.system_state import some
+from blackstart.upgrades.system_state import join_first_names
 
 QUORUM_OF_TWO = 2
 
@@ -89,10 +89,10 @@ def _site_services(inventory: Inventory, node: str) -> Iterator[str]:
 
 def _describe_reboot_impact(inventory: Inventory, node: str) -> Iterator[str]:
     if guests := _running_guests(inventory, node):
-        yield f"guests {some(guests, 4)}"
+        yield f"guests {join_first_names(guests, 4)}"
     yield from _site_services(inventory, node)
     if clients := _mount_clients(inventory, node):
-        yield f"the mounts of {some(clients, 4)}"
+        yield f"the mounts of {join_first_names(clients, 4)}"
     elif inventory.nodes[node].role == "nas":
         yield "its file shares"
     members = cluster_members(inventory)

@@ -25,7 +25,7 @@ from blackstart.upgrades.pending import (
     EditedFile,
     Plan,
     UsedModule,
-    listed,
+    abbreviate_names,
 )
 from blackstart.upgrades.system_state import module_name
 
@@ -43,7 +43,7 @@ class StaleLists(Exception):
         self.fix = fix
 
 
-def tagged(lines: Iterable[str]) -> Rows:
+def group_by_first_word(lines: Iterable[str]) -> Rows:
     """Group lines by their first word, which is removed; any other key gives an empty list."""
     rows: defaultdict[str, list[str]] = defaultdict(list)
     for line in lines:
@@ -54,12 +54,12 @@ def tagged(lines: Iterable[str]) -> Rows:
 
 def read_plan(lines: Sequence[str]) -> Plan:
     """Parse the upgrade plan. Raises ``StaleLists``, or ``ValueError`` for unexpected output."""
-    rows = tagged(lines)
+    rows = group_by_first_word(lines)
     (manager,) = rows["manager"]
     if manager == "none":
         return Plan(manager="")
     plan = _parse_apt_plan(rows, lines) if manager == "apt" else _parse_dnf_plan(rows)
-    services = tagged(rows["unit"])
+    services = group_by_first_word(rows["unit"])
     staying = {it.name for it in plan.incoming}
     return plan.model_copy(
         update={
@@ -127,7 +127,7 @@ def _parse_apt_plan(rows: Rows, lines: Sequence[str]) -> Plan:
     unlisted = tuple(mask(it) for it in dict.fromkeys(rows["unlisted"]) if it not in rows["listed"])
     if unlisted and max(map(int, rows["configured"]), default=0) > updated:
         raise StaleLists(
-            f"the sources have changed, and there is no package list for {listed(unlisted)}",
+            f"the sources have changed, and there is no package list for {abbreviate_names(unlisted)}",
             "apt-get update; correct or remove each source that it cannot read",
         )
     system, suites = _parse_os_release(rows), _releases_by_suite(lines)
@@ -144,7 +144,9 @@ def _parse_apt_plan(rows: Rows, lines: Sequence[str]) -> Plan:
         raise NotUnderstood(_format_error(output))
     shown = _parse_apt_cache_show(rows["show"])
     changes = tuple(
-        _with_deb_kernel(it, shown.get(it.name, {}), tagged(rows["kernel"]).get(it.name, []))
+        _with_deb_kernel(
+            it, shown.get(it.name, {}), group_by_first_word(rows["kernel"]).get(it.name, [])
+        )
         for it in _apt_changes(output, shown, suites, own)
     )
     held = _packages_under_heading(output, "kept back")
@@ -351,7 +353,7 @@ def _parse_dnf_plan(rows: Rows) -> Plan:
     # dnf 4 reports only archive sizes, which are a lower bound for new packages.
     download, growth = _DOWNLOAD.search(text), _GROWTH.search(text)
     return Plan(
-        changes=tuple(_with_rpm_kernel(it, tagged(rows["kernel"])) for it in changes),
+        changes=tuple(_with_rpm_kernel(it, group_by_first_word(rows["kernel"])) for it in changes),
         releases=tuple(sorted({it.release or own for it in changes if it.new}, key=version_key)),
         held=tuple(dict.fromkeys(held)),
         download=_parse_size(*download.groups()) if download else 0,

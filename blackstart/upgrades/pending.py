@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Literal
 
 from blackstart.model.observed import Observed, Record
-from blackstart.upgrades.system_state import some
+from blackstart.upgrades.system_state import join_first_names
 
 UNMANAGED = "the host uses neither apt nor dnf"
 DAY_S = 86400
@@ -157,9 +157,9 @@ class Plan(Record):
             "no pending upgrades": not self.changes and not self.unlisted,
             f"{removed} to remove": removed,
             f"{len(self.held)} held back": self.held,
-            f"new kernel {listed(self.kernels)}": self.kernels,
-            f"restarts {listed(restarted)}": restarted,
-            f"no package list for {listed(self.unlisted)}": self.unlisted,
+            f"new kernel {abbreviate_names(self.kernels)}": self.kernels,
+            f"restarts {abbreviate_names(restarted)}": restarted,
+            f"no package list for {abbreviate_names(self.unlisted)}": self.unlisted,
         }
         return "; ".join(text for text, applies in parts.items() if applies)
 
@@ -211,6 +211,10 @@ class HostDue(Record):
     rules: Observed[ForeignRules]
 
 
-def listed(names: Iterable[str]) -> str:
+def abbreviate_names(names: Iterable[str]) -> str:
     """Join the first few distinct names, followed by "and N more" if there are others."""
-    return some(dict.fromkeys(names), NAMED)
+    return join_first_names(dict.fromkeys(names), NAMED)
+
+
+# Earlier names, which copies of released checks and scenarios import.
+listed = abbreviate_names

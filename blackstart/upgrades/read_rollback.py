@@ -6,14 +6,16 @@ import re
 from collections.abc import Mapping
 
 from blackstart.drivers.bounded import observe
-from blackstart.drivers.sections import HIDDEN, Answer, ShellFile, shell
+from blackstart.drivers.sections import HIDDEN, Answer, ShellFile, shell_section
 from blackstart.model.observed import Observed
 from blackstart.upgrades.rollback import BootMenu, Root
 
 _SH = ShellFile(__file__)
 SECTIONS = (
-    shell("menu", 15, HIDDEN + _SH("menu"), source="grub.cfg, loader/entries"),
-    shell("root", 20, _SH("root"), source="/proc/self/mounts, zfs list, btrfs subvolume, lvs"),
+    shell_section("menu", 15, HIDDEN + _SH("menu"), source="grub.cfg, loader/entries"),
+    shell_section(
+        "root", 20, _SH("root"), source="/proc/self/mounts, zfs list, btrfs subvolume, lvs"
+    ),
 )
 _GRUB_ENTRY = re.compile(r"gnulinux-(.+)-advanced-.*")
 _BOOT_COUNTER = re.compile(r"\+\d+(-\d+)?(?=\.(conf|efi)$)")
@@ -75,7 +77,9 @@ def _parse_root_volume(answer: Answer) -> Root:
     return root
 
 
-def read_way_back(answers: Mapping[str, Answer]) -> tuple[Observed[BootMenu], Observed[Root]]:
+def parse_rollback_options(
+    answers: Mapping[str, Answer],
+) -> tuple[Observed[BootMenu], Observed[Root]]:
     """Parse the output of ``SECTIONS`` into the boot menu and the root file system."""
     menu, root = SECTIONS
     return (

@@ -16,9 +16,15 @@ from typing import Any, TypeVar
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import Answer, NotUnderstood, ShellFile, builtin, shell
+from blackstart.drivers.sections import (
+    Answer,
+    NotUnderstood,
+    ShellFile,
+    builtin_section,
+    shell_section,
+)
 from blackstart.errors import TimedOut
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.versions import version_key
 from blackstart.upgrades.system_state import (
     NO_SYSTEMD,
@@ -62,26 +68,30 @@ _FORMAT = (
 )
 _SH = ShellFile(__file__)
 SECTIONS = (
-    builtin("system", _SH("system"), source="/proc/sys/kernel, /etc/os-release, /boot"),
-    shell(
+    builtin_section("system", _SH("system"), source="/proc/sys/kernel, /etc/os-release, /boot"),
+    shell_section(
         "units",
         60,
         _SH("units", PROPERTIES=_PROPERTIES, NO_SYSTEMD=NO_SYSTEMD),
         source="systemctl show",
     ),
-    shell("ports", 30, _SH("ports"), source="/proc/net, ss"),
-    shell("containers", 60, _SH("containers", FORMAT=shlex.quote(_FORMAT)), source="docker ps"),
-    shell("packages", 60, _SH("packages"), source="dpkg-query -W, rpm -qa"),
-    shell("modules", 30, _SH("modules"), source="/proc/modules, /sys/bus, modules.dep"),
-    shell("files", 90, _SH("files"), statuses=(0, 1), source="sha256sum of the files in /etc"),
+    shell_section("ports", 30, _SH("ports"), source="/proc/net, ss"),
+    shell_section(
+        "containers", 60, _SH("containers", FORMAT=shlex.quote(_FORMAT)), source="docker ps"
+    ),
+    shell_section("packages", 60, _SH("packages"), source="dpkg-query -W, rpm -qa"),
+    shell_section("modules", 30, _SH("modules"), source="/proc/modules, /sys/bus, modules.dep"),
+    shell_section(
+        "files", 90, _SH("files"), statuses=(0, 1), source="sha256sum of the files in /etc"
+    ),
 )
 TOKEN = "system-state"  # noqa: S105 - it marks sections
 STATE_SCRIPT = (
     'timeout -k 1 9 true 2>/dev/null </dev/null || timeout() { shift 3; "$@"; }\n'
-    f"{{\n{sections.script(SECTIONS, TOKEN)}}} 2>/dev/null | head -c {MAX_BYTES}\n"
+    f"{{\n{sections.build_script(SECTIONS, TOKEN)}}} 2>/dev/null | head -c {MAX_BYTES}\n"
 )
 """The script that prints a system's state; run it as root with ``sh -s`` or ``sh -c``."""
-STATE_S = sections.longest(SECTIONS)
+STATE_S = sections.max_duration_s(SECTIONS)
 """The script's timeout; on an idle machine it takes about a second."""
 
 _SOCKET = re.compile(r"(tcp|udp)6?: *\d+: ([0-9A-F]+):([0-9A-F]{4}) \S+ (0A|07) ")
@@ -113,7 +123,7 @@ def run_state_script(runner: CommandRunner, host: str) -> SystemState:
 def read_state(text: str) -> SystemState:
     """Parse the output of ``STATE_SCRIPT``; a missing, truncated or malformed part is unknown."""
     text = _UNPRINTABLE.sub("?", text.replace("\r\n", "\n"))
-    answers = sections.read(SECTIONS, TOKEN, text, "")
+    answers = sections.split_output(SECTIONS, TOKEN, text, "")
     sources = {section.name: section.source for section in SECTIONS}
 
     def part(name: str, parse: Callable[[Lines], T]) -> Observed[T]:
@@ -132,15 +142,15 @@ def read_state(text: str) -> SystemState:
 
 def _parse_section(source: str, answer: Answer, parse: Callable[[Lines], T]) -> Observed[T]:
     if answer.error is not None:
-        return lost(source, answer.error)
+        return unknown_fact(source, answer.error)
     if answer.lines and answer.lines[0].startswith("unknown "):
-        return lost(source, answer.lines[0].removeprefix("unknown "))
+        return unknown_fact(source, answer.lines[0].removeprefix("unknown "))
     try:
         return Observed(source=source, value=parse(answer.lines))
     except _Unknown as error:
-        return lost(source, error)
+        return unknown_fact(source, error)
     except (ValueError, LookupError, TypeError) as error:
-        return lost(source, f"could not parse the output: {str(error)[:80]}")
+        return unknown_fact(source, f"could not parse the output: {str(error)[:80]}")
 
 
 def _lines_with_tag(lines: Lines, tag: str) -> list[str]:
@@ -260,7 +270,7 @@ def _parse_units(lines: Lines) -> Units:
     )
 
 
-def bound_to(text: str) -> IPv4Address | IPv6Address:
+def parse_proc_net_address(text: str) -> IPv4Address | IPv6Address:
     """Parse an address from /proc/net, which consists of little-endian 32-bit words."""
     words = bytes.fromhex(text)
     address = ip_address(b"".join(words[i : i + 4][::-1] for i in range(0, len(words), 4)))
@@ -280,7 +290,9 @@ def _parse_ports(lines: Lines) -> Ports:
         elif match := _SOCKET.match(line):
             if (match[1], match[4]) != ("tcp", "07"):
                 key = f"{int(match[3], 16)}/{match[1]}"
-                loopback[key] = loopback.get(key, True) and bound_to(match[2]).is_loopback
+                loopback[key] = (
+                    loopback.get(key, True) and parse_proc_net_address(match[2]).is_loopback
+                )
         elif not line.startswith("range "):
             raise NotUnderstood(line)
     listeners = {}

@@ -24,19 +24,19 @@ import requests
 from pydantic import BaseModel, Field, ValidationError
 
 from blackstart.errors import DriverError, NotOffered, Rejected, Unproven
-from blackstart.redaction import remember
+from blackstart.redaction import register_secret
 from blackstart.upgrades.downloads import (
     LOGIN_WANTED,
     NOT_FOUND,
     Corrupt,
     HttpError,
     basic_login,
-    document,
-    nameless_file,
+    read_small_body,
     remedy_for_connection,
     request,
-    save,
+    save_verified_body,
     server_of,
+    unnamed_temporary_file,
     with_retries,
 )
 from blackstart.upgrades.model import Digest, Image, Size
@@ -94,7 +94,7 @@ class Engine:
     insecure: Collection[str] = ()
     insecure_networks: Collection[str] = ()
 
-    def in_full(self, reference: Reference) -> Reference:
+    def fully_qualified(self, reference: Reference) -> Reference:
         """Qualify a reference with the default registry, and ``library/`` for official images."""
         host, path, tag = reference
         if host not in ("", self.default_name, self.default_host):
@@ -103,7 +103,7 @@ class Engine:
 
     def urls(self, reference: Reference) -> list[str]:
         """Return the repository's URL at each server that the engine would try, in order."""
-        host, path, _ = self.in_full(reference)
+        host, path, _ = self.fully_qualified(reference)
         servers = []
         if host == self.default_name:
             servers, host = [it.rstrip("/") for it in self.mirrors], self.default_host
@@ -186,7 +186,9 @@ class Repository:
         self.url = url
         self._login: dict[str, str] = {}
 
-    def newer_than(self, known: Collection[str], tag: str, platform: str) -> Manifest | None:
+    def fetch_manifest_if_new(
+        self, known: Collection[str], tag: str, platform: str
+    ) -> Manifest | None:
         """Return the manifest of a tag, or ``None`` if one of its digests is already ``known``."""
         # HEAD requests do not count towards a registry's pull limit.
         if (
@@ -210,7 +212,7 @@ class Repository:
     def save_blob(self, digest: str, size: int, file: BinaryIO) -> None:
         """Download and verify a blob, appending it to a file."""
         self._request_with_login(
-            f"blobs/{digest}", partial(save, file=file, size=size, digest=digest)
+            f"blobs/{digest}", partial(save_verified_body, file=file, size=size, digest=digest)
         )
 
     def _build_manifest(self, digest: str, body: bytes, parsed: _Document) -> Manifest:
@@ -223,7 +225,7 @@ class Repository:
     def _fetch_document(self, name: str) -> tuple[bytes, _Document]:
         """Download and verify a manifest or index, by tag or digest."""
         body, headers = self._request_with_login(
-            f"manifests/{name}", lambda it: (document(it), it.headers)
+            f"manifests/{name}", lambda it: (read_small_body(it), it.headers)
         )
         expected = name if ":" in name else headers.get("Docker-Content-Digest", "")
         try:
@@ -272,14 +274,14 @@ class Repository:
         def ask() -> bytes:
             url = f"{realm}{'&' if '?' in realm else '?'}{urlencode(query)}"
             with request(url, login) as response:
-                return document(response)
+                return read_small_body(response)
 
         try:
             answer = _Token.model_validate_json(with_retries(ask))
         except ValidationError:
             raise Rejected(f"{server_of(realm)} sent no valid token") from None
         token = answer.token or answer.access_token
-        remember(token)
+        register_secret(token)
         return {"Authorization": f"Bearer {token}"}
 
 
@@ -334,7 +336,7 @@ def fetch_image(image: Image) -> BinaryIO:
     """
     repository = Repository(image.url)
     try:
-        with nameless_file(image.reference, image.size) as file:
+        with unnamed_temporary_file(image.reference, image.size) as file:
             manifest = repository.manifest(image.manifest)
             for name, body in _oci_layout_files(image, manifest).items():
                 _write_tar_member(file, name, len(body), partial(file.write, body))

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from pydantic import AwareDatetime
 
 from blackstart.directories import VERIFIED
-from blackstart.invocation import command_line, program
+from blackstart.invocation import command_line, program_command
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
@@ -22,7 +22,12 @@ from blackstart.model.observed import Record
 from blackstart.model.verdict import Verdict
 from blackstart.safety.private import private_directory, write_private
 from blackstart.upgrades.order import upgrade_order
-from blackstart.upgrades.rollback import HostReading, Way, kernel_way, snapshot_way
+from blackstart.upgrades.rollback import (
+    HostReading,
+    RollbackOption,
+    kernel_rollback,
+    snapshot_rollback,
+)
 from blackstart.upgrades.system_state import PARTS, Part, StateChanges, SystemState, compare
 
 STATES = VERIFIED / "before-upgrade"
@@ -174,7 +179,7 @@ class Upgrading:
                 self._compare_with_saved_state(host, file, kept, reading)
 
     @staticmethod
-    def escalated(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    def escalate_stopped_guests(findings: Iterable[Finding]) -> tuple[Finding, ...]:
         """Raise the finding of a stopped guest to critical, as is required after an upgrade.
 
         The host's state does not show a stopped guest: a virtual machine runs in a transient scope.
@@ -188,7 +193,7 @@ class Upgrading:
         """Return the ``verify`` command line with these arguments, for the same hosts."""
         if self.named is None:
             return command_line(f"verify {words}")
-        return f"{program()} verify {self.named.typed} {words}"
+        return f"{program_command()} verify {self.named.typed} {words}"
 
     def _state_files(self, host: str) -> tuple[Path, ...]:
         """Return the path of a host's saved state, followed by an alternative to look for.
@@ -279,8 +284,8 @@ class Upgrading:
         _save_state(previous, old)
         return f"the state saved on {_format_time(old.taken_at)} was moved to {previous}"
 
-    def _snapshot_option(self, reading: HostReading) -> Way:
-        return snapshot_way(reading.root, f"before-upgrade-{self.now:%Y%m%d-%H%M}")
+    def _snapshot_option(self, reading: HostReading) -> RollbackOption:
+        return snapshot_rollback(reading.root, f"before-upgrade-{self.now:%Y%m%d-%H%M}")
 
     def _report_upgrade_order(self, hosts: Mapping[str, HostReading]) -> None:
         turns = upgrade_order(self.inventory, self.named.here if self.named else ())
@@ -309,7 +314,7 @@ class Upgrading:
         system = reading.state.system.value
         if system is None:
             return ["unknown, because the host could not be read"]
-        kernel = kernel_way(reading, system.kernel)
+        kernel = kernel_rollback(reading, system.kernel)
         if kernel.repair:
             self._add_finding(WAY_BACK, host, Verdict.FAIL, problem=kernel.text, fix=kernel.repair)
         elif not kernel.known:
@@ -414,7 +419,7 @@ class Upgrading:
     def _rollback_options_after(
         self, host: str, reading: HostReading, changes: StateChanges
     ) -> list[str]:
-        ways = [str(kernel_way(reading, changes.kernel[0]))] if changes.kernel else []
+        ways = [str(kernel_rollback(reading, changes.kernel[0]))] if changes.kernel else []
         root = reading.root.value
         if root is not None and root.snapshot:
             ways.append(f"restore the newest snapshot of the root file system, {root.snapshot}")

@@ -57,7 +57,7 @@ READINGS: TypeAdapter[dict[str, HostReading]] = TypeAdapter(dict[str, HostReadin
 
 
 @dataclass(frozen=True, slots=True)
-class Way:
+class RollbackOption:
     """One rollback option: a description and its command.
 
     ``repair`` is the fix if the option should exist but does not. ``known`` is false if it could
@@ -73,26 +73,28 @@ class Way:
         return f"{self.text}: {self.command}" if self.command else self.text
 
 
-def kernel_way(host: HostReading, release: str) -> Way:
+def kernel_rollback(host: HostReading, release: str) -> RollbackOption:
     """Return how to boot this kernel release once on the host."""
     system, menu = host.state.system.value, host.menu.value
     if system is not None and system.container:
-        return Way("the host is a container, and has no kernel of its own")
+        return RollbackOption("the host is a container, and has no kernel of its own")
     if system is None or menu is None:
         why = host.menu.error or host.state.system.error
-        return Way(f"the boot menu could not be read: {why}", known=False)
+        return RollbackOption(f"the boot menu could not be read: {why}", known=False)
     proxmox = "proxmox-boot-tool" in menu.tools
     if not menu.loaders and not (proxmox and menu.synced):
-        return Way("the host has no GRUB or systemd-boot menu that offers an earlier kernel")
+        return RollbackOption(
+            "the host has no GRUB or systemd-boot menu that offers an earlier kernel"
+        )
     if system.kernels and release not in system.kernels:
         text = f"kernel {release}, which is known to boot, is no longer installed"
-        return Way(
+        return RollbackOption(
             text, repair=f"reinstall that kernel, or reboot first to test {system.kernels[-1]}"
         )
     if proxmox:
         pin = f"proxmox-boot-tool kernel pin {shlex.quote(release)} --next-boot"
         refresh = " && proxmox-boot-tool refresh" if menu.synced else ""
-        return Way(f"boot kernel {release} once", pin + refresh)
+        return RollbackOption(f"boot kernel {release} once", pin + refresh)
     plain = host.root.value is None or host.root.value.plain_boot
     by_grub = "systemd-boot" not in menu.loaders
     return (
@@ -102,35 +104,41 @@ def kernel_way(host: HostReading, release: str) -> Way:
     )
 
 
-def _systemd_boot_rollback(menu: BootMenu, release: str) -> Way:
+def _systemd_boot_rollback(menu: BootMenu, release: str) -> RollbackOption:
     entry = menu.entries.get(release) or next((it for it in menu.unified if release in it), "")
     if entry:
-        return Way(f"boot kernel {release} once", f"bootctl set-oneshot {shlex.quote(entry)}")
-    return Way(f"systemd-boot has no entry for kernel {release}; list its entries", "bootctl list")
+        return RollbackOption(
+            f"boot kernel {release} once", f"bootctl set-oneshot {shlex.quote(entry)}"
+        )
+    return RollbackOption(
+        f"systemd-boot has no entry for kernel {release}; list its entries", "bootctl list"
+    )
 
 
-def _grub_rollback(menu: BootMenu, release: str, *, plain: bool) -> Way:
+def _grub_rollback(menu: BootMenu, release: str, *, plain: bool) -> RollbackOption:
     grub = "grub2" if "grub2-reboot" in menu.tools else "grub"
     known = menu.entries if "bls" in menu.loaders else menu.grub
     entry = known.get(release, "").removesuffix(".conf")
     if not known:
-        return Way("GRUB's menu entries do not name their kernels; choose one at the console")
+        return RollbackOption(
+            "GRUB's menu entries do not name their kernels; choose one at the console"
+        )
     if not entry:
         image = shlex.quote(f"/lib/modules/{release}/vmlinuz")
         repair = f"{grub}-mkconfig -o /boot/{grub}/grub.cfg"
         if "bls" in menu.loaders:
             repair = f"kernel-install add {shlex.quote(release)} {image}"
-        return Way(f"GRUB's menu does not offer kernel {release}", repair=repair)
+        return RollbackOption(f"GRUB's menu does not offer kernel {release}", repair=repair)
     # GRUB cannot write to LVM, RAID, ZFS or btrfs, so there the selection persists.
     how = "once" if plain else f"until you run `{grub}-editenv - unset next_entry`"
-    return Way(f"boot kernel {release} {how}", f"{grub}-reboot {shlex.quote(entry)}")
+    return RollbackOption(f"boot kernel {release} {how}", f"{grub}-reboot {shlex.quote(entry)}")
 
 
-def snapshot_way(seen: Observed[Root], name: str) -> Way:
+def snapshot_rollback(seen: Observed[Root], name: str) -> RollbackOption:
     """Describe the root's newest snapshot, with the command that creates one called ``name``."""
     root = seen.value
     if root is None:
-        return Way(f"snapshots could not be read: {seen.error}", known=False)
+        return RollbackOption(f"snapshots could not be read: {seen.error}", known=False)
     volume = shlex.quote(root.volume)
     size = min(root.free_mib, SNAPSHOT_MIB[-1])
     commands = {
@@ -142,7 +150,11 @@ def snapshot_way(seen: Observed[Root], name: str) -> Way:
         "LVM": f"lvcreate -s -n {name} -L {size}m {volume}" if size in SNAPSHOT_MIB else "",
     }
     if root.kind not in commands:
-        return Way(f"no snapshot: the root file system ({root.kind}) is not on ZFS, btrfs or LVM")
+        return RollbackOption(
+            f"no snapshot: the root file system ({root.kind}) is not on ZFS, btrfs or LVM"
+        )
     has = f"its newest snapshot is {root.snapshot}" if root.snapshot else "it has no snapshot"
     full = "" if commands[root.kind] else ", and its volume group has no space for a new one"
-    return Way(f"the root file system is on {root.kind}; {has}{full}", commands[root.kind])
+    return RollbackOption(
+        f"the root file system is on {root.kind}; {has}{full}", commands[root.kind]
+    )

@@ -255,14 +255,16 @@ class StateChanges(Record):
             lines.append(f"kernel {self.waiting_kernel} is installed but not booted yet")
         elif self.wants_reboot:
             lines.append("a package requires a reboot")
-        lines += [f"{what} ({len(it)}): {some(it, most)}" for what, it in listed.items() if it]
+        lines += [
+            f"{what} ({len(it)}): {join_first_names(it, most)}" for what, it in listed.items() if it
+        ]
         lines += [_describe_leftover_config(path) for path in self.questions[:most]]
         if rest := len(self.questions) - len(self.questions[:most]):
             lines.append(f"{rest} more configuration files have a second version beside them")
         return (*lines, *self.notes)
 
 
-def some(names: Iterable[str], most: int | None = NAMED) -> str:
+def join_first_names(names: Iterable[str], most: int | None = NAMED) -> str:
     """Join the first ``most`` names, followed by "and N more" if there are others."""
     every = list(names)
     rest = len(every) - len(every[:most])
@@ -349,7 +351,7 @@ class _Comparison:
             self.add_loss(part, text, fix, subject)
 
     def add_note(self, what: str, names: Iterable[str]) -> None:
-        if text := some(names):
+        if text := join_first_names(names):
             self.notes.append(f"{what}: {text}")
 
 
@@ -380,7 +382,7 @@ def _compare_packages(comparison: _Comparison, old: Packages, new: Packages) -> 
         name: (had[name], has[name]) for name in sorted(had.keys() & has) if had[name] != has[name]
     }
     if unfinished := [name for name in new.unfinished if name not in old.unfinished]:
-        text = f"the installation of {some(unfinished)} is incomplete"
+        text = f"the installation of {join_first_names(unfinished)} is incomplete"
         comparison.add_loss("packages", text, "dpkg --configure -a")
     for name in _PRODUCTS:
         if name in had and name not in has:

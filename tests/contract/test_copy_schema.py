@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.rehearsal.copy_facts import SAYS_NOTHING, why_broken
-from blackstart.rehearsal.copy_options import allowed_lines, taken_out
+from blackstart.rehearsal.copy_facts import SAYS_NOTHING, explain_restore_failure
+from blackstart.rehearsal.copy_options import allowed_lines_pattern, disallowed_parts
 from blackstart.rehearsal.steps import NOT_RESTORED
 from blackstart.rehearsal.undo import CopyTool
 
@@ -42,10 +42,12 @@ def entries(kind: str) -> Iterator[tuple[str, str]]:
 
 @pytest.mark.parametrize(("tool", "kind"), [("qm", "qemu"), ("pct", "lxc")])
 def test_the_plan_and_the_start_agree_on_every_option(tool: CopyTool, kind: str) -> None:
-    removed = {f"{key}: {value}": taken_out(tool, key, value) for key, value in entries(kind)}
+    removed = {
+        f"{key}: {value}": disallowed_parts(tool, key, value) for key, value in entries(kind)
+    }
     assert {name for names in removed.values() for name in names} == {*NOT_KEPT[tool].split()}
     refused = subprocess.run(
-        ["grep", "-vxE", allowed_lines(tool)],
+        ["grep", "-vxE", allowed_lines_pattern(tool)],
         input="\n".join(removed),
         capture_output=True,
         text=True,
@@ -58,7 +60,7 @@ def test_the_plan_and_the_start_agree_on_every_option(tool: CopyTool, kind: str)
 @pytest.mark.parametrize(("kind", "cause"), [("lxc", "Unexpected EOF"), ("qemu", "short vma")])
 def test_a_recorded_restore_of_a_truncated_backup_shows_its_cause(kind: str, cause: str) -> None:
     log = (CONTRACTS / f"logs/{kind}-restore-truncated.txt").read_text()
-    error = why_broken(f"{log}\n{NOT_RESTORED}\n")
+    error = explain_restore_failure(f"{log}\n{NOT_RESTORED}\n")
     assert "premature end" in error
     assert cause in error
     assert "exit code" not in error

@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
-from blackstart.collect.configuration_copy import copy_section
+from blackstart.collect.configuration_copy import config_backup_section
 from tests.contract.first_contact import blackstart, full_token
 from tests.contract.played import LOCAL, Host, guest, host, shown_node
 from tests.contract.pve_served import served
@@ -85,7 +85,7 @@ class Owner:
         root = self.node.etc_pve.parent
         words = ["tar", "-C", str(root), "-cf", str(copies / "pve.tar"), "pve"]
         subprocess.run(words, check=True, timeout=60)
-        shown = ["sh", "-c", copy_section(str(copies)).line]
+        shown = ["sh", "-c", config_backup_section(str(copies)).line]
         done = subprocess.run(shown, capture_output=True, text=True, check=True, timeout=60)
         self.nas.says({"copy": done.stdout})
 

@@ -14,7 +14,7 @@ import pytest
 
 from blackstart.drivers.ipmi.driver import Endpoint, IpmiConsoles, Recording
 from blackstart.faults.reboot import power_cut
-from blackstart.reports.drill.story import exhibits
+from blackstart.reports.drill.story import list_attachments
 from tests import programs
 from tests.contract.ipmi_sim import PASSWORD, USER, Emulator, emulator
 from tests.unit.faults.dark_site import Bench
@@ -76,6 +76,6 @@ def test_a_drill_keeps_the_console_of_what_it_takes_down(bmc: Emulator, tmp_path
     consoles = IpmiConsoles({"a1": endpoint(bmc), "a2": endpoint(bmc)})
     bench.site = replace(bench.site, record_console=consoles)
     bench.run(power_cut("a1"))
-    shown = [(it.name, it.path.name) for it in exhibits(tmp_path / "drill/drills/one")]
+    shown = [(it.name, it.path.name) for it in list_attachments(tmp_path / "drill/drills/one")]
     assert shown[-1] == ("Serial console of a1", "console-a1.log")
     assert sum("console" in file for _, file in shown) == 1

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import requests
 
-from blackstart.collect.k3s import look_at_k3s
+from blackstart.collect.k3s import collect_k3s
 from blackstart.drivers.k3s import K3sServers
 from blackstart.drivers.kubeconfig import read_login
 from blackstart.drivers.tls import TlsLook
@@ -90,7 +90,7 @@ def get(plane, path, token):
 
 def test_the_manuals_account_can_read_all_facts(plane, token):
     with plane.api(token) as api:
-        facts = look_at_k3s(api, TlsLook(), timeout_s=60)
+        facts = collect_k3s(api, TlsLook(), timeout_s=60)
     reported = json.loads(plane.kubectl("version", "-o", "json"))["serverVersion"]["gitVersion"]
     assert facts.version.value == reported
     assert [

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from jsonschema import Draft202012Validator
 
-from blackstart.collect.k3s import look_at_k3s
+from blackstart.collect.k3s import collect_k3s
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import Rejected
 from tests.contract.k3s_cluster import (
@@ -44,7 +44,7 @@ def healthy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 def test_the_driver_finds_a_healthy_cluster(healthy: Cluster) -> None:
     with healthy.api() as api:
-        facts = look_at_k3s(api, TlsLook(), timeout_s=30)
+        facts = collect_k3s(api, TlsLook(), timeout_s=30)
     assert facts.version.value == "v1.33.6+k3s1"
     nodes = {node.name: node for node in facts.nodes.value or ()}
     assert {name: node.addresses for name, node in nodes.items()} == {

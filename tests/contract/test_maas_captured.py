@@ -11,11 +11,11 @@ from urllib.parse import urlencode
 
 import pytest
 
-from blackstart.collect.dhcp import look_at_dhcp
-from blackstart.discover.machines import place
+from blackstart.collect.dhcp import collect_isc_dhcpd
+from blackstart.discover.machines import classify_maas_machines
 from blackstart.drivers.maas.driver import Maas
 from blackstart.errors import Rejected
-from blackstart.model.address_findings import Judged, findings
+from blackstart.model.address_findings import Judged, evaluate_address_book
 from blackstart.model.address_rows import address_book
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
@@ -48,7 +48,7 @@ def judged(home: Path, maas: MaasFacts, **guests: tuple[int, int]) -> Judged:
     text = (CAPTURES / "dhcpd.leases-left-over-lease").read_text().partition("server-duid")[0]
     (home / "leases").write_text(text)
     places = ((str(CAPTURES / "dhcpd.conf-3.7.3"), str(home / "leases")),)
-    server = look_at_dhcp(LocalRunner(), "maas", timeout_s=60, places=places)
+    server = collect_isc_dhcpd(LocalRunner(), "maas", timeout_s=60, places=places)
     assert [it.address for it in server.leases.value if it.held_at(LEASED_AT)][-1] == "10.77.0.202"
     inventory = Inventory.model_validate(
         {
@@ -64,7 +64,7 @@ def judged(home: Path, maas: MaasFacts, **guests: tuple[int, int]) -> Judged:
         }
     )
     facts = SiteFacts(taken_at=LEASED_AT, maas=maas, dhcp={"maas": server})
-    return findings(address_book(inventory, facts))
+    return evaluate_address_book(address_book(inventory, facts))
 
 
 def test_all_is_well_but_for_a_single_server(tmp_path: Path) -> None:
@@ -95,6 +95,6 @@ def test_a_guest_in_the_pool_is_told_once(tmp_path: Path) -> None:
 
 
 def test_discover_says_why_it_leaves_something_out() -> None:
-    text = "\n".join(place(recorded().nodes.value).left_out)
+    text = "\n".join(classify_maas_machines(recorded().nodes.value).left_out)
     assert "ci: MAAS has no address for it yet" in text
     assert "tv: a MAAS device without an address" in text

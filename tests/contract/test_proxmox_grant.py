@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.checking.guests import grant_for
+from blackstart.checking.guests import grant_privileges_command
 from blackstart.drivers.proxmox.access import Rights
 from blackstart.drivers.proxmox.backups import ProxmoxArchives
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
@@ -177,7 +177,7 @@ def test_verify_prints_the_line_of_doctor_for_every_guest_and_store(owner: Owner
     owner.has(*STATES["deeper entries"])
     facts = look(owner.api)
     assert len(facts.rights) > 2
-    assert {grant_for(facts, path) for path in facts.rights} == {owner.doctor().fix}
+    assert {grant_privileges_command(facts, path) for path in facts.rights} == {owner.doctor().fix}
 
 
 def test_the_lines_of_the_manual_are_enough(owner: Owner) -> None:

@@ -269,7 +269,7 @@ def test_discover_with_a_token_tries_ssh(node, tmp_path, pve_secrets, monkeypatc
             pve1.known_hosts.write_text("")
         # As an ssh config with this port would; the test's sshd cannot have port 22.
         login = SshAccess.model_validate(pve1.access)
-        monkeypatch.setattr(discover, "plain_access", lambda *_: login)
+        monkeypatch.setattr(discover, "default_ssh_access", lambda *_: login)
         api = ("--proxmox", server.base_url, "--token", "env:PVE_TOKEN")
         words = (*api, "--ca", str(pve_secrets / "ca.crt"), "-o", str(tmp_path / "home.yaml"))
         done = CliRunner().invoke(discover.discover, words, catch_exceptions=False)

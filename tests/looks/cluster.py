@@ -30,7 +30,7 @@ import yaml
 from blackstart.errors import Found, Rejected, Unproven
 from blackstart.graph.build import boot_graph
 from blackstart.graph.builder import boot_inputs
-from blackstart.model.guest_volumes import opened
+from blackstart.model.guest_volumes import volumes_opened_at_start
 from tests.sites import loading
 from tests.unit.calling import CHECKS, call, checks_in
 
@@ -124,7 +124,7 @@ def _asked(api: loading.Api, path: str) -> Any:
 
 def _opened(config: Any) -> Iterator[Any]:
     if isinstance(config, dict):
-        yield from opened({key: str(value) for key, value in config.items()})
+        yield from volumes_opened_at_start({key: str(value) for key, value in config.items()})
 
 
 def _other(healthy: Any, change: Any) -> Any:

@@ -13,7 +13,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
-from blackstart.collect.dhcp_servers import look_at_dhcp_servers
+from blackstart.collect.dhcp_servers import collect_dhcp_servers
 from blackstart.drivers.base import CommandRunner
 from blackstart.model.dhcp_facts import DhcpFacts
 from tests.unit import guest_addresses
@@ -41,7 +41,7 @@ def served_by(
         Path(top, "self/ns/mnt").symlink_to("mnt:[1]")
         for number, command in enumerate(commands, 1):
             _process(Path(top, str(number)), command, files)
-        return look_at_dhcp_servers(
+        return collect_dhcp_servers(
             runner or LocalRunner(), "far", timeout_s=60, processes=top, addresses=addresses
         )
 

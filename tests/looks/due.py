@@ -19,7 +19,7 @@ from blackstart.collect.host.capture import WHOLE
 from blackstart.drivers.sections import Answer, run
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_docker import DockerFacts, EngineContainer
-from blackstart.upgrades.collect import SECTIONS, understand
+from blackstart.upgrades.collect import SECTIONS, parse_pending_upgrade
 from tests.unit.collect.local import LocalRunner, tool
 from tests.unit.invariants.site import seen, site
 
@@ -93,6 +93,6 @@ def given(parts: Mapping[str, str], said: Mapping[str, Answer], boot: HostBootFa
     return {
         "host": "a1",
         "host_boots": {"a1": boot},
-        "host_dues": {"a1": understand("a1", {**said, **_rules(parts)})},
+        "host_dues": {"a1": parse_pending_upgrade("a1", {**said, **_rules(parts)})},
         "inventory": site(),
     }

@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.collect.host.capture import WHOLE
-from blackstart.drivers.incus.host import understand
+from blackstart.drivers.incus.host import parse_facts
 from blackstart.drivers.sections import Answer
 from blackstart.model.inventory import Inventory
-from blackstart.model.proxmox_facts import nothing_of
+from blackstart.model.proxmox_facts import unknown_proxmox_facts
 from blackstart.model.readiness import Readiness
 
 HEALTHY = {
@@ -52,9 +52,9 @@ def site(parts: Mapping[str, str]) -> dict[str, Any]:
     whole = {"site": "home", "domain": "lab.test", "nodes": nodes, "guests": guests}
     # Beside a Proxmox VE that does not answer, which these checks must not depend on.
     whole["proxmox"] = {"token": "env:PVE_TOKEN"}
-    silent = nothing_of("the token", 0.0, "api", "no answer", None)
+    silent = unknown_proxmox_facts("the token", 0.0, "api", "no answer", None)
     return {
         "incus_host": "a1",
         "inventory": Inventory.model_validate(whole),
-        "readiness": Readiness(proxmox=silent, incus={"a1": understand("a1", answers)}),
+        "readiness": Readiness(proxmox=silent, incus={"a1": parse_facts("a1", answers)}),
     }

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.collect.host.capture import WHOLE
-from blackstart.drivers.libvirt.domains import understand_domains
+from blackstart.drivers.libvirt.domains import parse_domain_facts
 from blackstart.drivers.sections import Answer
 from blackstart.model.facts import SiteFacts
 from blackstart.model.host_boot import HostBootFacts
@@ -43,7 +43,7 @@ def site(parts: Mapping[str, str], boot: HostBootFacts) -> dict[str, Any]:
     return {
         "libvirt_host": "a1",
         "inventory": Inventory.model_validate(whole),
-        "readiness": Readiness(domains={"a1": understand_domains("a1", said, connection)}),
+        "readiness": Readiness(domains={"a1": parse_domain_facts("a1", said, connection)}),
         "host_boots": {"a1": boot},
         "facts": mounted(*mounts) if mounts else SiteFacts(taken_at=0.0),
     }

@@ -45,11 +45,11 @@ from typing import Any
 import pytest
 import yaml
 
-from blackstart.collect.host.boot import SECTIONS, understand
+from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.collect.host.capture import WHOLE
 from blackstart.collect.host.subject import HIDDEN_FILE
 from blackstart.drivers.dhcpd.conf import read_configuration
-from blackstart.drivers.proxmox.answers import definition
+from blackstart.drivers.proxmox.answers import parse_storage_definition
 from blackstart.drivers.sections import Answer, run
 from blackstart.errors import Found, Malformed, Unproven
 from blackstart.model.host_boot import HostBootFacts
@@ -273,7 +273,7 @@ def _understood(items: tuple[tuple[str, str], ...]) -> HostBootFacts:
         said |= {name: answer for name, answer in shown(files).items() if name not in recorded}
     if closed := [it[5:-2] for it in parts if it.startswith("file ") and it.endswith(" !")]:
         said["files"] = Answer(lines=(*said["files"].lines, *(HIDDEN_FILE + it for it in closed)))
-    facts = understand("a1", said)
+    facts = parse_boot_facts("a1", said)
     if "docker ps" in parts:
         return facts.model_copy(update={"docker": _docker(parts)})
     return facts
@@ -321,7 +321,7 @@ def _site(parts: Parts) -> dict[str, Any]:
     if "guest" in parts:
         cluster = _guest(parts["guest"])
     if "storage.cfg" in parts:
-        stores = tuple(map(definition, _stores(parts["storage.cfg"])))
+        stores = tuple(map(parse_storage_definition, _stores(parts["storage.cfg"])))
         cluster = proxmox_cases.cluster(stores=seen(stores, "api storage"))
     if "node mounts" in parts:
         rows = (line.split() for line in parts["node mounts"].split("\n"))

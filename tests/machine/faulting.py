@@ -13,7 +13,7 @@ from unittest.mock import patch
 
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
-from blackstart.faults.base import PLAN, Fault, Plan, Proof, until
+from blackstart.faults.base import PLAN, Fault, Plan, Proof, poll_until_proven
 from blackstart.faults.registry import reverter_of
 from blackstart.model.deadman import DeadMan
 from blackstart.safety import deadman
@@ -78,7 +78,7 @@ class Bench:
             traces = self.site.deadmen.traces(plan.target)
             return Proof(not traces, " ".join(traces))
 
-        assert until(self.site, gone, bound_s=BOUND_S) == Proof(True, "")
+        assert poll_until_proven(self.site, gone, bound_s=BOUND_S) == Proof(True, "")
         assert all(self.holds(action.proof()) for action in plan.undo)
 
 

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from blackstart.collect.rescue import by_hand
+from blackstart.collect.rescue import collect_rescue_notes
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.incus.guests import IncusGuests
@@ -135,7 +135,7 @@ def main() -> None:
         IncusDriver().survey(host, NODE)
         running_guests(site(host), NODE)
         IncusGuests(host, declared()).vitals("old")
-        by_hand(host, NODE, ["web", "media_db"])
+        collect_rescue_notes(host, NODE, ["web", "media_db"])
         answers = [file.read_text() for file in (host.disk / "var").glob("said.*/all")]
     once = {text.partition("\n")[0]: _shortened(text) for text in answers}
     (HERE / f"incus-{version}.answers").write_text("".join(once[key] for key in sorted(once)))

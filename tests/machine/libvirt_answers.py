@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from blackstart.drivers.base import CommandRunner, Site
-from blackstart.drivers.libvirt.domains import look_at_domains, survey_domains
+from blackstart.drivers.libvirt.domains import collect_domains, survey_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
 from blackstart.faults.running_guests import running_guests
 from blackstart.model.inventory import Inventory
@@ -88,7 +88,7 @@ def main() -> None:
         version = host.run("any", "virsh --version", timeout_s=10).stdout.strip()
         set_scene(host)
         host.program("virsh", WRITE_DOWN)
-        look_at_domains(host, "kvm1")
+        collect_domains(host, "kvm1")
         survey_domains(host, "kvm1")
         running_guests(site(host), "kvm1")
         guests = LibvirtGuests(host, declared())

@@ -12,7 +12,7 @@ import pytest
 
 from blackstart.drivers.agentless import WithAgentless
 from blackstart.drivers.base import CommandResult
-from blackstart.model.address_findings import findings
+from blackstart.model.address_findings import evaluate_address_book
 from blackstart.model.address_rows import address_book
 from blackstart.model.facts import GuestFacts, Observed, SiteFacts
 from tests.programs import needs
@@ -74,7 +74,9 @@ def observed(host: Any, facts: GuestFacts, **guest: Any) -> GuestFacts:
 
 def doubts(facts: GuestFacts) -> str:
     """Why ``every_source_agrees`` is unproven; it must not fail."""
-    judged = findings(address_book(site(), SiteFacts(taken_at=0.0, guests={"web": facts})))
+    judged = evaluate_address_book(
+        address_book(site(), SiteFacts(taken_at=0.0, guests={"web": facts}))
+    )
     assert judged.findings == ()
     return "".join(gap.text for gap in judged.gaps if gap.kind == "disagrees")
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.collect.host.boot import SECTIONS, understand
+from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.drivers.sections import run
 from blackstart.errors import Found
 from tests.unit.host_boots import answers, checks
@@ -31,7 +31,7 @@ def do(host: Machine, line: str) -> None:
 def fix(host: Machine, check: str) -> str:
     """The fix that a check prints; empty where it passes."""
     sections = [it for it in SECTIONS if it.name in ("units", "runtime", "failed", "acts")]
-    facts = understand("a1", {**answers(), **run(host, "any", sections, timeout_s=60)})
+    facts = parse_boot_facts("a1", {**answers(), **run(host, "any", sections, timeout_s=60)})
     try:
         checks()[check]("a1", {"a1": facts})
     except Found as finding:

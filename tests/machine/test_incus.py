@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.rescue import by_hand
+from blackstart.collect.rescue import collect_rescue_notes
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.incus.guests import IncusGuests
@@ -138,7 +138,7 @@ class TestRead:
 
     def test_no_secret_is_kept(self, host: CommandRunner) -> None:
         assert SECRET not in repr(IncusDriver().ask(host, declared(), NODE))
-        notes = by_hand(host, NODE, ["web", "media_db"])
+        notes = collect_rescue_notes(host, NODE, ["web", "media_db"])
         assert notes.value is not None, notes.error
         assert SECRET not in notes.value
         assert mac("web") in notes.value

@@ -10,9 +10,9 @@ import pytest
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.libvirt.domains import TIMEOUT_S as DOMAINS_S
-from blackstart.drivers.libvirt.domains import list_domains, look_at_domains, survey_domains
+from blackstart.drivers.libvirt.domains import collect_domains, list_domains, survey_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
-from blackstart.drivers.libvirt.hooks import must_survive_a_restart
+from blackstart.drivers.libvirt.hooks import require_guests_survive_restart
 from blackstart.errors import DriverError, Rejected
 from blackstart.faults.guest_stop import stop_guest
 from blackstart.faults.running_guests import running_guests
@@ -50,7 +50,7 @@ class TestSeen:
     """What is read of such guests; the same from the recorded answers."""
 
     def test_each_domain_by_its_whole_name(self, host: CommandRunner) -> None:
-        domains = look_at_domains(host, "kvm1").domains
+        domains = collect_domains(host, "kvm1").domains
         assert {
             it.name: (it.running, it.autostart, it.persistent) for it in domains.value or ()
         } == {
@@ -68,7 +68,7 @@ class TestSeen:
             whole = {"domain": uuid(number), "kind": "file", "device": "disk", "target": "vda"}
             return Disk(**{**whole, **more}, path=path, there=there)
 
-        disks = set(look_at_domains(host, "kvm1").disks.value or ())
+        disks = set(collect_domains(host, "kvm1").disks.value or ())
         on_images = {it.model_copy(update={"there": True}) for it in disks}
         assert on_images == {
             disk(1, f"{IMAGES}/web.qcow2"),
@@ -79,7 +79,7 @@ class TestSeen:
         }
 
     def test_networks_and_pools_and_who_needs_them(self, host: CommandRunner) -> None:
-        needed = look_at_domains(host, "kvm1").needed.value or ()
+        needed = collect_domains(host, "kvm1").needed.value or ()
         assert {
             (it.kind, it.name): (it.defined, it.autostart, it.active, it.domains) for it in needed
         } == {
@@ -168,7 +168,7 @@ class TestDaemon:
     def unknown(self, host: Machine, why: str) -> None:
         with pytest.raises(DriverError, match=why):
             list_domains(host, "kvm1")
-        facts = look_at_domains(host, "kvm1")
+        facts = collect_domains(host, "kvm1")
         for seen in (facts.domains, facts.disks, facts.needed):
             assert why in str(seen.error)
         guests = LibvirtGuests(host, declared())
@@ -180,7 +180,7 @@ class TestDaemon:
         assert genuine.run("any", f"kill -STOP {daemon}", timeout_s=10).ok
         began = time.monotonic()
         try:
-            facts = look_at_domains(genuine, "kvm1")
+            facts = collect_domains(genuine, "kvm1")
         finally:
             assert genuine.run("any", f"kill -CONT {daemon}", timeout_s=10).ok
         assert time.monotonic() - began < DOMAINS_S + 5
@@ -222,11 +222,11 @@ class TestHooks:
         again = "systemctl reset-failed libvirtd; systemctl restart libvirtd"
         assert genuine.run("any", again, timeout_s=60).ok
         try:
-            (seen,) = look_at_domains(genuine, "kvm1").hooks.value or ()
+            (seen,) = collect_domains(genuine, "kvm1").hooks.value or ()
             if state == "broken":
                 assert LibvirtGuests(genuine, declared()).status("web") == "stopped"
                 with pytest.raises(Rejected, match="would stop every guest"):
-                    must_survive_a_restart(genuine, "kvm1")
+                    require_guests_survive_restart(genuine, "kvm1")
             began = virsh(genuine, "create /dev/stdin", stdin=domain("hooked", 20))
             ran = genuine.run("any", "grep hooked /run/hook-ran", timeout_s=10).ok
             assert seen.state == state

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.drivers.libvirt.domains import list_domains, look_at_domains
+from blackstart.drivers.libvirt.domains import collect_domains, list_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
 from blackstart.errors import Rejected
 from blackstart.faults.guest_stop import stop_guest
@@ -100,7 +100,7 @@ class TestSeen:
         assert "cannot tell whether the container has booted" in str(facts.booted.error)
 
     def test_where_their_trees_are(self, host: Machine) -> None:
-        disks = look_at_domains(host, "kvm1", LXC).disks.value or ()
+        disks = collect_domains(host, "kvm1", LXC).disks.value or ()
         assert {(it.domain, it.path, it.there) for it in disks if it.target == "/"} == {
             (uuid(1), f"{IMAGES}/web", True),
             (uuid(2), f"{IMAGES}/off", True),

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from blackstart.collect.host.boot import look_at_boot
-from blackstart.drivers.libvirt.domains import look_at_domains
+from blackstart.collect.host.boot import collect_boot_facts
+from blackstart.drivers.libvirt.domains import collect_domains
 from blackstart.errors import Found
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.readiness import DomainFacts, Readiness
@@ -171,7 +171,7 @@ def tried(tmp_path_factory: pytest.TempPathFactory) -> Tried:
             text = text.replace("</os>", f"{case.os}</os><features><acpi/></features>")
             ask(host, "define /dev/stdin", text)
         assert host.run("any", DRIFTED, timeout_s=300).ok
-        domains, boot = look_at_domains(host, "a1"), look_at_boot(host, "a1", timeout_s=120)
+        domains, boot = collect_domains(host, "a1"), collect_boot_facts(host, "a1", timeout_s=120)
         now = {name: refusal(host, name) for name in CASES}
         host.power_cut()
         host.boot()

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.collect.host.units import UNITS, read_units
 from blackstart.drivers.sections import run
-from blackstart.model.host_units import Unit, before
+from blackstart.model.host_units import Unit, units_ordered_before
 
 from .machine import Machine, machine
 
@@ -31,7 +31,9 @@ def seen(host: Machine) -> tuple[Unit, frozenset[str]]:
     """The mount's unit, and all that Docker waits for."""
     section = next(item for item in UNITS.sections if item.name == "units")
     units = read_units(run(host, "any", [section], timeout_s=60)["units"].lines)
-    return next(unit for unit in units if unit.where == "/tmp/my films"), before(units, DOCKER)
+    return next(unit for unit in units if unit.where == "/tmp/my films"), units_ordered_before(
+        units, DOCKER
+    )
 
 
 def test_requires_mounts_for_is_an_order_and_a_need(host: Machine) -> None:

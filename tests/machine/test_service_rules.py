@@ -11,7 +11,7 @@ import time
 
 import pytest
 
-from blackstart.collect.host.boot import SECTIONS, understand
+from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.collect.host.services import STARTUP_S
 from blackstart.drivers.sections import run
 from tests.unit.host_boots import answers
@@ -175,7 +175,7 @@ def read(host):
     sections = [it for it in SECTIONS if it.name in NAMES]
     said = run(host, "any", sections, timeout_s=240)
     assert "secret" not in str(said)
-    return understand("a1", {**answers(), **said})
+    return parse_boot_facts("a1", {**answers(), **said})
 
 
 @pytest.fixture(scope="module")
@@ -244,7 +244,7 @@ def test_a_default_target_for_rescue(host, readings):
     host.unit("rescue.target", "[Unit]")
     do(host, "systemctl set-default rescue.target")
     (section,) = (it for it in SECTIONS if it.name == "unit_loading")
-    facts = understand("a1", {**answers(), **run(host, "any", [section], timeout_s=60)})
+    facts = parse_boot_facts("a1", {**answers(), **run(host, "any", [section], timeout_s=60)})
     found = [it.culprit for it in facts.rejected_units.value if it.reason == "target"]
     assert found == ["rescue.target"]
 
@@ -252,7 +252,7 @@ def test_a_default_target_for_rescue(host, readings):
 def test_a_restart_takes_a_service_off_that_list(host, readings):
     do(host, "systemctl restart renewed")
     (section,) = (it for it in SECTIONS if it.name == "changed_services")
-    facts = understand("a1", {**answers(), **run(host, "any", [section], timeout_s=60)})
+    facts = parse_boot_facts("a1", {**answers(), **run(host, "any", [section], timeout_s=60)})
     units = {it.unit for it in facts.changed_services.value}
     assert "dns.service" in units
     assert "renewed.service" not in units

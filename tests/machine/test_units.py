@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.faults.service import stops
+from blackstart.faults.service import stop_steps_for_unit
 from blackstart.model import undo
 from blackstart.model.changes import undo_of
 from blackstart.model.undo import StartUnit
@@ -45,7 +45,7 @@ def run(host: Machine, line: str) -> int:
 def test_what_stops_with_a_unit_starts_again_with_the_undo(host: Machine, site: Site) -> None:
     units = ("nfs-server.service", "zfs-share.service", "other.service")
     assert run(host, f"systemctl start {' '.join(units)}") == 0
-    changes = stops(site, "any", "nfs-server.service")
+    changes = stop_steps_for_unit(site, "any", "nfs-server.service")
     assert {change.unit for change in changes} == set(units[:2])
     assert [run(host, change.command()) for change in changes] == [0, 0]
     shown = [run(host, f"systemctl is-active --quiet {unit}") == 0 for unit in units]
@@ -58,7 +58,7 @@ def test_what_stops_with_a_unit_starts_again_with_the_undo(host: Machine, site: 
 def test_a_unit_that_a_command_made_is_not_stopped(host: Machine, site: Site) -> None:
     assert run(host, "systemd-run --unit=by-hand.service sleep infinity") == 0
     with pytest.raises(Rejected, match=r"by-hand\.service is a transient unit"):
-        stops(site, "any", "by-hand.service")
+        stop_steps_for_unit(site, "any", "by-hand.service")
     assert run(host, "systemctl is-active --quiet by-hand.service") == 0
 
 

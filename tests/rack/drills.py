@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.loader.inventory import load
-from blackstart.replay.bench import declaring
+from blackstart.replay.bench import inventory_with_changes
 from tests.rack.command import slowness
 
 ROOT = Path(__file__).parents[2]
@@ -116,7 +116,7 @@ class DrillRoom:
         promise is known sooner then.
         """
         shorter = {f"{path}/budget": budget for path, budget in (budgets or {}).items()}
-        inventory = declaring(self.inventory, shorter, self.directory)
+        inventory = inventory_with_changes(self.inventory, shorter, self.directory)
         results = self.directory / f"results-{next(self._turns)}"
         before = set(self.drills.glob("*/summary.json"))
         site = load(self.inventory).site

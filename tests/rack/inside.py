@@ -26,7 +26,7 @@ def _enter(network: int) -> None:
 @contextmanager
 def rack_network() -> Iterator[None]:
     """Inside the rack's network; threads that are started within are inside as well."""
-    if enter.inside():
+    if enter.is_inside_rack():
         yield
         return
     with within(HANDLE):

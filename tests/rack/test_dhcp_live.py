@@ -42,7 +42,7 @@ def test_a_lease_is_taken_kept_and_given_back() -> None:
             held = recorded(taken.address)
             return taken, await client.keep(taken, ANSWER_S), held
         finally:
-            client.give_back(taken)
+            client.release_lease(taken)
 
     taken, kept, held = asyncio.run(through())
     assert taken.address in POOL

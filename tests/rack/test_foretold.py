@@ -21,7 +21,7 @@ import pytest
 
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
-from blackstart.replay.bench import declaring
+from blackstart.replay.bench import inventory_with_changes
 from tests.rack.command import on, rack, slowness
 from tests.rack.drills import INVENTORY, DrillRoom, Told
 from tests.rack.inside import rack_network
@@ -101,7 +101,9 @@ def room(tmp_path: Path) -> Iterator[DrillRoom]:
 
 def rehearsed(directory: Path, guests: Iterable[str]) -> list[dict[str, Any]]:
     """Summaries of the turns of ``blackstart rehearse``, as a person types it."""
-    inventory = declaring(INVENTORY, {"rehearse": {"boot_budget": BOOTS_IN}}, directory)
+    inventory = inventory_with_changes(
+        INVENTORY, {"rehearse": {"boot_budget": BOOTS_IN}}, directory
+    )
     words = ["rehearse", *guests, "--inventory", str(inventory), "--arm", "rack"]
     done = subprocess.run(
         [sys.executable, "-m", "blackstart", *words],

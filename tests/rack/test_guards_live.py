@@ -13,7 +13,7 @@ from blackstart.drivers.base import Site
 from blackstart.faults.reboot import power_cut
 from blackstart.rack import enter
 from blackstart.rack.topology import PVE
-from blackstart.safety.guard import GUARDS, Request, answers
+from blackstart.safety.guard import GUARDS, Request, run_guards
 from blackstart.safety.terms import Terms
 from tests.rack.command import eventually, on
 
@@ -35,7 +35,7 @@ def request_for(site: Site, root: Path) -> Request:
 
 def refusal(name: str, request: Request) -> str:
     """What one guard objects to."""
-    (given,) = answers(request, [guard for guard in GUARDS if guard.name == name])
+    (given,) = run_guards(request, [guard for guard in GUARDS if guard.name == name])
     return given.refusal or ""
 
 
@@ -47,7 +47,7 @@ def request_(site: Site, tmp_path: Path) -> Request:
 
 def test_a_healthy_rack_passes_every_guard(request_: Request) -> None:
     began = time.monotonic()
-    given = answers(request_)
+    given = run_guards(request_)
     took_s = time.monotonic() - began
     for answer in given:
         print(f"{answer.guard}: {answer.wording}")

@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.drivers.base import Site
 from blackstart.drivers.maas.driver import Maas
-from blackstart.model.address_findings import findings
+from blackstart.model.address_findings import evaluate_address_book
 from blackstart.model.address_rows import address_book
 from blackstart.model.maas_facts import MaasFacts
 from blackstart.rack.seed import maas as dhcp
@@ -80,7 +80,7 @@ def test_the_driver_reads_everything(maas: Maas) -> None:
 def test_a_healthy_racks_addresses_are_well_but_for_the_one_server_that_is_accepted(
     site: Site,
 ) -> None:
-    judged = findings(address_book(site.inventory, site.facts()))
+    judged = evaluate_address_book(address_book(site.inventory, site.facts()))
     assert [str(item) for item in judged.findings] == []
     assert [item.text for item in judged.gaps] == []
     assert {item.kind for item in judged.waived} == {"one server"}
@@ -120,7 +120,7 @@ def test_a_dynamic_entry_is_gone_after_a_restart_and_a_reserved_one_is_not(unit:
 def test_the_checks_say_before_the_restart_who_will_move(site: Site) -> None:
     reservation(f"dynamic {K3S2.mac}")
     try:
-        judged = findings(address_book(site.inventory, site.facts()))
+        judged = evaluate_address_book(address_book(site.inventory, site.facts()))
         moving = [item for item in judged.findings if item.kind == "moves"]
         assert [item.subject for item in moving] == ["k3s2"]
         assert "is held only by a dynamic host entry" in moving[0].text

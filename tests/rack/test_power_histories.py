@@ -15,11 +15,11 @@ import requests
 from blackstart import battery_low, mains_fail, mains_return, power_history
 from blackstart.loader.inventory import load
 from blackstart.model.observed import Observed
-from blackstart.power.outlook import outlook
-from blackstart.power.setup import setup_of
+from blackstart.power.outlook import calculate_outlook
+from blackstart.power.setup import build_power_setup
 from blackstart.rack import client
 from blackstart.rack.topology import PVE
-from blackstart.replay.bench import READY, declaring
+from blackstart.replay.bench import READY, inventory_with_changes
 from blackstart.safety.open_faults import open_faults
 from blackstart.wiring import connect
 from tests.rack.command import eventually, on, rack, slowness
@@ -103,7 +103,7 @@ def flawed(pristine_again, inside, secrets, tmp_path):
             set_policy(secrets, host, policy)
         for sentence in (it for fix in fixes for it in re.split(r"; (?=on |in )", fix)):
             carry_out(secrets, sentence)
-        inventory = load(declaring(INVENTORY, flaw.declares, tmp_path))
+        inventory = load(inventory_with_changes(INVENTORY, flaw.declares, tmp_path))
         with connect(inventory, rack_secrets=secrets) as site:
             yield replace(site, host_power=cache(site.host_power))
 
@@ -161,7 +161,11 @@ def test_the_dead_window_holds(flawed):
     with flawed(SMALL_BATTERY) as site:
         hosts = site.host_power()
     policies = dict.fromkeys(ALL, Observed(source="as the rack starts", value="AlwaysOn"))
-    (dead,) = (it for it in outlook(setup_of(site.inventory, hosts, policies)).windows if it.lost)
+    (dead,) = (
+        it
+        for it in calculate_outlook(build_power_setup(site.inventory, hosts, policies)).windows
+        if it.lost
+    )
     print(dead)
     first, last = dead.start.at_s + dead.start.margin_s, dead.end.at_s - dead.end.margin_s
     before = dead.start.at_s - dead.start.margin_s

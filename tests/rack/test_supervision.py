@@ -65,7 +65,7 @@ def test_an_up_killed_half_way_is_cleaned_up() -> None:
     ) as begun:
         eventually(lambda: bool(list(Path(RUNTIME).glob("*.pid"))), 30)
         begun.kill()
-    pids = [process.pid for process in record.noted_machines()]
+    pids = [process.pid for process in record.recorded_machine_processes()]
     assert pids
     rack("down")
     assert nothing_left(pids)

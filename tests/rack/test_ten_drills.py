@@ -25,7 +25,11 @@ import pytest
 from blackstart.model.pacing import WAITED
 from blackstart.pace import VARIABLE
 from blackstart.rack.network import HANDLE
-from blackstart.reports.drill.allure_program import cache_directory, find_node, installed
+from blackstart.reports.drill.allure_program import (
+    cache_directory,
+    ensure_allure_installed,
+    find_node,
+)
 from tests.machine.machine import Machine, machine
 from tests.rack.command import on, rack, slowness
 from tests.rack.drills import BOUND_S, INVENTORY, ROOT
@@ -124,7 +128,7 @@ class Post:
 @pytest.fixture(scope="module")
 def allure() -> Path:
     """Where it is installed: first of all, because the rack's network leads nowhere."""
-    return installed(find_node(), cache_directory()).parents[2]
+    return ensure_allure_installed(find_node(), cache_directory()).parents[2]
 
 
 @pytest.fixture

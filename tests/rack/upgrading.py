@@ -21,7 +21,7 @@ from typing import Any, TypeVar
 
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
-from blackstart.replay.bench import declaring
+from blackstart.replay.bench import inventory_with_changes
 from tests.rack import kill_at
 from tests.rack.command import slowness
 from tests.rack.drills import COLOURING, ROOT
@@ -184,7 +184,7 @@ class Bench:
 
     def declare(self, values: Mapping[str, Any]) -> None:
         """Change the inventory; the keys are paths."""
-        self.file = declaring(self.file, values, self.directory)
+        self.file = inventory_with_changes(self.file, values, self.directory)
 
     def make_due(self, due: Due, side: Side) -> None:
         """One side of these cases, and nothing else."""

@@ -180,7 +180,7 @@ class Story:
         resume(self.harness.leases, self.world.inventory.site)
 
     def _expect(self, what: str, *words: str) -> None:
-        text, ails = " ".join(words), self.world.ails()
+        text, ails = " ".join(words), self.world.differences_from_initial_state()
         seen: object = ails
         if what == "open":
             seen = len(self.harness.open())

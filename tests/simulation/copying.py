@@ -12,15 +12,15 @@ from functools import cache
 from typing import Any
 
 from blackstart.drivers.base import CommandResult
-from blackstart.rehearsal.copy_facts import promised_ports
-from blackstart.rehearsal.copy_inspection import digest, interfaces, sockets
+from blackstart.rehearsal.copy_facts import declared_ports
+from blackstart.rehearsal.copy_inspection import interfaces_command, sha256_command, sockets_command
 from blackstart.rehearsal.steps import (
     NOT_RESTORED,
     IsolateNetwork,
     RestoreCopy,
     StartCopy,
-    network_of_copies,
-    why_not_there,
+    failure_log_command,
+    isolation_status_command,
 )
 from blackstart.rehearsal.undo import DestroyCopy, RemoveNetwork
 from blackstart.simulation.failure_modes import Lies
@@ -30,8 +30,8 @@ from blackstart.simulation.lines import (
     VMID,
     Meaning,
     Patterns,
-    fitting,
-    pattern,
+    command_pattern,
+    match_first_pattern,
     patterns_of,
 )
 from blackstart.simulation.shell import Shell
@@ -89,21 +89,24 @@ def patterns() -> Patterns:
         StartCopy(**copy, bridge=BRIDGE),
     )
     questions = {
-        "interfaces": interfaces(VMID),
-        "sockets": sockets(VMID),
-        "digest": digest(VMID, PATH),
-        "network": network_of_copies(BRIDGE),
-        "failure": why_not_there(MARK),
+        "interfaces": interfaces_command(VMID),
+        "sockets": sockets_command(VMID),
+        "digest": sha256_command(VMID, PATH),
+        "network": isolation_status_command(BRIDGE),
+        "failure": failure_log_command(MARK),
     }
     return (
         *patterns_of(steps, OF_COPIES),
-        *((f"ask-copy {name}", pattern(line, OF_COPIES)) for name, line in questions.items()),
+        *(
+            (f"ask-copy {name}", command_pattern(line, OF_COPIES))
+            for name, line in questions.items()
+        ),
     )
 
 
 @cache
 def meaning(line: str) -> Meaning | None:
-    return fitting(line, patterns())
+    return match_first_pattern(line, patterns())
 
 
 class ShellWithCopies(Shell):
@@ -226,7 +229,7 @@ def _interfaces(world: World, host: str, values: Values) -> CommandResult:
 
 def _sockets(world: World, host: str, values: Values) -> CommandResult:
     asked = _asked(world, host, values)
-    ports = promised_ports(world.inventory, asked[0]).values() if asked else ()
+    ports = declared_ports(world.inventory, asked[0]).values() if asked else ()
     lines = [
         f"{number:4}: 00000000:{port:04X} 00000000:0000 0A 00000000:00000000"
         for number, port in enumerate(ports)

@@ -60,7 +60,11 @@ def heals_without_harness(world: World, family: str) -> None:
     left = set(world.left_behind()) - waiting  # half armed: nothing was broken yet
     assert not left, f"left without the harness: {left}"
     world.clock.pass_without_harness(OFF_S.get(family, 0.0) + BOOTS_IN_S)
-    ails = [it for it in world.ails() if "wiped" not in it and it not in waiting]
+    ails = [
+        it
+        for it in world.differences_from_initial_state()
+        if "wiped" not in it and it not in waiting
+    ]
     assert not ails, f"not healed without the harness: {ails}"
 
 
@@ -75,7 +79,9 @@ def recovers(kill: Kill, family: str, admitted: set[str]) -> None:
     assert not unproven, f"recover did not prove: {unproven}"
     assert not harness.open(), f"still open: {harness.open()}"
     world.clock.pass_without_harness(BOOTS_IN_S)
-    assert not world.ails(), f"not as it was after recover: {world.ails()}"
+    assert not world.differences_from_initial_state(), (
+        f"not as it was after recover: {world.differences_from_initial_state()}"
+    )
     strays = harness.recovering().strays()
     assert not strays, f"left: {strays}"
     assert harness.recover() == ()
@@ -132,5 +138,5 @@ def sweep_proving_nothing(root: Path) -> Swept:
 
 def sweep_forgetting(root: Path) -> Swept:
     """Where ``recover`` finds no open fault."""
-    with patch("blackstart.drill.recover.survey", lambda *_, **__: Survey((), ())):
+    with patch("blackstart.drill.recover.find_open_faults", lambda *_, **__: Survey((), ())):
         return sweep(root, "nas-block")

@@ -13,7 +13,7 @@ from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError, Refusal
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory
-from blackstart.simulation.snapshot import SimulatedCircumstances, unseen
+from blackstart.simulation.snapshot import SimulatedCircumstances, unavailable
 from blackstart.simulation.world import World
 
 from .drilling import Harness
@@ -31,7 +31,7 @@ def closed_site() -> Inventory:
 
 def site(world: World) -> Site:
     """What asks the NAS itself gets no answer."""
-    silent = {"nas1": unseen("`ssh: none` in the inventory")}
+    silent = {"nas1": unavailable("`ssh: none` in the inventory")}
     return replace(
         site_of(world), circumstances=SimulatedCircumstances(at_work=silent, arrays=silent)
     )
@@ -47,7 +47,7 @@ def test_a_drill_beside_it_passes_and_says_what_was_not_seen(tmp_path: Path, fam
     here = harness(tmp_path, world)
     assert here.run(fault_of(family)) == "pass"
     assert world.bitten
-    assert world.ails() == ()
+    assert world.differences_from_initial_state() == ()
     journal = here.journal()
     said = {it.data["guard"]: it.data["because"] for it in journal.of("guard.answer")}
     assert said["healthy"] == (

@@ -16,7 +16,7 @@ from rich.console import Console
 
 from blackstart.drivers.time import SystemClock
 from blackstart.faults.reboot import reboot
-from blackstart.forecast.collect import expect, read_boots
+from blackstart.forecast.collect import calculate_expectation, read_boots
 from blackstart.forecast.expectation import NOT_MADE, SCORED, Expectation
 from blackstart.forecast.model import STEP, Occasion
 from blackstart.forecast.past_boots import PastBoots
@@ -27,7 +27,7 @@ from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, DrillForecaster,
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.summary import Summary, summarise, write_summary
-from blackstart.reports.drill.terminal import ending, lines
+from blackstart.reports.drill.terminal import brief_result_lines, lines
 from blackstart.reports.evidence.pack import check, pack
 from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import history
@@ -94,7 +94,7 @@ def test_a_first_drill_has_nothing_to_go_by_and_says_so(made: Path) -> None:
 def test_the_second_drill_ends_with_how_its_forecast_did(made: Path) -> None:
     directory, result = made / "2", "5 of 5 recovery times were within the forecast range"
     summary = summarise(directory)
-    assert f"forecast  {result}" in ending(summary, directory)
+    assert f"forecast  {result}" in brief_result_lines(summary, directory)
     assert result in page(read_directory(directory), summary)
     assert Summary.model_validate_json((directory / "summary.json").read_bytes()) == summary
 
@@ -143,7 +143,9 @@ def test_a_simulated_drill_is_the_same_beside_real_ones(made: Path, tmp_path: Pa
 def test_a_first_restart_on_a_node_is_not_said_to_be_harmless() -> None:
     inventory = small_site(services={"ui": {"http": "http://10.0.0.11/"}})
     given = inputs_of_a_drill(inventory, site_of(World(inventory)).facts())
-    expected = expect(given, Occasion(fault="service-restart", target="a1"), tuple, {})
+    expected = calculate_expectation(
+        given, Occasion(fault="service-restart", target="a1"), tuple, {}
+    )
     assert expected.forecast is not None
     assert [(it.subject, it.back) for it in expected.forecast.returns] == [("service/ui", None)]
 

@@ -76,7 +76,7 @@ def test_a_site_that_is_well_passes(tmp_path: Path, name: str, target: str) -> N
     harness = run(tmp_path, name, target)
     assert harness.verdict() == "pass", harness.watcher.notes
     assert not harness.open()
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
 
 
 RESTARTS = [name for name in TARGETS if name.endswith(("_restart", "_guest_reboot"))]

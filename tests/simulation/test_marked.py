@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.errors import Unproven, UsageError
 from blackstart.faults.reboot import reboot
-from blackstart.monitoring.message import message
+from blackstart.monitoring.message import compose_drill_message
 from blackstart.reports.drill.allure_results import environment, write_result
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.files import write_files
@@ -51,7 +51,7 @@ def test_the_summary_says_so_and_that_of_a_real_drill_is_as_ever(
 
 
 def test_a_message_says_so(simulated: Recorded) -> None:
-    said = message("lab", [simulated])
+    said = compose_drill_message("lab", [simulated])
     assert "SIMULATED, proves nothing about the site" in said.title
     assert "PASS SIMULATED one" in said.body
 

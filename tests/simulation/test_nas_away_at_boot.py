@@ -22,7 +22,7 @@ SCENARIO = runpy.run_path(str(Path(__file__).parents[2] / "scenarios/test_nas_ou
 def test_a_client_that_boots_without_it_passes(tmp_path: Path) -> None:
     world = World(load(CASES / "inventory.yaml"))
     SCENARIO(Harness(tmp_path, world).drill(budget_s=900.0), "nas1")
-    assert world.ails() == ()
+    assert world.differences_from_initial_state() == ()
 
 
 def test_a_client_that_waits_for_it_fails(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,15 +11,15 @@ import pytest
 
 from blackstart.faults.reboot import reboot
 from blackstart.faults.service_stop import stop_service
-from blackstart.monitoring.notify import journals_in
+from blackstart.monitoring.notify import list_journal_files
 from blackstart.reports.drill.contents import contents
-from blackstart.reports.drill.earlier import comebacks_of, past_drills
+from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.findings.deficiency import runs_of_drills
 from blackstart.reports.history.record import history
-from blackstart.safety.chain import following
+from blackstart.safety.chain import next_chain_link
 from blackstart.safety.guards.consent import clock_is_behind
-from blackstart.safety.guards.practised import attended_passes
+from blackstart.safety.guards.practised import count_watched_passes
 from blackstart.safety.open_faults import open_faults
 from blackstart.simulation.clock import EPOCH
 from blackstart.simulation.drivers import simulated_site
@@ -33,14 +33,14 @@ from .site import site_of
 SITE = shared_site()
 TODAY = datetime.fromtimestamp(EPOCH, UTC).date()
 READERS: Mapping[str, Callable[[Path], object]] = {
-    "passes-before-a-drill-runs-by-itself": lambda at: attended_passes(at, "lab", "one"),
+    "passes-before-a-drill-runs-by-itself": lambda at: count_watched_passes(at, "lab", "one"),
     "history-and-what-is-made-of-it": lambda at: history(SITE, at, TODAY),
     "outages-in-verify": lambda at: past_drills("lab", at),
-    "recoveries-in-forecasts": lambda at: comebacks_of("lab", at),
+    "recoveries-in-forecasts": lambda at: boot_recovery_history("lab", at),
     "findings": lambda at: [*runs_of_drills(at, "lab", ())],
-    "number-of-the-next-drill": lambda at: following(at, "lab"),
+    "number-of-the-next-drill": lambda at: next_chain_link(at, "lab"),
     "date-of-this-machine": lambda at: clock_is_behind(at, 0.0),
-    "new-drills-that-people-are-told-of": journals_in,
+    "new-drills-that-people-are-told-of": list_journal_files,
     "report": lambda at: [it.directory for it in contents(at / "none", at).every],
     "open-faults": lambda at: open_faults(at, "lab"),
 }

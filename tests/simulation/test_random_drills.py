@@ -72,7 +72,9 @@ def run(harness: Harness, drawn: Drawn) -> str:
 def no_false_pass(world: World, drawn: Drawn, harness: Harness) -> None:
     """What must be so in the world itself when a drill says pass."""
     assert world.bitten, "nothing was broken"
-    assert not world.ails(), f"the world is not as it was: {world.ails()}"
+    assert not world.differences_from_initial_state(), (
+        f"the world is not as it was: {world.differences_from_initial_state()}"
+    )
     (held,) = harness.journal().of("fault.held")
     early = [name for name, at in world.fired.items() if at < held.at]
     assert not early, "a dead-man undid the fault before its time"
@@ -97,7 +99,11 @@ def no_loose_end(world: World, harness: Harness) -> None:
     if not left:
         assert not world.left_behind(), f"recovered, and left: {world.left_behind()}"
     for item in left:  # what is still open must really be beyond recover's reach
-        beyond = [it for it in world.ails() if "address" in it or "is down" in it]
+        beyond = [
+            it
+            for it in world.differences_from_initial_state()
+            if "address" in it or "is down" in it
+        ]
         assert beyond, f"open without a reason in the world: {item.proof.detail}"
 
 

@@ -83,7 +83,7 @@ def test_an_active_fault_is_reverted_from_a_released_plan(family, stored, tmp_pa
     assert result.proof.holds, result.proof.detail
     assert harness.open() == ()
     world.clock.sleep(60)  # guests boot
-    assert world.ails() == ()
+    assert world.differences_from_initial_state() == ()
 
 
 def test_a_plan_with_an_unknown_step_is_not_closed(tmp_path):
@@ -120,6 +120,6 @@ def test_a_stored_journal_that_ends_at_the_injection_is_closed(version, count, t
         assert result.proof.holds, (journal, result.proof.detail)
         assert harness.open() == ()
         harness.world.clock.sleep(60)
-        assert harness.world.ails() == ()
+        assert harness.world.differences_from_initial_state() == ()
         closed += 1
     assert closed == count

@@ -39,7 +39,7 @@ def rehearsed(
     with suppress(DrillFailed, DrillUnproven):
         scenario(harness.drill(budget_s=900.0), turn)
     assert not harness.world.left_behind()
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
     assert not harness.open()
     said = {
         entry.data["target"]: f"{entry.data['verdict']}: {entry.data['reason']}"

@@ -126,8 +126,8 @@ class Run:
             yield "it passed"
         world = self.harness.world
         world.clock.pass_without_harness(60.0)
-        if world.ails():
-            yield f"not put back: {world.ails()}"
+        if world.differences_from_initial_state():
+            yield f"not put back: {world.differences_from_initial_state()}"
         if not all(item.proof.holds for item in self.harness.recover()) or self.harness.open():
             yield "its journal cannot be closed afterwards"
 
@@ -180,7 +180,7 @@ def test_a_terminal_that_closes_while_machines_are_switched_off_leaves_none_off(
     with pytest.raises(KeyboardInterrupt, match="SIGHUP"):
         run.passes()
     world.clock.pass_without_harness(60.0)  # guests boot after their hypervisors
-    assert not world.ails()
+    assert not world.differences_from_initial_state()
     assert not run.harness.open()
     assert run.harness.verdict() == "unproven"
 

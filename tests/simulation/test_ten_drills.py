@@ -23,7 +23,7 @@ from blackstart.cli import schedule as cli_schedule
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError
 from blackstart.monitoring import systemd
-from blackstart.monitoring.schedule import Schedule, service
+from blackstart.monitoring.schedule import Schedule, format_service
 from blackstart.reports.evidence.pack import PAGE, check, unzip
 from tests import preloaded
 from tests.receiver import Receiver
@@ -113,13 +113,13 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Home]:
     def started(words: Sequence[str]) -> int:
         return CliRunner().invoke(blackstart, words[words.index("drill") :]).exit_code
 
-    run = location.run_to_its_end
+    run = location.run_forwarding_signals
 
     def without_allure(words: Sequence[str], *more: object) -> int:
         return 0 if "report" in words else run(words, *more)  # type: ignore[arg-type]
 
-    monkeypatch.setattr(cli_schedule, "run_to_its_end", started)
-    monkeypatch.setattr(location, "run_to_its_end", without_allure)
+    monkeypatch.setattr(cli_schedule, "run_forwarding_signals", started)
+    monkeypatch.setattr(location, "run_forwarding_signals", without_allure)
     with Receiver() as receiver:
         threading.Thread(target=receiver.serve_forever, daemon=True).start()
         (tmp_path / "service").write_text(receiver.url("json"))
@@ -137,7 +137,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Home]:
             "lab.yaml": json.dumps(site),
             "conftest.py": CONFTEST,
             "test_scenario.py": SCENARIO,
-            "blackstart-weekly.service": service(weekly, "python"),
+            "blackstart-weekly.service": format_service(weekly, "python"),
         }.items():
             (tmp_path / name).write_text(text)
         yield Home(tmp_path, receiver)

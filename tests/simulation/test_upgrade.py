@@ -27,7 +27,7 @@ from blackstart.rehearsal.copy_inspection import CopiesAsked
 from blackstart.rehearsal.copy_shell import NOT_SHUT_DOWN, NotOurs
 from blackstart.rehearsal.invariants import copies_upgraded
 from blackstart.rehearsal.model import Turn
-from blackstart.rehearsal.report import Outcome, outcomes
+from blackstart.rehearsal.report import Outcome, upgrade_outcomes
 from blackstart.rehearsal.steps import NOT_STARTED
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
@@ -176,7 +176,7 @@ def tried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., dict
             SCENARIO["test_upgrade"](harness.drill(), turn)
         assert not harness.world.left_behind()
         assert not harness.open()
-        ended = outcomes(upgrades, [read_directory(harness.drills / "one")])
+        ended = upgrade_outcomes(upgrades, [read_directory(harness.drills / "one")])
         assert harness.verdict() == ended["box"].verdict
         return ended
 

@@ -20,7 +20,11 @@ import yaml
 
 from blackstart import wiring
 from blackstart.cli.verify_hosts import read_named
-from blackstart.drill.undeclared import after_the_fault, before_the_fault, with_all_guests
+from blackstart.drill.undeclared import (
+    add_running_guests_to_plan,
+    with_undeclared_guests_after,
+    with_undeclared_guests_before,
+)
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.proxmox import pvesh
 from blackstart.drivers.proxmox.api import ProxmoxApi
@@ -32,10 +36,10 @@ from blackstart.invariants.base import Evidence
 from blackstart.invariants.nothing_else_changed import nothing_else_changed
 from blackstart.loader.inventory import parse
 from blackstart.model.act import parse_act
-from blackstart.model.census import Census, completed
+from blackstart.model.census import Census, with_census_additions
 from blackstart.model.finding import FINDINGS, decide
 from blackstart.model.proxmox_guests import PROXMOX
-from blackstart.safety.guard import GUARDS, Request, answers
+from blackstart.safety.guard import GUARDS, Request, run_guards
 from tests.unit import inner
 from tests.unit.calling import CHECKS
 
@@ -191,7 +195,7 @@ def verify(pytester, document, node):
     quiet = ("-q", "--tb=no", "--assert=plain", "--together", "-p", "blackstart.plugin.census")
     inner.run(pytester, *files, *options, *quiet)
     census = Census.model_validate_json((pytester.path / "census.json").read_bytes())
-    inventory = completed(inventory_of(document), census)
+    inventory = with_census_additions(inventory_of(document), census)
     found = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
     return decide(found, parse_act(f"reboot:{node}", inventory), inventory, TODAY)
 
@@ -201,14 +205,14 @@ def drill(document, node, meanwhile=lambda: None):
     with wiring.connect(inventory_of(document), purpose="drills") as site:
         radius = (node, *site.inventory.guests_of(node))
         plan = Plan("reboot", node, Reversibility.SELF_HEALING, radius, (), nodes_down=(node,))
-        plan = with_all_guests(site, plan)
-        before = before_the_fault(site.inventory, site.facts(), [plan])
+        plan = add_running_guests_to_plan(site, plan)
+        before = with_undeclared_guests_before(site.inventory, site.facts(), [plan])
         request = Request(site, SimpleNamespace(waive={}), plan, before)
-        if refusals := [it.refusal for it in answers(request, ASKED_GUARDS) if it.stands]:
+        if refusals := [it.refusal for it in run_guards(request, ASKED_GUARDS) if it.stands]:
             return "refused", "; ".join(refusals)
         meanwhile()
         time.sleep(pvesh.RECENT_S)
-        after = after_the_fault(site, before, site.facts())
+        after = with_undeclared_guests_after(site, before, site.facts())
     # The recorded hosts have no corosync to count votes.
     before, after = (it.model_copy(update={"cluster": counted(it)}) for it in (before, after))
     evidence = Evidence(site.inventory, "reboot", node, radius, before, (), after, 0.0, 1.0, 1.0)

@@ -14,7 +14,7 @@ from blackstart import wiring
 from blackstart.drivers.sections import Answer
 from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
-from blackstart.model.applicability import declared
+from blackstart.model.applicability import apply_not_applicable
 from blackstart.model.finding import FINDINGS, Finding, decide
 from tests.unit import inner
 from tests.unit.calling import CHECKS
@@ -47,7 +47,7 @@ def test_a_healthy_site_may_be_rebooted_and_is_told_only_what_helps(
 ) -> None:
     monkeypatch.setattr(wiring, "connect", lambda *_, **__: loading.connect(path))
     inventory, today = load(path / "inventory.yaml"), datetime.now(UTC).date()
-    found = declared(checked(pytester, path), inventory)
+    found = apply_not_applicable(checked(pytester, path), inventory)
     told: set[str] = set()
     for node in inventory.nodes:
         decision = decide(found, parse_act(f"reboot:{node}", inventory), inventory, today)
@@ -79,7 +79,7 @@ def test_only_what_could_hide_a_blocker_keeps_a_site_from_a_go(
     monkeypatch.setattr(wiring, "connect", lambda *_, **__: loading.connect(path))
     inventory = load(path / "inventory.yaml")
     act = parse_act("reboot:docker1", inventory)
-    found = declared(checked(pytester, path), inventory)
+    found = apply_not_applicable(checked(pytester, path), inventory)
     decision = decide(found, act, inventory, datetime.now(UTC).date())
     assert (decision.word, bool(decision.unseen)) == (word, word == "unproven")
     assert unread in {item.check for item in decision.unread}
@@ -98,7 +98,7 @@ def test_a_reboot_is_warned_of_a_mount_that_hangs(
     monkeypatch.setattr(loading, "host", without_its_nas)
     monkeypatch.setattr(wiring, "connect", lambda *_, **__: loading.connect(path))
     inventory = load(path / "inventory.yaml")
-    found = declared(checked(pytester, path), inventory)
+    found = apply_not_applicable(checked(pytester, path), inventory)
     act = parse_act("reboot:docker1", inventory)
     decision = decide(found, act, inventory, datetime.now(UTC).date())
     assert "no_mount_hangs" in {item.check for item in decision.warnings}

@@ -14,12 +14,12 @@ from blackstart.model.circumstances import HighAvailability, Managed
 from blackstart.model.drift_mark import MARK
 from blackstart.model.facts import Observed
 from blackstart.model.inventory import Inventory
-from blackstart.safety.guard import GUARDS, Answer, Request, answers
+from blackstart.safety.guard import GUARDS, Answer, Request, run_guards
 from blackstart.safety.journal import Journal
 from blackstart.safety.open_faults import PLANNED
 from blackstart.safety.terms import Terms
 from blackstart.simulation.drivers import SimulatedCluster, SimulatedRunner
-from blackstart.simulation.snapshot import SimulatedCircumstances, seen
+from blackstart.simulation.snapshot import SimulatedCircumstances, observed
 from blackstart.simulation.world import Lies, World
 from tests.simulation.inventories import small_site
 from tests.simulation.site import site_of
@@ -63,12 +63,12 @@ def unreverted(drills: Path) -> Request:
 
 def refusals(request: Request) -> dict[str, str]:
     """Every guard that refuses, with its words."""
-    return {item.guard: item.refusal for item in answers(request) if item.refusal is not None}
+    return {item.guard: item.refusal for item in run_guards(request) if item.refusal is not None}
 
 
 def answer(name: str, request: Request) -> Answer:
     """What one guard says."""
-    (given,) = answers(request, [guard for guard in GUARDS if guard.name == name])
+    (given,) = run_guards(request, [guard for guard in GUARDS if guard.name == name])
     return given
 
 
@@ -128,4 +128,4 @@ def managing(*sids: str, node: str = "a1", **changes: Any) -> Observed[HighAvail
     """High availability that manages some guests of a node."""
     managed = tuple(Managed(sid=sid, node=node, state="started") for sid in sids)
     whole = HighAvailability(managed=managed, maintenance=(), disarmed=False)
-    return seen(whole.model_copy(update=changes))
+    return observed(whole.model_copy(update=changes))

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from blackstart.model.address_book import Book
-from blackstart.model.address_findings import Judged, findings
+from blackstart.model.address_findings import Judged, evaluate_address_book
 from blackstart.model.address_rows import address_book
 from blackstart.model.dhcp_facts import AddressRange, DhcpFacts, FailoverState, HostEntry, Lease
 from blackstart.model.facts import SiteFacts
@@ -20,7 +20,7 @@ from blackstart.model.maas_facts import (
     Reservation,
     Subnet,
 )
-from blackstart.model.observed import unread
+from blackstart.model.observed import unknown_record
 
 from .invariants.site import facts, seen, site
 
@@ -94,7 +94,9 @@ def maas(**changes: Any) -> MaasFacts:
         ),
         "dns_records": seen((record("box.lab.test", BOX_AT),), "maas dnsresources"),
     }
-    return unread(MaasFacts, "maas", "not asked here").model_copy(update={**known, **changes})
+    return unknown_record(MaasFacts, "maas", "not asked here").model_copy(
+        update={**known, **changes}
+    )
 
 
 def config(name: str, **settings: str) -> dict[str, Any]:
@@ -136,4 +138,4 @@ def book(site_facts: SiteFacts | None = None, **changes: Any) -> Book:
 
 def judged(site_facts: SiteFacts | None = None, **changes: Any) -> Judged:
     """What the address book of the site shows to be wrong."""
-    return findings(book(site_facts, **changes))
+    return evaluate_address_book(book(site_facts, **changes))

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.collect.host.boot import SECTIONS, understand
+from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.drivers.sections import Answer
 from blackstart.errors import Found, Unproven
 from blackstart.model.host_boot import HostBootFacts
@@ -57,7 +57,7 @@ def _answers(name: str) -> Mapping[str, Answer]:
 @cache
 def well() -> HostBootFacts:
     """A host of which all is well."""
-    return understand("a1", answers())
+    return parse_boot_facts("a1", answers())
 
 
 def but(**changes: Any) -> HostBootFacts:
@@ -73,7 +73,7 @@ def but(**changes: Any) -> HostBootFacts:
 
 def saying(section: str, *lines: str) -> HostBootFacts:
     """The same, but for what one section of the script answers."""
-    return understand("a1", {**answers(), section: Answer(lines=lines)})
+    return parse_boot_facts("a1", {**answers(), section: Answer(lines=lines)})
 
 
 def rewritten(section: str, old: str, new: str) -> HostBootFacts:

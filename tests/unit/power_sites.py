@@ -10,8 +10,8 @@ from blackstart.collect.host.ups import read_power
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
-from blackstart.power.forecast import Forecast, forecast_of
-from blackstart.power.setup import setup_of
+from blackstart.power.forecast import Forecast, calculate_power_forecast
+from blackstart.power.setup import build_power_setup
 from blackstart.power.topology import PowerSetup
 
 from .host_boots import but
@@ -86,7 +86,7 @@ class Home:
 
     def setup(self) -> PowerSetup:
         """What the product makes of that."""
-        return setup_of(Inventory.model_validate(self.document()), self.hosts(), {})
+        return build_power_setup(Inventory.model_validate(self.document()), self.hosts(), {})
 
 
 HEALTHY = Home()
@@ -109,7 +109,7 @@ def forecast(setup: PowerSetup) -> Forecast:
     """Each setup is played once."""
     key = setup.model_dump_json()
     if key not in _FORECASTS:
-        _FORECASTS[key] = forecast_of("home", setup)
+        _FORECASTS[key] = calculate_power_forecast("home", setup)
     return _FORECASTS[key]
 
 

@@ -9,8 +9,8 @@ import pytest
 
 from blackstart.errors import Found, Unproven
 from blackstart.model.circumstances import Managed
-from blackstart.model.facts import GuestFacts, HostFacts, Mount, SiteFacts, unread
-from blackstart.model.proxmox_facts import ProxmoxFacts, nothing_of
+from blackstart.model.facts import GuestFacts, HostFacts, Mount, SiteFacts, unknown_record
+from blackstart.model.proxmox_facts import ProxmoxFacts, unknown_proxmox_facts
 from blackstart.model.readiness import ControllerFacts, Readiness
 
 from .calling import call, checks_in
@@ -138,11 +138,11 @@ def saved(*volumes: Any, **more: Any) -> ProxmoxFacts:
 
 def nothing_seen() -> Given:
     """All that a check may ask for, and nobody answered."""
-    blind = nothing_of("look@pve!audit", NOW, "api", "403 no")
+    blind = unknown_proxmox_facts("look@pve!audit", NOW, "api", "403 no")
     snapshot = facts()
-    hosts = {name: unread(HostFacts, "ssh", "no route") for name in snapshot.hosts}
-    guests = {name: unread(GuestFacts, "api", "403 no") for name in snapshot.guests}
-    silent = unread(ControllerFacts, "redfish", "no answer")
+    hosts = {name: unknown_record(HostFacts, "ssh", "no route") for name in snapshot.hosts}
+    guests = {name: unknown_record(GuestFacts, "api", "403 no") for name in snapshot.guests}
+    silent = unknown_record(ControllerFacts, "redfish", "no answer")
     dark = readiness(
         blind,
         controllers={"a1": silent, "a2": silent},

@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from blackstart.collect.host.boot import understand
+from blackstart.collect.host.boot import parse_boot_facts
 from blackstart.drivers.sections import Answer
 from blackstart.model.host_boot import CryptLine, HostBootFacts
 
@@ -86,7 +86,7 @@ def engine(
         "docker": ("active", "media-data", "", *records, "", *about),
         "units": units.split("\n"),
     }
-    return understand(
+    return parse_boot_facts(
         "a1", {**answers(), **{name: Answer(lines=tuple(text)) for name, text in said.items()}}
     )
 

@@ -12,8 +12,14 @@ import click
 import pytest
 
 from blackstart.cli.main import COMMANDS, blackstart
-from blackstart.faults.base import by_hand
-from blackstart.invocation import TAKEN_BY, command_line, inventory_file, program, started_with
+from blackstart.faults.base import manual_command
+from blackstart.invocation import (
+    TAKEN_BY,
+    command_line,
+    inventory_file,
+    program_command,
+    repeating_options,
+)
 from blackstart.loader.inventory import parse
 from blackstart.shipped import PACKAGE
 from tests.simulation.running import run
@@ -29,7 +35,7 @@ def test_the_site_is_named_to_every_command_that_takes_it(name):
 
 
 def test_a_command_repeats_the_options_of_its_run_as_text():
-    with started_with(inventory="my site; rm.yaml", drills="records"):
+    with repeating_options(inventory="my site; rm.yaml", drills="records"):
         assert shlex.split(command_line("recover")) == [
             *("blackstart", "recover", "--inventory", "my site; rm.yaml", "--drills", "records")
         ]
@@ -38,14 +44,14 @@ def test_a_command_repeats_the_options_of_its_run_as_text():
 
 
 def test_the_rack_needs_no_name():
-    with started_with(inventory=PACKAGE / "inventory/rack.yaml", drills="reports/drills"):
+    with repeating_options(inventory=PACKAGE / "inventory/rack.yaml", drills="reports/drills"):
         assert (command_line("recover"), inventory_file()) == ("blackstart recover", None)
 
 
 @pytest.mark.parametrize("setting", [("PATH", "/usr/bin:/bin"), ("TOX_ENV_DIR", sys.prefix)])
 def test_the_program_is_found_by_a_shell_without_its_environment(monkeypatch, setting):
     monkeypatch.setenv(*setting)
-    line = f"{program()} --version"
+    line = f"{program_command()} --version"
     done = subprocess.run(
         ["/bin/sh", "-c", line], env={"PATH": ""}, capture_output=True, check=True
     )
@@ -86,7 +92,9 @@ def test_a_journal_names_its_inventory_for_every_directory(home):
 def test_a_rescue_command_logs_in_as_the_inventory_does(tmp_path):
     (key := tmp_path / "my key").touch()
     login = f"{{port: 2222, key: 'file:{key}', known_hosts: 'file:/etc/keys', host_key_alias: one}}"
-    _, *words = shlex.split(by_hand(parse(f"{SITE}ssh: {login}", "lab.yaml"), "kvm1", "true"))
+    _, *words = shlex.split(
+        manual_command(parse(f"{SITE}ssh: {login}", "lab.yaml"), "kvm1", "true")
+    )
     settings = subprocess.check_output(["ssh", "-G", "-F", "none", *words], text=True)
     wanted = {
         "port 2222",

@@ -76,7 +76,7 @@ def test_no_secret_is_kept_printed_or_sent(
     monkeypatch.setattr(notify, "_send_to_url", send)
     words = ["--inventory", "lab.yaml", "--arm", "lab", "-k", "reboot and a1"]
     words += ["--alluredir", "reports/results", "--junitxml", "reports/junit.xml"]
-    with telling.told(load(Path("lab.yaml")), ["--unattended"]):
+    with telling.notifying_about_drills(load(Path("lab.yaml")), ["--unattended"]):
         result = inner.run(pytester, *words, "test_scenarios.py")
     said = [*result.outlines, *result.errlines]
     assert any("restore-password=<secret>" in line for line in said), "it went through"

@@ -12,7 +12,7 @@ import pytest
 
 from blackstart import pace
 from blackstart.loader.inventory import load
-from blackstart.model.pacing import at_pace
+from blackstart.model.pacing import scale_for_slow_hosts
 
 RACK = Path(__file__).parents[2] / "inventory/rack.yaml"
 # Modules whose bounds a drill on the rack meets, and one bound of each.
@@ -64,13 +64,13 @@ def test_the_bounds_of_a_process_follow_the_computer() -> None:
     [(None, 1), ("", 1), ("2.5", 2.5), ("0.2", 1), ("fast", 1), ("nan", 1), ("inf", 1), ("99", 20)],
 )
 def test_only_a_sensible_factor_counts(text: str | None, factor: float) -> None:
-    assert pace.slowness(text) == factor
+    assert pace.parse_slowness(text) == factor
 
 
 def test_an_inventory_for_slower_hosts_waits_longer_and_asks_less() -> None:
     usual = load(RACK)
-    slow = at_pace(usual, 2.0)
-    assert at_pace(usual, 1.0) is usual
+    slow = scale_for_slow_hosts(usual, 2.0)
+    assert scale_for_slow_hosts(usual, 1.0) is usual
     assert slow.guests["maas"].budget == 2 * usual.guests["maas"].budget
     assert slow.nodes["pve1"].boot_budget == 2 * usual.nodes["pve1"].boot_budget
     assert slow.never_down["household-dns"].grace == 2 * usual.never_down["household-dns"].grace

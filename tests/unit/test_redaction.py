@@ -10,7 +10,7 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from blackstart.collect.rescue import SECTIONS, text_of
+from blackstart.collect.rescue import SECTIONS, format_rescue_notes
 from blackstart.drill import Drill, DrillFailed, DrillUnproven
 from blackstart.drivers.base import Site
 from blackstart.drivers.proxmox.answers import config_strings
@@ -19,10 +19,10 @@ from blackstart.errors import Rejected
 from blackstart.faults.nas import nas_block
 from blackstart.invariants import mounts_answer
 from blackstart.model.facts import Mount, SiteFacts
-from blackstart.redaction import mask, without_private, without_secrets
+from blackstart.redaction import mask, redact_config_lines, without_secrets
 from blackstart.safety.journal import Reading, read
 from blackstart.safety.terms import Terms
-from blackstart.simulation.snapshot import seen
+from blackstart.simulation.snapshot import observed
 from blackstart.simulation.world import World
 from tests.simulation.drilling import Watcher
 from tests.simulation.families import shared_site
@@ -93,13 +93,13 @@ def test_no_shape_hides_a_secret(shape: str, secret: str) -> None:
         secret = secret.replace("/", "-").replace("@", "-")
     line = shape.format(secret)
     assert secret not in mask(line)
-    assert secret not in "".join(without_private([line]))
+    assert secret not in "".join(redact_config_lines([line]))
 
 
 @pytest.mark.parametrize("command", COMMANDS)
 @given(secret=SECRET)
 def test_no_command_of_a_rescue_note_does(command: str, secret: str) -> None:
-    assert secret not in "".join(without_private([command.format(secret)]))
+    assert secret not in "".join(redact_config_lines([command.format(secret)]))
 
 
 def test_a_word_of_a_sentence_is_no_key() -> None:
@@ -110,7 +110,7 @@ def test_a_word_of_a_sentence_is_no_key() -> None:
 @pytest.mark.parametrize("line", KEPT)
 def test_what_is_no_secret_stays(line: str) -> None:
     assert mask(line) == line
-    assert without_private([line]) == [line]
+    assert redact_config_lines([line]) == [line]
 
 
 @pytest.mark.parametrize(
@@ -124,7 +124,7 @@ def test_what_is_no_secret_stays(line: str) -> None:
     ],
 )
 def test_a_secret_on_the_next_line_is_one_too(lines: list[str]) -> None:
-    left = "\n".join(without_private(lines))
+    left = "\n".join(redact_config_lines(lines))
     assert "hunter2" not in left
     assert ("mtu: 1500" in left) == ("    mtu: 1500" in lines)
 
@@ -194,7 +194,7 @@ def test_a_guests_notes_and_command_lines_are_no_facts() -> None:
 def talkative(world: World, secret: str) -> Site:
     """A site, everything of which shows a secret in one of its shapes."""
     lines = tuple(shape.format(secret) for shape in (*SHAPES, *COMMANDS))
-    notes = seen(text_of("nas1", {it.name: Answer(lines=lines) for it in SECTIONS}))
+    notes = observed(format_rescue_notes("nas1", {it.name: Answer(lines=lines) for it in SECTIONS}))
     honest = site_of(world)
 
     def facts() -> SiteFacts:
@@ -208,7 +208,7 @@ def talkative(world: World, secret: str) -> Site:
                 )
             ]
             hosts[name] = host.model_copy(
-                update={"mounts": seen((*(host.mounts.value or ()), *own))}
+                update={"mounts": observed((*(host.mounts.value or ()), *own))}
             )
         return found.model_copy(update={"hosts": hosts})
 

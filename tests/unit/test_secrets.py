@@ -13,7 +13,7 @@ from pydantic import BaseModel
 
 from blackstart import redaction, secrets
 from blackstart.errors import Rejected, UsageError
-from blackstart.redaction import REDACTED, redact, remember
+from blackstart.redaction import REDACTED, redact, register_secret
 from blackstart.secrets import SecretText, resolve, resolve_path
 
 WORD = "correct-horse-battery"
@@ -177,27 +177,27 @@ def test_what_was_resolved_is_redacted(file: Path) -> None:
     ids=["in a URL", "in JSON", "the token's own part", "one line of a key"],
 )
 def test_it_is_redacted_as_it_travels_too(secret: str, text: str) -> None:
-    remember(secret)
+    register_secret(secret)
     assert REDACTED in redact(text)
     for part in ("pa%2F", 'pass\\"', "3333", "abcdefgh"):
         assert part not in redact(text)
 
 
 def test_the_longer_secret_goes_first() -> None:
-    remember("abcd")
-    remember("abcdefgh")
+    register_secret("abcd")
+    register_secret("abcdefgh")
     assert redact("x abcdefgh y") == f"x {REDACTED} y"
 
 
 def test_one_letter_is_not_taken_out_of_every_word() -> None:
     """Of a MAAS key ``a:b:c`` each part is handed on alone."""
-    remember("b")
+    register_secret("b")
     assert redact("the cable broke") == "the cable broke"
 
 
 def test_an_error_does_not_repeat_what_a_server_repeated() -> None:
     """A proxy's debug page holds the request, its login included."""
     error = Rejected(f"500 Authorization: Bearer {WORD}")
-    remember(WORD)
+    register_secret(WORD)
     assert str(error) == f"500 Authorization: Bearer {REDACTED}"
     assert WORD not in repr(error)

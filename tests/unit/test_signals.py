@@ -7,14 +7,14 @@ import signal
 
 import pytest
 
-from blackstart.signals import ENDS, ONE_WISH_S, interrupting, undisturbed
+from blackstart.signals import ENDS, ONE_WISH_S, deferring_signals, signals_as_interrupts
 
 
 @pytest.mark.usefixtures("hangup")
 @pytest.mark.parametrize("number", ENDS, ids=lambda number: number.name)
 def test_each_is_ctrl_c_and_as_it_was_afterwards(number: signal.Signals) -> None:
     before = signal.getsignal(number)
-    with interrupting():
+    with signals_as_interrupts():
         with pytest.raises(KeyboardInterrupt, match=f"received {number.name}"):
             os.kill(os.getpid(), number)
         assert signal.getsignal(number) is not signal.SIG_DFL
@@ -27,7 +27,7 @@ def test_one_wish_that_comes_as_several_signals_is_heard_once(
     """Ctrl-C reaches the whole group, and ``blackstart drill`` passes it on; later means again."""
     now = [100.0]
     monkeypatch.setattr("blackstart.signals.time.monotonic", lambda: now[0])
-    with interrupting():
+    with signals_as_interrupts():
         with pytest.raises(KeyboardInterrupt):
             os.kill(os.getpid(), signal.SIGINT)
         now[0] += ONE_WISH_S - 0.1
@@ -40,7 +40,7 @@ def test_one_wish_that_comes_as_several_signals_is_heard_once(
 def test_a_terminal_that_nobody_wants_stays_unheard() -> None:
     before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
     try:
-        with interrupting():
+        with signals_as_interrupts():
             os.kill(os.getpid(), signal.SIGHUP)
     finally:
         signal.signal(signal.SIGHUP, before)
@@ -50,14 +50,14 @@ def test_it_waits_until_nothing_is_half_begun() -> None:
     steps: list[str] = []
 
     def begin() -> None:
-        with undisturbed():
+        with deferring_signals():
             os.kill(os.getpid(), signal.SIGTERM)
             steps.append("begun whole")
         steps.append("and not told")
 
-    with interrupting():
+    with signals_as_interrupts():
         with pytest.raises(KeyboardInterrupt, match="received SIGTERM"):
             begin()
-        with undisturbed():
+        with deferring_signals():
             steps.append("told once")
     assert steps == ["begun whole", "told once"]

@@ -17,12 +17,12 @@ import pytest
 
 from blackstart import access
 from blackstart.cli import logins
-from blackstart.cli.discover_hosts import as_declared, asked, read_hosts
-from blackstart.cli.logins import login_for, plain_access
+from blackstart.cli.discover_hosts import hosts_to_read, parse_discovered_inventory, read_hosts
+from blackstart.cli.logins import default_ssh_access, login_for
 from blackstart.discover.document import hosts_text
 from blackstart.drivers.names import DnsLookup
 from blackstart.errors import BlackstartError, ProbeBroken, Unproven
-from blackstart.faults.base import by_hand
+from blackstart.faults.base import manual_command
 from blackstart.model.inventory import Inventory
 from blackstart.probes.plan import probes_for
 from tests import programs
@@ -31,7 +31,7 @@ from .drivers.sshd import free_port, make_key, running
 
 pytestmark = programs.needs("ssh", "ssh-add", "ssh-agent", "ssh-keygen", "sshd")
 ME = pwd.getpwuid(os.getuid()).pw_name
-PLAIN = plain_access(None, None, None)
+PLAIN = default_ssh_access(None, None, None)
 
 
 @pytest.fixture(scope="module")
@@ -74,8 +74,8 @@ def block(name, server, *more, key=True):
 
 def discovered(name="nas"):
     """Discover a host, then remove the ssh config: the inventory must be enough."""
-    wanted, _ = asked([name], (), (), PLAIN, own=True)
-    inventory = as_declared(hosts_text(read_hosts(wanted), "today"))
+    wanted, _ = hosts_to_read([name], (), (), PLAIN, own=True)
+    inventory = parse_discovered_inventory(hosts_text(read_hosts(wanted), "today"))
     Path("~/.ssh/config").expanduser().write_text("")
     return inventory, next(iter(inventory.nodes))
 
@@ -100,7 +100,7 @@ def test_an_alias_in_an_included_file_is_written_into_the_inventory(home, server
 def test_the_command_line_overrides_the_config(home, servers):
     configure(home, block("nas", servers[0]))
     key = servers[1].key
-    login = login_for("nas", plain_access(None, str(key), None), {"user": "pi", "port": 2200})
+    login = login_for("nas", default_ssh_access(None, str(key), None), {"user": "pi", "port": 2200})
     assert (login.access.user, login.access.port, login.access.key) == ("pi", 2200, f"file:{key}")
 
 
@@ -142,7 +142,9 @@ def test_a_jump_host_is_used_by_the_inventory_and_by_printed_commands(home, serv
     assert server_port(inventory, host) == nas.port
     assert jump.logins() == before + hops
     without_sudo = inventory.ssh.model_copy(update={"sudo": False})
-    line = by_hand(inventory.model_copy(update={"ssh": without_sudo}), host, "echo $SSH_CONNECTION")
+    line = manual_command(
+        inventory.model_copy(update={"ssh": without_sudo}), host, "echo $SSH_CONNECTION"
+    )
     done = subprocess.run(line, shell=True, capture_output=True, text=True, timeout=60, check=True)
     assert done.stdout.split()[-1] == str(nas.port)
     assert jump.logins() == before + 2 * hops
@@ -165,10 +167,10 @@ def test_the_host_key_of_a_jump_host_is_verified(home, servers):
 def test_an_unusable_config_is_named_only_if_the_login_fails(home, servers, line, note):
     nas, _ = servers
     configure(home, f"{line}\n")
-    plain = plain_access(ME, str(nas.key), None)
-    assert read_hosts(asked([f"127.0.0.1:{nas.port}"], (), (), plain)[0]).found
+    plain = default_ssh_access(ME, str(nas.key), None)
+    assert read_hosts(hosts_to_read([f"127.0.0.1:{nas.port}"], (), (), plain)[0]).found
     with pytest.raises(Unproven, match=note):
-        read_hosts(asked([f"127.0.0.1:{free_port()}"], (), (), plain)[0])
+        read_hosts(hosts_to_read([f"127.0.0.1:{free_port()}"], (), (), plain)[0])
 
 
 def test_without_a_user_root_is_tried_first_unless_the_name_is_an_alias(home, monkeypatch):
@@ -181,7 +183,7 @@ def test_without_a_user_root_is_tried_first_unless_the_name_is_an_alias(home, mo
 
 def test_the_other_user_is_tried_when_the_first_is_refused(home, servers, monkeypatch):
     nas, _ = servers
-    first = plain_access("nobody", str(nas.key), None).model_copy(update={"port": nas.port})
+    first = default_ssh_access("nobody", str(nas.key), None).model_copy(update={"port": nas.port})
     login = logins.Login("127.0.0.1", first, other_user=ME)
     monkeypatch.setattr("blackstart.cli.discover_hosts.login_for", lambda *_: login)
     inventory, host = discovered("box:22")

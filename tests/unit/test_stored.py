@@ -18,7 +18,7 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.overview import Allure, page
 from blackstart.reports.drill.summary import Summary
-from blackstart.safety.open_faults import survey
+from blackstart.safety.open_faults import find_open_faults
 from tests import preloaded
 
 ROOT = Path(__file__).parents[2]
@@ -48,7 +48,7 @@ def test_the_inventory_and_every_drill_are_read_whole(home: Path) -> None:
         Summary.model_validate_json((drill / "summary.json").read_bytes())
         assert read_directory(drill).unreadable == ()
         assert write_files(drill).site == site.site
-    found = survey(home / "reports/drills", site.site, home / "leases")
+    found = find_open_faults(home / "reports/drills", site.site, home / "leases")
     assert (found.open, found.unread) == ((), ())
 
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell
+from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell_section
 from blackstart.model.host_acts import BootAct
 from blackstart.model.host_boot import VolatileUse
 from blackstart.model.observed import Observed
@@ -84,7 +84,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 ACTS = Subject(
     _parse_facts,
     (
-        shell(
+        shell_section(
             "acts",
             8,
             HIDDEN + _SH("acts") + _SH("volatile"),

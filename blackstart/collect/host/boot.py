@@ -45,8 +45,8 @@ from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, Answer, Section, r
 from blackstart.errors import DriverError
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unread
-from blackstart.model.subjects import AT_ONCE, hosts_asked, times_as_long
+from blackstart.model.observed import unknown_record
+from blackstart.model.subjects import AT_ONCE, host_batch_count, hosts_to_read
 from blackstart.pace import paced
 
 SUBJECTS = (
@@ -92,26 +92,26 @@ class HostBoots:
     def __call__(self) -> Mapping[str, HostBootFacts]:
         """Read the boot facts of every node, and of every running guest that allows a login."""
         bound_s = self.reachability.bound(self.deadline_s)
-        whole_s = self.reachability.bound(self.deadline_s * (1 + times_as_long(self.inventory)))
+        whole_s = self.reachability.bound(self.deadline_s * (1 + host_batch_count(self.inventory)))
         until = time.monotonic() + whole_s
-        look = partial(look_at_boot, timeout_s=bound_s, until=until, sections=self.sections)
+        look = partial(collect_boot_facts, timeout_s=bound_s, until=until, sections=self.sections)
         answers = gather(
             {
                 host: partial(look, self.runner, host)
-                for host in (hosts_asked(self.inventory) if self.only is None else self.only)
+                for host in (hosts_to_read(self.inventory) if self.only is None else self.only)
             },
             workers=AT_ONCE,
             timeout_s=whole_s + GRACE_S,
         )
         return {
-            host: unread(HostBootFacts, f"ssh {host}", answer)
+            host: unknown_record(HostBootFacts, f"ssh {host}", answer)
             if isinstance(answer, DriverError)
             else answer
             for host, answer in answers.items()
         }
 
 
-def look_at_boot(
+def collect_boot_facts(
     runner: CommandRunner,
     host: str,
     *,
@@ -137,11 +137,11 @@ def look_at_boot(
             left = tuple(sorted(late, key=lambda item: found[item.name].error == CUT_OFF))
     except DriverError as error:
         if not answers:
-            return unread(HostBootFacts, f"ssh {host}", error)
-    return understand(host, {it.name: Answer(error=NOT_REACHED) for it in SECTIONS} | answers)
+            return unknown_record(HostBootFacts, f"ssh {host}", error)
+    return parse_boot_facts(host, {it.name: Answer(error=NOT_REACHED) for it in SECTIONS} | answers)
 
 
-def understand(host: str, answers: Mapping[str, Answer]) -> HostBootFacts:
+def parse_boot_facts(host: str, answers: Mapping[str, Answer]) -> HostBootFacts:
     """Parse one host's output into boot facts; an unreadable fact has an error."""
     reader = Reader(host, SECTIONS, answers)
     facts: dict[str, Any] = {}

@@ -11,9 +11,15 @@ from typing import Any
 
 from blackstart.collect.host.kernel import LIST_KERNELS, PARTITIONS, PINS, read_kernels
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell, where_there_is
+from blackstart.drivers.sections import (
+    HIDDEN,
+    NotUnderstood,
+    ShellFile,
+    only_if_path_exists,
+    shell_section,
+)
 from blackstart.model.host_boot_files import BootFile, GrubImage
-from blackstart.model.observed import Observed, missing_because
+from blackstart.model.observed import Observed, propagate_unknown
 
 _SH = ShellFile(__file__)
 
@@ -45,7 +51,7 @@ def _boot_file_states(reader: Reader) -> Observed[tuple[BootFile, ...]]:
     """Return the state of each file that the ``kernels`` section lists with its path."""
     listed = reader.fact("kernels", _parse_listed_files)
     if listed.value is None:
-        return missing_because(listed)
+        return propagate_unknown(listed)
     if not (rows := listed.value):
         return Observed(source=listed.source, value=())
     return reader.fact("boot_files", lambda lines: read_boot_files(rows, lines))
@@ -67,14 +73,14 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 BOOT_FILES = Subject(
     _parse_facts,
     (
-        shell(
+        shell_section(
             "boot_files",
             30,
             _SH("numbers") + _SH("boot_files", KERNELS=LIST_KERNELS, PINS=" ".join(PINS)),
             source="kernel and initrd in /boot",
         ),
-        where_there_is(
-            shell(
+        only_if_path_exists(
+            shell_section(
                 "grub_images",
                 20,
                 HIDDEN + _SH("numbers") + _SH("grub_images", PARTITIONS=PARTITIONS),

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from blackstart.collect.host.network import read_loopback
-from blackstart.collect.host.subject import Files, Reader, Subject, part
+from blackstart.collect.host.subject import Files, Reader, Subject, derive_fact
 from blackstart.model.families import canonical
 from blackstart.model.host_boot import BoundService
 from blackstart.model.observed import Observed
@@ -166,7 +166,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     # The checks ignore the loopback interface, and would consider its extra addresses missing.
     own = reader.fact("cards", read_loopback).value or ()
     return {
-        "bound": part(
+        "bound": derive_fact(
             bound, lambda found: tuple(it for it in found if canonical(it.address) not in own)
         )
     }

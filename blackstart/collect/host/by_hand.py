@@ -11,8 +11,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.collect.host.hooks import not_restored_at_boot
-from blackstart.collect.host.subject import Files, Lines, Reader, Rows, Subject, part
-from blackstart.drivers.sections import NotUnderstood, ShellFile, builtin, where_there_is
+from blackstart.collect.host.subject import Files, Lines, Reader, Rows, Subject, derive_fact
+from blackstart.drivers.sections import (
+    NotUnderstood,
+    ShellFile,
+    builtin_section,
+    only_if_path_exists,
+)
 from blackstart.model.host_by_hand import ByHand, IscsiSession, LeftRunning, Routing, Unwritten
 from blackstart.model.observed import Observed
 from blackstart.pace import paced_seconds
@@ -129,7 +134,7 @@ def _forwarding_state(reader: Reader) -> Observed[Routing]:
         return found
     setting = Unwritten(kind="sysctl", text="net.ipv4.ip_forward=1")
     left = not_restored_at_boot(reader, Observed(source=found.source, value=(setting,)))
-    return part(left, lambda items: _ROUTES["by hand" if items else "written"])
+    return derive_fact(left, lambda items: _ROUTES["by hand" if items else "written"])
 
 
 def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
@@ -147,16 +152,16 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 BY_HAND = Subject(
     _parse_facts,
     (
-        builtin("early", _SH("early"), source="/proc/cmdline"),
-        where_there_is(
-            builtin("iscsi", _SH("iscsi"), source="node.startup of the iSCSI sessions"),
+        builtin_section("early", _SH("early"), source="/proc/cmdline"),
+        only_if_path_exists(
+            builtin_section("iscsi", _SH("iscsi"), source="node.startup of the iSCSI sessions"),
             "/sys/class/iscsi_session",
         ),
-        builtin(
+        builtin_section(
             "rootless", _SH("rootless"), source="/run/user/*/docker.sock, /var/lib/systemd/linger"
         ),
-        builtin("by_hand", _LEFT, source="ss -ltnp, sessions of systemd-logind"),
-        builtin("routing", _ROUTING, source="ip_forward in the running kernel and in /etc"),
+        builtin_section("by_hand", _LEFT, source="ss -ltnp, sessions of systemd-logind"),
+        builtin_section("routing", _ROUTING, source="ip_forward in the running kernel and in /etc"),
     ),
     {NAME: "all", KUBELET: "swap", **dict.fromkeys(_FLAGS, "swap")},
 )

@@ -102,7 +102,9 @@ class Pseudonyms:
         return f"{'fe80' if address.is_link_local else '2001:db8'}::{number:x}"
 
 
-def pseudonyms(answers: Mapping[str, Answer], declared: Iterable[str], domain: str) -> Pseudonyms:
+def build_pseudonyms(
+    answers: Mapping[str, Answer], declared: Iterable[str], domain: str
+) -> Pseudonyms:
     """Build the anonymiser for a host's output.
 
     It replaces the host's name, the names in /etc/hosts, users with a home directory, the names of
@@ -144,7 +146,7 @@ def _hypervisor_names(answers: Mapping[str, Answer]) -> Iterator[str]:
         yield from driver.private_names(own, GENERIC) if own else ()
 
 
-def capture(answers: Mapping[str, Answer], names: Pseudonyms) -> str:
+def format_capture(answers: Mapping[str, Answer], names: Pseudonyms) -> str:
     """Format all sections, anonymised, as a ``.look`` file for ``tests/looks``."""
     parts = [f"== {WHOLE}"]
     for section, answer in answers.items():

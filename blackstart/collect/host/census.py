@@ -8,18 +8,18 @@ from dataclasses import dataclass
 from blackstart.collect.host.docker import ACTIVE, read_engine
 from blackstart.collect.host.files import files_section
 from blackstart.collect.host.mounts import FSTAB, read_fstab, read_mounted
-from blackstart.collect.host.subject import Reader, Subject, part
+from blackstart.collect.host.subject import Reader, Subject, derive_fact
 from blackstart.collect.host.survey import KINDS
 from blackstart.collect.host.survey import SECTIONS as OF_SURVEY
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import builtin, run
+from blackstart.drivers.sections import builtin_section, run
 from blackstart.model import mounting
 from blackstart.model.census import FoundMount
 from blackstart.model.host_boot import FstabLine
 from blackstart.model.host_docker import DockerFacts
 from blackstart.model.host_storage import Mounted
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, missing_because
+from blackstart.model.observed import Observed, propagate_unknown
 
 # libvirt counts only if it has domains. Only root sees those; for others, its socket must do.
 _LIBVIRT = """
@@ -36,7 +36,7 @@ for path in /run/libvirt/libvirt-sock /run/libvirt/virtqemud-sock; do
 done"""
 _DOCKER = tuple(it for it in OF_SURVEY if it.name == "docker")
 _SECTIONS = (
-    builtin("kinds", KINDS + _LIBVIRT, source="files that identify hypervisors"),
+    builtin_section("kinds", KINDS + _LIBVIRT, source="files that identify hypervisors"),
     files_section((Subject(lambda _: {}, files={FSTAB: "table"}),)),
     *(it for it in OF_SURVEY if it.name == "mounted"),
 )
@@ -71,7 +71,7 @@ def read_contents(
 
     return HostContents(
         kinds=reader.fact("kinds", tuple),
-        mounts=part(mounted, undeclared_mounts) if fstab.known else missing_because(fstab),
+        mounts=derive_fact(mounted, undeclared_mounts) if fstab.known else propagate_unknown(fstab),
         containers=_undeclared_containers(reader, inventory, host) if containers else None,
     )
 
@@ -101,7 +101,9 @@ def _undeclared_containers(
             )
         )
 
-    return part(reader.fact("docker", lambda lines: read_engine(lines, (ACTIVE,))), service_names)
+    return derive_fact(
+        reader.fact("docker", lambda lines: read_engine(lines, (ACTIVE,))), service_names
+    )
 
 
 def _network_mounts(now: Iterable[Mounted], fstab: Iterable[FstabLine]) -> Iterator[FoundMount]:
@@ -117,8 +119,8 @@ def _network_mounts(now: Iterable[Mounted], fstab: Iterable[FstabLine]) -> Itera
                 path, item.source, item.fstype, required=not (nested or automatic)
             )
     for line in fstab:
-        if mounting.is_network(line.fstype) and mounting.at_boot(line):
-            later = mounting.on_demand(line) or mounting.mounted_with(line)
+        if mounting.is_network(line.fstype) and mounting.is_mounted_automatically(line):
+            later = mounting.is_automount(line) or mounting.units_pulling_in_mount(line)
             yield _to_found_mount(line.path, line.spec, line.fstype, required=not later)
 
 

@@ -9,7 +9,7 @@ from typing import Any
 from blackstart.collect.host.seal import with_read_only_mounts
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.unit_settings import for_each_service
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell
+from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.observed import Observed
 from blackstart.redaction import mask
 
@@ -58,7 +58,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 CHECKERS = Subject(
     _parse_facts,
     (
-        shell(
+        shell_section(
             "refused",
             30,
             with_read_only_mounts(for_each_service(_SH("checkers"))),

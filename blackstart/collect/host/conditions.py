@@ -10,7 +10,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell, where_there_is
+from blackstart.drivers.sections import (
+    HIDDEN,
+    NotUnderstood,
+    ShellFile,
+    only_if_path_exists,
+    shell_section,
+)
 from blackstart.model.host_boot import Condition, TypedKey, UserUnit
 from blackstart.model.observed import Observed
 
@@ -83,14 +89,14 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 CONDITIONS = Subject(
     _parse_facts,
     (
-        shell(
+        shell_section(
             "conditions",
             5,
             HIDDEN + _SH("conditions"),
             source="Condition and Assert settings of units, and the files that they name",
         ),
-        where_there_is(
-            shell(
+        only_if_path_exists(
+            shell_section(
                 "typed_keys",
                 5,
                 HIDDEN + _SH("typed_keys"),
@@ -98,7 +104,7 @@ CONDITIONS = Subject(
             ),
             *("/etc/openvpn", "/etc/nginx", "/etc/apache2"),
         ),
-        shell(
+        shell_section(
             "user_units", 5, _SH("user_units"), source="systemd user units, /var/lib/systemd/linger"
         ),
     ),

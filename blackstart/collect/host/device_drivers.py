@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import HIDDEN, ShellFile, shell, where_there_is
+from blackstart.drivers.sections import HIDDEN, ShellFile, only_if_path_exists, shell_section
 from blackstart.model.host_boot import (
     DrivenDevice,
     DriverChanges,
@@ -50,8 +50,8 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 DEVICE_DRIVERS = Subject(
     _parse_facts,
     (
-        where_there_is(
-            shell(
+        only_if_path_exists(
+            shell_section(
                 "driver_changes",
                 6,
                 HIDDEN + _SH("driver_changes"),

@@ -20,9 +20,9 @@ from blackstart.drivers.sections import (
     FOUND,
     HIDDEN,
     ShellFile,
-    shell,
-    where_installed,
-    where_there_is,
+    only_if_installed,
+    only_if_path_exists,
+    shell_section,
 )
 from blackstart.model.host_docker import (
     Definition,
@@ -32,7 +32,7 @@ from blackstart.model.host_docker import (
     inspect_format,
 )
 from blackstart.model.located import Line
-from blackstart.model.observed import Observed, missing_because
+from blackstart.model.observed import Observed, propagate_unknown
 
 # --- When a container started, relative to its engine
 
@@ -305,7 +305,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     definitions = reader.fact("definitions", lambda lines: lines)
     seen = reader.fact("docker", lambda lines: read_engine(lines, definitions.value or ()))
     if definitions.value is None:
-        seen = missing_because(definitions).model_copy(update={"source": seen.source})
+        seen = propagate_unknown(definitions).model_copy(update={"source": seen.source})
     return {
         "docker": seen,
         "starters": reader.fact("starters", read_starters),
@@ -317,13 +317,13 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 DOCKER = Subject(
     _parse_facts,
     (
-        where_installed(shell("docker", 15, _ENGINE, source="docker inspect"), *_CLIENT),
-        where_installed(
-            shell("definitions", 20, HIDDEN + _DEFINITIONS, source="docker compose config"),
+        only_if_installed(shell_section("docker", 15, _ENGINE, source="docker inspect"), *_CLIENT),
+        only_if_installed(
+            shell_section("definitions", 20, HIDDEN + _DEFINITIONS, source="docker compose config"),
             *_CLIENT,
         ),
-        where_there_is(
-            shell(
+        only_if_path_exists(
+            shell_section(
                 "starters",
                 5,
                 _SH("starters"),
@@ -332,8 +332,10 @@ DOCKER = Subject(
             ),
             *_BINARIES,
         ),
-        where_there_is(
-            shell("engine_settings", 15, _SH("engine_settings"), source="dockerd --validate"),
+        only_if_path_exists(
+            shell_section(
+                "engine_settings", 15, _SH("engine_settings"), source="dockerd --validate"
+            ),
             *_BINARIES,
         ),
     ),

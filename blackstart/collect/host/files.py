@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from itertools import chain
 
 from blackstart.collect.host.subject import HIDDEN_FILE, Subject
-from blackstart.drivers.sections import Section, ShellFile, builtin, print_blocked
+from blackstart.drivers.sections import Section, ShellFile, builtin_section, print_blocked
 
 MOST_ROWS = 3000
 
@@ -30,4 +30,4 @@ def files_section(subjects: Iterable[Subject]) -> Section:
     )
     loops += print_blocked(HIDDEN_FILE, "find", chain(*kept.values())) + "\n"
     more = "".join(subject.more_files for subject in subjects)
-    return builtin("files", f"{_SHOW}{loops}{more}:", source="/etc")
+    return builtin_section("files", f"{_SHOW}{loops}{more}:", source="/etc")

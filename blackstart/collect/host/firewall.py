@@ -30,7 +30,7 @@ from blackstart.collect.host.firewall_rules import (
     tables_for,
 )
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell
+from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.host_access import SavedFirewall
 from blackstart.model.observed import Observed
 
@@ -205,7 +205,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 FIREWALL = Subject(
     _parse_facts,
     (
-        shell(
+        shell_section(
             "firewall",
             20,
             _SH("firewall", LOAD=shlex.quote(_SH("load"))),

@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import PurePosixPath
 
-from blackstart.collect.host.subject import Lines, Reader, part
+from blackstart.collect.host.subject import Lines, Reader, derive_fact
 from blackstart.collect.host.units import read_units
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell
+from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.host_by_hand import Unwritten
 from blackstart.model.host_network import Card
 from blackstart.model.host_units import Unit
-from blackstart.model.observed import Observed, missing_because
+from blackstart.model.observed import Observed, propagate_unknown
 
 _ADDRESS_ONLY = {
     "/etc/keepalived/*.conf": "keepalived",
@@ -66,7 +66,7 @@ _KINDS = (
 )
 _SH = ShellFile(__file__)
 _HOOKS = _SH("hooks", READ=" ".join(_READ), EXECUTED=" ".join(_EXECUTED))
-HOOKS = shell(
+HOOKS = shell_section(
     "hooks", 8, _HOOKS, source="configuration of network daemons, and scripts that run at boot"
 )
 
@@ -160,7 +160,7 @@ def boot_statements(reader: Reader) -> Observed[tuple[Statement, ...]]:
     units = reader.fact("units", read_units)
     if units.value is None and not stated:
         return found
-    return part(units, lambda known: tuple(_executed_at_boot(stated, known)))
+    return derive_fact(units, lambda known: tuple(_executed_at_boot(stated, known)))
 
 
 def _applies_setting(found: Iterable[Statement], item: Unwritten) -> bool:
@@ -209,6 +209,6 @@ def not_restored_at_boot(
         return found
     stated = boot_statements(reader)
     if stated.value is None:
-        return missing_because(stated)
+        return propagate_unknown(stated)
     left = tuple(item for item in found.value if not _applies_setting(stated.value, item))
     return Observed(source=found.source, value=left)

@@ -15,7 +15,7 @@ from itertools import takewhile
 from typing import Any
 
 from blackstart.collect.host.subject import Reader, Rows, Subject
-from blackstart.drivers.sections import ShellFile, builtin, parse_yes_no
+from blackstart.drivers.sections import ShellFile, builtin_section, parse_yes_no
 from blackstart.model.host_network import GeneratedNetwork, Stanza
 from blackstart.model.observed import Observed
 
@@ -122,7 +122,7 @@ def _auto_pattern_matches(pattern: str, name: str) -> bool:
     )
 
 
-def read_generated(files: Mapping[str, Rows]) -> GeneratedNetwork:
+def sdn_file_state(files: Mapping[str, Rows]) -> GeneratedNetwork:
     """Return whether Proxmox VE's SDN file is sourced at boot; ``none`` if there is none."""
     if not files.get(GENERATED):
         return "none"
@@ -217,13 +217,13 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
         "staged_network": reader.fact(
             "staged", lambda lines: parse_yes_no(lines, "staged", "none")
         ),
-        "generated_network": reader.fact_from_files(GENERATED, read_generated),
+        "generated_network": reader.fact_from_files(GENERATED, sdn_file_state),
     }
 
 
 IFUPDOWN = Subject(
     _parse_facts,
-    (builtin("staged", _SH("staged"), source=f"{MAIN}.new, /etc/netplan"),),
+    (builtin_section("staged", _SH("staged"), source=f"{MAIN}.new, /etc/netplan"),),
     {MAIN: "words", f"{MAIN}.d/*": "words", SUCCESSOR: "forced"},
     f"{_SH('sourced')}sourced {MAIN} 3\n",
 )

@@ -16,13 +16,13 @@ from blackstart.drivers.sections import (
     FOUND,
     NotUnderstood,
     ShellFile,
-    builtin,
-    shell,
-    where_there_is,
+    builtin_section,
+    only_if_path_exists,
+    shell_section,
 )
 from blackstart.model.host_boot import BootLoader, BootPool, Kernels, MenuTimeout
 from blackstart.model.located import Line
-from blackstart.model.observed import Observed, missing_because
+from blackstart.model.observed import Observed, propagate_unknown
 
 PINS = ("/etc/kernel/next-boot-pin", "/etc/kernel/proxmox-boot-pin")
 PARTITIONS = "/etc/kernel/proxmox-boot-uuids"
@@ -138,7 +138,7 @@ def _kernels_with_pin(reader: Reader) -> Observed[Kernels]:
     seen = reader.fact("kernels", read_kernels)
     pinned = reader.fact_from_files(PINS[1], read_pin)
     if seen.value is None or pinned.value is None:
-        return missing_because(seen if seen.value is None else pinned)
+        return propagate_unknown(seen if seen.value is None else pinned)
     kernels = seen.value.model_copy(update={"pinned": pinned.value or seen.value.pinned})
     return Observed(source=seen.source, value=kernels)
 
@@ -157,14 +157,16 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 KERNEL = Subject(
     _parse_facts,
     (
-        builtin("kernels", LIST_KERNELS, source="/boot, /lib/modules, /proc/sys/kernel/osrelease"),
-        builtin(
+        builtin_section(
+            "kernels", LIST_KERNELS, source="/boot, /lib/modules, /proc/sys/kernel/osrelease"
+        ),
+        builtin_section(
             "loader",
             _SH("loader"),
             source="LoaderInfo of the firmware, /boot/grub, /boot/grub2, grub-install",
         ),
-        where_there_is(
-            shell(
+        only_if_path_exists(
+            shell_section(
                 "menus",
                 5,
                 _SH("menus"),
@@ -173,8 +175,8 @@ KERNEL = Subject(
             ),
             *("/boot/grub", "/boot/grub2", "/boot/efi/EFI"),
         ),
-        where_there_is(
-            shell("boot_pool", 10, _BOOT_POOL, source="grub-probe --target=fs /boot"),
+        only_if_path_exists(
+            shell_section("boot_pool", 10, _BOOT_POOL, source="grub-probe --target=fs /boot"),
             "/sys/module/zfs",
             otherwise="echo none",
         ),

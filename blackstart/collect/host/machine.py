@@ -12,11 +12,11 @@ from blackstart.drivers.sections import (
     HIDDEN,
     NotUnderstood,
     ShellFile,
-    builtin,
+    builtin_section,
+    only_if_path_exists,
     parse_yes_no,
-    program,
-    shell,
-    where_there_is,
+    program_section,
+    shell_section,
 )
 from blackstart.model.host_boot import ClusterFile, LastEnd
 from blackstart.model.observed import Observed
@@ -129,12 +129,14 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 MACHINE = Subject(
     _parse_facts,
     (
-        builtin("container", _SH("container"), source="/run/systemd/container"),
+        builtin_section("container", _SH("container"), source="/run/systemd/container"),
         OOM_COUNT,
-        builtin("crashes", _SH("crashes"), source="/sys/fs/pstore, /var/lib/systemd/pstore"),
-        builtin("controller", _CONTROLLER, source="/dev/ipmi0"),
-        where_there_is(
-            shell(
+        builtin_section(
+            "crashes", _SH("crashes"), source="/sys/fs/pstore, /var/lib/systemd/pstore"
+        ),
+        builtin_section("controller", _CONTROLLER, source="/dev/ipmi0"),
+        only_if_path_exists(
+            shell_section(
                 "cluster_file",
                 5,
                 _SH("cluster_file"),
@@ -143,19 +145,19 @@ MACHINE = Subject(
             "/etc/corosync",
             otherwise="echo none",
         ),
-        program(
+        program_section(
             "clock",
             6,
             *("timedatectl", "show", "-p", "NTPSynchronized"),
             source="timedatectl show",
         ),
         OOM,
-        shell(
+        shell_section(
             "failures",
             6,
             f"{_JOURNAL_SEEN}exec {shlex.join(_FAILURES)}",
             source="journalctl -b, failed units and out-of-memory kills",
         ),
-        shell("last_end", 8, _LAST_END, source="journalctl -b -1"),
+        shell_section("last_end", 8, _LAST_END, source="journalctl -b -1"),
     ),
 )

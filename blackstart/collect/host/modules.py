@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell
+from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.observed import Observed
 
 _SH = ShellFile(__file__)
@@ -51,5 +51,5 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 IN_USE = _SH("built_modules")
 """Shell text that prints the modules in use, as each kernel lists them."""
-_COMPARED = shell("built_modules", 8, IN_USE, source="/lib/modules/*/modules.dep")
+_COMPARED = shell_section("built_modules", 8, IN_USE, source="/lib/modules/*/modules.dep")
 MODULES = Subject(_parse_facts, (replace(_COMPARED, line=_IF_SEVERAL_KERNELS % _COMPARED.line),))

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from blackstart.collect.host.subject import Lines
-from blackstart.drivers.sections import ShellFile, shell
+from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.model.host_storage import MountOption
 from blackstart.model.mounting import STRICT_TYPES
 
 _SH = ShellFile(__file__)
 _REJECTED = {"rejected": True, "unchecked": False}
-MOUNT_OPTIONS = shell(
+MOUNT_OPTIONS = shell_section(
     "mount_options",
     8,
     _SH("mount_options", TYPES="|".join(STRICT_TYPES)),

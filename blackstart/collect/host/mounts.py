@@ -10,13 +10,13 @@ from posixpath import basename
 from typing import Any
 
 from blackstart.collect.host.mount_options import MOUNT_OPTIONS, read_mount_options
-from blackstart.collect.host.subject import Lines, Reader, Rows, Subject, part
-from blackstart.drivers.sections import HIDDEN, ShellFile, builtin, shell
+from blackstart.collect.host.subject import Lines, Reader, Rows, Subject, derive_fact
+from blackstart.drivers.sections import HIDDEN, ShellFile, builtin_section, shell_section
 from blackstart.model.host_boot import Bound, Content, CryptLine, FstabLine
 from blackstart.model.host_storage import BlockDevice, Mounted, unescape
 from blackstart.model.located import Line
 from blackstart.model.mounting import COMES_AND_GOES
-from blackstart.model.observed import Observed, missing_because
+from blackstart.model.observed import Observed, propagate_unknown
 from blackstart.pace import paced_seconds
 
 # --- Disks, partitions and volumes
@@ -231,7 +231,7 @@ def _crypttab_fact(reader: Reader) -> Observed[tuple[CryptLine, ...]]:
     """Return the encrypted volumes, and which of their key files exist."""
     keys = reader.fact("crypt_keys", frozenset)
     if keys.value is None:
-        return missing_because(keys)
+        return propagate_unknown(keys)
     there = keys.value
     return reader.fact_from_file(CRYPTTAB, lambda rows: read_crypttab(rows, there))
 
@@ -246,10 +246,10 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
         for tag in (f"UUID={it.uuid}", f"LABEL={it.label}", f"PARTUUID={it.partuuid}")
     }
     return {
-        "fstab": part(
+        "fstab": derive_fact(
             fstab, lambda it: resolve_fstab_paths(it[0], real, mounted.value or (), sources)
         ),
-        "misread": part(fstab, lambda found: found[1]),
+        "misread": derive_fact(fstab, lambda found: found[1]),
         "mount_options": reader.fact(MOUNT_OPTIONS.name, read_mount_options),
         "crypttab": _crypttab_fact(reader),
         "mounted": mounted,
@@ -262,16 +262,18 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 MOUNTS = Subject(
     _parse_facts,
     (
-        builtin("mounted", _MOUNTED, source="/proc/self/mounts"),
-        shell("crypt_keys", 8, HIDDEN + _SH("crypt_keys"), source="key files of /etc/crypttab"),
-        shell(
+        builtin_section("mounted", _MOUNTED, source="/proc/self/mounts"),
+        shell_section(
+            "crypt_keys", 8, HIDDEN + _SH("crypt_keys"), source="key files of /etc/crypttab"
+        ),
+        shell_section(
             "mount_files",
             4,
             HIDDEN + _SH("mount_files"),
             source="files named in /etc/fstab and storage.cfg",
         ),
         MOUNT_OPTIONS,
-        shell(
+        shell_section(
             "content",
             READ_S + 3,
             for_each_mount_script("content"),

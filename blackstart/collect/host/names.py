@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.collect.host.subject import Files, Lines, Reader, Rows, Subject
-from blackstart.drivers.sections import shell
+from blackstart.drivers.sections import shell_section
 from blackstart.model.host_boot import HostsLine
 from blackstart.model.host_network import OwnName
 from blackstart.model.observed import Observed
@@ -101,7 +101,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 NAMES = Subject(
     _parse_facts,
-    (shell("own_name", 6, _OWN_NAME, statuses=(0, 2), source="getent ahosts $(hostname)"),),
+    (shell_section("own_name", 6, _OWN_NAME, statuses=(0, 2), source="getent ahosts $(hostname)"),),
     {
         **dict.fromkeys((HOSTS, STUB, BEHIND_STUB, BEHIND_DNSMASQ), "all"),
         f"{TEMPLATES}*.tmpl": "all",

@@ -11,8 +11,8 @@ from ipaddress import IPv4Address
 from typing import Any
 
 from blackstart.collect.host.hooks import HOOKS, boot_statements, brings_interface_up
-from blackstart.collect.host.subject import Files, Lines, Reader, Rows, Subject, part
-from blackstart.drivers.sections import builtin, program
+from blackstart.collect.host.subject import Files, Lines, Reader, Rows, Subject, derive_fact
+from blackstart.drivers.sections import builtin_section, program_section
 from blackstart.model.host_network import Bridging, Card
 from blackstart.model.host_units import TUNNELS
 from blackstart.model.located import Line
@@ -235,7 +235,7 @@ def _annotated_interfaces(reader: Reader) -> Observed[tuple[Card, ...]]:
     stated = boot_statements(reader).value
     dhcpcd = reader.fact_from_file(DHCPCD, lambda rows: rows).value or ()
     served = reader.fact("listening", parse_exclusively_bound_addresses).value or frozenset()
-    return part(
+    return derive_fact(
         reader.fact("cards", parse_interfaces),
         lambda cards: tuple(
             it.model_copy(
@@ -268,9 +268,11 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 NETWORK = Subject(
     _parse_facts,
     (
-        builtin("listening", _LISTENING, source="/proc/net/tcp, /proc/net/tcp6"),
-        program("cards", 4, *("ip", "-j", "-s", "-d", "addr", "show"), source="ip -s -d addr"),
-        program(
+        builtin_section("listening", _LISTENING, source="/proc/net/tcp, /proc/net/tcp6"),
+        program_section(
+            "cards", 4, *("ip", "-j", "-s", "-d", "addr", "show"), source="ip -s -d addr"
+        ),
+        program_section(
             "bridging",
             4,
             *("bridge", "-j", "-compressvlans", "vlan", "show"),

@@ -17,7 +17,7 @@ from blackstart.drivers.sections import ShellFile
 from blackstart.model.host_network import Card, Fate, Stanza
 from blackstart.model.host_units import NETWORK_MANAGER, NETWORKD
 from blackstart.model.observed import Observed
-from blackstart.model.vlans import DEFAULT, read_default
+from blackstart.model.vlans import DEFAULT, parse_default_vlan
 
 # --- INI-style files: systemd.syntax(7), nm-settings-keyfile(5)
 
@@ -197,7 +197,7 @@ def _parse_keyfile(file: IniFile, by_mac: Mapping[str, str]) -> _Profile:
             file.last_value("connection", "autoconnect-slaves"),
         ),
         aware=file.last_value("bridge", "vlan-filtering").lower() in YES,
-        default=read_default(file.last_value("bridge", "vlan-default-pvid")),
+        default=parse_default_vlan(file.last_value("bridge", "vlan-default-pvid")),
         vlans=file.last_value("bridge-port", "vlans"),
         vlan_id=parse_integer(vlan),
         parent=parent,
@@ -228,7 +228,7 @@ def _parse_ifcfg(path: str, settings: Mapping[str, str], by_mac: Mapping[str, st
             "",
         ),
         aware=options.get("vlan_filtering", "") in YES,
-        default=read_default(options.get("default_pvid", "")),
+        default=parse_default_vlan(options.get("default_pvid", "")),
         vlans=settings.get("BRIDGE_PORT_VLANS", ""),
         vlan_id=parse_integer(settings.get("VLAN_ID") or name.rpartition(".")[2])
         if settings.get("VLAN", "").lower() in YES
@@ -453,7 +453,7 @@ def _networkd_stanza(
     vlans = file.sections_named("BridgeVLAN")
     passed = [word for section in vlans for key in _PASSED for word in section.words(key)]
     whose = bridge or device
-    default = read_default(whose.last_value("Bridge", "DefaultPVID") if whose else "")
+    default = parse_default_vlan(whose.last_value("Bridge", "DefaultPVID") if whose else "")
     untagged = parse_integer(file.last_value("BridgeVLAN", "PVID"))
     ports = tuple(
         port

@@ -7,7 +7,14 @@ from collections.abc import Iterable, Sequence
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import observe
-from blackstart.drivers.sections import NotUnderstood, Section, builtin, outputs, run, shell
+from blackstart.drivers.sections import (
+    NotUnderstood,
+    Section,
+    builtin_section,
+    require_outputs,
+    run,
+    shell_section,
+)
 from blackstart.model.observed import Observed
 from blackstart.model.readiness import HostFiles
 from blackstart.pace import paced
@@ -30,8 +37,8 @@ else echo 0; fi"""
 
 def file_sections(paths: Sequence[str]) -> tuple[Section, ...]:
     """Build the sections that read the ZFS cache's minimum size and test these paths."""
-    arc = builtin("arc", _ARC)
-    return (arc, shell("paths", 5, _PATHS % shlex.join(paths))) if paths else (arc,)
+    arc = builtin_section("arc", _ARC)
+    return (arc, shell_section("paths", 5, _PATHS % shlex.join(paths))) if paths else (arc,)
 
 
 def collect_path_states(
@@ -41,7 +48,7 @@ def collect_path_states(
     wanted = sorted(set(paths))
 
     def read() -> HostFiles:
-        lines = outputs(run(runner, host, file_sections(wanted), timeout_s=TIMEOUT_S))
+        lines = require_outputs(run(runner, host, file_sections(wanted), timeout_s=TIMEOUT_S))
         rows = (line.partition(" ") for line in lines.get("paths", ()))
         there = {path: word == "yes" for word, _, path in rows}
         missing, arc = set(wanted) - set(there), "".join(lines["arc"])

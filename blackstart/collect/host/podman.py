@@ -12,7 +12,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import NO_RIGHT, NotUnderstood, ShellFile, shell, where_there_is
+from blackstart.drivers.sections import (
+    NO_RIGHT,
+    NotUnderstood,
+    ShellFile,
+    only_if_path_exists,
+    shell_section,
+)
 from blackstart.model.host_podman import PodmanContainer
 from blackstart.model.observed import Observed
 
@@ -81,8 +87,8 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 PODMAN = Subject(
     _parse_facts,
     (
-        where_there_is(
-            shell("podman", 15, _SCRIPT, source="podman inspect"),
+        only_if_path_exists(
+            shell_section("podman", 15, _SCRIPT, source="podman inspect"),
             *("/usr/bin/podman", "/usr/local/bin/podman"),
         ),
     ),

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import HIDDEN, ShellFile, shell, where_there_is
+from blackstart.drivers.sections import HIDDEN, ShellFile, only_if_path_exists, shell_section
 from blackstart.model.host_boot import (
     LabelledProgram,
 )
@@ -38,8 +38,10 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 SELINUX = Subject(
     _parse_facts,
     (
-        where_there_is(
-            shell("labels", 8, HIDDEN + _SH("labels"), source="SELinux types of units' programs"),
+        only_if_path_exists(
+            shell_section(
+                "labels", 8, HIDDEN + _SH("labels"), source="SELinux types of units' programs"
+            ),
             "/sys/fs/selinux/enforce",
         ),
     ),

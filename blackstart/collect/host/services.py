@@ -15,7 +15,7 @@ from typing import Any, Literal
 from blackstart.collect.host.seal import with_read_only_mounts
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.unit_settings import for_each_service
-from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell
+from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell_section
 from blackstart.model.host_services import ChangedService, RejectedUnit, UnmetNeed
 from blackstart.model.observed import Observed
 
@@ -134,14 +134,14 @@ _CHANGED = _SH("service_files", LISTING=shlex.quote(_LISTING))
 SERVICES = Subject(
     _parse_facts,
     (
-        shell("unit_needs", 30, _NEEDS, source="unit files on disk, getent, ldd"),
-        shell(
+        shell_section("unit_needs", 30, _NEEDS, source="unit files on disk, getent, ldd"),
+        shell_section(
             "unit_loading",
             20,
             with_read_only_mounts(HIDDEN + _SH("loading")),
             source="systemd-analyze verify",
         ),
-        shell(
+        shell_section(
             "changed_services", 15, _CHANGED, source="change times of the files that services use"
         ),
     ),

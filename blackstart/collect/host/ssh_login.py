@@ -15,7 +15,7 @@ from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.unit_settings import for_each_service
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell
+from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.host_access import LoginObstacle, SshLogin
 from blackstart.model.observed import Observed
 
@@ -164,7 +164,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 SSH_LOGIN = Subject(
     _parse_facts,
     (
-        shell(
+        shell_section(
             "ssh_login",
             15,
             _SH("server") + for_each_service(_SH("login")),

@@ -16,16 +16,16 @@ from blackstart.drivers.sections import (
     Answer,
     NotUnderstood,
     ShellFile,
-    builtin,
-    program,
+    builtin_section,
+    program_section,
     run,
-    shell,
+    shell_section,
 )
 from blackstart.errors import DriverError
-from blackstart.model.facts import HostFacts, Mount, Observed, lost, unread
+from blackstart.model.facts import HostFacts, Mount, Observed, unknown_fact, unknown_record
 from blackstart.model.families import canonical, family
 from blackstart.model.host_storage import unescape
-from blackstart.model.mount_answer import open_in
+from blackstart.model.mount_answer import wait_for_open_command
 from blackstart.pace import paced_seconds
 
 MOST_OOM_LINES = 50
@@ -43,33 +43,35 @@ _OOM = _SH("oom", HAS_LINES=HAS_LINES, BANNER=BOOT_BANNER, MOST_LINES=MOST_OOM_L
 
 _FAILED = ("list-units", "--state=failed", "--plain", "--no-legend", "--no-pager", "--full")
 
-OOM_COUNT = builtin("oom_count", _SH("oom_count"), source="oom_kill of /proc/vmstat")
-FAILED = program("failed", 5, "systemctl", *_FAILED, source="systemctl list-units --state=failed")
-OOM = shell("oom", 6, _OOM, source="journalctl -k -b")
-MOUNTS = shell(
+OOM_COUNT = builtin_section("oom_count", _SH("oom_count"), source="oom_kill of /proc/vmstat")
+FAILED = program_section(
+    "failed", 5, "systemctl", *_FAILED, source="systemctl list-units --state=failed"
+)
+OOM = shell_section("oom", 6, _OOM, source="journalctl -k -b")
+MOUNTS = shell_section(
     "mounts",
     READ_S + 3,
-    for_each_mount_script("answers", OPEN=open_in("$1")),
+    for_each_mount_script("answers", OPEN=wait_for_open_command("$1")),
     source=f"/proc/self/mounts, reading each mount with a timeout of {paced_seconds(READ_S)} s",
 )
 STATE = (
-    builtin(
+    builtin_section(
         "boot_id",
         "read -r line </proc/sys/kernel/random/boot_id; echo $line",
         source="/proc/sys/kernel/random/boot_id",
     ),
-    builtin("uptime", "read -r line </proc/uptime; echo $line", source="/proc/uptime"),
-    builtin(
+    builtin_section("uptime", "read -r line </proc/uptime; echo $line", source="/proc/uptime"),
+    builtin_section(
         "kernel",
         "read -r line </proc/sys/kernel/osrelease; echo $line",
         source="/proc/sys/kernel/osrelease",
     ),
-    builtin("memory", _SH("memory"), source="/proc/meminfo"),
+    builtin_section("memory", _SH("memory"), source="/proc/meminfo"),
     OOM_COUNT,
-    program("addresses", 3, "ip", "-br", "addr", "show", source="ip -br addr"),
+    program_section("addresses", 3, "ip", "-br", "addr", "show", source="ip -br addr"),
     MOUNTS,
     # It exits with 1 for every state but "running"; the output is valid all the same.
-    program(
+    program_section(
         "state",
         5,
         "systemctl",
@@ -80,7 +82,7 @@ STATE = (
     FAILED,
     OOM,
     # Its exit status differs between versions; the text decides.
-    program(
+    program_section(
         "quorum",
         4,
         "corosync-quorumtool",
@@ -100,7 +102,7 @@ class HostReading:
     quorum: Observed[int]
 
 
-def look_at_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostReading:
+def collect_host_state(runner: CommandRunner, host: str, *, timeout_s: float) -> HostReading:
     """Read a host's state within ``timeout_s`` seconds. Never raises ``DriverError``.
 
     If the host does not answer, every fact is an error.
@@ -149,9 +151,9 @@ def unreadable_host(host: str, error: str | DriverError) -> HostReading:
     """Build the reading for a host that did not answer, with the error in every fact."""
     source = f"ssh {host}"
     return HostReading(
-        facts=unread(HostFacts, source, error),
-        votes=lost(source, error),
-        quorum=lost(source, error),
+        facts=unknown_record(HostFacts, source, error),
+        votes=unknown_fact(source, error),
+        quorum=unknown_fact(source, error),
     )
 
 

@@ -16,14 +16,14 @@ from blackstart.drivers.sections import (
     FOUND,
     HIDDEN,
     ShellFile,
-    builtin,
-    program,
-    shell,
-    where_there_is,
+    builtin_section,
+    only_if_path_exists,
+    program_section,
+    shell_section,
 )
 from blackstart.model.host_storage import Array, Dataset, Exports, Pool, PoolImport, Room, unescape
 from blackstart.model.located import Line
-from blackstart.model.observed import Observed, missing_because
+from blackstart.model.observed import Observed, propagate_unknown
 
 # Without the module there is no array.
 _ARRAYS = """\
@@ -244,7 +244,7 @@ def _resolved_exports(reader: Reader) -> Observed[Exports]:
     if seen.value is None:
         return seen
     if links.value is None:
-        return missing_because(links)
+        return propagate_unknown(links)
     written = dict.fromkeys(links.value.get(path, path) for path in seen.value.written)
     return Observed(source=seen.source, value=Exports(now=seen.value.now, written=tuple(written)))
 
@@ -285,9 +285,9 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 # The safety guards run these two sections as well; see ``upkeep``.
-ARRAYS = builtin("arrays", _ARRAYS, source="/proc/mdstat")
-POOLS = where_there_is(
-    shell("pools", 8, _SH("pools"), source="zpool list, /sys/fs/btrfs, dmsetup"),
+ARRAYS = builtin_section("arrays", _ARRAYS, source="/proc/mdstat")
+POOLS = only_if_path_exists(
+    shell_section("pools", 8, _SH("pools"), source="zpool list, /sys/fs/btrfs, dmsetup"),
     "/sys/module/zfs",
     "/sys/module/dm_raid",
     "/sys/fs/btrfs",
@@ -296,8 +296,8 @@ STORAGE = Subject(
     _parse_facts,
     (
         ARRAYS,
-        where_there_is(
-            shell(
+        only_if_path_exists(
+            shell_section(
                 "datasets",
                 8,
                 HIDDEN + _SH("datasets") + _SH("pool_cache"),
@@ -306,8 +306,8 @@ STORAGE = Subject(
             "/sys/module/zfs",
         ),
         POOLS,
-        where_there_is(
-            shell(
+        only_if_path_exists(
+            shell_section(
                 "lvm",
                 5,
                 _SH("lvm"),
@@ -316,20 +316,22 @@ STORAGE = Subject(
             ),
             "/etc/lvm",
         ),
-        where_there_is(
-            shell("export_links", 5, _SH("export_links"), source="readlink -f (/etc/exports)"),
+        only_if_path_exists(
+            shell_section(
+                "export_links", 5, _SH("export_links"), source="readlink -f (/etc/exports)"
+            ),
             EXPORTS,
             MORE_EXPORTS,
         ),
-        program("devices", 6, *_LSBLK, source="lsblk"),
-        program(
+        program_section("devices", 6, *_LSBLK, source="lsblk"),
+        program_section(
             "links",
             5,
             *("find", "/dev", "-xdev", "-maxdepth", "3", "-type", "l", *_LINK),
             source="find /dev -type l",
         ),
-        shell("rooms", 5, _SH("rooms"), source="stat -f"),
-        shell(
+        shell_section("rooms", 5, _SH("rooms"), source="stat -f"),
+        shell_section(
             "device_names",
             8,
             _SH("device_names"),

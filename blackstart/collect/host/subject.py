@@ -16,8 +16,8 @@ from typing import Any, Literal, NoReturn, TypeVar
 from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import NO_RIGHT, Answer, Section
 from blackstart.errors import Rejected
-from blackstart.model.cause import Cause, not_booted, only_root
-from blackstart.model.observed import Observed, missing_because
+from blackstart.model.cause import Cause, needs_root_cause, no_systemd_cause
+from blackstart.model.observed import Observed, propagate_unknown
 
 # --- Parsing the files that the boot script sends, with their names and line numbers
 
@@ -165,8 +165,10 @@ class Reader:
     def _shared_cause(self, error: str) -> Cause | None:
         """Return the shared cause of an error, if it is the lack of systemd or of root access."""
         if _NO_SYSTEMD.search(error):
-            return not_booted(self._host, self._container)
-        return None if self._is_root or not _NO_RIGHT.search(error) else only_root(self._host)
+            return no_systemd_cause(self._host, self._container)
+        return (
+            None if self._is_root or not _NO_RIGHT.search(error) else needs_root_cause(self._host)
+        )
 
     def fact_from_file(self, path: str, parse: Callable[[Rows], T]) -> Observed[T]:
         """Derive a fact from one file; a missing file is treated as empty."""
@@ -180,7 +182,7 @@ class Reader:
         assert self._files is not None
         source = f"ssh {self._host}: {named}"
         if self._files.value is None:
-            return missing_because(self._files).model_copy(update={"source": source})
+            return propagate_unknown(self._files).model_copy(update={"source": source})
         found = self._files.value
 
         def derive() -> T:
@@ -212,8 +214,8 @@ class Subject:
     more_files: str = ""
 
 
-def part(whole: Observed[T], part: Callable[[T], P]) -> Observed[P]:
+def derive_fact(whole: Observed[T], part: Callable[[T], P]) -> Observed[P]:
     """Derive a fact from another one; the result is unknown if that one is."""
     if whole.value is None:
-        return missing_because(whole)
+        return propagate_unknown(whole)
     return Observed(source=whole.source, value=part(whole.value))

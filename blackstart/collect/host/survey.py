@@ -18,7 +18,7 @@ from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.ups import read_power
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.hypervisors import DRIVERS
-from blackstart.drivers.sections import Answer, builtin, run
+from blackstart.drivers.sections import Answer, builtin_section, run
 from blackstart.errors import Rejected
 from blackstart.model.host_survey import HostSurvey, Kind, Listener
 
@@ -50,8 +50,8 @@ done
 _FILES = Subject(lambda _: {}, files={STUB: "all", BEHIND_STUB: "all", FSTAB: "table", ETAB: "all"})
 _SHARED = ("own_name", "cards", "mounted", "docker", "container", "power")
 SECTIONS = (
-    builtin("kinds", KINDS, source="files that identify hypervisors, k3s and NAS systems"),
-    builtin("listeners", _LISTENERS, source="/proc/net/tcp, /proc/net/tcp6"),
+    builtin_section("kinds", KINDS, source="files that identify hypervisors, k3s and NAS systems"),
+    builtin_section("listeners", _LISTENERS, source="/proc/net/tcp, /proc/net/tcp6"),
     files_section((_FILES,)),
     *(section for section in OF_BOOTS if section.name in _SHARED),
 )
@@ -63,10 +63,10 @@ def survey_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostSu
     if all(answer.error is not None for answer in answers.values()):
         what = "the login succeeded, but scripts do not run there; they need sh and timeout(1)"
         raise Rejected(f"{host}: {what} ({answers['kinds'].error})")
-    return understand(host, answers)
+    return parse_survey(host, answers)
 
 
-def understand(host: str, answers: Mapping[str, Answer]) -> HostSurvey:
+def parse_survey(host: str, answers: Mapping[str, Answer]) -> HostSurvey:
     """Parse one host's output into a survey; an unreadable fact has an error."""
     reader = Reader(host, SECTIONS, answers)
     return HostSurvey(

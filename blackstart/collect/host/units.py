@@ -9,10 +9,10 @@ from typing import Any
 
 from blackstart.collect.host.state import FAILED, parse_failed_units
 from blackstart.collect.host.subject import Files, Reader, Subject
-from blackstart.drivers.sections import ShellFile, builtin, parse_yes_no, program
+from blackstart.drivers.sections import ShellFile, builtin_section, parse_yes_no, program_section
 from blackstart.model.host_boot import EmergencyShell
 from blackstart.model.host_units import ALWAYS_THERE, UNIT_FILES, Unit
-from blackstart.model.observed import Observed, missing_because
+from blackstart.model.observed import Observed, propagate_unknown
 
 _UNIT_PROPERTIES = (
     "Id,LoadState,ActiveState,SubState,UnitFileState,FragmentPath,SourcePath,Where,NeedDaemonReload,"
@@ -135,7 +135,7 @@ def _emergency_shell_fact(reader: Reader) -> Observed[EmergencyShell]:
     locked = reader.fact("root", lambda lines: parse_yes_no(lines, "locked", "open"))
     forced = reader.fact_from_files(_OVERRIDES, is_emergency_login_forced)
     if locked.value is None or forced.value is None:
-        return missing_because(locked if locked.value is None else forced)
+        return propagate_unknown(locked if locked.value is None else forced)
     shell = EmergencyShell(root_locked=locked.value, forced=forced.value)
     return Observed(source=f"{locked.source}; {forced.source}", value=shell)
 
@@ -151,7 +151,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-_SHOWN = program(
+_SHOWN = program_section(
     "units",
     20,
     *("systemctl", "show", "--no-pager", "-p", _UNIT_PROPERTIES, *_UNITS),
@@ -161,10 +161,10 @@ _SHOWN = program(
 UNITS = Subject(
     _parse_facts,
     (
-        builtin("root", _SH("root"), source="root in /etc/shadow"),
-        builtin("runtime", _SH("runtime"), source="/run/systemd/system/*.wants"),
+        builtin_section("root", _SH("root"), source="root in /etc/shadow"),
+        builtin_section("runtime", _SH("runtime"), source="/run/systemd/system/*.wants"),
         replace(_SHOWN, line=_SH("own_files", SHOW=_SHOWN.line)),
-        program("unit_files", 10, *_UNIT_FILES, source="systemctl list-unit-files"),
+        program_section("unit_files", 10, *_UNIT_FILES, source="systemctl list-unit-files"),
         FAILED,
     ),
     {f"{_OVERRIDES}/*.conf": "forced"},

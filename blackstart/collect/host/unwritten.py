@@ -14,7 +14,7 @@ from blackstart.collect.host.addresses import ADDRESSES
 from blackstart.collect.host.by_hand import PLACES
 from blackstart.collect.host.hooks import not_restored_at_boot
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell, where_there_is
+from blackstart.drivers.sections import NotUnderstood, ShellFile, only_if_path_exists, shell_section
 from blackstart.model.host_by_hand import SETTINGS, Unwritten
 from blackstart.model.observed import Observed
 
@@ -77,9 +77,9 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 UNWRITTEN = Subject(
     _parse_facts,
     (
-        shell("unwritten", 8, _UNWRITTEN, source="/proc/sys, ip route, iptables, /etc"),
-        where_there_is(
-            shell("firewalld", 8, _SH("firewalld"), source="firewall-cmd --list-all-zones"),
+        shell_section("unwritten", 8, _UNWRITTEN, source="/proc/sys, ip route, iptables, /etc"),
+        only_if_path_exists(
+            shell_section("firewalld", 8, _SH("firewalld"), source="firewall-cmd --list-all-zones"),
             "/usr/bin/firewall-cmd",
         ),
     ),

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell, where_there_is
+from blackstart.drivers.sections import NotUnderstood, ShellFile, only_if_path_exists, shell_section
 from blackstart.model.host_boot import (
     EngineClient,
     Upgrades,
@@ -48,8 +48,8 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 UPGRADES = Subject(
     _parse_facts,
     (
-        where_there_is(
-            shell("upgrades", 20, _SH("upgrades"), source="dpkg-query, apt-cache policy"),
+        only_if_path_exists(
+            shell_section("upgrades", 20, _SH("upgrades"), source="dpkg-query, apt-cache policy"),
             *(f"/var/lib/dpkg/info/{name}.list" for name in _PACKAGES),
         ),
     ),

@@ -18,7 +18,13 @@ from blackstart.collect.host.ups_scripts import (
     shutdown_action_of,
     shutdown_delay_of,
 )
-from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell, where_there_is
+from blackstart.drivers.sections import (
+    HIDDEN,
+    NotUnderstood,
+    ShellFile,
+    only_if_path_exists,
+    shell_section,
+)
 from blackstart.model.host_boot import MonitoredUps
 from blackstart.model.host_power import (
     HOOK_TIMEOUT_S,
@@ -394,19 +400,20 @@ _SHUTDOWNS = _SH("shutdowns", BEGUN=_SHUTDOWN_BEGUN)
 UPS = Subject(
     _parse_facts,
     (
-        where_there_is(
-            shell("ups", 10, _NUT + _SH("ups"), source="upsmon.conf, upsc"),
+        only_if_path_exists(
+            shell_section("ups", 10, _NUT + _SH("ups"), source="upsmon.conf, upsc"),
             "/etc/nut/",
             "/etc/ups/",
         ),
-        where_there_is(
-            shell("power", 20, _NUT + _SH("running") + _POWER, source="NUT, apcupsd"),
+        only_if_path_exists(
+            shell_section("power", 20, _NUT + _SH("running") + _POWER, source="NUT, apcupsd"),
             *_SOFTWARE,
             *_APPLIANCES,
             *_WOLNUT,
         ),
-        where_there_is(
-            shell("shutdowns", 10, _SH("running") + _SHUTDOWNS, source="journalctl"), *_SOFTWARE
+        only_if_path_exists(
+            shell_section("shutdowns", 10, _SH("running") + _SHUTDOWNS, source="journalctl"),
+            *_SOFTWARE,
         ),
     ),
 )

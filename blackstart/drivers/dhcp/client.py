@@ -296,7 +296,7 @@ class DhcpClient:
         ask = self._new_message(Kind.REQUEST, requested=lease.address)
         return await self._request_lease(lease, ask, timeout_s)
 
-    def give_back(self, lease: Lease) -> None:
+    def release_lease(self, lease: Lease) -> None:
         """Release a lease; servers do not reply to this. Raises ``OSError``."""
         release = self._new_message(Kind.RELEASE, held=lease.address, server=lease.server)
         with self._wire.open() as sock:
@@ -420,7 +420,7 @@ class DhcpLeases:
             return await self._take_and_renew(client, offered)
         finally:
             # Release even without an acknowledgement, which may only have been lost.
-            client.give_back(offered)
+            client.release_lease(offered)
 
     async def _take_and_renew(self, client: DhcpClient, offered: Lease) -> LeaseTrial:
         address = str(offered.address)

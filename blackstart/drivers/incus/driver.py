@@ -24,7 +24,7 @@ from blackstart.model.incus_guests import (
     StoragePool,
 )
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unread
+from blackstart.model.observed import unknown_record
 
 _FIXES = {
     NOT_RUNNING: f"systemctl start {DAEMON}",
@@ -102,9 +102,9 @@ class IncusDriver(SshHypervisor[IncusFacts]):
 
     def read(self, runner: CommandRunner, _: Inventory, host: str, /) -> IncusFacts:
         try:
-            return incus_host.understand(host, incus_host.query_host(runner, host))
+            return incus_host.parse_facts(host, incus_host.query_host(runner, host))
         except DriverError as error:
-            return unread(IncusFacts, f"ssh {host}: incus", error)
+            return unknown_record(IncusFacts, f"ssh {host}: incus", error)
 
     def greet(self, runner: CommandRunner, _: Inventory, host: str, /) -> str:
         answers = incus_host.reduce_to_records(
@@ -114,11 +114,11 @@ class IncusDriver(SshHypervisor[IncusFacts]):
         return f"Incus {answers['server'].lines[0]}, {len(answers['instances'].lines)} guests"
 
     def survey(self, runner: CommandRunner, host: str) -> Domains:
-        return guests.survey(runner, host)
+        return guests.survey_instances(runner, host)
 
     def undeclared(self, runner: CommandRunner, inventory: Inventory, host: str) -> Domains:
         declared = {identity(inventory, name).id for name in inventory.guests_of(host)}
-        return guests.survey(runner, host, declared)
+        return guests.survey_instances(runner, host, declared)
 
     def private_names(self, answers: Mapping[str, Answer], generic: frozenset[str]) -> set[str]:
         """Return the names of instances, projects, devices, volumes, pools and networks."""

@@ -21,11 +21,11 @@ from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.incus.host import SURPRISES, describe_parse_error, normalize_status
-from blackstart.drivers.sections import Answer, ShellFile, run, shell
+from blackstart.drivers.sections import Answer, ShellFile, run, shell_section
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.circumstances import Vitals
 from blackstart.model.facts import GuestFacts
-from blackstart.model.guest_ids import guests_under, identity
+from blackstart.model.guest_ids import guests_on_hypervisor, identity
 from blackstart.model.host_survey import Domains, DomainSeen
 from blackstart.model.incus_guests import (
     DELAY,
@@ -34,12 +34,12 @@ from blackstart.model.incus_guests import (
     PRIORITY,
     Instance,
     StoragePool,
-    as_arguments,
+    instance_cli_arguments,
     is_instance_id,
     split_id,
 )
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, lost, missing_because, unread
+from blackstart.model.observed import Observed, propagate_unknown, unknown_fact, unknown_record
 from blackstart.model.undo import START_BOUND_S
 from blackstart.pace import paced
 
@@ -48,9 +48,9 @@ STEP_S = paced(20.0)
 """The timeout for listing all hosts, and again for reading the state of all instances."""
 LOOK_S = paced(15.0)
 _SH = ShellFile(__file__)
-STATE = shell("state", 6, _SH("state", MAY_ASK=MAY_ASK))
-INSIDE = shell("inside", 6, _SH("inside", MAY_ASK=MAY_ASK))
-STARTS = shell("starts", 8, _SH("starts"))
+STATE = shell_section("state", 6, _SH("state", MAY_ASK=MAY_ASK))
+INSIDE = shell_section("inside", 6, _SH("inside", MAY_ASK=MAY_ASK))
+STARTS = shell_section("starts", 8, _SH("starts"))
 _BOOTED = ("running", "degraded")
 _NOT_BOOTED = ("initializing", "starting", "maintenance", "stopping")
 _NO_SUCH_PROGRAM = "127"
@@ -84,7 +84,7 @@ class IncusGuests:
         self._runner = runner
         self._places = {
             name: (guest.node, str(identity(inventory, name).id))
-            for name, guest in guests_under(inventory, "incus").items()
+            for name, guest in guests_on_hypervisor(inventory, "incus").items()
         }
 
     def observe(self) -> Mapping[str, GuestFacts]:
@@ -102,13 +102,13 @@ class IncusGuests:
         for name, (node, guest) in self._places.items():
             listing = listings[node]
             if isinstance(listing, DriverError):
-                facts[name] = unread(GuestFacts, f"ssh {node}: incus", listing)
+                facts[name] = unknown_record(GuestFacts, f"ssh {node}: incus", listing)
                 continue
             instances = listing.instances
             instance = next((it for it in instances.value or () if it.id == guest), None)
             if instance is None:
                 why = instances.error or f"Incus has no instance {guest}"
-                facts[name] = unread(GuestFacts, instances.source, why)
+                facts[name] = unknown_record(GuestFacts, instances.source, why)
             else:
                 listed[name] = node, instance, listing
         return facts | {
@@ -131,7 +131,7 @@ class IncusGuests:
         Raises ``Rejected`` if it fails, and ``TimedOut`` after ``timeout_s`` seconds.
         """
         node, instance = self._node_and_id(guest)
-        line = f"{MAY_ASK}\n{INCUS_CLI} restart --timeout {START_BOUND_S} {as_arguments(instance)}"
+        line = f"{MAY_ASK}\n{INCUS_CLI} restart --timeout {START_BOUND_S} {instance_cli_arguments(instance)}"
         result = self._runner.run(node, line, timeout_s=timeout_s)
         if not result.ok:
             raise Rejected(f"{guest}: reboot failed: {result.stderr.strip()}")
@@ -166,15 +166,15 @@ class IncusGuests:
             raise Rejected(f"{guest}: {error}") from None
 
 
-def survey(runner: CommandRunner, host: str, skip: Collection[object] = ()) -> Domains:
+def survey_instances(runner: CommandRunner, host: str, skip: Collection[object] = ()) -> Domains:
     """Read every instance whose id is not in ``skip``; never raises ``DriverError``."""
     try:
         listing = _list_instances(runner, host)
     except DriverError as error:
-        return lost(f"ssh {host}: incus", error)
+        return unknown_fact(f"ssh {host}: incus", error)
     instances = listing.instances
     if instances.value is None:
-        return missing_because(instances)
+        return propagate_unknown(instances)
     seen = _read_instances(
         runner, {it.id: (host, it, listing) for it in instances.value if it.id not in skip}
     )
@@ -222,16 +222,16 @@ def _describe_instance(
 ) -> DomainSeen:
     source, inside = listing.instances.source, f"ssh {node}: incus exec {instance.id}"
     if not is_instance_id(instance.id):
-        facts = unread(
+        facts = unknown_record(
             GuestFacts, source, f"the Incus project name {instance.project} is not supported"
         )
         return DomainSeen(name=instance.name, id=instance.id, facts=facts, outside={})
     outside: Addresses = {}
     if answers is None:
         booted = Observed[bool](source=source, value=False)
-        interfaces = lost(source, f"the instance is {instance.status}")
+        interfaces = unknown_fact(source, f"the instance is {instance.status}")
     elif isinstance(answers, DriverError):
-        booted = interfaces = lost(inside, answers)
+        booted = interfaces = unknown_fact(inside, answers)
     else:
         try:
             outside = _parse_state(answers[STATE.name]).addresses
@@ -239,13 +239,13 @@ def _describe_instance(
                 inside, instance, answers[INSIDE.name], outside
             )
         except Rejected as error:
-            booted = interfaces = lost(inside, error)
+            booted = interfaces = unknown_fact(inside, error)
     pools = listing.pools
     facts = GuestFacts(
         node=Observed[str](source=source, value=node),
         status=Observed[str](source=source, value=instance.status),
         onboot=Observed[bool](source=source, value=instance.autostarts and not instance.ephemeral),
-        config=missing_because(pools)
+        config=propagate_unknown(pools)
         if pools.value is None
         else Observed(source=source, value=_guest_config(instance, pools.value)),
         booted=booted,
@@ -293,14 +293,16 @@ def _boot_state_and_addresses(
     state = answer.error or " ".join(output)
     interfaces = Observed[Addresses](source=source.replace(" exec ", " info "), value=addresses)
     if _NO_AGENT in state:
-        return Observed[bool](source=f"{source}: {state}", value=False), lost(source, state)
+        return Observed[bool](source=f"{source}: {state}", value=False), unknown_fact(source, state)
     if state in (*_BOOTED, *_NOT_BOOTED):
         return Observed[bool](source=source, value=state in _BOOTED), interfaces
     if status == _NO_SUCH_PROGRAM or state == "offline":
         macs = [card.get("hwaddr", "").lower() for card in instance.devices_of("nic").values()]
         has_address = any(addresses.get(mac) for mac in macs)
         return Observed[bool](source=interfaces.source, value=has_address), interfaces
-    unknown = lost(source, f"cannot tell whether the instance has booted: {state or 'no answer'}")
+    unknown = unknown_fact(
+        source, f"cannot tell whether the instance has booted: {state or 'no answer'}"
+    )
     return unknown, interfaces if instance.kind == "lxc" else unknown
 
 

@@ -13,7 +13,15 @@ from datetime import datetime
 from typing import Any, TypeVar
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import HIDDEN, Answer, Section, ShellFile, program, run, shell
+from blackstart.drivers.sections import (
+    HIDDEN,
+    Answer,
+    Section,
+    ShellFile,
+    program_section,
+    run,
+    shell_section,
+)
 from blackstart.errors import DriverError
 from blackstart.model.host_units import TRUENAS
 from blackstart.model.incus_guests import (
@@ -54,13 +62,13 @@ _QUERIES = {
 }
 _QUERY = {name: _SH("query", MAY_ASK=MAY_ASK, PATH=path) for name, path in _QUERIES.items()}
 OF_GUESTS = (
-    shell("server", 8, _QUERY["server"]),
-    shell("instances", 8, _QUERY["instances"]),
-    shell("pools", 8, _QUERY["pools"]),
+    shell_section("server", 8, _QUERY["server"]),
+    shell_section("instances", 8, _QUERY["instances"]),
+    shell_section("pools", 8, _QUERY["pools"]),
 )
 """The script sections that are needed for the facts of guests."""
 SECTIONS = (
-    program(
+    program_section(
         "units",
         5,
         "systemctl",
@@ -71,10 +79,10 @@ SECTIONS = (
         SOCKET,
         TRUENAS,
     ),
-    shell("interfaces", 4, _SH("interfaces")),
-    shell("dump", 4, _SH("dump")),
+    shell_section("interfaces", 4, _SH("interfaces")),
+    shell_section("dump", 4, _SH("dump")),
     *OF_GUESTS,
-    shell("networks", 8, _QUERY["networks"]),
+    shell_section("networks", 8, _QUERY["networks"]),
 )
 DEVICE_KEYS = (
     *("type", "pool", "source", "path", "required", "optional", "major"),
@@ -85,7 +93,7 @@ _DEVICE_TYPES = ("disk", "nic", "unix-char", "unix-block")
 
 def paths_section(paths: Iterable[str]) -> Section:
     """Build the section that tests whether paths exist; it hangs on a dead mount."""
-    return shell("paths", 6, HIDDEN + _SH("paths", PATHS=shlex.join(sorted(paths))))
+    return shell_section("paths", 6, HIDDEN + _SH("paths", PATHS=shlex.join(sorted(paths))))
 
 
 def query_host(runner: CommandRunner, host: str) -> Mapping[str, Answer]:
@@ -103,7 +111,7 @@ def query_host(runner: CommandRunner, host: str) -> Mapping[str, Answer]:
         return {**answers, "paths": Answer(error=str(error))}
 
 
-def understand(host: str, answers: Mapping[str, Answer]) -> IncusFacts:
+def parse_facts(host: str, answers: Mapping[str, Answer]) -> IncusFacts:
     """Parse the output of ``query_host`` into facts; an unreadable fact has an error."""
     return IncusFacts(
         instances=parse_records(host, answers, "instances", Instance),

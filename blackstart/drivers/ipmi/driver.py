@@ -18,7 +18,14 @@ from typing import IO
 from blackstart.drivers.base import BackOn, PowerState
 from blackstart.drivers.bounded import call_with_timeout
 from blackstart.drivers.ipmi.session import Answer, Login, Request
-from blackstart.errors import NotOffered, Rejected, TimedOut, Unreachable, UsageError, not_installed
+from blackstart.errors import (
+    NotOffered,
+    Rejected,
+    TimedOut,
+    Unreachable,
+    UsageError,
+    missing_dependency_error,
+)
 from blackstart.model.cause import Cause
 from blackstart.pace import paced
 from blackstart.redaction import redact
@@ -73,7 +80,9 @@ class IpmiPower:
     def __init__(self, endpoints: Mapping[str, Endpoint]) -> None:
         """Raise ``UsageError`` if pyghmi is missing, or if a password is too long for IPMI."""
         if endpoints and find_spec("pyghmi") is None:
-            raise not_installed(ModuleNotFoundError(name="pyghmi")) or UsageError("no pyghmi")
+            raise missing_dependency_error(ModuleNotFoundError(name="pyghmi")) or UsageError(
+                "no pyghmi"
+            )
         for host, endpoint in endpoints.items():
             if len(endpoint.password.encode()) > LONGEST_PASSWORD:
                 raise UsageError(

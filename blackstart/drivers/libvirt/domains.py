@@ -21,14 +21,14 @@ from blackstart.drivers.libvirt.needs import (
     required_resources,
     strip_definitions,
 )
-from blackstart.drivers.sections import Answer, Section, ShellFile, run, shell
+from blackstart.drivers.sections import Answer, Section, ShellFile, run, shell_section
 from blackstart.errors import DriverError
 from blackstart.model.domain_needs import Need
 from blackstart.model.facts import GuestFacts
 from blackstart.model.guest_tools import domain_id
 from blackstart.model.host_survey import Domains, DomainSeen
 from blackstart.model.libvirt_guests import CONNECTIONS, LXC, QEMU, TREES, Connection
-from blackstart.model.observed import Observed, lost, missing_because, unread
+from blackstart.model.observed import Observed, propagate_unknown, unknown_fact, unknown_record
 from blackstart.model.readiness import (
     Disk,
     Domain,
@@ -47,7 +47,7 @@ _SH = ShellFile(__file__)
 LINES = "<interface |</interface>|<mac address=|<vlan|<tag id="
 """A pattern for grep -E that selects the NIC and VLAN lines of a domain's XML."""
 _PLACES = "/etc/udev/rules.d /etc/systemd/network /etc/systemd/system /etc/NetworkManager"
-SCRIPTS = shell("vlan_scripts", 4, _SH("vlan_scripts", PLACES=_PLACES))
+SCRIPTS = shell_section("vlan_scripts", 4, _SH("vlan_scripts", PLACES=_PLACES))
 _TAG = re.compile(r"\s*<tag id='(\d+)'(?: nativeMode='(\w+)')?/>")
 _MAC = re.compile(r"\s*<mac address='([^']+)'/>")
 _NETWORK = re.compile(r"\s*<source network='([^']*)'.*")
@@ -104,16 +104,19 @@ def parse_vlan_scripts(source: str, answer: Answer) -> Observed[tuple[str, ...]]
 _LINE = re.compile(r"(\S+ \S+?): (starting up|shutting down)(?:, reason=(\w+))?")
 
 
-def logs_of(connection: Connection) -> str:
+def log_directory(connection: Connection) -> str:
     """Return the directory that holds the guest logs of a libvirt connection."""
     return f"/var/log/libvirt/{connection.driver}"
 
 
-ENDS = {it: shell("guest_ends", 8, _SH("ends", LOGS=logs_of(it))) for it in CONNECTIONS.values()}
+ENDS = {
+    it: shell_section("guest_ends", 8, _SH("ends", LOGS=log_directory(it)))
+    for it in CONNECTIONS.values()
+}
 """The section that reads the guests' logs, by connection."""
 
 
-def read_ends(source: str, answer: Answer) -> Observed[GuestEnds]:
+def parse_last_events(source: str, answer: Answer) -> Observed[GuestEnds]:
     """Parse the host's boot time, and each guest's last start or stop."""
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
@@ -157,10 +160,10 @@ def _build_sections(connection: Connection) -> tuple[Section, ...]:
     needed = _SH("needed", VIRSH=virsh, LINES=LINES, PORTS=_SH("ports") if of_containers else "")
     return (
         hooks_section(connection),
-        shell("domains", 10, start + _DOMAINS),
-        shell("domain_xml", 10, networks + _SH("definitions", VIRSH=virsh)),
-        shell("disks", 10, start + drives + _SH("disks", VIRSH=virsh)),
-        shell("needed", 10, networks + needed),
+        shell_section("domains", 10, start + _DOMAINS),
+        shell_section("domain_xml", 10, networks + _SH("definitions", VIRSH=virsh)),
+        shell_section("disks", 10, start + drives + _SH("disks", VIRSH=virsh)),
+        shell_section("needed", 10, networks + needed),
         SCRIPTS,
         ENDS[connection],
     )
@@ -170,7 +173,9 @@ NO_VIRSH = "virsh is not installed"
 _REQUIRE_VIRSH = f'command -v virsh >/dev/null || {{ echo "{NO_VIRSH}" >&2; exit 1; }}'
 SECTIONS = {it: _build_sections(it) for it in CONNECTIONS.values()}
 LISTED = {
-    it: shell("listed", 8, f"{_REQUIRE_VIRSH}\n{it.has_started}\n{it.virsh} list --all --uuid")
+    it: shell_section(
+        "listed", 8, f"{_REQUIRE_VIRSH}\n{it.has_started}\n{it.virsh} list --all --uuid"
+    )
     for it in CONNECTIONS.values()
 }
 
@@ -184,12 +189,12 @@ def list_domains(
     return tuple(line for line in answer.lines if line.strip())
 
 
-def look_at_domains(runner: CommandRunner, host: str, connection: Connection = QEMU) -> DomainFacts:
+def collect_domains(runner: CommandRunner, host: str, connection: Connection = QEMU) -> DomainFacts:
     """Read all domains of a host, running or not. Never raises ``DriverError``."""
     try:
-        return understand_domains(host, query_domains(runner, host, connection), connection)
+        return parse_domain_facts(host, query_domains(runner, host, connection), connection)
     except DriverError as error:
-        return unread(DomainFacts, f"ssh {host}: virsh", error)
+        return unknown_record(DomainFacts, f"ssh {host}: virsh", error)
 
 
 def query_domains(runner: CommandRunner, host: str, connection: Connection) -> Mapping[str, Answer]:
@@ -211,7 +216,7 @@ def query_domains(runner: CommandRunner, host: str, connection: Connection) -> M
         return answers | {it.name: Answer(error=str(error)) for it in sections}
 
 
-def understand_domains(
+def parse_domain_facts(
     host: str, answers: Mapping[str, Answer], connection: Connection
 ) -> DomainFacts:
     """Parse the output of ``query_domains`` into facts; an unreadable fact has an error."""
@@ -226,7 +231,7 @@ def understand_domains(
         ),
         hooks=parse_hooks(f"ssh {host}: {hook_path(connection)}", answers["hooks"]),
         cards=parse_guest_nics(f"{source} dumpxml --inactive", answers["needed"]),
-        ends=read_ends(f"ssh {host}: {logs_of(connection)}", answers["guest_ends"]),
+        ends=parse_last_events(f"ssh {host}: {log_directory(connection)}", answers["guest_ends"]),
         vlan_scripts=parse_vlan_scripts(f"ssh {host}: grep vlan", answers["vlan_scripts"]),
         needs=_parse_needs(
             f"{source} dumpxml --inactive, and the files and devices named there", answers
@@ -284,9 +289,9 @@ def survey_domains(
     try:
         seen = _parse_domains(source, run(runner, host, asked, timeout_s=TIMEOUT_S)["domains"])
     except DriverError as error:
-        return lost(source, error)
+        return unknown_fact(source, error)
     if seen.value is None:
-        return missing_because(seen)
+        return propagate_unknown(seen)
     wanted = [item for item in seen.value if item.name not in skip and item.uuid not in skip]
     answers = gather(
         {item.uuid: partial(_describe_domain, runner, host, item, connection) for item in wanted},
@@ -302,7 +307,7 @@ def survey_domains(
 
 
 def _unreadable_domain(item: Domain, source: str, why: DriverError) -> DomainSeen:
-    facts = unread(GuestFacts, source, why)
+    facts = unknown_record(GuestFacts, source, why)
     return DomainSeen(name=item.name, id=domain_id(item.name, item.uuid), facts=facts, outside={})
 
 

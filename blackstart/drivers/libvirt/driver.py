@@ -55,7 +55,7 @@ class LibvirtDriver(SshHypervisor[DomainFacts]):
         return domains.query_domains(runner, host, connection_of(inventory, host))
 
     def read(self, runner: CommandRunner, inventory: Inventory, host: str) -> DomainFacts:
-        return domains.look_at_domains(runner, host, connection_of(inventory, host))
+        return domains.collect_domains(runner, host, connection_of(inventory, host))
 
     def greet(self, runner: CommandRunner, inventory: Inventory, host: str) -> str:
         uuids = domains.list_domains(runner, host, connection_of(inventory, host))

@@ -25,16 +25,16 @@ from itertools import count
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_agent import addresses_by_mac
-from blackstart.drivers.sections import Answer, Section, run, shell
+from blackstart.drivers.sections import Answer, Section, run, shell_section
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.circumstances import Vitals
-from blackstart.model.facts import GuestFacts, Observed, unread
+from blackstart.model.facts import GuestFacts, Observed, unknown_record
 from blackstart.model.families import canonical
-from blackstart.model.guest_ids import connection_of, guests_under, identity
+from blackstart.model.guest_ids import connection_of, guests_on_hypervisor, identity
 from blackstart.model.guest_tools import GuestId
 from blackstart.model.inventory import Inventory
 from blackstart.model.libvirt_guests import LXC, QEMU, TREES, Connection
-from blackstart.model.observed import missing_because
+from blackstart.model.observed import propagate_unknown
 from blackstart.model.undo import START_BOUND_S
 from blackstart.pace import paced
 
@@ -149,17 +149,17 @@ def _build_sections(connection: Connection) -> tuple[Section, ...]:
         asked = f'text=$({connection.virsh} dumpxml --inactive "$1") || exit 1'
         disks = f'{connection.has_started}\n{TREES}\n{asked}\necho Type\necho "$text" | trees'
     return (
-        shell("info", 6, f'{connection.has_started}\n{connection.info}\ninfo "$1"'),
-        shell("cards", 6, virsh_script('domiflist --inactive "$1"')),
-        shell("disks", 6, disks),
-        shell("inside", 6, f"{connection.has_started}\n{INSIDES[connection].question}"),
+        shell_section("info", 6, f'{connection.has_started}\n{connection.info}\ninfo "$1"'),
+        shell_section("cards", 6, virsh_script('domiflist --inactive "$1"')),
+        shell_section("disks", 6, disks),
+        shell_section("inside", 6, f"{connection.has_started}\n{INSIDES[connection].question}"),
     )
 
 
 @cache
 def _addresses_section(connection: Connection) -> Section:
     """Build the section that lists a guest's addresses from libvirt's leases and from ARP."""
-    return shell(
+    return shell_section(
         "addresses",
         6,
         f"""\
@@ -238,7 +238,7 @@ class LibvirtGuests:
         self._inventory = inventory
         self._domains: Mapping[str, tuple[str, GuestId]] = {
             name: (guest.node, identity(inventory, name).id)
-            for name, guest in guests_under(inventory, "libvirt").items()
+            for name, guest in guests_on_hypervisor(inventory, "libvirt").items()
         }
 
     def observe(self) -> Mapping[str, GuestFacts]:
@@ -252,7 +252,7 @@ class LibvirtGuests:
             timeout_s=OBSERVE_S,
         )
         return {
-            name: unread(GuestFacts, f"ssh {self._domains[name][0]}: virsh", reading)
+            name: unknown_record(GuestFacts, f"ssh {self._domains[name][0]}: virsh", reading)
             if isinstance(reading, DriverError)
             else reading
             for name, reading in readings.items()
@@ -339,7 +339,7 @@ def read_domain(
         state = STATES.get(status.value, status.value)
         status = Observed[str](source=status.source, value=state)
     autostart = _dominfo_field(info, "Autostart")
-    onboot = missing_because(autostart)
+    onboot = propagate_unknown(autostart)
     if autostart.value is not None:
         onboot = Observed[bool](source=autostart.source, value=autostart.value == "enable")
     inside = INSIDES[connection]
@@ -347,7 +347,9 @@ def read_domain(
         f"{source} {inside.name} {domain}", inside, answers, status
     )
     return GuestFacts(
-        node=Observed[str](source=info.source, value=node) if info.known else missing_because(info),
+        node=Observed[str](source=info.source, value=node)
+        if info.known
+        else propagate_unknown(info),
         status=status,
         onboot=onboot,
         config=_guest_config(source, domain, info, answers),
@@ -379,7 +381,7 @@ def _lines_as_fact(source: str, answer: Answer) -> Observed[tuple[str, ...]]:
 def _dominfo_field(info: Observed[tuple[str, ...]], name: str) -> Observed[str]:
     """Extract one field of ``dominfo``, such as ``Autostart: enable``."""
     if info.value is None:
-        return missing_because(info)
+        return propagate_unknown(info)
     for line in info.value:
         key, colon, value = line.partition(":")
         if colon and key == name:
@@ -398,7 +400,7 @@ def _guest_config(
     disks = _lines_as_fact(f"{source} domblklist {domain}", answers["disks"])
     name = _dominfo_field(info, "Name")
     if name.value is None or cards.value is None or disks.value is None:
-        return missing_because(next(it for it in (name, cards, disks) if it.value is None))
+        return propagate_unknown(next(it for it in (name, cards, disks) if it.value is None))
     config = {"name": name.value}
     for number, row in enumerate(filter(None, map(_NIC_ROW.fullmatch, cards.value))):
         config[f"net{number}"] = f"{row['model']}={row['mac']},bridge={row['source']}"
@@ -449,12 +451,12 @@ def _boot_state_and_addresses(
             return Observed[bool](source=status.source, value=False), interfaces
         if _AGENT_SILENT.search(answer.error):
             return Observed[bool](source=f"{source}: {answer.error}", value=False), interfaces
-        return missing_because(interfaces), interfaces
+        return propagate_unknown(interfaces), interfaces
     try:
         has_booted, found = inside.read("\n".join(answer.lines))
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         lost = Observed[dict[str, tuple[str, ...]]](
             source=source, error=f"the output could not be parsed: {error}"
         )
-        return missing_because(lost), lost
+        return propagate_unknown(lost), lost
     return Observed[bool](source=source, value=has_booted), Observed(source=source, value=found)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from functools import cache
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import Answer, Section, run, shell
+from blackstart.drivers.sections import Answer, Section, run, shell_section
 from blackstart.errors import Rejected
 from blackstart.model.libvirt_guests import QEMU, Connection
 from blackstart.model.observed import Observed
@@ -30,7 +30,7 @@ def hooks_section(connection: Connection) -> Section:
     """Build the script section that inspects the hooks; ``parse_hooks`` reads its output."""
     # `-x` would show what the login user may execute, so the mode is read instead. A file that is
     # neither executable nor a script is ignored. `^` stands for a Windows line ending.
-    return shell("hooks", 4, f"{_LOOK}\n{_EACH.format(hook=hook_path(connection))}")
+    return shell_section("hooks", 4, f"{_LOOK}\n{_EACH.format(hook=hook_path(connection))}")
 
 
 _LOOK = r"""
@@ -72,7 +72,9 @@ def parse_hooks(source: str, answer: Answer) -> Observed[tuple[Hook, ...]]:
     return Observed(source=source, value=found)
 
 
-def must_survive_a_restart(runner: CommandRunner, host: str, connection: Connection = QEMU) -> None:
+def require_guests_survive_restart(
+    runner: CommandRunner, host: str, connection: Connection = QEMU
+) -> None:
     """Raise ``DriverError`` if restarting libvirt would, or might, stop the running guests."""
     answer = run(runner, host, (hooks_section(connection),), timeout_s=LOOK_S)["hooks"]
     seen = parse_hooks(f"ssh {host}: {hook_path(connection)}", answer)

@@ -17,7 +17,7 @@ from pathlib import PurePosixPath
 from posixpath import dirname
 from xml.etree.ElementTree import Element, ParseError, SubElement, fromstring, indent, tostring
 
-from blackstart.drivers.sections import HIDDEN, NotUnderstood, Section, ShellFile, shell
+from blackstart.drivers.sections import HIDDEN, NotUnderstood, Section, ShellFile, shell_section
 from blackstart.model.domain_needs import Kind, Need
 from blackstart.model.libvirt_guests import Connection
 from blackstart.model.mounting import is_address
@@ -320,9 +320,11 @@ def need_sections(named: Iterable[Named], connection: Connection) -> tuple[Secti
     host = (HIDDEN, _SH("say"), _SH("of_host", DEEPEST=DEEPEST))
     makers = _SH("say") + _SH("makers", WORDS=shlex.join(words))
     return (
-        shell("need_makers", 6, makers if words else ":"),
-        shell("needs", 10, "\n".join([*host, *of_host, ":"])),
-        shell("needs_in_libvirt", 10, "\n".join([*virsh, *of_libvirt, ":"]) if of_libvirt else ":"),
+        shell_section("need_makers", 6, makers if words else ":"),
+        shell_section("needs", 10, "\n".join([*host, *of_host, ":"])),
+        shell_section(
+            "needs_in_libvirt", 10, "\n".join([*virsh, *of_libvirt, ":"]) if of_libvirt else ":"
+        ),
     )
 
 

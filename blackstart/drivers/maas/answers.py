@@ -78,7 +78,7 @@ def parse_version(answer: Json) -> MaasVersion:
 
 
 @reject_malformed
-def administrator(answer: Json) -> bool:
+def parse_is_administrator(answer: Json) -> bool:
     """Parse from ``users/?op=whoami`` whether the user is an administrator, who sees all."""
     return require_boolean(answer["is_superuser"])
 
@@ -97,7 +97,7 @@ def require_boolean(value: object) -> bool:
 
 
 @reject_malformed
-def rack_controllers(answer: object) -> tuple[RackController, ...]:
+def parse_rack_controllers(answer: object) -> tuple[RackController, ...]:
     """Parse the rack controllers and their services from ``rackcontrollers/``."""
     return tuple(
         RackController(

@@ -20,7 +20,7 @@ from blackstart.drivers.https import Answer, Bounds, ConnectionBroken, JsonApi, 
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import DriverError, Rejected, Unreachable, UsageError
 from blackstart.pace import paced
-from blackstart.redaction import remember
+from blackstart.redaction import register_secret
 
 CONNECT_S = paced(8.0)
 """The connect timeout, including the TLS handshake.
@@ -83,7 +83,7 @@ def parse_key(text: str) -> Key:
     if len(parts) != 3 or not all(re.fullmatch(r"[A-Za-z0-9]+", part) for part in parts):
         raise UsageError("the MAAS API key is not of the form CONSUMER:TOKEN:SECRET")
     for private in parts[1:]:
-        remember(private)
+        register_secret(private)
     return Key(*parts)
 
 

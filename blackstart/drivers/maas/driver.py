@@ -28,7 +28,7 @@ from blackstart.model.maas_facts import (
     MaasVersion,
     Reservation,
 )
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 from blackstart.pace import paced
 
 WORKERS = 4
@@ -83,7 +83,7 @@ class Maas:
         first = gather(
             {
                 VERSION: lambda: answers.parse_version(ask(VERSION)),
-                WHOAMI: lambda: answers.administrator(ask("users/", op="whoami")),
+                WHOAMI: lambda: answers.parse_is_administrator(ask("users/", op="whoami")),
             },
             workers=WORKERS,
             timeout_s=CALL_S + 1,
@@ -157,7 +157,7 @@ class Maas:
             SUBNETS: lambda: self._get_and_parse(SUBNETS, answers.parse_subnets),
             RANGES: self._fetch_dynamic_ranges,
             DNS: lambda: answers.parse_dns_records(ask("dnsresources/", all="true")),
-            RACKS: lambda: self._get_and_parse(RACKS, answers.rack_controllers),
+            RACKS: lambda: self._get_and_parse(RACKS, answers.parse_rack_controllers),
             IMAGES: self._fetch_images,
             IMPORTING: self.importing,
             SYNC: lambda: answers.parse_boolean(
@@ -234,7 +234,7 @@ def _unless_filtered(
 def _result_as_fact(what: str, found: Mapping[str, Any]) -> Observed[Any]:
     source = f"maas GET {what}"
     if isinstance(found[what], DriverError):
-        return lost(source, found[what])
+        return unknown_fact(source, found[what])
     return Observed(source=source, value=found[what])
 
 

@@ -26,11 +26,11 @@ from blackstart.model.observed import Observed
 from blackstart.model.proxmox_rights import (
     NO_ACCESS,
     PRIVILEGES,
-    assign,
-    define,
+    assign_role_command,
+    define_role_command,
     grant,
-    unbar,
-    with_user,
+    remove_no_access_command,
+    token_and_its_user,
 )
 
 _FORBIDDEN = re.compile(r"403 Permission check failed \((/[^,]*), ([A-Za-z.|]+)\)")
@@ -259,9 +259,9 @@ class Rights:
             if not any(self._lacks_on_path(need, path) for need in wanted):
                 continue
             if dirname(path) == "/" and (barred := self._holders_of_entry(path, barred=True)):
-                steps.append(unbar(path, barred))
+                steps.append(remove_no_access_command(path, barred))
             if holders := self._holders_without_inheritance(path):
-                steps.append(assign(path, holders))
+                steps.append(assign_role_command(path, holders))
         return " && ".join(steps)
 
     def hidden(self) -> Iterator[str]:
@@ -278,10 +278,10 @@ class Rights:
     def reveal_command(self, path: str, release: Callable[[], str]) -> str:
         """Build the command that gives the token access to a hidden path."""
         if barred := self._holders_of_entry(path, barred=True):
-            return unbar(path, barred)
-        role = define(_guest_agent_need(release()).privileges[0])
-        holders = self._holders_without_inheritance(path) or with_user(self.who)
-        return f"{role} && {assign(path, holders)}"
+            return remove_no_access_command(path, barred)
+        role = define_role_command(_guest_agent_need(release()).privileges[0])
+        holders = self._holders_without_inheritance(path) or token_and_its_user(self.who)
+        return f"{role} && {assign_role_command(path, holders)}"
 
     def _required_needs(self, release: str) -> tuple[Need, ...]:
         hides = any(self._lacks_on_path(SNIPPETS, path) for path in (SNIPPETS.path, *self.granted))
@@ -310,7 +310,7 @@ class Rights:
             for entry in self.entries
             if entry.get("path") == path and (entry.get("roleid") == NO_ACCESS) == barred
         }
-        return tuple(it for it in with_user(self.who) if it in named)
+        return tuple(it for it in token_and_its_user(self.who) if it in named)
 
     def _holders_without_inheritance(self, path: str) -> tuple[str, ...]:
         """Return which of the token and its user inherit no privileges on a path.
@@ -318,7 +318,7 @@ class Rights:
         Only these can get a new entry: it would take the inherited privileges from the other. An
         entry of a group, or one that the token may not read, shows only by its effect.
         """
-        both, own = with_user(self.who), self._holders_of_entry(path, barred=False)
+        both, own = token_and_its_user(self.who), self._holders_of_entry(path, barred=False)
         here = self.granted.get(path)
         differs = (here or dirname(path) == "/") and here != self.granted.get(dirname(path))
         if not self.entries:
@@ -357,9 +357,9 @@ def grant_command_for(api: Client, path: str) -> str:
     return grant(api.who, "/")
 
 
-def remedy(who: str, error: str) -> str:
+def fix_for_auth_error(who: str, error: str) -> str:
     """Suggest a fix for a 401 or 403 error of the API; return an empty text for any other."""
     if error.startswith("401"):
-        listed = f"pveum user token list {shlex.quote(with_user(who)[0])}"
+        listed = f"pveum user token list {shlex.quote(token_and_its_user(who)[0])}"
         return f"check that the API token exists and has not expired: {listed}"
     return grant(who, "/") if error.startswith("403") else ""

@@ -208,7 +208,7 @@ def split_list(value: object) -> tuple[str, ...]:
     return tuple(sorted({*re.split(r"[,;\s]+", str(value or ""))} - {""}))
 
 
-def definition(entry: Json) -> StoreDefinition:
+def parse_storage_definition(entry: Json) -> StoreDefinition:
     """Parse one entry of ``/storage``, which is a section of ``storage.cfg``."""
     kind = str(entry.get("type", ""))
     path = str(entry["path"]) if "path" in entry else None
@@ -353,7 +353,7 @@ def guest_rows(entries: Iterable[Json]) -> tuple[GuestRow, ...]:
     return tuple(sorted(found, key=lambda row: row.vmid))
 
 
-def pending(entries: Iterable[Json]) -> tuple[PendingChange, ...]:
+def parse_pending_changes(entries: Iterable[Json]) -> tuple[PendingChange, ...]:
     """Parse the pending changes in ``/nodes/NODE/qemu/VMID/pending``, hiding passwords."""
     return tuple(sorted(_iter_pending_changes(entries), key=lambda change: change.key))
 
@@ -422,7 +422,7 @@ def parse_replication_job(entry: Json) -> Replication:
     )
 
 
-def mapping(entry: Json) -> DeviceMapping:
+def parse_device_mapping(entry: Json) -> DeviceMapping:
     """Parse a device mapping and its problems from ``/cluster/mapping/KIND?check-node=NODE``."""
     checks = entry.get("checks") or entry.get("errors") or entry.get("error") or ()
     if isinstance(checks, str | dict):

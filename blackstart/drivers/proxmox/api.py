@@ -29,12 +29,12 @@ from blackstart.drivers.https import (
     TooLarge,
     Trust,
     describe_tls_failure,
-    header_word,
-    limit,
+    error_class_for,
+    limit_response_size,
     pin_certificate,
     root_cause,
     trust_store,
-    unanswered,
+    validate_header_secret,
 )
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
@@ -90,7 +90,7 @@ def parse_token(text: str) -> Token:
     user, mark, name = identity.partition("!")
     if not (equals and mark and "@" in user and name and secret):
         raise UsageError("the Proxmox API token is not of the form USER@REALM!ID=UUID")
-    header_word(text.strip(), "the Proxmox API token")
+    validate_header_secret(text.strip(), "the Proxmox API token")
     return Token(user, name, secret)
 
 
@@ -143,7 +143,7 @@ class _Endpoint:
             verify_ssl=False if fingerprint else trust_store(self._trust.ca),
         )
         session = backend.get_session()
-        limit(session)
+        limit_response_size(session)
         if fingerprint:
             pin_certificate(session, fingerprint)
         session.max_redirects = 0  # the token is not sent to other servers
@@ -317,7 +317,7 @@ def to_driver_error(endpoint: _Endpoint, path: str, error: Exception) -> DriverE
             kind, words = Rejected, f"{error.status_code} {_api_error_message(error)}"
         case requests.exceptions.SSLError():
             cause = root_cause(error)
-            kind = unanswered(cause)
+            kind = error_class_for(cause)
             words = f"{node}: {describe_tls_failure(error, endpoint.declared)}"
             words += _DENIED if cause.code == "closed" else ""
         case TooLarge():

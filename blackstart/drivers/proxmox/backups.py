@@ -16,7 +16,7 @@ from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import workers_for
 from blackstart.drivers.proxmox.questions import ProxmoxQuestions, Questions
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.observed import Observed, lost, missing_because
+from blackstart.model.observed import Observed, propagate_unknown, unknown_fact
 from blackstart.model.proxmox_facts import StoreState, Volume
 from blackstart.model.restore_points import ArchivedConfig
 from blackstart.pace import paced
@@ -39,7 +39,7 @@ class ProxmoxBackups:
         cluster = self._run_requests({name: asked[name] for name in ("online", "stores")}, until)
         online: Observed[dict[str, bool]] = cluster["online"]
         if online.value is None:
-            return {"cluster": missing_because(online)}
+            return {"cluster": propagate_unknown(online)}
         up = [node for node, alive in online.value.items() if alive]
         states = self._run_requests(
             {it: self._questions.node_requests(it)["stores"] for it in up}, until
@@ -68,7 +68,7 @@ class ProxmoxBackups:
             timeout_s=max(until - time.monotonic(), 0.01),
         )
         return {
-            key: lost(sources[key], answer) if isinstance(answer, DriverError) else answer
+            key: unknown_fact(sources[key], answer) if isinstance(answer, DriverError) else answer
             for key, answer in found.items()
         }
 
@@ -109,7 +109,7 @@ class ProxmoxArchives:
             asking, workers=workers_for(self._api, ARCHIVE_WORKERS), timeout_s=ARCHIVE_DEADLINE_S
         )
         return {
-            guest: lost(sources[guest], answer)
+            guest: unknown_fact(sources[guest], answer)
             if isinstance(answer, DriverError)
             else Observed(source=sources[guest], value=answer)
             for guest, answer in found.items()
@@ -119,10 +119,10 @@ class ProxmoxArchives:
         answer = self._api.get(f"nodes/{node}/vzdump/extractconfig", volume=archive)
         if not isinstance(answer, str):
             raise Rejected(f"{archive}: expected a configuration, got {type(answer).__name__}")
-        return archived_guest(answer)
+        return parse_archived_config(answer)
 
 
-def archived_guest(text: str) -> ArchivedConfig:
+def parse_archived_config(text: str) -> ArchivedConfig:
     """Parse a guest's configuration file from a backup, ignoring its snapshots.
 
     The format is that of qm.conf(5) and pct.conf(5). Raises ``Rejected`` if it is empty.

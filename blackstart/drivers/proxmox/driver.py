@@ -16,7 +16,7 @@ from blackstart.drivers.proxmox.access import (
     Rights,
     fetch_cluster_status,
     fetch_version,
-    remedy,
+    fix_for_auth_error,
 )
 from blackstart.drivers.proxmox.api import NAME, Client, ProxmoxApi, endpoint_name, parse_token
 from blackstart.drivers.proxmox.backups import ProxmoxArchives, ProxmoxBackups
@@ -24,10 +24,15 @@ from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.drivers.proxmox.look import ProxmoxLook
 from blackstart.drivers.proxmox.pvesh import Pvesh
-from blackstart.drivers.reach import Question, failed, reached, wrong
-from blackstart.drivers.tls import compare_first
+from blackstart.drivers.reach import (
+    Question,
+    misconfigured_result,
+    reachable_result,
+    result_for_error,
+)
+from blackstart.drivers.tls import untrusted_certificate_advice
 from blackstart.errors import DriverError, Rejected, Unreachable
-from blackstart.model.guest_ids import cluster_members, guests_under
+from blackstart.model.guest_ids import cluster_members, guests_on_hypervisor
 from blackstart.model.inventory import Inventory, ProxmoxAccess
 from blackstart.model.reach import Reach
 
@@ -53,7 +58,7 @@ class ProxmoxDriver(HypervisorDriver):
             backups=ProxmoxBackups(api, clock),
             greetings=_reachability_tests(api) if isinstance(api, ProxmoxApi) else {},
         )
-        guests = ProxmoxGuests(api, guests_under(wires.inventory, self.api), clock)
+        guests = ProxmoxGuests(api, guests_on_hypervisor(wires.inventory, self.api), clock)
         return Connected(guests, cluster)
 
     def questions(self, wires: Wires) -> Mapping[str, Question]:
@@ -134,17 +139,23 @@ def examine_node(inventory: Inventory, api: Client, node: str) -> tuple[Reach, .
         version = fetch_version(api)
         other = _responding_node(api)
     except Rejected as error:
-        return (failed(thing, error, remedy(api.who, str(error))),)
+        return (result_for_error(thing, error, fix_for_auth_error(api.who, str(error))),)
     except DriverError as error:
         if isinstance(api, Pvesh):
-            return (failed(thing, error, error.because.fix if error.because else ""),)
+            return (result_for_error(thing, error, error.because.fix if error.because else ""),)
         access, declared = inventory.proxmox, inventory.nodes[node]
         port = access.port if access is not None else 0
-        return (failed(thing, error, compare_first(str(declared.address), port, str(error))),)
+        return (
+            result_for_error(
+                thing, error, untrusted_certificate_advice(str(declared.address), port, str(error))
+            ),
+        )
     if other not in (node, None):
         fix = f"correct the name or the address of nodes.{node} in the inventory"
-        return (wrong(thing, f"the node that answers at this address is {other}", fix),)
-    return (reached(thing, f"Proxmox VE {version}"),)
+        return (
+            misconfigured_result(thing, f"the node that answers at this address is {other}", fix),
+        )
+    return (reachable_result(thing, f"Proxmox VE {version}"),)
 
 
 def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
@@ -160,7 +171,7 @@ def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
         if not needed:
             fetch_cluster_status(api)
     except DriverError as error:
-        return (failed(thing, error, remedy(api.who, str(error))),)
+        return (result_for_error(thing, error, fix_for_auth_error(api.who, str(error))),)
     unseen = [*everywhere.hidden()]
     wanted = [path for path in unseen if path in declared]
     lacks = "; ".join(need.words for need in lacked)
@@ -170,11 +181,11 @@ def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
         if lacked:
             problems += [f"the token lacks {lacks}", _NOT_READ_ONLY]
             fixes.append(rights.command(release))
-        return (wrong(thing, "; ".join(problems), "; ".join(fixes)),)
+        return (misconfigured_result(thing, "; ".join(problems), "; ".join(fixes)),)
     but = f"; hidden from the token: {', '.join(unseen)}" if unseen else ""
     if lacked:
         but = f", except for {lacks}{but}; to grant the rest: {rights.command(release)}"
-    return (reached(thing, f"has the privileges for verify, drill and rehearse{but}"),)
+    return (reachable_result(thing, f"has the privileges for verify, drill and rehearse{but}"),)
 
 
 def _is_needed(need: Need, inventory: Inventory) -> bool:

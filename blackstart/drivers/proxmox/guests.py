@@ -24,12 +24,12 @@ from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.cause import offline
+from blackstart.model.cause import offline_node_cause
 from blackstart.model.circumstances import Vitals
-from blackstart.model.facts import GuestFacts, Observed, lost, unread
+from blackstart.model.facts import GuestFacts, Observed, unknown_fact, unknown_record
 from blackstart.model.guest_tools import Kind
 from blackstart.model.inventory import Guest
-from blackstart.model.observed import missing_because
+from blackstart.model.observed import propagate_unknown
 from blackstart.pace import paced
 
 # --- Reading the facts of one guest from its node
@@ -99,7 +99,7 @@ class GuestReader:
             away = Unreachable(
                 f"{node} is offline, so the cluster's data about its guests is out of date"
             )
-            away.because = offline(node)
+            away.because = offline_node_cause(node)
             raise away
         if state is None:
             raise Rejected(
@@ -114,7 +114,7 @@ class GuestReader:
         try:
             place = self.place(guest)
         except DriverError as error:
-            return unread(GuestFacts, f"api GET {RESOURCES}", error)
+            return unknown_record(GuestFacts, f"api GET {RESOURCES}", error)
         inside = "agent/network-get-interfaces" if guest.kind == "qemu" else "interfaces"
         prefetch(self._api, *(f"{place.path}/{it}" for it in ("status/current", "config", inside)))
         status = self._fetch_fact(place, "status/current", _parse_status)
@@ -154,11 +154,11 @@ class GuestReader:
                 return Observed(source=source, value=read(answer))
         except Unreachable as error:
             self._silent[place.node] = error
-            return lost(source, error)
+            return unknown_fact(source, error)
         except TimedOut as error:
             # one guest's hung QEMU monitor does not affect its node
             self._silent[place.path] = error
-            return lost(source, error)
+            return unknown_fact(source, error)
         except DriverError as error:
             why = append_grant_command(self._api, str(error))
             return Observed(source=source, error=why, because=error.because)
@@ -203,12 +203,12 @@ def _booted_from_agent(seen: Observed[dict[str, tuple[str, ...]]]) -> Observed[b
         return Observed[bool](source=seen.source, value=True)
     if seen.error is not None and _AGENT_SILENT.match(seen.error):
         return Observed[bool](source=f"{seen.source}: {seen.error}", value=False)
-    return missing_because(seen)
+    return propagate_unknown(seen)
 
 
 def _derive_fact(seen: Observed[Any], read: Callable[[Any], T]) -> Observed[T]:
     if not seen.known:
-        return missing_because(seen)
+        return propagate_unknown(seen)
     return Observed(source=seen.source, value=read(seen.value))
 
 
@@ -239,7 +239,9 @@ class ProxmoxGuests:
             timeout_s=OBSERVE_S,
         )
         return {
-            name: reading if isinstance(reading, GuestFacts) else unread(GuestFacts, "api", reading)
+            name: reading
+            if isinstance(reading, GuestFacts)
+            else unknown_record(GuestFacts, "api", reading)
             for name, reading in readings.items()
         }
 

@@ -25,11 +25,11 @@ from blackstart.errors import DriverError
 from blackstart.model.guest_volumes import (
     Opened,
     mapped_devices,
-    opened,
-    own_name,
     pinned_machine,
+    volid_without_template,
+    volumes_opened_at_start,
 )
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.proxmox_facts import (
     BackupJob,
     GuestPlan,
@@ -39,8 +39,8 @@ from blackstart.model.proxmox_facts import (
     StoreDefinition,
     StoreState,
     Volume,
-    nothing_of,
-    silent_hypervisor,
+    offline_node_facts,
+    unknown_proxmox_facts,
 )
 from blackstart.model.proxmox_rights import PRIVILEGES
 from blackstart.pace import paced
@@ -79,7 +79,9 @@ class ProxmoxLook:
         online: Observed[dict[str, bool]] = cluster["online"]
         if online.value is None:
             why = online.error or "no answer"
-            return nothing_of(self._api.who, taken_at, online.source, why, online.because)
+            return unknown_proxmox_facts(
+                self._api.who, taken_at, online.source, why, online.because
+            )
         up = tuple(node for node, alive in online.value.items() if alive)
         nodes = self._read_nodes(up, ask)
         content, plans = self._read_content_and_configs(up, nodes, cluster, ask)
@@ -91,7 +93,7 @@ class ProxmoxLook:
             hypervisors={
                 node: _assemble_node_facts(node, nodes, late)
                 if alive
-                else silent_hypervisor(online.source, node)
+                else offline_node_facts(online.source, node)
                 for node, alive in online.value.items()
             },
             plans=plans,
@@ -128,7 +130,7 @@ class ProxmoxLook:
             timeout_s=max(until - time.monotonic(), 0.01),
         )
         return {
-            key: lost(sources[key], answer) if isinstance(answer, DriverError) else answer
+            key: unknown_fact(sources[key], answer) if isinstance(answer, DriverError) else answer
             for key, answer in found.items()
         }
 
@@ -261,7 +263,7 @@ def _paths_to_check_privileges(
             continue
         missing = {
             item.store
-            for item in opened(plan.config.value or {})
+            for item in volumes_opened_at_start(plan.config.value or {})
             if _is_volume_missing(item, row, content)
         }
         if missing or row.vmid not in saved:
@@ -283,7 +285,9 @@ def _is_volume_missing(item: Opened, row: GuestRow, content: Content) -> bool:
     seen = content.get(f"{row.node}/{item.store}")
     if item.store is None or seen is None or seen.value is None:
         return False
-    return own_name(item.volid) not in {own_name(volume.volid) for volume in seen.value}
+    return volid_without_template(item.volid) not in {
+        volid_without_template(volume.volid) for volume in seen.value
+    }
 
 
 def _is_hostname(server: str) -> bool:

@@ -25,7 +25,7 @@ from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.drivers.bounded import combine_errors, gather
 from blackstart.drivers.proxmox.api import READ_S, Client, node_in_path
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.cause import Cause, only_root
+from blackstart.model.cause import Cause, needs_root_cause
 from blackstart.pace import paced
 
 ROOT = "root@pam"
@@ -229,7 +229,7 @@ def _parse_result(host: str, result: CommandResult) -> Any:
 def _cluster_fs_error(host: str, message: str) -> Unreachable:
     """Explain why pvesh cannot reach the cluster file system."""
     error = Unreachable(f"{host}: pvesh: {message}")
-    error.because = only_root(host)
+    error.because = needs_root_cause(host)
     if "Connection refused" in message:
         problem = f"pve-cluster is not running on {host}, so pvesh does not work"
         error.because = Cause(f"pve-cluster on {host}", problem, "systemctl status pve-cluster")

@@ -57,7 +57,9 @@ class ProxmoxQuestions:
             ),
             "stores": (
                 DEFINITIONS,
-                lambda: tuple(map(answers.definition, self._fetch_storage_definitions())),
+                lambda: tuple(
+                    map(answers.parse_storage_definition, self._fetch_storage_definitions())
+                ),
             ),
             "votes": (VOTES, self._fetch_votes),
             "high_availability": (HA, lambda: high_availability(self._get_list(HA))),
@@ -120,7 +122,7 @@ class ProxmoxQuestions:
             ),
             f"pending {guest.path}": (
                 f"{root}/pending",
-                self._deferred_list_request(f"{root}/pending", answers.pending),
+                self._deferred_list_request(f"{root}/pending", answers.parse_pending_changes),
             ),
         }
 
@@ -139,7 +141,9 @@ class ProxmoxQuestions:
         wanted = sorted(kinds)
         paths = ", ".join(MAPPINGS[kind] for kind in wanted)
         return f"{paths}?check-node={node}", lambda: {
-            kind: tuple(map(answers.mapping, self._fetch_mappings(MAPPINGS[kind], node)))
+            kind: tuple(
+                map(answers.parse_device_mapping, self._fetch_mappings(MAPPINGS[kind], node))
+            )
             for kind in wanted
         }
 

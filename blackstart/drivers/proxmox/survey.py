@@ -25,7 +25,7 @@ from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.guests import GuestReader
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.facts import GuestFacts, unread
+from blackstart.model.facts import GuestFacts, unknown_record
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import GuestRow
 from blackstart.model.survey import BackupJob, GuestSeen, NodeSeen, StoreSeen, Survey
@@ -134,7 +134,9 @@ def read_guests(api: Client, listed: Iterable[ListedGuest]) -> tuple[GuestSeen, 
 
 
 def _describe_guest(listed: ListedGuest, answer: GuestFacts | DriverError) -> GuestSeen:
-    known = answer if isinstance(answer, GuestFacts) else unread(GuestFacts, "api", str(answer))
+    known = (
+        answer if isinstance(answer, GuestFacts) else unknown_record(GuestFacts, "api", str(answer))
+    )
     name = listed.name or (known.config.value or {}).get("name", "")
     return GuestSeen(vmid=listed.vmid, kind=listed.kind, name=name, node=listed.node, facts=known)
 

@@ -110,7 +110,7 @@ class KeyRefused(LoginRefused):
     """The host key is correct, but the host accepts none of our keys for that user."""
 
 
-def dial(host: str, target: SshTarget, *, timeout_s: float) -> Connection:
+def connect_verified(host: str, target: SshTarget, *, timeout_s: float) -> Connection:
     """Open and verify a connection, allowing ``timeout_s`` seconds for each step.
 
     The first step, the TCP connection, takes at most 10 s: that is enough to tell a slow host from
@@ -189,7 +189,7 @@ def _load_known_hosts(host: str, target: SshTarget) -> KnownHosts:
     except OSError as error:
         words = f"known_hosts file {target.known_hosts} cannot be read ({error.strerror})"
         refused = LoginRefused(f"{host}: {words}; {_add_host_key_advice(target)}")
-        refused.because = silent(host, words, _add_host_key_advice(target), refused=True)
+        refused.because = unreachable_cause(host, words, _add_host_key_advice(target), refused=True)
         raise refused from error
 
 
@@ -265,13 +265,13 @@ def to_driver_error(host: str, target: SshTarget, error: Exception) -> DriverErr
             kind, words = Unreachable, str(error) or type(error).__name__
     told = f"{host} ({target.address}:{target.port}): {words}"
     failure = kind(f"{told}; {fix}" if fix else told)
-    failure.because = silent(
+    failure.because = unreachable_cause(
         host, words, fix or _default_fix(error, host, target), kind is LoginRefused
     )
     return failure
 
 
-def silent(host: str, words: str, fix: str = "", refused: bool = False) -> Cause:
+def unreachable_cause(host: str, words: str, fix: str = "", refused: bool = False) -> Cause:
     """Build the cause that groups all findings about a host that cannot be read over ssh."""
     what = "cannot be read" if refused else "does not answer"
     # The operating system's messages begin with a capital: "Connection refused".

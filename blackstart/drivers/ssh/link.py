@@ -15,7 +15,7 @@ from paramiko.common import OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED
 from paramiko.ssh_exception import SSHException
 from tenacity import Retrying, retry_if_exception_type, stop_after_delay, wait_fixed
 
-from blackstart.drivers.ssh.connection import LoginRefused, SshTarget, dial
+from blackstart.drivers.ssh.connection import LoginRefused, SshTarget, connect_verified
 from blackstart.drivers.ssh.tunnel import as_socket
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.pace import paced
@@ -150,7 +150,7 @@ class Link:
             if self._refused is not None and time.monotonic() < self._refused_until:
                 raise self._refused
             try:
-                self._connection = dial(
+                self._connection = connect_verified(
                     self.host, self.target, timeout_s=self.seconds_left(deadline)
                 )
             except LoginRefused as error:

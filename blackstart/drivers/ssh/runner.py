@@ -27,12 +27,12 @@ from blackstart.drivers.bounded import (
     with_remote_timeout,
 )
 from blackstart.drivers.reachability import Reachability
-from blackstart.drivers.ssh.connection import SshTarget, silent, to_driver_error
+from blackstart.drivers.ssh.connection import SshTarget, to_driver_error, unreachable_cause
 from blackstart.drivers.ssh.exchange import run_on_channel
 from blackstart.drivers.ssh.link import Link
 from blackstart.drivers.sudo import STARTED, Privilege
 from blackstart.errors import DriverError, TimedOut, Unreachable
-from blackstart.model.closed import WITHOUT_SSH, closed
+from blackstart.model.closed import WITHOUT_SSH, ssh_none_cause
 
 LOCAL_GRACE_S = 1.0
 
@@ -126,7 +126,7 @@ class SshRunner:
         link = self._links.get(host)
         if host in self._closed:
             refused = Unreachable(f"{host}: {WITHOUT_SSH}")
-            refused.because = closed(host)
+            refused.because = ssh_none_cause(host)
             raise refused
         if link is None:
             raise Unreachable(f"{host}: the inventory declares no ssh access to this host")
@@ -158,7 +158,9 @@ class SshRunner:
         except (Unreachable, TimedOut) as error:
             # A command that hangs says nothing about its host.
             if error.because is None and not (reached and isinstance(error, TimedOut)):
-                error.because = silent(link.host, str(error).removeprefix(f"{link.host}: "))
+                error.because = unreachable_cause(
+                    link.host, str(error).removeprefix(f"{link.host}: ")
+                )
             raise
 
     def forget(self, host: str) -> None:

@@ -10,7 +10,7 @@ import urllib3
 from requests.auth import AuthBase
 
 from blackstart.drivers.bounded import call_with_timeout
-from blackstart.drivers.https import Answer, Bounds, limit, no_answer
+from blackstart.drivers.https import Answer, Bounds, limit_response_size, to_driver_error
 from blackstart.errors import Rejected
 from blackstart.pace import paced
 
@@ -31,7 +31,7 @@ def get_json(
     def send() -> Answer:
         with requests.Session() as session:
             session.trust_env = False
-            limit(session)
+            limit_response_size(session)
             try:
                 response = session.get(
                     url,
@@ -41,7 +41,7 @@ def get_json(
                     allow_redirects=False,
                 )
             except (OSError, urllib3.exceptions.HTTPError) as error:
-                failure = no_answer(error, label, "", TIMEOUTS)
+                failure = to_driver_error(error, label, "", TIMEOUTS)
                 # An HTTP library's message may quote the query, which has Tasmota's password.
                 raise type(failure)(str(failure).partition("?")[0]) from None
             return Answer(response.status_code, response.reason, response.content)

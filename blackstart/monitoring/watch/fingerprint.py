@@ -63,8 +63,10 @@ class Fingerprint(Record):
 
 def read_fingerprints(runner: CommandRunner, hosts: Collection[str]) -> dict[str, Fingerprint]:
     """Read the fingerprints of hosts in parallel, omitting hosts that do not respond."""
-    script = [sections.shell(name, limit, _SCRIPTS(name)) for name, limit in _TIMEOUTS_S.items()]
-    timeout_s = sections.longest(script) + sections.LOGIN_S
+    script = [
+        sections.shell_section(name, limit, _SCRIPTS(name)) for name, limit in _TIMEOUTS_S.items()
+    ]
+    timeout_s = sections.max_duration_s(script) + sections.LOGIN_S
 
     def read_host(host: str) -> Fingerprint:
         results = sections.run(runner, host, script, timeout_s=timeout_s)

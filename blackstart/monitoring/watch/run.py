@@ -47,7 +47,7 @@ from blackstart.monitoring.watch.twins import (
 )
 from blackstart.redaction import mask
 from blackstart.reports.findings.book import current
-from blackstart.reports.findings.table import in_words, overdue
+from blackstart.reports.findings.table import describe_overdue_finding, overdue
 
 FingerprintReader = Callable[[Inventory], Mapping[str, Fingerprint]]
 
@@ -117,7 +117,7 @@ def run_watch(options: RunOptions, read_fingerprints: FingerprintReader) -> RunR
         notification = None if silent else compose_notification(before, after, news)
         after = _save_and_deliver(after, notification)
         if inventory is not None:
-            publish.tell_declared(inventory, DRILLS)
+            publish.publish_results(inventory, DRILLS)
         # A withheld heartbeat makes the monitor raise the alarm that the watch could not send.
         if after.notify is not None and not after.outbox and not after.error:
             send_heartbeat(after.notify.alive)
@@ -223,7 +223,9 @@ def _track_overdue(inventory: Inventory, reported: Sequence[str], news: News) ->
         click.echo(f"could not check for overdue findings: {error}", err=True)
         return tuple(reported)
     by_key = {f"{it.id} {it.due}": it for it in findings}
-    news.overdue = [in_words(it) for key, it in by_key.items() if key not in reported]
+    news.overdue = [
+        describe_overdue_finding(it) for key, it in by_key.items() if key not in reported
+    ]
     return tuple(by_key)
 
 

@@ -11,7 +11,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from blackstart.invocation import program
+from blackstart.invocation import program_command
 from blackstart.rack import host as computer
 from blackstart.rack.errors import MachineError
 from blackstart.rack.home import cache
@@ -31,7 +31,7 @@ def prepare(phases: Phases) -> tuple[image.DemoImage, emulator.Emulator]:
         computer.require_root()
         with phases.phase("packages", "installing the tools that build a disk") as say:
             computer.ensure_packages(say)
-        computer.make_for_caller(disk.directory.parent)
+        computer.make_directory_for_caller(disk.directory.parent)
         with phases.phase("image", "building the demo host (once)") as say:
             image.build(disk, say)
         computer.drop_root()
@@ -55,7 +55,7 @@ def run(phases: Phases) -> None:
         phases.tell(
             f"\nThe twin found that {SERVICE} would not survive a reboot. On the host it still "
             "runs: the host was only read.\nThe demo host is now deleted. Try your own: "
-            f"{program()} verify HOST --twin"
+            f"{program_command()} verify HOST --twin"
         )
 
 

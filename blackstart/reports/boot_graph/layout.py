@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from blackstart.graph.cycles import Cycle
 from blackstart.graph.outlook import Outlook
-from blackstart.model.boot_graph import BootGraph, Link, LinkKind, Part, PartKind, reached
+from blackstart.model.boot_graph import BootGraph, Link, LinkKind, Part, PartKind, reachable_parts
 
 WIDTHS = (0.75, 1.05, 1.95, 2.0, 2.35, 1.9, 1.75)
 HEADS = (
@@ -26,7 +26,7 @@ NOT_DRAWN = frozenset({PartKind.QUORUM, PartKind.LEASE})
 ELSEWHERE = "outside the inventory"
 
 
-def left_of(column: int) -> float:
+def column_left_edge(column: int) -> float:
     """Return the x coordinate of a column's left edge."""
     return MARGIN + sum(WIDTHS[:column]) + GAP * column
 
@@ -43,7 +43,7 @@ class Box:
     @property
     def left(self) -> float:
         """The x coordinate of the box's left edge."""
-        return left_of(self.column)
+        return column_left_edge(self.column)
 
     @property
     def right(self) -> float:
@@ -77,10 +77,10 @@ class Layout:
     @property
     def width(self) -> float:
         """The total width of the picture."""
-        return left_of(self.columns) + MARGIN
+        return column_left_edge(self.columns) + MARGIN
 
 
-def drawn_as(graph: BootGraph, part: str) -> str | None:
+def box_id_for_part(graph: BootGraph, part: str) -> str | None:
     """Return the id of a component's box, if it has one; a guest and its start share a box."""
     found = graph.by_id[part]
     if found.kind is PartKind.START:
@@ -95,7 +95,7 @@ def is_local_store(graph: BootGraph, part: Part) -> bool:
     return part.kind is PartKind.STORE and len(graph.needs[part.id]) == 1
 
 
-def turns(graph: BootGraph) -> tuple[str, ...]:
+def guests_in_start_order(graph: BootGraph) -> tuple[str, ...]:
     """Return the ids of the guests in start order, host by host."""
     later = {link.before: link.after for link in graph.links if link.kind is LinkKind.AFTER}
     starts = [part.id for part in graph.parts if part.kind is PartKind.START]
@@ -114,11 +114,11 @@ def layout(outlook: Outlook) -> Layout:
     """Compute the position of every box and lane in the picture."""
     graph = outlook.graph
     found = Layout()
-    order = {guest: place for place, guest in enumerate(turns(graph))}
+    order = {guest: place for place, guest in enumerate(guests_in_start_order(graph))}
     parts = [
         part
         for part in graph.parts
-        if part.kind is not PartKind.POWER and drawn_as(graph, part.id) == part.id
+        if part.kind is not PartKind.POWER and box_id_for_part(graph, part.id) == part.id
     ]
     hosts = list(dict.fromkeys(part.host or ELSEWHERE for part in parts))
     hosts.sort(key=lambda host: host == ELSEWHERE)
@@ -250,11 +250,14 @@ def _is_link_drawn(graph: BootGraph, link: Link, around: dict[tuple[str, str], C
     """Return whether a link is drawn; start order, leases and quorum are shown in other ways."""
     if link.kind is LinkKind.AFTER and (link.before, link.after) not in around:
         return False
-    return drawn_as(graph, link.before) is not None and drawn_as(graph, link.after) is not None
+    return (
+        box_id_for_part(graph, link.before) is not None
+        and box_id_for_part(graph, link.after) is not None
+    )
 
 
 def _box_id(graph: BootGraph, part: str) -> str:
-    return drawn_as(graph, part) or part
+    return box_id_for_part(graph, part) or part
 
 
 def _transitive_reduction(pairs: set[tuple[str, str]]) -> set[tuple[str, str]]:
@@ -266,7 +269,7 @@ def _transitive_reduction(pairs: set[tuple[str, str]]) -> set[tuple[str, str]]:
     for one, other in sorted(pairs):
         if one != other:
             before[other].remove(one)
-            if one not in reached(other, before):
+            if one not in reachable_parts(other, before):
                 before[other].add(one)
     return {(one, other) for other, ones in before.items() for one in ones}
 
@@ -309,7 +312,7 @@ def _assign_routes(found: Layout) -> _Routes:
 def _route_backward(found: Layout, one: Box, other: Box, cycle: Cycle | None) -> tuple[Point, ...]:
     """Return the points of a right-to-left line, which runs back above the lane of ``other``."""
     lane = next(lane for lane in found.lanes if lane.name == other.lane)
-    above = above_boxes(lane, cycle)
+    above = return_line_height(lane, cycle)
     aside = 0.08 * lane.cycles.index(cycle) if cycle and cycle in lane.cycles else 0.0
     right, left = one.right + 0.16 + aside, other.left - 0.16 - aside
     return (
@@ -322,7 +325,7 @@ def _route_backward(found: Layout, one: Box, other: Box, cycle: Cycle | None) ->
     )
 
 
-def above_boxes(lane: Lane, cycle: Cycle | None) -> float:
+def return_line_height(lane: Lane, cycle: Cycle | None) -> float:
     """Return the y coordinate of a line that runs back above a lane; each cycle has its own."""
     begins = lane.top + LANE_HEAD
     if cycle is not None and cycle in lane.cycles:

@@ -17,11 +17,16 @@ from blackstart.forecast.expectation import Expectation
 from blackstart.graph.cycles import Cycle
 from blackstart.graph.failures import Shared
 from blackstart.graph.outlook import Outlook
-from blackstart.invocation import program
+from blackstart.invocation import program_command
 from blackstart.model.boot_graph import LinkKind, PartKind
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
-from blackstart.reports.boot_graph.words import by_when, count_problems, kind_of, title
+from blackstart.reports.boot_graph.words import (
+    count_problems,
+    describe_cycle_effect,
+    format_time_bound,
+    title,
+)
 from blackstart.reports.text import join_first
 from blackstart.ui.terminal import MOST, print_lines
 
@@ -92,7 +97,7 @@ def _format_headline(outlook: Outlook) -> str:
 def _cycle_lines(outlook: Outlook, cycle: Cycle) -> Iterator[Line]:
     first, *others = [_part_title(outlook, part) for part in cycle.parts]
     chain = ", which waits for ".join([*reversed(others), first])
-    yield "cycle", f"{first} {kind_of(cycle)}: it waits for {chain}", "bold red"
+    yield "cycle", f"{first} {describe_cycle_effect(cycle)}: it waits for {chain}", "bold red"
     for line in cycle.evidence:
         yield "", f"  because {line}", ""
     yield "", f"  fix: {cycle.fix}", ""
@@ -113,7 +118,7 @@ def _stage_lines(outlook: Outlook) -> Iterator[tuple[str, str]]:
     for stage in outlook.prediction.stages():
         last = max(stage.parts, key=lambda item: item.at_s)
         names = ", ".join(_part_title(outlook, item.part) for item in stage.parts)
-        when = by_when(last)
+        when = format_time_bound(last)
         yield label, f"{stage.number}. {names}{f' ({when})' if when else ''}"
         label = ""
 
@@ -139,7 +144,7 @@ def _critical_path_lines(outlook: Outlook) -> Iterator[tuple[str, str]]:
     steps: list[str] = []
     reached_s = 0.0
     for item in outlook.path:
-        when = f" {by_when(item)}" if item.at_s > reached_s else ""
+        when = f" {format_time_bound(item)}" if item.at_s > reached_s else ""
         steps.append(f"{_part_title(outlook, item.part)}{when}")
         reached_s = item.at_s
     if steps:
@@ -180,8 +185,8 @@ def _suggest_next_step(outlook: Outlook, inventory: str) -> str:
     if outlook.verdict is Verdict.FAIL:
         return "fix the problems above and run this command again; --svg OUT draws the graph"
     if outlook.verdict is Verdict.UNPROVEN:
-        return f"to find out what could not be read, run: {program()} verify --inventory {file}"
-    return f"{program()} drill scenarios/test_cold_start.py --inventory {file} --plan"
+        return f"to find out what could not be read, run: {program_command()} verify --inventory {file}"
+    return f"{program_command()} drill scenarios/test_cold_start.py --inventory {file} --plan"
 
 
 def _limit_lines(label: str, texts: Sequence[str], most: int | None) -> Iterator[tuple[str, str]]:

@@ -16,7 +16,7 @@ from matplotlib.lines import Line2D
 from matplotlib.patches import FancyArrowPatch, FancyBboxPatch, Patch, Rectangle
 from matplotlib.path import Path as Way
 
-from blackstart.graph.cycles import stuck
+from blackstart.graph.cycles import parts_that_never_start
 from blackstart.graph.outlook import Outlook
 from blackstart.model.boot_graph import BootGraph, LinkKind, Part, PartKind
 from blackstart.model.boot_schedule import Expected
@@ -34,12 +34,17 @@ from blackstart.reports.boot_graph.layout import (
     Box,
     Layout,
     Line,
-    drawn_as,
+    box_id_for_part,
+    column_left_edge,
     layout,
-    left_of,
     lines,
 )
-from blackstart.reports.boot_graph.words import by_when, count_problems, kind_of, title
+from blackstart.reports.boot_graph.words import (
+    count_problems,
+    describe_cycle_effect,
+    format_time_bound,
+    title,
+)
 from blackstart.ui import style
 
 # --- The text in the boxes of the boot graph's picture.
@@ -63,14 +68,14 @@ def marks_of(outlook: Outlook) -> Marks:
     return Marks(
         left={part.id: _left_label(part) for part in graph.parts},
         right={part.id: _right_label(graph, part, when) for part in graph.parts},
-        never=stuck(graph),
+        never=parts_that_never_start(graph),
         cyclic=_box_ids(graph, (part for cycle in outlook.cycles for part in cycle.parts)),
         unknown=_box_ids(graph, (gap.part for gap in graph.unknown if gap.part in graph.by_id)),
     )
 
 
 def _box_ids(graph: BootGraph, parts: Iterable[str]) -> frozenset[str]:
-    return frozenset(box for part in parts if (box := drawn_as(graph, part)) is not None)
+    return frozenset(box for part in parts if (box := box_id_for_part(graph, part)) is not None)
 
 
 def _left_label(part: Part) -> str:
@@ -93,7 +98,7 @@ def _right_label(graph: BootGraph, part: Part, when: Mapping[str, Expected]) -> 
     words += [str(kind) for kind in (PartKind.LEASE, PartKind.QUORUM) if kind in needed]
     item = when.get(part.id)
     if item is not None and part.kind is not PartKind.STORE:
-        words.append(by_when(item))
+        words.append(format_time_bound(item))
     return " · ".join(filter(None, words))
 
 
@@ -107,7 +112,7 @@ _WORDS = {Verdict.PASS: "GO", Verdict.FAIL: "NO-GO", Verdict.UNPROVEN: "UNPROVEN
 
 def draw(outlook: Outlook, path: Path) -> None:
     """Write the boot graph to an SVG file, atomically."""
-    with style.look():
+    with style.figure_style():
         style.save_svg(figure_of(outlook), path)
 
 
@@ -142,7 +147,7 @@ def _draw_title_and_legend(axes: Axes, outlook: Outlook, found: Layout) -> None:
     )
     axes.text(MARGIN, 0.6, _format_subtitle(outlook), fontsize=SIZE, color=style.FAINT, va="center")
     for column, head in enumerate(HEADS[: found.columns]):
-        axes.text(left_of(column), TOP - 0.1, head, fontsize=SIZE, color=style.FAINT)
+        axes.text(column_left_edge(column), TOP - 0.1, head, fontsize=SIZE, color=style.FAINT)
     axes.legend(
         handles=[
             Line2D([], [], color=style.INK, linewidth=1, label="needs"),
@@ -172,8 +177,8 @@ def _draw_lane(axes: Axes, outlook: Outlook, found: Layout, number: int) -> None
     lane = found.lanes[number]
     axes.add_patch(
         Rectangle(
-            (left_of(1) - 0.3, lane.top),
-            found.width - left_of(1) + 0.3 - 0.1,
+            (column_left_edge(1) - 0.3, lane.top),
+            found.width - column_left_edge(1) + 0.3 - 0.1,
             lane.bottom - lane.top,
             facecolor=style.BANDS[1 - number % 2],
             edgecolor="none",
@@ -181,7 +186,7 @@ def _draw_lane(axes: Axes, outlook: Outlook, found: Layout, number: int) -> None
         )
     )
     axes.text(
-        *(left_of(1) - 0.2, lane.top + 0.16),
+        *(column_left_edge(1) - 0.2, lane.top + 0.16),
         lane.name,
         fontsize=SIZE + 1,
         fontweight="bold",
@@ -191,11 +196,11 @@ def _draw_lane(axes: Axes, outlook: Outlook, found: Layout, number: int) -> None
     for place, cycle in enumerate(lane.cycles):
         top = lane.top + LANE_HEAD + CYCLE_HEAD * place
         begin = title(outlook.graph.by_id[cycle.parts[0]])
-        said = [f"✗ {begin} {kind_of(cycle)}", *cycle.evidence[:2]]
+        said = [f"✗ {begin} {describe_cycle_effect(cycle)}", *cycle.evidence[:2]]
         for line, text in enumerate(said):
             axes.text(
-                *(left_of(2) - 0.1, top + 0.04 + 0.15 * line),
-                shorten(text, found.width - left_of(2) - 0.5, SMALL + (line == 0)),
+                *(column_left_edge(2) - 0.1, top + 0.04 + 0.15 * line),
+                shorten(text, found.width - column_left_edge(2) - 0.5, SMALL + (line == 0)),
                 fontsize=SMALL + (line == 0),
                 fontweight="bold" if line == 0 else "normal",
                 color=style.DOWN if line == 0 else style.INK,

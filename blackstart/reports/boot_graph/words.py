@@ -30,14 +30,14 @@ def title(part: Part) -> str:
     return words.format(kind=part.kind, label=part.label, on=on)
 
 
-def by_when(item: Expected) -> str:
+def format_time_bound(item: Expected) -> str:
     """Format when a component is up: ``≤ 80s`` if measured, ``≥ 30s`` if partly unknown."""
     if item.at_s == 0:
         return ""
     return f"{'≥' if item.lower_bound else '≤'} {format_duration(item.at_s)}"
 
 
-def kind_of(cycle: Cycle) -> str:
+def describe_cycle_effect(cycle: Cycle) -> str:
     """Describe the effect of a dependency cycle in a few words."""
     return "waits for itself" if cycle.deadlock else "starts too early"
 

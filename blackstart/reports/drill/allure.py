@@ -69,7 +69,7 @@ SOURCES = {"src", "srcset", "poster", "data"}
 PROGRAM = "data:text/javascript;base64,"
 
 
-def adapt(page: Path, *, single_file: bool) -> None:
+def patch_allure_page(page: Path, *, single_file: bool) -> None:
     """Patch Allure's page in place: remove its tracker and block requests to other hosts.
 
     Raises ``NoReport`` if the page does not have the expected structure.
@@ -177,7 +177,7 @@ def render(  # noqa: PLR0913 - a keyword each
         say(f"report: {out / INDEX}")
         try:
             # First, since drawing the pictures for Allure takes seconds for each drill.
-            launcher = allure_program.launcher(retry=not after_drill)
+            launcher = allure_program.allure_launch_command(retry=not after_drill)
             sources = _prepare_result_directories(found, results, Path(aside))
             _run_allure_generate(launcher, sources, full, home / HISTORY, single_file=single_file)
             allure = Allure(PAGE, _drill_urls_in_allure(sources, full), served=not single_file)
@@ -191,7 +191,7 @@ def render(  # noqa: PLR0913 - a keyword each
     return out / INDEX
 
 
-def render_at_once(drills: Path, since: float, out: Path, later: str) -> Path:
+def render_without_allure(drills: Path, since: float, out: Path, later: str) -> Path:
     """Write the report without Allure, for the drills that began at the Unix time ``since`` or
     later.
 
@@ -256,7 +256,7 @@ def _run_allure_generate(
     allure_program.run(command, RENDER_TIMEOUT_S, cwd=aside)
     if not (out / INDEX).exists():
         raise NoReport(f"Allure {ALLURE_VERSION} succeeded but wrote no {INDEX}")
-    adapt(out / INDEX, single_file=single_file)
+    patch_allure_page(out / INDEX, single_file=single_file)
     (out / INDEX).rename(out / PAGE)
 
 

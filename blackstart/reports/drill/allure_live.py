@@ -73,12 +73,12 @@ class AllureObserver:
         else:
             _add_allure_labels(summary)
             allure.dynamic.description_html(story.description(summary, directory))
-            for step in story.promises(summary):
+            for step in story.invariant_steps(summary):
                 _report_step_to_allure(step)
             differences = story.differences(summary)
             if differences is not None:
                 allure.attach(differences, story.DIFFERENCES, allure.attachment_type.CSV)
-        for item in story.exhibits(directory):
+        for item in story.list_attachments(directory):
             suffix = item.path.suffix.removeprefix(".")
             allure.attach.file(str(item.path), item.name, item.mime, suffix)
 

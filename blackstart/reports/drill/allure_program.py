@@ -144,7 +144,7 @@ def cache_directory() -> Path:
     return Path(root) / "blackstart"
 
 
-def program_in(cache: Path) -> Path:
+def allure_cli_path(cache: Path) -> Path:
     """Return the path that Allure's ``cli.js`` has once it is installed."""
     return cache / f"allure-{ALLURE_VERSION}" / "node_modules" / "allure" / "cli.js"
 
@@ -163,32 +163,35 @@ def _explain_npm_failure(error: NoReport) -> str:
     return f"npm cannot install it: {shorten(error.output.splitlines()[0], LONGEST)}"
 
 
-def launcher(*, retry: bool = True) -> list[str]:
+def allure_launch_command(*, retry: bool = True) -> list[str]:
     """Return the command that starts Allure, installing it if necessary. Raises ``NoReport``.
 
     Without ``retry``, a recent failure to install it is raised again at once.
     """
     cache = cache_directory()
-    missing, failure = not program_in(cache).exists(), cache / f"allure-{ALLURE_VERSION}.failed"
+    missing, failure = (
+        not allure_cli_path(cache).exists(),
+        cache / f"allure-{ALLURE_VERSION}.failed",
+    )
     with suppress(OSError):
         if missing and not retry and 0 <= time.time() - failure.stat().st_mtime < RETRY_AFTER_S:
             raise NoReport(failure.read_text("utf-8", "replace"))
     node = find_node(with_npm=missing)
     try:
-        return [str(node.node), str(installed(node, cache))]
+        return [str(node.node), str(ensure_allure_installed(node, cache))]
     except NoReport as error:
         with suppress(OSError):
             failure.write_text(str(error), "utf-8")
         raise
 
 
-def installed(node: Node, cache: Path) -> Path:
+def ensure_allure_installed(node: Node, cache: Path) -> Path:
     """Return the path of Allure's ``cli.js``, installing Allure if needed. Raises ``NoReport``.
 
     It is installed in a temporary directory and then moved, so that an interrupted or concurrent
     installation is never used half finished.
     """
-    program = program_in(cache)
+    program = allure_cli_path(cache)
     place = program.parents[2]
     if program.exists():
         return program

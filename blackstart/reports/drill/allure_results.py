@@ -170,7 +170,7 @@ def write_result(directory: Path, results: Path) -> None:
         *(Parameter(name=story.WORLD, value=value) for value in world),
     ]
     result.steps = [
-        _to_allure_step(step) for step in (*story.phases(recorded), *story.promises(summary))
+        _to_allure_step(step) for step in (*story.phases(recorded), *story.invariant_steps(summary))
     ]
     _attach_drill_files(result, summary, directory, logger)
     logger.report_result(result)
@@ -218,7 +218,7 @@ def _attach_drill_files(
         logger.report_attached_data(differences, name)
         held = Attachment(name=story.DIFFERENCES, source=name, type="text/csv")
         result.attachments.append(held)
-    for item in story.exhibits(directory):
+    for item in story.list_attachments(directory):
         name = f"{uuid.uuid4()}-attachment{item.path.suffix}"
         logger.report_attached_file(str(item.path), name)
         result.attachments.append(Attachment(name=item.name, source=name, type=item.mime))

@@ -42,7 +42,7 @@ class Comeback(Record):
     back_s: dict[str, float]
 
 
-def comebacks_of(site: str, drills: Path) -> tuple[Comeback, ...]:
+def boot_recovery_history(site: str, drills: Path) -> tuple[Comeback, ...]:
     """Return the recovery times from every complete drill that booted machines of this site.
 
     Cold starts come first, then power cuts, then reboots, each newest first. Unreadable drills are
@@ -52,13 +52,13 @@ def comebacks_of(site: str, drills: Path) -> tuple[Comeback, ...]:
     for file in _summary_files_newest_first(drills):
         summary = _read_summary(file)
         if summary is not None and summary.site == site and summary.fault in BOOTS:
-            comeback = comeback_of(summary, file.parent)
+            comeback = recovery_times_of(summary, file.parent)
             if comeback is not None:
                 found.append((BOOTS.index(summary.fault), comeback))
     return tuple(item for _, item in sorted(found, key=lambda item: item[0]))
 
 
-def comeback_of(summary: Summary, directory: Path) -> Comeback | None:
+def recovery_times_of(summary: Summary, directory: Path) -> Comeback | None:
     """Return one drill's recovery times; ``None`` if nothing went down or nothing was measured."""
     injected_at, entries = (
         summary.marks.injected_at,
@@ -100,7 +100,7 @@ def past_drills(site: str, drills: Path, *, before: str | None = None) -> tuple[
     kinds: dict[tuple[str, tuple[str, ...]], int] = {}
     for file in _summary_files_newest_first(drills):
         summary = _read_summary(file) if before is None or file.parent.name < before else None
-        if summary is None or summary.site != site or not was_real(summary):
+        if summary is None or summary.site != site or not is_effective_real_drill(summary):
             continue
         kind = summary.scenario, summary.targets
         if kinds.get(kind, 0) < LAST_OF_A_KIND and (drill := past_drill(summary, file.parent)):
@@ -246,7 +246,7 @@ def _summary_files_newest_first(drills: Path) -> list[Path]:
     return []
 
 
-def was_real(summary: Summary) -> bool:
+def is_effective_real_drill(summary: Summary) -> bool:
     """Return whether a drill ran to its end on a real site, and its fault took effect."""
     return _fault_took_effect(summary) and not summary.simulated
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.errors import not_installed
+from blackstart.errors import missing_dependency_error
 from blackstart.reports.drill.directory import NO_PICTURES, Recorded, read_directory
 from blackstart.reports.drill.summary import Summary, summary_of, write_summary
-from blackstart.safety.private import keep_private
+from blackstart.safety.private import make_tree_private
 
 
 def write_files(directory: Path, *, pictures: bool = True) -> Summary:
@@ -21,7 +21,7 @@ def write_files(directory: Path, *, pictures: bool = True) -> Summary:
     write_summary(directory, summary)
     if pictures:
         _draw_charts(recorded, summary)
-    keep_private(directory)
+    make_tree_private(directory)
     return summary
 
 
@@ -31,7 +31,7 @@ def _draw_charts(recorded: Recorded, summary: Summary) -> None:
         from blackstart.reports.drill import recovery_chart as recovery  # noqa: PLC0415 - an extra
         from blackstart.reports.drill import timeline  # noqa: PLC0415 - an extra
     except ModuleNotFoundError as error:
-        remedy = not_installed(error)
+        remedy = missing_dependency_error(error)
         if remedy is None:
             raise
         (recorded.directory / NO_PICTURES).write_text(f"{remedy}\n", "utf-8")

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.directory import Recorded
-from blackstart.reports.drill.earlier import comeback_of
+from blackstart.reports.drill.earlier import recovery_times_of
 from blackstart.reports.drill.summary import Summary
-from blackstart.reports.findings.deficiency import id_of, judged_for
+from blackstart.reports.findings.deficiency import finding_target, id_of
 
 MOST = 5
 """How many items of a list are named; the rest are counted."""
@@ -40,12 +40,14 @@ def gist_of(recorded: Recorded, summary: Summary) -> Gist:
         said = f"not measured: the drill did not finish (budget {budget})"
     elif summary.marks.active_at is None:
         said = f"not measured: no fault took effect (budget {budget})"
-    elif away(summary):
+    elif unrecovered_subjects(summary):
         said = f"not everything had recovered when the drill ended (budget {budget})"
     else:
         said = f"no probe saw an outage (budget {budget})"
     share = None if took_s is None else took_s / summary.budget_s
-    return Gist(cause(recorded, summary), said, share, tuple(_next_steps(recorded, summary)))
+    return Gist(
+        explain_verdict(recorded, summary), said, share, tuple(_next_steps(recorded, summary))
+    )
 
 
 def recovery_s(recorded: Recorded, summary: Summary) -> float | None:
@@ -53,20 +55,20 @@ def recovery_s(recorded: Recorded, summary: Summary) -> float | None:
     marks = summary.marks
     if marks.recovered_at is None or marks.injected_at is None:
         return None
-    comeback = comeback_of(summary, recorded.directory)
+    comeback = recovery_times_of(summary, recorded.directory)
     if comeback is not None:
         return max(comeback.back_s.values())
     return marks.recovered_at - marks.injected_at
 
 
-def cause(recorded: Recorded, summary: Summary) -> str:
+def explain_verdict(recorded: Recorded, summary: Summary) -> str:
     """Explain a drill's verdict in one phrase, naming the root causes of an outage that lasts."""
     if summary.open_faults:
         return f"NOT REVERTED: {', '.join(summary.open_faults)}"
     if summary.verdict is Verdict.PASS:
         took_s = recovery_s(recorded, summary)
         return "everything recovered" + ("" if took_s is None else f" in {format_duration(took_s)}")
-    gone = away(summary)
+    gone = unrecovered_subjects(summary)
     under = {subject.name: subject.under for subject in recorded.subjects}
     roots = sorted(name for name in gone if not _runs_on_failed_host(name, gone, under))
     if not roots:
@@ -77,7 +79,7 @@ def cause(recorded: Recorded, summary: Summary) -> str:
     return f"did not recover: {named}{more}" + f" (dependents also down: {behind})" * bool(behind)
 
 
-def away(summary: Summary) -> frozenset[str]:
+def unrecovered_subjects(summary: Summary) -> frozenset[str]:
     """Return the probed subjects that went down and had not recovered when the drill ended."""
     return frozenset(
         item.subject
@@ -117,7 +119,7 @@ def _next_steps(recorded: Recorded, summary: Summary) -> Iterator[str]:
     if len(wrong) > MOST:
         yield f"{len(wrong) - MOST} more are listed below"
     if summary.verdict is Verdict.FAIL:
-        keys = ((summary.scenario, it.name, judged_for(summary, it)) for it in wrong[:MOST])
+        keys = ((summary.scenario, it.name, finding_target(summary, it)) for it in wrong[:MOST])
         ids = " ".join(dict.fromkeys(map(id_of, keys)))
         assign = recorded.command_line(f"findings assign OWNER {ids} --due DAY")
         yield f"assign an owner and a due date: {assign}"

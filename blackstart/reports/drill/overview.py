@@ -24,7 +24,7 @@ from blackstart.reports.drill.allure_results import environments
 from blackstart.reports.drill.contents import Contents, Details, Drill
 from blackstart.reports.text import join_first
 from blackstart.reports.titles import drill_title
-from blackstart.ui.web import bar, headline, new_page, paragraph, points, table, written
+from blackstart.ui.web import bar, bullet_list, headline, new_page, paragraph, serialise_page, table
 
 STYLE = (
     track.STYLE
@@ -108,7 +108,7 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
     for site, parts in by_site.items():
         title = "Real and stand-in components" + f": {site}" * (len(by_site) > 1)
         table(body, title, (), parts.items())
-    return written(root)
+    return serialise_page(root)
 
 
 def _format_verdict_counts(contents: Contents) -> str:
@@ -175,7 +175,7 @@ def _add_drill_card(body: Element, drill: Drill, allure: Allure, *, brief: bool)
     to_do = [shorten(it, LONGEST, placeholder=" ...") for it in details.gist.to_do]
     to_do = [item for item in to_do if item.removesuffix(" ...") not in drill.reason]
     if to_do:
-        points(card, to_do)
+        bullet_list(card, to_do)
 
 
 def _format_minute(started: str) -> str:

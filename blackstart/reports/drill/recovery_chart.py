@@ -26,7 +26,7 @@ def draw(directory: Path, summary: Summary) -> tuple[Path, Path] | None:
     """Write ``recovery.svg`` and ``.png`` and return their paths; ``None`` without any guests."""
     if not summary.probes or not summary.guests:
         return None
-    with style.look():
+    with style.figure_style():
         return style.save(figure_of(summary), directory, RECOVERY)
 
 

@@ -13,10 +13,10 @@ from blackstart.model.samples import (
     Outage,
     Series,
     coverage,
-    distrust,
     gaps,
     longest_silence_s,
     outages,
+    why_samples_are_unreliable,
 )
 from blackstart.model.subjects import Subject
 
@@ -116,7 +116,7 @@ def _summarise_probe(series: Series, injected_at: float | None, seen_until: floa
         outages=tuple(every),
         gaps=gaps(series, began_at, seen_until),
         coverage=round(coverage(series, began_at, seen_until), 3),
-        distrusted=distrust(series, began_at, seen_until),
+        distrusted=why_samples_are_unreliable(series, began_at, seen_until),
     )
 
 
@@ -172,7 +172,7 @@ def _compute_guest_recovery(
             recovery = _longest_outage_bounds(series, injected_at)
         else:
             recovery = _recovery_time_bounds(series, injected_at, withheld_s)
-        note = distrust(series, injected_at, seen_until) or ""
+        note = why_samples_are_unreliable(series, injected_at, seen_until) or ""
         silent_s = max(
             (gap.ended_at - gap.began_at for gap in gaps(series, injected_at, seen_until)),
             default=0.0,

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from html import escape
 from pathlib import Path
 
-from blackstart.forecast.report import result
+from blackstart.forecast.report import format_score
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import RECOVERY, TIMELINE, Recorded, read_directory
 from blackstart.reports.drill.earlier import hold_note
@@ -59,7 +59,7 @@ def title(summary: Summary) -> str:
     return f"SIMULATED {summary.scenario}" if summary.simulated else summary.scenario
 
 
-def promises(summary: Summary) -> list[Step]:
+def invariant_steps(summary: Summary) -> list[Step]:
     """Return an Allure step for each invariant, with a substep for each target."""
     by_name: dict[str, list[Judgement]] = {}
     for item in summary.invariants:
@@ -134,7 +134,7 @@ def _format_journal_entry(entry: Entry) -> str:
     return f"{entry.step}: {', '.join(words)}" if words else entry.step
 
 
-def exhibits(directory: Path) -> list[Exhibit]:
+def list_attachments(directory: Path) -> list[Exhibit]:
     """Return the drill's files to attach to its Allure result, the most useful first."""
     candidates = (
         ("Timeline of outages", f"{TIMELINE}.png", "image/png"),
@@ -183,7 +183,7 @@ def description(summary: Summary, directory: Path) -> str:
         items = "".join(f"<li>{escape(item)}</li>" for item in gist.to_do)
         text.append(f"<p><b>What to do</b></p><ul>{items}</ul>")
     if summary.score is not None and summary.score.returns:
-        text.append(f"<p><b>Forecast</b>: {escape(result(summary.score))}</p>")
+        text.append(f"<p><b>Forecast</b>: {escape(format_score(summary.score))}</p>")
     if summary.proof:
         text.append(f"<p><b>Effect of the fault</b>: {escape(summary.proof)}</p>")
     for name in (TIMELINE, RECOVERY):

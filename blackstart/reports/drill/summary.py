@@ -32,7 +32,7 @@ from blackstart.reports.drill.recovery_times import (
 )
 from blackstart.safety.guards.base import IN_MEMORY
 from blackstart.safety.journal import SIMULATED
-from blackstart.safety.open_faults import open_in
+from blackstart.safety.open_faults import open_plans_in
 from blackstart.safety.private import write_private
 
 FILE_NAME = "summary.json"
@@ -180,7 +180,7 @@ def summary_of(recorded: Recorded) -> Summary:
     injected_at = recorded.at("fault.injecting") or recorded.at("fault.injected")
     seen_until = _probes_stopped_at(recorded)
     outcomes = probes(recorded.series, injected_at, seen_until)
-    open_now = open_in(recorded.journal)
+    open_now = open_plans_in(recorded.journal)
     plan = recorded.first("fault.planned").get("plan", {})
     return Summary(
         id=recorded.directory.name,
@@ -309,7 +309,7 @@ def _describe_interruption(recorded: Recorded) -> str:
     text = f"the drill did not finish: its journal stops {where}after step {recorded.last.step}"
     if recorded.journal.torn:
         text += ", in an incomplete line"
-    if open_in(recorded.journal):
+    if open_plans_in(recorded.journal):
         text += "; the fault may not have been reverted"
     elif recorded.roll_back:
         text += "; blackstart recover reverted the fault later"

@@ -78,8 +78,8 @@ def lines(summary: Summary, directory: Path) -> Iterator[Line]:
         yield Line("outages", _describe_outages(summary))
         yield Line("changes", _describe_changes(summary))
     if summary.score is not None and summary.score.returns:
-        predicted = forecast.is_timed(Expectation(forecast=summary.forecast))
-        yield Line("forecast", forecast.result(summary.score), brief=predicted)
+        predicted = forecast.has_interval(Expectation(forecast=summary.forecast))
+        yield Line("forecast", forecast.format_score(summary.score), brief=predicted)
     elif summary.plan_only and summary.forecast is not None:
         yield Line("forecast", forecast.headline(Expectation(forecast=summary.forecast)))
     if summary.parts.stand_in:
@@ -232,7 +232,9 @@ def show(console: Console, summary: Summary, directory: Path) -> None:
         print_line(console, line.label, line.text, label_style(line.label))
 
 
-def ending(summary: Summary, directory: Path, reported: set[str] | None = None) -> Iterator[str]:
+def brief_result_lines(
+    summary: Summary, directory: Path, reported: set[str] | None = None
+) -> Iterator[str]:
     """Yield the short result of a drill, without the causes that are already ``reported``."""
     known = frozenset(reported or ())
     headline, *others = (
@@ -352,7 +354,7 @@ class Headlines:
         """Write the result. An unreadable journal is reported and raises no error."""
         try:
             summary = stored_summary(directory)
-            for line in ending(summary, directory, self.reported):
+            for line in brief_result_lines(summary, directory, self.reported):
                 self.write(line)
             self.reported.update(summary.refused[:MOST_BLOCKERS], summary.not_permitted)
         except BlackstartError as error:
@@ -408,9 +410,9 @@ class PlanLines:
     def _result_lines(self, summary: Summary) -> Iterator[str]:
         if summary.forecast is not None:
             expected = Expectation(forecast=summary.forecast)
-            timed = forecast.is_timed(expected)
+            timed = forecast.has_interval(expected)
             yield format_line("downtime", forecast.headline(expected))
-            for block in forecast.details(expected, everything=timed):
+            for block in forecast.detail_blocks(expected, everything=timed):
                 yield from (format_line(label, text) for label, text in block)
         for reason in summary.refused:
             if reason not in self.reported:

@@ -15,11 +15,11 @@ from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
 
 from blackstart.model.quantities import format_duration
-from blackstart.model.samples import longest_silence_s, surely_down
+from blackstart.model.samples import certain_downtime_periods, longest_silence_s
 from blackstart.reports.drill.directory import TIMELINE, Recorded
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import Summary
-from blackstart.reports.drill.track import Row, in_order
+from blackstart.reports.drill.track import Row, order_timeline_rows
 from blackstart.ui import style
 
 WIDTH_IN = 9.8
@@ -32,10 +32,10 @@ LABEL_CHARACTER_PART = 0.0105
 
 def draw(recorded: Recorded, summary: Summary) -> tuple[Path, Path] | None:
     """Write ``timeline.svg`` and ``.png`` and return their paths; ``None`` without any probes."""
-    rows = in_order(recorded.series, recorded.subjects)
+    rows = order_timeline_rows(recorded.series, recorded.subjects)
     if not rows:
         return None
-    with style.look():
+    with style.figure_style():
         return style.save(figure_of(recorded, summary, rows), recorded.directory, TIMELINE)
 
 
@@ -108,7 +108,7 @@ def _draw_probe_row(axes: Axes, index: int, row: Row, outcome: ProbeOutcome, zer
     for outage in outcome.outages:
         ended = samples[-1].at if outage.ended_at is None else outage.ended_at
         _draw_possible_outage(axes, index, outage.began_at - zero, ended - zero)
-    for began, ended in surely_down(samples, longest_silence_s(row.series.period_s)):
+    for began, ended in certain_downtime_periods(samples, longest_silence_s(row.series.period_s)):
         width = ended - began
         axes.barh(index, width, left=began - zero, height=BAR, color=style.DOWN, zorder=3)
     axes.annotate(

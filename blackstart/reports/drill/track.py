@@ -13,7 +13,7 @@ from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.model.quantities import format_duration
-from blackstart.model.samples import Series, longest_silence_s, surely_down
+from blackstart.model.samples import Series, certain_downtime_periods, longest_silence_s
 from blackstart.model.subjects import Subject
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.recovery_times import GUEST, ProbeOutcome
@@ -31,7 +31,7 @@ class Row:
     series: Series
 
 
-def in_order(found: Sequence[Series], subjects: Sequence[Subject]) -> tuple[Row, ...]:
+def order_timeline_rows(found: Sequence[Series], subjects: Sequence[Subject]) -> tuple[Row, ...]:
     """Return a row for each probe, ordered by the tree of subjects; undeclared ones come last."""
     children: dict[str | None, list[str]] = {}
     declared = {subject.name for subject in subjects}
@@ -188,7 +188,7 @@ def _build_outage_lanes(recorded: Recorded, summary: Summary) -> list[Lane]:
     late = {f"{GUEST}{item.guest}" for item in summary.guests if item.within is False}
     found = [
         _build_lane(row, outcomes[row.series.probe], late=row.series.subject in late)
-        for row in in_order(recorded.series, recorded.subjects)
+        for row in order_timeline_rows(recorded.series, recorded.subjects)
     ]
     return sorted((lane for lane in found if lane.figure), key=lambda lane: not lane.verdict)
 
@@ -218,7 +218,7 @@ def _lane_bars(series: Series, outcome: ProbeOutcome, verdict: str) -> Iterator[
     for outage in outcome.outages:
         yield Bar("maybe", outage.began_at, outage.ended_at or samples[-1].at)
     down = "wrong" if verdict == "fail" else "down"
-    for began, ended in surely_down(samples, longest_silence_s(series.period_s)):
+    for began, ended in certain_downtime_periods(samples, longest_silence_s(series.period_s)):
         yield Bar(down, began, ended)
 
 

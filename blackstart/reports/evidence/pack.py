@@ -32,7 +32,7 @@ from blackstart.reports.evidence.page import page
 from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.reports.history.record import Missed, missed_runs
 from blackstart.safety import journal
-from blackstart.safety.chain import chain
+from blackstart.safety.chain import numbered_drills
 
 FORMAT = 3
 """The format of new packs; older ones stay readable. Format 2 added notifications and ``missed``.
@@ -150,7 +150,7 @@ def _sha256_hex(content: bytes) -> str:
 
 
 def _chain_entries(drills: Path, site: str) -> Iterator[Place]:
-    every = tuple(chain(drills, site))
+    every = tuple(numbered_drills(drills, site))
     found_next = [*(link.hash for _, link in every[1:]), ""]
     for (directory, link), following in zip(every, found_next, strict=False):
         entries = journal.read(directory / journal.FILE_NAME).entries

@@ -23,12 +23,12 @@ from blackstart.safety.afterwards import TOLD
 from blackstart.ui.web import (
     Row,
     bar,
+    bullet_list,
     headline,
     new_page,
     paragraph,
-    points,
+    serialise_page,
     table,
-    written,
 )
 
 
@@ -60,7 +60,7 @@ def page(
         body,
         f"Forecast: {summary.score}",
         ("subject", "forecast", "recovered after", "result", "source"),
-        forecast.rows(summary.forecast, summary.score),
+        forecast.score_table_rows(summary.forecast, summary.score),
     )
     timeline = track.timeline_of(recorded, summary)
     if timeline is not None:
@@ -107,7 +107,7 @@ def page(
     )
     table(body, "Guards before the drill", ("guard", "answer"), _guard_rows(recorded))
     table(body, "Assumptions", (), _assumption_rows(summary))
-    return written(root)
+    return serialise_page(root)
 
 
 def _add_verdict_section(body: Element, recorded: Recorded, summary: Summary) -> None:
@@ -123,7 +123,7 @@ def _add_verdict_section(body: Element, recorded: Recorded, summary: Summary) ->
         paragraph(body, note, "faint")
     if gist.to_do:
         SubElement(body, "h2").text = "What to do"
-        points(body, gist.to_do)
+        bullet_list(body, gist.to_do)
 
 
 def _scope_rows(recorded: Recorded, summary: Summary, standing: str) -> Iterable[Row]:

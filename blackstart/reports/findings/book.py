@@ -15,7 +15,7 @@ from pydantic import Field, ValidationError
 from blackstart.errors import UsageError
 from blackstart.model.observed import Record
 from blackstart.pace import paced
-from blackstart.reports.findings.deficiency import Deficiency, Run, after, runs_of_drills
+from blackstart.reports.findings.deficiency import Deficiency, Run, apply_runs, runs_of_drills
 from blackstart.safety.private import private_directory, private_file, write_private
 
 FORMAT = 1
@@ -75,7 +75,7 @@ def change(file: Path, act: Callable[[Book], Book]) -> Book:
     return now
 
 
-def counted(book: Book, drills: Path, verified: Run | None = None) -> Book:
+def with_new_runs(book: Book, drills: Path, verified: Run | None = None) -> Book:
     """Return the findings updated with the site's new drills and an optional ``verify`` run.
 
     Raises ``JournalError`` if the drills directory cannot be read.
@@ -84,7 +84,7 @@ def counted(book: Book, drills: Path, verified: Run | None = None) -> Book:
     runs = [run for _, run in found if run is not None]
     changes = {
         "drills": tuple(sorted({*book.drills, *(name for name, _ in found if name)})),
-        "findings": after(book.findings, [*runs, *([verified] if verified else [])]),
+        "findings": apply_runs(book.findings, [*runs, *([verified] if verified else [])]),
         "verified": verified.at if verified else book.verified,
     }
     return book.model_copy(update=changes)
@@ -92,7 +92,7 @@ def counted(book: Book, drills: Path, verified: Run | None = None) -> Book:
 
 def current(drills: Path, site: str) -> Book:
     """Return a site's findings including its latest drills, without writing anything."""
-    return counted(read(file_of(drills, site)), drills)
+    return with_new_runs(read(file_of(drills, site)), drills)
 
 
 @contextmanager

@@ -12,12 +12,12 @@ from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 
 from blackstart.errors import JournalError
-from blackstart.model.applicability import reasons_of
+from blackstart.model.applicability import not_applicable_reasons
 from blackstart.model.finding import Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.verdict import Judgement, Verdict, worst
-from blackstart.reports.drill.earlier import was_real
+from blackstart.reports.drill.earlier import is_effective_real_drill
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.safety.journal import journals
 
@@ -74,7 +74,7 @@ class Deficiency(Record):
         """Return the inventory's reason to accept the finding or call it not applicable."""
         if self.source != VERIFY:
             return ""
-        declared = reasons_of(inventory).get(self.key[1:])
+        declared = not_applicable_reasons(inventory).get(self.key[1:])
         if declared is not None:
             return f"not applicable: {declared}"
         kept = (it for it in inventory.accept if (it.check, it.target) == self.key[1:])
@@ -110,7 +110,7 @@ class Run:
     whole: bool
 
 
-def after(known: Iterable[Deficiency], runs: Iterable[Run]) -> tuple[Deficiency, ...]:
+def apply_runs(known: Iterable[Deficiency], runs: Iterable[Run]) -> tuple[Deficiency, ...]:
     """Return the tracked findings after applying these runs in chronological order.
 
     A run that is older than a finding's latest result does not change that finding.
@@ -202,7 +202,7 @@ def runs_of_drills(
             yield (directory.name if summary.complete else ""), run
 
 
-def judged_for(summary: Summary, item: Judgement) -> str:
+def finding_target(summary: Summary, item: Judgement) -> str:
     """Return the target under which a drill's judgement is tracked as a finding."""
     return summary.site if item.name in RENUMBERED else item.target
 
@@ -211,15 +211,15 @@ def _run_from_drill_summary(summary: Summary) -> Run:
     """Convert a drill to a ``Run``; a pass counts only if the fault took effect and it finished."""
     heard: dict[tuple[str, str], list[tuple[Verdict, str]]] = {}
     for item in summary.invariants:
-        heard.setdefault((item.name, judged_for(summary, item)), []).append(
+        heard.setdefault((item.name, finding_target(summary, item)), []).append(
             (item.verdict, item.reason)
         )
     said = {}
     for key, every in heard.items():
         verdict = worst(found for found, _ in every)
         problem = next(reason for found, reason in every if found is verdict)
-        proven = verdict is not Verdict.PASS or was_real(summary)
+        proven = verdict is not Verdict.PASS or is_effective_real_drill(summary)
         said[key] = Said(verdict if proven else Verdict.UNPROVEN, problem)
     ended = datetime.fromisoformat(summary.started) + timedelta(seconds=summary.duration_s)
-    whole = summary.verdict is Verdict.PASS and was_real(summary)
+    whole = summary.verdict is Verdict.PASS and is_effective_real_drill(summary)
     return Run(summary.scenario, summary.id, ended.astimezone(UTC), said, whole)

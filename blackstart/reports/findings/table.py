@@ -37,7 +37,7 @@ def overdue(book: Book, inventory: Inventory, today: date) -> tuple[Deficiency, 
     return tuple(sorted(late, key=lambda item: (item.due or today, item.name)))
 
 
-def in_words(item: Deficiency) -> str:
+def describe_overdue_finding(item: Deficiency) -> str:
     """Describe an overdue finding in one line."""
     return f"{item.name}: {item.owner or 'no owner'}, due {item.due}"
 

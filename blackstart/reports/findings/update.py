@@ -10,19 +10,19 @@ from pathlib import Path
 
 from blackstart.errors import BlackstartError
 from blackstart.model.inventory import Inventory
-from blackstart.reports.findings.book import change, counted, file_of
+from blackstart.reports.findings.book import change, file_of, with_new_runs
 from blackstart.reports.findings.deficiency import Run
-from blackstart.reports.findings.table import in_words, overdue
+from blackstart.reports.findings.table import describe_overdue_finding, overdue
 
 
-def kept(
+def save_findings(
     inventory: Inventory, drills: Path, verified: Run | None = None
 ) -> tuple[tuple[str, ...], str]:
     """Update the site's findings file; return the overdue findings and any error message."""
     try:
         file = file_of(drills, inventory.site)
-        book = change(file, lambda before: counted(before, drills, verified))
+        book = change(file, lambda before: with_new_runs(before, drills, verified))
     except (BlackstartError, OSError) as error:
         return (), f"the findings could not be saved: {error}"
     late = overdue(book, inventory, datetime.now(UTC).date())
-    return tuple(map(in_words, late)), ""
+    return tuple(map(describe_overdue_finding, late)), ""

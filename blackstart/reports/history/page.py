@@ -12,9 +12,9 @@ from blackstart.model.finding import Severity
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.power import picture
-from blackstart.power.page import add_forecasts, file_of
+from blackstart.power.page import add_forecasts, forecast_path
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.gist import cause
+from blackstart.reports.drill.gist import explain_verdict
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.findings.deficiency import VERIFY, Deficiency
 from blackstart.reports.findings.table import urgent_first
@@ -32,7 +32,7 @@ from blackstart.reports.history.table import (
 )
 from blackstart.reports.history.verifications import Verification
 from blackstart.reports.titles import drill_title, operation_title
-from blackstart.ui.web import bar, new_page, paragraph, points, table, written
+from blackstart.ui.web import bar, bullet_list, new_page, paragraph, serialise_page, table
 
 STRIP_LENGTH = 30
 MAX_FINDINGS = 8
@@ -77,7 +77,7 @@ def page(sites: Sequence[Status], now: datetime) -> str:
         _add_findings_section(section, site)
         _add_appendix(section, site)
     paragraph(SubElement(body, "footer"), LEGEND, "faint")
-    return written(root)
+    return serialise_page(root)
 
 
 def age(then: datetime, now: datetime) -> str:
@@ -262,7 +262,7 @@ def _root_cause_of(site: Status, attempt: Attempt) -> str:
     """Return the root cause of a verdict, or the stored reason if the drill's files are damaged."""
     try:
         recorded = read_directory(site.drills / attempt.drill)
-        return cause(recorded, summary_of(recorded))
+        return explain_verdict(recorded, summary_of(recorded))
     except (JournalError, OSError, ValueError, LookupError):
         return attempt.reason
 
@@ -328,12 +328,12 @@ def _add_finding_row(parent: Element, site: Status, item: Deficiency) -> None:
 def _add_appendix(parent: Element, site: Status) -> None:
     history = site.history
     if site.inventory.supplies:
-        add_forecasts(parent, [file_of(site.drills, history.site)])
+        add_forecasts(parent, [forecast_path(site.drills, history.site)])
     if undrilled := undrilled_faults(history):
         details = _add_collapsed_section(
             parent, f"Permitted but never drilled ({len(history.undrilled)})"
         )
-        points(details, (f"{target}: {faults}" for target, faults in undrilled.items()))
+        bullet_list(details, (f"{target}: {faults}" for target, faults in undrilled.items()))
     if history.forecasts:
         details = _add_collapsed_section(parent, "Accuracy of the outage forecasts")
         table(details, "", ("drills", "result"), forecast_accuracy(history))

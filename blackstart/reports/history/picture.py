@@ -32,7 +32,7 @@ def draw(history: History, file: Path) -> bool:
     ]
     if not lines:
         return False
-    with style.look():
+    with style.figure_style():
         style.save_svg(_draw_history_figure(history.site, lines), file)
     return True
 

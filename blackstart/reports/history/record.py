@@ -19,7 +19,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.subjects import subject
 from blackstart.model.verdict import Verdict
-from blackstart.reports.drill.earlier import comeback_of, was_real
+from blackstart.reports.drill.earlier import is_effective_real_drill, recovery_times_of
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.safety import journal
 from blackstart.safety.private import private_directory, private_file
@@ -297,7 +297,7 @@ def history(inventory: Inventory, drills: Path, today: date) -> History:
 
 
 def _attempt_from_summary(summary: Summary, directory: Path, inventory: Inventory) -> Attempt:
-    comeback = comeback_of(summary, directory)
+    comeback = recovery_times_of(summary, directory)
     back_s = comeback.back_s if comeback is not None else {}
     hosts = tuple(name for name in inventory.nodes if _was_injected_into(name, summary))
     down = {it.subject for it in summary.probes if it.outage is not None and it.distrusted is None}
@@ -348,7 +348,7 @@ def _find_undrilled_consents(
     inventory: Inventory, found: Iterable[Summary], today: date
 ) -> Iterator[Undrilled]:
     """Yield the unused consents. The target of a site-wide fault is the site."""
-    real = [summary for summary in found if was_real(summary)]
+    real = [summary for summary in found if is_effective_real_drill(summary)]
     done = {(target, summary.fault) for summary in real for target in summary.targets}
     for target in (*inventory.nodes, *inventory.guests):
         for fault, consent in inventory.may_break(target).items():

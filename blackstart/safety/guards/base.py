@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 from blackstart.drivers.base import Site
 from blackstart.faults.base import Plan
-from blackstart.model.closed import is_seen_by_clients
+from blackstart.model.closed import is_nas_without_login
 from blackstart.model.facts import Observed, SiteFacts
 from blackstart.model.guest_ids import cluster_members
 from blackstart.safety.terms import Terms
@@ -48,7 +48,7 @@ class Request:
     def by_clients(self) -> tuple[str, ...]:
         """Each unaffected NAS without a login, whose health its clients' mounts show."""
         nodes, touched = self.site.inventory.nodes, self.touched
-        closed = (name for name in nodes if is_seen_by_clients(self.site.inventory, name))
+        closed = (name for name in nodes if is_nas_without_login(self.site.inventory, name))
         return tuple(name for name in closed if name not in touched)
 
     @property
@@ -75,7 +75,7 @@ IN_MEMORY = "nothing real is broken: simulated"
 
 Reports recognise such refusals by this exact value, so it must not change.
 """
-Said = str | Pass | None
+GuardResult = str | Pass | None
 """A guard's result: a refusal message, an approval with evidence, or ``None`` to approve."""
 
 
@@ -84,7 +84,7 @@ class Guard(Protocol):
 
     name: str
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Return a refusal message with its fix, or an approval. May raise ``DriverError``."""
 
 
@@ -116,16 +116,20 @@ class Answer:
         return f"{self.refusal}" + (f" (waived: {self.waived})" if self.waived else "")
 
 
-def unseen(what: str, seen: Observed[Any]) -> str:
+def unreadable_refusal(what: str, seen: Observed[Any]) -> str:
     """Return the refusal message for a fact that could not be read."""
     return f"could not determine {what} ({seen.source}: {seen.error or 'no value'})"
 
 
-def not_looked_into(what: str, hosts: tuple[str, ...]) -> str:
+def skipped_hosts_note(what: str, hosts: tuple[str, ...]) -> str:
     """Return a suffix that names the hosts skipped for lack of a login, or an empty string."""
     return f"; not checked: {what} {', '.join(hosts)} (`ssh: none`)" if hosts else ""
 
 
-def unseen_hosts(what: str, answers: Mapping[str, Observed[Any]]) -> list[str]:
+def unreadable_host_refusals(what: str, answers: Mapping[str, Observed[Any]]) -> list[str]:
     """Return a refusal message for each host on which a fact could not be read."""
-    return [unseen(f"{what} on {host}", seen) for host, seen in answers.items() if not seen.known]
+    return [
+        unreadable_refusal(f"{what} on {host}", seen)
+        for host, seen in answers.items()
+        if not seen.known
+    ]

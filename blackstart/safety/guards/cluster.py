@@ -6,7 +6,7 @@ from blackstart.model.circumstances import MOVES_NO_GUEST, HighAvailability, Man
 from blackstart.model.facts import ClusterFacts
 from blackstart.model.fault_table import kind_of
 from blackstart.model.guest_ids import cluster_members
-from blackstart.safety.guards.base import Pass, Request, Said, unseen
+from blackstart.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
 from blackstart.safety.guards.votes import lost_votes
 
 STAYS = frozenset({"stopped", "disabled", "ignored", "error"})
@@ -19,35 +19,37 @@ class QuorumSurvives:
 
     name = "quorum"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if the cluster lacks quorum, a node is offline, or too few votes would remain."""
         if not request.members_down:
             return None
         if kind_of(request.plan.fault).takes_all_down:
             return None  # no other node remains
         members = {*cluster_members(request.site.inventory)}
-        return self._refuse_if_degraded(request.facts.cluster, members) or after_loss(request)
+        return self._refuse_if_degraded(request.facts.cluster, members) or check_quorum_after_loss(
+            request
+        )
 
     def _refuse_if_degraded(self, cluster: ClusterFacts | None, members: set[str]) -> str | None:
         if cluster is None:
             return "could not determine whether the cluster has quorum"
         for seen in (cluster.quorate, cluster.online):
             if not seen.known:
-                return unseen("whether the cluster has quorum", seen)
+                return unreadable_refusal("whether the cluster has quorum", seen)
         if not cluster.quorate.value:
             return "the cluster has no quorum now"
         away = members - set(cluster.online.value or ())
         return f"{', '.join(sorted(away))} is already offline" if away else None
 
 
-def after_loss(request: Request) -> Said:
+def check_quorum_after_loss(request: Request) -> GuardResult:
     """Refuse unless the remaining nodes would have quorum. Raises ``DriverError``."""
     cluster = request.facts.cluster
     if cluster is None:
         return "could not determine the cluster's votes"
     for seen in (cluster.votes, cluster.quorum):
         if not seen.known:
-            return unseen("the cluster's votes", seen)
+            return unreadable_refusal("the cluster's votes", seen)
     votes, needed = cluster.votes.value or 0, cluster.quorum.value or 0
     if votes == 1:
         return Pass("the cluster has no other voting node")
@@ -66,14 +68,14 @@ class SurvivorsHaveMemory:
 
     name = "survivor-memory"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if a guest that would fail over fits on no remaining node."""
         down = set(request.members_down)
         if not down:
             return Pass("no Proxmox node goes down")
         ha = request.site.cluster.high_availability()
         if ha.value is None:
-            return unseen("which guests fail over", ha)
+            return unreadable_refusal("which guests fail over", ha)
         moving = tuple(
             item for item in ha.value.managed if item.node in down and item.state not in STAYS
         )
@@ -83,12 +85,12 @@ class SurvivorsHaveMemory:
             return Pass("no node is left to fail over to")
         memory = request.site.cluster.memory()
         if memory.value is None:
-            return unseen("the free memory of the surviving nodes", memory)
+            return unreadable_refusal("the free memory of the surviving nodes", memory)
         return self._check_failover_fits(moving, memory.value, down)
 
     def _check_failover_fits(
         self, moving: tuple[Managed, ...], memory: Memory, down: set[str]
-    ) -> Said:
+    ) -> GuardResult:
         """Refuse unless the guests fit when placed largest first on the emptiest node.
 
         That is the best that a scheduler could do.
@@ -124,7 +126,7 @@ class NotFenced:
 
     name = "ha-fencing"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse a fault that may cause fencing while HA manages guests, except in maintenance."""
         plan = request.plan
         hit = {*cluster_members(request.site.inventory, request.touched)}
@@ -133,18 +135,18 @@ class NotFenced:
             return Pass(f"{plan.fault} of {plan.target} cannot cause a node to be fenced")
         ha = request.site.cluster.high_availability()
         if ha.value is None:
-            return unseen("whether high availability is armed", ha)
+            return unreadable_refusal("whether high availability is armed", ha)
         if ha.value.managed and not ha.value.disarmed and fencing == "orderly":
             return self._check_clean_shutdown(request, ha.value)
         return self._check_fencing_risk(ha.value, hit, plan.fault)
 
-    def _check_clean_shutdown(self, request: Request, ha: HighAvailability) -> Said:
+    def _check_clean_shutdown(self, request: Request, ha: HighAvailability) -> GuardResult:
         """Refuse a clean shutdown if the other nodes would lose quorum and fence themselves.
 
         Idle nodes do not fence themselves, and the node that shuts down has closed its watchdog by
         then.
         """
-        left = after_loss(request)
+        left = check_quorum_after_loss(request)
         if not isinstance(left, str):
             return Pass(
                 f"{request.plan.target} shuts down cleanly, and the other nodes keep quorum"
@@ -161,7 +163,7 @@ class NotFenced:
             f"quorum will reset themselves: {left}"
         )
 
-    def _check_fencing_risk(self, ha: HighAvailability, hit: set[str], fault: str) -> Said:
+    def _check_fencing_risk(self, ha: HighAvailability, hit: set[str], fault: str) -> GuardResult:
         if not ha.managed:
             return Pass("high availability manages no guest")
         if ha.disarmed:

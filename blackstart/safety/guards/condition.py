@@ -7,16 +7,16 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from blackstart.invocation import command_line
-from blackstart.model.closed import GRANT, is_seen_by_clients, names_of
-from blackstart.model.drift_mark import MARK, look_for
+from blackstart.model.closed import GRANT, is_nas_without_login, node_names_and_address
+from blackstart.model.drift_mark import MARK, print_marker_command
 from blackstart.model.facts import Mount, Observed
 from blackstart.model.families import canonical
 from blackstart.model.fault_table import kind_of
-from blackstart.model.guest_ids import identity, if_without_agent
+from blackstart.model.guest_ids import identity, missing_agent_hint
 from blackstart.model.mounting import server_in
-from blackstart.model.subjects import guest_behind, mounts_asked
+from blackstart.model.subjects import guest_hosting_subject, mounts_to_probe
 from blackstart.pace import paced
-from blackstart.safety.guards.base import Pass, Request, Said, not_looked_into
+from blackstart.safety.guards.base import GuardResult, Pass, Request, skipped_hosts_note
 from blackstart.safety.guards.undeclared import undeclared_problems
 
 Mounted = Mapping[str, Observed[tuple[Mount, ...]]]
@@ -62,7 +62,7 @@ class Served:
             else:
                 well.append(f"the mounts from {nas} respond: {', '.join(places)}")
         if well:
-            well[-1] += not_looked_into("the internal state of", closed)
+            well[-1] += skipped_hosts_note("the internal state of", closed)
         return cls(tuple(ill), tuple(well))
 
 
@@ -70,12 +70,12 @@ def _client_mounts_of_nas(
     request: Request, nas: str, clients: Mounted
 ) -> Iterator[tuple[str, bool]]:
     """Yield each place where a share of this NAS is mounted, and whether the mount responds."""
-    names = names_of(request.site.inventory, nas)
+    names = node_names_and_address(request.site.inventory, nas)
     for host, seen in clients.items():
         for item in seen.value or ():
             if canonical(server_in(item.source, item.fstype)).lower() in names:
                 yield f"{item.target} on {host}", item.answers
-    for name, mount in mounts_asked(request.site.inventory).items():
+    for name, mount in mounts_to_probe(request.site.inventory).items():
         declared = request.facts.mounts.get(name)
         if mount.server == nas and declared is not None and declared.value:
             answers = all(item.answers for item in declared.value)
@@ -90,7 +90,7 @@ class Healthy:
 
     name = "healthy"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if a host, guest or mount is down or unreadable, whether declared or not.
 
         For a NAS without a login, all of its clients' mounts must respond.
@@ -122,7 +122,7 @@ class Healthy:
         return Pass("; ".join(served.well)) if served.well else None
 
     def _mount_problems(self, request: Request) -> Iterable[str]:
-        for name, mount in mounts_asked(request.site.inventory).items():
+        for name, mount in mounts_to_probe(request.site.inventory).items():
             seen = request.facts.mounts.get(name)
             where = f"mount {name} ({mount.path} on {mount.host})"
             if seen is None or seen.value is None:
@@ -158,7 +158,7 @@ class Healthy:
 def _missing_agent_hint(request: Request, guest: str) -> str:
     facts = request.facts.guests.get(guest)
     silent = facts is not None and facts.status.value == "running" and facts.booted.value is False
-    return if_without_agent(request.site.inventory, guest) if silent else ""
+    return missing_agent_hint(request.site.inventory, guest) if silent else ""
 
 
 def _start_or_console_command(request: Request, guest: str) -> str:
@@ -174,7 +174,7 @@ def _start_or_console_command(request: Request, guest: str) -> str:
 
 def _no_login_hint(request: Request, host: str) -> str:
     """Return the extra explanation for an affected NAS that has no login, or an empty string."""
-    if not is_seen_by_clients(request.site.inventory, host):
+    if not is_nas_without_login(request.site.inventory, host):
         return ""
     return (
         "; this drill affects that host, and its recovery cannot be verified without a login: "
@@ -187,7 +187,7 @@ class GuestsUnlocked:
 
     name = "guest-locks"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if a guest in the blast radius has a lock in its configuration."""
         guests = request.site.inventory.guests
         falling = [name for name in guests if name in request.expected_down]
@@ -212,7 +212,7 @@ class NoLeftovers:
 
     name = "leftovers"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if an affected host has files or units of a dead-man timer."""
         hosts = dict.fromkeys((*request.touched, request.plan.undo_host))
         found = [
@@ -236,13 +236,13 @@ class NoDrift:
 
     name = "drift"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse while a replay's marker file is on the rack; other sites always pass."""
         inventory = request.site.inventory
         if inventory.rack is None:
             return None
         keeper = [*inventory.nodes][-1]
-        seen = request.site.runner.run(keeper, look_for(MARK), timeout_s=LOOK_S)
+        seen = request.site.runner.run(keeper, print_marker_command(MARK), timeout_s=LOOK_S)
         if not seen.ok:
             return (
                 f"could not determine whether an incident replay has modified the rack ({keeper}: "
@@ -262,7 +262,7 @@ class NeverDownSurvives:
 
     name = "never-down"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if the fault would take down every member of a group, except in a cold start."""
         groups = request.site.inventory.never_down
         lost = [name for name, group in groups.items() if self._all_go_down(request, group.any_of)]
@@ -293,4 +293,4 @@ class NeverDownSurvives:
             return bool({mount.host, mount.server} & falling)
         if kind == "node":
             return name in falling
-        return guest_behind(inventory, full_name) in falling
+        return guest_hosting_subject(inventory, full_name) in falling

@@ -9,10 +9,10 @@ from pathlib import Path
 from blackstart.drivers.base import Site
 from blackstart.invocation import command_line
 from blackstart.model.quantities import format_duration
-from blackstart.safety.guards.base import Pass, Request, Said
-from blackstart.safety.halt import halted
+from blackstart.safety.guards.base import GuardResult, Pass, Request
+from blackstart.safety.halt import halt_reason
 from blackstart.safety.journal import journals
-from blackstart.safety.open_faults import survey
+from blackstart.safety.open_faults import find_open_faults
 from blackstart.safety.terms import Terms
 
 TOLERATED_S = 86_400.0
@@ -49,7 +49,7 @@ class Armed:
 
     name = "armed"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse unless ``--arm`` has exactly the name of this site."""
         site = request.site.inventory.site
         if request.terms.armed == site:
@@ -69,7 +69,7 @@ class Consented:
 
     name = "consent"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if a target has no consent for this fault in the inventory, or it has expired."""
         plan, inventory = request.plan, request.site.inventory
         now = request.site.clock.wall()
@@ -96,9 +96,9 @@ class NotHalted:
 
     name = "not-halted"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse between ``blackstart halt`` and ``blackstart resume``."""
-        reason = halted(request.terms.leases, request.site.inventory.site)
+        reason = halt_reason(request.terms.leases, request.site.inventory.site)
         return f"{reason}; to allow drills again, run: {command_line('resume')}" if reason else None
 
 
@@ -107,15 +107,15 @@ class NothingOpen:
 
     name = "nothing-open"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse while a fault is open or a journal is unreadable."""
-        return still_open(request.site, request.terms)
+        return describe_open_faults(request.site, request.terms)
 
 
-def still_open(site: Site, terms: Terms) -> str | None:
+def describe_open_faults(site: Site, terms: Terms) -> str | None:
     """Describe the faults that earlier drills left open and how to fix them, or return ``None``."""
     name = site.inventory.site
-    found = survey(terms.drills, name, terms.leases, since=site.made_at)
+    found = find_open_faults(terms.drills, name, terms.leases, since=site.made_at)
     said = []
     if found.open:
         faults = "; ".join(str(fault) for fault in found.open)
@@ -132,7 +132,7 @@ class WithinWindow:
 
     name = "window"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse outside the window, or if it closes before the drill's budget is used up."""
         window = request.site.inventory.window
         if window is None:

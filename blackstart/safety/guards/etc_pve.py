@@ -5,11 +5,11 @@ from __future__ import annotations
 import shlex
 
 from blackstart.errors import DriverError
-from blackstart.faults.base import by_hand
+from blackstart.faults.base import manual_command
 from blackstart.model.inventory import Backup, Inventory
 from blackstart.model.quantities import format_duration
 from blackstart.safety import etc_pve
-from blackstart.safety.guards.base import Pass, Request, Said, unseen
+from blackstart.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
 
 CLOCKS_APART_S = 120.0
 """Seconds by which a file may be newer than its host's clock, for coarse file systems."""
@@ -24,7 +24,7 @@ class EtcPveBackedUp:
 
     name = "etc-pve-backup"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if the declared backup is missing or old, or no usable copy can be made."""
         if not request.members_down:
             return Pass("no Proxmox node goes down")
@@ -36,7 +36,7 @@ class EtcPveBackedUp:
         )
 
 
-def _check_copy_possible(request: Request) -> Said:
+def _check_copy_possible(request: Request) -> GuardResult:
     for node in () if request.site.simulated else request.members_down:
         try:
             encrypted = etc_pve.read(request.site.runner, node).encrypted
@@ -50,13 +50,13 @@ def _check_copy_possible(request: Request) -> Said:
     return Pass("the drill first saves a copy of /etc/pve, without keys and passwords")
 
 
-def _check_declared_backup(request: Request, declared: Backup) -> Said:
+def _check_declared_backup(request: Request, declared: Backup) -> GuardResult:
     seen = request.site.circumstances.newest_file(declared.host, declared.path)
     where = f"{declared.host}:{declared.path}"
     command = backup_command(request.site.inventory, request.members_down[0], declared)
     if seen.value is None:
         return (
-            f"{unseen('the age of the /etc/pve backup', seen)}; make a backup before the drill: "
+            f"{unreadable_refusal('the age of the /etc/pve backup', seen)}; make a backup before the drill: "
             f"{command}"
         )
     age_s = seen.value.age_s
@@ -86,5 +86,5 @@ def backup_command(inventory: Inventory, node: str, declared: Backup) -> str:
         f"umask 077 && mkdir -p {path} && cd {path} && base64 -di >.part && gzip -t <.part && "
         "mv .part etc-pve-$(date +%Y%m%d-%H%M%S).tar.gz"
     )
-    read = by_hand(inventory, node, "tar -C / -czf - etc/pve | base64")
-    return f"{read} | {by_hand(inventory, declared.host, store)}"
+    read = manual_command(inventory, node, "tar -C / -czf - etc/pve | base64")
+    return f"{read} | {manual_command(inventory, declared.host, store)}"

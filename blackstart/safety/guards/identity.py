@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from blackstart.model.facts import GuestFacts
 from blackstart.model.guest_ids import Identity, identity
-from blackstart.model.guest_network import cards
+from blackstart.model.guest_network import nic_macs
 from blackstart.model.inventory import Guest
-from blackstart.safety.guards.base import Pass, Request, Said
+from blackstart.safety.guards.base import GuardResult, Pass, Request
 
 
 class GuestsAreMeant:
@@ -14,7 +14,7 @@ class GuestsAreMeant:
 
     name = "guest-identity"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if a guest's kind, MAC address or node differs from the inventory.
 
         Names often differ between hypervisor and inventory, so they only count for a guest without
@@ -49,7 +49,7 @@ class GuestsAreMeant:
         self, name: str, own: Identity, declared: Guest, facts: GuestFacts
     ) -> list[str]:
         config = facts.config.value or {}
-        seen = {*cards(config), *(mac.lower() for mac in facts.interfaces.value or {})}
+        seen = {*nic_macs(config), *(mac.lower() for mac in facts.interfaces.value or {})}
         called = config.get("name") or config.get("hostname") or ""
         if declared.mac in seen or (not seen and called.lower() in {name, *declared.names}):
             return []

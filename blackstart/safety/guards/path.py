@@ -15,7 +15,7 @@ from blackstart.model.families import Ip, canonical
 from blackstart.model.inventory import Inventory
 from blackstart.model.ssh_access import JumpHost
 from blackstart.model.subjects import behind_jump_hosts, hosts_with_login
-from blackstart.safety.guards.base import Pass, Request, Said, unseen
+from blackstart.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
 
 
 class OutOfBandProven:
@@ -23,7 +23,7 @@ class OutOfBandProven:
 
     name = "out-of-band"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if the BMC or power switch is not declared, does not respond or reports off."""
         plan = request.plan
         if not plan.needs_out_of_band:
@@ -62,11 +62,11 @@ class OwnPathSurvives:
 
     name = "own-path"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if this machine, or a gateway that it needs, is within the blast radius."""
         seen = request.site.circumstances.here()
         if seen.value is None:
-            return unseen("the network of this machine", seen)
+            return unreadable_refusal("the network of this machine", seen)
         here, falling = seen.value, _names_going_down(request)
         return (
             self._check_own_machine(request, here)
@@ -103,7 +103,7 @@ class OwnPathSurvives:
         behind = [it for it in hosts_with_login(inventory) if _jump_chain_of(inventory, it)]
         for host, source in circumstances.login_sources(behind).items():
             if source.value is None:
-                return unseen(f"the jump host of {host}", source)
+                return unreadable_refusal(f"the jump host of {host}", source)
             if not ip_address(source.value).is_loopback:
                 hops.setdefault(source.value, host)
         for name in lost:
@@ -114,7 +114,7 @@ class OwnPathSurvives:
         with_login = [it for it in lost if inventory.ssh_of(it) is not None]
         for name, carried in circumstances.carried(with_login, addresses).items():
             if carried.value is None:
-                return unseen(f"whether {name} runs a jump host", carried)
+                return unreadable_refusal(f"whether {name} runs a jump host", carried)
             for address in carried.value:
                 return _describe_lost_jump_host(name, "is or runs", address, hops[address])
         return None

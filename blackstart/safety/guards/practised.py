@@ -6,7 +6,7 @@ from pathlib import Path
 
 from blackstart.errors import JournalError
 from blackstart.model.verdict import Verdict
-from blackstart.safety.guards.base import Pass, Request, Said
+from blackstart.safety.guards.base import GuardResult, Pass, Request
 from blackstart.safety.guards.switches import require_proven_switches
 from blackstart.safety.journal import journals, read
 
@@ -19,14 +19,14 @@ class Practised:
 
     name = "practised"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse a drill whose scenario or power switch has too few passes on record."""
         terms = request.terms
         if refusal := require_proven_switches(request):
             return refusal
         if not terms.unattended:
             return Pass("a person is watching")
-        passed = attended_passes(terms.drills, request.site.inventory.site, terms.scenario)
+        passed = count_watched_passes(terms.drills, request.site.inventory.site, terms.scenario)
         if passed >= NEEDED:
             return Pass(f"this drill has passed {NEEDED} times while a person watched")
         return (
@@ -35,7 +35,7 @@ class Practised:
         )
 
 
-def attended_passes(drills: Path, site: str, scenario: str) -> int:
+def count_watched_passes(drills: Path, site: str, scenario: str) -> int:
     """Count the passes of a scenario while a person watched, up to ``NEEDED``.
 
     A damaged journal does not count. Raises ``JournalError`` if the directory cannot be read.

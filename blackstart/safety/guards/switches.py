@@ -10,12 +10,12 @@ from blackstart.faults.outlets import SWITCHES
 from blackstart.invocation import command_line
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Verdict
-from blackstart.safety.guards.base import AsksOwner, Pass, Request, Said
+from blackstart.safety.guards.base import AsksOwner, GuardResult, Pass, Request
 from blackstart.safety.journal import Reading, journals, read
 from blackstart.safety.open_faults import PLANNED
 
 
-def require_timer_or_person(request: Request) -> Said:
+def require_timer_or_person(request: Request) -> GuardResult:
     """Refuse a cut through a switch or BMC without a timer, unless a person attends."""
     plan = request.plan
     if unwitnessed := plan.parameters.get("unwitnessed"):

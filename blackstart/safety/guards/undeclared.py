@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from blackstart.model.census import completed, undeclared_keys
+from blackstart.model.census import undeclared_keys, with_census_additions
 from blackstart.model.differences import is_tolerated
 from blackstart.model.facts import AVAILABLE, GuestFacts
-from blackstart.model.guest_network import cards
-from blackstart.safety.guards.base import Guard, Request, Said
+from blackstart.model.guest_network import nic_macs
+from blackstart.safety.guards.base import Guard, GuardResult, Request
 
 
 @dataclass
@@ -23,12 +23,12 @@ class WithUndeclaredGuests:
     def __post_init__(self) -> None:
         self.name = self.guard.name
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Run the wrapped guard, counting undeclared guests as going down with their node."""
         census, facts, plan = request.facts.census, request.facts, request.plan
         if census is None or not facts.undeclared_guests:
             return self.guard.refuse(request)
-        inventory = completed(request.site.inventory, census)
+        inventory = with_census_additions(request.site.inventory, census)
         keys = undeclared_keys(inventory)
         guests = facts.guests | {name: facts.undeclared_guests[it] for name, it in keys.items()}
         down = (name for name in keys if inventory.guests[name].node in plan.nodes_down)
@@ -76,6 +76,6 @@ def _guest_problem(facts: GuestFacts) -> str:
         return f"could not be read: {facts.status.error}"
     if facts.status.value != "running":
         return f"is {facts.status.value}, although it was running or is set to start at boot"
-    if facts.booted.value is False and cards(facts.config.value or {}):
+    if facts.booted.value is False and nic_macs(facts.config.value or {}):
         return "is running, but has not booted or lacks the guest agent that it is configured for"
     return ""

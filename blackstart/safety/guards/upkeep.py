@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from blackstart.model.inventory import Inventory, PowerSupply
 from blackstart.safety.guards.base import (
+    GuardResult,
     Pass,
     Request,
-    Said,
-    not_looked_into,
-    unseen,
-    unseen_hosts,
+    skipped_hosts_note,
+    unreadable_host_refusals,
+    unreadable_refusal,
 )
 
 # Open consoles: the API lists them as tasks, but no work is going on.
@@ -41,12 +41,12 @@ class NothingAtWork:
 
     name = "busy"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse while a task or maintenance is running, or if that cannot be determined."""
         site = request.site
         tasks = site.cluster.tasks()
         if tasks.value is None:
-            return unseen("which tasks the cluster is running", tasks)
+            return unreadable_refusal("which tasks the cluster is running", tasks)
         busy = [
             f"{task.kind} of {task.subject or task.node} by {task.user} on {task.node}"
             for task in tasks.value
@@ -60,13 +60,13 @@ class NothingAtWork:
         nodes = [name for name in site.inventory.nodes if name not in request.by_clients]
         hosts = site.circumstances.work((*nodes, *inside))
         busy += [f"{host}: {', '.join(seen.value)}" for host, seen in hosts.items() if seen.value]
-        busy += unseen_hosts("the maintenance activity", hosts)
+        busy += unreadable_host_refusals("the maintenance activity", hosts)
         if busy:
             return (
                 f"maintenance may be running: {'; '.join(busy)}; wait for it to finish, then try "
                 "again"
             )
-        unseen_work = not_looked_into("maintenance on", request.by_clients)
+        unseen_work = skipped_hosts_note("maintenance on", request.by_clients)
         return Pass(
             "no cluster task is running, and no maintenance is running on "
             f"{', '.join(hosts)}{unseen_work}"
@@ -78,12 +78,12 @@ class StorageSound:
 
     name = "storage"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if an array or pool is degraded, or a storage is inactive."""
         site = request.site
         stores = site.cluster.stores()
         if stores.value is None:
-            return unseen("the state of the storages", stores)
+            return unreadable_refusal("the state of the storages", stores)
         damage = [
             f"storage {store.name} is not active on {store.node}"
             for store in stores.value
@@ -93,13 +93,13 @@ class StorageSound:
         hosts = site.circumstances.storage(nodes)
         for host, seen in hosts.items():
             damage += [f"{host}: {what}" for what in (seen.value.damage if seen.value else ())]
-        damage += unseen_hosts("the state of the storage", hosts)
+        damage += unreadable_host_refusals("the state of the storage", hosts)
         if damage:
             return f"storage is degraded: {'; '.join(damage)}; repair that first"
         looked = "; ".join(
             f"{host}: {', '.join(seen.value.seen)}" for host, seen in hosts.items() if seen.value
         )
-        unseen_disks = not_looked_into("arrays, pools and disks of", request.by_clients)
+        unseen_disks = skipped_hosts_note("arrays, pools and disks of", request.by_clients)
         return Pass(f"{len(stores.value)} storages are active; {looked}{unseen_disks}")
 
 
@@ -108,7 +108,7 @@ class OnMains:
 
     name = "ups"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse if a declared UPS is on battery, offers no protection, or cannot be read."""
         inventory = request.site.inventory
         if not inventory.supplies:
@@ -124,7 +124,7 @@ class OnMains:
                 )
             seen = request.site.circumstances.ups(*way)
             if seen.value is None:
-                return f"{unseen(f'the status of {title}', seen)}; check the UPS first"
+                return f"{unreadable_refusal(f'the status of {title}', seen)}; check the UPS first"
             words = set(seen.value.split())
             remedy = next((text for word, text in UNSAFE_SUPPLY.items() if word in words), None)
             if remedy or not words & ON_MAINS:

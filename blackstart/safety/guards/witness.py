@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from blackstart.faults.outlets import uses_switches
 from blackstart.model.fault_table import kind_of
-from blackstart.safety.guards.base import AsksOwner, Pass, Request, Said
+from blackstart.safety.guards.base import AsksOwner, GuardResult, Pass, Request
 from blackstart.safety.guards.switches import require_timer_or_person
 
 
@@ -13,7 +13,7 @@ class Witnessed:
 
     name = "witness"
 
-    def refuse(self, request: Request) -> Said:
+    def refuse(self, request: Request) -> GuardResult:
         """Refuse unless each machine's power control has its own timer, or a person attends.
 
         A BMC with neither a timer nor power commands is always refused, because nothing shows that
@@ -28,7 +28,7 @@ class Witnessed:
             return Pass("no machine is left switched off, so nobody needs to attend")
         return self._check_cold_start(request)
 
-    def _check_cold_start(self, request: Request) -> Said:
+    def _check_cold_start(self, request: Request) -> GuardResult:
         plan = request.plan
         unwitnessed, back_on_by = plan.parameters["unwitnessed"], plan.parameters["back_on_by"]
         if unwitnessed:
@@ -43,7 +43,7 @@ class Witnessed:
             "crashed; stay next to the machines and add --attended"
         )
 
-    def _require_attendance(self, request: Request) -> Said:
+    def _require_attendance(self, request: Request) -> GuardResult:
         """Require a person for a shutdown: a BMC timer would cut power, and alarms can fail."""
         nodes = ", ".join(request.plan.nodes_down)
         if request.terms.attended:

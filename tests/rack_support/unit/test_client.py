@@ -32,7 +32,7 @@ def test_a_socket_on_which_nobody_answers_is_closed(
         ended.bind(str(at))
     entry = Record("pve", "/clone", "/home", "ready", kvm=True)
     monkeypatch.setattr(record, "read", lambda: entry)
-    now = status.observe()
+    now = status.read_status()
     gc.collect()
     assert "the rack's controller does not answer" in now.problem
     assert now.kvm, "the record says so, also to users whom the controller does not answer"

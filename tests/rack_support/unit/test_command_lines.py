@@ -67,7 +67,7 @@ def test_a_topology_keeps_within_six_gib(topology: Topology) -> None:
 
 @pytest.fixture
 def outside(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(enter, "prefix", list)
+    monkeypatch.setattr(enter, "nsenter_prefix", list)
 
 
 def test_ssh_waits_longer_for_the_machines_of_a_slow_computer(
@@ -99,6 +99,6 @@ def test_ssh_never_asks_and_never_accepts_an_unknown_host(outside: None) -> None
 
 def test_a_command_in_a_guest_reaches_its_shell_as_it_is() -> None:
     guest = next(guest for guest in PVE.guests if guest.kind == "lxc")
-    (line,) = ssh.in_guest(guest, ["echo", "'a b'", "&&", "exit 3"])
+    (line,) = ssh.guest_command(guest, ["echo", "'a b'", "&&", "exit 3"])
     assert f"pve-container@{guest.vmid}.service/payload" in line
     assert line.endswith("""sh -c 'echo '"'"'a b'"'"' && exit 3'""")

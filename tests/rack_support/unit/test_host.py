@@ -74,7 +74,7 @@ def test_a_host_with_everything_is_left_alone(bare: Path) -> None:
         if "/" not in proof:
             program(bare, proof, "true")
     program(bare, "apt-get", "exit 1")
-    assert host.missing() in ([], ["debian-archive-keyring"])
+    assert host.missing_packages() in ([], ["debian-archive-keyring"])
 
 
 def test_a_callers_environment_is_taken_over_from_its_own_file_only(
@@ -128,7 +128,7 @@ def test_sudo_is_kept_from_forgetting_and_never_asks(
 ) -> None:
     program(programs, "sudo", f'printf "%s " "$@" >{programs}/asked; exit 1')
     monkeypatch.setattr("os.geteuid", lambda: 1000)
-    host.stay_root()
+    host.renew_sudo()
     assert (programs / "asked").read_text() == "-n -- true "
 
 
@@ -154,7 +154,7 @@ def test_what_forbids_a_rack(
     status.write_text(f"Name:\tpython3\nCapEff:\t0000000000000000\nCapBnd:\t{rights}\n")
     monkeypatch.setattr(host, "PROCESS", status)
     monkeypatch.setattr(host.os, "geteuid", lambda: 0)
-    assert (host.obstacle() or "").partition(",")[0] == (said or "")
+    assert (host.find_obstacle() or "").partition(",")[0] == (said or "")
 
 
 def test_a_user_without_sudo(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -162,4 +162,4 @@ def test_a_user_without_sudo(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     host.PROCESS.write_text("CapBnd:\t000001ffffffffff\n")
     monkeypatch.setattr(host.os, "geteuid", lambda: 1000)
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert "there is no sudo" in (host.obstacle() or "")
+    assert "there is no sudo" in (host.find_obstacle() or "")

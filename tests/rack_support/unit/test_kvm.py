@@ -69,9 +69,9 @@ def test_a_computer_that_emulates_slowly_is_told_by_the_processor_time_of_a_boot
     virtual: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("BLACKSTART_SLOWNESS", raising=False)
-    monkeypatch.setattr(speed, "contention", lambda: 1.0)
+    monkeypatch.setattr(speed, "measure_contention", lambda: 1.0)
     program(virtual, "qemu-system-x86_64", SPINS.format(200_000))
-    used = kvm.boot(Image(tmp_path), speed.EMULATED, 60)
+    used = kvm.time_test_boot(Image(tmp_path), speed.EMULATED, 60)
     assert used is not None
     monkeypatch.setattr(speed, "USUAL_S", used / 3)
     assert 1.5 < slowness(tmp_path) < 6
@@ -86,7 +86,7 @@ def test_other_programs_make_a_computer_slower(
     moments = iter([0.0, 4.0])  # four seconds for half a second of work on each of two processors
     monkeypatch.setattr(os, "cpu_count", lambda: 2)
     monkeypatch.setattr(speed.time, "monotonic", lambda: next(moments))
-    monkeypatch.setattr(kvm, "children_s", iter([10.0, 12.0]).__next__)
+    monkeypatch.setattr(kvm, "children_cpu_seconds", iter([10.0, 12.0]).__next__)
     assert slowness(tmp_path, accelerated=True) == 4.0
 
 
@@ -101,7 +101,7 @@ def test_a_boot_that_never_arrives_is_as_slow_as_its_bound(
     virtual: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("BLACKSTART_SLOWNESS", raising=False)
-    monkeypatch.setattr(speed, "contention", lambda: 1.0)
+    monkeypatch.setattr(speed, "measure_contention", lambda: 1.0)
     monkeypatch.setattr(speed, "USUAL_S", 10.0)
     program(virtual, "qemu-system-x86_64", "exit 1")
     assert slowness(tmp_path) == speed.LIMIT_S / 10

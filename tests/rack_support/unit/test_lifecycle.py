@@ -35,7 +35,7 @@ def isolated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lifecycle, "LOCK", tmp_path / "lock")
     monkeypatch.setattr(lifecycle, "LOCK_TIMEOUT_S", 0.2)
     monkeypatch.setattr(network, "exists", lambda: False)
-    monkeypatch.setattr(host, "missing", list)
+    monkeypatch.setattr(host, "missing_packages", list)
     monkeypatch.setattr(host, "require_root", lambda: None)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
@@ -115,7 +115,9 @@ def test_an_own_healthy_rack_is_left_alone(
     entry = Record("small", str(CLONE), str(home), "ready", controller)
     entry.write()
     on = {"one": {"power": "On"}}
-    monkeypatch.setattr(status, "observe", lambda: status.Status(entry, on, kvm=False, problem=""))
+    monkeypatch.setattr(
+        status, "read_status", lambda: status.Status(entry, on, kvm=False, problem="")
+    )
     assert up() == "the rack is up already"
     assert controller.alive
 
@@ -128,7 +130,9 @@ def test_an_own_rack_that_was_too_slow_is_waited_for_again(
     entry = Record("small", str(CLONE), str(home), "not ready", controller)
     entry.write()
     on = {"one": {"power": "On"}}
-    monkeypatch.setattr(status, "observe", lambda: status.Status(entry, on, kvm=False, problem=""))
+    monkeypatch.setattr(
+        status, "read_status", lambda: status.Status(entry, on, kvm=False, problem="")
+    )
     monkeypatch.setattr(lifecycle.readiness, "wait", lambda *_: None)
     monkeypatch.setattr(lifecycle.client, "call", lambda *_, **__: {"build": "b1"})
     assert up() == "the rack is up already"
@@ -158,7 +162,7 @@ def test_down_ends_the_controller_and_its_noted_machines(
 ) -> None:
     running(controller)
     with subprocess.Popen(["sleep", "60"]) as machine:
-        record.note_machine("one", machine.pid)
+        record.record_machine_process("one", machine.pid)
         assert lifecycle.down()
         assert machine.wait(5) < 0
     assert not controller.alive
@@ -172,7 +176,7 @@ def test_what_a_rack_needs_is_built_beside_one_and_starts_nothing(
     built: list[object] = []
     monkeypatch.setattr(image, "ensure", lambda _cache, _say, more: built.append(more))
     running(controller)
-    with lifecycle.exclusive():
+    with lifecycle.lifecycle_lock():
         done = CliRunner().invoke(rack, ["build", "--topology", "libvirt"])
     assert done.exit_code == 0, done.output
     assert "is built and can be started" in done.output
@@ -194,9 +198,9 @@ def test_old_images_go_and_those_of_each_topology_stay(name: str, tmp_path: Path
 
 def test_only_one_at_a_time_and_the_wait_is_bounded() -> None:
     with (
-        lifecycle.exclusive(),
+        lifecycle.lifecycle_lock(),
         pytest.raises(RackError, match="'reset' is running"),
-        lifecycle.exclusive(),
+        lifecycle.lifecycle_lock(),
     ):
         pass
 

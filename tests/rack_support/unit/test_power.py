@@ -56,7 +56,7 @@ class MadeUpQemu:
 def started(monkeypatch: pytest.MonkeyPatch) -> list[MadeUpQemu]:
     MadeUpQemu.started = []
     monkeypatch.setattr(power, "Qemu", MadeUpQemu)
-    monkeypatch.setattr(power, "note_machine", lambda *_: None)
+    monkeypatch.setattr(power, "record_machine_process", lambda *_: None)
     monkeypatch.setattr(power, "POWER_CYCLE_OFF_S", 0.01)
     return MadeUpQemu.started
 

@@ -37,7 +37,7 @@ class Rack:
 def rack(monkeypatch: pytest.MonkeyPatch) -> Rack:
     made = Rack()
     monkeypatch.setattr(client, "call", made.call)
-    monkeypatch.setattr(enter, "prefix", list)
+    monkeypatch.setattr(enter, "nsenter_prefix", list)
     monkeypatch.setattr(readiness, "POLL_S", 0.01)
     monkeypatch.setattr(readiness, "REST_S", 0.3)
     monkeypatch.setattr(readiness._StartProgress, "demand", lambda _: made.wants)
@@ -148,7 +148,7 @@ def test_what_a_machine_wants_counts_also_while_others_have_the_processor(
 ) -> None:
     wanted = iter([10.0, 12.0])
     process = record.Process(1, 1)
-    monkeypatch.setattr(record, "noted_machines", lambda: [process])
+    monkeypatch.setattr(record, "recorded_machine_processes", lambda: [process])
     monkeypatch.setattr(readiness, "_demanded_cpu_seconds", lambda _: next(wanted))
     moments = iter([100.0, 104.0])
     monkeypatch.setattr(time, "monotonic", lambda: next(moments))
@@ -160,7 +160,7 @@ def test_what_a_machine_wants_counts_also_while_others_have_the_processor(
 def test_clocks_are_set_and_checked(
     programs: Path, home: Home, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(enter, "prefix", list)
+    monkeypatch.setattr(enter, "nsenter_prefix", list)
     program(programs, "ssh", "cat >/dev/null; date +%s.%N")
     readiness.set_clocks(home, SMALL, 1.0)
     program(programs, "ssh", "cat >/dev/null; echo 1000000000.5")

@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from blackstart.rack import enter, status
 from blackstart.rack.cli import rack
 from blackstart.rack.home import Home
-from blackstart.rack.readiness import reasons
+from blackstart.rack.readiness import diagnose_silent_hosts
 from blackstart.rack.record import Record
 from tests.rack_support.unit.programs import program
 from tests.unit.rack.small import SMALL
@@ -20,7 +20,7 @@ from tests.unit.rack.small import SMALL
 
 @pytest.fixture
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
-    monkeypatch.setattr(enter, "prefix", list)
+    monkeypatch.setattr(enter, "nsenter_prefix", list)
     for machine in SMALL.machines:
         (tmp_path / machine.name).mkdir()
     return Home(tmp_path)
@@ -43,7 +43,7 @@ def test_a_guest_in_the_words_of_its_machine(
     programs: Path, home: Home, answer: str, told: str, look: str
 ) -> None:
     program(programs, "ssh", f"printf '{answer}'")
-    (reason,) = reasons(home, SMALL, ["inner"], 5.0)
+    (reason,) = diagnose_silent_hosts(home, SMALL, ["inner"], 5.0)
     assert str(reason).endswith(told)
     assert look in reason.look
 
@@ -52,7 +52,7 @@ def test_a_machine_in_the_last_words_of_its_console(programs: Path, home: Home) 
     program(programs, "ssh", "exit 255")
     log = home.machine("one").serial_log
     log.write_text("booting\r\n\x1b[31mno root disk\r\n\x1b[!p\x1b]104\x07\x1b[?7h\r\n")
-    (reason,) = reasons(home, SMALL, ["one", "inner"], 5.0)
+    (reason,) = diagnose_silent_hosts(home, SMALL, ["one", "inner"], 5.0)
     assert str(reason) == "one does not answer: no root disk"
     assert reason.look == f"tail -n 50 {log}"
 
@@ -62,12 +62,12 @@ def test_the_command_is_taken_as_it_is_printed(
 ) -> None:
     """Typed again, it reaches the machine with every word, options too."""
     program(programs, "ssh", "printf '= 100 off\\nno device'")
-    (reason,) = reasons(home, SMALL, ["inner"], 5.0)
+    (reason,) = diagnose_silent_hosts(home, SMALL, ["inner"], 5.0)
     ran: list[list[str]] = []
     entry = Record("small", "/clone", str(home.directory), "not ready")
     monkeypatch.setattr(status, "running_host", lambda _: (entry, SMALL.machine("one"), None))
     monkeypatch.setattr("blackstart.rack.host.require_root", lambda: None)
-    monkeypatch.setattr(enter, "inside", lambda: True)
+    monkeypatch.setattr(enter, "is_inside_rack", lambda: True)
     monkeypatch.setattr(os, "execvp", lambda _, words: ran.append(words))
     _, group, *typed_words = shlex.split(reason.look)
     assert group == "rack"

@@ -78,6 +78,6 @@ def test_a_damaged_record_is_as_good_as_none(runtime: Path, content: str) -> Non
 
 def test_noted_machines_are_found_again(child: subprocess.Popen[bytes], runtime: Path) -> None:
     runtime.mkdir()
-    record.note_machine("one", child.pid)
+    record.record_machine_process("one", child.pid)
     (runtime / "damaged.pid").write_text("{")
-    assert record.noted_machines() == [Process.of(child.pid)]
+    assert record.recorded_machine_processes() == [Process.of(child.pid)]

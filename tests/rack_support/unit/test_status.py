@@ -14,9 +14,9 @@ from click.testing import CliRunner
 from blackstart.model.drift_mark import MARK
 from blackstart.rack import client, host, ssh, status
 from blackstart.rack.cli import rack
-from blackstart.rack.doors import doors
+from blackstart.rack.doors import tested_ports
 from blackstart.rack.record import Record
-from blackstart.rack.status import Status, look_for_drift
+from blackstart.rack.status import Status, add_applied_drift
 from blackstart.rack.topology import PVE
 from tests.shipped import RACK
 
@@ -53,7 +53,7 @@ def test_the_mark_is_looked_for_where_replays_leave_it() -> None:
 
 def test_a_drift_that_is_applied_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ssh, "run", answering(0, "gone@efi\n"))
-    monkeypatch.setattr(status, "observe", ready)
+    monkeypatch.setattr(status, "read_status", ready)
     monkeypatch.setattr(host, "require_root", lambda: None)
     text = CliRunner().invoke(rack, ["status"])
     assert "the drift gone@efi is applied; run: blackstart rack reset" in text.output
@@ -66,7 +66,7 @@ def test_a_drift_that_is_applied_is_told(monkeypatch: pytest.MonkeyPatch) -> Non
 
 def test_a_rack_without_one_is_healthy(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ssh, "run", answering(0))
-    now = look_for_drift(ready())
+    now = add_applied_drift(ready())
     assert (now.drift, now.drift_unread, now.healthy) == ("", "", True)
     assert "drift" not in now.as_text()
 
@@ -87,30 +87,30 @@ def test_what_nobody_can_read_is_told(
     monkeypatch: pytest.MonkeyPatch, power: str, answer: Answer, said: str
 ) -> None:
     monkeypatch.setattr(ssh, "run", answer)
-    now = look_for_drift(ready(nas1=power))
+    now = add_applied_drift(ready(nas1=power))
     assert f"could not read whether a drift is applied: {said}" in now.as_text()
     assert now.as_json()["drift"] is None
 
 
 def test_starts_that_were_repeated_are_told(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ssh, "run", answering(0))
-    now = status.look_inside(ready())
+    now = status.add_machine_details(ready())
     assert now.as_json()["repeated_starts"] == {"maas": 2, "k3s1": 1}
     assert "maas failed to start and was started again (2 so far)" in now.as_text().splitlines()
     assert now.healthy, "it runs now"
-    assert status.look_inside(ready(pve1="Off")).repeated == {}
+    assert status.add_machine_details(ready(pve1="Off")).repeated == {}
 
 
 def test_who_does_not_answer_yet_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    opened = {"open": [name for name in doors(PVE) if name not in {"maas", "dns2"}]}
+    opened = {"open": [name for name in tested_ports(PVE) if name not in {"maas", "dns2"}]}
     monkeypatch.setattr(client, "call", lambda *_, **__: opened)
-    now = status.look_inside(replace(ready(), record=replace(ENTRY, phase="not ready")))
+    now = status.add_machine_details(replace(ready(), record=replace(ENTRY, phase="not ready")))
     assert now.as_json()["silent"] == ["maas", "dns2"]
     assert "no answer from maas, dns2" in now.as_text()
 
 
 def test_no_rack_has_no_drift() -> None:
-    assert look_for_drift(Status(None, {}, kvm=False, problem="")).drift_unread == ""
+    assert add_applied_drift(Status(None, {}, kvm=False, problem="")).drift_unread == ""
 
 
 def test_a_machine_that_rebooted_because_its_emulator_crashed_is_told_of() -> None:

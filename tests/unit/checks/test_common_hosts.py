@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.collect.host.boot import understand
+from blackstart.collect.host.boot import parse_boot_facts
 from blackstart.drivers.sections import Answer
 from blackstart.errors import Found
 from blackstart.model.host_boot import HostBootFacts
@@ -53,7 +53,7 @@ def old_pi() -> HostBootFacts:
 def long_up(killed: str) -> HostBootFacts:
     """A host whose journal has lost its beginning, and how often its kernel says that it killed."""
     given = {**answers(), "oom": Answer(lines=()), "oom_count": Answer(lines=(killed,))}
-    return understand("a1", given)
+    return parse_boot_facts("a1", given)
 
 
 def only_disk(path: str, transport: str | None) -> HostBootFacts:
@@ -64,7 +64,7 @@ def only_disk(path: str, transport: str | None) -> HostBootFacts:
         "devices": Answer(lines=(json.dumps({"blockdevices": [disk]}),)),
         "units": Answer(lines=("Id=x.service", *UNITS.split("\n")[1:9])),
     }
-    return understand("a1", given)
+    return parse_boot_facts("a1", given)
 
 
 def virtual(path: str, transport: str | None) -> HostBootFacts:
@@ -168,7 +168,7 @@ WARNED = {
 
 @pytest.mark.parametrize("name", WARNED)
 def test_a_whole_common_host_is_seen_and_nothing_forbids_its_reboot(name: str) -> None:
-    facts = understand("nas", answers(name))
+    facts = parse_boot_facts("nas", answers(name))
     assert [item for item in HostBootFacts.model_fields if getattr(facts, item).error] == []
     said = {check: ask(check, facts, host="nas") for check in checks()}
     assert {check for check, item in said.items() if item.verdict not in ("pass", "n/a")} == WARNED[
@@ -221,7 +221,7 @@ def test_a_real_disk_that_nobody_watches_is_red() -> None:
 def test_a_host_without_bridges_needs_no_ip_that_speaks_json(check: str) -> None:
     busybox = Answer(error="exit 1: Usage: ip [OPTIONS] address|route|link")
     facts = interfaces("auto eth0", "iface eth0 inet dhcp")
-    unread = understand("a1", {**answers(), "cards": busybox}).cards
+    unread = parse_boot_facts("a1", {**answers(), "cards": busybox}).cards
     assert ask(check, facts.model_copy(update={"cards": unread})).verdict == "n/a"
 
 
@@ -246,6 +246,6 @@ def test_a_root_that_waits_for_a_person_gets_the_key_that_its_initrd_takes(
     }
     check = checks()["no_encrypted_volume_waits_for_a_person"]
     with pytest.raises(Found) as found:
-        check(host="a1", host_boots={"a1": understand("a1", given)})
+        check(host="a1", host_boots={"a1": parse_boot_facts("a1", given)})
     assert told in found.value.fix
     assert "nofail" not in found.value.fix

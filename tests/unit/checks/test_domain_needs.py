@@ -14,7 +14,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.libvirt.domains import look_at_domains
+from blackstart.drivers.libvirt.domains import collect_domains
 from blackstart.model.domain_needs import Need
 from tests.looks.looking import Look
 from tests.unit.drivers.test_libvirt import ANSWERS, INFO, UUID, Host
@@ -43,7 +43,7 @@ class Rooted(Host):
         file.write_bytes(content if isinstance(content, bytes) else f"{content}\n".encode())
 
     def needs(self) -> tuple[Need, ...]:
-        found = look_at_domains(self, "a1").needs
+        found = collect_domains(self, "a1").needs
         assert found.value is not None, found.error
         return found.value
 
@@ -129,7 +129,7 @@ def test_what_is_never_run_sets_no_vlans(tmp_path: Path) -> None:
     for name in ("qemu.bak", "network", "qemu.d/ports"):
         host.put(f"/etc/libvirt/hooks/{name}", "bridge vlan add")
     host.put("/etc/libvirt/hooks/qemu", "# bridge vlan add")
-    assert look_at_domains(host, "a1").vlan_scripts.value == ("/etc/libvirt/hooks/qemu.d/ports",)
+    assert collect_domains(host, "a1").vlan_scripts.value == ("/etc/libvirt/hooks/qemu.d/ports",)
 
 
 class TestLook:

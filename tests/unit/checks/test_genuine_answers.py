@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 from paramiko import RSAKey
 
-from blackstart.collect.host.ifupdown import MAIN, read_generated, read_interfaces
-from blackstart.collect.upkeep import ABSENT, health_in, work_in
+from blackstart.collect.host.ifupdown import MAIN, read_interfaces, sdn_file_state
+from blackstart.collect.upkeep import ABSENT, parse_running_maintenance, parse_storage_health
 from blackstart.drivers.dhcpd.leases import read_leases
 from blackstart.drivers.proxmox import answers
 from blackstart.drivers.ssh.known_hosts import read as read_known_hosts
-from blackstart.model.address_findings import findings
+from blackstart.model.address_findings import evaluate_address_book
 from blackstart.model.address_rows import address_book
 from tests.unit.guest_addresses import (
     BOX,
@@ -58,7 +58,7 @@ def test_a_pool_that_zpool_lists_is_not_always_ill(
     state: str, errors: str, said: str, damage: tuple[str, ...]
 ) -> None:
     lines = tuple(POOL.format(state=state, errors=errors, said=said).splitlines())
-    assert health_in({**NOTHING, "zfs": lines}).damage == damage
+    assert parse_storage_health({**NOTHING, "zfs": lines}).damage == damage
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_a_pool_that_zpool_lists_is_not_always_ill(
     ],
 )
 def test_every_kind_of_work_on_a_pool_is_work(line: str, work: tuple[str, ...]) -> None:
-    assert work_in({**IDLE, "zfs": ("  pool: tank", line)}) == work
+    assert parse_running_maintenance({**IDLE, "zfs": ("  pool: tank", line)}) == work
 
 
 @pytest.mark.parametrize(("word", "works"), [("PENDING", False), ("DELAYED", True), ("3.1%", True)])
@@ -85,18 +85,19 @@ def test_an_array_that_waits_to_be_written_to_is_idle(word: str, works: bool) ->
         "md0 : active (auto-read-only) raid1 sda1[0] sdb1[1]",
         f"      resync={word}",
     )
-    assert bool(work_in({**IDLE, "arrays": lines})) is works
+    assert bool(parse_running_maintenance({**IDLE, "arrays": lines})) is works
 
 
 def test_a_forced_deletion_waits_as_well() -> None:
-    assert [item.key for item in answers.pending([{"key": "net1", "value": "x", "delete": 2}])] == [
-        "net1"
-    ]
-    assert answers.pending([{"key": "net1", "value": "x", "delete": 0}]) == ()
+    assert [
+        item.key
+        for item in answers.parse_pending_changes([{"key": "net1", "value": "x", "delete": 2}])
+    ] == ["net1"]
+    assert answers.parse_pending_changes([{"key": "net1", "value": "x", "delete": 0}]) == ()
 
 
 def test_a_missing_stick_is_told_as_errors() -> None:
-    found = answers.mapping(
+    found = answers.parse_device_mapping(
         {"id": "stick", "errors": [{"severity": "error", "message": "not there"}]}
     )
     assert found.problems == ("not there",)
@@ -166,7 +167,7 @@ def test_interfaces_are_selected_in_many_ways(auto: str, comes_up: bool) -> None
 )
 def test_what_a_boot_reads_follows_from_the_pattern(line: str, answer: str) -> None:
     files = {MAIN: rows(line), f"{MAIN}.d/sdn": rows("#version:3")}
-    assert read_generated(files) == answer
+    assert sdn_file_state(files) == answer
 
 
 @pytest.mark.parametrize("more", ["fd00:77::35", "192.0.2.161"])
@@ -207,5 +208,7 @@ def test_a_name_may_have_several_addresses_and_no_other_names(name: str, told: i
     box = site.guests["box"].model_copy(update={"names": ("box.lab.test", "www.lab.test")})
     site = site.model_copy(update={"guests": {**site.guests, "box": box}})
     records = seen((record(name, FAR_AT),), "maas")
-    found = findings(address_book(site, agreeing(maas=maas(dns_records=records)))).findings
+    found = evaluate_address_book(
+        address_book(site, agreeing(maas=maas(dns_records=records)))
+    ).findings
     assert len([item for item in found if f"{name} in MAAS)' shows {FAR_AT}" in item.text]) == told

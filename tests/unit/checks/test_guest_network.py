@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.errors import Found, Unproven
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.observed import unread
+from blackstart.model.observed import unknown_record
 from tests.unit.calling import call, checks_in
 from tests.unit.host_boots import rewritten, well
 from tests.unit.proxmox_cases import config, nothing_seen, site
@@ -68,7 +68,7 @@ def unwritten() -> HostBootFacts:
     "case",
     [
         given(unwritten(), net0=TAGGED),
-        given(unread(HostBootFacts, "ssh a1", "No route to host"), net0=TAGGED),
+        given(unknown_record(HostBootFacts, "ssh a1", "No route to host"), net0=TAGGED),
         {**given(net0=TAGGED), "host_boots": {}},
         {**nothing_seen(), "host_boots": {"a1": well()}},
     ],

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.drill.steady_state import lost_guests
+from blackstart.drill.steady_state import find_guests_left_stopped
 from blackstart.drill.undeclared import BOUND_S, wait_for_undeclared
 from blackstart.drivers.base import Site
 from blackstart.model.circumstances import HighAvailability, Managed
@@ -61,7 +61,7 @@ SAID = [
 def test_it_is_given_up_only_when_nothing_starts_it(
     said: Observed[HighAvailability], may_come: bool
 ) -> None:
-    assert ("k1" in lost_guests(booted(said), ("a2",), 0.0)) is not may_come
+    assert ("k1" in find_guests_left_stopped(booted(said), ("a2",), 0.0)) is not may_come
 
 
 @pytest.mark.parametrize(("said", "may_come"), SAID)

@@ -7,7 +7,7 @@ import pytest
 from blackstart.errors import Found, Unproven
 from blackstart.model.host_boot import EmergencyShell, HostBootFacts, Kernels
 from blackstart.model.host_storage import Room
-from blackstart.model.observed import Observed, unread
+from blackstart.model.observed import Observed, unknown_record
 from tests.unit.calling import call
 from tests.unit.host_boots import answers, ask, but, checks, fstab, rewritten, saying, well
 from tests.unit.host_drifts import NFS, Drift, crypttab, engine, unit
@@ -33,7 +33,7 @@ def test_red_with_its_evidence(check: str, drift: Drift, words: str) -> None:
 
 @pytest.mark.parametrize("check", checks())
 def test_a_host_that_does_not_answer_is_unproven(check: str) -> None:
-    gone = unread(HostBootFacts, "ssh a1", "No route to host")
+    gone = unknown_record(HostBootFacts, "ssh a1", "No route to host")
     for facts in (gone, None):
         assert ask(check, facts).verdict == "unproven"
 
@@ -341,7 +341,7 @@ def test_a_node_is_measured_where_others_are(measured: tuple[str, ...], verdict:
 
 def test_whether_others_are_measured_must_be_seen() -> None:
     boots = nodes_with()
-    boots["a2"] = unread(HostBootFacts, "ssh a2", "No route to host")
+    boots["a2"] = unknown_record(HostBootFacts, "ssh a2", "No route to host")
     assert asked_of_all("node_is_measured", boots) == "unproven"
 
 

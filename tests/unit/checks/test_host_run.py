@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from blackstart.model.subjects import hosts_asked
+from blackstart.model.subjects import hosts_to_read
 from blackstart.plugin.checks import FINDINGS
 from tests.simulation.inventories import small_site
 from tests.unit import inner
@@ -78,7 +78,7 @@ def pytest_configure(config):
 
 def test_a_target_is_ours_whichever_plugin_was_installed_first(pytester: pytest.Pytester) -> None:
     """testinfra gives a parameter of its own to whatever asks for ``host``."""
-    hosts = [*hosts_asked(small_site())]
+    hosts = [*hosts_to_read(small_site())]
     pytester.makefile(".yaml", lab=inventory_text())
     pytester.makeconftest(LAST_INSTALLED)
     pytester.makepyfile(

@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
-from blackstart.collect.host.capture import capture, pseudonyms
+from blackstart.collect.host.capture import build_pseudonyms, format_capture
 from blackstart.collect.readiness import ReadinessCollector
 from blackstart.discover.document import hosts_text
 from blackstart.discover.hosts import Hosts
 from blackstart.doctor import rounds
 from blackstart.drivers.incus.driver import IncusDriver
-from blackstart.drivers.incus.guests import IncusGuests, survey
+from blackstart.drivers.incus.guests import IncusGuests, survey_instances
 from blackstart.drivers.sections import Answer
 from blackstart.errors import InventoryError, Rejected
 from blackstart.faults.running_guests import running_guests
@@ -124,7 +124,7 @@ class TestDoctor:
     """Its question, after the login."""
 
     def ask(self, host: Host) -> Reach:
-        return rounds.look(contacts(declared(), host), NODE)[1]
+        return rounds.check_host(contacts(declared(), host), NODE)[1]
 
     def test_it_answers(self, tmp_path: Path) -> None:
         reach = self.ask(host_with(tmp_path))
@@ -154,7 +154,7 @@ class TestDiscovery:
 
     def text(self, root: Path, kinds: str) -> str:
         carrier = found(NODE, "192.0.2.11", kinds=kinds)
-        carrier = replace(carrier, domains=survey(host_with(root), NODE))
+        carrier = replace(carrier, domains=survey_instances(host_with(root), NODE))
         return hosts_text(Hosts((carrier,)), "today")
 
     def test_instances_with_an_address_are_guests(self, tmp_path: Path) -> None:
@@ -206,7 +206,7 @@ class TestStartOrder:
 def test_a_bug_report_has_no_names_and_gives_the_same_finding(tmp_path: Path) -> None:
     asked = IncusDriver().ask(host_with(tmp_path), declared(), NODE)
     whole: dict[str, Answer] = {**answers(), **{f"incus.{key}": it for key, it in asked.items()}}
-    text = capture(whole, pseudonyms(whole, [NODE], "lab.test"))
+    text = format_capture(whole, build_pseudonyms(whole, [NODE], "lab.test"))
     assert [it for it in ("fleeting", "films", mac("db"), SECRET) if it in text] == []
     file = tmp_path / "host.look"
     file.write_text(f"what: it\ncheck: instances_start_with_their_host\nright: fail\n{text}")

@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from blackstart.collect.here import look_here
+from blackstart.collect.here import describe_local_machine
 from blackstart.collect.host.state import _parse_addresses as host_addresses
-from blackstart.collect.name_round import look_at_names
+from blackstart.collect.name_round import query_declared_names
 from blackstart.drivers.proxmox.answers import agent_interfaces
 from blackstart.errors import InventoryError, ProbeBroken, Unproven
 from blackstart.invariants import addresses_stable
 from blackstart.loader.inventory import parse
-from blackstart.model.address_findings import findings
+from blackstart.model.address_findings import evaluate_address_book
 from blackstart.model.address_rows import address_book
 from blackstart.model.guest_address import Known, address_of
 from blackstart.model.inventory import Inventory
@@ -97,7 +97,7 @@ def test_each_family_that_is_declared_is_asked_for() -> None:
             return seen(("192.0.2.9",) if kind == "A" else ("2001:db8::9",), kind)
 
     server = Both(set())
-    found = look_at_names(parse(HOME, "home"), "ns", server, Clock())
+    found = query_declared_names(parse(HOME, "home"), "ns", server, Clock())
     assert server.asked[:3] == [
         ("box.home.arpa", "AAAA"),
         ("both.home.arpa", "A"),
@@ -174,7 +174,7 @@ def test_the_address_book_compares_like_with_like(cards: tuple[str, ...], verdic
             "reverse": {f"ns/{V6}": seen(("box.lab.test",))},
         }
     )
-    found = findings(address_book(v6_site(), told))
+    found = evaluate_address_book(address_book(v6_site(), told))
     assert (found.verdict, found.gaps) == (verdict, ())
 
 
@@ -212,7 +212,7 @@ def test_this_machine_knows_its_way_over_ipv6(tmp_path: Path) -> None:
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
-    here = look_here(tmp_path).value
+    here = describe_local_machine(tmp_path).value
     assert here is not None
     assert here.addresses == (IPv6Address("2001:db8::5"),)
     assert here.gateway_to(IPv6Address("2001:db8::9")) is None

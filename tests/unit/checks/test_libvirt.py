@@ -8,7 +8,12 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.libvirt.domains import ENDS, logs_of, look_at_domains, read_ends
+from blackstart.drivers.libvirt.domains import (
+    ENDS,
+    collect_domains,
+    log_directory,
+    parse_last_events,
+)
 from blackstart.drivers.sections import run
 from blackstart.errors import Unproven
 from blackstart.model.domain_needs import Need
@@ -17,7 +22,7 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_network import Bridging, Card
 from blackstart.model.inventory import Inventory
 from blackstart.model.libvirt_guests import QEMU
-from blackstart.model.observed import Observed, unread
+from blackstart.model.observed import Observed, unknown_record
 from blackstart.model.readiness import (
     Disk,
     Domain,
@@ -106,7 +111,7 @@ def boots(
         "vnet0": Bridging(vlans=vlans, untagged=untagged),
         "tap9": Bridging(vlans=(7,), untagged=7),
     }
-    facts = unread(HostBootFacts, "ssh a1", "not asked").model_copy(
+    facts = unknown_record(HostBootFacts, "ssh a1", "not asked").model_copy(
         update={
             "cards": seen((bridge, port, other), "ip addr"),
             "mounted": seen((), "/proc/self/mounts"),
@@ -391,7 +396,7 @@ def test_an_image_that_the_login_may_not_see() -> None:
 
 
 def test_what_was_not_seen_proves_nothing() -> None:
-    nothing = unread(DomainFacts, "virsh", "no answer")
+    nothing = unknown_record(DomainFacts, "virsh", "no answer")
     for domains in ({}, {"a1": nothing}):
         case = given(readiness=readiness(domains=domains))
         for check in checks_in(*FILES).values():
@@ -410,7 +415,7 @@ class TestLook:
         table += f" file   disk     vda      {tmp_path}/images/my web.qcow2\n"
         table += " file   cdrom    sda      -\n network disk vdb rbd/web\n\n"
         host = Host(tmp_path, ANSWERS | {"domblklist": table})
-        facts = look_at_domains(host, "kvm1")
+        facts = collect_domains(host, "kvm1")
         assert facts.domains.value == (domain("web"),)
         assert facts.disks.value == (
             disk(f"{tmp_path}/nas/my web.qcow2"),
@@ -421,7 +426,7 @@ class TestLook:
     def test_an_error_is_no_empty_list(self, tmp_path: Path, broken: str) -> None:
         host = Host(tmp_path, ANSWERS)
         (tmp_path / f"{broken}.error").write_text("error: failed to connect to the hypervisor")
-        facts = look_at_domains(host, "kvm1")
+        facts = collect_domains(host, "kvm1")
         errors = [str(it.error) for it in (facts.domains, facts.disks) if not it.known]
         assert errors
         assert all("failed to connect" in error for error in errors)
@@ -430,7 +435,7 @@ class TestLook:
     def test_a_field_that_is_missing(self, tmp_path: Path) -> None:
         host = Host(tmp_path, ANSWERS | {"dominfo": "Id: 1\nUUID: x\n"})
         assert "the output of virsh has no field 'Name'" in str(
-            look_at_domains(host, "kvm1").domains.error
+            collect_domains(host, "kvm1").domains.error
         )
 
     def test_vlans_of_each_card(self, tmp_path: Path) -> None:
@@ -458,7 +463,7 @@ class TestLook:
 </domain>
 """
         answers = ANSWERS | {"dumpxml": xml, "net-list": "", "pool-list": ""}
-        facts = look_at_domains(Host(tmp_path, answers), "kvm1")
+        facts = collect_domains(Host(tmp_path, answers), "kvm1")
         assert facts.cards.value == (
             guest_card(100, 10, untagged=100),
             guest_card(network="default").model_copy(update={"mac": "52:54:00:aa:bb:cd"}),
@@ -475,9 +480,9 @@ class TestLook:
         (tmp_path / "new.log").write_text("2026-04-12 20:00:00.100+0000: starting up libvirt\n")
         (tmp_path / "empty.log").touch()
         asked = ENDS[QEMU]
-        section = replace(asked, line=asked.line.replace(logs_of(QEMU), str(tmp_path)))
+        section = replace(asked, line=asked.line.replace(log_directory(QEMU), str(tmp_path)))
         answer = run(LocalRunner(), "here", [section], timeout_s=60)["guest_ends"]
-        found = read_ends("log", answer).value
+        found = parse_last_events("log", answer).value
         assert found is not None
         assert {name: end.reason for name, end in found.guests.items()} == {
             "my web": "crashed",

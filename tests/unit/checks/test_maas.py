@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.maas.answers import rack_controllers
-from blackstart.model.facts import unread
+from blackstart.drivers.maas.answers import parse_rack_controllers
+from blackstart.model.facts import unknown_record
 from blackstart.model.maas_facts import MaasFacts, RackController, RackService
 from tests.unit import inner
 from tests.unit.checks.test_k3s import CONFTEST
@@ -90,7 +90,7 @@ def test_no_rack_controller_at_all_is_red(pytester: pytest.Pytester) -> None:
     ("maas", "said"),
     [
         (
-            unread(MaasFacts, "maas GET x/", "MAAS: Connection refused"),
+            unknown_record(MaasFacts, "maas GET x/", "MAAS: Connection refused"),
             "*x/: MAAS: Connection ref*",
         ),
         (None, "*MAAS was not queried*"),
@@ -188,7 +188,7 @@ def test_a_recorded_maas_on_one_machine_is_green(pytester: pytest.Pytester) -> N
     path = RECORDED / "captures" / "rackcontrollers-region-and-rack.json"
     if not path.exists():
         pytest.skip("the recorded answers of a genuine MAAS are not here")
-    (recorded,) = rack_controllers(json.loads(path.read_text())["body"])
+    (recorded,) = parse_rack_controllers(json.loads(path.read_text())["body"])
     alike = recorded.model_copy(update={"system_id": "bbbbbb"})
     services_run(pytester, (alike,)).assert_outcomes(passed=5)
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from blackstart.collect.host.names import read_hosts
-from blackstart.model.facts import SiteFacts, unread
+from blackstart.model.facts import SiteFacts, unknown_record
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.proxmox_facts import ProxmoxFacts
 from tests.unit.calling import call, checks_in
@@ -111,7 +111,7 @@ def test_a_quorum_device_outside_of_the_cluster(host: str) -> None:
     ("boots", "told"),
     [
         (tables(a1="203.0.113.5 other"), "qnet was not found in .* /etc/hosts of a1$"),
-        ({"a1": unread(HostBootFacts, "ssh a1", "no route")}, "none could be read"),
+        ({"a1": unknown_record(HostBootFacts, "ssh a1", "no route")}, "none could be read"),
         (tables(nas="192.0.2.20 qnet"), "none could be read"),
     ],
     ids=["no line", "not read", "of another machine"],

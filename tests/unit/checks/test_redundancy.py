@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.errors import Found, Unproven
 from blackstart.graph.builder import BootInputs
-from blackstart.graph.outlook import outlook
+from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.model.proxmox_facts import StoreDefinition
 from blackstart.model.redundancy import groups
@@ -123,7 +123,7 @@ def with_etcd_on(*members: str, readable: bool = True) -> BootInputs:
 def test_k3s_with_an_external_database_needs_one_server() -> None:
     given = with_etcd_on()
     CHECK("k3s", sites.graph(given), given.inventory)
-    pairs = outlook(sites.graph(given), given.inventory).pairs
+    pairs = analyse_boot_graph(sites.graph(given), given.inventory).pairs
     assert [it.needed for it in pairs if it.name == "k3s"] == [1]
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.facts import HostFacts, Observed, unread
+from blackstart.model.facts import HostFacts, Observed, unknown_record
 from tests.unit import inner
 from tests.unit.checks.test_k3s import CONFTEST
 from tests.unit.plugin.test_plugin import ROOT, inventory_text
@@ -17,7 +17,7 @@ CLOSED = "a2: `ssh: none` in the inventory"
 
 
 def booted(boot_id: str) -> HostFacts:
-    lost = unread(HostFacts, "ssh", "not asked")
+    lost = unknown_record(HostFacts, "ssh", "not asked")
     return lost.model_copy(
         update={"boot_id": Observed[str](source="ssh a: boot_id", value=boot_id)}
     )
@@ -46,7 +46,7 @@ def test_one_machine_under_two_names(pytester: pytest.Pytester) -> None:
 
 
 def test_a_closed_one_and_one_nobody_looked_at_are_unproven(pytester: pytest.Pytester) -> None:
-    result = check(pytester, a2=unread(HostFacts, "ssh a2", CLOSED))
+    result = check(pytester, a2=unknown_record(HostFacts, "ssh a2", CLOSED))
     result.assert_outcomes(failed=2)
     assert result.ret == 3
     result.stdout.fnmatch_lines([f"*{CLOSED}*"])

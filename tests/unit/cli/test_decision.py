@@ -7,7 +7,7 @@ from datetime import date
 import pytest
 
 from blackstart.model.act import Act, parse_act
-from blackstart.model.finding import Breaks, Finding, Severity, decide, expired
+from blackstart.model.finding import Breaks, Finding, Severity, decide, expired_acceptance_findings
 from blackstart.model.verdict import Verdict
 from tests.simulation.inventories import small_site
 
@@ -121,10 +121,10 @@ def test_an_accepted_finding_is_shown_and_decides_nothing_until_its_day_is_over(
     found = [finding(GUEST, verdict), finding(OTHER)]
     decision = decide(found, None, accepting, TODAY)
     assert (decision.word, decision.accepted[0].reason) == ("go", "ticket 12")
-    assert expired(accepting, TODAY) == ()
+    assert expired_acceptance_findings(accepting, TODAY) == ()
     tomorrow = date(2026, 6, 16)
     assert decide(found, None, accepting, tomorrow).word != "go"
-    (late,) = expired(accepting, tomorrow)
+    (late,) = expired_acceptance_findings(accepting, tomorrow)
     assert (late.verdict, late.target) == (Verdict.FAIL, GUEST)
     assert "expired after 2026-06-15" in late.problem
 

@@ -12,10 +12,10 @@ from blackstart.cli.main import COMMANDS, GROUPS, blackstart
 from blackstart.cli.site import adopt_as_default
 from blackstart.directories import SITE_SETTING, SITE_VARIABLE, default_site
 from blackstart.errors import Refusal, UsageError
-from blackstart.invocation import CHILD_PLUGIN, command_line, pytest_command, started_with
+from blackstart.invocation import CHILD_PLUGIN, command_line, pytest_command, repeating_options
 from blackstart.location import Location
 from blackstart.rack.location import RackLocation
-from blackstart.shipped import PACKAGE, is_source_copy, named
+from blackstart.shipped import PACKAGE, is_source_copy, resolve_shipped
 
 SITE = """\
 site: {name}
@@ -116,7 +116,7 @@ def test_incidents_ignore_the_default_site():
 
 
 def test_a_printed_command_names_the_rack_once_another_site_is_the_default():
-    with started_with(inventory="inventory/rack.yaml"):
+    with repeating_options(inventory="inventory/rack.yaml"):
         assert command_line("recover") == "blackstart recover"
         run("inventory", "use", "home.yaml")
         assert command_line("recover") == "blackstart recover --inventory inventory/rack.yaml"
@@ -173,10 +173,10 @@ def test_the_checks_of_a_source_checkout_are_not_the_users():
     checks = Path("checks")
     checks.mkdir()
     (copy := checks / "test_guest_boot.py").write_text("# another version\n")
-    assert named("checks") == checks
+    assert resolve_shipped("checks") == checks
     Path("blackstart").mkdir()
     Path("blackstart/checks").symlink_to("../checks")
-    assert named("checks") == PACKAGE / "checks"
+    assert resolve_shipped("checks") == PACKAGE / "checks"
     (own := checks / "test_mine.py").touch()
-    assert named("checks") == checks
+    assert resolve_shipped("checks") == checks
     assert (is_source_copy(copy), is_source_copy(own)) == (True, False)

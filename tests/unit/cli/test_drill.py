@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli import drill
-from blackstart.cli.drill import BOTH, MAIN_JOB, Extent, choice, wants_pytest_output
+from blackstart.cli.drill import BOTH, MAIN_JOB, Extent, select_scenarios, wants_pytest_output
 from blackstart.cli.main import blackstart
 from blackstart.location import HERE, Location
 from blackstart.pace import VARIABLE
@@ -58,7 +58,7 @@ def test_the_short_tour_unless_somebody_chooses(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.chdir(ROOT)
-    assert choice(extent, words) == chosen
+    assert select_scenarios(extent, words) == chosen
 
 
 def test_the_main_job_is_there() -> None:
@@ -112,7 +112,7 @@ class Rack:
         self.downs = 0
         monkeypatch.setattr(host, "require_root", lambda: None)
         monkeypatch.setattr(enter, "rack_home", lambda: None)
-        monkeypatch.setattr(enter, "prefix", list)
+        monkeypatch.setattr(enter, "nsenter_prefix", list)
         monkeypatch.setattr(enter, "environment", lambda: {**os.environ, VARIABLE: "3.00"})
         monkeypatch.setattr(lifecycle, "up", self._up)
         monkeypatch.setattr(lifecycle, "down", self._down)
@@ -156,7 +156,7 @@ def test_a_drill_broken_off_takes_its_rack_down(monkeypatch: pytest.MonkeyPatch)
     def broken_off(*_: object) -> int:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(rack_location, "run_to_its_end", broken_off)
+    monkeypatch.setattr(rack_location, "run_forwarding_signals", broken_off)
     with pytest.raises(KeyboardInterrupt):
         RackLocation("pve").run(SLOWNESS)
     assert rack.downs == 1

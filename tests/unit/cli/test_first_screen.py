@@ -14,7 +14,7 @@ from blackstart.model.cause import Cause
 from blackstart.model.finding import Accepted, Finding, decide
 from blackstart.model.inventory import Acceptance
 from blackstart.model.verdict import Verdict
-from blackstart.reports.verify import Report, in_order, show
+from blackstart.reports.verify import Report, show, sort_findings
 from blackstart.ui.terminal import LABEL_WIDTH
 from tests.unit.cli.test_decision import INVENTORY, TODAY, finding
 from tests.unit.forecasts import expectation
@@ -91,7 +91,7 @@ def screen(
     own = f"/srv/{LONG}/checks" if full else None
     out = io.StringIO()
     late = (f"check_of_many [{LONG}]: anna, due 2026-01-01",) * 9 if full else ()
-    findings = in_order(decision, found)
+    findings = sort_findings(decision, found)
     told = Report(
         decision, findings, site, expected, new, own, tuple(down), "home.yaml", overdue=late
     )

@@ -17,10 +17,10 @@ from blackstart.drivers.reachability import Reachability
 from blackstart.errors import Unproven, Unreachable
 from blackstart.graph.builder import BootInputs
 from blackstart.model.host_boot import HostBootFacts, HostsLine
-from blackstart.model.observed import Observed, unread
-from blackstart.model.proxmox_facts import nothing_of
+from blackstart.model.observed import Observed, unknown_record
+from blackstart.model.proxmox_facts import unknown_proxmox_facts
 from blackstart.model.readiness import Readiness
-from blackstart.shipped import argument
+from blackstart.shipped import resolve_test_argument
 from tests.unit.graph import sites
 from tests.unit.graph.sites import by_name, inputs, lost, seen, with_fstab, with_guest
 
@@ -45,7 +45,7 @@ class Connected:
 
     def host_boots(self) -> dict[str, HostBootFacts]:
         return {
-            host: unread(HostBootFacts, "ssh", "not asked").model_copy(
+            host: unknown_record(HostBootFacts, "ssh", "not asked").model_copy(
                 update={
                     "fstab": fstab,
                     "hosts_file": seen((HostsLine(**LOCAL),), "/etc/hosts"),
@@ -58,7 +58,7 @@ class Connected:
     def readiness(self) -> Readiness:
         stores: Observed[Any] = self._given.stores
         known = {"stores": stores, "high_availability": self._given.high_availability}
-        nothing = nothing_of("token", 0.0, "api", "not asked")
+        nothing = unknown_proxmox_facts("token", 0.0, "api", "not asked")
         return Readiness(proxmox=nothing.model_copy(update=known))
 
 
@@ -89,7 +89,7 @@ def test_the_next_command_works_without_a_checkout(
     assert words[:2] == ["blackstart", "drill"]
     assert words[2:] == ["scenarios/test_cold_start.py", "--inventory", "lab.yaml", "--plan"]
     assert not Path(words[2]).exists()
-    assert Path(argument(words[2])).is_file()
+    assert Path(resolve_test_argument(words[2])).is_file()
 
 
 def lines(output: str, begins: str) -> list[str]:
@@ -103,7 +103,7 @@ def test_all_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert lines(output, "order") == ["1. pve1, pve2, nas1"]
     assert lines(output, "turns") == ["pve1: maas +30s > docker1"]
     assert lines(output, "path") == [
-        "longest chain: power > pve1 > pve1 starts guests > start of maas > "
+        "last of all: power > pve1 > pve1 starts guests > start of maas > "
         "start of docker1 ≥ 30s > guest/docker1 > compose/web"
     ]
     assert lines(output, "single")[0].startswith("pve1 also takes down 6: /mnt/nas/vms on pve1")
@@ -128,9 +128,8 @@ def test_a_deadlock_is_no_go_with_its_two_lines(
     assert code == 1
     assert output.startswith("NO-GO     cold start of lab: 2 cycles, 9 would not start")
     assert lines(output, "cycle")[0] == (
-        "/mnt/nas/vms on pve1 waits for itself: it waits for name nas1.lab.test, which waits for "
-        "dns/maas, which waits for guest/maas, which waits for start of maas, which waits for "
-        "pve1 starts guests, which waits for "
+        "/mnt/nas/vms on pve1 waits for itself: for name nas1.lab.test, that for dns/maas, that "
+        "for guest/maas, that for start of maas, that for pve1 starts guests, that for "
         "/mnt/nas/vms on pve1"
     )
     because = [line.strip() for line in output.splitlines() if line.strip().startswith("because")]
@@ -139,7 +138,7 @@ def test_a_deadlock_is_no_go_with_its_two_lines(
         "because inventory: dns.servers.maas.guest maas; "
         "api GET cluster/resources: maas is on pve1",
     ]
-    assert "fix: in pve1:/etc/fstab:7, replace the name nas1.lab.test with its IP" in output
+    assert "fix: in pve1:/etc/fstab:7 write the address of nas1.lab.test" in output
 
 
 def test_what_is_not_onboot_would_not_start(
@@ -195,6 +194,6 @@ def test_all_shows_the_rest(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     given = by_name(inputs(12), "pve1")
     _, short = typed(tmp_path, monkeypatch, given)
     _, whole = typed(tmp_path, monkeypatch, given, "--all")
-    assert "more of these; --all" in short
+    assert "more of these: --all" in short
     assert "more of these" not in whole
     assert len(lines(whole, "single")) > len(lines(short, "single")) == 5

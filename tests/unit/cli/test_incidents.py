@@ -14,7 +14,7 @@ from blackstart.errors import BlackstartError, Refusal, UsageError
 from blackstart.model.verdict import Verdict
 from blackstart.rack import host, record
 from blackstart.rack.record import Record
-from blackstart.replay.records import done_by
+from blackstart.replay.records import replay_digest
 from tests.unit.plugin.test_plugin import ROOT, inventory_text
 from tests.unit.replay import drifts
 
@@ -44,7 +44,7 @@ def test_a_site_that_is_no_rack_is_refused(tmp_path: Path, words: tuple[str, ...
 
 def test_the_list_says_what_proves_each() -> None:
     said = run("list", "--inventory", RACK).output
-    assert "2025-12-07-missing-efi-disk efi-file-gone: k3s1's EFI disk file is deleted" in said
+    assert "2025-12-07-missing-efi-disk efi-file-gone: the file of k3s1's EFI disk" in said
     assert "before reboot:pve1: no-go; test_node_reboot.py::test_node_reboot[pve1]" in said
     assert "before reboot:pve1: go; harmless" in said
     assert "no-go; predict only, " in said
@@ -107,7 +107,7 @@ def test_records_are_judged_by_what_is_expected_now(tmp_path: Path) -> None:
     replays = Replays.of(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
     record = drifts.record(
-        incident=case.incident, drift=case.name, done=done_by(replays.records.code, case)
+        incident=case.incident, drift=case.name, done=replay_digest(replays.records.code, case)
     )
     replays.records.keep(record)
     replays.records.keep_healthy(drifts.WELL)
@@ -118,7 +118,7 @@ def test_records_are_judged_by_what_is_expected_now(tmp_path: Path) -> None:
     for word in ("efi-file-gone", "no-go", "1/1", "2/2", "5m00s"):
         assert word in row
     assert "prediction    precision 1.00 (1 of 1), recall 1.00 (2 of 2)" in done.output
-    assert "took          5m00s for 1 drifts, not counting resets" in done.output
+    assert "took          5m00s for 1 drifts, resets apart" in done.output
     other = record.model_copy(update={"done": "by other code"})
     replays.records.keep(other)
     assert replays.outcomes((case,)) == ((), (case.id,))
@@ -127,7 +127,7 @@ def test_records_are_judged_by_what_is_expected_now(tmp_path: Path) -> None:
 def test_what_was_otherwise_is_told(tmp_path: Path) -> None:
     replays = Replays.of(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
-    done = done_by(replays.records.code, case)
+    done = replay_digest(replays.records.code, case)
     lost = drifts.record(
         **{"incident": case.incident, "drift": case.name, "done": done},
         before=drifts.verified(decision="go"),
@@ -138,7 +138,7 @@ def test_what_was_otherwise_is_told(tmp_path: Path) -> None:
     output = run("score", "--inventory", RACK, "--results", str(tmp_path)).output
     assert "OTHERWISE" in output
     assert (
-        "unexpected    2025-12-07-missing-efi-disk efi-file-gone: uefi_guest_has_its_efi" in output
+        "otherwise     2025-12-07-missing-efi-disk efi-file-gone: uefi_guest_has_its_efi" in output
     )
     assert (
         "unproven      2025-12-07-missing-efi-disk efi-file-gone: rack ssh pve1 exited 1" in output

@@ -64,21 +64,21 @@ def test_the_first_reverts(harness: Harness, family: str) -> None:
     assert harness.verdict() == "unproven"
     assert not harness.open()
     harness.world.clock.pass_without_harness(60.0)
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
 
 
 def test_the_second_says_what_it_leaves(harness: Harness) -> None:
     with patch.object(PlannedUndo, "revert", second_ctrl_c), pytest.raises(KeyboardInterrupt):
         harness.run(fault_of("nas-block"), body=ctrl_c)
     said = "\n".join(harness.watcher.notes)
-    assert "nas-block on nas1 was not reverted; to revert it, run: blackstart recover" in said
-    assert "nas1 undoes the fault itself if it does not hear from blackstart for 12 s" in said
+    assert "left as it is: nas-block on nas1; run: blackstart recover" in said
+    assert "nas1 undoes it in 12 s by itself" in said
     assert "rescue: ssh root@10.0.0.13 'nft delete table" in said
     assert "fault.abandoned" in harness.steps()
     assert harness.steps()[-1] == "drill.end"
     assert len(harness.open()) == 1
     harness.world.clock.pass_without_harness(22.0)
-    assert not harness.world.ails()  # its dead-man
+    assert not harness.world.differences_from_initial_state()  # its dead-man
     assert [item.proof.holds for item in harness.recover()] == [True]
     assert not harness.open()
 
@@ -101,7 +101,7 @@ def test_one_during_the_revert_is_the_first(harness: Harness, signals: int, left
     assert harness.steps()[-1] == "drill.end"
     assert harness.verdict() == "unproven"
     harness.world.clock.sleep(22.0)  # this process lives on, and leaves its dead-man to itself
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
 
 
 @pytest.mark.parametrize("between", ["record_error", "roll_back"])
@@ -122,7 +122,7 @@ def test_one_between_two_steps_leaves_nothing(
         harness.run(fault_of("nas-block"), body=ctrl_c if between == "record_error" else nothing)
     assert not harness.open()
     assert harness.verdict() == "unproven"
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
 
 
 def test_a_defect_in_the_rollback_is_tried_again_and_then_left_to_the_dead_man(
@@ -137,7 +137,7 @@ def test_a_defect_in_the_rollback_is_tried_again_and_then_left_to_the_dead_man(
     assert "fault.abandoned" in harness.steps()
     assert harness.verdict() == "unproven"
     harness.world.clock.pass_without_harness(22.0)
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
 
 
 @contextmanager
@@ -204,5 +204,5 @@ def loose_ends(harness: Harness) -> Iterator[str]:
         yield f"left behind: {world.left_behind()}"
     harness.recover()
     world.clock.pass_without_harness(60.0)
-    if harness.open() or world.ails():
-        yield f"after recover: {harness.open()} {world.ails()}"
+    if harness.open() or world.differences_from_initial_state():
+        yield f"after recover: {harness.open()} {world.differences_from_initial_state()}"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host.capture import capture, pseudonyms
+from blackstart.collect.host.capture import build_pseudonyms, format_capture
 from blackstart.drivers.sections import Answer
 from tests.looks.looking import Look, _host
 from tests.unit.host_boots import answers, ask, checks
@@ -35,9 +35,9 @@ def host_of_somebody() -> dict[str, Answer]:
 def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
     said = host_of_somebody()
     said["content"] = Answer(error="no answer within 8 s of orion")
-    names = pseudonyms(said, ["orion", "lyra"], "smallville.example")
+    names = build_pseudonyms(said, ["orion", "lyra"], "smallville.example")
     path = tmp_path_factory.mktemp("look") / "host.look"
-    path.write_text(HEAD.format(check="CHECK") + capture(said, names), "utf-8")
+    path.write_text(HEAD.format(check="CHECK") + format_capture(said, names), "utf-8")
     return path
 
 
@@ -71,7 +71,7 @@ def test_every_check_says_the_same_of_the_file(written: Path) -> None:
 )
 def test_a_line(line: str, hidden: str) -> None:
     said = {"own_name": Answer(("orion",)), "files": Answer(())}
-    names = pseudonyms(said, ["lyra", "pve"], "smallville.example")
+    names = build_pseudonyms(said, ["lyra", "pve"], "smallville.example")
     shown = names.hide(line)
     assert hidden in shown
     assert "x1y2z3" not in shown
@@ -80,5 +80,5 @@ def test_a_line(line: str, hidden: str) -> None:
 @pytest.mark.parametrize("own", ["pve", "pve.smallville"])
 def test_a_usual_name_leaves_paths_alone_and_a_domain_of_one_word_is_hidden(own: str) -> None:
     said = {"own_name": Answer((own,)), "files": Answer(())}
-    names = pseudonyms(said, [], "smallville")
+    names = build_pseudonyms(said, [], "smallville")
     assert names.hide("/etc/pve on nas.smallville") == "/etc/pve on nas.lab.test"

@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 
 from blackstart.collect import looking
-from blackstart.collect.looking import FACTS, HOSTS, READINESS, look_at_all
+from blackstart.collect.looking import FACTS, HOSTS, READINESS, take_snapshots
 from blackstart.drivers.base import Site
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
@@ -75,7 +75,7 @@ def lab(sshd: server.Sshd, api_port: int, tmp_path: Path, at_once: int) -> Inven
 
 def timed(site: Site) -> tuple[Mapping[str, Any], float]:
     began = time.monotonic()
-    return look_at_all(site), time.monotonic() - began
+    return take_snapshots(site), time.monotonic() - began
 
 
 @pytest.mark.parametrize("at_once", [1, 3])
@@ -109,11 +109,8 @@ def test_a_closed_api_leaves_the_hosts(sshd: server.Sshd, tmp_path: Path) -> Non
 
 def test_nobody_is_away_any_more_after_the_looks(sshd: server.Sshd, tmp_path: Path) -> None:
     with connect(lab(sshd, server.free_port(), tmp_path, 1)) as site:
-        look_at_all(site)  # 127.0.0.2 refuses
-        with (
-            silent("127.0.0.2", sshd.port),
-            pytest.raises(TimedOut, match="the ssh handshake timed out"),
-        ):
+        take_snapshots(site)  # 127.0.0.2 refuses
+        with silent("127.0.0.2", sshd.port), pytest.raises(TimedOut, match="no ssh handshake"):
             site.runner.run("hung", "true", timeout_s=1)
 
 
@@ -238,7 +235,7 @@ def test_so_many_looks_go_on_at_once_and_no_more(away: bool, declared: int, at_o
     """While somebody is waited for, another look goes on."""
     site, slow = slow_site(declared, away, facts=0.3, hosts=0.3, readiness=0.3)
     slow.together = at_once
-    assert set(look_at_all(site).values()) == {"done"}
+    assert set(take_snapshots(site).values()) == {"done"}
     assert slow.most == at_once
 
 
@@ -259,7 +256,7 @@ def test_where_all_hang_it_ends_all_the_same() -> None:
 
 def test_a_slow_site_of_which_everybody_answers_has_the_time_that_it_needs() -> None:
     site, slow = slow_site(1, False, facts=0.1, hosts=0.1, readiness=0.1)
-    assert set(look_at_all(site).values()) == {"done"}
+    assert set(take_snapshots(site).values()) == {"done"}
     assert set(slow.given.values()) == {60.0}
 
 
@@ -269,7 +266,7 @@ def test_who_answers_and_says_no_is_not_away() -> None:
     def refuses() -> None:
         raise Rejected("403")
 
-    look_at_all(replace(site, greetings={"a1": refuses}))
+    take_snapshots(replace(site, greetings={"a1": refuses}))
     assert set(slow.given.values()) == {60.0}
 
 
@@ -279,6 +276,6 @@ def test_what_a_look_raises_is_what_it_gave() -> None:
     def fails() -> Readiness:
         raise TimedOut("no answer within 42 s")
 
-    found = look_at_all(replace(site, readiness=fails))
+    found = take_snapshots(replace(site, readiness=fails))
     assert isinstance(found[READINESS], DriverError)
     assert found[FACTS] == "done"

@@ -74,7 +74,7 @@ def test_from_an_empty_folder_to_a_drill_by_what_is_printed(
         ONE: plain_host("nuc1", ONE, "common/debian-12.look"),
         TWO: plain_host("nuc2", TWO, "common/debian-13.look"),
     }
-    run = location.run_to_its_end
+    run = location.run_forwarding_signals
     reports: list[list[str]] = []
 
     def no_report(words: list[str], *more: object) -> int:
@@ -84,7 +84,7 @@ def test_from_an_empty_folder_to_a_drill_by_what_is_printed(
             return 0
         return run(words, *more)  # type: ignore[arg-type]
 
-    monkeypatch.setattr(location, "run_to_its_end", no_report)
+    monkeypatch.setattr(location, "run_forwarding_signals", no_report)
     with site(tmp_path, hosts) as home:
         monkeypatch.setattr(sys, "executable", preloaded.executable())
         person = Person(home, capfd)

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.ui.output import STDOUT, console, put
+from blackstart.ui.output import STDOUT, console, write_atomically
 
 
 def test_a_file_is_new_and_nothing_is_left_beside_it(tmp_path: Path) -> None:
     file = tmp_path / "out.json"
     file.write_text("old")
-    put("new\n", file)
+    write_atomically("new\n", file)
     assert file.read_text() == "new\n"
     assert [it.name for it in tmp_path.iterdir()] == ["out.json"]
 
@@ -24,7 +24,7 @@ def test_a_file_is_new_and_nothing_is_left_beside_it(tmp_path: Path) -> None:
 def test_a_link_stays_a_link(tmp_path: Path) -> None:
     link = tmp_path / "latest.json"
     link.symlink_to("out.json")
-    put("new\n", link)
+    write_atomically("new\n", link)
     assert link.is_symlink()
     assert (tmp_path / "out.json").read_text() == "new\n"
 
@@ -35,7 +35,7 @@ def test_a_pipe_is_written_to_and_never_replaced(tmp_path: Path) -> None:
     os.mkfifo(pipe)
     reader = threading.Thread(target=lambda: read.append(pipe.read_text()), daemon=True)
     reader.start()
-    put("new\n", pipe)
+    write_atomically("new\n", pipe)
     if not pipe.is_fifo():
         pytest.fail("the pipe was replaced by a file")
     reader.join(5)
@@ -44,7 +44,7 @@ def test_a_pipe_is_written_to_and_never_replaced(tmp_path: Path) -> None:
 
 def test_standard_output_is_for_the_program_alone(capsys: pytest.CaptureFixture[str]) -> None:
     console(STDOUT).print("for a person")
-    put("{}\n", STDOUT)
+    write_atomically("{}\n", STDOUT)
     assert capsys.readouterr() == ("{}\n", "for a person\n")
 
 
@@ -71,7 +71,7 @@ def test_what_cannot_be_written_leaves_the_old_one_alone(tmp_path: Path) -> None
     file = tmp_path / "out.json"
     file.write_text("old")
     with pytest.raises(UnicodeEncodeError):
-        put("\ud800", file)
+        write_atomically("\ud800", file)
     assert file.read_text() == "old"
     assert [it.name for it in tmp_path.iterdir()] == ["out.json"]
 
@@ -80,6 +80,6 @@ def test_who_may_read_it_stays(tmp_path: Path) -> None:
     file = tmp_path / "out.json"
     file.write_text("old")
     file.chmod(0o600)
-    put("new\n", file)
+    write_atomically("new\n", file)
     assert file.read_text() == "new\n"
     assert file.stat().st_mode & 0o777 == 0o600

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity, each_once
+from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity, deduplicate_findings
 from blackstart.model.verdict import Verdict
 from blackstart.shipped import PACKAGE, shipped_argument
 from tests.unit import inner
@@ -129,7 +129,7 @@ def test_a_claim_that_two_make_counts_once_and_neither_hides_the_other(
     ours: tuple[Verdict, str], theirs: tuple[Verdict, str], left: list[tuple[Verdict, str | None]]
 ) -> None:
     copied = finding(*theirs, own="checks/test_a.py")
-    found = each_once([copied, finding(*ours)])
+    found = deduplicate_findings([copied, finding(*ours)])
     assert [(item.verdict, item.own) for item in found] == left
 
 

@@ -16,7 +16,7 @@ from blackstart.cli.main import blackstart
 from blackstart.drivers.base import Site
 from blackstart.safety.journal import Journal, read
 from blackstart.safety.lease import lease_directory
-from blackstart.safety.open_drills import register
+from blackstart.safety.open_drills import register_open_drill
 from blackstart.safety.open_faults import PLANNED
 from blackstart.simulation.world import World
 from tests.simulation.inventories import small_site
@@ -122,7 +122,7 @@ def follow(printed: str) -> tuple[int, str]:
 @pytest.mark.parametrize("words", [["recover"], ["recover", "--list"]])
 def test_without_an_inventory_it_names_the_command_that_helps(here, world, monkeypatch, words):
     path = left_open(here, world, inventory=str(here / "lab.yaml"))
-    register(lease_directory(), "lab", path, ())
+    register_open_drill(lease_directory(), "lab", path, ())
     (here / "another place").mkdir()
     monkeypatch.chdir(here / "another place")
     monkeypatch.setattr("blackstart.rack.location.RackLocation.is_up", False)
@@ -167,7 +167,7 @@ def test_it_is_found_without_being_told_where(
 ) -> None:
     """pytest writes below its rootdir, and a person types this anywhere."""
     path = left_open(here, world)
-    register(lease_directory(), "lab", path, [])
+    register_open_drill(lease_directory(), "lab", path, [])
     elsewhere = here / "elsewhere"
     elsewhere.mkdir()
     (elsewhere / "lab.yaml").write_text((here / "lab.yaml").read_text())

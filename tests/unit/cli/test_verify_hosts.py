@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from blackstart.cli import discover_hosts
-from blackstart.cli.logins import plain_access
+from blackstart.cli.logins import default_ssh_access
 from blackstart.cli.verify_hosts import read_named
 from blackstart.drivers.ssh.connection import LoginRefused
 from blackstart.errors import Unreachable
-from blackstart.model.cause import only_root
+from blackstart.model.cause import needs_root_cause
 from blackstart.model.circumstances import Here, Route
 from blackstart.model.observed import Observed
 from blackstart.wiring import connect
@@ -88,17 +88,19 @@ def test_this_machine_is_known_to_others_by_the_address_near_its_gateway(
     )
     own = Here(boot_id="", addresses=(bridge, lan), routes=routes, resolvers=(), mounts=())
     seen = Observed(source="/proc", value=own)
-    monkeypatch.setattr(discover_hosts, "look_here", lambda: seen)
-    plain_login = plain_access(None, None, None)
-    asked, _ = discover_hosts.asked(["localhost", f"{ME}@{lan}"], (), (), plain_login, own=True)
+    monkeypatch.setattr(discover_hosts, "describe_local_machine", lambda: seen)
+    plain_login = default_ssh_access(None, None, None)
+    asked, _ = discover_hosts.hosts_to_read(
+        ["localhost", f"{ME}@{lan}"], (), (), plain_login, own=True
+    )
     read = discover_hosts.read_hosts(asked)
     assert [(host.address, host.here) for host in read.found] == [(str(lan), True)] * 2
 
 
 @pytest.mark.parametrize("text", ["localhost:2222", "somebody@localhost"])
 def test_another_login_on_this_machine_goes_over_ssh(text: str) -> None:
-    plain_login = plain_access(None, None, None)
-    (asked,), _ = discover_hosts.asked([text], (), (), plain_login, own=True)
+    plain_login = default_ssh_access(None, None, None)
+    (asked,), _ = discover_hosts.hosts_to_read([text], (), (), plain_login, own=True)
     assert not asked.own
 
 
@@ -113,7 +115,7 @@ def test_what_only_others_show_is_unproven_with_the_command_that_shows_it(tmp_pa
     assert unseen.keys() == {"container_starts_with_its_host"}
     assert "pve1 runs Proxmox VE, and its guests are left out" in named.text
     assert "web is a container (lxc)" in unseen["container_starts_with_its_host"].problem
-    hidden = named.unseen[0].model_copy(update={"because": only_root("pve1")})
+    hidden = named.unseen[0].model_copy(update={"because": needs_root_cause("pve1")})
     first = next(named.adapt_findings([hidden]))
     assert first.because is not None
     assert first.because.fix.startswith(f"blackstart verify root@{ONE}:{home.ports[ONE]} ")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from blackstart.collect.host.boot import SECTIONS, understand
+from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.drivers.sections import Answer, run
 from blackstart.model.host_boot import HostBootFacts
 
@@ -27,4 +27,4 @@ def asked(*names: str, tools: Path | None = None, **places: Path) -> HostBootFac
         for path, real in places.items():
             said = tuple(line.replace(f"{real}/", f"/{path}/") for line in said)
         answers[name] = replace(answer, lines=said)
-    return understand("here", answers)
+    return parse_boot_facts("here", answers)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.collect.host.boot import SECTIONS, understand
+from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.drivers.sections import Answer
 from blackstart.model.host_boot import HostBootFacts
 from tests.unit.host_boots import answers, saying, well
@@ -40,7 +40,7 @@ def test_a_surprise_is_an_error_and_no_value(name: str, line: str) -> None:
 
 @pytest.mark.parametrize("name", sorted({*NAMES} - SECOND))
 def test_a_section_without_an_answer_is_an_error_in_its_facts(name: str) -> None:
-    facts = understand("a1", {**answers(), name: Answer(error="no answer within 5 s")})
+    facts = parse_boot_facts("a1", {**answers(), name: Answer(error="no answer within 5 s")})
     lost = [
         field
         for field in HostBootFacts.model_fields
@@ -55,9 +55,9 @@ def test_a_container_is_not_asked_for_its_kernels_lines() -> None:
         "container": Answer(lines=("container lxc",)),
         "oom": Answer(error="exit 1: no kernel messages"),
     }
-    assert understand("a1", inside).killed.value == ()
+    assert parse_boot_facts("a1", inside).killed.value == ()
     inside["container"] = Answer(lines=("container ",))
-    assert understand("a1", inside).killed.error == "exit 1: no kernel messages"
+    assert parse_boot_facts("a1", inside).killed.error == "exit 1: no kernel messages"
 
 
 @pytest.mark.parametrize(
@@ -76,11 +76,11 @@ def test_a_container_is_not_asked_for_its_kernels_lines() -> None:
 def test_the_kernels_own_count_decides_where_its_log_was_lost(
     count: Answer, lines: tuple[str, ...] | None
 ) -> None:
-    cut = understand("a1", {**answers(), "oom": Answer(lines=()), "oom_count": count})
+    cut = parse_boot_facts("a1", {**answers(), "oom": Answer(lines=()), "oom_count": count})
     assert cut.killed.value == lines
     starved = {**answers(), "oom": Answer(lines=("Linux version 6.12",)), "oom_count": count}
-    assert understand("a1", starved).killed.value == (lines or ())
-    told = understand("a1", {**answers(), "oom_count": Answer(lines=("0",))})
+    assert parse_boot_facts("a1", starved).killed.value == (lines or ())
+    told = parse_boot_facts("a1", {**answers(), "oom_count": Answer(lines=("0",))})
     assert told.killed == well().killed
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host.boot import SECTIONS, understand
+from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.drivers.sections import Answer, run
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_docker import DockerFacts, Starter
@@ -31,7 +31,7 @@ def told(name: str, tools: Path, **places: Path) -> HostBootFacts:
     lines = said[name].lines
     for real, path in places.items():
         lines = tuple(text.replace(str(path), f"/{real.replace('_', '/')}") for text in lines)
-    return understand("here", {**answers, name: replace(said[name], lines=lines)})
+    return parse_boot_facts("here", {**answers, name: replace(said[name], lines=lines)})
 
 
 ENGINE = """\

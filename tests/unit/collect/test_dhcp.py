@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.collect import dhcp as module
-from blackstart.collect.dhcp import look_at_dhcp
+from blackstart.collect.dhcp import collect_isc_dhcpd
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.dhcp_facts import DhcpFacts
@@ -39,7 +39,7 @@ def places(tmp_path: Path) -> tuple[tuple[str, str], ...]:
 
 
 def look(places: tuple[tuple[str, str], ...], runner: LocalRunner | None = None) -> DhcpFacts:
-    return look_at_dhcp(runner or LocalRunner(), "maas", timeout_s=30, places=places)
+    return collect_isc_dhcpd(runner or LocalRunner(), "maas", timeout_s=30, places=places)
 
 
 def test_the_first_server_that_is_there(places: tuple[tuple[str, str], ...]) -> None:
@@ -139,5 +139,5 @@ def test_a_guest_that_is_away() -> None:
     def away(_: str) -> CommandResult:
         raise Unreachable("No route to host")
 
-    facts = look_at_dhcp(ScriptedRunner({"maas": away}), "maas", timeout_s=1)
+    facts = collect_isc_dhcpd(ScriptedRunner({"maas": away}), "maas", timeout_s=1)
     assert facts.recorded.error == "No route to host"

@@ -9,7 +9,7 @@ import json
 
 import pytest
 
-from blackstart.collect.dhcp_servers import look_at_dhcp_servers
+from blackstart.collect.dhcp_servers import collect_dhcp_servers
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from tests.looks.dhcp import served, served_by
@@ -28,7 +28,7 @@ def test_a_host_that_is_away_is_an_error_in_each_fact() -> None:
     def away(_: str) -> CommandResult:
         raise Unreachable("No route to host")
 
-    facts = look_at_dhcp_servers(ScriptedRunner({"dns1": away}), "dns1", timeout_s=1)
+    facts = collect_dhcp_servers(ScriptedRunner({"dns1": away}), "dns1", timeout_s=1)
     assert facts is not None
     assert facts.declared.error == "No route to host"
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.here import look_here
+from blackstart.collect.here import describe_local_machine
 
 ROUTES = """\
 Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT
@@ -62,7 +62,7 @@ def root(tmp_path: Path) -> Path:
 
 
 def test_addresses_routes_and_resolvers(root: Path) -> None:
-    here = look_here(root).value
+    here = describe_local_machine(root).value
     assert here is not None
     assert here.boot_id == "0d1f"
     assert here.addresses == (IPv4Address("10.0.0.7"),)
@@ -82,20 +82,20 @@ def test_addresses_routes_and_resolvers(root: Path) -> None:
 
 def test_what_stands_behind_a_stub_is_looked_up(root: Path) -> None:
     (root / "etc/resolv.conf").write_text("nameserver 127.0.0.53\n")
-    here = look_here(root).value
+    here = describe_local_machine(root).value
     assert here is not None
     assert here.resolvers == ()
     behind = root / "run/systemd/resolve/resolv.conf"
     behind.parent.mkdir(parents=True)
     behind.write_text("nameserver 10.0.0.53\n")
-    here = look_here(root).value
+    here = describe_local_machine(root).value
     assert here is not None
     assert here.resolvers == ("10.0.0.53",)
 
 
 def test_a_machine_without_resolvers(root: Path) -> None:
     (root / "etc/resolv.conf").unlink()
-    here = look_here(root).value
+    here = describe_local_machine(root).value
     assert here is not None
     assert here.resolvers == ()
 
@@ -103,17 +103,17 @@ def test_a_machine_without_resolvers(root: Path) -> None:
 @pytest.mark.parametrize("name", ["net/route", "net/fib_trie", "self/mounts"])
 def test_what_cannot_be_read_is_unknown(root: Path, name: str) -> None:
     (root / "proc" / name).unlink()
-    assert "FileNotFoundError" in str(look_here(root).error)
+    assert "FileNotFoundError" in str(describe_local_machine(root).error)
 
 
 @pytest.mark.parametrize("line", ["eth0\tzz\t00000000\t0001", "eth0\t00000000"])
 def test_what_is_not_understood_is_unknown(root: Path, line: str) -> None:
     (root / "proc/net/route").write_text(f"head\n{line}\n")
-    assert look_here(root).value is None
+    assert describe_local_machine(root).value is None
 
 
 def test_this_very_machine() -> None:
-    here = look_here()
+    here = describe_local_machine()
     assert here.value is not None, here.error
     assert here.value.server_of(Path("/proc/self")) is None
     listed = subprocess.run(["hostname", "-I"], check=True, capture_output=True, text=True)

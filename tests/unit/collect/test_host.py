@@ -15,7 +15,7 @@ from blackstart.collect.host.state import (
     OOM,
     READ_S,
     STATE,
-    look_at_host,
+    collect_host_state,
     parse_host_state,
     read_oom,
 )
@@ -29,7 +29,7 @@ from .local import LocalRunner, ScriptedRunner, tool
 
 def test_this_machine_is_read() -> None:
     runner = LocalRunner()
-    facts = look_at_host(runner, "here", timeout_s=30).facts
+    facts = collect_host_state(runner, "here", timeout_s=30).facts
     assert facts.boot_id.value == Path("/proc/sys/kernel/random/boot_id").read_text().strip()
     assert facts.kernel.value == os.uname().release
     assert facts.uptime_s.value is not None
@@ -86,14 +86,14 @@ def test_a_pattern_in_a_path_is_not_expanded(tmp_path: Path) -> None:
 
 def test_a_mount_is_read_and_not_only_looked_up(tmp_path: Path) -> None:
     tool(tmp_path, "ls", "echo 'ls: Input/output error' >&2; exit 2")
-    facts = look_at_host(LocalRunner(tmp_path), "here", timeout_s=60).facts
+    facts = collect_host_state(LocalRunner(tmp_path), "here", timeout_s=60).facts
     assert facts.mounts.value
     assert not any(mount.answers for mount in facts.mounts.value)
 
 
 def test_a_tool_that_hangs_costs_its_bound_only(tmp_path: Path) -> None:
     tool(tmp_path, "ip", "exec sleep 60")
-    facts = look_at_host(LocalRunner(tmp_path), "here", timeout_s=60).facts
+    facts = collect_host_state(LocalRunner(tmp_path), "here", timeout_s=60).facts
     assert facts.addresses.error == "no answer within 3 s"
     assert facts.kernel.known
     assert facts.mounts.known
@@ -106,7 +106,7 @@ def test_states_and_failed_units(tmp_path: Path) -> None:
         'case $1 in is-system-running) echo degraded; exit 1;; *) echo "a.service loaded failed '
         'failed A thing";; esac',
     )
-    facts = look_at_host(LocalRunner(tmp_path), "here", timeout_s=60).facts
+    facts = collect_host_state(LocalRunner(tmp_path), "here", timeout_s=60).facts
     assert facts.system_state.value == "degraded"
     assert facts.failed_units.value == ("a.service",)
 
@@ -118,7 +118,7 @@ def test_oom_lines_are_picked_from_the_kernels(tmp_path: Path) -> None:
         "echo '[ 0.0] h kernel: Linux version 6.12'\n"
         "echo '[ 9.0] h kernel: Out of memory: Killed process 1 (x)'",
     )
-    facts = look_at_host(LocalRunner(tmp_path), "here", timeout_s=60).facts
+    facts = collect_host_state(LocalRunner(tmp_path), "here", timeout_s=60).facts
     assert facts.oom_lines.value == ("[ 9.0] h kernel: Out of memory: Killed process 1 (x)",)
 
 
@@ -147,13 +147,13 @@ def test_votes_come_from_a_cluster_member(tmp_path: Path) -> None:
     lines = text.read_text().split("@@TOKEN begin quorum\n")[1].split("@@TOKEN")[0]
     # It exits with 1 or 2 depending on its version, whatever it prints.
     tool(tmp_path, "corosync-quorumtool", f"cat <<'E'\n{lines}\nE\nexit 2")
-    reading = look_at_host(LocalRunner(tmp_path), "here", timeout_s=60)
+    reading = collect_host_state(LocalRunner(tmp_path), "here", timeout_s=60)
     assert (reading.votes.value, reading.quorum.value) == (3, 2)
 
 
 def test_a_corosync_that_does_not_answer_has_no_votes(tmp_path: Path) -> None:
     tool(tmp_path, "corosync-quorumtool", "echo 'Cannot initialize QUORUM service'; exit 1")
-    reading = look_at_host(LocalRunner(tmp_path), "here", timeout_s=60)
+    reading = collect_host_state(LocalRunner(tmp_path), "here", timeout_s=60)
     assert "Cannot initialize QUORUM service" in str(reading.votes.error)
 
 
@@ -163,7 +163,7 @@ def test_what_came_before_the_time_was_over_is_kept() -> None:
         text = f"@@{token} begin kernel\n6.12\n\n@@{token} end kernel 0\n@@{token} begin memory\n"
         raise TimedOut("pve1: too late", stdout=text)
 
-    facts = look_at_host(ScriptedRunner({"pve1": slow}), "pve1", timeout_s=5).facts
+    facts = collect_host_state(ScriptedRunner({"pve1": slow}), "pve1", timeout_s=5).facts
     assert facts.kernel.value == "6.12"
     assert (
         facts.memory_available_kib.error
@@ -176,7 +176,7 @@ def test_a_host_that_cannot_be_reached_is_an_error_in_every_fact() -> None:
     def gone(_: str) -> CommandResult:
         raise Unreachable("pve1: No route to host")
 
-    facts = look_at_host(ScriptedRunner({"pve1": gone}), "pve1", timeout_s=5).facts
+    facts = collect_host_state(ScriptedRunner({"pve1": gone}), "pve1", timeout_s=5).facts
     assert facts.boot_id.error == facts.mounts.error == "pve1: No route to host"
 
 
@@ -187,7 +187,7 @@ def test_the_script_is_plain_posix_shell(tmp_path: Path) -> None:
         scripts.append(text)
         return CommandResult(0, "", "")
 
-    look_at_host(ScriptedRunner({"x": keep}), "x", timeout_s=5)
+    collect_host_state(ScriptedRunner({"x": keep}), "x", timeout_s=5)
     for shell in ("dash", "bash --posix"):
         done = subprocess.run(
             [*shell.split(), "-n"],

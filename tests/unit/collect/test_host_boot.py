@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.collect.host import boot
-from blackstart.collect.host.boot import SECTIONS, HostBoots, look_at_boot, understand
+from blackstart.collect.host.boot import SECTIONS, HostBoots, collect_boot_facts, parse_boot_facts
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, Answer, run, script
+from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, Answer, build_script, run
 from blackstart.errors import TimedOut, Unreachable
 from blackstart.model.host_boot import EmergencyShell, HostBootFacts
 from blackstart.model.inventory import Inventory
@@ -36,14 +36,16 @@ def lines(directory: Path, *names: str) -> str:
         for item in SECTIONS
         if item.name in names
     ]
-    return LocalRunner().run("here", "sh -s", stdin=script(sections, "T"), timeout_s=60).stdout
+    return (
+        LocalRunner().run("here", "sh -s", stdin=build_script(sections, "T"), timeout_s=60).stdout
+    )
 
 
 @needs_own_root
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can read /etc/shadow and grub.cfg")
 def test_this_machine_is_read() -> None:
     runner = LocalRunner()
-    facts = look_at_boot(runner, "here", timeout_s=90)
+    facts = collect_boot_facts(runner, "here", timeout_s=90)
     assert runner.ran == ["here"]
     assert facts.kernels.value is not None
     assert facts.kernels.value.running == os.uname().release
@@ -61,7 +63,7 @@ def test_the_script_is_plain_posix_shell() -> None:
     for shell in ("dash", "bash --posix"):
         done = subprocess.run(
             [*shell.split(), "-n"],
-            input=script(SECTIONS, "T"),
+            input=build_script(SECTIONS, "T"),
             check=False,
             capture_output=True,
             text=True,
@@ -192,7 +194,7 @@ def test_what_is_in_a_mount(tmp_path: Path) -> None:
     section = replace(section, line=section.line.replace("/proc/self/mounts", str(table)))
     answers = {item.name: Answer(error="not asked") for item in SECTIONS}
     answers |= run(LocalRunner(), "here", [section], timeout_s=60)
-    assert understand("here", answers).content.value == {
+    assert parse_boot_facts("here", answers).content.value == {
         f"{tmp_path}/full": "something",
         f"{tmp_path}/empty": "nothing",
         f"{tmp_path}/new": "nothing",
@@ -212,7 +214,7 @@ def test_scripts_that_name_disks(tmp_path: Path) -> None:
     line = section.line.replace("/etc/", f"{etc}/").replace("/usr/local/", f"{usr}/")
     answers = {item.name: Answer(error="not asked") for item in SECTIONS}
     answers |= run(LocalRunner(), "here", [replace(section, line=line)], timeout_s=60)
-    found = understand("here", answers).device_names.value
+    found = parse_boot_facts("here", answers).device_names.value
     assert found is not None
     assert [(Path(item.file).name, item.line, item.text) for item in found] == [
         ("job", 2, "/dev/sdb1")
@@ -243,7 +245,7 @@ def test_how_the_boot_before_ended(tmp_path: Path, down: str, last: str, end: st
     line = section.line.replace("/var/log/journal", f"{tmp_path}/log/journal")
     answers = {item.name: Answer(error="not asked") for item in SECTIONS}
     answers |= run(LocalRunner(tmp_path), "here", [replace(section, line=line)], timeout_s=60)
-    assert understand("here", answers).last_end.value == end
+    assert parse_boot_facts("here", answers).last_end.value == end
 
 
 def test_a_journal_that_cannot_be_read_proves_nothing(tmp_path: Path) -> None:
@@ -361,8 +363,8 @@ class SlowHost:
 def test_a_slow_host_that_gets_on_is_read_to_the_end() -> None:
     slow = SlowHost((len(SECTIONS) - 1) // 2)
     runner = ScriptedRunner({"a1": slow})
-    facts = look_at_boot(runner, "a1", timeout_s=90, until=time.monotonic() + 90)
-    whole = look_at_boot(LocalRunner(), "a1", timeout_s=90)
+    facts = collect_boot_facts(runner, "a1", timeout_s=90, until=time.monotonic() + 90)
+    whole = collect_boot_facts(LocalRunner(), "a1", timeout_s=90)
     assert slow.asked == 3
     for name in HostBootFacts.model_fields:
         assert getattr(facts, name).known == getattr(whole, name).known, name
@@ -371,7 +373,7 @@ def test_a_slow_host_that_gets_on_is_read_to_the_end() -> None:
 def test_what_hangs_for_good_hides_nothing_else() -> None:
     slow = SlowHost(len(SECTIONS), hung=SECTIONS[3].name)
     runner = ScriptedRunner({"a1": slow})
-    facts = look_at_boot(runner, "a1", timeout_s=90, until=time.monotonic() + 90)
+    facts = collect_boot_facts(runner, "a1", timeout_s=90, until=time.monotonic() + 90)
     assert slow.asked == 3
     errors = {getattr(facts, name).error for name in HostBootFacts.model_fields}
     assert CUT_OFF in errors
@@ -380,7 +382,7 @@ def test_what_hangs_for_good_hides_nothing_else() -> None:
 
 def test_no_host_is_asked_again_when_the_time_is_over() -> None:
     slow = SlowHost(5)
-    facts = look_at_boot(ScriptedRunner({"a1": slow}), "a1", timeout_s=90)
+    facts = collect_boot_facts(ScriptedRunner({"a1": slow}), "a1", timeout_s=90)
     assert slow.asked == 1
     assert NOT_REACHED in {getattr(facts, name).error for name in HostBootFacts.model_fields}
 

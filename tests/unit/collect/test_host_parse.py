@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.collect.host.state import STATE, HostReading, parse_host_state, unreadable_host
-from blackstart.drivers.sections import read
+from blackstart.drivers.sections import split_output
 from blackstart.model.facts import HostFacts
 
 CASES = sorted((Path(__file__).parent / "hosts").glob("*.txt"))
@@ -27,7 +27,7 @@ def plain(reading: HostReading) -> dict[str, object]:
 
 def parsed(stdout: str) -> HostReading:
     """The facts that follow from an output."""
-    return parse_host_state("pve1", read(STATE, "TOKEN", stdout, ""))
+    return parse_host_state("pve1", split_output(STATE, "TOKEN", stdout, ""))
 
 
 def test_there_are_cases() -> None:

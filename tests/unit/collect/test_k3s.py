@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.collect import site as site_module
-from blackstart.collect.k3s import look_at_k3s
+from blackstart.collect.k3s import collect_k3s
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.facts import CertificateFacts, Observed, SiteFacts, unread
+from blackstart.model.facts import CertificateFacts, Observed, SiteFacts, unknown_record
 from blackstart.model.k3s_facts import K3sNode
 
 from .test_site import collector
@@ -66,7 +66,7 @@ class Presented:
 
 def test_nodes_and_every_server_by_itself() -> None:
     presented = Presented()
-    facts = look_at_k3s(Cluster(), presented, timeout_s=5)
+    facts = collect_k3s(Cluster(), presented, timeout_s=5)
     assert (facts.version.value, facts.nodes.value) == ("v1.33.6+k3s1", NODES)
     assert facts.nodes.source == "api k3s GET /api/v1/nodes"
     assert {name: server.failing.value for name, server in facts.servers.items()} == {
@@ -80,7 +80,7 @@ def test_nodes_and_every_server_by_itself() -> None:
 
 
 def test_a_server_that_is_away_hides_itself_only() -> None:
-    facts = look_at_k3s(Cluster(frozenset({"k2"})), Presented(), timeout_s=5)
+    facts = collect_k3s(Cluster(frozenset({"k2"})), Presented(), timeout_s=5)
     assert facts.nodes.value == NODES
     assert facts.servers["k1"].failing.value == ()
     assert facts.servers["k2"].failing.error == "k2: no route"
@@ -88,7 +88,7 @@ def test_a_server_that_is_away_hides_itself_only() -> None:
 
 
 def test_all_away_is_known_of_nobody() -> None:
-    facts = look_at_k3s(Cluster(frozenset({"k1", "k2"})), Presented(), timeout_s=5)
+    facts = collect_k3s(Cluster(frozenset({"k1", "k2"})), Presented(), timeout_s=5)
     assert facts.nodes.error == "k1: no route; k2: no route"
     assert not any(server.failing.known for server in facts.servers.values())
 
@@ -98,7 +98,7 @@ def test_what_the_api_refuses_is_not_known() -> None:
         def nodes(self) -> tuple[K3sNode, ...]:
             raise Rejected("k1: 403 nodes is forbidden")
 
-    facts = look_at_k3s(Refusing(), Presented(), timeout_s=5)
+    facts = collect_k3s(Refusing(), Presented(), timeout_s=5)
     assert (facts.nodes.value, facts.nodes.error) == (None, "k1: 403 nodes is forbidden")
 
 
@@ -118,7 +118,7 @@ class Stuck(Presented):
 def test_a_server_that_hangs_is_left_behind() -> None:
     stuck = Stuck()
     began = time.monotonic()
-    facts = look_at_k3s(Cluster(), stuck, timeout_s=0.3)
+    facts = collect_k3s(Cluster(), stuck, timeout_s=0.3)
     took = time.monotonic() - began
     stuck.over.set()
     assert took < 25  # it hangs for 30 s
@@ -131,7 +131,7 @@ class NothingPresented:
     """What the site's own endpoints present is of no concern here."""
 
     def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
-        return unread(CertificateFacts, "tls", "none here")
+        return unknown_record(CertificateFacts, "tls", "none here")
 
 
 def test_it_is_part_of_the_sites_snapshot() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.collect.name_round import look_at_names, skipped_queries
+from blackstart.collect.name_round import query_declared_names, skipped_queries
 from blackstart.model.facts import Observed
 from blackstart.model.inventory import Inventory
 
@@ -71,27 +71,27 @@ SITE = Inventory.model_validate(
 
 def test_every_name_is_asked_at_no_more_than_five_a_second() -> None:
     server, clock = Server({*NAMES, ADDRESS}), Clock()
-    answers = look_at_names(SITE, "maas", server, clock)
+    answers = query_declared_names(SITE, "maas", server, clock)
     assert set(answers.names) == {f"maas/{name}" for name in NAMES}
     assert server.asked == [("10.0.0.53", subject) for subject in (*NAMES, ADDRESS)]
     assert clock.slept == [0.2] * (len(server.asked) - 1)
 
 
 def test_the_address_of_a_guest_that_has_names_is_asked_for_them() -> None:
-    answers = look_at_names(SITE, "maas", Server({*NAMES, ADDRESS}), Clock())
+    answers = query_declared_names(SITE, "maas", Server({*NAMES, ADDRESS}), Clock())
     assert set(answers.reverse) == {f"maas/{ADDRESS}"}
     assert answers.reverse[f"maas/{ADDRESS}"].value == (NAMES[0],)
 
 
 def test_without_a_pause_nobody_sleeps() -> None:
     clock = Clock()
-    look_at_names(SITE, "maas", Server(set()), clock, pause_s=0.0)
+    query_declared_names(SITE, "maas", Server(set()), clock, pause_s=0.0)
     assert clock.slept == []
 
 
 def test_a_silent_server_is_not_asked_the_rest() -> None:
     server = Server(set())
-    answers = look_at_names(SITE, "maas", server, Clock())
+    answers = query_declared_names(SITE, "maas", server, Clock())
     assert len(server.asked) == 2
     assert set(answers.names) == {f"maas/{name}" for name in NAMES}
     assert all(not answer.known for answer in answers.names.values())
@@ -101,7 +101,7 @@ def test_a_silent_server_is_not_asked_the_rest() -> None:
 
 def test_one_lost_answer_does_not_silence_a_server() -> None:
     server = Server({*NAMES, ADDRESS} - {NAMES[1]})
-    look_at_names(SITE, "maas", server, Clock())
+    query_declared_names(SITE, "maas", server, Clock())
     assert len(server.asked) == len(NAMES) + 1
 
 

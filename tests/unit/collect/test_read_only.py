@@ -26,7 +26,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.libvirt import domains, needs
 from blackstart.drivers.libvirt.needs import Named
-from blackstart.drivers.sections import Section, ShellFile, script
+from blackstart.drivers.sections import Section, ShellFile, build_script
 from blackstart.errors import Rejected
 from blackstart.model.libvirt_guests import LXC, Connection
 
@@ -175,7 +175,7 @@ RAW |= {("jump_hosts", "login_source"), ("jump_hosts", "carried")}
 
 def objections(text: str) -> list[str]:
     """What a shell text does that nobody allowed."""
-    found = commands(script((), "T") + text)  # with the functions that every section may call
+    found = commands(build_script((), "T") + text)  # with the functions that every section may call
     said = [f"{' '.join(command.words)}" for command in found if not _allowed(command)]
     said += [
         f"writes {file}"
@@ -238,7 +238,7 @@ def sections_of(module: str) -> Iterator[Section]:
     elif module == "dhcp_servers":
         yield dhcp_servers.servers_section("/proc")
     elif module == "configuration_copy":
-        yield configuration_copy.copy_section("/srv/backups of mine")
+        yield configuration_copy.config_backup_section("/srv/backups of mine")
     elif module == "drivers.libvirt.needs":
         named = [Named("path", "/srv/a; rm b", "image"), Named("secret", "$(reboot)", "secret")]
         yield from needs.need_sections(named, LXC)
@@ -299,7 +299,7 @@ def test_every_other_command_only_looks() -> None:
     with pytest.raises(Rejected):
         jump_hosts.login_source(Recording(), "box")
     with pytest.raises(Rejected):
-        jump_hosts.carried(Recording(), "box", ["192.0.2.1"])
+        jump_hosts.addresses_hosted_on(Recording(), "box", ["192.0.2.1"])
     assert len(ran) == len(RAW) + 1, "apcupsd is asked where upsc is missing"
     for command in ran:
         assert objections(command) == []

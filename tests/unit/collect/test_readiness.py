@@ -12,7 +12,7 @@ from blackstart.collect.host.paths import collect_path_states
 from blackstart.collect.readiness import ReadinessCollector
 from blackstart.drivers.base import BackOn, CommandResult
 from blackstart.errors import Rejected, TimedOut, Unreachable
-from blackstart.model.proxmox_facts import nothing_of
+from blackstart.model.proxmox_facts import unknown_proxmox_facts
 
 from .. import proxmox_site as well
 from .local import LocalRunner, ScriptedRunner
@@ -196,5 +196,5 @@ class TestHostFiles:
 
 
 def test_nothing_of_a_cluster_is_nothing_known() -> None:
-    empty = nothing_of("a@pve!b", 0.0, "api", "no")
+    empty = unknown_proxmox_facts("a@pve!b", 0.0, "api", "no")
     assert (empty.hypervisors, empty.guests.error) == ({}, "no")

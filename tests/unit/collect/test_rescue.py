@@ -10,11 +10,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from blackstart.collect import rescue
-from blackstart.collect.rescue import NEEDED, SECTIONS, by_hand, text_of
+from blackstart.collect.rescue import NEEDED, SECTIONS, collect_rescue_notes, format_rescue_notes
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Answer, run
 from blackstart.errors import Unreachable
-from blackstart.redaction import LEFT_OUT, without_private
+from blackstart.redaction import LEFT_OUT, redact_config_lines
 
 from .local import LocalRunner, ScriptedRunner
 
@@ -55,21 +55,21 @@ KEPT = [
 
 @pytest.mark.parametrize("line", PRIVATE)
 def test_what_is_private_is_left_out(line: str) -> None:
-    assert "hunter2" not in "".join(without_private([line]))
+    assert "hunter2" not in "".join(redact_config_lines([line]))
 
 
 @pytest.mark.parametrize("line", KEPT)
 def test_what_leads_back_is_kept_as_it_is(line: str) -> None:
-    assert without_private([line]) == [line]
+    assert redact_config_lines([line]) == [line]
 
 
 def test_a_key_in_a_block_is_left_out_and_what_follows_is_not() -> None:
     lines = ["a", "-----BEGIN OPENSSH PRIVATE KEY-----", "aGk=", "-----END OPENSSH x-----", "b"]
-    assert without_private(lines) == ["a", "b"]
+    assert redact_config_lines(lines) == ["a", "b"]
 
 
 def test_a_block_without_an_end_takes_the_rest() -> None:
-    assert without_private(["a", "-----BEGIN X-----", "secret stuff"]) == ["a"]
+    assert redact_config_lines(["a", "-----BEGIN X-----", "secret stuff"]) == ["a"]
 
 
 @given(
@@ -78,7 +78,7 @@ def test_a_block_without_an_end_takes_the_rest() -> None:
     st.text(st.characters(codec="ascii", categories=["L", "N", "P"]), min_size=1),
 )
 def test_no_value_of_a_private_key_is_kept(key: str, sign: str, value: str) -> None:
-    assert without_private([f"iface {key}{sign}{value}"]) == [f"iface {key} {LEFT_OUT}"]
+    assert redact_config_lines([f"iface {key}{sign}{value}"]) == [f"iface {key} {LEFT_OUT}"]
 
 
 def read(tmp_path: Path, vmids: str) -> dict[str, Answer]:
@@ -111,7 +111,7 @@ def test_a_domain_of_libvirt_without_its_owners_notes(tmp_path: Path, wanted: st
             "  <qemu:commandline>\n    <qemu:arg value='hunter2'/>\n  </qemu:commandline>\n"
             "</domain>\n"
         )
-    text = "\n".join(without_private(read(tmp_path, wanted)["guests"].lines))
+    text = "\n".join(redact_config_lines(read(tmp_path, wanted)["guests"].lines))
     assert "<name>web</name>" in text
     assert "<title>shop</title>" in text
     assert text.endswith("</domain>")
@@ -120,7 +120,7 @@ def test_a_domain_of_libvirt_without_its_owners_notes(tmp_path: Path, wanted: st
 
 
 def test_this_machine_is_written_down() -> None:
-    seen = by_hand(LocalRunner(), "here", ())
+    seen = collect_rescue_notes(LocalRunner(), "here", ())
     assert seen.value is not None, seen.error
     assert seen.value.startswith("# State of here before the drill.")
     for section in SECTIONS:
@@ -130,7 +130,7 @@ def test_this_machine_is_written_down() -> None:
 
 def test_everything_goes_through_the_filter() -> None:
     answers = {item.name: Answer(lines=tuple(PRIVATE + KEPT)) for item in SECTIONS}
-    text = text_of("a1", answers)
+    text = format_rescue_notes("a1", answers)
     assert "hunter2" not in text
     assert text.count("UUID=9b1c /srv ext4") == len(SECTIONS)
 
@@ -141,17 +141,20 @@ def test_without_what_is_needed_nothing_is_saved(
 ) -> None:
     answers = {item.name: Answer() for item in SECTIONS} | {name: Answer(error="exit 1")}
     monkeypatch.setattr(rescue, "run", lambda *_, **__: answers)
-    assert by_hand(LocalRunner(), "a1", ()).error == f"{name}: exit 1"
+    assert collect_rescue_notes(LocalRunner(), "a1", ()).error == f"{name}: exit 1"
 
 
 def test_what_is_not_needed_says_why_it_is_missing() -> None:
     answers = {item.name: Answer() for item in SECTIONS}
     answers["devices"] = Answer(error="exit 127: lsblk: not found")
-    assert "could not be read: 'exit 127: lsblk: not found'" in text_of("a1", answers)
+    assert "could not be read: 'exit 127: lsblk: not found'" in format_rescue_notes("a1", answers)
 
 
 def test_a_host_that_does_not_answer() -> None:
     def refuse(_: str) -> CommandResult:
         raise Unreachable("a1: no route to host")
 
-    assert by_hand(ScriptedRunner({"a1": refuse}), "a1", ()).error == "a1: no route to host"
+    assert (
+        collect_rescue_notes(ScriptedRunner({"a1": refuse}), "a1", ()).error
+        == "a1: no route to host"
+    )

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host.boot import SECTIONS, understand
+from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Answer, run
-from blackstart.model.cause import not_booted, only_root
+from blackstart.model.cause import needs_root_cause, no_systemd_cause
 from blackstart.model.host_boot import HostBootFacts
 from tests.unit.host_boots import answers
 
@@ -55,7 +55,9 @@ def seen(top: Path, *names: str) -> HostBootFacts:
         if it.name in names
     ]
     said = run(Somebody(), "a1", sections, timeout_s=60)
-    return understand("a1", {**answers(), "container": Answer(("container", "user 1000")), **said})
+    return parse_boot_facts(
+        "a1", {**answers(), "container": Answer(("container", "user 1000")), **said}
+    )
 
 
 @pytest.mark.parametrize(
@@ -77,7 +79,10 @@ def test_what_may_be_there_is_not_missing(
 ) -> None:
     (top / "etc" / file).write_text(text.format(top / "closed") + "\n")
     fact = getattr(seen(top, section), field)
-    assert (fact.error, fact.because) == (f"no permission to read {top}/closed", only_root("a1"))
+    assert (fact.error, fact.because) == (
+        f"no permission to read {top}/closed",
+        needs_root_cause("a1"),
+    )
     (top / "etc" / file).write_text(text.format(top / "none") + "\n")
     assert getattr(seen(top, section), field).error is None
 
@@ -95,4 +100,6 @@ def test_a_host_without_systemd_has_one_cause_for_all_that_it_does_not_say(
     said: str, kind: str
 ) -> None:
     lost = {"units": Answer(error=said), "container": Answer((f"container {kind}", "user 0"))}
-    assert understand("a1", {**answers(), **lost}).units.because == not_booted("a1", kind)
+    assert parse_boot_facts("a1", {**answers(), **lost}).units.because == no_systemd_cause(
+        "a1", kind
+    )

@@ -24,7 +24,7 @@ from blackstart.model.facts import (
     Observed,
     Record,
     SiteFacts,
-    unread,
+    unknown_record,
 )
 from blackstart.model.inventory import DhcpServer, Inventory, Maas, NfsMount
 from blackstart.model.maas_facts import MaasFacts
@@ -99,7 +99,7 @@ class Certificates:
 
     def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
         self.looked.append((host, port, ca))
-        return unread(CertificateFacts, "tls", "none here")
+        return unknown_record(CertificateFacts, "tls", "none here")
 
 
 class Offers:
@@ -113,7 +113,7 @@ class Guests(NoGuestControl):
     """An API that shows the guest running."""
 
     def observe(self) -> Mapping[str, GuestFacts]:
-        facts = unread(GuestFacts, "api", "not asked")
+        facts = unknown_record(GuestFacts, "api", "not asked")
         return {"box": facts.model_copy(update={"status": Observed(source="api", value="running")})}
 
 
@@ -299,9 +299,9 @@ def test_what_hangs_is_left_behind(which: str, monkeypatch: pytest.MonkeyPatch) 
     lost: dict[str, Callable[[], Record]] = {
         "runner": lambda: facts.hosts["pve1"],
         "guests": lambda: facts.guests["box"],
-        "cluster": lambda: facts.cluster or unread(HostFacts, "", "no cluster"),
+        "cluster": lambda: facts.cluster or unknown_record(HostFacts, "", "no cluster"),
         "certificates": lambda: facts.certificates["api"],
-        "maas": lambda: facts.maas or unread(HostFacts, "", "no maas"),
+        "maas": lambda: facts.maas or unknown_record(HostFacts, "", "no maas"),
     }
     if which in lost:
         seen = known(lost[which]())
@@ -345,7 +345,7 @@ class Addresses:
 
     def observe(self) -> MaasFacts:
         known_one = {"importing": Observed(source="maas", value=False)}
-        return unread(MaasFacts, "maas", "not asked").model_copy(update=known_one)
+        return unknown_record(MaasFacts, "maas", "not asked").model_copy(update=known_one)
 
 
 def test_what_maas_says_is_in_the_snapshot_where_there_is_one() -> None:

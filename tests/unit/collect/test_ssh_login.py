@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.collect.host import ssh_login
 from blackstart.collect.host.unit_settings import for_each_service
-from blackstart.drivers.sections import ShellFile, run, shell
+from blackstart.drivers.sections import ShellFile, run, shell_section
 from tests.rights import need_namespaces
 
 from .local import LocalRunner, tool
@@ -44,7 +44,7 @@ def obstacles(top, config, strict="no", **environment):
     shown = "Id=own.service\\nSubState=running\\nMainPID=7\\n"
     tool(top, "systemctl", f"[ $1 = show ] && printf '{shown}'")
     text = "server=7\n" + for_each_service(ShellFile(ssh_login.__file__)("login"))
-    section = shell("login", 30, text.replace("/etc/systemd/", f"{top}/systemd/"))
+    section = shell_section("login", 30, text.replace("/etc/systemd/", f"{top}/systemd/"))
     answers = run(WithEmptyRun(top, CONNECTION | environment), "here", [section], timeout_s=60)
     login = ssh_login.read_login(answers["login"].output())
     assert login.state == "checked"

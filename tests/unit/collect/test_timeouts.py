@@ -12,8 +12,8 @@ from blackstart.collect.power import NEEDED, reread_timed_out
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import NOT_REACHED, Answer
 from blackstart.errors import TimedOut, Unreachable
-from blackstart.power.setup import setup_of
-from blackstart.power.unknowns import Possible
+from blackstart.power.setup import build_power_setup
+from blackstart.power.unknowns import PossibleSetups
 from blackstart.upgrades import collect as due
 from tests.looks import due as healthy
 from tests.unit.host_boots import answers, well
@@ -48,7 +48,7 @@ class Host:
 
 def read_due(*attempts):
     host = Host(healthy.answers(), *attempts)
-    return due.look_at_dues(ScriptedRunner({"a1": host}), {"a1": well()})["a1"], host.asked
+    return due.read_pending_upgrades(ScriptedRunner({"a1": host}), {"a1": well()})["a1"], host.asked
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,9 @@ def test_a_second_timeout_is_named_with_its_limit(second):
 
 
 def reread(missing, *attempts):
-    first = boot.understand("a1", answers() | dict.fromkeys(missing, Answer(error=NOT_REACHED)))
+    first = boot.parse_boot_facts(
+        "a1", answers() | dict.fromkeys(missing, Answer(error=NOT_REACHED))
+    )
     host = Host(answers(), *attempts)
     connected = SimpleNamespace(runner=ScriptedRunner({"a1": host}))
     return reread_timed_out(connected, {"a1": first, "a2": well()}), host.asked
@@ -90,7 +92,7 @@ def test_power_names_the_timeout_instead_of_permissions():
     hosts, asked = reread(["power"], {"power": LATE}, {"power": LATE})
     assert asked == [["container", "power"], ["power"]]
     inventory = site(power={"supplies": {"ups": {"host": "a1", "name": "ups", "feeds": ["a1"]}}})
-    facts = Possible(setup_of(inventory, hosts, {})).facts
+    facts = PossibleSetups(build_power_setup(inventory, hosts, {})).facts
     (monitor,) = (it for it in facts if (it.of, it.field) == ("a1", "monitor"))
     assert "timed out (no answer within 20 s)" in monitor.missing
     assert "less busy" in monitor.missing

@@ -18,14 +18,14 @@ from blackstart.drivers.sections import (
     NO_RIGHT,
     Answer,
     Section,
-    builtin,
-    read,
+    build_script,
+    builtin_section,
+    only_if_path_exists,
     require_file_access,
-    script,
-    shell,
-    where_there_is,
+    shell_section,
+    split_output,
 )
-from blackstart.model.cause import only_root
+from blackstart.model.cause import needs_root_cause
 from blackstart.upgrades import collect as due
 
 from .test_read_only import objections
@@ -52,7 +52,7 @@ def as_user(*sections: Section) -> dict[str, Answer]:
     user = NOBODY if os.geteuid() == 0 else None
     done = subprocess.run(
         ["sh", "-s"],
-        input=script(sections, "token"),
+        input=build_script(sections, "token"),
         capture_output=True,
         text=True,
         timeout=60,
@@ -60,7 +60,7 @@ def as_user(*sections: Section) -> dict[str, Answer]:
         user=user,
         cwd="/",
     )
-    return dict(read(sections, "token", done.stdout, done.stderr))
+    return dict(split_output(sections, "token", done.stdout, done.stderr))
 
 
 @pytest.mark.parametrize(
@@ -81,15 +81,19 @@ def as_user(*sections: Section) -> dict[str, Answer]:
 def test_a_section_fails_without_access(
     top: Path, need: str, pattern: str, blocked: str | None
 ) -> None:
-    section = require_file_access(builtin("s", "echo ran"), **{need: [f"{top}/{pattern}"]})
+    section = require_file_access(builtin_section("s", "echo ran"), **{need: [f"{top}/{pattern}"]})
     expected = Answer(error=f"{NO_RIGHT}{top}/{blocked}") if blocked else Answer(lines=("ran",))
-    assert as_user(builtin("before", "set -f; IFS=/"), section)["s"] == expected
+    assert as_user(builtin_section("before", "set -f; IFS=/"), section)["s"] == expected
 
 
 def test_a_section_is_not_skipped_for_a_path_that_the_login_cannot_see(top: Path) -> None:
     answers = as_user(
-        where_there_is(builtin("hidden", "echo ran"), f"{top}/closed/a.conf", otherwise="echo no"),
-        where_there_is(builtin("absent", "echo ran"), f"{top}/open/b.conf", otherwise="echo no"),
+        only_if_path_exists(
+            builtin_section("hidden", "echo ran"), f"{top}/closed/a.conf", otherwise="echo no"
+        ),
+        only_if_path_exists(
+            builtin_section("absent", "echo ran"), f"{top}/open/b.conf", otherwise="echo no"
+        ),
     )
     assert answers["hidden"].error == f"{NO_RIGHT}{top}/closed/a.conf"
     assert answers["absent"] == Answer(lines=("no",))
@@ -97,14 +101,16 @@ def test_a_section_is_not_skipped_for_a_path_that_the_login_cannot_see(top: Path
 
 @pytest.mark.parametrize("command", ["grep text {}", "cat {}", "read -r line <{}"])
 def test_a_section_that_goes_on_after_a_denied_read_fails(top: Path, command: str) -> None:
-    answer = as_user(shell("s", 30, f"{command.format(top / 'secret/a.conf')}; echo done"))["s"]
+    answer = as_user(shell_section("s", 30, f"{command.format(top / 'secret/a.conf')}; echo done"))[
+        "s"
+    ]
     assert "secret/a.conf: Permission denied" in str(answer.error)
 
 
 def test_only_the_facts_that_use_an_unreadable_file_are_unknown(top: Path) -> None:
     paths = [f"{top}/{it}" for it in ("open/a.conf", "secret/a.conf", "closed/*.conf")]
     section = files_section([Subject(lambda _: {}, files=dict.fromkeys(paths, "all"))])
-    container = builtin("container", "echo container; echo user 1000")
+    container = builtin_section("container", "echo container; echo user 1000")
     reader = Reader("a1", [section, container], as_user(section, container))
     assert reader.fact_from_file(paths[0], tuple).value == ((1, "text"),)
     assert reader.fact_from_file(f"{top}/open/missing", tuple).value == ()
@@ -117,7 +123,7 @@ def test_only_the_facts_that_use_an_unreadable_file_are_unknown(top: Path) -> No
         ),
     ):
         assert fact.value is None
-        assert fact.because == only_root("a1")
+        assert fact.because == needs_root_cause("a1")
 
 
 def test_the_text_of_a_file_cannot_mark_another_as_unreadable() -> None:

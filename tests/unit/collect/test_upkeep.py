@@ -17,11 +17,11 @@ from blackstart.collect.upkeep import (
     WORK,
     collect_running_maintenance,
     collect_storage_health,
-    health_in,
-    work_in,
+    parse_running_maintenance,
+    parse_storage_health,
 )
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.sections import Section, output_of, run
+from blackstart.drivers.sections import Section, run, run_section
 from blackstart.errors import Unreachable
 
 from .local import LocalRunner, ScriptedRunner, tool
@@ -70,18 +70,18 @@ class TestWork:
     """What is under way, from what the tools print."""
 
     def test_nothing(self) -> None:
-        assert work_in(IDLE) == ()
-        assert work_in({**IDLE, "arrays": lines(MD_SOUND)}) == ()
+        assert parse_running_maintenance(IDLE) == ()
+        assert parse_running_maintenance({**IDLE, "arrays": lines(MD_SOUND)}) == ()
 
     @pytest.mark.parametrize("kind", ["check", "resync", "recovery", "reshape"])
     def test_an_array_at_work(self, kind: str) -> None:
         text = MD_ILL.replace("check", kind)
-        assert work_in({**IDLE, "arrays": lines(text)}) == (f"{kind} of md2",)
+        assert parse_running_maintenance({**IDLE, "arrays": lines(text)}) == (f"{kind} of md2",)
 
     @pytest.mark.parametrize("kind", ["scrub", "resilver"])
     def test_a_pool_at_work(self, kind: str) -> None:
         text = ZFS_SCRUB.replace("scrub in", f"{kind} in")
-        assert work_in({**IDLE, "zfs": lines(text)}) == (f"{kind} of pool tank",)
+        assert parse_running_maintenance({**IDLE, "zfs": lines(text)}) == (f"{kind} of pool tank",)
 
     @pytest.mark.parametrize("kind", ["recover", "resync", "check", "repair", "reshape"])
     def test_a_volume_of_lvm_at_work(self, kind: str) -> None:
@@ -89,23 +89,31 @@ class TestWork:
             f"vg-my--data: 0 8192 raid raid1 2 aA 128/8192 {kind} 0 0 -",
             "vg-idle: 0 8192 raid raid5_ls 3 AAA 8192/8192 idle 0 0 -",
         )
-        assert work_in({**IDLE, "lvm": told}) == (f"{kind} of vg-my--data",)
+        assert parse_running_maintenance({**IDLE, "lvm": told}) == (f"{kind} of vg-my--data",)
 
     def test_btrfs_at_work(self) -> None:
         running = "UUID: 1\nScrub started:    Sun\nStatus:           running"
-        assert work_in({**IDLE, "btrfs": lines(running)}) == ("scrub of btrfs",)
-        assert work_in({**IDLE, "btrfs": lines(running.replace("running", "finished"))}) == ()
+        assert parse_running_maintenance({**IDLE, "btrfs": lines(running)}) == ("scrub of btrfs",)
+        assert (
+            parse_running_maintenance(
+                {**IDLE, "btrfs": lines(running.replace("running", "finished"))}
+            )
+            == ()
+        )
 
     def test_programs_and_locks(self) -> None:
         told = {**IDLE, "programs": ("restic", "restic"), "packages": ("/var/lib/dpkg/lock",)}
-        assert work_in(told) == ("restic is running", "/var/lib/dpkg/lock is locked")
+        assert parse_running_maintenance(told) == (
+            "restic is running",
+            "/var/lib/dpkg/lock is locked",
+        )
 
 
 class TestDamage:
     """What is damaged, and that absence is told as such."""
 
     def test_nothing_there(self) -> None:
-        health = health_in(NOTHING)
+        health = parse_storage_health(NOTHING)
         assert health.damage == ()
         assert health.seen == ("no md", "no lvm", "no zfs", "no btrfs", "no ceph")
 
@@ -117,7 +125,7 @@ class TestDamage:
             "btrfs": ("[/dev/sda].write_io_errs    0",),
             "ceph": ("HEALTH_OK",),
         }
-        health = health_in(told)
+        health = parse_storage_health(told)
         assert health.damage == ()
         assert health.seen[0] == "md checked"
 
@@ -125,10 +133,10 @@ class TestDamage:
         text = MD_SOUND.replace(
             "unused", "md127 : inactive sda[0](S)\n      10402 blocks super external:imsm\nunused"
         )
-        assert health_in({**NOTHING, "arrays": lines(text)}).damage == ()
+        assert parse_storage_health({**NOTHING, "arrays": lines(text)}).damage == ()
 
     def test_arrays(self) -> None:
-        assert health_in({**NOTHING, "arrays": lines(MD_ILL)}).damage == (
+        assert parse_storage_health({**NOTHING, "arrays": lines(MD_ILL)}).damage == (
             "md0 has a failed disk",
             "md0 has 1 of 2 disks",
             "md1 is inactive",
@@ -139,7 +147,7 @@ class TestDamage:
         (tmp_path / "module/dm_raid").mkdir(parents=True)
         row = f"vg-data: 0 8192 raid raid1 2 {letters} 8192/8192 idle 0 0 -"
         tool(tmp_path, "dmsetup", f"echo {row}")
-        damage = health_in({**NOTHING, "pools": pools_below(tmp_path)}).damage
+        damage = parse_storage_health({**NOTHING, "pools": pools_below(tmp_path)}).damage
         assert damage == ("volume vg-data has lost a disk",)
 
     def test_a_btrfs_that_lacks_a_disk_and_has_counted_no_error(self, tmp_path: Path) -> None:
@@ -147,36 +155,42 @@ class TestDamage:
         disk.mkdir(parents=True)
         (disk / "missing").write_text("1\n")
         answers = {"pools": pools_below(tmp_path), "btrfs": ("[devid:2].write_io_errs    0",)}
-        assert health_in(NOTHING | answers).damage == ("btrfs 1-a-b-c-d has lost a disk",)
+        assert parse_storage_health(NOTHING | answers).damage == (
+            "btrfs 1-a-b-c-d has lost a disk",
+        )
 
     @pytest.mark.parametrize(("slots", "damage"), [(32, ()), (3, ("md9 has 2 of 3 disks",))])
     def test_a_mirror_over_every_bay_of_a_nas_is_never_full(
         self, slots: int, damage: tuple[str, ...]
     ) -> None:
         text = MD_SOUND.replace("md0", "md9").replace("[2/2]", f"[{slots}/2]")
-        assert health_in({**NOTHING, "arrays": lines(text)}).damage == damage
+        assert parse_storage_health({**NOTHING, "arrays": lines(text)}).damage == damage
 
     def test_an_unreadable_list_of_arrays_is_not_a_sound_one(self) -> None:
         with pytest.raises(ValueError, match="something else"):
-            health_in({**NOTHING, "arrays": ("something else",)})
+            parse_storage_health({**NOTHING, "arrays": ("something else",)})
 
     def test_a_degraded_pool_is_named_once(self) -> None:
         answers = {"pools": ("zfs DEGRADED tank",), "zfs": lines(ZFS_ILL)}
-        assert health_in(NOTHING | answers).damage == ("pool tank is DEGRADED",)
+        assert parse_storage_health(NOTHING | answers).damage == ("pool tank is DEGRADED",)
 
     def test_pools(self) -> None:
-        assert health_in({**NOTHING, "zfs": lines(ZFS_ILL)}).damage == ("pool tank is DEGRADED",)
-        odd = health_in({**NOTHING, "zfs": ("something else",)})
+        assert parse_storage_health({**NOTHING, "zfs": lines(ZFS_ILL)}).damage == (
+            "pool tank is DEGRADED",
+        )
+        odd = parse_storage_health({**NOTHING, "zfs": ("something else",)})
         assert odd.damage == ("zpool reports: something else",)
 
     def test_btrfs(self) -> None:
         told = ("[/dev/sda].write_io_errs    0", "[/dev/sdb].corruption_errs  7")
-        damage = health_in({**NOTHING, "btrfs": told}).damage
+        damage = parse_storage_health({**NOTHING, "btrfs": told}).damage
         assert damage == ("/dev/sdb has 7 corruption_errs",)
 
     @pytest.mark.parametrize("said", ["HEALTH_WARN 1 osds down", ""])
     def test_ceph(self, said: str) -> None:
-        assert health_in({**NOTHING, "ceph": (said,)}).damage[0].startswith("Ceph reports")
+        assert (
+            parse_storage_health({**NOTHING, "ceph": (said,)}).damage[0].startswith("Ceph reports")
+        )
 
 
 def moved(sections: tuple[Section, ...], name: str, *moves: tuple[str, Path]) -> Section:
@@ -191,7 +205,7 @@ def moved(sections: tuple[Section, ...], name: str, *moves: tuple[str, Path]) ->
 def pools_below(directory: Path) -> tuple[str, ...]:
     """The pools of a host whose /sys and programs are in this directory."""
     section = moved(STORAGE, "pools", ("/sys", directory))
-    return output_of(LocalRunner(directory), "here", section, timeout_s=30)
+    return run_section(LocalRunner(directory), "here", section, timeout_s=30)
 
 
 @contextmanager

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from blackstart.discover.entrance import Entrance, maas_url, proxmox_entrance
+from blackstart.discover.entrance import Entrance, maas_url, parse_proxmox_url
 from blackstart.errors import UsageError
-from blackstart.model.facts import GuestFacts, Observed, unread
+from blackstart.model.facts import GuestFacts, Observed, unknown_record
 from blackstart.model.guest_address import Known, Unknown, address_of, reserved_by_mac
 from blackstart.model.maas_facts import Reservation, ReservationKind
 from blackstart.model.survey import GuestSeen
@@ -27,7 +27,7 @@ def guest(config: dict[str, str] | None, seen: Any = None, kind: str = "qemu") -
         else Observed[Any](source="api", error="pve2 is offline")
     )
     inside = Observed[Any](source="api", value=seen) if seen is not None else None
-    facts = unread(GuestFacts, "api", LOST).model_copy(
+    facts = unknown_record(GuestFacts, "api", LOST).model_copy(
         update={
             "config": config_fact,
             "status": Observed[str](source="api", value="running"),
@@ -119,7 +119,7 @@ def test_why_there_is_none() -> None:
     ],
 )
 def test_where_an_api_is(text: str, host: str, port: int) -> None:
-    assert proxmox_entrance(text) == Entrance(host, port)
+    assert parse_proxmox_url(text) == Entrance(host, port)
 
 
 @pytest.mark.parametrize("text", ["https://192.0.2.53:5443", "https://192.0.2.53:5443/MAAS/"])

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host.survey import understand
+from blackstart.collect.host.survey import parse_survey
 from blackstart.discover.document import MaasFound, hosts_text, machines_text
 from blackstart.discover.domains import _unused_guest_name
 from blackstart.discover.hosts import HostFound, Hosts
@@ -37,7 +37,7 @@ def found(name: str, address: str, **more: str) -> HostFound:
     """A host that was read by ssh."""
     said = {key: Answer(tuple(text.split("\n"))) for key, text in plain(name, address).items()}
     said |= {key: Answer(tuple(text.split("\n"))) for key, text in more.items()}
-    return HostFound(name, address, SshAccess(user="root"), understand(name, said))
+    return HostFound(name, address, SshAccess(user="root"), parse_survey(name, said))
 
 
 def text(domains: Domains, *others: HostFound) -> str:

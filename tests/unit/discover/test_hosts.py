@@ -17,9 +17,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.cli import discover_hosts
-from blackstart.collect.host.survey import read_listeners, understand
+from blackstart.collect.host.survey import parse_survey, read_listeners
 from blackstart.discover.document import MaasFound, machines_text
-from blackstart.discover.entrance import libvirt_entrance, ssh_entrance
+from blackstart.discover.entrance import parse_libvirt_url, parse_ssh_destination
 from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.drivers.names import DnsLookup
 from blackstart.drivers.sections import Answer
@@ -204,7 +204,7 @@ def test_a_name_server_that_does_not_answer_is_no_name_server(
     ],
 )
 def test_how_a_host_is_written(text: str, right: tuple[str, str, int | None]) -> None:
-    assert ssh_entrance(text) == right
+    assert parse_ssh_destination(text) == right
 
 
 @pytest.mark.parametrize(
@@ -212,7 +212,7 @@ def test_how_a_host_is_written(text: str, right: tuple[str, str, int | None]) ->
 )
 def test_what_names_no_host(text: str) -> None:
     with pytest.raises(UsageError, match="write "):
-        ssh_entrance(text)
+        parse_ssh_destination(text)
 
 
 def test_over_ipv6(tmp_path: Path) -> None:
@@ -423,7 +423,7 @@ def test_beside_maas_a_machine_that_is_not_read_has_no_login() -> None:
 
     said = {name: Answer(tuple(text.split("\n"))) for name, text in plain("other", TWO).items()}
     access = SshAccess(user="root")
-    read = Hosts((HostFound("box1", TWO, access, understand("box1", said)),))
+    read = Hosts((HostFound("box1", TWO, access, parse_survey("box1", said)),))
     machines = (machine("box1", TWO), machine("box2", THREE))
     section = {"url": "https://192.0.2.53/MAAS", "key": "env:MAAS_KEY"}
     maas = MaasFound(section, "192.0.2.53", {}, (), "3.6", machines)
@@ -510,5 +510,5 @@ def test_a_libvirt_url_that_leads_to_no_login(url: str, said: str) -> None:
 
 
 def test_an_ipv6_host_with_libvirt() -> None:
-    found = libvirt_entrance("qemu+ssh://root@[2001:db8::21]:2222/system")
+    found = parse_libvirt_url("qemu+ssh://root@[2001:db8::21]:2222/system")
     assert (found.user, found.host, found.port) == ("root", "2001:db8::21", 2222)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.collect.host.survey import understand
-from blackstart.discover.compare import compared, lacks
+from blackstart.collect.host.survey import parse_survey
+from blackstart.discover.compare import find_missing_entries, render_comparison
 from blackstart.discover.document import hosts_text
 from blackstart.discover.hosts import HostFound, Hosts
-from blackstart.discover.merge import merged
+from blackstart.discover.merge import add_missing_entries
 from blackstart.drivers.sections import Answer
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory, SshAccess
@@ -22,7 +22,7 @@ def host(name: str, number: int, monitor: str = "") -> HostFound:
     files["/etc/nut/upsmon.conf"] += f"MONITOR {monitor}\n" if monitor else ""
     said = {key: Answer(tuple(text.splitlines())) for key, text in plain(name, address).items()}
     said |= power.shown(files, {})
-    return HostFound(address, address, SshAccess(), understand(name, said))
+    return HostFound(address, address, SshAccess(), parse_survey(name, said))
 
 
 def text_of(*hosts: HostFound) -> str:
@@ -43,7 +43,7 @@ def supplies(text: str) -> dict[str, Any]:
 
 
 def differences(found: str, declared: Inventory) -> str:
-    return "\n".join(compared(parse(found, "found"), declared, "home.yaml"))
+    return "\n".join(render_comparison(parse(found, "found"), declared, "home.yaml"))
 
 
 BY_NAME = "rackups@nas1.lab.test:3493 1 mon x slave"
@@ -87,5 +87,10 @@ def test_drift_is_noticed_both_ways() -> None:
 def test_a_new_ups_is_merged_unless_it_is_declared_as_ups() -> None:
     before = text_of(host("nas1", 20), host("pve1", 11), host("pve2", 12))
     found = parse(rack(), "found")
-    assert supplies(merged(before, lacks(found, parse(before, "home")))) == supplies(rack())
-    assert lacks(found, parse(f"{before}ups: {{host: nas1, name: rackups}}\n", "home")) == {}
+    assert supplies(
+        add_missing_entries(before, find_missing_entries(found, parse(before, "home")))
+    ) == supplies(rack())
+    assert (
+        find_missing_entries(found, parse(f"{before}ups: {{host: nas1, name: rackups}}\n", "home"))
+        == {}
+    )

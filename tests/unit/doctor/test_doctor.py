@@ -324,7 +324,7 @@ def test_everything_that_is_declared_is_asked() -> None:
         names=Names(Observed(source="dns", value=())),
         k3s=K3s(()),
     )
-    found = rounds.examine(known)
+    found = rounds.check_all_endpoints(known)
     assert [item.thing for item in found] == [
         *("ssh pve1", "ssh web", "k3s k1", "k3s nodes"),
         *("redfish pve1", "dns ns", "dhcp no-such-card"),
@@ -339,7 +339,7 @@ def test_who_hangs_is_away_and_keeps_nobody_waiting() -> None:
     guests = {"web": {**MAC, "address": "127.0.0.2"}}
     known = contacts(declared(ssh="none", guests=guests), power=Hanging("on"))
     began = time.monotonic()
-    found = rounds.examine(known, deadline_s=1.0)
+    found = rounds.check_all_endpoints(known, deadline_s=1.0)
     assert time.monotonic() - began < 25  # it hangs for 30 s
     states = {item.thing: item.state for item in found}
     assert states == {"ssh pve1": State.CLOSED, "redfish pve1": State.AWAY}

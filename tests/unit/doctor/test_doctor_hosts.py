@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.doctor import rounds
 from blackstart.drivers.libvirt import domains
-from blackstart.drivers.sections import shell
+from blackstart.drivers.sections import shell_section
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.model.libvirt_guests import QEMU
 from blackstart.model.reach import Reach, State
@@ -31,7 +31,7 @@ class TestHosts:
         target = sshd.target(**changes)
         access = {"user": target.user, "port": target.port, "key": f"file:{target.key}"}
         runner = SshRunner({"pve1": target})
-        found = only(rounds.look(contacts(declared(ssh=access), runner), "pve1"))
+        found = only(rounds.check_host(contacts(declared(ssh=access), runner), "pve1"))
         runner.close()
         return found
 
@@ -87,7 +87,7 @@ def test_as_whom_a_host_lets_us_in(
     tool(tmp_path, "id", f"echo {uid}")
     tool(tmp_path, "journalctl", f"echo '{journal}' | grep . || true")
     known = contacts(declared(ssh={"user": "drill"}), LocalRunner(tmp_path))
-    found = only(rounds.look(known, "pve1"))
+    found = only(rounds.check_host(known, "pve1"))
     assert (found.state, found.said.startswith(said)) == (state, True)
     fix = "usermod -aG systemd-journal drill  # on pve1" if state is State.WRONG else ""
     assert found.fix == fix
@@ -98,20 +98,22 @@ def test_a_guest_in_a_container_has_no_kernels_journal(tmp_path: Path) -> None:
     tool(tmp_path, "journalctl", "exit 1")
     guest = {**MAC, "address": "127.0.0.2", "ssh": True}
     known = contacts(declared(guests={"web": guest}), LocalRunner(tmp_path))
-    assert only(rounds.look(known, "web")).state is State.REACHED
+    assert only(rounds.check_host(known, "web")).state is State.REACHED
 
 
 def test_a_closed_host_is_no_fault_and_says_what_would_open_it() -> None:
-    found = only(rounds.look(contacts(declared(ssh="none")), "pve1"))
+    found = only(rounds.check_host(contacts(declared(ssh="none")), "pve1"))
     assert (found.state, found.fix) == (State.CLOSED, "")
     assert "give `ssh:` a user and key" in found.said
 
 
 def test_a_nas_without_a_login_is_told_what_to_declare() -> None:
     nas = {"address": "127.0.0.1", "role": "nas"}
-    refused = only(rounds.look(contacts(declared(nodes={"nas": nas})), "nas"))
+    refused = only(rounds.check_host(contacts(declared(nodes={"nas": nas})), "nas"))
     assert refused.fix.startswith("if nas has no ssh login, write `ssh: none` below nodes.nas")
-    closed = only(rounds.look(contacts(declared(nodes={"nas": {**nas, "ssh": "none"}})), "nas"))
+    closed = only(
+        rounds.check_host(contacts(declared(nodes={"nas": {**nas, "ssh": "none"}})), "nas")
+    )
     assert (closed.state, "judges this NAS by" in closed.said) == (State.CLOSED, True)
 
 
@@ -124,7 +126,7 @@ class TestLibvirt:
 
     def look(self, host: Host) -> Reach:
         host.program("id", "echo 0")
-        login, api = rounds.look(contacts(self.SITE, host), "kvm1")
+        login, api = rounds.check_host(contacts(self.SITE, host), "kvm1")
         assert (login.thing, login.state, api.thing) == ("ssh kvm1", State.REACHED, "api kvm1")
         return api
 
@@ -161,7 +163,7 @@ class TestLibvirt:
         )
 
     def test_it_does_not_answer(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        question = shell("listed", 1, "virsh list")
+        question = shell_section("listed", 1, "virsh list")
         monkeypatch.setitem(domains.LISTED, QEMU, question)
         host = Host(tmp_path, {})
         host.program("virsh", "exec sleep 5")

@@ -6,9 +6,9 @@ from contextlib import closing
 
 from rich.console import Console
 
-from blackstart.doctor.report import show
-from blackstart.doctor.rounds import examine
-from blackstart.drivers.reach import wrong
+from blackstart.doctor.report import print_results
+from blackstart.doctor.rounds import check_all_endpoints
+from blackstart.drivers.reach import misconfigured_result
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from tests.unit.doctoring import contacts, declared
@@ -23,7 +23,7 @@ SITE = declared(
 
 def printed(results):
     console = Console(record=True, width=400)
-    show(console, SITE, results, "lab.yaml")
+    print_results(console, SITE, results, "lab.yaml")
     return console.export_text()
 
 
@@ -33,7 +33,7 @@ def test_a_missing_known_hosts_file_is_reported_once(tmp_path):
         for name, it in ADDRESSES.items()
     }
     with closing(SshRunner(targets)) as runner:
-        results = examine(contacts(SITE, runner))
+        results = check_all_endpoints(contacts(SITE, runner))
     text = printed(results)
     assert text.count("known_hosts file") == text.count("ssh-keyscan") == 1
     assert "the same applies to: ssh pve2, ssh pve12" in text
@@ -43,9 +43,9 @@ def test_a_missing_known_hosts_file_is_reported_once(tmp_path):
 def test_different_causes_and_fixes_are_all_printed():
     text = printed(
         [
-            wrong("ssh pve1", "pve1: key refused", "ssh-copy-id root@127.0.0.1"),
-            wrong("api pve1", "pve1: key refused", "another fix"),
-            wrong("ssh pve2", "pve2: host key changed", "compare the keys"),
+            misconfigured_result("ssh pve1", "pve1: key refused", "ssh-copy-id root@127.0.0.1"),
+            misconfigured_result("api pve1", "pve1: key refused", "another fix"),
+            misconfigured_result("ssh pve2", "pve2: host key changed", "compare the keys"),
         ]
     )
     assert text.count("key refused") == 1

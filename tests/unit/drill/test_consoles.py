@@ -15,7 +15,7 @@ from blackstart.drill.rollback import Rollback
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.faults.reboot import power_cut, reboot
-from blackstart.model.stopped_boot import stopped_at
+from blackstart.model.stopped_boot import find_boot_stop_line
 from blackstart.reports.drill.terminal import Headlines
 from blackstart.safety.journal import read
 from blackstart.simulation.world import World
@@ -143,7 +143,7 @@ def test_a_login_that_outlives_the_boot_is_no_sign_of_one(tmp_path: Path) -> Non
     aborted = None
     while aborted is None:
         site.clock.sleep(10)
-        aborted = consoles.aborts()
+        aborted = consoles.abort_if_boot_stuck()
     assert "its console shows: 'You are in emergency mode" in str(aborted)
 
 
@@ -156,7 +156,7 @@ def test_a_machine_that_answers_a_login_is_never_restarted_for_its_console(tmp_p
     consoles.record(["a1"])
     for _ in range(10):
         site.clock.sleep(10)
-        assert consoles.aborts() is None
+        assert consoles.abort_if_boot_stuck() is None
         consoles.restart()
     assert made.world.nodes["a1"].boot == 1
 
@@ -180,7 +180,7 @@ def test_a_long_wait_shows_the_console_once(tmp_path: Path, console: str, quoted
     consoles.record(["a1"])
     for _ in range(80):
         site.clock.sleep(10)
-        assert consoles.aborts() is None
+        assert consoles.abort_if_boot_stuck() is None
     for line, words in zip(said, quoted, strict=True):
         assert "console of a1: " in line
         assert words in line
@@ -221,6 +221,6 @@ def test_what_an_earlier_boot_has_said_ends_nothing(tmp_path: Path) -> None:
     ],
 )
 def test_where_a_boot_has_stopped(console: str, line: str) -> None:
-    found = stopped_at(console)
+    found = find_boot_stop_line(console)
     assert found.startswith(line)
     assert bool(found) == bool(line)

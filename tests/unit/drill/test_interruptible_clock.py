@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drill.clock import DrillAborted, InterruptibleClock, MustStayUp
+from blackstart.drill.clock import DrillAborted, InterruptibleClock, NeverDownCondition
 from blackstart.model.inventory import NeverDown
 from blackstart.simulation.world import Lies, SimulatedClock, World
 from tests.simulation.drilling import Harness
@@ -28,9 +28,9 @@ class Answering:
         return 1.0 if subject in self.up else None
 
 
-def must_stay_up(probes: Answering, clock: SimulatedClock) -> MustStayUp:
+def must_stay_up(probes: Answering, clock: SimulatedClock) -> NeverDownCondition:
     declared = NeverDown(any_of=("dns/dns1", "dns/dns2"), grace="3s")
-    return MustStayUp("names", declared, probes, clock)  # type: ignore[arg-type]
+    return NeverDownCondition("names", declared, probes, clock)  # type: ignore[arg-type]
 
 
 def test_one_member_that_answers_is_enough() -> None:

@@ -15,7 +15,7 @@ from blackstart.errors import JournalError, Refusal, TimedOut
 from blackstart.faults.base import PLAN
 from blackstart.model.deadman import DeadMan
 from blackstart.safety.journal import Journal
-from blackstart.safety.lease import hold
+from blackstart.safety.lease import hold_site_lock
 from blackstart.simulation.world import World
 from tests.simulation.drilling import Harness
 from tests.simulation.families import fault_of, shared_site
@@ -138,7 +138,7 @@ def test_other_sites_are_left_alone(harness: Harness) -> None:
 
 def test_while_a_drill_runs_it_refuses(harness: Harness) -> None:
     with (
-        hold("lab", "a drill", harness.world.clock, harness.leases),
+        hold_site_lock("lab", "a drill", harness.world.clock, harness.leases),
         pytest.raises(Refusal, match="for a drill"),
     ):
         harness.recover()

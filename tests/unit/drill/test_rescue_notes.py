@@ -12,7 +12,7 @@ from blackstart.faults.reboot import power_cut
 from blackstart.invariants import guests_boot
 from blackstart.safety.journal import Reading, read
 from blackstart.safety.terms import Terms
-from blackstart.simulation.snapshot import seen, unseen
+from blackstart.simulation.snapshot import observed, unavailable
 from blackstart.simulation.world import World
 from tests.simulation.inventories import small_site
 from tests.simulation.site import circumstances_of, site_of
@@ -34,7 +34,7 @@ def journal(root: Path) -> Reading:
 
 
 def test_notes_are_saved_before_anything_is_planned(tmp_path: Path) -> None:
-    made = drill(tmp_path, World(small_site()), a1=seen("# a1\nauto vmbr0\n"))
+    made = drill(tmp_path, World(small_site()), a1=observed("# a1\nauto vmbr0\n"))
     with made.fault(power_cut("a1")):
         pass
     assert (tmp_path / "drills/one/rescue/a1.txt").read_text() == "# a1\nauto vmbr0\n"
@@ -47,7 +47,7 @@ def test_notes_are_saved_before_anything_is_planned(tmp_path: Path) -> None:
 
 def test_without_notes_nothing_is_touched(tmp_path: Path) -> None:
     world = World(small_site())
-    made = drill(tmp_path, world, a1=unseen("fstab: exit 1"))
+    made = drill(tmp_path, world, a1=unavailable("fstab: exit 1"))
     with pytest.raises(Refusal) as caught, made.fault(power_cut("a1")):
         pass
     assert caught.value.reasons == [
@@ -59,7 +59,7 @@ def test_without_notes_nothing_is_touched(tmp_path: Path) -> None:
 
 
 def test_a_plan_saves_nothing(tmp_path: Path) -> None:
-    made = drill(tmp_path, World(small_site()), plan_only=True, a1=unseen("not asked"))
+    made = drill(tmp_path, World(small_site()), plan_only=True, a1=unavailable("not asked"))
     with made.fault(power_cut("a1")):
         pass
     assert not journal(tmp_path).of("rescue.saved")

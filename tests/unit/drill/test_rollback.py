@@ -13,7 +13,7 @@ from blackstart.drill.rollback import REVERT_ATTEMPTS, Rollback
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.errors import DriverError, JournalError, Rejected, TimedOut, Unreachable
 from blackstart.faults.base import Plan, Proof
-from blackstart.faults.planned_undo import PlannedUndo, run_all
+from blackstart.faults.planned_undo import PlannedUndo, run_undo_actions
 from blackstart.model.deadman import DeadMan
 from blackstart.safety.journal import Journal, read
 from blackstart.safety.terms import Note, NoteKind
@@ -65,7 +65,7 @@ def test_reverted_proven_disarmed_closed(harness: Harness, journal: Journal, pla
         "deadman.disarmed",
         "fault.closed",
     ]
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
 
 
 @pytest.mark.parametrize("failures", [1, 2])
@@ -132,7 +132,7 @@ def test_a_command_that_hangs_stops_the_others_only_where_the_host_hangs(
 ) -> None:
     runner = Halting(alive=alive)
     with pytest.raises(kind, match="drop-nft-table: nas1: no answer within the bound") as caught:
-        run_all(replace(harness.site, runner=runner), plan, plan.undo * 2)
+        run_undo_actions(replace(harness.site, runner=runner), plan, plan.undo * 2)
     assert type(caught.value) is kind
     others = [plan.undo[0].command()] if alive else []
     assert runner.asked == [plan.undo[0].command(), "true", *others]
@@ -169,7 +169,7 @@ def test_what_cannot_be_written_or_shown_stops_nothing_before_the_last_line(
 
     with pytest.raises(JournalError, match=r"no room for fault\.closed"):
         Rollback(harness.site, Full(), gone).revert(plan, PlannedUndo())
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
 
 
 def test_a_defect_is_no_reason_to_give_up(
@@ -185,7 +185,7 @@ def test_a_defect_is_no_reason_to_give_up(
 
     monkeypatch.setattr(PlannedUndo, "revert", revert)
     assert unwind(harness, journal, plan).holds
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
 
 
 def test_a_dead_man_that_cannot_be_taken_away_keeps_it_open(
@@ -193,7 +193,7 @@ def test_a_dead_man_that_cannot_be_taken_away_keeps_it_open(
 ) -> None:
     rollback = Rollback(harness.site, journal, harness.watcher.note)
     harness.world.lies.partitions["nas1"] = (0.0, 1e9)
-    proof = rollback.stand_down(plan, "untouched")
+    proof = rollback.disarm_and_close(plan, "untouched")
     assert not proof.holds
     assert "unknown (nas1: no route to host)" in proof.detail
     assert "fault.closed" not in steps(journal)

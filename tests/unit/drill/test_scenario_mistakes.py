@@ -8,7 +8,7 @@ from textwrap import dedent, indent
 import pytest
 
 from blackstart.drill import Drill, DrillFailed, DrillUnproven
-from blackstart.drill.source import read
+from blackstart.drill.source import parse_source_file
 from blackstart.errors import Refusal, ScenarioError
 from blackstart.safety.journal import read as read_journal
 from blackstart.safety.open_faults import open_faults
@@ -48,7 +48,7 @@ class Scene:
         """The drill afterwards; raises what the scenario raises, or what it kept to itself."""
         file = self.root / "scenario.py"
         file.write_text(f"{HEAD}{before}def scenario(drill, node):\n{indent(dedent(body), '    ')}")
-        read(str(file))
+        parse_source_file(str(file))
         names: dict[str, object] = {"__name__": "test_scenario"}
         exec(compile(file.read_text(), str(file), "exec"), names)
         drill = self.drill(plan_only=plan_only)

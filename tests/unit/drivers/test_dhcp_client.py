@@ -143,7 +143,7 @@ async def test_an_offer_is_taken_kept_and_given_back() -> None:
 async def test_what_was_given_goes_back_to_who_gave_it() -> None:
     async with serving(lambda asked: []) as (server, wire):
         lease = Lease(ADDRESS, IPv4Address("127.0.0.1"), 600, 1)
-        DhcpClient(wire).give_back(lease)
+        DhcpClient(wire).release_lease(lease)
         async with asyncio.timeout(5):
             while not server.asked:
                 await asyncio.sleep(0.01)

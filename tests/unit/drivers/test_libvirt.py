@@ -11,14 +11,14 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.libvirt.domains import look_at_domains
+from blackstart.drivers.libvirt.domains import collect_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests, disk_config_key
 from blackstart.errors import Rejected, TimedOut
 from blackstart.faults.running_guests import running_guests
 from blackstart.model.changes import StopGuest
 from blackstart.model.facts import GuestFacts
-from blackstart.model.guest_network import cards
-from blackstart.model.guest_volumes import opened
+from blackstart.model.guest_network import nic_macs
+from blackstart.model.guest_volumes import volumes_opened_at_start
 from blackstart.model.inventory import Inventory
 from blackstart.model.undo import StartGuest
 
@@ -175,8 +175,10 @@ class TestFacts:
         assert (facts.onboot.value, facts.booted.value) == (True, True)
         assert facts.interfaces.value == {MAC: ("192.0.2.61",)}
         assert facts.config.value is not None
-        assert cards(facts.config.value) == (MAC, "52:54:00:aa:bb:cd")
-        assert [(it.key, it.volid, it.cdrom) for it in opened(facts.config.value)] == [
+        assert nic_macs(facts.config.value) == (MAC, "52:54:00:aa:bb:cd")
+        assert [
+            (it.key, it.volid, it.cdrom) for it in volumes_opened_at_start(facts.config.value)
+        ] == [
             ("scsi1", "/srv/iso/debian.iso", True),
             ("virtio0", "/var/lib/libvirt/images/my web.qcow2", False),
         ]
@@ -187,7 +189,7 @@ class TestFacts:
         node = inventory.nodes["kvm1"].model_copy(update={"libvirt_uri": "lxc:///system"})
         inventory = inventory.model_copy(update={"nodes": {"kvm1": node}})
         config = LibvirtGuests(host, inventory).observe()["web"].config.value or {}
-        assert [(it.key, it.volid) for it in opened(config)] == [
+        assert [(it.key, it.volid) for it in volumes_opened_at_start(config)] == [
             ("mp0", "/mnt/nas/vms/my web.raw"),
             ("rootfs", "/srv/web"),
         ]
@@ -392,7 +394,7 @@ def test_a_real_virsh_is_understood(host: Host) -> None:
         "net0": f"virtio={MAC},bridge=br0",
         "virtio0": "/var/lib/libvirt/images/web.qcow2",
     }
-    told = look_at_domains(host, "kvm1")
+    told = collect_domains(host, "kvm1")
     assert [(it.name, it.uuid, it.autostart) for it in told.domains.value or ()] == [
         ("web", UUID, False)
     ]

@@ -11,8 +11,8 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.libvirt.hooks import (
     hook_path,
     hooks_section,
-    must_survive_a_restart,
     parse_hooks,
+    require_guests_survive_restart,
 )
 from blackstart.drivers.sections import run
 from blackstart.errors import Rejected
@@ -67,10 +67,10 @@ def test_a_script(tmp_path: Path, text: str | None, mode: str, state: str, does:
     host.put(text, mode)
     assert host.states() == [(state, "qemu")]
     if does:
-        must_survive_a_restart(host, "kvm1")
+        require_guests_survive_restart(host, "kvm1")
     else:
         with pytest.raises(Rejected, match="would stop every guest"):
-            must_survive_a_restart(host, "kvm1")
+            require_guests_survive_restart(host, "kvm1")
 
 
 def test_a_directory_of_scripts_with_a_note(tmp_path: Path) -> None:
@@ -88,4 +88,4 @@ def test_an_unreadable_answer_is_no_permission(tmp_path: Path) -> None:
             return CommandResult(255, "", "gone")
 
     with pytest.raises(Rejected, match="cannot tell whether"):
-        must_survive_a_restart(Silent(tmp_path), "kvm1")
+        require_guests_survive_restart(Silent(tmp_path), "kvm1")

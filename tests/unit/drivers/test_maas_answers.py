@@ -72,7 +72,7 @@ RANGE = {"start": "192.0.2.100", "end": "192.0.2.150", "purpose": ["dynamic"]}
 
 READERS: dict[str, tuple[Callable[[Any], Any], Any]] = {
     "version": (answers.parse_version, {"version": "3.6.1"}),
-    "administrator": (answers.administrator, {"is_superuser": True}),
+    "administrator": (answers.parse_is_administrator, {"is_superuser": True}),
     "boolean": (answers.parse_boolean, True),
     "reserved_ips": (
         lambda answer: answers.parse_reserved_ips(answer, "here"),
@@ -84,7 +84,7 @@ READERS: dict[str, tuple[Callable[[Any], Any], Any]] = {
     "subnets": (answers.parse_subnets, [SUBNET]),
     "dynamic_ranges": (lambda answer: answers.parse_dynamic_ranges(5, answer), [RANGE]),
     "dns_records": (answers.parse_dns_records, [DNS]),
-    "rack_controllers": (answers.rack_controllers, [RACK]),
+    "rack_controllers": (answers.parse_rack_controllers, [RACK]),
     "image_ids": (answers.parse_image_ids, [IMAGE]),
     "image": (answers.parse_image, IMAGE),
     "events": (answers.parse_events, {"events": [EVENT]}),

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.doctor.rounds import failed
+from blackstart.doctor.rounds import result_for_error
 from blackstart.drivers.https import Answer, JsonApi
 from blackstart.drivers.maas import api as maas_api
 from blackstart.drivers.maas.api import Key, MaasApi, parse_key
@@ -238,7 +238,7 @@ def test_https_to_a_port_without_tls(plain: str, authority: Authority) -> None:
         "MAAS: this port does not speak TLS; use the server's TLS port, "
         f"or set the URL to http://{plain}/MAAS"
     )
-    assert failed("maas", error).state is State.WRONG
+    assert result_for_error("maas", error).state is State.WRONG
 
 
 @pytest.mark.parametrize("says_so", [False, True])
@@ -253,7 +253,7 @@ def test_http_to_a_port_with_tls(
     url = f"127.0.0.1:{node.port}/MAAS"
     error = refusal(MaasApi(f"http://{url}", key=KEY, ca=None))
     assert str(error) == f"MAAS: this port accepts only TLS; set the URL to https://{url}"
-    assert failed("maas", error).state is State.WRONG
+    assert result_for_error("maas", error).state is State.WRONG
     assert node.asked == []
 
 

@@ -20,7 +20,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.monitoring import publish as monitoring
 from blackstart.reports.drill.summary import write_summary
-from blackstart.shipped import named
+from blackstart.shipped import resolve_shipped
 from tests.unit.reports.drill_directory import Story, make
 
 ENTITIES = 6
@@ -77,7 +77,7 @@ def kept(port: int, topics: list[str], count: int) -> dict[str, Any]:
 def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Inventory:
     monkeypatch.chdir(tmp_path)
     write_summary(make(tmp_path / "drills", Story(held_s=0.0)))
-    return load(named("inventory/rack.yaml"))
+    return load(resolve_shipped("inventory/rack.yaml"))
 
 
 def declared(site: Inventory, folder: Path, url: str) -> Inventory:
@@ -90,7 +90,7 @@ def test_home_assistant_finds_the_site_and_its_state(
     broker: int, site: Inventory, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     given = declared(site, tmp_path, f"mqtt://127.0.0.1:{broker}")
-    monitoring.tell_declared(given, tmp_path / "drills")
+    monitoring.publish_results(given, tmp_path / "drills")
     assert capsys.readouterr().err == ""
     found = kept(broker, ["blackstart/#", "homeassistant/#"], ENTITIES + 1)
     state = found.pop("blackstart/rack/state")
@@ -121,7 +121,7 @@ def test_a_broker_that_cannot_be_told_ends_nothing(
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         url = f"mqtt://ops:hunter2-x@127.0.0.1:{closed.getsockname()[1]}"
-        monitoring.tell_declared(declared(site, tmp_path, url), tmp_path / "drills")
+        monitoring.publish_results(declared(site, tmp_path, url), tmp_path / "drills")
         with pytest.raises(Unreachable):
             mqtt.publish(url, {"a": {}})
     said = capsys.readouterr().err

@@ -10,7 +10,7 @@ import pytest
 from blackstart.drivers.proxmox import answers
 from blackstart.drivers.proxmox.answers import parse_boolean, parse_integer
 from blackstart.errors import Rejected
-from blackstart.model.guest_volumes import boot_order, memory_mib, opened
+from blackstart.model.guest_volumes import boot_order, memory_mib, volumes_opened_at_start
 
 from .captures import needs_captures, replay
 
@@ -37,7 +37,7 @@ class TestRecorded:
 
     @needs_captures
     def test_nothing_pending(self) -> None:
-        assert answers.pending(data_of("200-pending")) == ()
+        assert answers.parse_pending_changes(data_of("200-pending")) == ()
 
     @needs_captures
     def test_guests(self) -> None:
@@ -90,15 +90,15 @@ def test_numbers(value: object, expected: int | None) -> None:
 def test_definitions_of_stores(
     entry: dict[str, Any], servers: tuple[str, ...], shared: bool
 ) -> None:
-    found = answers.definition({"storage": "s", **entry})
+    found = answers.parse_storage_definition({"storage": "s", **entry})
     assert (found.servers, found.shared) == (servers, shared)
     assert found.content == answers.split_list(entry.get("content"))
 
 
 def test_a_store_for_nothing_is_known_to_be() -> None:
     entry = {"storage": "s", "type": "nfs", "server": "192.0.2.1", "content": "none"}
-    assert answers.definition(entry).content == ("none",)
-    assert answers.definition(entry | {"content": ""}).content == ()
+    assert answers.parse_storage_definition(entry).content == ("none",)
+    assert answers.parse_storage_definition(entry | {"content": ""}).content == ()
 
 
 @pytest.mark.parametrize(
@@ -107,7 +107,7 @@ def test_a_store_for_nothing_is_known_to_be() -> None:
 )
 def test_mountpoints(value: str, expected: str | None) -> None:
     entry = {"storage": "s", "type": "dir", "path": "/srv/vz", "is_mountpoint": value}
-    assert answers.definition(entry).mountpoint == expected
+    assert answers.parse_storage_definition(entry).mountpoint == expected
 
 
 def test_a_store_that_is_disabled_elsewhere_tells_no_size() -> None:
@@ -121,7 +121,7 @@ def test_a_thin_pool_that_tells_no_size_is_full() -> None:
 
 
 def test_pending_changes_without_their_secrets() -> None:
-    found = answers.pending(
+    found = answers.parse_pending_changes(
         [
             {"key": "memory", "value": "256", "pending": "512"},
             {"key": "cipassword", "value": "old", "pending": "new"},
@@ -198,12 +198,14 @@ def test_shutdown_policy(options: dict[str, Any], expected: str) -> None:
 
 
 def test_mappings_of_every_kind() -> None:
-    assert answers.mapping({"id": "gpu", "checks": []}).problems == ()
+    assert answers.parse_device_mapping({"id": "gpu", "checks": []}).problems == ()
     pci = {"id": "gpu", "checks": [{"severity": "error", "message": "gone"}]}
-    assert answers.mapping(pci).problems == ("gone",)
-    assert answers.mapping({"id": "key", "error": "no such device"}).problems == ("no such device",)
+    assert answers.parse_device_mapping(pci).problems == ("gone",)
+    assert answers.parse_device_mapping({"id": "key", "error": "no such device"}).problems == (
+        "no such device",
+    )
     usb = {"id": "key", "error": {"message": "not there"}}
-    assert answers.mapping(usb).problems == ("not there",)
+    assert answers.parse_device_mapping(usb).problems == ("not there",)
 
 
 def test_a_job_is_enabled_unless_it_says_otherwise() -> None:
@@ -244,7 +246,7 @@ class TestConfigurations:
             "vmstate": "zfs:vm-101-state-suspend",
             "lxc": "[['lxc.mount.entry', '/x']]",
         }
-        found = {(it.key, it.volid): it for it in opened(config)}
+        found = {(it.key, it.volid): it for it in volumes_opened_at_start(config)}
         paths = {it.volid for it in found.values() if it.is_path}
         assert paths == {"/dev/disk/by-id/x", "/srv/media", "/dev/dri/renderD128", "/x"}
         volumes = {key for (key, _), it in found.items() if not it.is_path}

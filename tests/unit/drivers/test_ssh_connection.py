@@ -284,7 +284,7 @@ def test_a_silent_host_is_told_from_one_that_hangs_up(
 
 
 def test_an_idle_connection_hardly_wakes(sshd: Sshd) -> None:
-    connection = ssh_connection.dial("box", sshd.target(), timeout_s=30)
+    connection = ssh_connection.connect_verified("box", sshd.target(), timeout_s=30)
     status = Path(f"/proc/self/task/{connection.transport.native_id}/status")
 
     def woken() -> int:

@@ -13,7 +13,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from blackstart.drivers.ssh.connection import KeyRefused, SshTarget, dial
+from blackstart.drivers.ssh.connection import KeyRefused, SshTarget, connect_verified
 
 HOST_KEY = paramiko.ECDSAKey.generate()
 FORMS = [PrivateFormat.TraditionalOpenSSL, PrivateFormat.OpenSSH]
@@ -58,4 +58,4 @@ def test_a_refused_key_is_a_refused_key(port: int, form: PrivateFormat, tmp_path
     known.write_text(f"[127.0.0.1]:{port} {HOST_KEY.get_name()} {HOST_KEY.get_base64()}\n")
     target = SshTarget("127.0.0.1", port, "root", tmp_path / "id_rsa", known)
     with pytest.raises(KeyRefused, match=f"as root with {tmp_path}/id_rsa was refused"):
-        dial("box", target, timeout_s=10)
+        connect_verified("box", target, timeout_s=10)

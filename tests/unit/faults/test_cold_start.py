@@ -10,7 +10,7 @@ import pytest
 from blackstart.drill import DrillFailed, DrillUnproven
 from blackstart.drivers.base import PowerState
 from blackstart.faults.base import PLAN, Plan
-from blackstart.faults.cold_start import ColdStart, cold_start, in_order
+from blackstart.faults.cold_start import ColdStart, cold_start, nodes_storage_last
 from blackstart.faults.registry import reverter_of
 from blackstart.model.inventory import Inventory, NeverDown, NfsMount
 from blackstart.model.mount_answer import MountState
@@ -87,7 +87,7 @@ def test_storage_is_held_off_longer_and_so_are_its_mounts(tmp_path: Path) -> Non
     plan = ColdStart("lab", 30.0, 90.0).plan(Bench(tmp_path).site)
     assert (plan.off_s, plan.later_s) == (30.0, {"node/a0": 90.0})
     assert plan.parameters["off_s"] == {"a1": 30.0, "a2": 30.0, STORE: 120.0}
-    assert plan.consents == plan.nodes_down == in_order(whole()) == MACHINES
+    assert plan.consents == plan.nodes_down == nodes_storage_last(whole()) == MACHINES
     assert set(plan.blast_radius) == {*MACHINES, "dns1", "box", "dns2", "k1"}
     assert plan.needs_out_of_band
 

@@ -9,7 +9,7 @@ import pytest
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.faults.base import Plan
-from blackstart.faults.guest_stop import GuestStop, stop_guest, wiping
+from blackstart.faults.guest_stop import GuestStop, stop_guest, wipe_command
 from blackstart.faults.registry import reverter_of
 from blackstart.model.deadman import FIRED, DeadMan
 from blackstart.model.undo import ENGINE_RUNS, Redeploy, StartGuest
@@ -84,7 +84,7 @@ def test_records_are_lost_before_the_stop_and_both_are_guarded() -> None:
     site, shell, plan = planned(fault)
     fault.inject(site, plan)
     assert [host for host, _ in shell.asked] == ["box", "a1"]
-    assert shell.asked[0][1] == wiping(plan.undo[-1])  # type: ignore[arg-type]
+    assert shell.asked[0][1] == wipe_command(plan.undo[-1])  # type: ignore[arg-type]
     assert "--filter label=com.docker.compose.project=web " in shell.asked[0][1]
     site.deadmen.disarm(DeadMan("one", "a1", 60))
     shell.asked.clear()

@@ -11,10 +11,10 @@ from pydantic import ValidationError
 from blackstart.drivers.base import Site
 from blackstart.faults.base import PLAN, Plan
 from blackstart.faults.disk import DiskFill
-from blackstart.faults.steps import examples, kinds
+from blackstart.faults.steps import example_steps, step_classes_by_kind
 from blackstart.model.deadman import DeadMan
 from blackstart.model.steps import Change, Step, Undo
-from blackstart.simulation.lines import step_of
+from blackstart.simulation.lines import recognise_step
 
 from .scripted import scripted
 
@@ -43,16 +43,18 @@ def test_a_released_undo_is_read_and_written_as_it_was() -> None:
 
 
 def test_no_released_kind_is_lost() -> None:
-    assert {"redeploy", "destroy-copy", "remove-network", "remove-files"} <= set(kinds(Undo))
+    assert {"redeploy", "destroy-copy", "remove-network", "remove-files"} <= set(
+        step_classes_by_kind(Undo)
+    )
     assert {
         *("stop-unit", "restart-unit", "drop-port", "unexport", "fill-memory", "stop-guest"),
         *("fill-disk", "shift-clock", "isolate-network", "restore-copy", "start-copy"),
         *("restore-files", "run-own"),
-    } <= set(kinds(Change))
+    } <= set(step_classes_by_kind(Change))
 
 
 def test_two_classes_never_share_a_name_in_journals() -> None:
-    assert {type(step) for step in examples()} <= set(kinds(Step).values())
+    assert {type(step) for step in example_steps()} <= set(step_classes_by_kind(Step).values())
 
 
 class Reboots(Undo):
@@ -81,10 +83,10 @@ def test_a_journal_cannot_name_anything_else(undo: dict[str, Any]) -> None:
         PLAN.validate_python(stored(undo))
 
 
-@pytest.mark.parametrize("example", examples(), ids=lambda step: step.kind)
+@pytest.mark.parametrize("example", example_steps(), ids=lambda step: step.kind)
 def test_a_simulated_host_knows_each_step_by_its_command(example: Change | Undo) -> None:
-    assert step_of(example.command()) == (example, "command")
-    assert step_of(f"{example.command()}; reboot") is None
+    assert recognise_step(example.command()) == (example, "command")
+    assert recognise_step(f"{example.command()}; reboot") is None
 
 
 def test_a_subclass_may_override_apply_by_its_earlier_name() -> None:

@@ -20,7 +20,7 @@ from blackstart.faults.lease_renewal import (
     Lease,
     LeaseRenewal,
     everyone_renews,
-    look_at_lease,
+    read_current_lease,
     renew_lease,
 )
 from blackstart.faults.registry import reverter_of
@@ -324,5 +324,5 @@ def test_the_look_is_what_this_kernel_prints() -> None:
         guest = site.inventory.guests["box"].model_copy(update={"mac": mac})
         guests = {**site.inventory.guests, "box": guest}
         inventory = site.inventory.model_copy(update={"guests": guests})
-        held: Lease | None = look_at_lease(replace(site, inventory=inventory), "box")
+        held: Lease | None = read_current_lease(replace(site, inventory=inventory), "box")
         assert held is None or isinstance(held, Lease)

@@ -227,7 +227,7 @@ class TestShare:
             "inactive_file 67108864\nactive_file 0\n"
         )
         site, _ = scripted(rules(meminfo=MEMINFO + limit))
-        seen = memory.look_at_memory(site, "box")
+        seen = memory.read_memory_use(site, "box")
         assert (seen.total_mib, seen.available_mib) == (512, 320)
         assert memory_share("box", "80%").mib(site) == round(0.8 * 512) - 192
 
@@ -282,7 +282,7 @@ def test_the_kernels_records_are_read_by_number(tmp_path: Path) -> None:
         check=False,
     )
     site, _ = scripted({"kmsg": CommandResult(done.returncode, done.stdout, done.stderr)})
-    seen = memory.look_at_kernel(site, "a1")
+    seen = memory.read_oom_kills(site, "a1")
     assert seen.newest == 43
     assert [(kill.number, kill.guest, kill.task) for kill in seen.kills] == [(41, 102, "kvm")]
 

@@ -108,7 +108,7 @@ def test_it_bites_and_is_undone_to_the_letter(
         fault.revert(site, plan)
         assert fault.prove_reverted(site, plan).holds
     assert machine.exports == sorted([VMS, MEDIA, MEDIA_V6, OTHER])
-    assert nas.ask(site, site.inventory.mounts["vms"]).state == "answers"
+    assert nas.probe_mount(site, site.inventory.mounts["vms"]).state == "answers"
 
 
 def test_what_a_client_shows_is_the_proof(machine: NasMachine) -> None:
@@ -314,7 +314,7 @@ def test_a_client_that_has_booted_meanwhile_shows_that_it_lasts(
     fault.inject(site, plan)
     assert fault.prove_lasting(site, plan).holds
     gone = MountAnswer(MountState.NOT_MOUNTED, "/mnt is on ext4")
-    monkeypatch.setattr(nas, "ask", lambda _, mount: gone)
+    monkeypatch.setattr(nas, "probe_mount", lambda _, mount: gone)
     assert not fault.prove_active(site, plan).holds
     assert fault.prove_lasting(site, plan).holds
     fault.revert(site, plan)

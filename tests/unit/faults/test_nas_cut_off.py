@@ -105,7 +105,7 @@ def test_an_smb_share_of_a_nas_without_a_login_is_drilled(tmp_path: Path) -> Non
     world = smb_site(login=False)
     assert Harness(tmp_path, world, without_login(world)).run(nas_cut_off("a2")) == "pass"
     assert world.bitten == ["drop-server a2"]
-    assert world.ails() == ()
+    assert world.differences_from_initial_state() == ()
 
 
 def test_a_rule_without_an_effect_is_unproven(tmp_path: Path) -> None:

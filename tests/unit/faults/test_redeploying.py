@@ -11,10 +11,10 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected
 from blackstart.faults.redeploying import (
-    containers_question,
-    data_question,
-    read_container,
-    redeployment,
+    list_container_data_command,
+    list_containers_command,
+    parse_container,
+    plan_redeployment,
 )
 from blackstart.faults.steps import read_undo
 from blackstart.model.undo import Redeploy
@@ -40,7 +40,7 @@ DAY_S = 86400.0
 
 def planned(rules: dict[str, Rule], name: str = "web") -> Redeploy:
     site, _ = scripted(rules)
-    return redeployment(site, name, DECLARED)
+    return plan_redeployment(site, name, DECLARED)
 
 
 def refused(rules: dict[str, Rule]) -> str:
@@ -79,7 +79,7 @@ class TestAsDeployed:
         with pytest.raises(
             Rejected, match="is ambiguous, because /opt/web has the Compose projects staging, web"
         ):
-            redeployment(site, "shop", DECLARED)
+            plan_redeployment(site, "shop", DECLARED)
 
     def test_a_directory_behind_a_link(self) -> None:
         moved = container("web", project__working_dir="/srv/web")
@@ -232,9 +232,9 @@ class TestData:
         crashed = container("mail", running=False, code=1)
         data = "web-mail-1 /var\nweb-mail-1 /var/spool\nweb-mail-1 /var/spool/letter\n"
         assert "(mail: /var/spool/letter)" in refused(engine(WEB, crashed, data=data))
-        done = read_container(container("migrate", running=False, restarts="no"))
-        assert "ended web-migrate-1" not in data_question([done])
-        assert "ended web-mail-1" in data_question([read_container(crashed)])
+        done = parse_container(container("migrate", running=False, restarts="no"))
+        assert "ended web-migrate-1" not in list_container_data_command([done])
+        assert "ended web-mail-1" in list_container_data_command([parse_container(crashed)])
 
     def test_many_files_are_counted(self) -> None:
         data = "".join(written(f"/app/{n}", STARTED + DAY_S) for n in range(5))
@@ -264,7 +264,7 @@ class TestInTheShell:
         return CommandResult(done.returncode, done.stdout, done.stderr)
 
     def test_containers_are_inspected_all_at_once(self, tmp_path: Path) -> None:
-        question = containers_question(str(tmp_path))
+        question = list_containers_command(str(tmp_path))
         seen = self.run(tmp_path, question, ps="echo one; echo two", inspect='echo "$@"')
         assert seen.stdout.splitlines()[0] == str(tmp_path)
         assert seen.stdout.rstrip().endswith("one two")
@@ -276,8 +276,8 @@ class TestInTheShell:
         (tmp_path / "kept").mkdir()
         (tmp_path / "empty").mkdir()
         (tmp_path / "kept/x").write_text("x")
-        alive = read_container(DATABASE)
-        question = data_question([alive]).replace("4711", "self")
+        alive = parse_container(DATABASE)
+        question = list_container_data_command([alive]).replace("4711", "self")
         question += f"\nkept c '{tmp_path}/kept'; kept c '{tmp_path}/empty'"
         diff = f"printf 'C /tmp\\nA {tmp_path}/a file\\nD /gone\\nA /lost\\n'"
         seen = self.run(tmp_path, question, diff=diff)
@@ -288,6 +288,8 @@ class TestInTheShell:
         assert lines[2:] == [f"c volume {tmp_path}/kept"]
 
     def test_a_container_that_has_gone_is_no_proof(self, tmp_path: Path) -> None:
-        question = data_question([read_container(DATABASE)]).replace("4711", "nobody")
+        question = list_container_data_command([parse_container(DATABASE)]).replace(
+            "4711", "nobody"
+        )
         assert self.run(tmp_path, question, diff="echo A /x").exit_code == 1
         assert self.run(tmp_path, question, diff="exit 1").exit_code == 1

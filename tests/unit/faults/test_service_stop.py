@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.errors import Rejected, Unreachable
 from blackstart.faults.base import Lasting, Reversibility
-from blackstart.faults.service import DNS, MAAS, look_at_chain
+from blackstart.faults.service import DNS, MAAS, find_dependent_units
 from blackstart.faults.service_stop import stop_service
 from blackstart.model.undo import StartUnit
 
@@ -70,7 +70,7 @@ class TestPlan:
         one = unit("one.service", ConsistsOf="two.service")
         two = unit("two.service", ConsistsOf="one.service")
         site, _ = scripted(rules({"'one.service'": blocks(one), "'two.service'": blocks(two)}))
-        assert look_at_chain(site, "box", "one.service").along == ("two.service",)
+        assert find_dependent_units(site, "box", "one.service").along == ("two.service",)
 
     @pytest.mark.parametrize(
         ("shown", "said"),

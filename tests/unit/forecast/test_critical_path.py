@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.forecast.critical_path import longest_chain, proposals
+from blackstart.forecast.critical_path import longest_chain, suggest_speedups
 from blackstart.forecast.model import Occasion
 from blackstart.forecast.predict import forecast
 from blackstart.model.inventory import Inventory
@@ -35,7 +35,7 @@ def drilled(given, **how):
 
 
 def proposal(known, kind, occasion=REBOOT):
-    return next((it for it in proposals(known, occasion) if it.kind == kind), None)
+    return next((it for it in suggest_speedups(known, occasion) if it.kind == kind), None)
 
 
 def applied(given, command):
@@ -60,7 +60,7 @@ def test_the_chain_in_words():
 
 def test_budgets_give_neither_chain_nor_proposal():
     assert longest_chain(sources(DNS_LATE), REBOOT) is None
-    assert proposals(sources(DNS_LATE), REBOOT) == ()
+    assert suggest_speedups(sources(DNS_LATE), REBOOT) == ()
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,7 @@ def test_budgets_give_neither_chain_nor_proposal():
 )
 def test_a_healthy_site_hears_nothing(occasion):
     known = sources(SITE, [drill(REBOOT), drill(COLD_START)] * 3, pve1=journal_of_pve1())
-    assert proposals(known, occasion) == ()
+    assert suggest_speedups(known, occasion) == ()
 
 
 @pytest.mark.parametrize(
@@ -110,7 +110,7 @@ def test_no_start_is_moved_ahead_of_what_it_needs():
 
     assert proposal(drilled(on_the_nas(LONG_DELAY, "vault")), "start-delay") is None
     assert proposal(drilled(on_the_nas(DNS_LATE, "maas")), "start-order") is None
-    assert proposals(drilled(thin(DNS_LATE)), REBOOT) == (), "its stores are not known"
+    assert suggest_speedups(drilled(thin(DNS_LATE)), REBOOT) == (), "its stores are not known"
     awaited = sites.with_fstab(on_the_nas(LONG_DELAY, "vault"), pve1=sites.fstab(sites.PLAIN))
     assert proposal(drilled(awaited), "start-delay") is not None
 

@@ -94,14 +94,15 @@ def test_the_headline_promises_nothing_for_what_has_no_interval(
 def test_it_says_from_when_the_seconds_count(given: dict[str, object], words: str) -> None:
     item = Return(subject="guest/a", basis=Basis.BOOTS, source="2 boots", back=between(40, 50))
     assert (
-        forecast.in_words(item.model_copy(update=given)) == f"guest/a: expected {words} (2 boots)"
+        forecast.format_subject_forecast(item.model_copy(update=given))
+        == f"guest/a: expected {words} (2 boots)"
     )
 
 
 def screen(found: list[Finding], expected: Expectation) -> tuple[verify.Line, ...]:
     decision = decide(found, None, INVENTORY, TODAY).model_copy(update={"act": "reboot:pve1"})
     return verify.lines(
-        verify.Report(decision, verify.in_order(decision, found), "lab", expected, None)
+        verify.Report(decision, verify.sort_findings(decision, found), "lab", expected, None)
     )
 
 
@@ -110,6 +111,6 @@ def test_its_details_take_no_row_from_a_finding(name: str) -> None:
     whole = screen(SITES[name][0], expectation(*FIVE))
     bare = screen(SITES[name][0], only(BUDGET.model_copy(update={"basis": Basis.NEVER})))
     assert {line for line in bare if line[0] != "downtime"} <= {*whole}
-    assert sum(verify.rows(text) for _, text, _ in whole) <= verify.HEIGHT
+    assert sum(verify.count_screen_rows(text) for _, text, _ in whole) <= verify.HEIGHT
     if "nothing wrong" in name:
         assert {"longest", "shorter"} <= {label for label, _, _ in whole}

@@ -10,7 +10,7 @@ from blackstart.graph.build import boot_graph
 from blackstart.graph.builder import BootInputs, HostNames
 from blackstart.model.boot_graph import BootGraph
 from blackstart.model.circumstances import HighAvailability
-from blackstart.model.facts import ClusterFacts, GuestFacts, Observed, SiteFacts, unread
+from blackstart.model.facts import ClusterFacts, GuestFacts, Observed, SiteFacts, unknown_record
 from blackstart.model.host_boot import FstabLine
 from blackstart.model.inventory import Inventory
 from blackstart.model.proxmox_facts import StoreDefinition
@@ -209,7 +209,10 @@ def with_guest(given: BootInputs, name: str, **facts: Any) -> BootInputs:
 
 def unreadable(given: BootInputs, name: str) -> BootInputs:
     """The same with a guest of whom nothing could be read."""
-    guests = {**given.facts.guests, name: unread(GuestFacts, "api", "403 Permission denied")}
+    guests = {
+        **given.facts.guests,
+        name: unknown_record(GuestFacts, "api", "403 Permission denied"),
+    }
     return replace(given, facts=given.facts.model_copy(update={"guests": guests}))
 
 

@@ -11,7 +11,7 @@ from blackstart.graph.builder import HostNames, boot_inputs
 from blackstart.model.boot_graph import BootGraph, Link, LinkKind
 from blackstart.model.host_boot import HostBootFacts, HostsLine
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unread
+from blackstart.model.observed import unknown_record
 from blackstart.model.proxmox_facts import StoreDefinition
 from blackstart.reports.boot_graph.words import title
 
@@ -222,7 +222,7 @@ def test_names_of_a_host_come_from_its_first_line_that_has_them() -> None:
         HostsLine(file="/etc/hosts", line=number, address="10.0.0.20", names=("NAS1.lab.test",))
         for number in (3, 9)
     )
-    boot = unread(HostBootFacts, "ssh pve1", "closed").model_copy(
+    boot = unknown_record(HostBootFacts, "ssh pve1", "closed").model_copy(
         update={"hosts_file": seen(lines, "ssh pve1: /etc/hosts")}
     )
     given = inputs()

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from blackstart.graph.builder import BootInputs
-from blackstart.graph.cycles import Cycle, cycles, stuck
-from blackstart.graph.outlook import outlook
+from blackstart.graph.cycles import Cycle, find_cycles, parts_that_never_start
+from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.circumstances import HighAvailability, Managed
 from blackstart.model.proxmox_facts import StoreDefinition
 from blackstart.model.verdict import Verdict
@@ -18,7 +18,7 @@ from .sites import NAS_NAME, by_name, fstab, inputs, lost, seen, with_fstab, wit
 
 
 def found(given: BootInputs) -> tuple[Cycle, ...]:
-    return cycles(sites.graph(given))
+    return find_cycles(sites.graph(given))
 
 
 def only_its_own(given: BootInputs) -> BootInputs:
@@ -48,7 +48,9 @@ def test_the_nas_by_a_name_that_only_a_guest_of_this_host_resolves() -> None:
 
 def test_everything_on_that_host_never_starts_and_the_other_host_does() -> None:
     graph = sites.graph(INCIDENT)
-    assert {"guest/maas", "guest/docker1", "compose/web", "dhcp/maas"} <= stuck(graph)
+    assert {"guest/maas", "guest/docker1", "compose/web", "dhcp/maas"} <= parts_that_never_start(
+        graph
+    )
     assert {"guest/dns2", "dns/dns2", "mount/pve2-vms"} <= graph.starting()
 
 
@@ -114,7 +116,11 @@ def test_a_guest_whose_turn_is_before_the_resolver_it_needs() -> None:
     (cycle,) = found(given)
     assert not cycle.deadlock
     assert cycle.parts[:2] == ("start/docker1", "start/maas")
-    assert stuck(sites.graph(given)) == {"start/docker1", "guest/docker1", "compose/web"}
+    assert parts_that_never_start(sites.graph(given)) == {
+        "start/docker1",
+        "guest/docker1",
+        "compose/web",
+    }
     assert found(on_a_store_by_name("docker1")) == (), "in its turn, all is well"
 
 
@@ -123,7 +129,7 @@ def test_what_does_not_start_holds_up_nobody_in_turn() -> None:
     graph = sites.graph(given)
     assert graph.by_id["start/maas"].never == "onboot is 0, so its node does not start it"
     assert "start/docker1" in graph.starting()
-    assert outlook(graph, given.inventory).verdict is Verdict.FAIL
+    assert analyse_boot_graph(graph, given.inventory).verdict is Verdict.FAIL
 
 
 def test_a_guest_that_high_availability_starts_needs_no_onboot() -> None:
@@ -168,4 +174,4 @@ def test_what_high_availability_keeps_off_does_not_start(changes: dict[str, str]
     ],
 )
 def test_what_it_decides(given: BootInputs, verdict: Verdict) -> None:
-    assert outlook(sites.graph(given), given.inventory).verdict is verdict
+    assert analyse_boot_graph(sites.graph(given), given.inventory).verdict is verdict

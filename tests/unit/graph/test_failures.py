@@ -5,7 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 
 from blackstart.graph.builder import BootInputs
-from blackstart.graph.failures import Failure, Shared, failures, shared
+from blackstart.graph.failures import (
+    Failure,
+    Shared,
+    shared_failure_domains,
+    single_points_of_failure,
+)
 from blackstart.model.proxmox_facts import StoreDefinition
 from blackstart.model.redundancy import groups
 
@@ -14,12 +19,15 @@ from .sites import by_name, inputs, seen, with_fstab, with_guest
 
 
 def failing(given: BootInputs) -> dict[str, Failure]:
-    found = failures(sites.graph(given), groups(given.inventory))
+    found = single_points_of_failure(sites.graph(given), groups(given.inventory))
     return {item.part: item for item in found}
 
 
 def pairs(given: BootInputs) -> dict[str, Shared]:
-    return {item.name: item for item in shared(sites.graph(given), groups(given.inventory))}
+    return {
+        item.name: item
+        for item in shared_failure_domains(sites.graph(given), groups(given.inventory))
+    }
 
 
 def test_a_machine_takes_its_guests_and_what_they_serve() -> None:

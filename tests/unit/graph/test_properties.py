@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from blackstart.graph.builder import BootInputs
-from blackstart.graph.cycles import cycles, stuck
-from blackstart.graph.outlook import predict
+from blackstart.graph.cycles import find_cycles, parts_that_never_start
+from blackstart.graph.outlook import predict_cold_start
 from blackstart.model.boot_graph import LinkKind
 
 from . import sites
@@ -58,14 +58,14 @@ def test_without_names_and_without_guests_as_servers_nothing_waits_for_itself(
         if link.kind is not LinkKind.WANTS:
             order.add(link.after, link.before)
     order.prepare()  # raises for a cycle
-    assert not cycles(graph)
-    assert not stuck(graph)
+    assert not find_cycles(graph)
+    assert not parts_that_never_start(graph)
 
 
 @given(made())
 def test_what_never_starts_waits_in_a_cycle_or_for_one_that_does(site: BootInputs) -> None:
     graph = sites.graph(site)
-    waiting, found = stuck(graph), cycles(graph)
+    waiting, found = parts_that_never_start(graph), find_cycles(graph)
     assert bool(waiting) == bool(found)
     roots = {part for cycle in found for part in cycle.parts}
     assert all(roots & graph.behind(part) for part in waiting)
@@ -74,7 +74,7 @@ def test_what_never_starts_waits_in_a_cycle_or_for_one_that_does(site: BootInput
 @given(made())
 def test_every_cycle_closes_and_is_in_the_graph(site: BootInputs) -> None:
     graph = sites.graph(site)
-    for cycle in cycles(graph):
+    for cycle in find_cycles(graph):
         ends = [link.after for link in cycle.links]
         assert ends == [*cycle.parts[1:], cycle.parts[0]]
         assert set(cycle.links) <= set(graph.links)
@@ -95,7 +95,7 @@ def test_nofail_everywhere_lets_every_boot_get_to_its_guests(site: BootInputs) -
 )
 def test_nothing_is_there_before_what_it_needs(site: BootInputs, back_s: dict[str, float]) -> None:
     graph = sites.graph(site)
-    found = predict(graph, site.inventory, [("drill", back_s)]).expected()
+    found = predict_cold_start(graph, site.inventory, [("drill", back_s)]).expected()
     at = {item.part: item.at_s for item in found}
     assert set(at) == graph.starting()
     for part, at_s in at.items():

@@ -8,7 +8,7 @@ from blackstart.forecast.model import PastDrill
 from blackstart.forecast.predict import forecast
 from blackstart.forecast.scoring import calibration, score
 from blackstart.graph.builder import BootInputs, HostNames
-from blackstart.graph.outlook import Outlook, outlook
+from blackstart.graph.outlook import Outlook, analyse_boot_graph
 from blackstart.model.boot_graph import LinkKind
 from blackstart.model.circumstances import HighAvailability
 from blackstart.model.facts import ClusterFacts, SiteFacts
@@ -71,7 +71,7 @@ def inputs() -> BootInputs:
 
 
 def rack() -> Outlook:
-    return outlook(sites.graph(inputs()), RACK)
+    return analyse_boot_graph(sites.graph(inputs()), RACK)
 
 
 def test_everything_starts_and_nothing_is_unknown() -> None:

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from blackstart.graph.cycles import cycles
+from blackstart.graph.cycles import find_cycles
 from blackstart.model.boot_graph import BootGraph, Link, LinkKind, Part, PartKind
 from blackstart.reports.boot_graph.layout import _transitive_reduction
 
@@ -48,7 +48,7 @@ def test_each_deadlock_is_told_by_its_shortest_cycle(kind: PartKind, pairs: Pair
             for part in around
             if not any(far[part, it] + far[it, part] < inf for it in earlier[part])
         ]
-    found = {cycle.parts[0]: cycle for cycle in cycles(graph(pairs, kind))}
+    found = {cycle.parts[0]: cycle for cycle in find_cycles(graph(pairs, kind))}
     assert sorted(found) == around
     for part, cycle in found.items():
         assert len(cycle.links) == far[part, part]

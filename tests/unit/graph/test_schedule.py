@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.graph.builder import BootInputs
-from blackstart.graph.outlook import critical_path, predict
+from blackstart.graph.outlook import critical_path, predict_cold_start
 from blackstart.model.boot_graph import BootGraph, Link, LinkKind, Part, PartKind
 from blackstart.model.boot_schedule import Expected, Prediction
 
@@ -21,7 +21,7 @@ COLD = {
 
 
 def prediction(given: BootInputs, **drills: dict[str, float]) -> Prediction:
-    return predict(sites.graph(given), given.inventory, list(drills.items()))
+    return predict_cold_start(sites.graph(given), given.inventory, list(drills.items()))
 
 
 def at(found: Prediction, late: dict[str, float] | None = None) -> dict[str, Expected]:

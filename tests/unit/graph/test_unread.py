@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.graph.outlook import outlook
+from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.cause import Cause
 from blackstart.model.observed import Observed
 from tests.unit.graph import sites
@@ -13,7 +13,7 @@ def test_gaps_with_one_cause_are_reported_once_and_others_stay() -> None:
     refused = Observed(source="ssh pve1", error="no login", because=cause)
     given = sites.with_fstab(sites.inputs(), pve1=refused, pve2=sites.lost())
     given = sites.with_guest(given, "maas", config=refused)
-    result = outlook(sites.graph(given), given.inventory)
+    result = analyse_boot_graph(sites.graph(given), given.inventory)
     others = [str(gap) for gap in result.graph.unknown if gap.because is None]
     assert others
     assert sum(gap.because == cause for gap in result.graph.unknown) > 1

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.graph.outlook import predict
+from blackstart.graph.outlook import predict_cold_start
 from blackstart.invariants import boot_order_as_predicted
 from blackstart.invariants.base import Evidence
 from blackstart.model.boot_schedule import Prediction
@@ -32,7 +32,9 @@ STAGES = [f"stage {number}" for number in (1, 2, 3, 4, 5)]
 
 def prediction(given: sites.BootInputs | None = None, *, measured: bool = True) -> Prediction:
     given = given or inputs(3)
-    return predict(sites.graph(given), given.inventory, [("cold", BACK_S)] if measured else [])
+    return predict_cold_start(
+        sites.graph(given), given.inventory, [("cold", BACK_S)] if measured else []
+    )
 
 
 def came(part: str, after_s: float) -> Series:

@@ -11,10 +11,10 @@ import pytest
 from blackstart.invariants import dhcp_answers
 from blackstart.invariants.base import Evidence
 from blackstart.model.dhcp_facts import LeaseTrial
-from blackstart.model.differences import compare, unread
+from blackstart.model.differences import compare, describe_uncompared_facts
 from blackstart.model.facts import Observed
 from blackstart.model.samples import Series
-from blackstart.model.subjects import guest_behind, subjects_of
+from blackstart.model.subjects import guest_hosting_subject, subjects_of
 from blackstart.model.verdict import Judgement, Verdict
 
 from .site import When, good, lost, seen, series, site, with_series
@@ -243,8 +243,8 @@ def test_it_is_compared_and_missed_and_has_its_place_in_the_tree() -> None:
     (item,) = [item for item in found if item.path.startswith("offers")]
     assert (item.path, item.klass) == ("offers/eno1", "converging")
     evidence = drill(after=None)
-    told = unread(INVENTORY, evidence.before, evidence.after)
+    told = describe_uncompared_facts(INVENTORY, evidence.before, evidence.after)
     assert "offers/eno1 after: not read" in told
     (subject,) = [item for item in subjects_of(INVENTORY) if item.name == DHCP]
     assert (subject.under, subject.budget_s) == ("guest/box", 60.0)
-    assert guest_behind(INVENTORY, DHCP) == "box"
+    assert guest_hosting_subject(INVENTORY, DHCP) == "box"

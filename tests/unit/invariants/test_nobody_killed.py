@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from blackstart.collect.host.state import look_at_host
+from blackstart.collect.host.state import collect_host_state
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.nobody_killed import nobody_killed
 from blackstart.model.oom import killed_guest
@@ -108,7 +108,7 @@ def test_the_newest_kill_is_seen_behind_months_of_others(tmp_path: Path) -> None
     for lines in (old, [*old, BOX]):
         (tmp_path / "log").write_text("\n".join(lines) + "\n")
         tool(tmp_path, "journalctl", f"cat {tmp_path}/log")
-        read.append(look_at_host(LocalRunner(tmp_path), "here", timeout_s=60).facts.oom_lines)
+        read.append(collect_host_state(LocalRunner(tmp_path), "here", timeout_s=60).facts.oom_lines)
     before, after = read
     evidence = put(one_boot(), "before", "hosts.a1.oom_lines", before)
     item = judged(put(evidence, "after", "hosts.a1.oom_lines", after))["a1"]

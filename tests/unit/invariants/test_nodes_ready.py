@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.invariants import nodes_ready
 from blackstart.invariants.base import Evidence
-from blackstart.model.differences import compare, unread
+from blackstart.model.differences import compare, describe_uncompared_facts
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.model.verdict import Judgement, Verdict
 
@@ -239,6 +239,10 @@ def test_every_fact_has_its_class(after: K3sFacts, path: str, klass: str) -> Non
 
 def test_servers_that_nobody_looked_at_are_told() -> None:
     evidence = drill(after=None)
-    told = unread(evidence.inventory, evidence.before, evidence.after)
+    told = describe_uncompared_facts(evidence.inventory, evidence.before, evidence.after)
     assert "k3s/servers/far after: not read" in told
-    assert not [line for line in unread(INVENTORY, drill().before, drill().after) if "k3s" in line]
+    assert not [
+        line
+        for line in describe_uncompared_facts(INVENTORY, drill().before, drill().after)
+        if "k3s" in line
+    ]

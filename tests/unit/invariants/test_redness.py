@@ -113,7 +113,7 @@ CASES = {
 @pytest.fixture(autouse=True)
 def flattened_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """A snapshot is flattened once, not again for each single thing less in the other one."""
-    real, last = differences.fingerprint, list[tuple[SiteFacts, dict[str, Reading]]]()
+    real, last = differences.flatten_facts, list[tuple[SiteFacts, dict[str, Reading]]]()
 
     def fingerprint(facts: SiteFacts) -> dict[str, Reading]:
         found = next((it for it in last if it[0] is facts), None)
@@ -122,7 +122,7 @@ def flattened_once(monkeypatch: pytest.MonkeyPatch) -> None:
         last[:] = [found, *(it for it in last if it is not found)][:3]
         return found[1]
 
-    monkeypatch.setattr(differences, "fingerprint", fingerprint)
+    monkeypatch.setattr(differences, "flatten_facts", fingerprint)
 
 
 def verdicts(invariant: Invariant, evidence: Evidence) -> dict[str, Verdict]:

@@ -10,13 +10,13 @@ from typing import Any
 
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.dhcpd.leases import read_leases
-from blackstart.model.address_findings import Judged, findings
+from blackstart.model.address_findings import Judged, evaluate_address_book
 from blackstart.model.address_rows import address_book
 from blackstart.model.dhcp_facts import DhcpFacts
 from blackstart.model.facts import GuestFacts, SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.maas_facts import DynamicRange
-from blackstart.model.observed import unread
+from blackstart.model.observed import unknown_record
 from tests.unit.drivers.dhcpd_files import needs_recorded, recorded
 from tests.unit.guest_addresses import MAAS, maas, reservation
 from tests.unit.invariants.site import seen
@@ -52,7 +52,7 @@ def judged(lease_file: str) -> Judged:
         leases=seen(log.leases, "dhcpd.leases"),
     )
     guests = {
-        name: unread(GuestFacts, "api", "not asked").model_copy(
+        name: unknown_record(GuestFacts, "api", "not asked").model_copy(
             update={
                 "config": seen({"net0": f"virtio={mac},bridge=vmbr0", "ipconfig0": "ip=dhcp"}),
                 "interfaces": seen({mac: (address,)}),
@@ -68,7 +68,7 @@ def judged(lease_file: str) -> Judged:
         ),
     )
     facts = SiteFacts(taken_at=0.0, guests=guests, dhcp={"kept": server}, maas=held)
-    return findings(address_book(inventory(), facts))
+    return evaluate_address_book(address_book(inventory(), facts))
 
 
 def moving(found: Judged) -> dict[str, str]:

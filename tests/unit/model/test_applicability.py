@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from pydantic import ValidationError
 
-from blackstart.drivers.ssh.connection import silent
-from blackstart.model.applicability import DECLARED, declared
-from blackstart.model.closed import BY_CLIENTS, closed, without_login
+from blackstart.drivers.ssh.connection import unreachable_cause
+from blackstart.model.applicability import DECLARED, apply_not_applicable
+from blackstart.model.closed import BY_CLIENTS, ssh_none_cause, ssh_none_hint
 from blackstart.model.finding import decide
 from blackstart.model.inventory import Inventory, NotApplicable
 from blackstart.model.verdict import Verdict
@@ -27,11 +27,11 @@ def saying(*targets: str, check: str = CHECK) -> Inventory:
 def test_what_does_not_apply_forbids_nothing_and_keeps_its_reason(verdict: Verdict) -> None:
     found = [finding(NODE, verdict, check=CHECK, problem="no"), finding(GUEST)]
     inventory = saying(NODE)
-    (told, _) = declared(found, inventory)
+    (told, _) = apply_not_applicable(found, inventory)
     assert told.verdict is Verdict.PASS
     assert told.not_applicable == "it has no clock of its own"
     assert (told.problem, told.evidence) == ("no", (DECLARED,))
-    decision = decide(declared(found, inventory), None, inventory, TODAY)
+    decision = decide(apply_not_applicable(found, inventory), None, inventory, TODAY)
     assert (decision.word, decision.good) == ("go", 1)
     assert decision.not_applicable == (told,)
 
@@ -42,27 +42,29 @@ def test_only_the_named_check_of_the_named_target_is_set_apart() -> None:
         finding(GUEST, Verdict.FAIL, check=CHECK),
         finding(NODE, Verdict.FAIL, check="own_name"),
     ]
-    verdicts = [item.verdict for item in declared(found, saying(NODE))]
+    verdicts = [item.verdict for item in apply_not_applicable(found, saying(NODE))]
     assert verdicts == [Verdict.PASS, Verdict.FAIL, Verdict.FAIL]
 
 
 def test_a_declaration_that_hides_nothing_is_a_finding() -> None:
     holds = [finding(NODE, check=CHECK)]
-    first, needless = declared(holds, saying(NODE))
+    first, needless = apply_not_applicable(holds, saying(NODE))
     assert first == holds[0]
     assert (needless.check, needless.target) == ("declaration_is_needed", NODE)
     assert needless.verdict is Verdict.FAIL
 
 
 def test_a_declaration_of_a_check_that_is_not_there_is_a_finding() -> None:
-    (_, needless) = declared([finding(NODE, check=CHECK)], saying(NODE, check="clok_is_in_sync"))
+    (_, needless) = apply_not_applicable(
+        [finding(NODE, check=CHECK)], saying(NODE, check="clok_is_in_sync")
+    )
     assert "clok_is_in_sync is declared not applicable" in needless.problem
 
 
 def test_what_is_declared_is_always_shown_and_what_was_seen_only_with_all() -> None:
     found = [finding(NODE, Verdict.FAIL, check=CHECK), finding(GUEST, not_applicable="no Ceph")]
     inventory = saying(NODE)
-    findings = declared([*found, finding("other")], inventory)
+    findings = apply_not_applicable([*found, finding("other")], inventory)
     decision = decide(findings, None, inventory, TODAY)
     told = Report(decision, findings, "lab", None, None)
     short = [text for label, text, _ in lines(told) if label == "n/a"]
@@ -88,8 +90,10 @@ def home(**nas: object) -> Inventory:
 
 
 def test_a_nas_without_a_login_is_judged_by_its_clients_and_a_hypervisor_is_not() -> None:
-    hidden = [finding(name, Verdict.UNPROVEN, because=closed(name)) for name in ("nas", "a2")]
-    nas, hypervisor = declared(hidden, home(**CLOSED_NAS))
+    hidden = [
+        finding(name, Verdict.UNPROVEN, because=ssh_none_cause(name)) for name in ("nas", "a2")
+    ]
+    nas, hypervisor = apply_not_applicable(hidden, home(**CLOSED_NAS))
     assert (nas.verdict, nas.not_applicable) == (Verdict.PASS, BY_CLIENTS)
     assert nas.evidence == ("inventory: nodes.nas.ssh",)
     assert hypervisor == hidden[1]
@@ -98,20 +102,24 @@ def test_a_nas_without_a_login_is_judged_by_its_clients_and_a_hypervisor_is_not(
 def test_what_is_unseen_of_such_a_nas_for_another_reason_stays_so() -> None:
     other = [
         finding("nas", Verdict.UNPROVEN, problem="no controller says it"),
-        finding("nas", Verdict.FAIL, because=closed("nas")),
-        finding("a1", Verdict.UNPROVEN, because=closed("nas")),
+        finding("nas", Verdict.FAIL, because=ssh_none_cause("nas")),
+        finding("a1", Verdict.UNPROVEN, because=ssh_none_cause("nas")),
     ]
-    assert declared(other, home(**CLOSED_NAS)) == tuple(other)
+    assert apply_not_applicable(other, home(**CLOSED_NAS)) == tuple(other)
 
 
 def test_a_nas_that_refuses_the_login_says_what_to_declare() -> None:
     """One that has none keeps its site unproven until its owner says so."""
     refused = [
-        finding(name, Verdict.UNPROVEN, because=silent(name, "Connection refused", "start ssh"))
+        finding(
+            name,
+            Verdict.UNPROVEN,
+            because=unreachable_cause(name, "Connection refused", "start ssh"),
+        )
         for name in ("nas", "a1")
     ]
-    nas, hypervisor = declared(refused, home(address="192.0.2.20", role="nas"))
+    nas, hypervisor = apply_not_applicable(refused, home(address="192.0.2.20", role="nas"))
     assert nas.because is not None
-    assert nas.because.fix == f"start ssh; {without_login('nas')}"
+    assert nas.because.fix == f"start ssh; {ssh_none_hint('nas')}"
     assert "write `ssh: none` below nodes.nas" in nas.because.fix
     assert hypervisor == refused[1]

@@ -23,8 +23,8 @@ from blackstart.model.census import (
     Census,
     FoundGuest,
     HostCensus,
-    completed,
     undeclared_keys,
+    with_census_additions,
 )
 from blackstart.model.differences import compare
 from blackstart.model.facts import GuestFacts, Observed, SiteFacts
@@ -60,7 +60,7 @@ def census_of(monkeypatch, runner, inventory, *kinds):
 def test_domains_of_a_node_without_an_api_are_found(monkeypatch, tmp_path, role):
     inventory = lab(nodes={"kvm1": {"address": "192.0.2.11", "role": role}})
     runner = libvirt_answers.recorded(tmp_path, libvirt_answers.VERSIONS[0])
-    whole = completed(inventory, census_of(monkeypatch, runner, inventory, QEMU))
+    whole = with_census_additions(inventory, census_of(monkeypatch, runner, inventory, QEMU))
     assert (whole.nodes["kvm1"].api, whole.nodes["kvm1"].role) == ("libvirt", "hypervisor")
     assert {"web", "held", "fleeting"} <= whole.guests.keys()
     assert not any(it.ssh or it.may_break for it in whole.guests.values())
@@ -69,7 +69,7 @@ def test_domains_of_a_node_without_an_api_are_found(monkeypatch, tmp_path, role)
 def test_only_the_instance_that_is_omitted_is_added(monkeypatch, tmp_path):
     inventory = incus_answers.declared()
     census = census_of(monkeypatch, incus_answers.recorded(tmp_path), inventory, "incus")
-    assert undeclared_keys(completed(inventory, census)) == {
+    assert undeclared_keys(with_census_additions(inventory, census)) == {
         "manual": f"{incus_answers.NODE}/manual"
     }
 
@@ -155,7 +155,9 @@ nas:/declared /mnt/declared nfs defaults 0 0
         "/mnt/pve/iso": True,
         "/mnt/pve/iso/old": False,
     }
-    mounts = completed(inventory, Census(hosts={"kvm1": HostCensus(mounts=found)})).mounts
+    mounts = with_census_additions(
+        inventory, Census(hosts={"kvm1": HostCensus(mounts=found)})
+    ).mounts
     assert {name: (it.server, it.export, it.protocol) for name, it in mounts.items()} == {
         "declared": ("nas", "/declared", "nfs"),
         "kvm1-media": ("nas", "/media", "nfs"),
@@ -166,7 +168,9 @@ nas:/declared /mnt/declared nfs defaults 0 0
 def test_every_found_guest_gets_a_name_of_its_own():
     names = {100: "Web", 101: "web", 102: "", 103: "nas", 104: "\x1b[2J"}
     guests = tuple(FoundGuest(id=vmid, name=name, kind="qemu") for vmid, name in names.items())
-    whole = completed(lab(), Census(hosts={"kvm1": HostCensus(api="proxmox", guests=guests)}))
+    whole = with_census_additions(
+        lab(), Census(hosts={"kvm1": HostCensus(api="proxmox", guests=guests)})
+    )
     assert list(whole.guests) == ["web", "web-101", "qemu-102", "nas-103", "2j"]
     assert whole.guests["web"].address == NO_ADDRESS
     assert whole.proxmox.token is None

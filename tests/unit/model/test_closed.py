@@ -11,11 +11,11 @@ import pytest
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Unreachable
-from blackstart.model.cause import Cause, common, inactive, offline
+from blackstart.model.cause import Cause, inactive, offline_node_cause, shared_cause
 from blackstart.model.closed import LOGIN, WITHOUT_SSH
 from blackstart.model.finding import FINDINGS, Finding, decide
 from blackstart.model.verdict import Verdict
-from blackstart.reports.verify import Report, document, explained, in_order, lines
+from blackstart.reports.verify import Report, document, explain_finding, lines, sort_findings
 from tests.unit.cli.test_decision import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
 
 
@@ -50,7 +50,7 @@ def told(
 ) -> list[str]:
     """What a person reads, a line each, with its word."""
     decision = decide(found, None, INVENTORY, TODAY)
-    whole = Report(decision, in_order(decision, found), "lab", None, new)
+    whole = Report(decision, sort_findings(decision, found), "lab", None, new)
     return [f"{label} {text}" for label, text, _ in lines(whole, everything=everything)]
 
 
@@ -96,10 +96,10 @@ def test_all_shows_each_of_them() -> None:
 def test_as_data_each_of_them_is_there_and_names_its_cause() -> None:
     kept = FINDINGS.validate_json(FINDINGS.dump_json(tuple(SEALED)))  # as pytest hands them over
     decision = decide(kept, None, INVENTORY, TODAY)
-    plain = document(decision, in_order(decision, kept), "lab", "now")
+    plain = document(decision, sort_findings(decision, kept), "lab", "now")
     assert [item["because"]["name"] for item in plain["findings"]] == [NODE] * 31
     assert plain["decision"] == "unproven"
-    shown = dict(explained(plain["findings"][0], "now"))
+    shown = dict(explain_finding(plain["findings"][0], "now"))
     assert (shown["cause"], shown["fix"]) == (SEALED[0].because.problem, LOGIN)
     alone = document(decision, [finding(GUEST)], "lab", "now")
     assert "because" not in alone["findings"][0]
@@ -117,9 +117,9 @@ def test_a_host_that_is_away_is_one_cause_whoever_says_so(tmp_path: Path) -> Non
     error = away(OTHER, tmp_path)
     found = [
         unseen(OTHER, error),
-        finding(OTHER, Verdict.FAIL, check="node_is_online", because=offline(OTHER)),
-        finding(GUEST, Verdict.UNPROVEN, because=offline(OTHER)),
-        finding(NODE, Verdict.UNPROVEN, check="a", because=offline(OTHER)),
+        finding(OTHER, Verdict.FAIL, check="node_is_online", because=offline_node_cause(OTHER)),
+        finding(GUEST, Verdict.UNPROVEN, because=offline_node_cause(OTHER)),
+        finding(NODE, Verdict.UNPROVEN, check="a", because=offline_node_cause(OTHER)),
     ]
     said = [line for line in told(found) if OTHER in line and "fix:" not in line]
     problem = f"blocker {OTHER} does not answer (ssh: connection refused)"
@@ -145,9 +145,9 @@ def test_a_single_red_check_is_told_in_its_own_words() -> None:
 
 def test_a_gap_with_any_other_reason_has_no_common_cause() -> None:
     one, two = Cause("a", "a is away"), Cause("b", "b is away")
-    assert common([one, two]) == one
-    assert common([one, None]) is None
-    assert common([]) is None
+    assert shared_cause([one, two]) == one
+    assert shared_cause([one, None]) is None
+    assert shared_cause([]) is None
 
 
 def test_the_decision_is_the_same() -> None:

@@ -8,7 +8,13 @@ from typing import Any
 import pytest
 
 from blackstart.model.dhcp_facts import AddressRange, DhcpFacts, HostEntry, Lease
-from blackstart.model.differences import Difference, compare, tolerated, undeclared, unread
+from blackstart.model.differences import (
+    Difference,
+    apply_tolerances,
+    compare,
+    describe_uncompared_facts,
+    unexpected_differences,
+)
 from blackstart.model.facts import Mount
 from blackstart.model.inventory import Tolerance
 from tests.unit.invariants.site import good, lost, put, seen, site
@@ -65,9 +71,9 @@ def test_a_fact_read_once_only_may_still_come(was: Any, now: Any) -> None:
     """The engine waits while something converges, so an unread fact must count as that."""
     (item,) = found("hosts.a1.kernel", was, now)
     assert (item.klass, item.unread) == ("converging", True)
-    assert undeclared([item], (), TODAY) == ()
+    assert unexpected_differences([item], (), TODAY) == ()
     anything = Tolerance(path="hosts/*", reason="all of it", until=date(2099, 1, 1))
-    assert tolerated([item], [anything], TODAY)[0].tolerated is None
+    assert apply_tolerances([item], [anything], TODAY)[0].tolerated is None
 
 
 def test_a_volatile_fact_that_is_lost_is_not_waited_for() -> None:
@@ -135,10 +141,10 @@ def test_interfaces_that_come_and_go_are_no_difference(name: str) -> None:
 def test_a_tolerance_gives_its_reason() -> None:
     (item,) = found("hosts.a1.failed_units", seen(()), seen(("x.service",)))
     known = Tolerance(path="hosts/a1/failed_units", reason="ticket 12", until=TODAY)
-    (told,) = tolerated([item], [known], TODAY)
+    (told,) = apply_tolerances([item], [known], TODAY)
     assert told.tolerated == "ticket 12"
-    assert undeclared([item], [known], TODAY) == ()
-    assert undeclared([item], [known], date(2026, 6, 16)) == (item,)
+    assert unexpected_differences([item], [known], TODAY) == ()
+    assert unexpected_differences([item], [known], date(2026, 6, 16)) == (item,)
 
 
 ENTRY = HostEntry(
@@ -190,8 +196,12 @@ def test_a_name_of_an_address_that_changes_is_a_difference() -> None:
 def test_a_dhcp_server_that_nobody_looked_at_is_told() -> None:
     inventory = site(maas={"url": "https://192.0.2.62:5443/MAAS", "key": "env:KEY", "guest": "far"})
     facts = good().after
-    assert unread(inventory, facts, facts).count("dhcp/far before: not read") == 1
-    assert not [item for item in unread(site(), facts, facts) if item.startswith("dhcp/")]
+    assert (
+        describe_uncompared_facts(inventory, facts, facts).count("dhcp/far before: not read") == 1
+    )
+    assert not [
+        item for item in describe_uncompared_facts(site(), facts, facts) if item.startswith("dhcp/")
+    ]
 
 
 @pytest.mark.parametrize(
@@ -204,4 +214,4 @@ def test_a_dhcp_server_that_nobody_looked_at_is_told() -> None:
 )
 def test_a_recovery_is_no_difference(fact: str, ill: Any, well: Any) -> None:
     assert found(f"hosts.a1.{fact}", seen(ill), seen(well)) == []
-    assert undeclared(found(f"hosts.a1.{fact}", seen(well), seen(ill)), (), TODAY)
+    assert unexpected_differences(found(f"hosts.a1.{fact}", seen(well), seen(ill)), (), TODAY)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.differences import compare, undeclared, unread
+from blackstart.model.differences import compare, describe_uncompared_facts, unexpected_differences
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Tolerance
 from blackstart.model.maas_facts import MaasFacts, MaasVersion
@@ -104,7 +104,7 @@ def test_a_client_that_leaves_is_no_difference(changes: dict[str, Any]) -> None:
 @pytest.mark.parametrize("field", COMPARED)
 def test_a_fact_that_was_not_read_is_told_with_its_reason(field: str) -> None:
     away = snapshot(**{field: lost("maas GET x/", "MAAS answers 503: busy")})
-    assert f"maas/{field} after: MAAS answers 503: busy (maas GET x/)" in unread(
+    assert f"maas/{field} after: MAAS answers 503: busy (maas GET x/)" in describe_uncompared_facts(
         site(), snapshot(), away
     )
 
@@ -112,12 +112,12 @@ def test_a_fact_that_was_not_read_is_told_with_its_reason(field: str) -> None:
 def test_a_maas_that_nobody_looked_at_is_told() -> None:
     inventory = site(maas={"url": "https://192.0.2.62:5443/MAAS", "key": "env:KEY"})
     facts = good().after
-    assert unread(inventory, facts, facts).count("maas after: not read") == 1
-    assert unread(site(), facts, facts).count("maas after: not read") == 0
+    assert describe_uncompared_facts(inventory, facts, facts).count("maas after: not read") == 1
+    assert describe_uncompared_facts(site(), facts, facts).count("maas after: not read") == 0
 
 
 def test_what_maas_says_can_be_tolerated() -> None:
     (item,) = compare(snapshot(), snapshot(racks=seen((rack("dead"),))))
     known = Tolerance(path="maas/racks/maas/dhcpd", reason="one of two", until=TODAY)
-    assert undeclared([item], [], TODAY) == (item,)
-    assert undeclared([item], [known], TODAY) == ()
+    assert unexpected_differences([item], [], TODAY) == (item,)
+    assert unexpected_differences([item], [known], TODAY) == ()

@@ -12,8 +12,8 @@ from blackstart.model.guest_ids import (
     cluster_members,
     declared_guest,
     identity,
-    is_same,
-    name_of_killed,
+    matches_kernel_log_id,
+    name_of_oom_killed_guest,
 )
 from blackstart.model.guest_tools import GuestId
 from blackstart.model.oom import killed_guest
@@ -60,8 +60,8 @@ def test_a_domain_that_the_kernel_killed_is_known_by_its_control_group(
     group = f"/machine.slice/machine-{driver}{dash}7{dash}myold.vm.scope/libvirt/emulator"
     killed = killed_guest(f"oom-kill:constraint=NONE,global_oom,task_memcg={group},task=kvm,pid=1")
     assert killed == "myold.vm"
-    assert name_of_killed(parse(BOTH, "home.yaml"), "kvm2", killed) == "old"
-    assert name_of_killed(parse(BOTH, "home.yaml"), "kvm1", killed) == "guest myold.vm"
+    assert name_of_oom_killed_guest(parse(BOTH, "home.yaml"), "kvm2", killed) == "old"
+    assert name_of_oom_killed_guest(parse(BOTH, "home.yaml"), "kvm1", killed) == "guest myold.vm"
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_a_domain_that_the_kernel_killed_is_known_by_its_control_group(
     ],
 )
 def test_whether_it_is_the_same_guest(killed: GuestId, own: GuestId, same: bool) -> None:
-    assert is_same(killed, own) is same
+    assert matches_kernel_log_id(killed, own) is same
 
 
 @pytest.mark.parametrize(

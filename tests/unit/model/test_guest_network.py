@@ -6,7 +6,7 @@ from typing import Literal
 
 import pytest
 
-from blackstart.model.guest_network import Configured, configured
+from blackstart.model.guest_network import Configured, nic_address_config
 
 MAC = "bc:24:11:00:00:01"
 CARD = "virtio=BC:24:11:00:00:01,bridge=vmbr0,firewall=1"
@@ -58,4 +58,4 @@ LXC = "name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:01,type=veth"
 def test_how_a_card_gets_its_address(
     kind: Literal["qemu", "lxc"], config: dict[str, str], expected: Configured
 ) -> None:
-    assert configured(kind, config, MAC) == expected
+    assert nic_address_config(kind, config, MAC) == expected

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.model.guest_stores import remedy, trouble
+from blackstart.model.guest_stores import find_storage_problem, remedy
 from blackstart.model.guest_volumes import Opened
 from blackstart.model.proxmox_facts import StoreDefinition, StoreState
 
@@ -26,7 +26,7 @@ def test_each_problem_has_its_own_fix(defined, state, kind, fix) -> None:
     node = "backup-only"
     named = {"name": "fast", "kind": "dir", "content": ()}
     usable = {"enabled": True, "active": True, "total": 100, "used": 1, "available": 99}
-    problem = trouble(
+    problem = find_storage_problem(
         DISK, node, [StoreDefinition(**named | defined)], [StoreState(**named | usable | state)]
     )
     assert problem is not None

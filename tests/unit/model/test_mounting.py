@@ -8,7 +8,7 @@ from blackstart.model import mounting
 from blackstart.model.host_boot import FstabLine, Kernels
 from blackstart.model.host_storage import Mounted
 from blackstart.model.next_kernel import next_kernel
-from blackstart.model.vlans import read_vlans, spans
+from blackstart.model.vlans import format_vlan_ranges, read_vlans
 from tests.unit.host_boots import well
 
 
@@ -93,25 +93,25 @@ def test_devices(spec: str, path: str | None) -> None:
 
 
 def test_types_that_one_driver_mounts() -> None:
-    assert mounting.same_type("ext4", "ext3")
-    assert mounting.same_type("auto", "xfs")
-    assert mounting.same_type("udf,iso9660", "iso9660")
-    assert not mounting.same_type("ext3", "ext4")
-    assert not mounting.same_type("xfs", "ext4")
+    assert mounting.is_compatible_fstype("ext4", "ext3")
+    assert mounting.is_compatible_fstype("auto", "xfs")
+    assert mounting.is_compatible_fstype("udf,iso9660", "iso9660")
+    assert not mounting.is_compatible_fstype("ext3", "ext4")
+    assert not mounting.is_compatible_fstype("xfs", "ext4")
 
 
 def test_the_upper_of_two_mounts_is_seen() -> None:
     lower = Mounted(source="a", target="/x", fstype="ext4", options=())
     upper = Mounted(source="b", target="/x", fstype="nfs4", options=())
-    assert mounting.on_top((lower, upper), "/x") == upper
-    assert mounting.on_top((), "/x") is None
+    assert mounting.visible_mount_at((lower, upper), "/x") == upper
+    assert mounting.visible_mount_at((), "/x") is None
 
 
 @pytest.mark.parametrize("path", ["/", "/etc/pve", "/mnt/pve/iso", "/run/x", "/snap/x/1"])
 def test_what_somebody_else_mounts_is_not_missed(path: str) -> None:
     item = Mounted(source="a", target=path, fstype="ext4", options=())
-    assert not mounting.is_lasting(item)
-    assert mounting.is_lasting(item.model_copy(update={"target": "/mnt/pvedata"}))
+    assert not mounting.needs_fstab_entry(item)
+    assert mounting.needs_fstab_entry(item.model_copy(update={"target": "/mnt/pvedata"}))
 
 
 def test_the_newest_kernel_is_next_and_a_pinned_one_before_it() -> None:
@@ -125,5 +125,5 @@ def test_the_newest_kernel_is_next_and_a_pinned_one_before_it() -> None:
 
 def test_vlans() -> None:
     assert read_vlans("2-4 10,12") == {2, 3, 4, 10, 12}
-    assert spans({12, 2, 3, 4}) == "2-4, 12"
+    assert format_vlan_ranges({12, 2, 3, 4}) == "2-4, 12"
     assert read_vlans("2-4 10 # 10 is for guests") == {2, 3, 4, 10}

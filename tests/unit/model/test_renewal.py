@@ -172,7 +172,7 @@ def test_a_harness_suspended_during_the_fault_learns_of_it(tmp_path: Path) -> No
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "unproven"
     assert list(world.fired) == ["one"]
     assert not harness.open()
-    assert not world.ails()
+    assert not world.differences_from_initial_state()
 
 
 def test_one_that_slept_right_before_the_revert_learns_of_it(tmp_path: Path) -> None:
@@ -210,7 +210,7 @@ def test_what_no_promise_covers_and_is_away_is_no_pass(tmp_path: Path) -> None:
     assert harness.run(fault_of("nas-stop")) == "unproven"
     judged = [it.data for it in harness.journal().of("judgement") if it.data["verdict"] != "pass"]
     assert [(it["name"], it["target"]) for it in judged] == [("recovered", "node/nas1")]
-    assert not world.ails()
+    assert not world.differences_from_initial_state()
 
 
 @pytest.mark.parametrize("lies", [Lies(arm_refused=True), Lies(arm_swallowed=True)])
@@ -238,7 +238,7 @@ def test_network_loss_longer_than_the_lease(tmp_path: Path) -> None:
     assert healed_at[0] < 14.0 + 12.0 + 10.0
     assert list(world.fired) == ["one"]
     assert harness.recover() == ()
-    assert not world.ails()
+    assert not world.differences_from_initial_state()
 
 
 def test_a_household_without_names_is_told_of_a_drill_that_proves_nothing_else(
@@ -277,7 +277,7 @@ def test_network_loss_beyond_the_end_of_the_drill(tmp_path: Path) -> None:
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "fail"
     assert len(harness.open()) == 1
-    assert not world.ails()
+    assert not world.differences_from_initial_state()
     (tried,) = harness.recover()
     assert not tried.proof.holds
     world.clock.pass_without_harness(1000.0 - world.elapsed)

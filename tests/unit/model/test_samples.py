@@ -11,13 +11,13 @@ from hypothesis import strategies as st
 from blackstart.model.samples import (
     Sample,
     Series,
+    certain_downtime_periods,
     coverage,
-    distrust,
     gaps,
-    held_since,
+    healthy_since,
     longest_silence_s,
     outages,
-    surely_down,
+    why_samples_are_unreliable,
 )
 
 PERIOD_S = 0.1
@@ -113,7 +113,7 @@ def test_a_silence_between_two_failures_is_not_down_for_sure() -> None:
 
 def test_the_longest_stretch_of_failures_in_a_row_counts() -> None:
     samples = regular("+---" + "." * 20 + "------" + "." * 20 + "--+")
-    assert [ended - began for began, ended in surely_down(samples, SILENCE_S)] == [
+    assert [ended - began for began, ended in certain_downtime_periods(samples, SILENCE_S)] == [
         pytest.approx(length * PERIOD_S) for length in (2, 5, 1)
     ]
     (outage,) = outages(samples, SILENCE_S)
@@ -140,7 +140,7 @@ def test_outages_are_the_runs_of_failed_samples(pattern: str) -> None:
 def test_held_since_is_the_begin_of_the_last_good_run(pattern: str) -> None:
     tail = len(pattern) - len(pattern.rstrip("+"))
     expected = None if tail == 0 else pytest.approx((len(pattern) - tail) * PERIOD_S)
-    assert held_since(regular(pattern)) == expected
+    assert healthy_since(regular(pattern)) == expected
 
 
 def test_down_from_the_first_sample_has_no_upper_bound() -> None:
@@ -162,8 +162,8 @@ def test_answer_that_came_late_ends_the_outage_when_it_came() -> None:
 
 def test_silence_breaks_a_held_run() -> None:
     samples = regular("+++" + "." * 20 + "++")
-    assert held_since(samples) == pytest.approx(0.0)
-    assert held_since(samples, longest_silence_s(PERIOD_S)) == pytest.approx(2.3)
+    assert healthy_since(samples) == pytest.approx(0.0)
+    assert healthy_since(samples, longest_silence_s(PERIOD_S)) == pytest.approx(2.3)
 
 
 def test_gaps_shows_where_nothing_was_asked_also_at_the_edges() -> None:
@@ -188,11 +188,11 @@ def test_coverage_is_the_part_of_what_was_promised(pattern: str, part: float) ->
 
 
 def test_distrust_names_the_reason() -> None:
-    assert distrust(series(regular("+" * 10)), 0.0, 1.0) is None
-    assert "10%" in (distrust(series(regular("+")), 0.0, 1.0) or "")
-    assert "0%" in (distrust(series([]), 0.0, 1.0) or "")
+    assert why_samples_are_unreliable(series(regular("+" * 10)), 0.0, 1.0) is None
+    assert "10%" in (why_samples_are_unreliable(series(regular("+")), 0.0, 1.0) or "")
+    assert "0%" in (why_samples_are_unreliable(series([]), 0.0, 1.0) or "")
     broken = series(regular("+" * 10), broken="no route")
-    assert "could not run: no route" in (distrust(broken, 0.0, 1.0) or "")
+    assert "could not run: no route" in (why_samples_are_unreliable(broken, 0.0, 1.0) or "")
 
 
 def test_delay_of_this_machine_counts_for_no_lower_bound() -> None:
@@ -212,4 +212,4 @@ def test_delay_of_this_machine_counts_for_no_lower_bound() -> None:
 
 def test_missing_answers_cost_the_lower_bound_no_more_than_a_period() -> None:
     seen = [Sample(at=at, ok=False, latency_s=2.0) for at in (1.0, 2.0, 3.0, 4.0)]
-    assert surely_down(seen, 3.0) == ((2.0, 4.0),)
+    assert certain_downtime_periods(seen, 3.0) == ((2.0, 4.0),)

@@ -12,9 +12,9 @@ from blackstart.errors import DocumentError, InventoryError, UsageError
 from blackstart.loader.ansible import read_ansible
 from blackstart.loader.document import read_yaml
 from blackstart.loader.inventory import load, parse
-from blackstart.replay.bench import declaring
+from blackstart.replay.bench import inventory_with_changes
 from blackstart.secrets import resolve
-from blackstart.simulation.failure_modes import read_lies
+from blackstart.simulation.failure_modes import load_world_file
 
 SITE = """\
 site: lab
@@ -41,14 +41,17 @@ def test_every_file_may_have_a_byte_order_mark(tmp_path: Path, encoding: str) ->
 
     site = parse(SITE, "site")
     assert load(marked(SITE)) == site
-    assert read_lies(marked("suspended: [10s, 20s]\n"), site).suspended == (10, 20)
+    assert load_world_file(marked("suspended: [10s, 20s]\n"), site).suspended == (10, 20)
     for hosts in ("[all]\nbox\n", "all:\n  hosts:\n    box:\n"):
         assert [host.name for host in read_ansible(marked(hosts))] == ["box"]
     secret = marked("correct-h\u00f6rse\n")
     assert resolve(f"file:{secret}", None).get_secret_value() == "correct-h\u00f6rse"
     assert known_hosts.read(marked("@revoked * ssh-ed25519 AAAA\n")).revoked == {"AAAA"}
     (tmp_path / "copy").mkdir()
-    assert load(declaring(marked(SITE), {"site": "other"}, tmp_path / "copy")).site == "other"
+    assert (
+        load(inventory_with_changes(marked(SITE), {"site": "other"}, tmp_path / "copy")).site
+        == "other"
+    )
     _merge_into_file(marked(SITE), {("nodes",): {"new": {"address": "192.0.2.10", "role": "host"}}})
     assert list(load(tmp_path / "file").nodes) == ["box", "new"]
 

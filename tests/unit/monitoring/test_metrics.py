@@ -18,12 +18,12 @@ from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.monitoring import publish as monitoring
-from blackstart.monitoring.metrics import Gauge, last_decision, metrics, watch_metrics
+from blackstart.monitoring.metrics import Gauge, metrics, read_last_decision, watch_metrics
 from blackstart.monitoring.watch.state import WatchState
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, current
 from blackstart.reports.history.record import history
-from blackstart.shipped import named
+from blackstart.shipped import resolve_shipped
 from tests.unit.reports.drill_directory import WALL, Story, make
 
 TODAY = date(2026, 3, 1)
@@ -60,7 +60,7 @@ def parsed(text: str) -> Series:
 
 @pytest.fixture(scope="module")
 def rack() -> Inventory:
-    return load(named("inventory/rack.yaml"))
+    return load(resolve_shipped("inventory/rack.yaml"))
 
 
 @pytest.fixture(scope="module")
@@ -83,7 +83,7 @@ def text(rack: Inventory, tmp_path_factory: pytest.TempPathFactory) -> str:
     past = history(rack, folder / "drills", TODAY)
     ran = datetime(2026, 2, 1, tzinfo=UTC)
     watch = WatchState(site="rack", verdict=Verdict.FAIL, last_run=ran, deadline=ran)
-    decided = last_decision(folder / "rack.json")
+    decided = read_last_decision(folder / "rack.json")
     return metrics(rack, past, book, decided, TODAY) + watch_metrics(watch)
 
 
@@ -235,9 +235,9 @@ def test_history_writes_them_for_another_user_to_read(
 def test_what_cannot_be_written_is_told_and_ends_nothing(
     rack: Inventory, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monitoring.tell_declared(rack, tmp_path)
+    monitoring.publish_results(rack, tmp_path)
     wanted = rack.model_copy(update={"metrics": str(tmp_path / "missing/home.prom")})
-    monitoring.tell_declared(wanted, tmp_path)
+    monitoring.publish_results(wanted, tmp_path)
     assert capsys.readouterr().err.startswith("could not write the metrics: ")
 
 

@@ -11,18 +11,18 @@ from typing import Any
 
 import pytest
 
-from blackstart.cli.drill import say_overdue
+from blackstart.cli.drill import print_overdue_findings
 from blackstart.drivers import notify
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Notify
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.monitoring import notify as telling
-from blackstart.monitoring.message import Message, compose, message
-from blackstart.redaction import remember
+from blackstart.monitoring.message import Message, compose_drill_message, compose_message
+from blackstart.redaction import register_secret
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.findings.book import Book, change, counted, file_of
+from blackstart.reports.findings.book import Book, change, file_of, with_new_runs
 from blackstart.safety.afterwards import TOLD
-from blackstart.shipped import named
+from blackstart.shipped import resolve_shipped
 from tests.receiver import Receiver
 from tests.unit.reports.drill_directory import REBOOT_OF_PVE1, Story, make
 
@@ -42,7 +42,7 @@ def receiver(monkeypatch: pytest.MonkeyPatch) -> Iterator[Receiver]:
 
 def told(tmp_path: Path, *stories: Story, more: tuple[str, ...] = ()) -> Any:
     made = [make(tmp_path, story, number) for number, story in enumerate(stories)]
-    return message("home", [read_directory(path) for path in made], more)
+    return compose_drill_message("home", [read_directory(path) for path in made], more)
 
 
 def failed(name: str, target: str, reason: str) -> Judgement:
@@ -96,9 +96,9 @@ def test_what_is_still_broken_comes_before_everything(tmp_path: Path) -> None:
 
 
 def test_a_message_is_short_and_has_no_secret(receiver: Receiver) -> None:
-    remember("hunter2-hunter2")
+    register_secret("hunter2-hunter2")
     said = f"password=abcdefgh\nhunter2-hunter2 {'x' * 999}"
-    made = compose(Verdict.FAIL, "home", said, ["hunter2-hunter2", "y" * 999])
+    made = compose_message(Verdict.FAIL, "home", said, ["hunter2-hunter2", "y" * 999])
     assert (len(made.title), [len(line) for line in made.body.splitlines()]) == (150, [15, 300])
     assert notify.send({"a": receiver.url("json")}, made.title, made.body, good=False) == {}
     ((_, sent),) = receiver.got
@@ -118,13 +118,14 @@ def test_a_message_is_delivered_and_a_monitor_asked(
     for name, text in wanted.items():
         (tmp_path / name).write_text(text)
         (tmp_path / name).chmod(0o600)
-    site = load(named("inventory/rack.yaml"))
+    site = load(resolve_shipped("inventory/rack.yaml"))
     to = tuple(f"file:{tmp_path / name}" for name in ("ntfy", "bad", "missing"))
     receiver.refusing = 1  # it is tried again
     given = Notify(to=to, alive=f"file:{tmp_path / 'alive'}")
     odd = "<b>a_b*c</b>"
     telling.send_with_heartbeat(
-        site.model_copy(update={"notify": given}), compose(Verdict.FAIL, "home", odd, ["line"])
+        site.model_copy(update={"notify": given}),
+        compose_message(Verdict.FAIL, "home", odd, ["line"]),
     )
     (_, first), (_, sent), (how, _) = receiver.got
     assert (first, how) == (sent, "GET")
@@ -156,13 +157,13 @@ def test_only_runs_that_nobody_watches_are_told(receiver: Receiver, tmp_path: Pa
     (tmp_path / "ntfy").write_text(receiver.url("json"))
     (tmp_path / "ntfy").chmod(0o600)
     given = Notify(to=(f"file:{tmp_path / 'ntfy'}",))
-    site = load(named("inventory/rack.yaml")).model_copy(update={"notify": given})
+    site = load(resolve_shipped("inventory/rack.yaml")).model_copy(update={"notify": given})
     drills = tmp_path / "drills"
     make(drills, Story(), 1)
-    with telling.told(site, ["--drills", str(drills)]):
+    with telling.notifying_about_drills(site, ["--drills", str(drills)]):
         make(drills, Story(), 2)
     assert receiver.got == []
-    with telling.told(site, [f"--drills={drills}", "--unattended"]):
+    with telling.notifying_about_drills(site, [f"--drills={drills}", "--unattended"]):
         make(drills, Story(refused=("window: closed",)), 3)
         other = make(drills, Story(refused=("x",), site="home"), 4)
     (entry,) = read_directory(drills / "20260101-030000-test_node_reboot-pve1").journal.of(TOLD)
@@ -172,7 +173,7 @@ def test_only_runs_that_nobody_watches_are_told(receiver: Receiver, tmp_path: Pa
     assert read_directory(other).journal.of(TOLD) == (), "another site has its own messages"
     with (
         pytest.raises(KeyboardInterrupt),
-        telling.told(site, ["--drills", str(drills), "--unattended"]),
+        telling.notifying_about_drills(site, ["--drills", str(drills), "--unattended"]),
     ):
         raise KeyboardInterrupt
     titles = [sent["title"] for _, sent in receiver.got]
@@ -186,14 +187,14 @@ def late_finding(drills: Path, site: str) -> None:
 
     def owned(book: Book) -> Book:
         late = {"owner": "anna", "due": date(2026, 1, 31)}
-        found = (item.model_copy(update=late) for item in counted(book, drills).findings)
+        found = (item.model_copy(update=late) for item in with_new_runs(book, drills).findings)
         return book.model_copy(update={"findings": tuple(found)})
 
     change(file_of(drills, site), owned)
 
 
 def test_overdue_findings_are_told_at_the_end_of_a_drill(tmp_path: Path) -> None:
-    site, drills = load(named("inventory/rack.yaml")), tmp_path / "drills"
+    site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"
     late_finding(drills, site.site)
     with pytest.MonkeyPatch.context() as patched:
         told: list[Message] = []
@@ -201,7 +202,7 @@ def test_overdue_findings_are_told_at_the_end_of_a_drill(tmp_path: Path) -> None
             telling, "send_with_heartbeat", lambda _, message: told.append(message) or ()
         )
         given = site.model_copy(update={"notify": Notify()})
-        with telling.told(given, [f"--drills={drills}", "--unattended"]):
+        with telling.notifying_about_drills(given, [f"--drills={drills}", "--unattended"]):
             make(drills, Story(node="pve2"), 2)
     line = "overdue: services [web], test_node_reboot[pve1]: anna, due 2026-01-31"
     assert told[0].body.splitlines()[-1] == line
@@ -210,13 +211,13 @@ def test_overdue_findings_are_told_at_the_end_of_a_drill(tmp_path: Path) -> None
 def test_who_watches_a_drill_hears_of_them_as_well(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    site, drills = load(named("inventory/rack.yaml")), tmp_path / "drills"
+    site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"
     late_finding(drills, site.site)
-    say_overdue(site, ["--drills", str(drills)])
+    print_overdue_findings(site, ["--drills", str(drills)])
     line = "overdue: services [web], test_node_reboot[pve1]: anna, due 2026-01-31\n"
     assert capsys.readouterr() == (line, "")
     file_of(drills, site.site).write_text("{")
-    say_overdue(site, ["--drills", str(drills)])
+    print_overdue_findings(site, ["--drills", str(drills)])
     assert capsys.readouterr().err.startswith("the findings could not be saved: ")
 
 
@@ -231,4 +232,4 @@ def test_who_watches_a_drill_hears_of_them_as_well(
     ],
 )
 def test_where_the_drills_of_a_call_are(words: tuple[str, ...], where: str) -> None:
-    assert telling.drills_in(words) == Path(where)
+    assert telling.drills_directory(words) == Path(where)

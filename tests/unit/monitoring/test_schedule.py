@@ -18,9 +18,9 @@ from blackstart.monitoring.schedule import (
     Pause,
     Schedule,
     cron_command,
+    format_service,
     format_timer,
     read_schedule,
-    service,
 )
 from blackstart.reports.history.record import missed_runs
 
@@ -49,7 +49,7 @@ def test_a_schedule_is_read_back_and_systemd_has_no_objection(tmp_path: Path) ->
     python.write_text("#!/bin/sh\n")
     python.chmod(0o755)
     units = tmp_path / "blackstart-weekly.service", tmp_path / "blackstart-weekly.timer"
-    units[0].write_text(service(wanted, str(python), str(tmp_path / ODD)))
+    units[0].write_text(format_service(wanted, str(python), str(tmp_path / ODD)))
     units[1].write_text(format_timer(wanted))
     assert read_schedule(units[0]) == wanted
     if shutil.which("systemd-analyze") is None:
@@ -149,11 +149,11 @@ def test_a_run_that_ends_before_any_drill_is_on_record(
 ) -> None:
     """Such as one whose scenario was renamed: nothing else would show that it proves nothing."""
     wanted = odd(tmp_path).model_copy(update={"jitter_s": 0, "pauses": ()})
-    (tmp_path / "blackstart-weekly.service").write_text(service(wanted, "python"))
+    (tmp_path / "blackstart-weekly.service").write_text(format_service(wanted, "python"))
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
     monkeypatch.setattr(systemd, "next_elapse", lambda _, since: since)
-    monkeypatch.setattr(cli_schedule, "run_to_its_end", lambda _: 2)
+    monkeypatch.setattr(cli_schedule, "run_forwarding_signals", lambda _: 2)
     for words in (["--timed"], []):
         done = CliRunner().invoke(blackstart, ["schedule", "run", "weekly", *words])
         assert done.exit_code == 2
@@ -197,7 +197,7 @@ def test_a_day_that_is_left_out_is_recorded_as_that_and_for_that_run_only(
 ) -> None:
     always = Pause.parse("2000-01-01..2999-01-01")
     wanted = odd(tmp_path).model_copy(update={"pauses": (always,)})
-    (tmp_path / "blackstart-weekly.service").write_text(service(wanted, "python"))
+    (tmp_path / "blackstart-weekly.service").write_text(format_service(wanted, "python"))
     monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
     began = datetime.now(UTC)
     assert CliRunner().invoke(blackstart, ["schedule", "run", "weekly", "--timed"]).exit_code == 0

@@ -27,7 +27,7 @@ from blackstart.monitoring.watch.fingerprint import Fingerprint
 from blackstart.monitoring.watch.run import RunOptions, run_watch
 from blackstart.monitoring.watch.server import serving_status
 from blackstart.monitoring.watch.state import lock_state, read_state, state_file, write_state
-from blackstart.reports.findings.book import change, counted, file_of
+from blackstart.reports.findings.book import change, file_of, with_new_runs
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.safety.place import machine_directory
 from tests.receiver import Receiver
@@ -229,7 +229,7 @@ def test_an_accepted_finding_is_quiet_until_the_acceptance_expires(site):
 def test_an_overdue_finding_is_reported_once_for_each_due_date(site):
     def set_due(day):
         def update(book):
-            book = counted(book, DRILLS, run_of_verify([DISABLED], datetime.now(UTC)))
+            book = with_new_runs(book, DRILLS, run_of_verify([DISABLED], datetime.now(UTC)))
             late = (it.model_copy(update={"due": day}) for it in book.findings)
             return book.model_copy(update={"findings": tuple(late)})
 

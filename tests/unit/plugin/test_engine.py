@@ -18,11 +18,11 @@ from typing import Any
 import pytest
 from distributed import Client, get_worker
 
-from blackstart.collect.looking import ALL, FACTS, HOSTS, look_at_all
+from blackstart.collect.looking import ALL, FACTS, HOSTS, take_snapshots
 from blackstart.errors import TimedOut, Unproven, UsageError
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unread
+from blackstart.model.observed import unknown_record
 from blackstart.plugin import engine
 from blackstart.wiring import connect
 from tests.unit.drivers import sshd
@@ -124,7 +124,7 @@ def test_a_scheduler_without_a_worker_for_the_site_says_how_to_start_one(
     with pytest.raises(
         UsageError, match=r"no worker for the site home; start one there: dask worker tcp://"
     ):
-        engine.look_on_workers(cluster.engine, site[1])
+        engine.read_site_on_workers(cluster.engine, site[1])
 
 
 def test_workers_read_the_same_and_a_lost_one_hides_nothing(
@@ -132,13 +132,13 @@ def test_workers_read_the_same_and_a_lost_one_hides_nothing(
 ) -> None:
     server, inventory = site
     with connect(inventory) as here:
-        right = look_at_all(here)
+        right = take_snapshots(here)
     lost, other = cluster.worker(), cluster.worker()
     with engine.Client(cluster.address, set_as_default=False) as client:
         client.wait_for_workers(2, timeout=BOUND_S)
     before, found = server.logins(), {}
     reading = threading.Thread(
-        target=lambda: found.update(engine.look_on_workers(cluster.engine, inventory))
+        target=lambda: found.update(engine.read_site_on_workers(cluster.engine, inventory))
     )
     reading.start()
     until(lambda: server.logins() > before)
@@ -151,20 +151,22 @@ def test_workers_read_the_same_and_a_lost_one_hides_nothing(
         assert found[HOSTS][name].own_name == facts.own_name
     assert found[FACTS].hosts["box"].boot_id == right[FACTS].hosts["box"].boot_id
 
-    away = unread(HostBootFacts, "ssh", "no route")
-    dues = engine.dues_on_workers(cluster.engine, inventory, dict.fromkeys(HOSTS_OF_SITE, away))
+    away = unknown_record(HostBootFacts, "ssh", "no route")
+    dues = engine.read_upgrades_on_workers(
+        cluster.engine, inventory, dict.fromkeys(HOSTS_OF_SITE, away)
+    )
     assert {name: it.plan.error for name, it in dues.items()} == dict.fromkeys(
         HOSTS_OF_SITE, "no route"
     )
 
     access = inventory.ssh.model_copy(update={"key": "file:/nowhere/id"})
     with pytest.raises(UsageError, match=r"(?s)a worker cannot read the site: .*/nowhere/id"):
-        engine.look_on_workers(cluster.engine, inventory.model_copy(update={"ssh": access}))
+        engine.read_site_on_workers(cluster.engine, inventory.model_copy(update={"ssh": access}))
 
     # Once more, without a worker that could read anything.
     monkeypatch.setattr(engine, "WHOLE_S", 1.0)
     other.send_signal(signal.SIGSTOP)
-    found = engine.look_on_workers(cluster.engine, inventory)
+    found = engine.read_site_on_workers(cluster.engine, inventory)
     other.send_signal(signal.SIGCONT)
     assert isinstance(found[FACTS], TimedOut)
     assert "no Dask worker returned a result" in str(found[HOSTS]["store"].fstab.error)
@@ -173,7 +175,7 @@ def test_workers_read_the_same_and_a_lost_one_hides_nothing(
 @pytest.mark.parametrize("given", ["dask://", "http://one:8786", "dask://one:8786/path", "one"])
 def test_what_names_no_scheduler_is_refused(given: str, site: tuple[sshd.Sshd, Inventory]) -> None:
     with pytest.raises(UsageError, match=r"use dask://HOST:PORT"):
-        engine.look_on_workers(given, site[1])
+        engine.read_site_on_workers(given, site[1])
 
 
 def test_a_scheduler_that_is_away_proves_nothing(
@@ -181,7 +183,7 @@ def test_a_scheduler_that_is_away_proves_nothing(
 ) -> None:
     monkeypatch.setattr(engine, "CONNECT_S", 1.0)
     with pytest.raises(Unproven, match="does not respond"):
-        engine.look_on_workers(f"dask://127.0.0.1:{sshd.free_port()}", site[1])
+        engine.read_site_on_workers(f"dask://127.0.0.1:{sshd.free_port()}", site[1])
 
 
 def profiled_beside_a_look() -> tuple[bool, bool]:

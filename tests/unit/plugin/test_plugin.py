@@ -12,7 +12,7 @@ import pytest
 
 from blackstart.faults.own import own_fault
 from blackstart.model import fault_table
-from blackstart.safety.terms import fresh
+from blackstart.safety.terms import unused_path
 from tests.simulation.inventories import small_site
 from tests.unit import inner
 
@@ -124,7 +124,7 @@ def test_a_tour_takes_the_first_scenario_of_a_fault_only(pytester: pytest.Pytest
 
 def test_no_two_drills_share_a_directory(tmp_path: Path) -> None:
     for expected in ("drill", "drill-2", "drill-3"):
-        found = fresh(tmp_path / "drill")
+        found = unused_path(tmp_path / "drill")
         assert found.name == expected
         found.mkdir()
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drill import Drill
-from blackstart.drill.scenario_lint import foreseen
+from blackstart.drill.scenario_lint import lint_scenario
 from blackstart.model.inventory import Inventory
 from blackstart.rack import enter
 from tests.simulation.inventories import small_site
@@ -181,4 +181,4 @@ SHIPPED = _shipped()
 @pytest.mark.parametrize("name", SHIPPED)
 def test_nothing_is_wrong_with_what_is_shipped(name: str) -> None:
     site: Inventory = small_site()
-    assert foreseen(SHIPPED[name], Drill, site, {"node": "a1", "willing_guest": "box"}) == ()
+    assert lint_scenario(SHIPPED[name], Drill, site, {"node": "a1", "willing_guest": "box"}) == ()

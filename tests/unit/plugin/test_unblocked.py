@@ -90,8 +90,8 @@ def test_a_drill_whose_terminal_stands_still_hears_halt_and_reverts(
     with pytest.raises(Exception, match="guests are coming"), drill.fault(fault_of("nas-block")):
         held(drill)
     assert harness.world.clock.now - began < 30.0
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
     assert not harness.open()
     terminal.goes_on.set()
     write.finish()
-    assert "undo confirmed" in "\n".join(terminal.lines)
+    assert "proven undone" in "\n".join(terminal.lines)

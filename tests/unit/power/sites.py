@@ -5,11 +5,11 @@ from __future__ import annotations
 from random import Random
 from typing import Any
 
-from blackstart.model.observed import lost
+from blackstart.model.observed import unknown_fact
 from blackstart.model.power_history import PowerStep, battery_low, mains_fail, mains_return
 from blackstart.power.topology import Machine, Monitor, PowerSetup, Supply, Timer
 
-UNSEEN = lost("test", "not read")
+UNSEEN = unknown_fact("test", "not read")
 PLAIN = {"host", "name", "forced", "waits_for_charge", "supply", "monitor", "unread", "mounts_from"}
 PLAIN |= {"primary", "program", "version", "stays_logged_in", "reboots_after_s", "timers"}
 PLAIN |= {"hook_timeout_s", "ignores_poweroff_wait", "ignores_ups"}

@@ -28,7 +28,7 @@ from blackstart.model.observed import Observed
 from blackstart.model.readiness import Readiness
 from blackstart.model.verdict import Verdict
 from blackstart.monitoring import publish as monitoring
-from blackstart.power.picture import Axis, svg_file
+from blackstart.power.picture import Axis, render_svg_file
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.contents import contents
 from tests.unit import inner
@@ -52,7 +52,7 @@ class Site:
         monkeypatch.setattr("blackstart.cli.power.connect", self._connect)
         monkeypatch.setattr(wiring, "connect", self._connect)
         monkeypatch.setattr(
-            "blackstart.power.forecast.forecast_of", lambda _, it: sites.forecast(it)
+            "blackstart.power.forecast.calculate_power_forecast", lambda _, it: sites.forecast(it)
         )
 
     def _connect(self, inventory: Any, **_: Any) -> Any:
@@ -314,13 +314,13 @@ def test_a_damaged_file_is_no_forecast(site: Site) -> None:
 
 
 def test_an_unproven_window_does_not_look_safe() -> None:
-    svg = svg_file(sites.forecast(replace(HEALTHY, cycles_on_mains=None).setup()))
+    svg = render_svg_file(sites.forecast(replace(HEALTHY, cycles_on_mains=None).setup()))
     assert (svg.count('class="doubt"'), svg.count('class="dead"')) == (len(sites.NODES) + 1, 1)
 
 
 def test_names_stay_text() -> None:
     forecast = sites.forecast(DEAD_WINDOW.setup())
-    svg = svg_file(forecast.model_copy(update={"site": ODD, "machines": {ODD: None}}))
+    svg = render_svg_file(forecast.model_copy(update={"site": ODD, "machines": {ODD: None}}))
     assert "<script" not in svg
     assert "$x$" in "".join(ElementTree.fromstring(svg).itertext())
 

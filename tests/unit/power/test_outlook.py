@@ -1,4 +1,4 @@
-"""``outlook`` finds the dead windows, and agrees with ``play`` on a thousand random histories."""
+"""``calculate_outlook`` finds the dead windows, and agrees with ``play`` on a thousand random histories."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.power_history import in_words, mains_fail, mains_return
+from blackstart.model.power_history import describe_power_history, mains_fail, mains_return
 from blackstart.power.model import Edge, PowerOutlook
-from blackstart.power.outlook import outlook
+from blackstart.power.outlook import calculate_outlook
 from blackstart.power.play import play
-from blackstart.power.remedies import apply
+from blackstart.power.remedies import apply_edits
 from blackstart.power.topology import PowerSetup
 from tests.unit.power.sites import UNSEEN, random_history, random_site, site, timer
 
@@ -19,11 +19,11 @@ DEAF = {"cycles_on_mains": False}
 
 
 def test_a_site_without_a_ups_has_no_outlook() -> None:
-    assert outlook(PowerSetup(supplies={}, machines={})) == PowerOutlook()
+    assert calculate_outlook(PowerSetup(supplies={}, machines={})) == PowerOutlook()
 
 
 def test_a_healthy_site_is_quiet() -> None:
-    ahead = outlook(site())
+    ahead = calculate_outlook(site())
     assert [str(it) for it in ahead.windows] == [
         "If mains power returns at any time: every machine comes back by itself."
     ]
@@ -36,7 +36,7 @@ def test_a_healthy_site_is_quiet() -> None:
 
 
 def test_the_dead_window_is_from_fsd_to_the_cut() -> None:
-    ahead = outlook(site(ups=DEAF))
+    ahead = calculate_outlook(site(ups=DEAF))
     before, dead, after = ahead.windows
     assert str(dead) == (
         "If mains power returns between 5m04s and 6m31s after it fails: nas1, pve1 and pve2 "
@@ -45,41 +45,41 @@ def test_the_dead_window_is_from_fsd_to_the_cut() -> None:
     assert (dead.start, dead.end) == (Edge(at_s=303.5, margin_s=3.5), Edge(at_s=391, margin_s=6))
     assert [it.alarming for it in (before, dead, after)] == [False, True, False]
     assert ahead.shortest
-    assert in_words(ahead.shortest.history) == "mains fail, mains return 5m47s later"
-    assert not outlook(apply(site(ups=DEAF), dead.lost["pve1"].edits)).shortest
+    assert describe_power_history(ahead.shortest.history) == "mains fail, mains return 5m47s later"
+    assert not calculate_outlook(apply_edits(site(ups=DEAF), dead.lost["pve1"].edits)).shortest
     assert PowerOutlook.model_validate_json(ahead.model_dump_json()).windows[1].start == dead.start
 
 
 @pytest.mark.parametrize("changes", [{"supply": None, "watches": None}, {"watches": None}], ids=str)
 def test_a_machine_that_nothing_protects_is_no_alarm(changes: dict[str, Any]) -> None:
-    ahead = outlook(site(pc=changes))
+    ahead = calculate_outlook(site(pc=changes))
     assert list(ahead.windows[-1].hard_cut) == ["pc"]
     assert not any(it.alarming for it in ahead.windows)
 
 
 def test_a_stop_time_is_held_against_the_battery() -> None:
-    ahead = outlook(site(ups={"low_s": 180}, pve1={"stop_s": 233}))
+    ahead = calculate_outlook(site(ups={"low_s": 180}, pve1={"stop_s": 233}))
     (need,) = (it for it in ahead.needs if it.short)
     assert str(need) == "pve1 needs 4m10s to shut down, and has 3m00s of battery to do it."
     assert "override.battery.runtime.low = 300" in need.fix
 
 
 def test_after_a_timer_the_rest_of_the_battery_counts() -> None:
-    ahead = outlook(site(nas1={"timers": (timer(60, "force"),)}))
+    ahead = calculate_outlook(site(nas1={"timers": (timer(60, "force"),)}))
     assert {it.gives_s for it in ahead.needs} == {540}
 
 
 def test_a_cut_before_a_secondary_is_down() -> None:
-    (race,) = outlook(site(pc={"stop_s": 100})).early_cuts
+    (race,) = calculate_outlook(site(pc={"stop_s": 100})).early_cuts
     assert (race.machine, race.other, race.late_s) == ("pc", "ups", 20)
     assert "on nas1 set FINALDELAY" in race.fix
-    (race,) = outlook(site(pc={"stop_s": UNSEEN})).early_cuts
+    (race,) = calculate_outlook(site(pc={"stop_s": UNSEEN})).early_cuts
     assert (race.late_s, race.fix) == (None, "")
     assert "nodes.pc.stop_budget" in race.unproven
 
 
 def test_a_nas_that_goes_before_its_clients() -> None:
-    races = outlook(site(nas1={"final_delay_s": 5})).nas_first
+    races = calculate_outlook(site(nas1={"final_delay_s": 5})).nas_first
     assert [(it.machine, it.other, it.late_s) for it in races] == [
         ("pve1", "nas1", 15),
         ("pve2", "nas1", 15),
@@ -87,18 +87,18 @@ def test_a_nas_that_goes_before_its_clients() -> None:
 
 
 def test_an_end_that_polling_decides_is_a_close_call() -> None:
-    assert outlook(site(ups={"low_s": 73})).windows[-1].close_calls == ("nas1",)
+    assert calculate_outlook(site(ups={"low_s": 73})).windows[-1].close_calls == ("nas1",)
 
 
 def test_a_loss_is_found_without_a_runtime() -> None:
-    shortest = outlook(site(ups={"runtime_s": UNSEEN, **DEAF})).shortest
+    shortest = calculate_outlook(site(ups={"runtime_s": UNSEEN, **DEAF})).shortest
     assert shortest
     assert [it.what for it in shortest.history] == ["mains-fail", "battery-low", "mains-return"]
     assert list(shortest.outcome.lost) == ["nas1", "pve1", "pve2"]
 
 
 def test_a_loss_that_needs_a_second_failure_is_found() -> None:
-    ahead = outlook(random_site(Random(227)))
+    ahead = calculate_outlook(random_site(Random(227)))
     assert not any(it.lost for it in ahead.windows)
     assert ahead.shortest
     assert [it.what for it in ahead.shortest.history].count("mains-fail") == 2
@@ -108,7 +108,7 @@ def test_a_loss_that_needs_a_second_failure_is_found() -> None:
 @pytest.mark.parametrize("field", ["runtime_s", "low_s", "off_delay_s"])
 def test_a_wrong_number_ends_in_no_promise(field: str, wrong: Any) -> None:
     setup = site(ups={field: wrong, **DEAF}, pc={"supply": None, "watches": None})
-    ahead = outlook(setup)
+    ahead = calculate_outlook(setup)
     (number,) = (it for it in ahead.numbers if it.missing)
     assert number.value is None
     for seconds in (400, 599):
@@ -150,7 +150,9 @@ def test_in_a_thousand_histories_every_fix_works() -> None:
         assert not outcome.unproven, seed
         for kind in ("lost", "hard_cut"):
             for name, loss in list(getattr(outcome, kind).items())[:1]:
-                assert name not in getattr(play(apply(setup, loss.edits), history), kind), seed
+                assert name not in getattr(play(apply_edits(setup, loss.edits), history), kind), (
+                    seed
+                )
                 fixes += 1
     assert fixes > 500
 
@@ -172,7 +174,7 @@ def test_what_is_told_of_a_half_known_site_is_true_of_the_real_one() -> None:
 def test_the_outlook_agrees_with_play(seed: int) -> None:
     dice = Random(seed)
     setup = random_site(dice) if seed % 3 else _hide(random_site(dice), dice)
-    ahead = outlook(setup)
+    ahead = calculate_outlook(setup)
     moments = [dice.uniform(0.1, 1600) for _ in range(8)]
     for window in ahead.windows:
         moments += [window.example[-1].after_s, window.start.at_s + 0.1]
@@ -191,7 +193,7 @@ def test_the_outlook_agrees_with_play(seed: int) -> None:
     "setup", [site(ups=DEAF), site(pve2={"timers": (timer(60, "stop"),)})], ids=["UPS", "timer"]
 )
 def test_beyond_its_margin_an_edge_holds_however_the_programs_poll(setup: PowerSetup) -> None:
-    ahead = outlook(setup)
+    ahead = calculate_outlook(setup)
     for edge in (it.start for it in ahead.windows[1:]):
         for seconds in (edge.at_s - edge.margin_s - 0.1, edge.at_s + edge.margin_s + 0.1):
             for phase in (0, 0.25, 0.75, 1):

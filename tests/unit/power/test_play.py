@@ -17,7 +17,7 @@ from blackstart.model.power_history import (
     mains_return,
 )
 from blackstart.power.play import play
-from blackstart.power.remedies import CAUSES, apply
+from blackstart.power.remedies import CAUSES, apply_edits
 from blackstart.power.topology import PowerSetup
 from tests.unit.power.sites import UNSEEN, machine, site, timer, ups
 from tests.unit.power.twelve import RECORDED, SLACK_S, differences, histories
@@ -349,7 +349,7 @@ def test_each_cause_has_a_fix_that_works(  # noqa: PLR0917
     assert loss.expected == (cause in {"no-ups", "no-monitor"})
     if words.startswith(("on pve2 remove", "plug", "systemctl")):
         assert ";" not in loss.fix, "one step is enough"
-    fixed = play(apply(setup, loss.edits), history)
+    fixed = play(apply_edits(setup, loss.edits), history)
     assert name not in {*fixed.lost, *fixed.hard_cut, *fixed.unproven}
 
 
@@ -358,7 +358,7 @@ def test_every_cause_is_shown() -> None:
 
 
 def test_the_wait_that_is_advised_does_not_spoil_a_long_outage() -> None:
-    fixed = apply(site(ups=DEAF), play(site(ups=DEAF), EARLY).lost["pve1"].edits)
+    fixed = apply_edits(site(ups=DEAF), play(site(ups=DEAF), EARLY).lost["pve1"].edits)
     assert all(is_well(play(fixed, back(999), phase)) for phase in (0, 0.5, 1))
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from blackstart.model.inventory import Inventory
-from blackstart.power.forecast import Forecast, forecast_of
-from blackstart.power.setup import setup_of
+from blackstart.power.forecast import Forecast, calculate_power_forecast
+from blackstart.power.setup import build_power_setup
 from tests.looks.looking import powered
 from tests.unit.check_cases import EVERY, verdict
 from tests.unit.invariants.site import seen
@@ -30,7 +30,9 @@ def forecast(parts: dict[str, str], stop: str = "10s") -> Forecast:
         }
     )
     hosts = powered({"nut secondary": "", "a2: nut primary": "", **parts})["host_boots"]
-    return forecast_of("home", setup_of(inventory, hosts, dict.fromkeys(nodes, seen("AlwaysOn"))))
+    return calculate_power_forecast(
+        "home", build_power_setup(inventory, hosts, dict.fromkeys(nodes, seen("AlwaysOn")))
+    )
 
 
 def test_a_secondary_logs_out_long_before_it_has_stopped() -> None:

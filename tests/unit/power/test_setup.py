@@ -8,11 +8,11 @@ import os
 import pytest
 
 from blackstart.collect.host.ups import read_shutdowns
-from blackstart.model.cause import only_root
+from blackstart.model.cause import needs_root_cause
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.observed import Observed, unread
-from blackstart.power.outlook import outlook
-from blackstart.power.setup import setup_of
+from blackstart.model.observed import Observed, unknown_record
+from blackstart.power.outlook import calculate_outlook
+from blackstart.power.setup import build_power_setup
 from blackstart.power.topology import PowerSetup
 from tests.looks.looking import powered
 from tests.looks.power import HOOK, PASSWORD
@@ -35,7 +35,7 @@ def declared(more: str = "") -> dict[str, str]:
 def setup(parts: dict[str, str]) -> PowerSetup:
     given = powered(parts)
     assert PASSWORD not in repr(given["host_boots"])
-    return setup_of(given["inventory"], given["host_boots"], {"a1": seen("AlwaysOn")})
+    return build_power_setup(given["inventory"], given["host_boots"], {"a1": seen("AlwaysOn")})
 
 
 def alone(parts: dict[str, str]) -> PowerSetup:
@@ -91,8 +91,8 @@ def test_a_server_that_is_no_node_is_read_through_its_secondary() -> None:
 
 
 def test_a_host_that_does_not_answer_is_not_one_without_a_monitor() -> None:
-    gone = unread(HostBootFacts, "ssh a1", "No route to host")
-    made = setup_of(site(ups={"host": "a2", "name": "ups"}), {"a1": gone}, {})
+    gone = unknown_record(HostBootFacts, "ssh a1", "No route to host")
+    made = build_power_setup(site(ups={"host": "a2", "name": "ups"}), {"a1": gone}, {})
     assert "No route to host" in made.machines["a1"].unread
     assert made.machines["a2"].unread
     assert not made.supplies["ups"].runtime_s.known
@@ -265,13 +265,13 @@ def test_the_stop_time_is_the_longest_measured_then_the_budget(
     nodes = document()["nodes"]
     nodes = nodes | {"a1": nodes["a1"] | ({"stop_budget": budget} if budget else {})}
     stops = {} if drilled is None else {"a1": Observed[float](source="drill", value=drilled)}
-    made = setup_of(site(nodes=nodes), {"a1": but(shutdowns=journal)}, {}, stops)
+    made = build_power_setup(site(nodes=nodes), {"a1": but(shutdowns=journal)}, {}, stops)
     assert made.machines["a1"].stop_s.value == seconds
 
 
 def test_after_a_shutdown_that_hung_no_shorter_time_is_promised() -> None:
     hung = Observed[float](source="drill", error="a1 was not off after 10m00s")
-    made = setup_of(site(), {"a1": but(shutdowns=(40.0,))}, {}, {"a1": hung})
+    made = build_power_setup(site(), {"a1": but(shutdowns=(40.0,))}, {}, {"a1": hung})
     assert made.machines["a1"].stop_s == hung
 
 
@@ -298,7 +298,7 @@ def test_a_wrong_runtime_never_ends_in_a_promise(wrong: str) -> None:
     def gives(runtime: str) -> float | None:
         hosts = powered({"nut primary": "", "upsc": f"battery.runtime: {runtime}"})["host_boots"]
         policies = dict.fromkeys(nodes, seen("AlwaysOn"))
-        (need,) = outlook(setup_of(inventory, hosts, policies)).needs
+        (need,) = calculate_outlook(build_power_setup(inventory, hosts, policies)).needs
         assert bool(need.unproven) == (need.gives_s is None)
         return need.gives_s
 
@@ -336,5 +336,5 @@ def test_a_healthy_pair_hears_nothing(check: str) -> None:
 
 @pytest.mark.parametrize("check", checks_in("test_ups"))
 def test_nut_that_is_only_installed_is_quiet_without_root(check: str) -> None:
-    closed = Observed[object](source="ssh a1", error="no right", because=only_root("a1"))
+    closed = Observed[object](source="ssh a1", error="no right", because=needs_root_cause("a1"))
     assert ask(check, well().model_copy(update={"power": closed})).verdict == "n/a"

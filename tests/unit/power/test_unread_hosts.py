@@ -10,14 +10,14 @@ from xml.etree import ElementTree
 import pytest
 from rich.console import Console
 
-from blackstart.model.cause import Cause, only_root
+from blackstart.model.cause import Cause, needs_root_cause
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.power import page, report
-from blackstart.power.forecast import Forecast, forecast_of
-from blackstart.power.picture import svg_file
-from blackstart.power.setup import setup_of
+from blackstart.power.forecast import Forecast, calculate_power_forecast
+from blackstart.power.picture import render_svg_file
+from blackstart.power.setup import build_power_setup
 from tests.unit.power_sites import HEALTHY, VALUES
 
 UNRELATED_ADVICE = ("calibrate", "offdelay", "ondelay", "stop_budget", "low_battery_lasts", "lamp")
@@ -34,7 +34,9 @@ def unreachable(cause: Cause) -> HostBootFacts:
 
 
 def calculate(document: dict, hosts: dict[str, HostBootFacts]) -> Forecast:
-    return forecast_of("home", setup_of(Inventory.model_validate(document), hosts, {}))
+    return calculate_power_forecast(
+        "home", build_power_setup(Inventory.model_validate(document), hosts, {})
+    )
 
 
 def printed(forecast: Forecast) -> str:
@@ -72,7 +74,7 @@ def test_no_view_repeats_a_cause_or_gives_unrelated_advice(
     if view == "terminal":
         text = printed(nothing_read)
     elif view == "svg":
-        text = " ".join(ElementTree.fromstring(svg_file(nothing_read)).itertext())
+        text = " ".join(ElementTree.fromstring(render_svg_file(nothing_read)).itertext())
     else:
         page.save(tmp_path / "drills", "home", nothing_read)
         body = ElementTree.Element("body")
@@ -85,7 +87,7 @@ def test_no_view_repeats_a_cause_or_gives_unrelated_advice(
 
 
 def test_a_login_without_root_is_the_only_cause() -> None:
-    hosts, cause = HEALTHY.hosts(), only_root("pve1")
+    hosts, cause = HEALTHY.hosts(), needs_root_cause("pve1")
     closed = Observed(source="ssh pve1", error="no right", because=cause)
     hosts["pve1"] = hosts["pve1"].model_copy(update={"power": closed})
     (line,) = unproven_lines(calculate(HEALTHY.document(), hosts))

@@ -15,7 +15,7 @@ from blackstart.model.facts import SiteFacts
 from blackstart.power.ups_shutdown import ups_shutdown
 from blackstart.reports.drill.earlier import measured_stops
 from blackstart.reports.drill.summary import summarise, write_summary
-from blackstart.reports.drill.terminal import ending
+from blackstart.reports.drill.terminal import brief_result_lines
 from blackstart.safety.guards.base import Pass, Request
 from blackstart.safety.guards.witness import Witnessed
 from blackstart.safety.terms import Terms
@@ -39,7 +39,7 @@ def drilled(root: Path, name: str, stop_s: float, *, simulated: bool = False) ->
 
 def test_the_summary_shows_the_stop_time(tmp_path: Path) -> None:
     directory = drilled(tmp_path, "1", 10)
-    assert "shutdown  a2 powered off 10s after its shutdown command" in ending(
+    assert "shutdown  a2 powered off 10s after its shutdown command" in brief_result_lines(
         summarise(directory), directory
     )
 

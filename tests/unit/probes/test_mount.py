@@ -13,7 +13,12 @@ import pytest
 
 from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.errors import DriverError, ProbeBroken, TimedOut, Unreachable
-from blackstart.model.mount_answer import MISSING, MountState, question, understand
+from blackstart.model.mount_answer import (
+    MISSING,
+    MountState,
+    mount_probe_command,
+    parse_mount_probe,
+)
 from blackstart.probes import mount as module
 from blackstart.probes.base import Answer
 from blackstart.probes.mount import MountProbe
@@ -45,10 +50,10 @@ async def test_a_mount_in_its_servers_grace_period_is_down(tmp_path: Path) -> No
     assert await asking.ask() == Answer(True)
     assert list(mounted.iterdir()) == []
     await asking.close()
-    line = question(str(mounted), 1).replace(MISSING, "pipe")
+    line = mount_probe_command(str(mounted), 1).replace(MISSING, "pipe")
     os.mkfifo(mounted / "pipe")  # to open one waits for its other end
     done = LocalRunner(tmp_path).run("pve1", line, timeout_s=20)
-    seen = understand(str(mounted), 1, done.exit_code, done.stdout, done.stderr)
+    seen = parse_mount_probe(str(mounted), 1, done.exit_code, done.stdout, done.stderr)
     assert seen is not None
     assert seen.state is MountState.HANGS
 

@@ -15,11 +15,11 @@ from blackstart.drivers.time import SystemClock
 from blackstart.errors import ProbeBroken, UsageError
 from blackstart.model.samples import (
     coverage,
-    distrust,
     gaps,
-    held_since,
+    healthy_since,
     longest_silence_s,
     outages,
+    why_samples_are_unreliable,
 )
 from blackstart.probes.base import Answer, NotAsked, OnAnswer
 from blackstart.probes.runner import ProbeRunner
@@ -233,7 +233,10 @@ def test_probe_that_raises_is_broken_not_down_and_not_asked_again(
     seen = watch([broken, quick], for_s=0.6)
     assert seen["broken"].broken == shown
     assert seen["broken"].samples == ()
-    assert distrust(seen["broken"], 0.0, 1.0) == f"probe broken could not run: {shown}"
+    assert (
+        why_samples_are_unreliable(seen["broken"], 0.0, 1.0)
+        == f"probe broken could not run: {shown}"
+    )
     assert broken.asked <= 2
     assert len(seen["quick"].samples) >= 8
 
@@ -252,7 +255,7 @@ def test_machine_that_stood_still_leaves_a_gap_and_no_burst() -> None:
     assert series.skipped >= 25
     spacing = [other.at - one.at for one, other in pairwise(series.samples)]
     assert sum(1 for seconds in spacing if seconds < 0.01) <= 1
-    since = held_since(series.samples, longest_silence_s(series.period_s))
+    since = healthy_since(series.samples, longest_silence_s(series.period_s))
     assert since is not None
     assert since >= gap.ended_at
 

@@ -5,4 +5,4 @@ from blackstart.rehearsal.model import ArchivedGuest
 
 
 def archived_guest(text: str) -> ArchivedGuest:
-    return ArchivedGuest(**dict(backups.archived_guest(text)))
+    return ArchivedGuest(**dict(backups.parse_archived_config(text)))

@@ -19,7 +19,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import ProxmoxFacts, Votes
 from blackstart.rehearsal.model import ArchivedGuest, RehearsalPlan
-from blackstart.shipped import argument
+from blackstart.shipped import resolve_test_argument
 from blackstart.upgrades.model import Package, Upgrade
 from tests.unit import inner
 from tests.unit.invariants.site import lost, seen
@@ -310,7 +310,7 @@ class TestArmed:
         assert "removed from the copy's configuration: lxc.mount.entry" in told
 
     def test_without_a_plan_the_scenario_is_left_out(self, pytester: pytest.Pytester) -> None:
-        result = inner.run(pytester, argument("scenarios/test_restore.py"), "-rs")
+        result = inner.run(pytester, resolve_test_argument("scenarios/test_restore.py"), "-rs")
         result.assert_outcomes(skipped=1)
         result.stdout.fnmatch_lines(["*runs only as part of `blackstart rehearse`*"])
 
@@ -381,7 +381,7 @@ class TestUpgrade:
             due = {"packages": (package,), "removed": ("old",)} if guest == "box" else {}
             return Upgrade(guest=guest, notes=("its lists are 2h old",), **due)
 
-        monkeypatch.setattr("blackstart.cli.rehearse.upgrade_of", upgrade_of)
+        monkeypatch.setattr("blackstart.cli.rehearse.read_guest_upgrade", upgrade_of)
 
     def test_the_plan_says_what_each_copy_would_get(self, typed: Any) -> None:
         code, told = typed("--all", "--upgrade", "--json", "plan.json")
@@ -409,7 +409,7 @@ class TestUpgrade:
         self, typed: Any, monkeypatch: Any, days: int, exit_code: int
     ) -> None:
         upgrade = Upgrade(guest="far", lists_age_s=days * DAY_S)
-        monkeypatch.setattr("blackstart.cli.rehearse.upgrade_of", lambda *_: upgrade)
+        monkeypatch.setattr("blackstart.cli.rehearse.read_guest_upgrade", lambda *_: upgrade)
         code, told = typed("far", "--upgrade", plan=("--arm", "home"))
         assert (code, "apt-get update" in told) == (exit_code, bool(exit_code)), told
 

@@ -9,16 +9,16 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.steps import PATIENCE_S
-from blackstart.rehearsal.copy_facts import BROKEN, NEVER_RAN, why_broken
+from blackstart.rehearsal.copy_facts import BROKEN, NEVER_RAN, explain_restore_failure
 from blackstart.rehearsal.model import ArchivedGuest
 from blackstart.rehearsal.steps import (
     NOT_RESTORED,
     NOT_STARTED,
     RestoreCopy,
     StartCopy,
-    why_not_there,
+    failure_log_command,
 )
-from blackstart.rehearsal.undo import CLAIMS, DestroyCopy, claim
+from blackstart.rehearsal.undo import CLAIMS, DestroyCopy, claim_file_path
 
 MARK, BRIDGE = "blackstart-copy-x1-9000", "bsrx1"
 QM = """\
@@ -147,16 +147,16 @@ def test_another_guest_with_the_id_is_never_touched(node: Node, whose: str) -> N
 
 def test_a_copy_whose_restore_failed_is_known_and_destroyed(node: Node) -> None:
     (node.pve / "cut-off").touch()
-    assert not node.holds(why_not_there(MARK))
+    assert not node.holds(failure_log_command(MARK))
     assert node.holds(RESTORE.command())
-    assert node.run(why_not_there(MARK)).stdout.startswith("premature end\n")
+    assert node.run(failure_log_command(MARK)).stdout.startswith("premature end\n")
     assert "#" not in node.guest.read_text(), "Proxmox VE keeps no description then"
     assert "was not restored" in node.run(START.command()).stderr
     assert not node.holds(DESTROY.proof())
     assert node.holds(DESTROY.command())
     assert "--destroy-unreferenced-disks 1" in node.said
     assert node.holds(DESTROY.proof())
-    assert not Path(node.here(claim(MARK))).exists()
+    assert not Path(node.here(claim_file_path(MARK))).exists()
 
 
 def test_a_copy_that_does_not_start_fails_alone(node: Node) -> None:
@@ -164,8 +164,8 @@ def test_a_copy_that_does_not_start_fails_alone(node: Node) -> None:
     assert node.holds(RESTORE.command())
     assert node.holds(START.command()), "others may start"
     assert not node.holds(START.active())
-    said = node.run(why_not_there(MARK)).stdout
-    assert why_broken(said) == f"{NEVER_RAN}: exec /sbin/init: no such file"
+    said = node.run(failure_log_command(MARK)).stdout
+    assert explain_restore_failure(said) == f"{NEVER_RAN}: exec /sbin/init: no such file"
     assert said.endswith(f"{NOT_STARTED}\n")
     assert node.holds(DESTROY.command())
     assert node.holds(DESTROY.proof())
@@ -175,7 +175,10 @@ def test_a_start_that_hangs_is_given_up(node: Node) -> None:
     (node.pve / "hangs").touch()
     assert node.holds(RESTORE.command())
     assert node.holds(START.model_copy(update={"within_s": 1}).command())
-    assert why_broken(node.run(why_not_there(MARK)).stdout) == f"{NEVER_RAN}: got timeout: 1 s"
+    assert (
+        explain_restore_failure(node.run(failure_log_command(MARK)).stdout)
+        == f"{NEVER_RAN}: got timeout: 1 s"
+    )
 
 
 @pytest.mark.parametrize("text", ["memory: 128\n", "memory: 128\nlock: create", "name: web\n"])
@@ -183,7 +186,7 @@ def test_what_others_restore_under_the_id_is_theirs(node: Node, text: str) -> No
     node.guest.write_text(text)
     assert node.holds(DESTROY.command())
     assert node.holds(RESTORE.command()), "it was free when we asked"
-    assert "already exists" in node.run(why_not_there(MARK)).stdout
+    assert "already exists" in node.run(failure_log_command(MARK)).stdout
     assert node.holds(DESTROY.command())
     assert node.holds(DESTROY.proof())
     assert node.guest.read_text() == text
@@ -234,9 +237,9 @@ def test_devices_of_the_host_are_taken_out_first(node: Node) -> None:
 def test_a_store_without_room_says_nothing_about_the_backup() -> None:
     last = "command 'set -o pipefail && zstd ...' failed: exit code 2"
     full = "tar: ./upper: Cannot write: No space left on device"
-    assert why_broken(f"map 'x'\n{last}\n{NOT_RESTORED}\n") == f"{BROKEN}: {last}"
-    assert why_broken(f"{full}\n{last}\n{NOT_RESTORED}\n") == f"{BROKEN}: {full}"
-    assert why_broken(f"{NOT_RESTORED}\n") == f"{BROKEN}: no output"
+    assert explain_restore_failure(f"map 'x'\n{last}\n{NOT_RESTORED}\n") == f"{BROKEN}: {last}"
+    assert explain_restore_failure(f"{full}\n{last}\n{NOT_RESTORED}\n") == f"{BROKEN}: {full}"
+    assert explain_restore_failure(f"{NOT_RESTORED}\n") == f"{BROKEN}: no output"
 
 
 def test_a_container_keeps_its_card_and_loses_its_network() -> None:

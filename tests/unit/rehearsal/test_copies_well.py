@@ -17,10 +17,14 @@ from blackstart.rehearsal.copy_facts import (
     CopyFacts,
     Listening,
     Running,
-    lacking,
-    promised_ports,
+    declared_ports,
+    find_copy_problems,
 )
-from blackstart.rehearsal.copy_inspection import digested, isolation, running
+from blackstart.rehearsal.copy_inspection import (
+    parse_isolation,
+    parse_sha256,
+    parse_sockets_and_root,
+)
 from blackstart.rehearsal.invariants import copies_cut_off, copies_well
 from blackstart.rehearsal.model import Turn
 from tests.simulation.families import copies
@@ -65,7 +69,7 @@ def test_a_copy_that_says_little(facts, verdict) -> None:
 def test_one_that_serves_must_go_on(stayed, verdict) -> None:
     evidence = good()
     box = evidence.inventory.guests["box"]
-    ports = promised_ports(evidence.inventory, "box").values()
+    ports = declared_ports(evidence.inventory, "box").values()
     facts = CopyFacts(
         interfaces=Observed(source="qm", value={box.mac: (str(box.address),)}),
         running=Observed(source="qm", value=Running(sockets=[Listening(port=it) for it in ports])),
@@ -204,13 +208,13 @@ CAUGHT = """dynamic
     ],
 )
 def test_their_network_has_no_way_out(said, verdict, reason) -> None:
-    seen = {"a1": Observed(source="ls", value=isolation(said, (9000, 9001)))} if said else {}
+    seen = {"a1": Observed(source="ls", value=parse_isolation(said, (9000, 9001)))} if said else {}
     (judgement,) = copies_cut_off(TURN, seen).judge(good())
     assert (judgement.verdict, reason in judgement.reason) == (verdict, True), judgement
 
 
 def test_the_evidence_has_what_was_captured() -> None:
-    seen = {"a1": Observed(source="ls", value=isolation(f"tap9000i0\n{TABLE}", (9000,)))}
+    seen = {"a1": Observed(source="ls", value=parse_isolation(f"tap9000i0\n{TABLE}", (9000,)))}
     (judgement,) = copies_cut_off(TURN, seen).judge(good())
     assert (
         "capture on a1: 40 outgoing frames, 0 of them from copies; the copies sent 12 on their "
@@ -239,7 +243,7 @@ FSTAB = "# <file system>\nUUID=1-2 / {} {} 0 1\nUUID=3-4 /srv ext4 ro 0 2\n"
     ],
 )
 def test_a_root_that_has_become_read_only(inside, read_only) -> None:
-    seen = running({"out-data": SOCKETS + inside, "exitcode": 0})
+    seen = parse_sockets_and_root({"out-data": SOCKETS + inside, "exitcode": 0})
     assert (seen.sockets, seen.read_only) == ((Listening(port=80),), read_only)
 
 
@@ -268,12 +272,14 @@ def test_what_another_machine_reaches_is_served(socket, served) -> None:
     }
     names = Dns(servers={"name": {"address": box.address, "guest": "box"}}, names={})
     declared = inventory.model_copy(update={"services": services, "dns": names})
-    said = running({"out-data": f"  sl  local_address\n   0: {socket} 0:0\n", "exitcode": 0})
+    said = parse_sockets_and_root(
+        {"out-data": f"  sl  local_address\n   0: {socket} 0:0\n", "exitcode": 0}
+    )
     facts = CopyFacts(
         interfaces=Observed(source="qm", value={box.mac: (str(box.address),)}),
         running=Observed(source="qm", value=said),
     )
-    lacks = " ".join(lacking(declared, "box", facts))
+    lacks = " ".join(find_copy_problems(declared, "box", facts))
     assert {name for name in ("log", "away", "name") if f"/{name}:" not in lacks} == served
 
 
@@ -289,9 +295,9 @@ def test_a_program_that_is_not_there_is_no_file_that_is_gone(said, found) -> Non
     answer = {"out-data": "", "err-data": said, "exitcode": 1}
     if found is None:
         with pytest.raises(Rejected):
-            digested(answer)
+            parse_sha256(answer)
     else:
-        assert digested(answer) == found
+        assert parse_sha256(answer) == found
 
 
 @pytest.mark.parametrize(

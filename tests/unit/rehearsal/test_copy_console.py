@@ -13,7 +13,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.model.stopped_boot import waits_for_login
 from blackstart.rehearsal import copy_inspection as copy_look
 from blackstart.rehearsal.copy_facts import NO_AGENT
-from blackstart.rehearsal.copy_inspection import CopiesAsked, console
+from blackstart.rehearsal.copy_inspection import CopiesAsked, console_command
 from blackstart.rehearsal.faults import Rehearsal
 from blackstart.rehearsal.model import ArchivedGuest, Turn
 from tests.simulation.families import copies
@@ -22,7 +22,7 @@ from tests.unit.faults.scripted import scripted
 
 def shown(place: Path, monkeypatch: pytest.MonkeyPatch) -> subprocess.CompletedProcess[str]:
     monkeypatch.setattr(copy_look, "LISTENED_S", 1)
-    line = console(9000).replace("/var/run/qemu-server/9000.serial0", str(place))
+    line = console_command(9000).replace("/var/run/qemu-server/9000.serial0", str(place))
     return subprocess.run(
         ["sh", "-c", line], capture_output=True, text=True, timeout=60, check=False
     )
@@ -67,7 +67,7 @@ def test_one_that_is_not_there_is_told(tmp_path: Path, monkeypatch: pytest.Monke
 
 def test_a_copy_without_an_agent_is_asked_there_until_its_boot_has_ended() -> None:
     shown = iter(["", "Booting...", "box login: "])
-    line = console(9000)
+    line = console_command(9000)
     site, shell = scripted(
         {
             "qm guest cmd": CommandResult(255, "", NO_AGENT),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.rehearsal.copy_facts import BROKEN, NEVER_RAN, SAYS_NOTHING, why_broken
+from blackstart.rehearsal.copy_facts import BROKEN, NEVER_RAN, SAYS_NOTHING, explain_restore_failure
 from blackstart.rehearsal.steps import NOT_RESTORED, NOT_STARTED
 
 THIN = "  WARNING: You have not turned on protection against thin pools running out of space."
@@ -12,7 +12,7 @@ COMMAND = f"unable to restore CT 9000 - command 'tar {'--option ' * 40}' failed:
 
 
 def error_of(*lines: str) -> str:
-    return why_broken("\n".join([*lines, NOT_RESTORED])).removeprefix(f"{BROKEN}: ")
+    return explain_restore_failure("\n".join([*lines, NOT_RESTORED])).removeprefix(f"{BROKEN}: ")
 
 
 @pytest.mark.parametrize(
@@ -62,4 +62,4 @@ def test_a_long_command_is_shortened() -> None:
 def test_a_failed_start_shows_its_cause() -> None:
     cause = "kvm: -drive id=scsi0: Image is not in qcow2 format"
     log = f"{cause}\nstart failed: QEMU exited with code 1\n{NOT_STARTED}"
-    assert why_broken(log) == f"{NEVER_RAN}: {cause}"
+    assert explain_restore_failure(log) == f"{NEVER_RAN}: {cause}"

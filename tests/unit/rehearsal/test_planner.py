@@ -11,7 +11,14 @@ import pytest
 from blackstart.model.inventory import Rehearse
 from blackstart.model.verdict import Verdict
 from blackstart.rehearsal.model import Point, RehearsalPlan, Room
-from blackstart.rehearsal.planner import boot_order, free_ids, plan, rooms, unseen, without_host
+from blackstart.rehearsal.planner import (
+    boot_order,
+    capacity_errors,
+    free_ids,
+    host_capacities,
+    plan,
+    points_surviving_host_loss,
+)
 from tests.unit.graph import sites
 from tests.unit.graph.sites import lost, seen
 from tests.unit.proxmox_site import GIB, cluster, state
@@ -78,7 +85,7 @@ def test_what_others_need_is_there_in_each_of_their_turns() -> None:
 
 def test_a_backup_that_only_the_lost_host_can_read_is_lost_with_it() -> None:
     shared, own = point("maas"), point("k3s1", readers=("pve1",), archive="local:backup/x.vma")
-    (kept,), (lost,) = without_host([shared, own], "pve1")
+    (kept,), (lost,) = points_surviving_host_loss([shared, own], "pve1")
     assert (kept.guest, kept.readers) == ("maas", ("pve2",))
     assert lost.why == (
         "the newest backup, local:backup/x.vma, can only be read by the lost host pve1"
@@ -159,19 +166,19 @@ class TestRefusals:
 
 def test_a_declared_share_counts_what_runs_already() -> None:
     """Of 16 GiB of memory 8 are used, of 100 GiB of each store 40."""
-    found = {it.host: it for it in rooms(cluster(), Rehearse(share=0.75))}
+    found = {it.host: it for it in host_capacities(cluster(), Rehearse(share=0.75))}
     assert found["a1"].memory == 4 * GIB
     assert found["a1"].stores["images"] == dict.fromkeys(("local", "nas", "pbs"), 35 * GIB)
-    named = rooms(cluster(), Rehearse(share=0.75, stores=("local",)))[0]
+    named = host_capacities(cluster(), Rehearse(share=0.75, stores=("local",)))[0]
     assert named.stores["images"] == {"local": 35 * GIB}
-    assert rooms(cluster(), Rehearse(share=0.3))[0].memory < 0
+    assert host_capacities(cluster(), Rehearse(share=0.3))[0].memory < 0
 
 
 def test_a_store_that_is_not_active_takes_no_copy() -> None:
     nodes = cluster().hypervisors
     away = seen((state("local", active=None), state("fast", enabled=False)))
     changed = nodes["a1"].model_copy(update={"stores": away})
-    found = rooms(cluster(hypervisors={**nodes, "a1": changed}), Rehearse())
+    found = host_capacities(cluster(hypervisors={**nodes, "a1": changed}), Rehearse())
     assert found[0].stores["images"] == {}
 
 
@@ -191,7 +198,7 @@ def test_a_host_that_has_consented_goes_before_one_with_more_room() -> None:
 def test_why_a_host_does_not_tell_its_room_is_told() -> None:
     nodes = cluster().hypervisors
     away = nodes["a1"].model_copy(update={"stores": lost(error="no answer within 10 s")})
-    silent = unseen(cluster(hypervisors={**nodes, "a1": away}))
+    silent = capacity_errors(cluster(hypervisors={**nodes, "a1": away}))
     assert silent == {"a1": "no answer within 10 s"}
     only = point("maas", readers=("a1",))
     made = plan([only], sites.graph(sites.inputs(4, 2)), (), count(9000), silent)

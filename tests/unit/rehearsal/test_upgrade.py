@@ -20,7 +20,13 @@ from blackstart.rehearsal.faults import rehearse
 from blackstart.rehearsal.model import Turn
 from blackstart.rehearsal.report import Outcome, show_outcomes
 from blackstart.rehearsal.upgrade import SHELL
-from blackstart.rehearsal.upgrade_model import Installed, Log, Trial, last_words, missed
+from blackstart.rehearsal.upgrade_model import (
+    Installed,
+    Log,
+    Trial,
+    join_last_lines,
+    removed_manual_packages,
+)
 from blackstart.simulation.world import World
 from tests.simulation.families import copies, shared_site
 from tests.simulation.site import site_of
@@ -63,7 +69,7 @@ def test_files_arrive_whole_also_when_a_piece_is_repeated(host: Path, damaged: b
     parcel, inside = Parcel(), InsideCopy(HERE, "a1", CONTAINER, MARK)
     for name, content in files.items():
         parcel.add(name, io.BytesIO(content))
-    parcel.seal(SHELL("verify", DAMAGED=90))
+    parcel.add_job_and_digests(SHELL("verify", DAMAGED=90))
     (host / "a.deb").write_text("apt has downloaded it")
     pieces = list(parcel.pieces(250))
     parcel.close()
@@ -113,7 +119,7 @@ def test_a_package_that_cannot_be_unpacked(tmp_path: Path) -> None:
 
 
 def test_repeated_last_words_are_said_once() -> None:
-    assert last_words(["begin", *["old format"] * 4]) == "old format"
+    assert join_last_lines(["begin", *["old format"] * 4]) == "old format"
 
 
 def test_the_terminal_has_every_reason_once() -> None:
@@ -128,7 +134,7 @@ def test_the_terminal_has_every_reason_once() -> None:
 
 
 def test_a_long_line_is_not_cut_inside_a_secret() -> None:
-    assert "hunter" not in last_words(["x " * 110 + "https://me:hunter22222222@example.org"])
+    assert "hunter" not in join_last_lines(["x " * 110 + "https://me:hunter22222222@example.org"])
 
 
 @pytest.mark.parametrize(
@@ -146,4 +152,4 @@ def test_a_removed_package_is_missed_if_the_owner_wanted_it_and_nothing_replaces
 ) -> None:
     before = Installed.read(f"installed\told:all\t1\t{section}\t, \n{manual}")
     after = Installed.read(f"config-files\told:all\t1\t\t, \ninstalled\tnew:all\t2\t\t{new}")
-    assert missed(before, after) == expected
+    assert removed_manual_packages(before, after) == expected

@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from blackstart.collect.host.boot import understand
+from blackstart.collect.host.boot import parse_boot_facts
 from blackstart.drivers.sections import Answer
 from blackstart.graph.build import boot_graph
 from blackstart.graph.builder import boot_inputs
 from blackstart.model.circumstances import HighAvailability
-from blackstart.model.facts import ClusterFacts, HostFacts, Mount, SiteFacts, unread
+from blackstart.model.facts import ClusterFacts, HostFacts, Mount, SiteFacts, unknown_record
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_network import OwnName
 from blackstart.model.host_storage import BlockDevice, Mounted
@@ -139,7 +139,7 @@ class Rack:
             text = (self.root / machine.name / path.lstrip("/")).read_text().splitlines()
             lines += (f"{number}:{line}|" for number, line in enumerate(text, 1))
         answers["files"] = Answer(lines=tuple(lines))
-        facts = understand(machine.name, answers)
+        facts = parse_boot_facts(machine.name, answers)
         hosts = facts.hosts_file.value or ()
         own = tuple(line.address for line in hosts if machine.name in line.names)
         (card, *_) = (item for item in facts.cards.value or () if item.up and item.addresses)
@@ -177,7 +177,7 @@ class Rack:
                 Mount(source=it.source, target=it.target, fstype=it.fstype, answers=True)
                 for it in self.boots()[name].mounted.value or ()
             )
-            host = unread(HostFacts, name, "not asked")
+            host = unknown_record(HostFacts, name, "not asked")
             hosts[name] = host.model_copy(update={"mounts": seen(mounts)})
         return SiteFacts(
             taken_at=0.0,

@@ -14,7 +14,7 @@ import pytest
 from blackstart.errors import Unproven
 from blackstart.model.verdict import Verdict
 from blackstart.replay import bench
-from blackstart.replay.bench import RackBench, drilled, verified
+from blackstart.replay.bench import RackBench, parse_drill_summary, parse_verify_result
 from blackstart.replay.model import DrillOf, Step
 from tests.unit.replay.drifts import BOOTS, EFI, RACK, ROOT, document, finding
 
@@ -185,17 +185,17 @@ def test_a_drill_without_its_summary_is_unproven(
 
 def test_what_the_owner_accepts_is_not_wrong() -> None:
     leave = {"accepted": {"reason": "no memory", "until": "2099-12-31"}}
-    seen = verified(decision(**leave))
+    seen = parse_verify_result(decision(**leave))
     assert (seen.wrong, seen.accepted, seen.good) == ((), (EFI,), ())
-    held = verified(decision(verdict="pass"))
+    held = parse_verify_result(decision(verdict="pass"))
     assert (held.wrong, held.accepted, held.good) == ((), (), (EFI,))
 
 
 def test_what_does_not_apply_is_not_green() -> None:
-    seen = verified(decision(verdict="pass", not_applicable="k3s1 has no EFI disk"))
+    seen = parse_verify_result(decision(verdict="pass", not_applicable="k3s1 has no EFI disk"))
     assert (seen.good, seen.not_applicable) == ((), (EFI,))
 
 
 def test_a_refusal_of_a_drill_is_understood() -> None:
-    seen = drilled({**SUMMARY, "refused": ["healthy: k3s1 is ill"]})
+    seen = parse_drill_summary({**SUMMARY, "refused": ["healthy: k3s1 is ill"]})
     assert seen.refused == ("healthy: k3s1 is ill",)

@@ -18,7 +18,7 @@ from blackstart.errors import Found, Unproven
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.redundancy import groups
-from blackstart.replay.bench import declaring
+from blackstart.replay.bench import inventory_with_changes
 from blackstart.replay.loading import Case
 from tests.unit.calling import call, checks_in
 from tests.unit.replay.drifts import RACK, ROOT
@@ -101,7 +101,7 @@ def test_a_drift_turns_red_what_it_names_and_nothing_else(
     case: Case, rack: Rack, tmp_path: Path
 ) -> None:
     file = ROOT / "inventory/rack.yaml"
-    inventory = load(declaring(file, case.drift.declares, tmp_path / "declared"))
+    inventory = load(inventory_with_changes(file, case.drift.declares, tmp_path / "declared"))
     before = rack.everything()
     for step in case.drift.apply:
         rack.run(step)

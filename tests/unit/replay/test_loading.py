@@ -12,8 +12,8 @@ import pytest
 from blackstart.errors import IncidentError, UsageError
 from blackstart.loader.inventory import load as load_inventory
 from blackstart.model.act import parse_act
-from blackstart.replay.bench import declaring
-from blackstart.replay.loading import Case, cases, chosen, load, load_all
+from blackstart.replay.bench import inventory_with_changes
+from blackstart.replay.loading import Case, cases, load, load_all, select_cases
 from tests.shipped import RACK
 from tests.unit.calling import CHECKS, checks_in
 from tests.unit.replay.drifts import EFI, KNOWN, ROOT, claim, document, promise
@@ -179,24 +179,24 @@ def test_what_a_drift_declares_is_an_inventory(case: Case, tmp_path: Path) -> No
     drill = case.drift.drill
     values = {**case.drift.declares, **(drill.declares if drill else {})}
     file = ROOT / "inventory/rack.yaml"
-    written = declaring(file, values, tmp_path)
+    written = inventory_with_changes(file, values, tmp_path)
     assert (written == file) is not bool(values)
     load_inventory(written)
 
 
 def test_what_leads_nowhere_cannot_be_declared(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="cannot set budget: there is no guests/k3s9"):
-        declaring(ROOT / "inventory/rack.yaml", {"guests/k3s9/budget": "9s"}, tmp_path)
+        inventory_with_changes(ROOT / "inventory/rack.yaml", {"guests/k3s9/budget": "9s"}, tmp_path)
 
 
 def test_one_is_chosen_by_name() -> None:
-    (one,) = chosen(CASES, "hypervisor-down", "loopback-name")
+    (one,) = select_cases(CASES, "hypervisor-down", "loopback-name")
     assert one.id == "hypervisor-down@loopback-name"
-    assert len(chosen(CASES, "hypervisor-down", None)) > 3
+    assert len(select_cases(CASES, "hypervisor-down", None)) > 3
     with pytest.raises(UsageError, match="no incident 'hypervisor-dwn'; did you mean"):
-        chosen(CASES, "hypervisor-dwn", None)
+        select_cases(CASES, "hypervisor-dwn", None)
     with pytest.raises(UsageError, match="has no drift 'loopback'; did you mean"):
-        chosen(CASES, "hypervisor-down", "loopback")
+        select_cases(CASES, "hypervisor-down", "loopback")
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.model.finding import Severity
 from blackstart.model.verdict import Verdict
-from blackstart.replay.judging import carriers, foresight, outcome
+from blackstart.replay.judging import compare_prediction, dependencies_of, outcome
 from blackstart.replay.scoring import Rate, Score, score
 from tests.unit.replay import drifts
 from tests.unit.replay.drifts import (
@@ -95,14 +95,14 @@ def test_a_drift_without_a_record_leaves_it_unproven() -> None:
 def test_a_warning_and_what_the_act_leaves_alone_predict_nothing() -> None:
     other = finding(ONBOOT)
     warning = finding(EFI, severity=Severity.WARNING)
-    told = foresight("reboot:pve1", verified(other, warning), drilled(**FELL), RACK)
+    told = compare_prediction("reboot:pve1", verified(other, warning), drilled(**FELL), RACK)
     assert (told.came_true, told.did_not, told.foreseen) == ((), (), ())
     assert len(told.surprised) == 2
 
 
 def test_a_finding_of_a_host_predicts_what_it_carries() -> None:
     drill = drilled(mounts_answer__pve1_vms="fail")
-    told = foresight("reboot:pve1", verified(finding(MOUNT)), drill, RACK)
+    told = compare_prediction("reboot:pve1", verified(finding(MOUNT)), drill, RACK)
     assert told.came_true == ("what_is_mounted_comes_back [pve1]",)
     assert told.foreseen == ("mounts-answer [pve1-vms]",)
 
@@ -119,4 +119,4 @@ def test_a_finding_of_a_host_predicts_what_it_carries() -> None:
     ],
 )
 def test_what_a_part_rests_on(name: str, rests_on: set[str]) -> None:
-    assert carriers(RACK, name) == rests_on
+    assert dependencies_of(RACK, name) == rests_on

@@ -18,8 +18,8 @@ def allure() -> None:
     """Allure, installed as a user's first report does it."""
     cache = allure_program.cache_directory()
     try:
-        there = allure_program.program_in(cache).exists()
-        allure_program.installed(allure_program.find_node(with_npm=not there), cache)
+        there = allure_program.allure_cli_path(cache).exists()
+        allure_program.ensure_allure_installed(allure_program.find_node(with_npm=not there), cache)
     except NoReport as error:
         pytest.skip(str(error))
 

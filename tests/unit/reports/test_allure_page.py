@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.reports.drill.allure import adapt
+from blackstart.reports.drill.allure import patch_allure_page
 from blackstart.reports.drill.allure_program import NoReport
 
 PROGRAM = b64encode(b"wait(globalThis.allureReportDataReady)").decode()
@@ -25,7 +25,7 @@ WHOLE = f"""<html><head><meta charset="utf-8"></head><body>
 def adapted(tmp_path: Path, text: str, *, single_file: bool = True) -> str:
     page = tmp_path / "index.html"
     page.write_text(text)
-    adapt(page, single_file=single_file)
+    patch_allure_page(page, single_file=single_file)
     return page.read_text()
 
 

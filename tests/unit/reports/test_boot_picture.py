@@ -11,7 +11,7 @@ from matplotlib.figure import Figure
 from matplotlib.patches import FancyArrowPatch, FancyBboxPatch
 
 from blackstart.graph.builder import BootInputs
-from blackstart.graph.outlook import Outlook, outlook
+from blackstart.graph.outlook import Outlook, analyse_boot_graph
 from blackstart.reports.boot_graph.layout import BOX, layout, lines
 from blackstart.reports.boot_graph.picture import draw, figure_of
 from blackstart.ui import style
@@ -28,11 +28,11 @@ SITES = {
 
 
 def told(given: BootInputs) -> Outlook:
-    return outlook(sites.graph(given), given.inventory)
+    return analyse_boot_graph(sites.graph(given), given.inventory)
 
 
 def drawn(given: BootInputs) -> Figure:
-    with style.look():
+    with style.figure_style():
         return figure_of(told(given))
 
 

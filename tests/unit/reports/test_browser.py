@@ -10,12 +10,12 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.graph.outlook import outlook
+from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.power.page import save
 from blackstart.reports.boot_graph.picture import draw
 from blackstart.reports.drill import allure_program
-from blackstart.reports.drill.allure import render, render_at_once
+from blackstart.reports.drill.allure import render, render_without_allure
 from blackstart.reports.drill.allure_program import NoReport
 from blackstart.reports.evidence.pack import PAGE, pack
 from tests.unit import power_sites
@@ -126,7 +126,7 @@ def test_the_other_pages_open_from_disk(
 
 def test_the_boot_graph_opens_from_disk(browser: Browser, tmp_path: Path) -> None:
     site = sites.inputs(3)
-    draw(outlook(sites.graph(site), site.inventory), tmp_path / "boot.svg")
+    draw(analyse_boot_graph(sites.graph(site), site.inventory), tmp_path / "boot.svg")
     browser.open((tmp_path / "boot.svg").as_uri())
     script = "return document.querySelector('svg path').getBoundingClientRect().width"
     assert browser.driver.execute_script(script) > 0
@@ -143,7 +143,7 @@ def test_the_power_forecast_fits_and_its_labels_stay_apart(
     save(tmp_path / "drills", "home", power_sites.forecast(home.setup()))
     make(tmp_path / "drills", Story())
     (tmp_path / "power/home.json").rename(tmp_path / "power/rack.json")
-    shown = render_at_once(tmp_path / "drills", 0.0, tmp_path / "html", "later")
+    shown = render_without_allure(tmp_path / "drills", 0.0, tmp_path / "html", "later")
     browser.open(shown.as_uri(), size)
     browser.shows("The shortest outage sequence that leaves")
     clashes = """

@@ -8,7 +8,7 @@ from typing import Any
 
 from blackstart.forecast.model import STEP, Forecast, Occasion
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.reports.drill.earlier import comebacks_of, past_drills
+from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
 from blackstart.reports.drill.summary import write_summary
 from blackstart.safety.journal import FILE_NAME, Journal
 from tests.unit.reports.drill_directory import ScriptedClock, Story, make
@@ -34,7 +34,7 @@ def drill(drills: Path, number: int, fault: str = "reboot", **held: Any) -> Path
 
 def test_seconds_since_power_was_back(tmp_path: Path) -> None:
     drill(tmp_path, 1, "cold-start", withheld_s=30.0, later_s={"guest/docker1": 20.0})
-    (found,) = comebacks_of("rack", tmp_path)
+    (found,) = boot_recovery_history("rack", tmp_path)
     assert found.drill == "20260101-010000-test_node_reboot-pve1"
     # 58.13 s after the injection it was down for the last time; asked 10 times a second.
     assert 58.1 <= found.back_s["guest/maas"] + 30.0 <= 58.3
@@ -45,20 +45,20 @@ def test_seconds_since_power_was_back(tmp_path: Path) -> None:
 def test_cold_starts_tell_most_and_the_newest_first(tmp_path: Path) -> None:
     for number, fault in enumerate(["cold-start", "reboot", "power-cut", "cold-start"]):
         drill(tmp_path, number, fault, withheld_s=0.0)
-    order = [item.drill.split("-")[1] for item in comebacks_of("rack", tmp_path)]
+    order = [item.drill.split("-")[1] for item in boot_recovery_history("rack", tmp_path)]
     assert order == ["030000", "000000", "020000", "010000"]
 
 
 def test_what_cannot_be_read_or_is_another_sites_tells_nothing(tmp_path: Path) -> None:
-    assert comebacks_of("rack", tmp_path / "nowhere") == ()
+    assert boot_recovery_history("rack", tmp_path / "nowhere") == ()
     drill(tmp_path, 1)  # nobody knows for how long it was held
     drill(tmp_path, 2, "guest-stop", withheld_s=0.0)
     (drill(tmp_path, 3, withheld_s=0.0) / FILE_NAME).write_text("damaged\nmore\n")
     (drill(tmp_path, 4, withheld_s=0.0) / "summary.json").write_text("{}")
-    assert comebacks_of("rack", tmp_path) == ()
+    assert boot_recovery_history("rack", tmp_path) == ()
     drill(tmp_path, 5, withheld_s=0.0)
-    assert comebacks_of("elsewhere", tmp_path) == ()
-    assert len(comebacks_of("rack", tmp_path)) == 1
+    assert boot_recovery_history("elsewhere", tmp_path) == ()
+    assert len(boot_recovery_history("rack", tmp_path)) == 1
 
 
 def change(directory: Path, **fields: Any) -> None:

@@ -34,7 +34,7 @@ from blackstart.reports.evidence.pack import (
 )
 from blackstart.reports.findings.book import current
 from blackstart.reports.findings.deficiency import Deficiency
-from blackstart.safety.chain import following
+from blackstart.safety.chain import next_chain_link
 from tests.unit.reports.drill_directory import Story, make
 
 ODD = "<script>alert('x')</script> & \x1b[31m"
@@ -45,7 +45,7 @@ def drills(folder: Path, count: int = 4) -> list[Path]:
     """Drills of one site in a chain; the second failed."""
     made = []
     for number in range(count):
-        link = following(folder, "rack").document()
+        link = next_chain_link(folder, "rack").document()
         story = Story(extra=(LATE,) if number == 1 else (), chain=link)
         made.append(make(folder, story, number))
         write_summary(made[-1])

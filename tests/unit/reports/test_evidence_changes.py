@@ -13,7 +13,7 @@ import pytest
 
 from blackstart.errors import BlackstartError
 from blackstart.reports.evidence.pack import MANIFEST, as_zip, check, pack, unzip
-from blackstart.safety.chain import following
+from blackstart.safety.chain import next_chain_link
 from tests.unit.reports.drill_directory import Story, make
 
 DRILLS = 12
@@ -28,7 +28,7 @@ def whole(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
     """A small pack of the last of twelve drills: each was refused, and has its place."""
     folder = tmp_path_factory.mktemp("changes") / "drills"
     for number in range(DRILLS):
-        link = following(folder, "rack").document()
+        link = next_chain_link(folder, "rack").document()
         made = make(folder, Story(refused=("window: closed",), chain=link), number)
     return dict(pack(made, made_at="2026-01-02T00:00:00+00:00", made_by="ops@home"))
 

@@ -18,9 +18,9 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.evidence.pack import PAGE, check, pack, unzip
 from blackstart.reports.history.record import Missed, file_of, note_missed
-from blackstart.safety.afterwards import TOLD, add
+from blackstart.safety.afterwards import TOLD, append_to_finished_journal
 from blackstart.safety.journal import Journal
-from blackstart.safety.lease import hold
+from blackstart.safety.lease import hold_site_lock
 from blackstart.simulation.world import World
 from tests.simulation.inventories import small_site
 from tests.simulation.site import site_of
@@ -45,7 +45,9 @@ def packed(directory: Path) -> dict[str, bytes]:
 
 def told(directory: Path, leases: Path, *to: dict[str, object]) -> None:
     sent = "2026-01-01T00:03:00+00:00"
-    add(directory, ScriptedClock(), leases, TOLD, sent=sent, title="UNPROVEN rack: x", to=to)
+    append_to_finished_journal(
+        directory, ScriptedClock(), leases, TOLD, sent=sent, title="UNPROVEN rack: x", to=to
+    )
 
 
 def test_a_pack_of_format_1_is_read() -> None:
@@ -76,7 +78,7 @@ def test_a_killed_drill_is_written_to_only_while_nobody_recovers_it(tmp_path: Pa
     directory = make(tmp_path / "drills", Story(stops_after="fault.injected"))
     before = summarise(directory)
     with (
-        hold("rack", "recover", ScriptedClock(), tmp_path / "leases"),
+        hold_site_lock("rack", "recover", ScriptedClock(), tmp_path / "leases"),
         pytest.raises(Refusal, match="recover"),
     ):
         told(directory, tmp_path / "leases")

@@ -20,10 +20,10 @@ from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Acceptance, Inventory
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.book import Book, change, counted, current, file_of, read
-from blackstart.reports.findings.deficiency import Deficiency, Run, after, run_of_verify
+from blackstart.reports.findings.book import Book, change, current, file_of, read, with_new_runs
+from blackstart.reports.findings.deficiency import Deficiency, Run, apply_runs, run_of_verify
 from blackstart.reports.findings.table import show
-from blackstart.shipped import named
+from blackstart.shipped import resolve_shipped
 from tests.unit.reports.drill_directory import Story, make
 
 PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
@@ -33,7 +33,7 @@ TODAY = date(2026, 3, 1)
 
 @pytest.fixture(scope="module")
 def rack() -> Inventory:
-    return load(named("inventory/rack.yaml"))
+    return load(resolve_shipped("inventory/rack.yaml"))
 
 
 def said(verdict: Verdict, problem: str = "it would stay off", **more: object) -> Finding:
@@ -65,28 +65,28 @@ def drills(folder: Path, *stories: Story) -> Path:
 
 def test_only_a_later_run_that_shows_it_green_closes_it() -> None:
     unseen = said(PASS, not_applicable="on loan", evidence=("inventory: not_applicable",))
-    (known,) = after((), [verified(1, said(FAIL))])
+    (known,) = apply_runs((), [verified(1, said(FAIL))])
     for later in (said(UNPROVEN), unseen, None):
-        assert after([known], [verified(2, *[later] if later else [])]) == (known,)
-    assert after([known], [verified(0, said(PASS))]) == (known,), "an older run"
-    (mended,) = after([known], [verified(3, said(PASS))])
+        assert apply_runs([known], [verified(2, *[later] if later else [])]) == (known,)
+    assert apply_runs([known], [verified(0, said(PASS))]) == (known,), "an older run"
+    (mended,) = apply_runs([known], [verified(3, said(PASS))])
     assert (mended.closed, mended.closed_by) == (BEGAN + timedelta(days=3), "verify")
 
 
 def test_another_wording_is_the_same_finding_and_keeps_its_owner() -> None:
-    (known,) = after((), [verified(1, said(FAIL))])
+    (known,) = apply_runs((), [verified(1, said(FAIL))])
     owned = known.model_copy(update={"owner": "anna", "due": TODAY})
-    (again,) = after([owned], [verified(2, said(FAIL, "web has no onboot"))])
+    (again,) = apply_runs([owned], [verified(2, said(FAIL, "web has no onboot"))])
     assert (again.id, again.owner, again.due) == (known.id, "anna", TODAY)
     assert (again.problem, again.since) == ("web has no onboot", known.since)
-    back = after([again], [verified(3, said(PASS)), verified(4, said(FAIL))])
+    back = apply_runs([again], [verified(3, said(PASS)), verified(4, said(FAIL))])
     assert [(it.owner, it.due, it.closed) for it in back] == [("anna", None, None)]
 
 
 def test_what_is_told_only_when_wrong_is_closed_by_silence() -> None:
     gone = said(FAIL).model_copy(update={"check": "acceptance_has_not_expired"})
-    both = after((), [verified(1, gone, said(FAIL))])
-    assert [item.claim for item in after(both, [verified(2)]) if item.closed] == [gone.check]
+    both = apply_runs((), [verified(1, gone, said(FAIL))])
+    assert [item.claim for item in apply_runs(both, [verified(2)]) if item.closed] == [gone.check]
 
 
 def test_a_drill_opens_and_only_one_of_the_same_scenario_closes(tmp_path: Path) -> None:
@@ -109,7 +109,7 @@ def test_a_drill_opens_and_only_one_of_the_same_scenario_closes(tmp_path: Path) 
 def test_a_drill_that_is_gone_takes_no_finding_with_it(tmp_path: Path) -> None:
     made = drills(tmp_path / "drills", Story(extra=(judged(FAIL),)))
     file = file_of(made, "rack")
-    change(file, lambda book: counted(book, made))
+    change(file, lambda book: with_new_runs(book, made))
     made.rename(tmp_path / "elsewhere")
     assert len(current(made, "rack").open) == 1
 
@@ -130,7 +130,7 @@ def test_two_writers_lose_nothing(tmp_path: Path) -> None:
             change(file, lambda book, run=run: with_run(book, run))  # type: ignore[misc]
 
     def with_run(book: Book, run: Run) -> Book:
-        return book.model_copy(update={"findings": after(book.findings, [run])})
+        return book.model_copy(update={"findings": apply_runs(book.findings, [run])})
 
     writers = [threading.Thread(target=write, args=(name,)) for name in ("a", "b")]
     for writer in writers:
@@ -167,7 +167,7 @@ def test_a_book_that_cannot_be_read_is_told(tmp_path: Path, text: str, said: str
 
 
 def test_what_the_owner_accepts_is_not_overdue(rack: Inventory) -> None:
-    (known,) = after((), [verified(1, said(FAIL))])
+    (known,) = apply_runs((), [verified(1, said(FAIL))])
     late = known.model_copy(update={"due": TODAY - timedelta(days=1)})
     entry = Acceptance(check="guest_starts", target="web", reason="on loan", until=TODAY)
     kept = rack.model_copy(update={"accept": (entry,)})
@@ -245,7 +245,7 @@ def test_a_wrong_id_or_owner_is_refused(run: Callable[..., tuple[int, str]]) -> 
 
 def test_every_finding_has_its_own_id() -> None:
     def one(source: str, claim: str, target: str) -> str:
-        (item,) = after((), [verified(1, said(FAIL))])
+        (item,) = apply_runs((), [verified(1, said(FAIL))])
         changes = {"source": source, "claim": claim, "target": target}
         copy: Deficiency = item.model_copy(update=changes)
         return copy.id

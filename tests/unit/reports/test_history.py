@@ -16,7 +16,7 @@ from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.history.picture import draw
 from blackstart.reports.history.record import History, history, is_flaky, slower
-from blackstart.shipped import named
+from blackstart.shipped import resolve_shipped
 from tests.unit.reports.drill_directory import REBOOT_OF_PVE1, Story, make
 
 TODAY = date(2026, 1, 2)
@@ -26,7 +26,7 @@ LATE = Judgement(name="guests_boot", target="pve1", verdict=FAIL, reason="k3s1 i
 
 @pytest.fixture(scope="module")
 def rack() -> Inventory:
-    return load(named("inventory/rack.yaml"))
+    return load(resolve_shipped("inventory/rack.yaml"))
 
 
 def later(seconds: float) -> dict[str, tuple[float, float]]:

@@ -17,9 +17,9 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.monitoring import publish as monitoring
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.book import Book, change, counted, file_of
+from blackstart.reports.findings.book import Book, change, file_of, with_new_runs
 from blackstart.reports.history.record import Missed, note_missed
-from blackstart.shipped import named
+from blackstart.shipped import resolve_shipped
 from tests.unit.reports.drill_directory import Story, make
 
 ODD = "<script>alert('x')</script> & \x1b[31m"
@@ -51,7 +51,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
     def owned(book: Book) -> Book:
         late = {"owner": "anna", "due": (now - timedelta(days=1)).date()}
-        found = (item.model_copy(update=late) for item in counted(book, drills).findings)
+        found = (item.model_copy(update=late) for item in with_new_runs(book, drills).findings)
         return book.model_copy(update={"findings": tuple(found)})
 
     change(file_of(drills, "rack"), owned)
@@ -68,7 +68,7 @@ def _in_home(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(scope="module")
 def rack() -> Inventory:
-    return load(named("inventory/rack.yaml"))
+    return load(resolve_shipped("inventory/rack.yaml"))
 
 
 def test_it_shows_hosts_history_and_findings_worst_first() -> None:
@@ -120,5 +120,5 @@ def test_several_sites_on_one_page_the_worst_first(home: Path, rack: Inventory) 
 
 def test_a_site_writes_its_page_after_each_drill(home: Path, rack: Inventory) -> None:
     declared = rack.model_copy(update={"page": str(home / "own.html")})
-    monitoring.tell_declared(declared, home / "reports/drills")
+    monitoring.publish_results(declared, home / "reports/drills")
     assert "Reboot of pve2 failed" in (home / "own.html").read_text()

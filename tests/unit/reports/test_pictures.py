@@ -15,7 +15,7 @@ from blackstart.reports.drill import timeline
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import EvidenceFiles, write_files
 from blackstart.reports.drill.summary import summarise
-from blackstart.reports.drill.track import Row, in_order
+from blackstart.reports.drill.track import Row, order_timeline_rows
 from blackstart.ui import style
 from tests.unit.reports import drill_directory as told
 from tests.unit.reports.drill_directory import Story, make
@@ -23,7 +23,7 @@ from tests.unit.reports.drill_directory import Story, make
 
 def rows_of(directory: Path) -> tuple[Row, ...]:
     recorded = read_directory(directory)
-    return in_order(recorded.series, recorded.subjects)
+    return order_timeline_rows(recorded.series, recorded.subjects)
 
 
 def timeline_of(directory: Path) -> Figure:
@@ -68,7 +68,7 @@ def test_rows_go_from_host_to_guests_to_what_they_serve(tmp_path: Path) -> None:
 
 def test_probe_that_nobody_declared_still_has_its_row(tmp_path: Path) -> None:
     recorded = read_directory(make(tmp_path, told.PASSED))
-    rows = in_order(recorded.series, ())
+    rows = order_timeline_rows(recorded.series, ())
     assert {row.series.probe for row in rows} == {series.probe for series in recorded.series}
 
 

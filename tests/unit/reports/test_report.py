@@ -14,13 +14,13 @@ from click.testing import CliRunner
 from blackstart.cli.report import report
 from blackstart.errors import UsageError
 from blackstart.reports.drill import allure_program
-from blackstart.reports.drill.allure import HISTORY, render, render_at_once
+from blackstart.reports.drill.allure import HISTORY, render, render_without_allure
 from blackstart.reports.drill.allure_program import (
     ALLURE_VERSION,
     Node,
     NoReport,
+    ensure_allure_installed,
     find_node,
-    installed,
 )
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from tests.unit.reports import drill_directory as told
@@ -91,7 +91,7 @@ def test_a_report_without_allure_says_why(tmp_path: Path, monkeypatch: pytest.Mo
     make(tmp_path / "drills", told.PASSED)
     silent = program(tmp_path / "node", "exit 0")
     monkeypatch.setattr(allure_program, "find_node", lambda **_: Node(silent, ("npm",)))
-    monkeypatch.setattr(allure_program, "installed", lambda *_: silent)
+    monkeypatch.setattr(allure_program, "ensure_allure_installed", lambda *_: silent)
     done = CliRunner().invoke(report, ["--results", str(tmp_path / "results")])
     assert done.exit_code == 0, done.output
     index = tmp_path / "html" / "index.html"
@@ -209,7 +209,7 @@ def test_a_failed_installation_is_told_in_one_line_and_leaves_nothing(
     (tmp_path / "output").write_text(output)
     npm = program(tmp_path / "npm", f"cat {tmp_path}/output >&2; exit 1")
     with pytest.raises(NoReport) as caught:
-        installed(Node(tmp_path / "node", (str(npm),)), tmp_path / "cache")
+        ensure_allure_installed(Node(tmp_path / "node", (str(npm),)), tmp_path / "cache")
     assert str(caught.value) == f"Allure is not installed, and {why}"
     assert list((tmp_path / "cache").iterdir()) == []
 
@@ -218,7 +218,7 @@ def test_npm_that_hangs_is_ended(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(allure_program, "ASK_TIMEOUT_S", 0.3)
     npm = program(tmp_path / "npm", "exec sleep 60")
     with pytest.raises(NoReport, match=r"npm view allure@\S+ version timed out after 0 s"):
-        installed(Node(tmp_path / "node", (str(npm),)), tmp_path / "cache")
+        ensure_allure_installed(Node(tmp_path / "node", (str(npm),)), tmp_path / "cache")
 
 
 def test_installed_once_at_the_pinned_version(tmp_path: Path) -> None:
@@ -227,8 +227,8 @@ def test_installed_once_at_the_pinned_version(tmp_path: Path) -> None:
     script = f'echo "$@" >> {tmp_path}/calls; [ "$1" = view ] || {{ {install}; }}'
     npm = program(tmp_path / "npm", script)
     node = Node(tmp_path / "node", (str(npm),))
-    first = installed(node, tmp_path / "cache")
-    assert first == installed(node, tmp_path / "cache")
+    first = ensure_allure_installed(node, tmp_path / "cache")
+    assert first == ensure_allure_installed(node, tmp_path / "cache")
     assert first.exists()
     asked, call = (tmp_path / "calls").read_text().splitlines()
     assert asked.startswith(f"view allure@{ALLURE_VERSION} version")
@@ -287,7 +287,7 @@ def test_a_report_without_allure_keeps_the_earlier_page(tmp_path: Path, simulate
     (out / "allure.html").write_text("earlier")
     (out / "drills/gone.html").touch()
     if simulated:
-        render_at_once(tmp_path / "drills", 0.0, out, "later")
+        render_without_allure(tmp_path / "drills", 0.0, out, "later")
     else:
         render(tmp_path / "results")
     assert (out / "allure.html").read_text() == "earlier"
@@ -303,5 +303,5 @@ view*) echo {ALLURE_VERSION} ;;
 esac"""
     npm = program(tmp_path / "npm", script)
     with pytest.raises(NoReport, match="registry does not answer"):
-        installed(Node(npm, (str(npm),)), tmp_path / "cache")
+        ensure_allure_installed(Node(npm, (str(npm),)), tmp_path / "cache")
     assert not (tmp_path / "retries-for-minutes").exists()

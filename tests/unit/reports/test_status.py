@@ -18,10 +18,10 @@ from blackstart.power.page import save
 from blackstart.reports import verify
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.findings.deficiency import run_of_verify
-from blackstart.reports.findings.update import kept
+from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history import verifications
 from blackstart.reports.history.page import age
-from blackstart.shipped import named
+from blackstart.shipped import resolve_shipped
 from blackstart.twin import loss
 from tests.unit import power_sites
 from tests.unit.power.test_unread_hosts import calculate, unreachable
@@ -29,7 +29,7 @@ from tests.unit.reports.drill_directory import Story, make
 from tests.unit.reports.test_page import ODD, texts
 
 PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
-RACK = load(named("inventory/rack.yaml"))
+RACK = load(resolve_shipped("inventory/rack.yaml"))
 DRILLS = Path("reports/drills")
 NOW = datetime.now(UTC)
 
@@ -51,14 +51,14 @@ def verified(*findings, days_ago=0, before=None, twins=(), hosts=tuple(RACK.node
     at = NOW - timedelta(days=days_ago)
     found = [*(finding(host, check="boots") for host in hosts), *findings]
     decision = decide(found, before and parse_act(before, RACK), RACK, at.date())
-    ordered = verify.in_order(decision, found)
+    ordered = verify.sort_findings(decision, found)
     document = {
         **verify.document(decision, ordered, "rack", at.isoformat(timespec="seconds")),
         "twins": {host: {"boots": ["power cut"]} for host in twins},
     }
     monitoring.VERIFIED.mkdir(parents=True, exist_ok=True)
     (monitoring.VERIFIED / "rack.json").write_text(json.dumps(document))
-    kept(RACK, DRILLS, run_of_verify(found, at))
+    save_findings(RACK, DRILLS, run_of_verify(found, at))
     if log:
         monitoring.log_verification(RACK, document)
 

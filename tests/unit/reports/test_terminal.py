@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from blackstart.invocation import started_with
+from blackstart.invocation import repeating_options
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import TerminalSummary, _next_step, show
@@ -153,5 +153,5 @@ def test_the_next_command_names_the_site_and_no_file_of_a_checkout(tmp_path: Pat
     again = "blackstart drill -k 'test_node_reboot[pve1]'"
     assert _next_step(lost) == again
     home = lost.model_copy(update={"environment": {"kernel of a1": "6.12"}, "site": "home"})
-    with started_with(inventory="home.yaml"):
+    with repeating_options(inventory="home.yaml"):
         assert _next_step(home) == f"{again} --inventory home.yaml --arm home"

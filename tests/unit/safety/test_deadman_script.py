@@ -20,7 +20,7 @@ from blackstart.model import deadman as model
 from blackstart.model.deadman import FIRED, DeadMan
 from blackstart.model.undo import EndOwnUnit, Redeploy, StartUnit, Undo
 from blackstart.safety import deadman as safety
-from blackstart.safety.deadman import DeadMen, files
+from blackstart.safety.deadman import DeadMen, deadman_files
 
 LEASE_S = 60
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
@@ -353,7 +353,7 @@ def test_what_runs_elsewhere_is_not_its_own(host: Host) -> None:
 
 
 def test_the_service_is_spared_by_the_oom_killer() -> None:
-    texts = files(DeadMan("drill-1", "pve1", LEASE_S), (StartUnit(unit="maas.service"),))
+    texts = deadman_files(DeadMan("drill-1", "pve1", LEASE_S), (StartUnit(unit="maas.service"),))
     (service,) = (text for path, text in texts.items() if path.endswith(".service"))
     assert "OOMScoreAdjust=-1000" in service
 

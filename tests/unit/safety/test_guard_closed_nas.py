@@ -9,12 +9,12 @@ import pytest
 
 from blackstart.model.facts import Mount, Observed
 from blackstart.safety.guard import Request
-from blackstart.simulation.snapshot import seen, unseen
+from blackstart.simulation.snapshot import observed, unavailable
 from tests.simulation.inventories import small_site
 from tests.unit.guarding import answer, planned, refusal, request_for, under
 
 NAS = {"address": "10.0.0.13", "role": "nas", "ssh": "none"}
-CLOSED = unseen("`ssh: none` in the inventory")
+CLOSED = unavailable("`ssh: none` in the inventory")
 ASKED_ITSELF = {"at_work": {"nas": CLOSED}, "arrays": {"nas": CLOSED}}
 
 
@@ -27,7 +27,7 @@ def asked(drills: Path, *mounts: Mount, box: Observed[Any] | None = None, **more
     nodes = small_site().model_dump(mode="json", exclude_defaults=True)["nodes"]
     nodes = {name: {**node, "boot_budget": "90s"} for name, node in nodes.items()}
     request = request_for(drills, inventory=small_site(nodes={**nodes, "nas": NAS}, **more))
-    return under(request, mounted={"box": box or seen(mounts)}, **ASKED_ITSELF)
+    return under(request, mounted={"box": box or observed(mounts)}, **ASKED_ITSELF)
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_nothing_is_mounted_from_it(tmp_path: Path, mount: Mount) -> None:
 
 
 def test_a_client_that_cannot_be_read(tmp_path: Path) -> None:
-    said = refusal("healthy", asked(tmp_path, box=unseen("no route to host")))
+    said = refusal("healthy", asked(tmp_path, box=unavailable("no route to host")))
     assert "the mounts on box could not be read (no route to host)" in said
 
 
@@ -97,5 +97,5 @@ def test_a_hypervisor_without_a_login_is_no_such_nas(tmp_path: Path) -> None:
     nodes = {name: {**node, "boot_budget": "90s"} for name, node in nodes.items()}
     closed = {"address": "10.0.0.14", "ssh": "none"}
     request = request_for(tmp_path, inventory=small_site(nodes={**nodes, "old": closed}))
-    said = refusal("healthy", under(request, mounted={"box": seen((mounted("old:/srv"),))}))
+    said = refusal("healthy", under(request, mounted={"box": observed((mounted("old:/srv"),))}))
     assert "old does not respond" in said

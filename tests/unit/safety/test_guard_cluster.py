@@ -11,7 +11,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.model.circumstances import Capacity, Managed, Memory
 from blackstart.safety.guard import Request
 from blackstart.simulation.drivers import SimulatedRunner
-from blackstart.simulation.snapshot import GIB, seen, unseen
+from blackstart.simulation.snapshot import GIB, observed, unavailable
 from blackstart.simulation.world import Lies, World
 from tests.simulation.inventories import small_site
 from tests.unit.guarding import answer, at, cluster, managing, planned, refusal, request_for
@@ -31,33 +31,33 @@ class TestSurvivorMemory:
         assert said.wording == "passed: no guest fails over"
 
     def test_too_little_is_left(self, tmp_path: Path) -> None:
-        told = {"high_availability": managing("vm:101"), "memory": seen(memory(3, vm101=4))}
+        told = {"high_availability": managing("vm:101"), "memory": observed(memory(3, vm101=4))}
         said = refusal("survivor-memory", cluster(request_for(tmp_path), **told))
         assert said.startswith("vm:101 needs 4.0 GiB to fail over, but a2 has only 3.0 GiB free")
 
     def test_each_would_fit_alone_and_both_do_not(self, tmp_path: Path) -> None:
         sure = memory(6, vm101=4, vm102=4)
-        told = {"high_availability": managing("vm:101", "vm:102"), "memory": seen(sure)}
+        told = {"high_availability": managing("vm:101", "vm:102"), "memory": observed(sure)}
         assert "a2 has only 2.0 GiB free" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
     def test_what_fits_is_no_objection(self, tmp_path: Path) -> None:
-        told = {"high_availability": managing("vm:101"), "memory": seen(memory(6, vm101=4))}
+        told = {"high_availability": managing("vm:101"), "memory": observed(memory(6, vm101=4))}
         said = answer("survivor-memory", cluster(request_for(tmp_path), **told))
         assert (
             said.because == "the surviving nodes have enough memory for the 1 guests that fail over"
         )
 
     def test_the_node_that_falls_takes_nobody_in(self, tmp_path: Path) -> None:
-        told = {"high_availability": managing("vm:101"), "memory": seen(memory(0, vm101=1))}
+        told = {"high_availability": managing("vm:101"), "memory": observed(memory(0, vm101=1))}
         assert "a2 has only 0.0 GiB" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
     def test_no_survivor_shows_its_memory(self, tmp_path: Path) -> None:
         alone = Memory(nodes={"a1": Capacity(total=9, used=0)}, guests={"vm:101": 1})
-        told = {"high_availability": managing("vm:101"), "memory": seen(alone)}
+        told = {"high_availability": managing("vm:101"), "memory": observed(alone)}
         assert "no node remains" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
@@ -65,8 +65,8 @@ class TestSurvivorMemory:
     @pytest.mark.parametrize(
         "told",
         [
-            {"high_availability": unseen("403 Sys.Audit")},
-            {"high_availability": managing("vm:101"), "memory": unseen("403 Sys.Audit")},
+            {"high_availability": unavailable("403 Sys.Audit")},
+            {"high_availability": managing("vm:101"), "memory": unavailable("403 Sys.Audit")},
         ],
     )
     def test_what_cannot_be_seen_refuses(self, tmp_path: Path, told: dict[str, object]) -> None:
@@ -74,7 +74,7 @@ class TestSurvivorMemory:
         assert "(simulation: 403 Sys.Audit)" in refusal("survivor-memory", asked)
 
     def test_a_guest_of_unknown_size_refuses(self, tmp_path: Path) -> None:
-        told = {"high_availability": managing("vm:101"), "memory": seen(memory(60))}
+        told = {"high_availability": managing("vm:101"), "memory": observed(memory(60))}
         assert "could not read the memory size of vm:101" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
@@ -82,12 +82,12 @@ class TestSurvivorMemory:
     @pytest.mark.parametrize("state", ["stopped", "disabled"])
     def test_a_guest_that_is_off_stays_off(self, tmp_path: Path, state: str) -> None:
         off = (Managed(sid="vm:101", node="a1", state=state),)
-        told = {"high_availability": managing(managed=off), "memory": unseen()}
+        told = {"high_availability": managing(managed=off), "memory": unavailable()}
         said = answer("survivor-memory", cluster(request_for(tmp_path), **told))
         assert said.because == "no guest fails over"
 
     def test_guests_of_other_nodes_stay_where_they_are(self, tmp_path: Path) -> None:
-        told = {"high_availability": managing("vm:103", node="a2"), "memory": unseen()}
+        told = {"high_availability": managing("vm:103", node="a2"), "memory": unavailable()}
         said = answer("survivor-memory", cluster(request_for(tmp_path), **told))
         assert said.because == "no guest fails over"
 
@@ -129,7 +129,7 @@ class TestFencing:
 
     def test_a_guest_or_a_share_fences_no_node(self, tmp_path: Path) -> None:
         asked = planned(request_for(tmp_path), fault="guest-stop")
-        said = answer("ha-fencing", cluster(asked, high_availability=unseen()))
+        said = answer("ha-fencing", cluster(asked, high_availability=unavailable()))
         assert said.because == "guest-stop of a1 cannot cause a node to be fenced"
 
     def test_maintenance_of_the_node_itself_spares_it(self, tmp_path: Path) -> None:
@@ -151,7 +151,9 @@ class TestFencing:
         assert answer("ha-fencing", asked).because == "high availability is disarmed"
 
     def test_what_cannot_be_seen_refuses(self, tmp_path: Path) -> None:
-        asked = cluster(request_for(tmp_path), high_availability=unseen("no answer within 10 s"))
+        asked = cluster(
+            request_for(tmp_path), high_availability=unavailable("no answer within 10 s")
+        )
         assert "no answer within 10 s" in refusal("ha-fencing", asked)
 
 

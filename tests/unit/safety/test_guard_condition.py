@@ -13,7 +13,7 @@ from blackstart.errors import Unreachable
 from blackstart.model.facts import Mount, Observed
 from blackstart.safety.guard import Request
 from blackstart.simulation.drivers import SimulatedDeadMen
-from blackstart.simulation.snapshot import seen, unseen
+from blackstart.simulation.snapshot import observed, unavailable
 from blackstart.simulation.world import Lies, World
 from tests.simulation.inventories import small_site
 from tests.unit.guarding import answer, at, drifted, planned, refusal, request_for
@@ -30,16 +30,16 @@ class TestMounts:
         return replace(request, facts=request.facts.model_copy(update={"mounts": told}))
 
     def test_one_that_answers(self, tmp_path: Path) -> None:
-        asked = self.asked(tmp_path, {"m": seen((self.SEEN,))})
+        asked = self.asked(tmp_path, {"m": observed((self.SEEN,))})
         assert answer("healthy", asked).refusal is None
 
     @pytest.mark.parametrize(
         ("told", "why"),
         [
             ({}, "could not be read (no data)"),
-            ({"m": unseen("no route to host")}, "could not be read (no route to host)"),
-            ({"m": seen(())}, "is not mounted"),
-            ({"m": seen((SEEN.model_copy(update={"answers": False}),))}, "does not respond"),
+            ({"m": unavailable("no route to host")}, "could not be read (no route to host)"),
+            ({"m": observed(())}, "is not mounted"),
+            ({"m": observed((SEEN.model_copy(update={"answers": False}),))}, "does not respond"),
         ],
     )
     def test_one_that_does_not(

@@ -104,7 +104,7 @@ def test_one_that_took_the_number_meanwhile_is_neither_stopped_nor_started(tmp_p
     world.lies.replaced.clear()
     assert [item.proof.holds for item in harness.recover()] == [True]
     world.clock.pass_without_harness(60.0)
-    assert not world.ails()
+    assert not world.differences_from_initial_state()
 
 
 def test_no_reason_overrules_it() -> None:

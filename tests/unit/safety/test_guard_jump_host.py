@@ -7,10 +7,10 @@ from ipaddress import IPv4Network
 
 import pytest
 
-from blackstart.collect.jump_hosts import carried
+from blackstart.collect.jump_hosts import addresses_hosted_on
 from blackstart.drivers.base import CommandResult
 from blackstart.model.circumstances import Route
-from blackstart.simulation.snapshot import seen, unseen
+from blackstart.simulation.snapshot import observed, unavailable
 from tests import programs
 from tests.rights import need_namespaces
 from tests.simulation.inventories import small_site
@@ -32,18 +32,18 @@ def test_a_declared_host_that_goes_down(tmp_path, jump, name):
 
 
 def test_a_jump_host_that_is_known_by_its_outside_name(tmp_path):
-    request = reboot_of_a1(tmp_path, "home.example.net", sources={"a2": seen("10.0.0.102")})
+    request = reboot_of_a1(tmp_path, "home.example.net", sources={"a2": observed("10.0.0.102")})
     assert "box goes down, and is the jump host (10.0.0.102)" in refusal("own-path", request)
 
 
 def test_an_undeclared_guest_of_the_node(tmp_path):
-    request = reboot_of_a1(tmp_path, "10.0.0.77", carrying={"a1": seen(("10.0.0.77",))})
+    request = reboot_of_a1(tmp_path, "10.0.0.77", carrying={"a1": observed(("10.0.0.77",))})
     assert "a1 goes down, and is or runs the jump host (10.0.0.77)" in refusal("own-path", request)
 
 
 @pytest.mark.parametrize("missing", ["sources", "carrying"])
 def test_an_unknown_answer_refuses(tmp_path, missing):
-    request = reboot_of_a1(tmp_path, "10.0.0.77", **{missing: {"a1": unseen("no answer")}})
+    request = reboot_of_a1(tmp_path, "10.0.0.77", **{missing: {"a1": unavailable("no answer")}})
     assert "no answer" in refusal("own-path", request)
 
 
@@ -76,4 +76,4 @@ def test_a_host_carries_its_own_addresses_and_those_on_the_ports_of_its_guests()
             return CommandResult(done.returncode, done.stdout, done.stderr)
 
     addresses = ("192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.10")
-    assert carried(OnABridge(), "pve1", addresses) == ("192.0.2.2", "192.0.2.10")
+    assert addresses_hosted_on(OnABridge(), "pve1", addresses) == ("192.0.2.2", "192.0.2.10")

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.model.circumstances import Here, LocalMount, Route
 from blackstart.model.inventory import Inventory
-from blackstart.simulation.snapshot import seen, unseen
+from blackstart.simulation.snapshot import observed, unavailable
 from tests.simulation.inventories import small_site
 from tests.unit.guarding import answer, planned, refusal, request_for, under
 
@@ -30,7 +30,7 @@ HERE = Here(
 
 
 def machine(**changes: Any) -> dict[str, Any]:
-    return {"machine": seen(HERE.model_copy(update=changes))}
+    return {"machine": observed(HERE.model_copy(update=changes))}
 
 
 def through(gateway: str) -> Route:
@@ -85,7 +85,7 @@ def test_no_way_at_all(tmp_path: Path) -> None:
 
 
 def test_its_own_network_cannot_be_seen(tmp_path: Path) -> None:
-    asked = under(request_for(tmp_path), machine=unseen("no /proc"))
+    asked = under(request_for(tmp_path), machine=unavailable("no /proc"))
     assert "could not determine the network of this machine" in refusal("own-path", asked)
 
 

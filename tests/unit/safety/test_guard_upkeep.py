@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.circumstances import NewestFile, RunningTask, StorageHealth, Store
-from blackstart.simulation.snapshot import DAY_S, seen, unseen
+from blackstart.simulation.snapshot import DAY_S, observed, unavailable
 from tests.simulation.inventories import small_site
 from tests.unit.guarding import answer, cluster, planned, refusal, request_for, under
 
@@ -16,7 +16,7 @@ class TestEtcPveBackup:
     """Without a fresh copy of /etc/pve no Proxmox node is taken down."""
 
     def aged(self, days: float) -> dict[str, object]:
-        return {"backup": seen(NewestFile(path="./x.tar", age_s=days * DAY_S))}
+        return {"backup": observed(NewestFile(path="./x.tar", age_s=days * DAY_S))}
 
     def test_a_fresh_one_is_no_objection(self, tmp_path: Path) -> None:
         said = answer("etc-pve-backup", request_for(tmp_path))
@@ -34,7 +34,9 @@ class TestEtcPveBackup:
 
     @pytest.mark.parametrize("why", ["there is no file in it", "no route to host"])
     def test_none_to_be_seen(self, tmp_path: Path, why: str) -> None:
-        assert why in refusal("etc-pve-backup", under(request_for(tmp_path), backup=unseen(why)))
+        assert why in refusal(
+            "etc-pve-backup", under(request_for(tmp_path), backup=unavailable(why))
+        )
 
     def test_a_fault_that_takes_no_node_down_needs_none(self, tmp_path: Path) -> None:
         asked = planned(
@@ -55,23 +57,23 @@ class TestBusy:
         "kind", ["vzdump", "qmigrate", "vzmigrate", "qmsnapshot", "imgcopy", "aptupdate", "novel"]
     )
     def test_a_task_of_any_kind(self, tmp_path: Path, kind: str) -> None:
-        said = refusal("busy", cluster(request_for(tmp_path), tasks=seen((task(kind),))))
+        said = refusal("busy", cluster(request_for(tmp_path), tasks=observed((task(kind),))))
         assert said == (
             f"maintenance may be running: {kind} of 101 by root@pam on a2; wait for it to finish, "
             "then try again"
         )
 
     def test_an_open_console_is_no_work(self, tmp_path: Path) -> None:
-        asked = cluster(request_for(tmp_path), tasks=seen((task("vncproxy"),)))
+        asked = cluster(request_for(tmp_path), tasks=observed((task("vncproxy"),)))
         assert answer("busy", asked).refusal is None
 
     def test_tasks_that_cannot_be_seen(self, tmp_path: Path) -> None:
-        asked = cluster(request_for(tmp_path), tasks=unseen("it needs Sys.Audit on /nodes/a1"))
+        asked = cluster(request_for(tmp_path), tasks=unavailable("it needs Sys.Audit on /nodes/a1"))
         assert "it needs Sys.Audit on /nodes/a1" in refusal("busy", asked)
 
     @pytest.mark.parametrize("host", ["a1", "a2", "box"])
     def test_work_on_a_host_or_in_a_guest_that_falls(self, tmp_path: Path, host: str) -> None:
-        asked = under(request_for(tmp_path), at_work={host: seen(("scrub of pool tank",))})
+        asked = under(request_for(tmp_path), at_work={host: observed(("scrub of pool tank",))})
         assert f"{host}: scrub of pool tank" in refusal("busy", asked)
 
     def test_a_guest_that_stays_is_not_asked(self, tmp_path: Path) -> None:
@@ -79,13 +81,15 @@ class TestBusy:
         for guest in guests.values():
             guest |= {"budget": "2m", "ssh": True}
         request = request_for(tmp_path, inventory=small_site(guests=guests))
-        asked = under(request, at_work={"k1": seen(("apt runs",))})
+        asked = under(request, at_work={"k1": observed(("apt runs",))})
         assert answer("busy", asked).refusal is None
         fallen = planned(asked, blast_radius=("a2", "k1"))
         assert "k1: apt runs" in refusal("busy", fallen)
 
     def test_a_host_that_cannot_be_asked(self, tmp_path: Path) -> None:
-        asked = under(request_for(tmp_path), at_work={"a2": unseen("zfs: no answer within 8 s")})
+        asked = under(
+            request_for(tmp_path), at_work={"a2": unavailable("zfs: no answer within 8 s")}
+        )
         assert "on a2 (simulation: zfs: no answer" in refusal("busy", asked)
 
 
@@ -100,18 +104,18 @@ class TestStorage:
 
     def test_an_array_without_a_disk(self, tmp_path: Path) -> None:
         ill = StorageHealth(damage=("md0 has 1 of 2 disks",), seen=("md looked at",))
-        said = refusal("storage", under(request_for(tmp_path), arrays={"a2": seen(ill)}))
+        said = refusal("storage", under(request_for(tmp_path), arrays={"a2": observed(ill)}))
         assert said == "storage is degraded: a2: md0 has 1 of 2 disks; repair that first"
 
     def test_a_store_that_is_not_active(self, tmp_path: Path) -> None:
-        stores = seen((Store(node="a2", name="nas", active=False),))
+        stores = observed((Store(node="a2", name="nas", active=False),))
         said = refusal("storage", cluster(request_for(tmp_path), stores=stores))
         assert "storage nas is not active on a2" in said
 
     def test_what_cannot_be_seen(self, tmp_path: Path) -> None:
         request = request_for(tmp_path)
-        assert "403" in refusal("storage", cluster(request, stores=unseen("403")))
-        asked = under(request, arrays={"a1": unseen("zpool: not found")})
+        assert "403" in refusal("storage", cluster(request, stores=unavailable("403")))
+        asked = under(request, arrays={"a1": unavailable("zpool: not found")})
         assert "storage on a1 (simulation: zpool: not found)" in refusal("storage", asked)
 
 
@@ -129,7 +133,7 @@ class TestUps:
 
     @pytest.mark.parametrize("status", ["OB", "OB LB", "OB DISCHRG", "OL LB", "FSD OL", "WAIT"])
     def test_anything_but_mains(self, tmp_path: Path, status: str) -> None:
-        asked = under(request_for(tmp_path, inventory=self.SITE), supply=seen(status))
+        asked = under(request_for(tmp_path, inventory=self.SITE), supply=observed(status))
         assert f"reports {status}; wait until it is on mains power (OL)" in refusal("ups", asked)
 
     @pytest.mark.parametrize(
@@ -147,12 +151,12 @@ class TestUps:
         ],
     )
     def test_no_protection(self, tmp_path: Path, status: str, remedy: str) -> None:
-        asked = under(request_for(tmp_path, inventory=self.SITE), supply=seen(status))
+        asked = under(request_for(tmp_path, inventory=self.SITE), supply=observed(status))
         assert remedy in refusal("ups", asked)
 
     @pytest.mark.parametrize("status", ["OL TRIM", "OL BOOST", "OL RB", "ONLINE", "ONLINE SLAVE"])
     def test_harmless_words(self, tmp_path: Path, status: str) -> None:
-        asked = under(request_for(tmp_path, inventory=self.SITE), supply=seen(status))
+        asked = under(request_for(tmp_path, inventory=self.SITE), supply=observed(status))
         assert answer("ups", asked).because == f"the UPS rack-ups reports {status}"
 
     @pytest.mark.parametrize("status", ["OL", "OB"])
@@ -163,7 +167,9 @@ class TestUps:
         both = small_site(ups={"host": "a2", "name": "big"}, power={"supplies": {"attic": attic}})
         asked = request_for(tmp_path, inventory=both)
         says = {("a1", "ups@192.0.2.99"): "OL", ("a2", "big"): status}
-        monkeypatch.setattr(type(asked.site.circumstances), "ups", lambda _, *way: seen(says[way]))
+        monkeypatch.setattr(
+            type(asked.site.circumstances), "ups", lambda _, *way: observed(says[way])
+        )
         if status == "OL":
             assert (
                 answer("ups", asked).because == "the UPS attic reports OL; the UPS big reports OL"
@@ -177,6 +183,6 @@ class TestUps:
         assert "no login on 192.0.2.99" in refusal("ups", asked)
 
     def test_one_that_cannot_be_read(self, tmp_path: Path) -> None:
-        stale = unseen("Error: Data stale")
+        stale = unavailable("Error: Data stale")
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=stale)
         assert "Data stale" in refusal("ups", asked)

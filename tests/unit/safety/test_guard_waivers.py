@@ -9,7 +9,14 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import UsageError
-from blackstart.safety.guard import GUARDS, NEVER_WAIVED, Request, answers, check_waivers, names
+from blackstart.safety.guard import (
+    GUARDS,
+    NEVER_WAIVED,
+    Request,
+    check_waivers,
+    guard_names,
+    run_guards,
+)
 from tests.unit.guarding import answer, request_for
 
 DOCUMENT = Path(__file__).parents[3] / "docs/guards.md"
@@ -39,7 +46,7 @@ def test_what_no_reason_overrules(tmp_path: Path, name: str) -> None:
         check_waivers({name: "because"})
     request = request_for(tmp_path, armed=None)
     with pytest.raises(UsageError):
-        answers(replace(request, terms=replace(request.terms, waive={name: "because"})))
+        run_guards(replace(request, terms=replace(request.terms, waive={name: "because"})))
 
 
 def test_a_guard_that_is_not() -> None:
@@ -54,13 +61,13 @@ def test_a_waiver_without_a_reason(reason: str) -> None:
 
 
 def test_names_are_unique_and_those_never_waived_exist() -> None:
-    assert len(set(names())) == len(GUARDS)
-    assert set(names()) >= NEVER_WAIVED - {"lease"}
+    assert len(set(guard_names())) == len(GUARDS)
+    assert set(guard_names()) >= NEVER_WAIVED - {"lease"}
 
 
 def test_every_guard_has_its_row_in_the_document_in_its_order() -> None:
     rows = re.findall(r"^\| `([a-z-]+)` \|", DOCUMENT.read_text(), flags=re.M)
-    assert tuple(name for name in rows if name != "lease") == names()
+    assert tuple(name for name in rows if name != "lease") == guard_names()
     assert "lease" in rows
 
 

@@ -18,7 +18,7 @@ from blackstart.safety import halt
 from blackstart.safety.guard import GUARDS, Request
 from blackstart.safety.journal import Journal
 from blackstart.simulation.drivers import SimulatedDeadMen, SimulatedPower
-from blackstart.simulation.snapshot import DAY_S, seen, unseen
+from blackstart.simulation.snapshot import DAY_S, observed, unavailable
 from blackstart.simulation.world import Lies, World
 from tests.simulation.inventories import small_site
 from tests.unit.faults.dark_site import Bench
@@ -122,12 +122,12 @@ REFUSED: Mapping[str, Asked] = {
         drills, spoil=lambda world: setattr(world.guests["box"], "up_at", None)
     ),
     "quorum": lambda drills: request_for(drills, lies=Lies(votes=2)),
-    "survivor-memory": told(high_availability=MOVES, memory=seen(memory(3, vm101=4))),
-    "etc-pve-backup": among(backup=seen(NewestFile(path="./x.tar", age_s=9 * DAY_S))),
-    "busy": told(tasks=seen((task("vzdump"),))),
-    "storage": among(arrays={"a2": seen(StorageHealth(damage=("md0",), seen=()))}),
+    "survivor-memory": told(high_availability=MOVES, memory=observed(memory(3, vm101=4))),
+    "etc-pve-backup": among(backup=observed(NewestFile(path="./x.tar", age_s=9 * DAY_S))),
+    "busy": told(tasks=observed((task("vzdump"),))),
+    "storage": among(arrays={"a2": observed(StorageHealth(damage=("md0",), seen=()))}),
     "ha-fencing": told(high_availability=MOVES),
-    "ups": lambda drills: under(request_for(drills, inventory=WITH_UPS), supply=seen("OB")),
+    "ups": lambda drills: under(request_for(drills, inventory=WITH_UPS), supply=observed("OB")),
     "guest-locks": lambda drills: request_for(drills, lies=Lies(config={"lock": "backup"})),
     "leftovers": lambda drills: at(request_for(drills), deadmen=Left(World(small_site()))),
     "out-of-band": lambda drills: request_for(drills, lies=Lies(controller_state="off")),
@@ -141,15 +141,15 @@ UNSEEN: Mapping[str, Asked] = {
     "not-halted": lambda drills: halted(drills, "{"),
     "practised": lambda drills: alone(drills, damaged=3),
     "nothing-open": damaged,
-    "survivor-memory": told(high_availability=unseen()),
-    "etc-pve-backup": among(backup=unseen()),
-    "busy": told(tasks=unseen()),
-    "storage": told(stores=unseen()),
-    "ha-fencing": told(high_availability=unseen()),
-    "ups": lambda drills: under(request_for(drills, inventory=WITH_UPS), supply=unseen()),
+    "survivor-memory": told(high_availability=unavailable()),
+    "etc-pve-backup": among(backup=unavailable()),
+    "busy": told(tasks=unavailable()),
+    "storage": told(stores=unavailable()),
+    "ha-fencing": told(high_availability=unavailable()),
+    "ups": lambda drills: under(request_for(drills, inventory=WITH_UPS), supply=unavailable()),
     "leftovers": lambda drills: at(request_for(drills), deadmen=Silent(World(small_site()))),
     "out-of-band": lambda drills: at(request_for(drills), power=Dead(World(small_site()))),
-    "own-path": among(machine=unseen()),
+    "own-path": among(machine=unavailable()),
     "drift": lambda drills: drifted(request_for(drills), CommandResult(1, "", "I/O error")),
 }
 """What those that ask somebody themselves cannot see; the others judge the site's facts."""

@@ -12,7 +12,7 @@ from blackstart.drill.clock import DrillAborted
 from blackstart.errors import Refusal, UsageError
 from blackstart.model.deadman import DeadMan
 from blackstart.model.undo import Undo
-from blackstart.safety.halt import halt, halted, resume
+from blackstart.safety.halt import halt, halt_reason, resume
 from blackstart.simulation.drivers import SimulatedDeadMen
 from blackstart.simulation.world import World
 from tests.simulation.drilling import Harness
@@ -33,7 +33,7 @@ def test_a_running_drill_reverts_first_and_proves_nothing(harness: Harness) -> N
     assert harness.run(fault_of("nas-block"), body=somebody_halts) == "unproven"
     assert harness.world.clock.now - began < 30.0
     assert not harness.open()
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
     judged = [(it.data["name"], it.data["reason"]) for it in harness.journal().of("judgement")]
     assert [name for name, _ in judged] == ["halted"]
     assert "guests are coming" in judged[0][1]
@@ -42,10 +42,10 @@ def test_a_running_drill_reverts_first_and_proves_nothing(harness: Harness) -> N
 def test_what_is_no_text_or_no_file_halts_all_the_same(tmp_path: Path) -> None:
     path = tmp_path / "lab.halted"
     path.write_bytes(b"\xff\xfe")
-    assert halted(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
+    assert halt_reason(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
     path.unlink()
     path.mkdir()
-    assert halted(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
+    assert halt_reason(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
 
 
 def test_where_nothing_can_be_written_it_says_so(tmp_path: Path) -> None:
@@ -85,7 +85,7 @@ def test_halting_while_the_dead_man_is_armed_breaks_nothing(
     assert "deadman.armed" in harness.steps()
     assert "fault.injecting" not in harness.steps()
     assert not harness.open()
-    assert not harness.world.ails()
+    assert not harness.world.differences_from_initial_state()
 
 
 def test_halting_while_it_waits_for_steady_state_breaks_nothing(harness: Harness) -> None:
@@ -115,11 +115,11 @@ def test_halting_while_it_waits_for_recovery_ends_it_unproven(harness: Harness) 
 
 def test_another_site_is_not_halted(tmp_path: Path) -> None:
     halt(tmp_path, "lab", "x")
-    assert halted(tmp_path, "home") is None
+    assert halt_reason(tmp_path, "home") is None
     assert not resume(tmp_path, "home")
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '"x"', '{"who": "me"}'])
 def test_what_cannot_be_read_halts_all_the_same(tmp_path: Path, text: str) -> None:
     (tmp_path / "lab.halted").write_text(text)
-    assert halted(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
+    assert halt_reason(tmp_path, "lab") == "drills are halted (the halt file could not be read)"

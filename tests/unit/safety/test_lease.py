@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import Refusal, UsageError
-from blackstart.safety.lease import hold
+from blackstart.safety.lease import hold_site_lock
 from blackstart.simulation.world import World
 from tests.simulation.inventories import small_site
 
@@ -18,8 +18,8 @@ CLOCK = World(small_site()).clock
 
 
 def test_a_second_drill_is_refused_and_told_who_holds_it(tmp_path: Path) -> None:
-    with hold("lab", "a power cut of a1", CLOCK, tmp_path):
-        another = hold("lab", "another", CLOCK, tmp_path)
+    with hold_site_lock("lab", "a power cut of a1", CLOCK, tmp_path):
+        another = hold_site_lock("lab", "another", CLOCK, tmp_path)
         with pytest.raises(Refusal) as caught:
             another.__enter__()
         since = datetime.fromtimestamp(CLOCK.wall(), UTC).isoformat(timespec="seconds")
@@ -31,10 +31,10 @@ def test_a_second_drill_is_refused_and_told_who_holds_it(tmp_path: Path) -> None
 
 @pytest.mark.parametrize("left", ["", "[]", '{"who": 1}', '{"since": "x", "who": 1, "pid": 2}'])
 def test_a_holder_that_cannot_be_read_refuses_all_the_same(tmp_path: Path, left: str) -> None:
-    with hold("lab", "x", CLOCK, tmp_path):
+    with hold_site_lock("lab", "x", CLOCK, tmp_path):
         (tmp_path / "lab.json").write_text(left)
         with pytest.raises(Refusal, match="locked by another process"):
-            hold("lab", "y", CLOCK, tmp_path).__enter__()
+            hold_site_lock("lab", "y", CLOCK, tmp_path).__enter__()
 
 
 def test_where_no_lease_can_be_kept_is_a_usage_error(tmp_path: Path) -> None:
@@ -42,7 +42,7 @@ def test_where_no_lease_can_be_kept_is_a_usage_error(tmp_path: Path) -> None:
     (tmp_path / "lab.json").mkdir()
     for directory in (tmp_path / "file" / "leases", tmp_path):
         with pytest.raises(UsageError, match="set BLACKSTART_STATE to"):
-            hold("lab", "x", CLOCK, directory).__enter__()
+            hold_site_lock("lab", "x", CLOCK, directory).__enter__()
 
 
 @pytest.mark.parametrize("error", [KeyError("uid not found: 12345"), OSError("No username")])
@@ -53,17 +53,17 @@ def test_who_has_no_name_holds_it_by_number(
         raise error
 
     monkeypatch.setattr("getpass.getuser", nobody)
-    with hold("lab", "x", CLOCK, tmp_path):
+    with hold_site_lock("lab", "x", CLOCK, tmp_path):
         who = json.loads((tmp_path / "lab.json").read_text())["who"]
     assert who.startswith(f"user {os.getuid()}@")
 
 
 def test_another_site_is_free(tmp_path: Path) -> None:
-    with hold("lab", "x", CLOCK, tmp_path), hold("home", "y", CLOCK, tmp_path):
+    with hold_site_lock("lab", "x", CLOCK, tmp_path), hold_site_lock("home", "y", CLOCK, tmp_path):
         pass
 
 
 def test_it_is_free_again_afterwards(tmp_path: Path) -> None:
     for _ in range(2):
-        with hold("lab", "x", CLOCK, tmp_path):
+        with hold_site_lock("lab", "x", CLOCK, tmp_path):
             pass

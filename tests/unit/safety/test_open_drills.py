@@ -18,7 +18,7 @@ from blackstart.errors import Refusal, Rejected, UsageError
 from blackstart.invariants import mounts_answer
 from blackstart.safety.halt import halt
 from blackstart.safety.lease import lease_directory
-from blackstart.safety.open_faults import survey
+from blackstart.safety.open_faults import find_open_faults
 from blackstart.simulation.world import Lies, World
 from tests.simulation.drilling import Harness
 from tests.simulation.families import fault_of, shared_site
@@ -81,7 +81,7 @@ def test_it_is_found_and_put_back_from_another_directory(
         there.run(fault_of("guest-stop"))
     (done,) = there.recover()
     assert done.proof.holds
-    assert not there.world.ails()
+    assert not there.world.differences_from_initial_state()
     assert not entries(there)
     assert there.run(fault_of("guest-stop"), name="two") == "pass"
 
@@ -148,12 +148,12 @@ def test_a_journal_that_is_lost_blocks_until_a_person_decides(
             harness.run(fault_of("guest-stop"), name="next")
     assert there.recover() == ()
     (entry,) = entries(here)
-    (unread,) = survey(there.drills, "lab", there.leases).unread
+    (unread,) = find_open_faults(there.drills, "lab", there.leases).unread
     if how == "removed":
         assert "nas-block on nas1 [ssh root@10.0.0.13 'nft delete table" in str(unread)
         assert str(unread).endswith(f"then run: rm {entry}")
     entry.unlink()
-    assert not survey(there.drills, "lab", there.leases).unread
+    assert not find_open_faults(there.drills, "lab", there.leases).unread
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "{}", '{"journal": 1, "said": ""}'])
@@ -270,7 +270,7 @@ def test_a_root_shell_and_the_owners_see_the_same(
 
     assert anna.run(fault_of("nas-block"), body=body) == "unproven"
     assert "halted" in [it.data["name"] for it in anna.journal().of("judgement")]
-    assert not world.ails()
+    assert not world.differences_from_initial_state()
 
 
 @pytest.mark.parametrize("how", [None, *LOST])

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import Refusal, UsageError
-from blackstart.safety.halt import halt, halted, resume
-from blackstart.safety.lease import hold
+from blackstart.safety.halt import halt, halt_reason, resume
+from blackstart.safety.lease import hold_site_lock
 from blackstart.safety.place import (
     DEFAULT,
+    create_shared_directory,
     earlier_directories,
     machine_directory,
     open_shared,
-    prepare,
     read_shared,
     write_shared,
 )
@@ -64,13 +64,13 @@ def test_all_users_may_write_there_and_cleaners_may_not_clean(tmp_path: Path) ->
 
 
 def open_shared_in(directory: Path) -> int:
-    prepare(directory)
+    create_shared_directory(directory)
     return open_shared(directory / "lock")
 
 
 def test_a_directory_that_was_there_keeps_its_mode(tmp_path: Path) -> None:
     tmp_path.chmod(0o750)
-    prepare(tmp_path)
+    create_shared_directory(tmp_path)
     assert mode(tmp_path) == 0o750
 
 
@@ -79,25 +79,31 @@ def test_nothing_is_followed_out_of_it(tmp_path: Path) -> None:
     (tmp_path / "elsewhere").mkdir()
     (tmp_path / "place").symlink_to(tmp_path / "elsewhere")
     with pytest.raises(OSError, match="File exists"):
-        prepare(tmp_path / "place")
+        create_shared_directory(tmp_path / "place")
     victim = tmp_path / "victim"
     victim.write_text("precious")
     for name in ("lab.json", "lab.halted"):
         (tmp_path / name).symlink_to(victim)
-    with pytest.raises(UsageError, match="cannot write"), hold("lab", "x", CLOCK, tmp_path):
+    with (
+        pytest.raises(UsageError, match="cannot write"),
+        hold_site_lock("lab", "x", CLOCK, tmp_path),
+    ):
         pass
-    assert halted(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
+    assert halt_reason(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
     halt(tmp_path, "lab", "stop")
     assert victim.read_text() == "precious"
-    assert "stop" in str(halted(tmp_path, "lab"))
+    assert "stop" in str(halt_reason(tmp_path, "lab"))
 
 
 def test_a_pipe_keeps_nothing_waiting(tmp_path: Path) -> None:
     for name in ("lab.json", "lab.halted"):
         os.mkfifo(tmp_path / name)
-    with pytest.raises(UsageError, match="not a regular file"), hold("lab", "x", CLOCK, tmp_path):
+    with (
+        pytest.raises(UsageError, match="not a regular file"),
+        hold_site_lock("lab", "x", CLOCK, tmp_path),
+    ):
         pass
-    assert halted(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
+    assert halt_reason(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
     with pytest.raises(OSError, match="not a regular file"):
         read_shared(tmp_path / "lab.json")
 
@@ -115,24 +121,24 @@ def older(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_a_stop_of_an_earlier_version_holds_until_resume(older: Path) -> None:
     (older / "lab.halted").write_text('{"who": "anna@nuc", "since": "today", "why": "visitors"}')
     place = machine_directory()
-    assert halted(place, "lab") == "drills were halted by anna@nuc at today: visitors"
+    assert halt_reason(place, "lab") == "drills were halted by anna@nuc at today: visitors"
     assert resume(place, "lab")
-    assert halted(place, "lab") is None
+    assert halt_reason(place, "lab") is None
     assert not (older / "lab.halted").exists()
 
 
 def test_a_drill_of_an_earlier_version_is_not_joined_by_another(older: Path) -> None:
     (older / "lab.json").write_text("")
     with (
-        hold("lab", "the old one", CLOCK, older),
+        hold_site_lock("lab", "the old one", CLOCK, older),
         pytest.raises(Refusal, match="for the old one"),
-        hold("lab", "x", CLOCK, machine_directory()),
+        hold_site_lock("lab", "x", CLOCK, machine_directory()),
     ):
         pass
     with (
-        hold("lab", "the new one", CLOCK, machine_directory()),
+        hold_site_lock("lab", "the new one", CLOCK, machine_directory()),
         pytest.raises(Refusal),
-        hold("lab", "x", CLOCK, older),
+        hold_site_lock("lab", "x", CLOCK, older),
     ):
         pass
 
@@ -147,7 +153,7 @@ def test_only_the_machines_own_place_has_forerunners(older: Path, tmp_path: Path
 
 def stranger_drills(place: Path) -> object:
     def drill() -> str:
-        with hold("lab", "a drill of another", CLOCK, place):
+        with hold_site_lock("lab", "a drill of another", CLOCK, place):
             return "begun"
 
     return as_stranger(drill)
@@ -156,7 +162,7 @@ def stranger_drills(place: Path) -> object:
 @needs_root
 @pytest.mark.parametrize("modes", [0o1666, 0o644, 0o444])
 def test_a_lock_counts_for_every_user(shared: Path, modes: int) -> None:
-    with hold("lab", "a power cut", CLOCK, shared):
+    with hold_site_lock("lab", "a power cut", CLOCK, shared):
         (shared / "lab.json").chmod(modes)
         assert "for a power cut; wait for that run" in str(stranger_drills(shared))
     assert stranger_drills(shared) == "begun"
@@ -164,7 +170,7 @@ def test_a_lock_counts_for_every_user(shared: Path, modes: int) -> None:
 
 @needs_root
 def test_a_lock_that_cannot_be_looked_at_is_never_taken_for_free(shared: Path) -> None:
-    with hold("lab", "a power cut", CLOCK, shared):
+    with hold_site_lock("lab", "a power cut", CLOCK, shared):
         (shared / "lab.json").chmod(0o600)
         assert str(stranger_drills(shared)).startswith("UsageError: cannot write")
 
@@ -173,22 +179,22 @@ def test_a_lock_that_cannot_be_looked_at_is_never_taken_for_free(shared: Path) -
 def test_the_first_user_may_be_any_and_root_takes_the_place_over(shared: Path) -> None:
     assert stranger_drills(shared) == "begun"
     assert shared.stat().st_uid == STRANGER
-    with hold("lab", "x", CLOCK, shared):
+    with hold_site_lock("lab", "x", CLOCK, shared):
         assert shared.stat().st_uid == 0
 
 
 @needs_root
 def test_a_stop_counts_for_every_user_and_only_its_own_or_root_lifts_it(shared: Path) -> None:
     halt(shared, "lab", "the heating is off")
-    assert "the heating is off" in str(as_stranger(lambda: halted(shared, "lab")))
+    assert "the heating is off" in str(as_stranger(lambda: halt_reason(shared, "lab")))
     assert "only that user or root can resume drills" in str(
         as_stranger(lambda: resume(shared, "lab"))
     )
     assert as_stranger(lambda: halt(shared, "lab", "me too")) is None
-    assert "the heating is off" in str(halted(shared, "lab"))
+    assert "the heating is off" in str(halt_reason(shared, "lab"))
     assert resume(shared, "lab")
     assert as_stranger(lambda: halt(shared, "lab", "visitors")) is None
-    assert "visitors" in str(halted(shared, "lab"))
+    assert "visitors" in str(halt_reason(shared, "lab"))
     assert resume(shared, "lab")
 
 

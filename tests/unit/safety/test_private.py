@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.safety.private import keep_private, private_directory, write_private
+from blackstart.safety.private import make_tree_private, private_directory, write_private
 from blackstart.simulation.world import World
 from tests.simulation.drilling import Harness
 from tests.simulation.families import fault_of, shared_site
@@ -40,7 +40,7 @@ def test_all_that_a_drill_writes(tmp_path: Path) -> None:
     harness = Harness(tmp_path, World(shared_site()))
     assert harness.run(fault_of("nas-block")) == "pass"
     (harness.drills / "one" / "recovery.svg").write_text("of a library")
-    keep_private(harness.drills / "one")
+    make_tree_private(harness.drills / "one")
     modes = {name: mode for name, (mode, _) in shown(harness.drills).items()}
     assert {"one/journal.jsonl", "one/facts-before.json", "one/rescue/nas1.txt"} <= modes.keys()
     for name, mode in modes.items():
@@ -69,7 +69,7 @@ def test_what_another_program_linked_there_is_left_alone(tmp_path: Path) -> None
     victim.write_text("")
     (tmp_path / "drill").mkdir()
     (tmp_path / "drill" / "link").symlink_to(victim)
-    keep_private(tmp_path / "drill")
+    make_tree_private(tmp_path / "drill")
     assert stat.S_IMODE(victim.stat().st_mode) == 0o664
 
 

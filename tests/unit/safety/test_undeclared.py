@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from blackstart.drill.judging import Judging
+from blackstart.drill.judging import InvariantEvaluator
 from blackstart.drill.undeclared import (
-    after_the_fault,
-    before_the_fault,
+    add_running_guests_to_plan,
     wait_for_undeclared,
-    with_all_guests,
+    with_undeclared_guests_after,
+    with_undeclared_guests_before,
 )
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.errors import DriverError, Rejected, Unreachable
@@ -124,7 +124,7 @@ def told(**lists: str | DriverError) -> Site:
 
 def plan_of(site: Site, *nodes: str, **changes: Any) -> Plan:
     plan = reboot("a2").plan(site_of(World(shared_site())))
-    return with_all_guests(site, replace(plan, nodes_down=nodes, **changes))
+    return add_running_guests_to_plan(site, replace(plan, nodes_down=nodes, **changes))
 
 
 def test_a_declared_guest_that_has_moved_there_falls_as_well() -> None:
@@ -150,21 +150,21 @@ def test_a_node_that_cannot_be_asked_is_not_broken() -> None:
 def test_what_the_kernel_may_kill_is_in_the_blast_radius() -> None:
     world = World(shared_site())
     plan = memory_until_oom("a2").plan(site_of(world))
-    known = with_all_guests(seen_by(world, without_k1()), plan)
+    known = add_running_guests_to_plan(seen_by(world, without_k1()), plan)
     assert "undeclared guest 104" in known.blast_radius
 
 
 class TestAfterwards:
     """Whether it runs is asked of every node; what cannot be asked is not known."""
 
-    BEFORE = before_the_fault(
+    BEFORE = with_undeclared_guests_before(
         shared_site(),
         SiteFacts(taken_at=0.0),
         [plan_of(told(a2="qm 999\nqm 998\n"), "a2")],
     )
 
     def seen(self, **lists: str | DriverError) -> dict[str, str | None]:
-        after = after_the_fault(told(**lists), self.BEFORE, SiteFacts(taken_at=9.0))
+        after = with_undeclared_guests_after(told(**lists), self.BEFORE, SiteFacts(taken_at=9.0))
         return {key: it.value for key, it in after.undeclared.items()}
 
     def test_it_may_run_on_another_node(self) -> None:
@@ -178,7 +178,9 @@ class TestAfterwards:
         still_starting = SimpleNamespace(starts_finished=lambda node, since: False)
         site, said = told(a1="", a2="qm 999\n"), []
         site = replace(site, guests=still_starting, facts=lambda: SiteFacts(taken_at=9.0))
-        Judging(site, Headlines(site.clock.monotonic, said.append)).settled_facts(self.BEFORE)
+        InvariantEvaluator(
+            site, Headlines(site.clock.monotonic, said.append)
+        ).wait_for_settled_facts(self.BEFORE)
         assert said[0].endswith("undeclared guests to start again: a2/998")
         assert 10 <= len(said) <= 13, "a line every 30 s"
         assert all("a2/998" in line and "999" not in line for line in said)

@@ -13,7 +13,7 @@ from blackstart.faults.cold_start import cold_start
 from blackstart.faults.packet_loss import lose_packets
 from blackstart.faults.reboot import power_cut
 from blackstart.model.circumstances import Route
-from blackstart.simulation.snapshot import seen
+from blackstart.simulation.snapshot import observed
 from blackstart.simulation.switches import SimulatedSwitch
 from tests.simulation.site import circumstances_of
 from tests.unit.guarding import refusals, request_for
@@ -78,7 +78,7 @@ def path_refusal(tmp_path, switch, **here):
     request = request_for(tmp_path, inventory=switched_inventory(switch))
     machine = request.site.circumstances.here().value
     here["routes"] = (*machine.routes, *here.get("routes", ()))
-    site = circumstances_of(request.site, machine=seen(machine.model_copy(update=here)))
+    site = circumstances_of(request.site, machine=observed(machine.model_copy(update=here)))
     return refusals(replace(request, site=site)).get("own-path")
 
 

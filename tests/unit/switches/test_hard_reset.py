@@ -13,7 +13,7 @@ from blackstart.faults import hard_reset as module
 from blackstart.faults.hard_reset import FIND_OBSTACLE, FIND_UNCLEAN_STOP, hard_reset
 from blackstart.faults.reboot import power_cut
 from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.snapshot import seen
+from blackstart.simulation.snapshot import observed
 from tests.simulation.site import circumstances_of
 from tests.unit.faults.dark_site import whole
 from tests.unit.guarding import refusals, request_for
@@ -78,7 +78,7 @@ def test_it_never_resets_the_machine_that_runs_blackstart(tmp_path):
     lab = Lab(tmp_path, None)
     here = lab.site.circumstances.here().value.model_copy(update={"boot_id": "boot-1"})
     with pytest.raises(Refusal, match="blackstart itself runs on a1"):
-        hard_reset("a1").plan(circumstances_of(lab.site, machine=seen(here)))
+        hard_reset("a1").plan(circumstances_of(lab.site, machine=observed(here)))
 
 
 def test_it_has_its_own_consent_and_the_guards_of_a_power_cut(tmp_path):

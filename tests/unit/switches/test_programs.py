@@ -13,7 +13,7 @@ from blackstart.drivers.switches import by_hand, program
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import NotOffered, Rejected, TimedOut, UsageError
 from blackstart.model.power_switch import PowerSwitch
-from blackstart.redaction import remember
+from blackstart.redaction import register_secret
 
 SECRET = ' "quoted" = secret '
 needs_fence_agents = pytest.mark.skipif(
@@ -85,7 +85,7 @@ def test_a_missing_fence_agent_names_its_package():
 def test_commands_switch_with_their_secrets_and_have_no_timer(tmp_path):
     outlet = tmp_path / "outlet"
     entry = commands(
-        off=f'test "$TOKEN" = \'{SECRET}\' && echo False >{outlet}',
+        off=f"test \"$TOKEN\" = '{SECRET}' && echo False >{outlet}",
         on=f"echo ON >{outlet}",
         status=f"cat {outlet}",
         secrets={"TOKEN": "env:TOKEN"},
@@ -113,7 +113,7 @@ def test_an_unclear_status_is_never_taken_for_on(status, message):
 
 
 def test_a_secret_in_a_commands_error_is_removed():
-    remember("a-very-private-token")
+    register_secret("a-very-private-token")
     entry = commands(on='echo "bad $TOKEN" >&2; false', secrets={"TOKEN": "env:TOKEN"})
     with pytest.raises(Rejected, match="bad") as raised:
         switch_for(entry, "a-very-private-token").power_on("pve1")

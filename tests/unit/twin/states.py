@@ -1,6 +1,6 @@
 """Snapshots of a small server, and of twins that differ from it."""
 
-from blackstart.model.observed import Observed, lost
+from blackstart.model.observed import Observed, unknown_fact
 from blackstart.twin.snapshot import Interface, Mount, Snapshot
 from blackstart.upgrades.system_state import (
     Listener,
@@ -24,12 +24,12 @@ def snapshot(units=UNITS, listeners=LISTENERS, state="running", containers=None,
     def seen(value):
         return Observed(source="test", value=value)
 
-    no_systemd = lost("test", "it does not run systemd")
+    no_systemd = unknown_fact("test", "it does not run systemd")
     modules = changes.pop("modules", Modules())
     system = SystemState(
         system=seen(System(kernel="6.1.0", boot_id=changes.pop("boot_id", "host"))),
-        packages=lost("test", "not read"),
-        files=lost("test", "not read"),
+        packages=unknown_fact("test", "not read"),
+        files=unknown_fact("test", "not read"),
         modules=seen(modules),
         units=no_systemd if units is None else seen(Units(state=state, units=units, age_s=5000)),
         ports=seen(Ports(listeners=listeners)),

@@ -104,9 +104,9 @@ def test_a_host_that_cannot_have_a_twin_is_unproven(machine, reason):
 
 def test_the_scripts_run_on_this_computer():
     wanted = [*host.SECTIONS[:3], *(it for it in snapshot.SECTIONS if it.name == "mounts")]
-    script = sections.script(wanted, "test")
+    script = sections.build_script(wanted, "test")
     done = subprocess.run(["sh", "-s"], input=script, capture_output=True, text=True, check=True)
-    answers = sections.read(wanted, "test", done.stdout, done.stderr)
+    answers = sections.split_output(wanted, "test", done.stdout, done.stderr)
     assert [it.error for it in answers.values()] == [None] * 4
     assert any(line.startswith("MemTotal ") for line in answers["machine"].lines)
 

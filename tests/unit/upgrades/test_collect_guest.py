@@ -20,9 +20,9 @@ from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected, TimedOut, Unproven
 from blackstart.model.inventory import ComposeProject, Guest, Inventory, Node
 from blackstart.upgrades import collect_guest as due_upgrade
-from blackstart.upgrades.collect_guest import upgrade_of
+from blackstart.upgrades.collect_guest import read_guest_upgrade
 from blackstart.upgrades.downloads import fetch_package
-from blackstart.upgrades.guest_shell import Inside
+from blackstart.upgrades.guest_shell import GuestRunner
 from blackstart.upgrades.model import Upgrade
 from tests.unit.collect.local import LocalRunner, ScriptedRunner, tool
 from tests.unit.drivers.tls_server import Reply
@@ -97,7 +97,7 @@ class Machine:
             nodes={"pve": Node.model_construct()}, guests={"web": guest}, **more
         )
         runner = LocalRunner(self.tools, self.environment)
-        upgrade = upgrade_of(SimpleNamespace(inventory=inventory, runner=runner), "web")
+        upgrade = read_guest_upgrade(SimpleNamespace(inventory=inventory, runner=runner), "web")
         assert set(runner.ran) == {"web" if ssh else "pve"}
         assert Upgrade.model_validate_json(upgrade.model_dump_json()) == upgrade
         return upgrade
@@ -295,7 +295,7 @@ def test_a_guest_that_cannot_be_asked_is_unproven(machine: Machine) -> None:
 
 @pytest.mark.parametrize("kind", ["lxc", "qemu"])
 def test_a_command_inside_keeps_its_input_output_and_status(machine: Machine, kind: str) -> None:
-    inside = Inside(LocalRunner(machine.tools), "pve", 101, kind)
+    inside = GuestRunner(LocalRunner(machine.tools), "pve", 101, kind)
     result = inside.run("web", "cat; printf no >&2; exit 255", timeout_s=60, stdin="'$(id)' %s\n")
     assert result == CommandResult(255, "'$(id)' %s\n", "no")
 
@@ -314,7 +314,7 @@ def test_a_command_whose_end_was_not_seen_has_no_result(
     kind: str, result: CommandResult, error: type[Exception]
 ) -> None:
     with pytest.raises(error):
-        Inside(ScriptedRunner({"pve": lambda _: result}), "pve", 101, kind).run(
+        GuestRunner(ScriptedRunner({"pve": lambda _: result}), "pve", 101, kind).run(
             "a", ":", timeout_s=1
         )
 

@@ -158,7 +158,7 @@ def test_a_login_goes_only_to_its_https_server(
 
 def newest(server: Web, platform: str = AMD64) -> Image:
     url = f"{server.url}/v2/app"
-    manifest = Repository(url).newer_than((), "2", platform)
+    manifest = Repository(url).fetch_manifest_if_new((), "2", platform)
     assert manifest is not None
     return Image(
         project="shop",
@@ -219,7 +219,7 @@ def test_an_image_is_known_by_any_of_its_digests(server: Web) -> None:
     registry = Registry(server)
     digests = registry.index("app", "2", AMD64)
     for known in (*digests.values(), registry.config_of("app", digests[AMD64])):
-        assert Repository(f"{server.url}/v2/app").newer_than({known}, "2", AMD64) is None
+        assert Repository(f"{server.url}/v2/app").fetch_manifest_if_new({known}, "2", AMD64) is None
 
 
 @pytest.mark.parametrize("part", ["manifests/sha256", "blobs/sha256"])

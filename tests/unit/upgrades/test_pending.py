@@ -20,10 +20,10 @@ from click.testing import CliRunner
 from blackstart.cli import look
 from blackstart.drivers.sections import Answer, run
 from blackstart.errors import Unreachable
-from blackstart.model.applicability import DUE_CHECKS, declared
+from blackstart.model.applicability import DUE_CHECKS, apply_not_applicable
 from blackstart.model.finding import FINDINGS
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.observed import unread
+from blackstart.model.observed import unknown_record
 from blackstart.upgrades import collect as due
 from blackstart.upgrades.pending import Change, HostDue, Plan
 from tests.looks import due as healthy
@@ -122,7 +122,9 @@ class Debian:
             line = line.replace("${place#/lib}", f"${{place#{self.root}/lib}}")
             sections.append(replace(section, line=line))
         answers = run(LocalRunner(None, self._environment), "a1", sections, timeout_s=300)
-        return due.understand("a1", {**answers, "due_checker": Answer(), "due_rules": Answer()})
+        return due.parse_pending_upgrade(
+            "a1", {**answers, "due_checker": Answer(), "due_rules": Answer()}
+        )
 
     def state(self) -> dict[Path, tuple[int, int]]:
         return {it: (it.lstat().st_ctime_ns, it.lstat().st_size) for it in self.root.rglob("*")}
@@ -204,7 +206,7 @@ class TestRealApt:
             "base-files": "trixie"
         }
         assert (plan.growth, plan.download) == (300 * 1024, 4000)
-        assert due.due_lines({"a1": troubled}, {"a1": well()})["a1"] == (
+        assert due.summarise_pending_upgrades({"a1": troubled}, {"a1": well()})["a1"] == (
             "6 packages to upgrade or install; 1 to remove; 1 held back; "
             f"new kernel {NEXT}; restarts ssh"
         )
@@ -321,7 +323,7 @@ def test_the_vendors_checker_cannot_write() -> None:
         for suite, expected in (("bookworm", ("", ())), ("trixie", ("pve8to9", ("no quorum",)))):
             write(top / "sources.list.d/pve.sources", f"Suites: {suite}\n")
             answer = run(LocalRunner(top), "a1", [section], timeout_s=300)[section.name]
-            assert due.read_checker(answer.output()) == expected
+            assert due.parse_release_checker(answer.output()) == expected
         assert not (top / "written").exists()
 
 
@@ -337,15 +339,17 @@ def test_sessions_outlive_an_upgrade_of_systemd() -> None:
 
 
 def test_a_host_that_is_away_is_not_asked_again() -> None:
-    away = unread(HostBootFacts, "ssh a1", Unreachable("no route"))
-    dues = due.look_at_dues(ScriptedRunner({}), {"a1": away})
-    assert due.due_lines(dues, {"a1": away}) == {"a1": "pending upgrades unknown: no route"}
+    away = unknown_record(HostBootFacts, "ssh a1", Unreachable("no route"))
+    dues = due.read_pending_upgrades(ScriptedRunner({}), {"a1": away})
+    assert due.summarise_pending_upgrades(dues, {"a1": away}) == {
+        "a1": "pending upgrades unknown: no route"
+    }
 
 
 def test_a_declaration_is_not_needless_where_its_check_did_not_run() -> None:
     assert {name for name in EVERY if DUE_CHECKS.fullmatch(name)} == {*DUE}
     entry = {"check": "upgrade_has_room", "targets": ["a1"], "reason": "the disk grows by itself"}
-    assert declared((), site(not_applicable=[entry])) == ()
+    assert apply_not_applicable((), site(not_applicable=[entry])) == ()
 
 
 CONFTEST = """

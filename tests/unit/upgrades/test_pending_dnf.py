@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.sections import output_of, shell
+from blackstart.drivers.sections import run_section, shell_section
 from blackstart.upgrades import collect as due
 from blackstart.upgrades.package_plan import read_plan
 from tests.unit.collect.local import LocalRunner, tool
@@ -32,8 +32,8 @@ def test_kernels_and_installonly_packages_are_found_by_what_they_provide(tmp_pat
     script = due._SH("dnf")
     for place in ("/var/", "/usr/lib/sysimage", "/etc/dnf"):
         script = script.replace(place, f"{tmp_path}{place}")
-    section = shell("due", 60, f"{due._SHARED}date '+updated %s'\n{script}")
-    plan = read_plan(output_of(LocalRunner(tmp_path), "a1", section, timeout_s=60))
+    section = shell_section("due", 60, f"{due._SHARED}date '+updated %s'\n{script}")
+    plan = read_plan(run_section(LocalRunner(tmp_path), "a1", section, timeout_s=60))
     assert plan.unfinished == ("lib",)
     assert plan.installonly == ("board-linux", "own")
     assert plan.kernels == ("3-1.noarch+64k",)

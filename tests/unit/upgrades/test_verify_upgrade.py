@@ -16,10 +16,10 @@ from blackstart.model.finding import Finding, decide
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.upgrades import read_rollback as way_back
-from blackstart.upgrades.collect_states import unread_host
+from blackstart.upgrades.collect_states import unreadable_host_reading
 from blackstart.upgrades.order import upgrade_order
 from blackstart.upgrades.report import GUEST_RUNS, STATES, Upgrading
-from blackstart.upgrades.rollback import HostReading, kernel_way, snapshot_way
+from blackstart.upgrades.rollback import HostReading, kernel_rollback, snapshot_rollback
 from tests.unit.calling import checks_in
 from tests.unit.first_contact import typed
 from tests.unit.upgrades.test_system_state import FAILED, WEB, state, system, units
@@ -50,7 +50,9 @@ def _elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def reading(**parts) -> HostReading:
-    return unread_host("not asked").model_copy(update={"state": state(**units(WEB) | parts)})
+    return unreadable_host_reading("not asked").model_copy(
+        update={"state": state(**units(WEB) | parts)}
+    )
 
 
 def before(host: HostReading, hours: int = 0) -> Upgrading:
@@ -109,7 +111,7 @@ def test_nothing_to_compare_is_unproven() -> None:
     assert wrong(run) == unproven
     assert run.findings[0].because.fix.endswith("verify --before upgrade")
     before(reading())
-    assert wrong(after(unread_host("no route to host"))) == unproven
+    assert wrong(after(unreadable_host_reading("no route to host"))) == unproven
     assert wrong(after(reading(units=[]))) == [("units_survive_the_upgrade", *unproven[0][1:])]
 
 
@@ -128,7 +130,7 @@ def test_a_file_that_cannot_be_read_is_neither_trusted_nor_overwritten(content: 
         reading(**UPGRADED),
         reading(packages=[]),
         reading(**units(state="starting")),
-        unread_host("no route to host"),
+        unreadable_host_reading("no route to host"),
     ],
     ids=["upgraded", "read in part", "booting", "away"],
 )
@@ -187,15 +189,15 @@ def host_with(top: Path, files: dict[str, str], **tools: str) -> HostReading:
         (top / name).parent.mkdir(parents=True, exist_ok=True)
         (top / name).write_text(content)
         (top / name).chmod(0o755)
-    script = sections.script(way_back.SECTIONS, "t")
+    script = sections.build_script(way_back.SECTIONS, "t")
     script = re.sub(r"(?<=[ <])/(boot|efi|etc|sys|proc)\b(?!\))", rf"{top}/\1", script)
     script = script.replace("command -v $tool", f"test -e {top}/bin/$tool")
     environment = {"PATH": f"{top}/bin:{os.environ['PATH']}"}
     done = subprocess.run(
         ["sh", "-c", script], env=environment, capture_output=True, text=True, check=True
     )
-    menu, root = way_back.read_way_back(
-        sections.read(way_back.SECTIONS, "t", done.stdout, done.stderr)
+    menu, root = way_back.parse_rollback_options(
+        sections.split_output(way_back.SECTIONS, "t", done.stdout, done.stderr)
     )
     return HostReading(state=state(), menu=menu, root=root)
 
@@ -242,15 +244,15 @@ GRUB_REBOOT = f"grub-reboot 'gnulinux-advanced-1f>gnulinux-{RUNNING}-advanced-1f
 )
 def test_the_running_kernel_can_be_booted_again(tmp_path, files, tool, end) -> None:
     host = host_with(tmp_path, files, lvs="", **{tool: ""})
-    assert str(kernel_way(host, RUNNING)).endswith(end)
+    assert str(kernel_rollback(host, RUNNING)).endswith(end)
     assert wrong(before(host)) == []
 
 
 def test_a_kernel_that_the_menu_lacks_or_that_is_removed_is_a_warning(tmp_path: Path) -> None:
     host = host_with(tmp_path, grub(NEW))
     assert wrong(before(host)) == [("way_back_is_open", "fail", "warning")]
-    assert kernel_way(host, RUNNING).repair == "grub-mkconfig -o /boot/grub/grub.cfg"
-    assert "no longer installed" in kernel_way(host, NEW).text
+    assert kernel_rollback(host, RUNNING).repair == "grub-mkconfig -o /boot/grub/grub.cfg"
+    assert "no longer installed" in kernel_rollback(host, NEW).text
 
 
 @pytest.mark.parametrize(
@@ -275,7 +277,7 @@ def test_a_kernel_that_the_menu_lacks_or_that_is_removed_is_a_warning(tmp_path: 
 def test_a_snapshot_is_named_or_offered(tmp_path, root, answer, end) -> None:
     tools = dict.fromkeys(("zfs", "btrfs", "lvs"), f"echo '{answer}'")
     host = host_with(tmp_path, {"proc/self/mounts": f"{root} rw 0 0\n"}, **tools)
-    assert str(snapshot_way(host.root, "new")).endswith(end)
+    assert str(snapshot_rollback(host.root, "new")).endswith(end)
 
 
 @pytest.mark.parametrize("verdict", list(Verdict))
@@ -294,7 +296,9 @@ def test_a_stopped_guest_blocks_after_an_upgrade_and_other_warnings_do_not() -> 
         assert check in checks_in("test_guest_boot")
         about = {"target": "box", "claim": "it holds", "problem": "it does not", "fix": "fix it"}
         warning = Finding(check=check, verdict="fail", severity="warning", breaks="boot", **about)
-        return decide(Upgrading.escalated([warning]), None, SITE, EVENING.date()).verdict
+        return decide(
+            Upgrading.escalate_stopped_guests([warning]), None, SITE, EVENING.date()
+        ).verdict
 
     assert verdict(GUEST_RUNS) is Verdict.FAIL
     assert verdict("no_change_waits_for_the_next_start") is not Verdict.FAIL
