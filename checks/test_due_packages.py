@@ -160,7 +160,8 @@ def test_every_package_source_has_a_list(host: str, host_dues: HostDues) -> None
     plan, source = _plan_or_skip(host_dues, host)
     expect(
         not plan.unlisted,
-        f"apt has no package list for {abbreviate_names(plan.unlisted)}, so upgrades from there are missed",
+        f"apt has no package list for {abbreviate_names(plan.unlisted)}, so upgrades "
+        "from there are missed",
         evidence=source,
         fix="apt-get update; correct or remove each source that fails",
     )
@@ -489,7 +490,8 @@ def test_due_kernel_has_the_modules_in_use(
     install = ["apt-get" if plan.manager == "apt" else "dnf", "install", *packages]
     expect(
         not packages,
-        f"kernel {release} would be installed without {abbreviate_names(packages)}, so it would have no "
+        f"kernel {release} would be installed without {abbreviate_names(packages)}, so "
+        "it would have no "
         "module " + abbreviate_names(name for name, package in needs.items() if package),
         evidence=source,
         fix=f"before the reboot: {shlex.join(install)}",
@@ -497,14 +499,16 @@ def test_due_kernel_has_the_modules_in_use(
     dropped = _modules_dropped_by_kernel(plan, release)
     expect(
         not dropped,
-        f"the downloaded kernel {release} has no module {abbreviate_names(dropped)}, which is in use now",
+        f"the downloaded kernel {release} has no module {abbreviate_names(dropped)}, "
+        "which is in use now",
         evidence=source,
         fix=f"keep booting {now} until a new kernel has the module: "
         + _hold_command(plan, (it.name for it in plan.incoming if it.kernel == release)),
     )
     if unsure := [name for name, package in needs.items() if package is None]:
         raise Unproven(
-            f"{source}: no known package provides the module {abbreviate_names(unsure)} for {release}; "
+            f"{source}: no known package provides the module {abbreviate_names(unsure)} "
+            f"for {release}; "
             "verify again between the upgrade and the reboot"
         )
 
@@ -680,8 +684,10 @@ def test_upgrade_keeps_containers_up(
     down = [it.name for it in containers if it.restart_policy not in LASTING]
     expect(
         value_of(ground).live_restore,
-        f"upgrading {due[0]} restarts Docker, which stops {abbreviate_names(it.name for it in containers)}"
-        + f"; Docker would not start {abbreviate_names(down)} again" * bool(down),
+        f"upgrading {due[0]} restarts Docker, which stops "
+        f"{abbreviate_names(it.name for it in containers)}"
+        + f"; Docker would not start {abbreviate_names(down)} again"
+        * bool(down),
         evidence=(source, ground.source),
         fix='set "live-restore": true in /etc/docker/daemon.json, then: systemctl reload docker',
         touches=declared_compose_projects(inventory, host),

@@ -221,7 +221,8 @@ def test_network_mount_names_its_server_by_address(
     )
     if unclear:
         raise Unproven(
-            f"cannot identify the server in these fstab lines: {', '.join(cite_lines(host, unclear))}"
+            "cannot identify the server in these fstab lines: "
+            f"{', '.join(cite_lines(host, unclear))}"
         )
 
 
@@ -339,7 +340,8 @@ def test_network_mount_outlasts_the_boot_of_its_server(
     expect(
         not wrong,
         "; ".join(
-            f"mounting {line.path} is tried only {_format_retry_period(mounting.mount_retry_duration_s(line))}, "
+            f"mounting {line.path} is tried only "
+            f"{_format_retry_period(mounting.mount_retry_duration_s(line))}, "
             f"but its server may take {format_duration(waits[line])} to boot"
             for line in wrong
         ),

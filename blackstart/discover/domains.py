@@ -15,7 +15,7 @@ from blackstart.model.guest_network import nic_macs
 from blackstart.model.guest_tools import Hypervisor
 from blackstart.model.host_survey import DomainSeen
 
-OUTSIDE = "only its host reports it, not a guest agent; is it fixed, and reachable from outside?"
+OUTSIDE = "no guest agent confirms this address; check that it is fixed and reachable from outside"
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from blackstart.model.guest_address import Known, Reserved, Unknown, address_of
 from blackstart.model.observed import Observed
 from blackstart.model.survey import GuestSeen, Survey
 
-_ELSEWHERE = Unknown("its node is left out")
+_ELSEWHERE = Unknown("its node is left out of the inventory")
 
 
 @dataclass(frozen=True, slots=True)

@@ -53,7 +53,10 @@ def classify_maas_machines(machines: Iterable[MaasNode]) -> Found:
         why = ""
         if item.kind == "device":
             where = f"at {address}" if address is not None else "without an address"
-            why = f"a MAAS device {where}; declare it as a guest, a node, or a name in `dns:`"
+            why = (
+                f"MAAS lists it as a device {where}; declare it as a guest, a node, or a "
+                "name in `dns:`"
+            )
         elif address is None:
             why = "MAAS has no address for it yet"
         elif name in taken or address in taken:
@@ -67,7 +70,9 @@ def classify_maas_machines(machines: Iterable[MaasNode]) -> Found:
             left_out.append(f"{name}: {why}")
             continue
         taken |= {name, address}
-        decide = f"it also has {others}; which address must stay the same?" if others else ""
+        decide = (
+            f"it also has {others}; declare the address that must stay the same" if others else ""
+        )
         if _is_virtual(item):
             guests[name] = Machine(name, address, mac, str(_node_hosting_vm(item, nodes)), decide)
         else:

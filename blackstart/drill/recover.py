@@ -96,8 +96,8 @@ class Recovering:
     def run(self) -> tuple[Recovered, ...]:
         """Revert and confirm every open fault; a failure does not stop the next one.
 
-        A damaged journal is skipped, and ``find_open_faults`` reports it. Raises ``Refusal`` while a drill is
-        running on this site.
+        A damaged journal is skipped, and ``find_open_faults`` reports it. Raises ``Refusal`` while
+        a drill is running on this site.
         """
         name, since = self.site.inventory.site, self.site.made_at
         locked = hold_site_lock(name, "recover", self.site.clock, self.leases)

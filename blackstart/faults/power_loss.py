@@ -210,7 +210,7 @@ class SwitchWatch:
             start = (
                 "its firmware started it"
                 if outlet.kind in MAINS_KINDS
-                else "that tests its firmware only if the device switches the mains"
+                else "this tests the firmware only if the device switches mains power"
             )
             yield (
                 f"{node}: boot ID {before} became {self.boot_ids[node]} after {restorer} restored "

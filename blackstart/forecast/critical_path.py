@@ -292,7 +292,8 @@ class _Advisor:
         return self._settings_change(
             "start-delay",
             {guest: self._with_startup_values(guest, up=delay_s)},
-            f"wait {format_duration_compact(delay_s)} instead of {format_duration_compact(order[guest].delay_s)} "
+            f"wait {format_duration_compact(delay_s)} instead of "
+            f"{format_duration_compact(order[guest].delay_s)} "
             f"after starting {guest}, which responds by then",
             f"keep the delay if later guests have an undeclared dependency on {guest}",
         )
@@ -357,7 +358,10 @@ class _Advisor:
             )
             if key not in after:
                 return f"incus config unset {instance_cli_arguments(own.id)} {key}"
-            return f"incus config set {instance_cli_arguments(own.id)} {shlex.quote(f'{key}={after[key]}')}"
+            return (
+                f"incus config set {instance_cli_arguments(own.id)} "
+                f"{shlex.quote(f'{key}={after[key]}')}"
+            )
         if "startup" not in after:
             return f"{own.tool.name} set {own.id} --delete startup"
         return f"{own.tool.name} set {own.id} --startup {shlex.quote(after['startup'])}"

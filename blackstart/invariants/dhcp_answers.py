@@ -54,7 +54,10 @@ class DhcpAnswers(ForEachDeclared[DhcpServer]):
             self._check_test_lease(findings, evidence, name, server)
         answered = check_recovery_budget(findings, evidence, subject("dhcp", name), server.budget)
         does = "offers, grants and renews leases" if server.lease else "offers addresses"
-        return f"the server {does}, and no undeclared server does; {describe_slowest_recovery(answered, server.budget)}"
+        return (
+            f"the server {does}, and no undeclared server does; "
+            f"{describe_slowest_recovery(answered, server.budget)}"
+        )
 
     def _check_test_lease(
         self, findings: Findings, evidence: Evidence, name: str, server: DhcpServer

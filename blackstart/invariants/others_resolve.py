@@ -75,7 +75,10 @@ class OthersResolve:
                 f"{name} forwards to the server that was down, and could only answer "
                 f"{cached[-1]}; make it a secondary for the zone, or give it a second forwarder"
             )
-        good = f"{len(dns.names)} names resolved during the outage; {describe_slowest_recovery(seen, server.budget)}"
+        good = (
+            f"{len(dns.names)} names resolved during the outage; "
+            f"{describe_slowest_recovery(seen, server.budget)}"
+        )
         return findings.judgement(good)
 
 

@@ -114,7 +114,7 @@ def _describe_non_string(finding: _ValidationIssue) -> str:
 
 
 def _describe_empty_value(finding: _ValidationIssue) -> str:
-    return f"'{finding.key}' has no value; fill it in or remove the key"
+    return f"'{finding.key}' has no value; give the key a value, or remove it"
 
 
 def _wrong_type_formatter(

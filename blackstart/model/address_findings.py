@@ -156,7 +156,9 @@ def _check_address_is_fixed(book: Book, row: Row) -> Iterator[Finding | Gap]:
     if mode == "inside" and not weak and row.guest in book.servers:
         return  # a DHCP server needs an address before it starts, so it cannot be its own client
     if leases:
-        why = f"it is only a lease ({leases[0].source}), which another client may get later"
+        why = (
+            f"the address is only a lease ({leases[0].source}), which another client may get later"
+        )
         fix = f"reserve {row.declared} for {row.mac} on that DHCP server"
         gaps.append(_unconfirmed_address_gap(row, f"{why}; {fix}"))
     elif not book.maas:

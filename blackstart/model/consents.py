@@ -92,7 +92,7 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
     "ssh": (
         lambda _, __, body: body.get("ssh") is True,
         "{fault} is injected over ssh, but guest '{name}' has no `ssh: true`",
-        "add that to the guest, or remove this consent",
+        "add `ssh: true` to the guest, or remove this consent",
     ),
 }
 """For each prerequisite of a fault: a test for it, the error without it, and the remedy."""

@@ -116,7 +116,7 @@ def _check_url(path: Path, url: str, schemes: tuple[str, ...]) -> Iterator[Probl
         yield Problem(path, "the URL is malformed", f"write it as {schemes[-1]}://192.0.2.10")
         return
     if "@" in parts.netloc:
-        remedy = "remove them; an inventory may only refer to secrets"
+        remedy = "remove the credentials from the URL; an inventory may only refer to secrets"
         yield Problem(path, "the URL contains credentials", remedy)
     elif not sound:
         what = f"the URL must begin with {' or '.join(f'{scheme}://' for scheme in schemes)}"
@@ -125,7 +125,7 @@ def _check_url(path: Path, url: str, schemes: tuple[str, ...]) -> Iterator[Probl
 
 def _check_ca_or_fingerprint(document: Document) -> Iterator[Problem]:
     """Report ``ca`` together with ``fingerprint``, and a fingerprint on a node without an API."""
-    one = "keep one of the two"
+    one = "keep only one of these two entries"
     for name in ("proxmox", "maas"):
         access = section(document, name)
         if "ca" in access and "fingerprint" in access:
@@ -193,14 +193,14 @@ def _check_plain_hosts_have_no_api(document: Document) -> Iterator[Problem]:
     for name, node in entries(document, "nodes"):
         if node.get("role") == "host" and "api" in node:
             what = f"node '{name}' has an `api` for guests, but `role: host` means it has none"
-            yield Problem(("nodes", name, "role"), what, "remove one of the two")
+            yield Problem(("nodes", name, "role"), what, "remove one of these two settings")
 
 
 def _check_proxmox_login(document: Document) -> Iterator[Problem]:
     """Report Proxmox VE nodes that have neither an API token nor an ssh login for pvesh."""
     access = document.get("proxmox")
     if isinstance(access, Mapping) and access and access.get("token") is None:
-        remedy = "add it, or remove `proxmox:` to use pvesh over ssh"
+        remedy = "add `token:`, or remove `proxmox:` to use pvesh over ssh"
         yield Problem(("proxmox", "token"), "'token' is missing in proxmox", remedy)
     members = {name: it for name, it in entries(document, "nodes") if it.get("api") == "proxmox"}
     logins = (node.get("ssh", document.get("ssh")) for node in members.values())
@@ -214,7 +214,10 @@ def _check_required_sections(document: Document) -> Iterator[Problem]:
     yield from _check_proxmox_login(document)
     if "rack" not in document:
         for path in _find_rack_references(document, ()):
-            what = "rack: references work only in the inventory of the practice rack"
+            what = (
+                "secret references of the form rack:NAME work only in the inventory of the "
+                "practice rack"
+            )
             yield Problem(path, what, "write env:NAME or file:/path")
 
 
@@ -247,7 +250,9 @@ def _check_power_supplies_are_unique(document: Document) -> Iterator[Problem]:
         path: Path = ("power", "supplies", label)
         host, name = text(supply, "host"), text(supply, "name")
         if (other := first.setdefault(("ups", f"{name}@{host}"), path)) != path and host and name:
-            what = f"supplies {other[2]} and {label} are the same UPS, {name} on {host}"
+            what = (
+                f"the power supplies {other[2]} and {label} describe the same UPS, {name} on {host}"
+            )
             yield Problem(path, what, "merge them into one entry", also=other)
         if label == text(ups, "name") and (host, name) != (text(ups, "host"), label):
             what = f"supply {label} has the same name as `ups`, but describes another UPS"
@@ -257,7 +262,7 @@ def _check_power_supplies_are_unique(document: Document) -> Iterator[Problem]:
                 place = (*path, key, index)
                 if key == "secondaries" and machine == host:
                     what = f"'{machine}' is both the primary of {label} and one of its secondaries"
-                    yield Problem(place, what, "remove it from the secondaries")
+                    yield Problem(place, what, "remove this node from the UPS's secondaries")
                 elif (other := first.setdefault((key, machine), place)) != place:
                     what = f"'{machine}' is already {verb} {other[2]}"
                     yield Problem(place, what, "list it only once, under one UPS", also=other)

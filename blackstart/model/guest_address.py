@@ -98,7 +98,7 @@ def _choose_reported_address(
     kept = [address for address in found if str(address) in (static, *reserved)]
     chosen = (kept or found)[0]
     others = ", ".join(str(address) for address in found if address != chosen)
-    question = f"it also has {others}; which address must stay the same?"
+    question = f"it also has {others}; declare the address that must stay the same"
     return Known(str(chosen), mac, question if others else "")
 
 

@@ -23,7 +23,9 @@ class BootAct(Record):
 
 
 ONLY_ROOT = ("/var/spool/cron", "/var/spool/cron/crontabs")
-"""The crontab directories, which ``find_script_with_computed_argument`` returns if the login may not read them."""
+"""The crontab directories, which ``find_script_with_computed_argument`` returns if the login may
+not read them.
+"""
 STARTS = ("start", "restart", "reload-or-restart", "try-restart", "--now")
 
 
@@ -64,7 +66,9 @@ def at_boot(acts: Iterable[BootAct], units: Iterable[Unit]) -> tuple[BootAct, ..
 
 
 def unreadable_crontab_cause(script: str, host: str) -> Cause | None:
-    """Return the cause ``needs_root_cause`` if a script is a crontab directory that only root can read."""
+    """Return the cause ``needs_root_cause`` if a script is a crontab directory that only root can
+    read.
+    """
     return needs_root_cause(host) if script in ONLY_ROOT else None
 
 

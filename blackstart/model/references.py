@@ -120,7 +120,7 @@ def _check_guest_ids_fit_hypervisor(document: Document) -> Iterator[Problem]:
                 if key not in guest:
                     yield Problem((*path, key), f"'{key}' is missing in guests.{name}", "add it")
             if guest.get("vmid", 0) is None:
-                what, remedy = "'vmid' has no value", "fill it in or remove the key"
+                what, remedy = "'vmid' has no value", "give the key a value, or remove it"
                 yield Problem((*path, "vmid"), what, remedy)
         yield from _check_no_foreign_id_keys(path, guest, node, row)
         if row.numbered:
@@ -146,7 +146,7 @@ def _check_no_foreign_id_keys(
             (*path, other.id_key),
         )
         if row.numbered:
-            remedy = f"add that to the node, or identify the guest by `{row.id_key}`"
+            remedy = f"set this `api:` on the node, or identify the guest by `{row.id_key}`"
             yield Problem(place, f"{what} has no `api: {other.api}`", remedy)
         else:
             yield Problem(place, f"{what} has `api: {row.api}`", f"remove `{other.id_key}`")
@@ -239,7 +239,7 @@ def _check_guest_names_are_in_dns(document: Document) -> Iterator[Problem]:
                     f"the addresses of '{name}' in dns.names do not include that of guest {guest}"
                 )
                 also: Path = ("dns", "names", name)
-                yield Problem(path, what, "correct one of the two", also=also)
+                yield Problem(path, what, "correct one of these two entries", also=also)
 
 
 def _check_mount_hosts_exist(document: Document) -> Iterator[Problem]:

@@ -61,7 +61,10 @@ def compose_message(
 
 def _describe_drill(recorded: Recorded, summary: Summary) -> Iterator[str]:
     simulated = "SIMULATED " if summary.simulated else ""
-    yield f"{summary.verdict.upper()} {simulated}{summary.scenario}: {explain_verdict(recorded, summary)}"
+    yield (
+        f"{summary.verdict.upper()} {simulated}{summary.scenario}: "
+        f"{explain_verdict(recorded, summary)}"
+    )
     if summary.open_faults:
         yield f"  to revert the fault: {recorded.command_line('recover')}"
     if summary.verdict is not Verdict.PASS:

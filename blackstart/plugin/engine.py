@@ -74,7 +74,9 @@ def _take_census(inventory: Inventory) -> Mapping[str, Any]:
 def read_upgrades_on_workers(
     engine: str, inventory: Inventory, boots: Mapping[str, HostBootFacts]
 ) -> Mapping[str, HostDue]:
-    """Read each host's pending upgrades on the site's workers. Raises as ``read_site_on_workers``."""
+    """Read each host's pending upgrades on the site's workers. Raises as
+    ``read_site_on_workers``.
+    """
     with _connect_scheduler(engine, inventory) as (client, label, count):
         shares = [dict([*boots.items()][first::count]) for first in range(min(count, len(boots)))]
         asked = [

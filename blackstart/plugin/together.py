@@ -109,7 +109,8 @@ def parameter_names(function: Callable[..., Any]) -> tuple[str, ...]:
 
 
 def call_check(item: pytest.Function) -> None:
-    """Call a shipped check for each target of its item, and record the results for ``results_by_target``.
+    """Call a shipped check for each target of its item, and record the results for
+    ``results_by_target``.
 
     Raises the error that decides the exit code.
     """

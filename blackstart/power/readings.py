@@ -78,7 +78,8 @@ class Readings:
             return Observed(source=source, value=value * scale)
         if text is None:
             return Observed(
-                source=source, error="the UPS does not report it" if self.values else "no answer"
+                source=source,
+                error="the UPS does not report this value" if self.values else "no answer",
             )
         return Observed(
             source=source,
@@ -115,7 +116,7 @@ class Readings:
             f"driver.parameter.override.{key}" in self.values
         )
         if overridden and not self.ignores_own_low:
-            error = "ups.conf overrides it without ignorelb, so the UPS does not act on it"
+            error = "ups.conf overrides this value without ignorelb, so the UPS ignores it"
             return Observed(source=f"{self.asked}: {key}", error=error)
         if not by_charge:
             return self.positive(key)

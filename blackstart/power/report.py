@@ -45,7 +45,7 @@ def headline(forecast: Forecast) -> tuple[str, str]:
     )
     parts = [f"{count} {one if count == 1 else many}" for count, one, many in counts if count]
     if forecast.problems("history") and not any(it.lost for it in windows):
-        parts.insert(0, "a sequence of outages leaves a machine off")
+        parts.insert(0, "at least one sequence of outages leaves a machine off")
     reasons = ", ".join(parts) or "everything comes back, whenever mains power returns"
     return DECISIONS[forecast.verdict][0], f"power failure on {forecast.site}: {reasons}"
 

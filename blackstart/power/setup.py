@@ -165,7 +165,9 @@ class PowerSite:
             return Observed(
                 source=f"{readings.file}: sdcommands = {readings.first_order}", value=False
             )
-        return Observed(source=source, error="only a test can show it")
+        return Observed(
+            source=source, error="this can only be found out by a test with the real UPS"
+        )
 
 
 def monitor_of(facts: HostBootFacts | None) -> UpsSoftware | None:
@@ -316,7 +318,8 @@ def _restore_policies(
         return policies
     cause = Cause(
         "power restore policy",
-        f"the power restore policy of {join_with_and(names)} is not known, because no BMC reports it",
+        f"the power restore policy of {join_with_and(names)} is not known, because no "
+        "BMC reports it",
         "declare `power_returns` or a BMC for each of these nodes",
     )
     return policies | {name: _with_cause(policies[name], cause) for name in names}
@@ -423,7 +426,9 @@ def _command_powers_off(software: UpsSoftware, file: str) -> Observed[bool]:
     source = f"{file}: " + (f'SHUTDOWNCMD "{command}"' if software.program == "nut" else command)
     if software.shutdown_action in ("stop", "nothing"):
         return Observed(source=source, value=software.shutdown_action == "stop")
-    return Observed(source=source, error="unclear whether this command powers the machine off")
+    return Observed(
+        source=source, error="blackstart cannot tell whether this command powers the machine off"
+    )
 
 
 def _runs_shutdown_hook(

@@ -61,14 +61,14 @@ _SUPPLY_INPUTS = {
     "cycles_on_mains": _Kind(
         "ability to cycle the outlets on mains power",
         (True, False),
-        "test it with a lamp as the only load, and declare {key}.cycles_on_mains",
+        "test the UPS with a lamp as its only load, and declare {key}.cycles_on_mains",
     ),
 }
 _MACHINE_INPUTS = {
     "stop_s": _duration_input(
         "shutdown time",
         60.0,
-        "measure it with the ups-shutdown drill, or declare {key}.stop_budget",
+        "measure the shutdown time with the ups-shutdown drill, or declare {key}.stop_budget",
     ),
     "boot_s": _duration_input("boot time", 60.0, "declare {key}.boot_budget"),
     "restore_policy": _Kind(
@@ -86,7 +86,8 @@ _MONITOR_INPUTS = {
     "stops": _Kind(
         "effect of the shutdown command",
         (True, False),
-        "make it call /sbin/shutdown -h +0 directly, or run the ups-shutdown drill",
+        "make the shutdown command call /sbin/shutdown -h +0 directly, or run the "
+        "ups-shutdown drill",
     ),
     "runs_hook": _Kind(
         "shutdown hook", (True, False), "make the hook's files on {host} readable by the ssh user"
@@ -98,7 +99,7 @@ _APCUPSD = {
     "final_delay_s": "shutdown delay",
 }
 _TIMER = _duration_input(
-    "upssched timer", 300.0, "set it in whole seconds in upssched.conf on {host}"
+    "upssched timer", 300.0, "set the timer in whole seconds in upssched.conf on {host}"
 )
 _ACTION = _Kind(
     "upssched timer action",

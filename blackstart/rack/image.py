@@ -161,7 +161,8 @@ def exclusive(images: Path) -> Iterator[None]:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError as error:
             raise RackError(
-                "another process is building the image", "wait for it, then run this again"
+                "another process is building the image",
+                "wait for that build to finish, then run this again",
             ) from error
         yield
 
@@ -197,7 +198,7 @@ def discard(partial: Path) -> None:
     mounts = Path("/proc/self/mountinfo").read_text("utf-8")
     if f" {partial}/" in mounts:
         raise RackError(
-            f"an interrupted build left mounts below {partial}",
+            f"an interrupted image build left mounts below {partial}",
             f"findmnt | grep {partial}, umount what it shows, then run this again",
         )
     shutil.rmtree(partial)

@@ -293,7 +293,9 @@ def reset(topology: Topology, phases: Phases) -> None:
             raise HostError("no rack is up", command_line("rack up"))
         _refuse_other_rack(entry, topology, take_over=False)
         if not entry.files().saved.exists():
-            raise HostError("this rack has no saved state", command_line("rack up --fresh"))
+            raise HostError(
+                "this rack has no saved state to restore", command_line("rack up --fresh")
+            )
         with phases.phase("restore"):
             client.call("POST", "/restore", timeout=entry.slowness * client.LONG_S)
         entry = replace(entry, made_at=time.time())

@@ -55,7 +55,10 @@ class Process:
             while self.alive and time.monotonic() < deadline:
                 time.sleep(POLL_S)
         if self.alive:
-            raise RackError(f"process {self.pid} survived SIGKILL", "see what it waits for: ps -l")
+            raise RackError(
+                f"process {self.pid} survived SIGKILL",
+                "find out what the process is waiting for: ps -l",
+            )
 
 
 @dataclass(frozen=True, slots=True)

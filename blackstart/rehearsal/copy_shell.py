@@ -155,7 +155,10 @@ class InsideCopy:
 
     def rebooted(self) -> list[str] | None:
         """Return the reboot's output, or ``None`` until it ends. Raises ``DriverError``."""
-        line = f"! systemctl is-active --quiet {self._restore_unit} && tail -n 20 {claim_file_path(self.mark)}"
+        line = (
+            f"! systemctl is-active --quiet {self._restore_unit} && tail -n 20 "
+            f"{claim_file_path(self.mark)}"
+        )
         result = self._run_on_host(line)
         return result.stdout.splitlines() if result.ok else None
 

@@ -212,7 +212,8 @@ class StartCopy(Change):
         """
         file = self._config_file
         # Only keys are shown: a value may hold a secret.
-        unlisted = f"{{ lines=$(LC_ALL=C grep -avxE '{allowed_lines_pattern(self.tool)}' {file}); [ $? = 1 ]; }}"
+        allowed = allowed_lines_pattern(self.tool)
+        unlisted = f"{{ lines=$(LC_ALL=C grep -avxE '{allowed}' {file}); [ $? = 1 ]; }}"
         keys = "$(printf '%s\\n' \"$lines\" | sed 's/[:= ].*//' | paste -sd,)"
         checks = (
             (

@@ -253,7 +253,8 @@ class _CopyUpgrade:
             )
         if differing:
             self._notes.append(
-                f"the backup differs from the guest in unrelated packages: {join_first_names(differing)}"
+                "the backup differs from the guest in unrelated packages: "
+                f"{join_first_names(differing)}"
             )
         wanted = [f"./{it.file}" for it in upgrade.packages] + [f"{it}-" for it in upgrade.removed]
         code, log = yield from self._run_job("packages", SHELL("apt", WANTED=shlex.join(wanted)))

@@ -113,6 +113,6 @@ def _check_duplicates(
             at: Path = (*here, key, place)
             if item.key in first:
                 what = f"{item.key[0]} of {item.key[1]} is named twice"
-                yield Problem(at, what, "keep one of the two", also=first[item.key])
+                yield Problem(at, what, "keep only one of these two entries", also=first[item.key])
             else:
                 first[item.key] = at

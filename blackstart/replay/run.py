@@ -197,7 +197,7 @@ class Replay:
         try:
             mark = self.bench.marked()
         except BlackstartError as error:
-            mark = f"the rack could not be queried: {error}"
+            mark = f"the practice rack could not be queried: {error}"
         if mark:
             raise Refusal(
                 [

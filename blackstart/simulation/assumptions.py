@@ -19,6 +19,9 @@ def assumptions(world: World) -> Iterator[str]:
             f"none, write `votes: {votes}` in --world FILE"
         )
     if inventory.guests and not lies.not_onboot:
-        yield "every guest starts with its node; if not, write `not_onboot:` in --world FILE"
+        yield "every guest starts with its node (to change that, set `not_onboot:` in --world FILE)"
     if inventory.supplies and not lies.restore_policy:
-        yield "every node starts when power returns; if not, use `restore_policy:` in --world FILE"
+        yield (
+            "every node starts when power returns (to change that, set `restore_policy:` "
+            "in --world FILE)"
+        )

@@ -48,7 +48,7 @@ MOST_RESETS = 2
 """fsck and SELinux's relabelling each reboot once."""
 LOOK_INTERVAL_S = 15.0
 CALM_S = 10.0
-STILL_STARTING = Lack("the twin was still starting it", transient=True)
+STILL_STARTING = Lack("it was still starting in the twin", transient=True)
 _WAIT_FOR_SYSTEMD = (
     f"timeout 15 systemctl is-system-running --wait; {shlex.join(snapshot.BOOT_ENDED)}"
 )
@@ -407,7 +407,7 @@ class Boot:
                 return self._explain(losses)
             if began > deadline or began - since > hold_s + IDLE_S:
                 if not steady:
-                    text = f"what runs in the twin did not stay the same for {hold_s:.0f} s"
+                    text = f"the twin's services did not stay stable for {hold_s:.0f} s"
                     losses.append(Loss(BOOTS, "hold", text, lack=SLOW))
                 return self._explain(losses, slow=not steady or self._is_busy(losses))
             left_s = since + hold_s - time.monotonic()

@@ -22,7 +22,7 @@ EVIDENCE_LINES = 12
 MOST_EXPLAINED = 40
 TORN = Lack("the host changed blocks while the twin read them", transient=True)
 SLOW = Lack("this computer may be too slow for the twin", transient=True)
-NO_NETWORK = Lack("the twin has no internet and no other machine")
+NO_NETWORK = Lack("the twin cannot reach the internet or other machines")
 NO_HARDWARE = Lack("the twin lacks the host's hardware")
 OTHER_KERNEL = Lack("the twin runs a generic kernel, not the host's")
 
@@ -136,7 +136,7 @@ class Examiner:
         if _NEEDS_PROCESSOR.search(text):
             return Lack("the twin's processor lacks an instruction")
         if re.search(rf"(Timed out waiting|ALERT!).*{_OTHER_DISK_NAME.pattern}", text):
-            return Lack("the twin lacks this name of a disk")
+            return Lack("this disk has another name in the twin")
         # udev may need longer than systemd waits for a device that the host does have.
         awaited = re.findall(r"Timed out waiting for device.*?(/dev/\S+?)\.?$", text, re.MULTILINE)
         existing = awaited and plan.host.block_devices.issuperset(awaited)
@@ -166,7 +166,7 @@ class Examiner:
             (_NEEDS_NETWORK.search("\n".join(log)), NO_NETWORK),
             (skipped or _NEEDS_HARDWARE.search(errors), NO_HARDWARE),
             (self.machine.plan.kernel and _NEEDS_KERNEL.search("\n".join(log)), OTHER_KERNEL),
-            (_OTHER_DISK_NAME.search(errors), Lack("the twin lacks this name of a disk")),
+            (_OTHER_DISK_NAME.search(errors), Lack("this disk has another name in the twin")),
             (_DAMAGED_DATA.search(errors) and self.machine.cache.changed(), TORN),
             (timed_out and not self.machine.plan.emulator.kvm, SLOW),
         )

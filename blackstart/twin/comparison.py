@@ -127,7 +127,10 @@ def _session_ports(before: SystemState, after: SystemState) -> Iterator[Loss]:
         serves = protocol == "tcp" and not listener.loopback and int(port) < RANDOM_PORTS
         in_session = listener.unit.startswith(("session-", "user@"))
         if serves and in_session and key not in after.ports.value.listeners:
-            text = f"port {key} ({listener.program}) is closed: it was started in a login session"
+            text = (
+                f"port {key} ({listener.program}) is closed after the boot: it was started "
+                "by hand in a login session"
+            )
             yield Loss(PORTS, key, text, fix=f"start {listener.program} from a systemd unit")
 
 

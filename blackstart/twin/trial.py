@@ -310,7 +310,9 @@ class Trial:
         if host.virtual_machines:
             gaps[f"the start of {host.virtual_machines} virtual machines"] = "a twin has no KVM"
         if self._target.jump is not None or self._target.address != self.expected.address:
-            gaps["whether the host's ports are reachable"] = "this computer has no route to it"
+            gaps["whether the host's ports are reachable"] = (
+                "this computer has no direct route to the host"
+            )
         for what, reason in gaps.items():
             yield Loss(RESEMBLES, what, f"{what} was not tested", lack=Lack(reason, minor=True))
 
@@ -352,7 +354,7 @@ def confirm(
         if failures <= confirmed and not (spoilt and number == 1):
             break
         earlier = losses
-    once = Lack("another boot of the twin did not show this", transient=True)
+    once = Lack("this happened in only one of the twin's boots", transient=True)
     found = {key: replace(loss, lack=once) for key, loss in vanished.items()}
     for loss in losses:
         found[loss.key] = loss if loss.lack or loss.key in confirmed else replace(loss, lack=once)

@@ -233,7 +233,7 @@ class _Sources:
         apt does not keep empty lists, so a source's Release file also counts.
         """
         if not self._targets:
-            raise Unproven(f"{self.guest} has no package sources", fix="add them in /etc/apt")
+            raise Unproven(f"{self.guest} has no package sources", fix="add a source in /etc/apt")
         changed = {path: int(time) for time, path in self._tagged_rows("list", 2)}
         lists = {it.partition("_Packages")[0] for it in changed if "_Packages" in it}
         has_lists: dict[str, bool] = {}
@@ -274,7 +274,7 @@ class _Sources:
         except DriverError as error:
             raise Unproven(
                 f"the list of mirrors that {self.guest} uses cannot be fetched: {error}",
-                fix="name a mirror in its sources",
+                fix="name a single mirror in the guest's apt sources",
             ) from None
         return [re.sub(r"://[^\s/]*@", "://", line) for line in lines]
 

@@ -127,7 +127,8 @@ def _parse_apt_plan(rows: Rows, lines: Sequence[str]) -> Plan:
     unlisted = tuple(mask(it) for it in dict.fromkeys(rows["unlisted"]) if it not in rows["listed"])
     if unlisted and max(map(int, rows["configured"]), default=0) > updated:
         raise StaleLists(
-            f"the sources have changed, and there is no package list for {abbreviate_names(unlisted)}",
+            "the sources have changed, and there is no package list for "
+            f"{abbreviate_names(unlisted)}",
             "apt-get update; correct or remove each source that it cannot read",
         )
     system, suites = _parse_os_release(rows), _releases_by_suite(lines)

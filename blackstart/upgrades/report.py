@@ -159,7 +159,9 @@ class Upgrading:
         self.document = {"when": "after", "hosts": {host: {} for host in hosts}}
         if not hosts:
             problem = "no host has an ssh login, so no state can be compared"
-            self._report_missing_state(self.inventory.site, problem, "give the hosts `ssh:`, then ")
+            self._report_missing_state(
+                self.inventory.site, problem, "add `ssh:` to the hosts in the inventory, then "
+            )
         for host, reading in hosts.items():
             file = next(
                 (it for it in self._state_files(host) if it.exists()), self._state_files(host)[0]
@@ -270,7 +272,7 @@ class Upgrading:
         if changes.upgraded:
             why = "the host has been upgraded since"
         elif _incomplete_parts(state) - _incomplete_parts(old.state):
-            why = "less of the host could be read this time"
+            why = "this run could read less of the host than the saved one"
         else:
             return ""
         return (

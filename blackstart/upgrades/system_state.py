@@ -625,7 +625,11 @@ def _compare_modules(comparison: _Comparison, old: Modules, new: Modules) -> Non
                     "modules", f"module {name} is no longer loaded at boot", fix, name
                 )
         elif module.foreign or name in new.wanted or (same_series and not module.helper):
-            fix = "dkms autoinstall" if module.foreign else "install the package that has it"
+            fix = (
+                "dkms autoinstall"
+                if module.foreign
+                else "install the package that provides the module"
+            )
             comparison.add_loss(
                 "modules", f"module {name} is missing from the running kernel", fix, name
             )

@@ -131,7 +131,10 @@ class IncusGuests:
         Raises ``Rejected`` if it fails, and ``TimedOut`` after ``timeout_s`` seconds.
         """
         node, instance = self._node_and_id(guest)
-        line = f"{MAY_ASK}\n{INCUS_CLI} restart --timeout {START_BOUND_S} {instance_cli_arguments(instance)}"
+        line = (
+            f"{MAY_ASK}\n{INCUS_CLI} restart --timeout {START_BOUND_S} "
+            f"{instance_cli_arguments(instance)}"
+        )
         result = self._runner.run(node, line, timeout_s=timeout_s)
         if not result.ok:
             raise Rejected(f"{guest}: reboot failed: {result.stderr.strip()}")

@@ -59,7 +59,7 @@ def _reason_to_boot(
         return "its kernel, packages or /etc changed"
     # Where changes cannot be detected, a weekly twin is better than none.
     if (WEEKLY in triggers or not comparable) and not timedelta(0) <= now - last.booted < WEEK:
-        return "its last twin is a week old"
+        return "its twin was last booted over a week ago"
     return ""
 
 

@@ -185,7 +185,10 @@ def _suggest_next_step(outlook: Outlook, inventory: str) -> str:
     if outlook.verdict is Verdict.FAIL:
         return "fix the problems above and run this command again; --svg OUT draws the graph"
     if outlook.verdict is Verdict.UNPROVEN:
-        return f"to find out what could not be read, run: {program_command()} verify --inventory {file}"
+        return (
+            f"to find out what could not be read, run: {program_command()} verify "
+            f"--inventory {file}"
+        )
     return f"{program_command()} drill scenarios/test_cold_start.py --inventory {file} --plan"
 
 

@@ -88,7 +88,7 @@ def patch_allure_page(page: Path, *, single_file: bool) -> None:
     if loaded.elsewhere:
         raise _unusable_page_error(f"it would load {loaded.elsewhere[0]} from another server")
     if single_file and not (READY in "".join(loaded.inline) and READY in loaded.program):
-        raise _unusable_page_error("its data is not where expected, so it would stay empty")
+        raise _unusable_page_error("the page's data is not where expected, so it would stay empty")
     page.write_text(text, "utf-8")
 
 

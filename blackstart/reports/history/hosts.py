@@ -90,7 +90,7 @@ def _drill_results(host: str, history: History) -> Iterator[HostResult]:
         if verdict is Verdict.PASS and host not in attempt.went_down:
             continue  # such as a power failure that the UPS bridged
         if verdict is Verdict.PASS and line.flaky:
-            verdict, reason = Verdict.FAIL, "it passes only some of the time"
+            verdict, reason = Verdict.FAIL, "this drill passes only some of the time"
         title = drill_title(line.scenario, line.targets)
         reason = title if verdict is Verdict.PASS else f"{title}: {reason}"
         yield HostResult(verdict=verdict, at=attempt.started, reason=reason)

@@ -70,7 +70,7 @@ class AsksOwner(str):
     __slots__ = ()
 
 
-IN_MEMORY = "nothing real is broken: simulated"
+IN_MEMORY = "the drill is simulated, so nothing real is broken"
 """The waiver that journals store for a refusal that a simulated drill ignores.
 
 Reports recognise such refusals by this exact value, so it must not change.

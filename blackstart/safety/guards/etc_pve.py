@@ -56,7 +56,8 @@ def _check_declared_backup(request: Request, declared: Backup) -> GuardResult:
     command = backup_command(request.site.inventory, request.members_down[0], declared)
     if seen.value is None:
         return (
-            f"{unreadable_refusal('the age of the /etc/pve backup', seen)}; make a backup before the drill: "
+            f"{unreadable_refusal('the age of the /etc/pve backup', seen)}; make a "
+            "backup before the drill: "
             f"{command}"
         )
     age_s = seen.value.age_s

@@ -16,21 +16,22 @@ from blackstart.safety.guards.base import (
 CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell"})
 ON_MAINS = frozenset({"OL", "ONLINE"})
 """The UPS status words of NUT and apcupsd that mean "on mains power"."""
-_WAIT = "wait until it is on mains power (OL)"
+_WAIT = "wait until the UPS is on mains power (OL)"
 UNSAFE_SUPPLY = {
-    "CAL": "it is on battery for a calibration; wait until that has finished and it has recharged",
+    "CAL": "the UPS is on battery for a calibration; wait until that has finished and "
+    "it has recharged",
     **dict.fromkeys(("OB", "OFF"), _WAIT),
-    "ONBATT": "wait until it is on mains power (ONLINE)",
+    "ONBATT": "wait until the UPS is on mains power (ONLINE)",
     "FSD": f"{_WAIT}, then restart upsd, which otherwise tells every booting host to shut down",
     "LB": f"{_WAIT} and has charged",
-    "LOWBATT": "wait until it has charged",
-    "BYPASS": "it is in bypass mode, so its battery protects nothing; switch bypass off",
+    "LOWBATT": "wait until the UPS has charged",
+    "BYPASS": "the UPS is in bypass mode, so its battery protects nothing; switch bypass off",
     "NOBATT": "connect its battery",
-    **dict.fromkeys(("OVER", "OVERLOAD"), "it is overloaded; reduce its load"),
+    **dict.fromkeys(("OVER", "OVERLOAD"), "the UPS is overloaded; reduce its load"),
     # Some models say OL DISCHRG while they are on battery (usbhid-ups(8), onlinedischarge).
-    "DISCHRG": "its battery is draining; wait until it is charging or full",
+    "DISCHRG": "the UPS's battery is draining; wait until it is charging or full",
     **dict.fromkeys(
-        ("COMMLOST", "SLAVEDOWN"), "apcupsd has lost contact with it; check the connection"
+        ("COMMLOST", "SLAVEDOWN"), "apcupsd has lost contact with the UPS; check the connection"
     ),
 }
 """UPS status words that forbid a drill even on mains power, each with advice for the user."""

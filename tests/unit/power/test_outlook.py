@@ -1,4 +1,6 @@
-"""``calculate_outlook`` finds the dead windows, and agrees with ``play`` on a thousand random histories."""
+"""``calculate_outlook`` finds the dead windows, and agrees with ``play`` on a thousand random
+histories.
+"""
 
 from __future__ import annotations
 

@@ -134,7 +134,9 @@ class TestUps:
     @pytest.mark.parametrize("status", ["OB", "OB LB", "OB DISCHRG", "OL LB", "FSD OL", "WAIT"])
     def test_anything_but_mains(self, tmp_path: Path, status: str) -> None:
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=observed(status))
-        assert f"reports {status}; wait until it is on mains power (OL)" in refusal("ups", asked)
+        assert f"reports {status}; wait until the UPS is on mains power (OL)" in refusal(
+            "ups", asked
+        )
 
     @pytest.mark.parametrize(
         ("status", "remedy"),

@@ -83,7 +83,7 @@ class ShellyGen1(Plug):
 
 
 class ShellyGen2(ShellyGen1):
-    def respond(self, target, authorization):
+    def respond(self, target, authorization):  # noqa: PLR0911
         path, query = urlsplit(target).path, dict(parse_qsl(urlsplit(target).query))
         realm = f"shellyplusplugs-{self.mac.lower()}"
         if path == "/shelly":

@@ -1,7 +1,7 @@
 """Stand-in for Proxmox VE 9.1 on one hypervisor of the rack.
 
 It has the part of the API, command line and cluster file system that drills use, and
-``tests/contract`` compares it with Proxmox VE's schema and recorded answers of the genuine 9.1.7.
+``tests/rack_support`` checks it with Proxmox VE's schema and recorded answers of the genuine 9.1.7.
 It runs inside the machine with Python's standard library and aiohttp only.
 """
 
