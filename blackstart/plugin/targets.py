@@ -89,22 +89,27 @@ def _site_if_emulated_ups(inventory: Inventory) -> list[str]:
 
 
 def _k3s_servers(inventory: Inventory) -> list[str]:
+    """List the servers of the k3s cluster."""
     return list(inventory.k3s.servers if inventory.k3s else ())
 
 
 def _node_names(inventory: Inventory) -> list[str]:
+    """List the nodes."""
     return list(inventory.nodes)
 
 
 def _dns_servers(inventory: Inventory) -> list[str]:
+    """List the DNS servers."""
     return list(inventory.dns.servers if inventory.dns else ())
 
 
 def _dhcp_server_names(inventory: Inventory) -> list[str]:
+    """List the DHCP servers."""
     return list(inventory.dhcp)
 
 
 def _cluster_members(inventory: Inventory) -> list[str]:
+    """List the nodes of the Proxmox VE cluster."""
     from blackstart.model.guest_ids import cluster_members
 
     return list(cluster_members(inventory))
@@ -126,10 +131,12 @@ def _hypervisors_read_over_ssh(inventory: Inventory) -> list[str]:
 
 
 def _libvirt_hosts(inventory: Inventory) -> list[str]:
+    """List the nodes with `api: libvirt`."""
     return [name for name, node in inventory.nodes.items() if node.api == "libvirt"]
 
 
 def _incus_hosts(inventory: Inventory) -> list[str]:
+    """List the nodes with `api: incus`."""
     return [name for name, node in inventory.nodes.items() if str(node.api) == "incus"]
 
 
@@ -141,6 +148,7 @@ def _hosts_with_ssh(inventory: Inventory) -> list[str]:
 
 
 def _redundancy_groups(inventory: Inventory) -> list[str]:
+    """List the groups of servers that stand in for each other."""
     from blackstart.model.redundancy import groups
 
     return list(groups(inventory))
