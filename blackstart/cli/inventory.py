@@ -12,7 +12,6 @@ import click
 
 from blackstart.cli.options import JSON_PRINTED
 from blackstart.directories import (
-    RACK_INVENTORY,
     SITE_SETTING,
     SITE_VARIABLE,
     default_site,
@@ -44,7 +43,7 @@ def inventory() -> None:
 def check(file: Path | None, option: Path | None, as_json: bool) -> None:
     """Report every problem in the inventory FILE, without contacting the site.
 
-    Without FILE, this checks the default site's inventory, or else the rack's.
+    Without FILE, this checks the default site's inventory.
 
     Exit code 0: the inventory is valid; 2: it has problems.
     """
@@ -52,7 +51,9 @@ def check(file: Path | None, option: Path | None, as_json: bool) -> None:
         raise UsageError("give the inventory once: as FILE or with --inventory")
     if (file := file or option) is None:
         default = default_site()
-        file = Path(default.file if default else RACK_INVENTORY)
+        if default is None:
+            raise click.UsageError("give the inventory FILE; no default site is set")
+        file = Path(default.file)
     try:
         site = load(resolve_shipped(file))
     except InventoryError as error:

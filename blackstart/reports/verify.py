@@ -234,6 +234,7 @@ ROOMS = (
     LineLimits(3, 1, 0, 2),
     LineLimits(5, 1, 0, 1),
     LineLimits(4, 1, 0, 1),
+    LineLimits(3, 1, 0, 1),
 )
 """The limits to try, in order; the first with which the output fits on one screen is used."""
 

@@ -85,8 +85,8 @@ def test_a_guest_that_would_move(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     assert code == 1
     assert line(output, "FAIL").endswith("1 problem, 0 unproven")
     assert "same (dynamic)" in line(output, "box")
-    assert line(output, "moves: box will move at the next dhcpd start")
-    assert line(output, "    fix: ").endswith("make it static in the guest")
+    assert line(output, "moves: box will change its address when dhcpd next starts")
+    assert line(output, "    fix: ").endswith("configure a static address in the guest")
 
 
 def test_another_address_is_marked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -100,7 +100,7 @@ def test_what_is_not_known_is_3(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     code, output = typed(tmp_path, monkeypatch, with_guest("box", interfaces=lost()))
     assert code == 3
     assert "?" in line(output, "box")
-    assert line(output, "not known (disagrees): box: seen not known: no answer")
+    assert line(output, "unproven (disagrees): box").endswith("no answer")
 
 
 def test_json_has_every_source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -90,7 +90,7 @@ def test_a_person_is_told_what_to_decide_and_what_has_no_place_yet(
     node: Server, authority: Authority
 ) -> None:
     said = discover(node.port, authority.ca).stdout.splitlines()
-    assert said[0].startswith("# What the API of Proxmox VE 9.1.7 showed on ")
+    assert said[0].startswith("# Discovered from the API of Proxmox VE 9.1.7 on ")
     for line in (
         "  # decide: reached as 127.0.0.1; the cluster itself uses 192.0.2.2.",
         "#   local: dir /var/lib/vz",
@@ -121,8 +121,10 @@ def test_what_cannot_be_read_beside_the_guests_is_told(node: Server, authority: 
     node.answers[f"{BASE}/nodes/pve1/dns"] = data({"dns1": "192.0.2.53"})
     done = discover(node.port, authority.ca)
     assert written(done).domain == "home.arpa"
-    assert "#   not known: api GET storage: 501 Method 'GET /storage' not impl" in done.stdout
-    assert "# decide: the site's domain (it has no search domain)." in done.stdout
+    assert (
+        "#   could not be read: api GET storage: 501 Method 'GET /storage' not impl" in done.stdout
+    )
+    assert "# decide: the site's domain (the node has no DNS search domain)." in done.stdout
 
 
 def test_a_domain_of_one_word_is_kept(node: Server, authority: Authority) -> None:
@@ -172,7 +174,7 @@ def test_what_is_hidden_from_the_token_is_told(node: Server, authority: Authorit
     )
     node.answers[f"{BASE}/access/acl"] = Reply(500, "no answer today")
     done = discover(node.port, authority.ca)
-    assert "what is hidden from the token is not known: 500 no answer today\n" in done.stdout
+    assert "its rights were not read: 500 no answer today\n" in done.stdout
 
 
 def test_a_privilege_that_does_not_reach_below_its_path(node: Server, authority: Authority) -> None:
@@ -205,10 +207,13 @@ def test_a_node_that_is_away(node: Server, authority: Authority) -> None:
     assert inventory.site == "lab"
     assert str(inventory.nodes["pve2"].address) == "10.99.0.2"
     assert inventory.guests == {}
-    assert "  # decide: offline when looked at.\n  pve2:" in done.stdout
-    gone = "  # left out: vm101 (qemu 101 on pve2): its configuration is not known: pve2 is offline"
+    assert "  # decide: this node was offline during discovery.\n  pve2:" in done.stdout
+    gone = "  # left out: vm101 (qemu 101 on pve2): its configuration could not be read: pve2 is offline"
     assert gone in done.stdout
-    assert "vm102 (qemu 102 on pve1): it is off, and its address stands in no" in done.stdout
+    assert (
+        "vm102 (qemu 102 on pve1): it is off, and has neither a configured nor a reserved"
+        in done.stdout
+    )
     assert not any("/nodes/pve2/qemu" in line for line in node.lines())
 
 
@@ -251,11 +256,11 @@ def test_templates_and_guests_without_a_known_address_are_left_out(
     done = discover(node.port, authority.ca)
     assert written(done).guests == {}
     assert (
-        "  # left out: quiet (qemu 101 on pve1): its addresses are not known: "
+        "  # left out: quiet (qemu 101 on pve1): its addresses could not be read: "
         "500 QEMU guest agent is not running\n" in done.stdout
     )
-    assert "  # left out: bare (qemu 102 on pve1): it has no network card\n" in done.stdout
-    assert "  # left out, as templates: 103\n" in done.stdout
+    assert "  # left out: bare (qemu 102 on pve1): it has no NIC\n" in done.stdout
+    assert "  # left out because they are templates: 103\n" in done.stdout
     assert not any("/103/" in line for line in node.lines())
 
 
@@ -274,7 +279,7 @@ def test_names_that_an_inventory_does_not_allow_or_that_occur_twice(
         *("web", "web-102", "pve1-103", "on"),
         *("vm105", "1e3", "null"),
     ]
-    assert "  # web is Web.LAN there.\n" in done.stdout
+    assert "  # web is called Web.LAN in Proxmox VE.\n" in done.stdout
 
 
 def test_an_address_or_a_card_that_two_have_is_nobodys_for_sure(
@@ -287,8 +292,8 @@ def test_an_address_or_a_card_that_two_have_is_nobodys_for_sure(
         has_guest(node, vmid, card, "192.0.2.50" if vmid < 103 else "192.0.2.51")
     done = discover(node.port, authority.ca)
     assert list(written(done).guests) == ["vm101"]
-    assert "192.0.2.50 (bc:24:11:00:00:02) is that of guest vm101 too" in done.stdout
-    assert "192.0.2.51 (bc:24:11:00:00:01) is that of guest vm101 too" in done.stdout
+    assert "vm101 has the same address or MAC: 192.0.2.50 (bc:24:11:00:00:02)" in done.stdout
+    assert "vm101 has the same address or MAC: 192.0.2.51 (bc:24:11:00:00:01)" in done.stdout
 
 
 def test_maas_is_the_guest_that_has_the_address_of_its_url(
@@ -320,7 +325,7 @@ class TestTls:
         done = discover(node.port, None)
         assert (done.code, done.stdout, node.asked) == (3, "", [])
         assert "certificate verify failed" in done.stderr
-        assert f"it presents {fingerprint(certificate)}: compare that on the host" in done.stderr
+        assert f"fingerprint {fingerprint(certificate)}: compare it with" in done.stderr
 
     def test_the_pinned_one_is_written_down_for_every_node(
         self, node: Server, certificate: Path
@@ -333,14 +338,14 @@ class TestTls:
         assert str(nodes["pve2"].fingerprint).startswith("ab6e4b15e6de")
         assert pin in done.stdout, "as openssl prints it"
         assert "AB:6E:4B:15:E6:DE" in done.stdout
-        assert "decide: a pinned certificate is refused once it is renewed" in done.stdout
+        assert "decide: a pinned certificate is rejected once renewed" in done.stdout
 
     def test_another_than_the_pinned_one_hears_nothing(
         self, node: Server, certificate: Path
     ) -> None:
         done = discover(node.port, None, "--fingerprint", "AB:" * 31 + "CD")
         assert (done.code, node.asked) == (3, [])
-        told = f"is not the pinned one: it has {fingerprint(certificate)}; see --fingerprint"
+        told = f"is not the pinned one: its fingerprint is {fingerprint(certificate)}; see --fingerprint"
         assert told in done.stderr
 
     def test_over_ipv6_nodes_have_the_clusters_own_addresses(
@@ -361,7 +366,7 @@ class TestTls:
             node.answers[f"{BASE}/version"] = Reply(301, "Moved", location=elsewhere)
             done = discover(node.port, authority.ca)
             assert (done.code, other.asked) == (1, [])
-            assert "redirects, and the token is not sent there" in done.stderr
+            assert "redirects; the API token is not sent" in done.stderr
 
 
 @pytest.mark.parametrize(
@@ -377,7 +382,7 @@ def test_a_token_that_is_refused(node: Server, authority: Authority) -> None:
     node.answers.clear()
     done = discover(node.port, authority.ca)
     assert (done.code, done.stdout) == (1, "")
-    assert "401 Authentication failed!; look whether the token is there" in done.stderr
+    assert "401 Authentication failed!; check that the API token exists" in done.stderr
     assert "pveum user token list bob@pve" in done.stderr
     assert SECRET not in done.stderr
 
@@ -408,18 +413,18 @@ def test_nobody_there(authority: Authority) -> None:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("--proxmox", "http://192.0.2.11:8006"), "over https:// only"),
+        (("--proxmox", "http://192.0.2.11:8006"), "only over https://"),
         (("--proxmox", "https://root:hunter2@192.0.2.11"), "the URL contains credentials"),
-        (("--proxmox", "https://192.0.2.11:99999"), "the URL cannot be read"),
-        (("--proxmox", "https://192.0.2.11/pve/here"), "leave the path"),
-        (("--proxmox", "https://:8006"), "names no host"),
+        (("--proxmox", "https://192.0.2.11:99999"), "the URL is malformed"),
+        (("--proxmox", "https://192.0.2.11/pve/here"), "remove the path"),
+        (("--proxmox", "https://:8006"), "has no valid host"),
         (("--token", "bob@pve!t1=hunter2"), "must be given as a reference"),
         (("--token", "env:NOT_SET_ANYWHERE"), "env:NOT_SET_ANYWHERE is not set"),
-        (("--ca", "/nowhere/ca.pem"), "there is no file /nowhere/ca.pem"),
+        (("--ca", "/nowhere/ca.pem"), "/nowhere/ca.pem does not exist"),
         (("--fingerprint", "AB:CD"), "is not a SHA-256 fingerprint"),
-        (("--fingerprint", "AB:" * 31 + "CD", "--ca", "/etc/hosts"), "one of the two"),
-        (("--maas", "https://192.0.2.53/MAAS"), "belong together"),
-        (("--key", "env:PVE_TOKEN"), "belong together"),
+        (("--fingerprint", "AB:" * 31 + "CD", "--ca", "/etc/hosts"), "not both"),
+        (("--maas", "https://192.0.2.53/MAAS"), "must be given together"),
+        (("--key", "env:PVE_TOKEN"), "must be given together"),
     ],
 )
 def test_a_wrong_command_line_is_2_and_shows_no_secret(words: tuple[str, ...], said: str) -> None:

@@ -103,7 +103,7 @@ def test_all_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert lines(output, "order") == ["1. pve1, pve2, nas1"]
     assert lines(output, "turns") == ["pve1: maas +30s > docker1"]
     assert lines(output, "path") == [
-        "last of all: power > pve1 > pve1 starts guests > start of maas > "
+        "longest chain: power > pve1 > pve1 starts guests > start of maas > "
         "start of docker1 ≥ 30s > guest/docker1 > compose/web"
     ]
     assert lines(output, "single")[0].startswith("pve1 also takes down 6: /mnt/nas/vms on pve1")
@@ -128,8 +128,9 @@ def test_a_deadlock_is_no_go_with_its_two_lines(
     assert code == 1
     assert output.startswith("NO-GO     cold start of lab: 2 cycles, 9 would not start")
     assert lines(output, "cycle")[0] == (
-        "/mnt/nas/vms on pve1 waits for itself: for name nas1.lab.test, that for dns/maas, that "
-        "for guest/maas, that for start of maas, that for pve1 starts guests, that for "
+        "/mnt/nas/vms on pve1 waits for itself: it waits for name nas1.lab.test, which waits for "
+        "dns/maas, which waits for guest/maas, which waits for start of maas, which waits for "
+        "pve1 starts guests, which waits for "
         "/mnt/nas/vms on pve1"
     )
     because = [line.strip() for line in output.splitlines() if line.strip().startswith("because")]
@@ -138,7 +139,7 @@ def test_a_deadlock_is_no_go_with_its_two_lines(
         "because inventory: dns.servers.maas.guest maas; "
         "api GET cluster/resources: maas is on pve1",
     ]
-    assert "fix: in pve1:/etc/fstab:7 write the address of nas1.lab.test" in output
+    assert "fix: in pve1:/etc/fstab:7, replace the name nas1.lab.test with its IP" in output
 
 
 def test_what_is_not_onboot_would_not_start(
@@ -194,6 +195,6 @@ def test_all_shows_the_rest(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     given = by_name(inputs(12), "pve1")
     _, short = typed(tmp_path, monkeypatch, given)
     _, whole = typed(tmp_path, monkeypatch, given, "--all")
-    assert "more of these: --all" in short
+    assert "more of these; --all" in short
     assert "more of these" not in whole
     assert len(lines(whole, "single")) > len(lines(short, "single")) == 5

@@ -44,7 +44,7 @@ def test_a_site_that_is_no_rack_is_refused(tmp_path: Path, words: tuple[str, ...
 
 def test_the_list_says_what_proves_each() -> None:
     said = run("list", "--inventory", RACK).output
-    assert "2025-12-07-missing-efi-disk efi-file-gone: the file of k3s1's EFI disk" in said
+    assert "2025-12-07-missing-efi-disk efi-file-gone: k3s1's EFI disk file is deleted" in said
     assert "before reboot:pve1: no-go; test_node_reboot.py::test_node_reboot[pve1]" in said
     assert "before reboot:pve1: go; harmless" in said
     assert "no-go; predict only, " in said
@@ -118,7 +118,7 @@ def test_records_are_judged_by_what_is_expected_now(tmp_path: Path) -> None:
     for word in ("efi-file-gone", "no-go", "1/1", "2/2", "5m00s"):
         assert word in row
     assert "prediction    precision 1.00 (1 of 1), recall 1.00 (2 of 2)" in done.output
-    assert "took          5m00s for 1 drifts, resets apart" in done.output
+    assert "took          5m00s for 1 drifts, not counting resets" in done.output
     other = record.model_copy(update={"done": "by other code"})
     replays.records.keep(other)
     assert replays.outcomes((case,)) == ((), (case.id,))
@@ -138,7 +138,7 @@ def test_what_was_otherwise_is_told(tmp_path: Path) -> None:
     output = run("score", "--inventory", RACK, "--results", str(tmp_path)).output
     assert "OTHERWISE" in output
     assert (
-        "otherwise     2025-12-07-missing-efi-disk efi-file-gone: uefi_guest_has_its_efi" in output
+        "unexpected    2025-12-07-missing-efi-disk efi-file-gone: uefi_guest_has_its_efi" in output
     )
     assert (
         "unproven      2025-12-07-missing-efi-disk efi-file-gone: rack ssh pve1 exited 1" in output

@@ -96,5 +96,5 @@ def test_a_nightly_job_that_does_not_know_what_to_install_says_so(
         ["sh", "-e", "-c", install], cwd=tmp_path, env=given, capture_output=True, check=False
     )
     assert ended.returncode != 0
-    assert b"where blackstart comes from" in ended.stderr
+    assert b"set BLACKSTART in .github/workflows/checks.yaml" in ended.stderr
     assert not (tmp_path / ".venv").exists()

@@ -71,8 +71,8 @@ def test_the_second_says_what_it_leaves(harness: Harness) -> None:
     with patch.object(PlannedUndo, "revert", second_ctrl_c), pytest.raises(KeyboardInterrupt):
         harness.run(fault_of("nas-block"), body=ctrl_c)
     said = "\n".join(harness.watcher.notes)
-    assert "left as it is: nas-block on nas1; run: blackstart recover" in said
-    assert "nas1 undoes it in 12 s by itself" in said
+    assert "nas-block on nas1 was not reverted; to revert it, run: blackstart recover" in said
+    assert "nas1 undoes the fault itself if it does not hear from blackstart for 12 s" in said
     assert "rescue: ssh root@10.0.0.13 'nft delete table" in said
     assert "fault.abandoned" in harness.steps()
     assert harness.steps()[-1] == "drill.end"

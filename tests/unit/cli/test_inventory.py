@@ -78,8 +78,8 @@ def test_a_wrong_one_says_everything_on_stderr(wrong: Path) -> None:
     assert result.exit_code == 2
     assert result.stdout == ""
     assert result.stderr.splitlines() == [
-        f"{wrong}:31: vmid 101 of box is that of dns1 too (line 23); give each its own",
-        f"{wrong}:32: 'lcx' is none of qemu, lxc; did you mean 'lxc'?",
+        f"{wrong}:31: box and dns1 have the same vmid 101 (line 23); make it unique",
+        f"{wrong}:32: 'lcx' is not one of qemu, lxc; did you mean 'lxc'?",
     ]
 
 

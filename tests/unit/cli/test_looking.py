@@ -110,7 +110,10 @@ def test_a_closed_api_leaves_the_hosts(sshd: server.Sshd, tmp_path: Path) -> Non
 def test_nobody_is_away_any_more_after_the_looks(sshd: server.Sshd, tmp_path: Path) -> None:
     with connect(lab(sshd, server.free_port(), tmp_path, 1)) as site:
         take_snapshots(site)  # 127.0.0.2 refuses
-        with silent("127.0.0.2", sshd.port), pytest.raises(TimedOut, match="no ssh handshake"):
+        with (
+            silent("127.0.0.2", sshd.port),
+            pytest.raises(TimedOut, match="the ssh handshake timed out"),
+        ):
             site.runner.run("hung", "true", timeout_s=1)
 
 

@@ -94,4 +94,4 @@ def test_a_drill_whose_terminal_stands_still_hears_halt_and_reverts(
     assert not harness.open()
     terminal.goes_on.set()
     write.finish()
-    assert "proven undone" in "\n".join(terminal.lines)
+    assert "undo confirmed" in "\n".join(terminal.lines)
