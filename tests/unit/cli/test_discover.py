@@ -92,7 +92,7 @@ def test_a_person_is_told_what_to_decide_and_what_has_no_place_yet(
     said = discover(node.port, authority.ca).stdout.splitlines()
     assert said[0].startswith("# Discovered from the API of Proxmox VE 9.1.7 on ")
     for line in (
-        "  # decide: reached as 127.0.0.1; the cluster itself uses 192.0.2.2.",
+        "  # decide: this node was reached at 127.0.0.1, but the cluster uses 192.0.2.2.",
         "#   local: dir /var/lib/vz",
         "#   nas: nfs 192.0.2.20:/vms",
         "#   nas1: {address: 192.0.2.20, role: nas}",
@@ -208,7 +208,8 @@ def test_a_node_that_is_away(node: Server, authority: Authority) -> None:
     assert str(inventory.nodes["pve2"].address) == "10.99.0.2"
     assert inventory.guests == {}
     assert "  # decide: this node was offline during discovery.\n  pve2:" in done.stdout
-    gone = "  # left out: vm101 (qemu 101 on pve2): its configuration could not be read: pve2 is offline"
+    gone = "  # left out: vm101 (qemu 101 on pve2): its configuration could not be read: "
+    gone += "pve2 is offline"
     assert gone in done.stdout
     assert (
         "vm102 (qemu 102 on pve1): it is off, and has neither a configured nor a reserved"
@@ -345,7 +346,7 @@ class TestTls:
     ) -> None:
         done = discover(node.port, None, "--fingerprint", "AB:" * 31 + "CD")
         assert (done.code, node.asked) == (3, [])
-        told = f"is not the pinned one: its fingerprint is {fingerprint(certificate)}; see --fingerprint"
+        told = f"pinned one: its fingerprint is {fingerprint(certificate)}; see --fingerprint"
         assert told in done.stderr
 
     def test_over_ipv6_nodes_have_the_clusters_own_addresses(

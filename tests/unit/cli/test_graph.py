@@ -99,24 +99,24 @@ def lines(output: str, begins: str) -> list[str]:
 def test_all_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     code, output = typed(tmp_path, monkeypatch, inputs(3))
     assert code == 0, output
-    assert output.startswith("GO        cold start of lab: 22 parts, 33 links")
+    assert output.startswith("GO        cold start of lab: 22 components, 33 dependencies")
     assert lines(output, "order") == ["1. pve1, pve2, nas1"]
-    assert lines(output, "turns") == ["pve1: maas +30s > docker1"]
+    assert lines(output, "guests") == ["start order on pve1: maas +30s > docker1"]
     assert lines(output, "path") == [
         "longest chain: power > pve1 > pve1 starts guests > start of maas > "
         "start of docker1 ≥ 30s > guest/docker1 > compose/web"
     ]
-    assert lines(output, "single")[0].startswith("pve1 also takes down 6: /mnt/nas/vms on pve1")
-    assert "dns (any 1 of guest/dns2, guest/maas) have nothing in common while they run" in output
-    assert "no drill that booted a machine is on record here" in output
+    assert lines(output, "impact")[0].startswith("losing pve1 also takes down /mnt/nas/vms on pve1")
+    assert "dns (needs 1 of guest/dns2, guest/maas) has no shared point of failure" in output
+    assert "no drill has booted a machine here yet" in output
 
 
 def test_it_says_what_is_known_of_each_return(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     _, output = typed(tmp_path, monkeypatch, inputs(3), "--all", "--json", "out.json")
-    assert lines(output, "down")[0].startswith("for how long is not known: nothing on record")
-    assert re.search(r"  guest/docker1: return not known, not before 3\ds, may take ", output)
+    assert lines(output, "downtime")[0].startswith("duration unknown: no past boot or drill")
+    assert re.search(r"  guest/docker1: recovery time unknown, at least 3\ds, up to ", output)
     outage = json.loads(Path("out.json").read_text())["outage"]
     assert (outage["forecast"]["counted_from"], outage["error"]) == ("power", None)
 
@@ -152,16 +152,18 @@ def test_what_is_not_onboot_would_not_start(
         "start of maas: onboot is 0, so its node does not start it "
         "(api GET nodes/pve1/qemu/100/config: onboot: 0)"
     ]
-    assert lines(output, "never")[0].startswith("guest/maas, guest/docker1, dns/maas")
+    assert lines(output, "never")[0].startswith(
+        "would not start: guest/maas, guest/docker1, dns/maas"
+    )
 
 
 def test_what_cannot_be_read_is_unproven(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     given = with_fstab(inputs(3), pve1=lost("ssh pve1: /etc/fstab", "no route to host"))
     code, output = typed(tmp_path, monkeypatch, given)
     assert code == 3
-    assert output.startswith("UNPROVEN  cold start of lab: 1 not seen")
-    assert lines(output, "unseen") == [
-        "boot/pve1: what its boot mounts (no route to host) (ssh pve1: /etc/fstab)"
+    assert output.startswith("UNPROVEN  cold start of lab: 1 could not be read")
+    assert lines(output, "unproven") == [
+        "boot/pve1: could not read what it mounts at boot (no route to host) (ssh pve1: /etc/fstab)"
     ]
 
 
@@ -197,4 +199,4 @@ def test_all_shows_the_rest(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     _, whole = typed(tmp_path, monkeypatch, given, "--all")
     assert "more of these; --all" in short
     assert "more of these" not in whole
-    assert len(lines(whole, "single")) > len(lines(short, "single")) == 5
+    assert len(lines(whole, "impact")) > len(lines(short, "impact")) == 5

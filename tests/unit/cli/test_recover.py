@@ -96,11 +96,11 @@ def test_what_is_open_is_put_back_and_proven(here: Path, world: World) -> None:
     path = left_open(here, world)
     code, said = typed("recover")
     assert code == 0, said
-    assert "a1 has ended its boot" in said
+    assert "a1 has finished booting" in said
     assert [entry.step for entry in read(path).entries][-2:] == ["fault.closed", "recover.ended"]
     told = json.loads((path.parent / "summary.json").read_text())
     assert told["open_faults"] == []
-    assert "put back later by blackstart recover" in told["reason"]
+    assert "blackstart recover reverted the fault later" in told["reason"]
     assert typed("recover") == (0, "lab has no open faults\n")
 
 
@@ -110,7 +110,7 @@ def test_what_cannot_be_put_back_is_3_with_the_way_by_hand(here: Path, world: Wo
     code, said = typed("recover")
     assert code == 3
     assert "NOT REVERTED: reboot on a1" in said
-    assert "by hand: ssh root@10.0.0.11" in said
+    assert "to revert it manually: ssh root@10.0.0.11" in said
 
 
 def follow(printed: str) -> tuple[int, str]:
@@ -149,8 +149,8 @@ def test_a_damaged_journal_is_3_and_said(here: Path, world: World, words: tuple[
     left_open(here, world).write_text("nonsense\n{}\n")
     code, said = typed(*words)
     assert code == 3
-    assert "damaged or altered" in said
-    assert "put back by hand" in said
+    assert "damaged or was altered" in said
+    assert "revert its faults by hand" in said
     assert "no open faults" not in said
 
 
@@ -159,7 +159,7 @@ def test_drills_that_are_no_directory_are_3(here: Path) -> None:
     (here / "reports" / "drills").write_text("")
     code, said = typed("recover")
     assert code == 3
-    assert "cannot look for journals in reports/drills" in said
+    assert "cannot list the journals in reports/drills" in said
 
 
 def test_it_is_found_without_being_told_where(
@@ -190,7 +190,7 @@ def test_output_that_is_lost_is_3_and_the_undo_is_sent(
 
     said: list[str] = []
     monkeypatch.setattr("blackstart.ui.output.click.echo", echo)
-    monkeypatch.setattr("blackstart.ui.output._discard", lambda _: None)
+    monkeypatch.setattr("blackstart.ui.output._redirect_to_devnull", lambda _: None)
     assert typed("recover")[0] == 3
     assert said == ["blackstart: some output could not be printed: Broken pipe"]
     assert "fault.closed" in [entry.step for entry in read(path).entries]
@@ -208,7 +208,7 @@ def test_what_cannot_be_written_down_is_3_and_said(
         full.setattr("blackstart.safety.journal.os.write", refuse)
         code, said = typed("recover")
     assert code == 3
-    assert "a1 has ended its boot" in said
+    assert "a1 has finished booting" in said
     assert "NOT RECORDED (fix this, then run recover again)" in said
     assert "NOT REVERTED" not in said
     monkeypatch.setattr("blackstart.reports.drill.summary.write_private", refuse)

@@ -57,7 +57,7 @@ def test_an_impossible_clock_step_is_a_scenario_error(seconds):
 
 
 def test_a_simulation_says_that_it_assumed_a_quorum_device(pytester):
-    assumed = "assumed   a quorum device beside the 2 votes of the nodes"
+    assumed = "assumed   the cluster has a quorum device in addition to the nodes' 2 votes"
     assert assumed in simulate(pytester).stdout.str()
     pytester.makefile(".yaml", world="votes: 2")
     assert assumed not in simulate(pytester, "--world=world.yaml").stdout.str()
