@@ -169,7 +169,7 @@ def test_what_is_hidden_from_the_token_is_told(node: Server, authority: Authorit
     done = discover(node.port, authority.ca)
     assert list(written(done).guests) == ["vm100"]
     assert (
-        "  # decide: the token may not see /vms/101, so it is left out. To show it:\n"
+        "  # decide: /vms/101 is hidden from the token, so left out. To show it:\n"
         "  #   pveum acl delete /vms/101 --tokens 'bob@pve!t1' --roles NoAccess\n" in done.stdout
     )
     node.answers[f"{BASE}/access/acl"] = Reply(500, "no answer today")

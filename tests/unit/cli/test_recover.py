@@ -213,7 +213,7 @@ def test_what_cannot_be_written_down_is_3_and_said(
     assert "NOT REVERTED" not in said
     monkeypatch.setattr("blackstart.reports.drill.summary.write_private", refuse)
     code, said = typed("recover")
-    assert (code, "no summary: " in said) == (3, True)
+    assert (code, "the summary could not be written: " in said) == (3, True)
     assert typed("recover") == (0, "lab has no open faults\n")
 
 

@@ -212,7 +212,7 @@ def test_a_forecast_that_breaks_changes_no_decision(home: Home) -> None:
     done = home.verify("--before", "reboot:a1")
     assert (done.returncode, done.stdout[:2]) == (0, "GO")
     assert "no forecast could be made (ZeroDivisionError" in done.stdout
-    assert "with it: a1, dns1, box" in done.stdout
+    assert "will go down: a1, dns1, box" in done.stdout
 
 
 def test_no_go_names_the_guest_its_evidence_and_its_fix(home: Home) -> None:

@@ -31,7 +31,7 @@ def test_a_key_that_is_not_known_is_shown_with_the_command_that_prints_it(tmp_pa
         port = home.ports[ONE]
         done = verify(home, f"{ME}@{ONE}:{port}", known="empty")
     assert done.code == 3
-    assert f"`ssh-keyscan -p {port} {ONE}` prints what answers now" in done.stderr
+    assert f"`ssh-keyscan -p {port} {ONE}` prints the key of whatever answers now" in done.stderr
 
 
 def test_a_refused_login_is_unproven_and_no_no_go(tmp_path: Path) -> None:
@@ -45,7 +45,7 @@ def test_a_name_without_an_address_is_told(monkeypatch: pytest.MonkeyPatch) -> N
     def address(name: str) -> str:
         raise Unreachable(f"the name {name} has no address (Name or service not known)")
 
-    monkeypatch.setattr(discover_hosts, "_address", address)
+    monkeypatch.setattr(discover_hosts, "_resolve_address", address)
     done = typed("verify", "root@nsa")
     assert (done.code, done.stdout) == (3, "")
     assert "nsa: the name nsa has no address" in done.stderr
@@ -58,7 +58,7 @@ def test_a_name_without_an_address_is_told(monkeypatch: pytest.MonkeyPatch) -> N
             ("home.yaml",),
             "not a host; to verify an inventory, use --inventory home.yaml",
         ),
-        (("inventory/home",), "write --inventory inventory/home"),
+        (("inventory/home",), "use --inventory inventory/home"),
         (("nas", "--inventory", "home.yaml"), "give nas or --inventory home.yaml, not both"),
         (("nas", "--engine", "dask://a:1"), "--engine needs --inventory FILE"),
         (("--save", "home.yaml"), "--save needs a host argument"),
@@ -71,7 +71,7 @@ def test_a_wrong_command_line_asks_nobody(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "taken.yaml").touch()
-    monkeypatch.setattr(discover_hosts, "_address", lambda _: pytest.fail("asked"))
+    monkeypatch.setattr(discover_hosts, "_resolve_address", lambda _: pytest.fail("asked"))
     done = typed("verify", *words)
     assert done.code == 2
     assert said in done.stderr
@@ -113,7 +113,7 @@ def test_what_only_others_show_is_unproven_with_the_command_that_shows_it(tmp_pa
     unseen = {item.check: item.because for item in named.unseen if item.because is not None}
     assert named.act == "upgrade"
     assert unseen.keys() == {"container_starts_with_its_host"}
-    assert "pve1 runs Proxmox VE, and its guests are left out" in named.text
+    assert "pve1 runs Proxmox VE, but its guests are left out" in named.text
     assert "web is a container (lxc)" in unseen["container_starts_with_its_host"].problem
     hidden = named.unseen[0].model_copy(update={"because": needs_root_cause("pve1")})
     first = next(named.adapt_findings([hidden]))
@@ -129,7 +129,7 @@ def test_one_host_of_several_that_does_not_answer_keeps_all_from_a_go(
             return name
         raise Unreachable(f"the name {name} has no address")
 
-    monkeypatch.setattr(discover_hosts, "_address", address)
+    monkeypatch.setattr(discover_hosts, "_resolve_address", address)
     with site(tmp_path, {ONE: plain("nas", ONE)}) as home:
         known = str(tmp_path / "known_hosts")
         named = read_named(["pi", f"{ME}@{ONE}:{home.ports[ONE]}"], str(home.key), known)
@@ -143,7 +143,7 @@ def test_a_key_that_ssh_knows_by_the_hosts_name_is_enough(
     own: str, alias: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """ssh(1) keeps the name that was typed, and not the address behind it."""
-    monkeypatch.setattr(discover_hosts, "_address", lambda _: ONE)
+    monkeypatch.setattr(discover_hosts, "_resolve_address", lambda _: ONE)
     with site(tmp_path, {ONE: plain(own, ONE)}) as home:
         file = tmp_path / "known_hosts"
         file.write_text(file.read_text().replace(ONE, "nas"))
