@@ -199,7 +199,8 @@ def test_an_act_is_forecast_from_its_drills(home: Home) -> None:
     harness.run(reboot("a1"))
     write_files(harness.drills / "one", pictures=False)
     done = home.verify("--before", "reboot:a1", "--json", "out.json")
-    assert re.search(r"\ndown      all 5 back after \S+ to \S+ \(from drills\)\n", done.stdout)
+    expected = r"all 5 affected hosts and services expected back after \S+ to \S+"
+    assert re.search(rf"\ndowntime  {expected} \(based on drills\)\n", done.stdout)
     assert "\nlongest   " in done.stdout
     returns = json.loads((home.path / "out.json").read_text())["outage"]["forecast"]["returns"]
     assert {"node/a1", "dns/dns1", "service/web"} <= {it["subject"] for it in returns if it["back"]}
@@ -340,7 +341,7 @@ def test_a_file_that_is_no_decision_is_told(home: Home, text: str) -> None:
     kept.write_text(text)
     home.site()
     done = home.run("explain", "--inventory", "lab.yaml", "1")
-    assert (done.returncode, "lab.json: " in done.stderr) == (2, True), done.stderr
+    assert (done.returncode, "lab.json is not " in done.stderr) == (2, True), done.stderr
     assert done.stderr.endswith("; delete it\n")
 
 
@@ -348,7 +349,7 @@ def test_a_file_that_is_no_decision_is_told(home: Home, text: str) -> None:
     ("words", "said"),
     [
         (("--before", "reboot:zz"), "there is no node 'zz'; write reboot: and one of a1, a2"),
-        (("--before", "lunch"), "'lunch' is not an act"),
+        (("--before", "lunch"), "'lunch' is not a known operation"),
     ],
 )
 def test_a_wrong_act_is_refused(home: Home, words: tuple[str, ...], said: str) -> None:

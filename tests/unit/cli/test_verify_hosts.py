@@ -38,7 +38,7 @@ def test_a_refused_login_is_unproven_and_no_no_go(tmp_path: Path) -> None:
     with site(tmp_path, {ONE: plain("nas", ONE)}) as home:
         done = verify(home, f"no-such-user@{ONE}:{home.ports[ONE]}")
     assert (done.code, done.stdout) == (3, "")
-    assert f"refuses no-such-user with {home.key}" in done.stderr
+    assert f"login as no-such-user with {home.key} was refused" in done.stderr
 
 
 def test_a_name_without_an_address_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -62,7 +62,7 @@ def test_a_name_without_an_address_is_told(monkeypatch: pytest.MonkeyPatch) -> N
         (("nas", "--inventory", "home.yaml"), "give nas or --inventory home.yaml, not both"),
         (("nas", "--engine", "dask://a:1"), "--engine needs --inventory FILE"),
         (("--save", "home.yaml"), "--save needs a host argument"),
-        (("nas:ssh",), "'nas:ssh' has no port after the colon"),
+        (("nas:ssh",), "'nas:ssh' has an invalid port"),
         (("nas", "--save", "taken.yaml"), "taken.yaml already exists and will not be overwritten"),
     ],
 )
