@@ -157,7 +157,7 @@ def _attributes(kind: type, name: str) -> str:
 
 def _fixtures(*, drills: bool) -> str:
     rows = dict(_declared_fixtures())
-    rows |= {name: _said(found) for name, (found, _) in targets.CHECKED.items()}
+    rows |= {name: f"The check runs once for each {it[1]}." for name, it in targets.CHECKED.items()}
     rows[scenarios.FIXTURE] = _said(scenarios.parametrize_turns)
     rows[scenarios.OWN] = _said(scenarios.parametrize_restores)
     ours = {"drill", "boot_prediction", scenarios.FIXTURE, scenarios.OWN, *targets.FIXTURES}
