@@ -58,7 +58,7 @@ def declared(inventory: Inventory) -> Backup:
     """Return where the backups of ``/etc/pve`` are kept. Skips a site without Proxmox VE."""
     if inventory.proxmox is None:
         pytest.skip("the inventory does not declare Proxmox VE")
-    return _require_declared_backup(inventory)
+    return _require_etc_pve_backup(inventory)
 
 
 @pytest.fixture
@@ -404,7 +404,7 @@ def test_backup_key_is_kept_elsewhere(
     if not encrypting:
         require_visible_to_token(proxmox, "/storage")
         pytest.skip(f"no storage encrypts its backups ({proxmox.stores.source})")
-    copy, source = _newest_etc_pve_backup(_require_declared_backup(inventory), readiness)
+    copy, source = _newest_etc_pve_backup(_require_etc_pve_backup(inventory), readiness)
     there = set(copy.files)
     lacking = [name for name in encrypting if f"priv/storage/{name}.enc" not in there]
     expect(
@@ -425,7 +425,7 @@ def _no_backup_job_cause(proxmox: ProxmoxFacts) -> Cause | None:
     return NO_JOB if jobs is not None and not any(job.enabled for job in jobs) else None
 
 
-def _require_declared_backup(inventory: Inventory) -> Backup:
+def _require_etc_pve_backup(inventory: Inventory) -> Backup:
     if inventory.backups.etc_pve is None:
         raise Unproven(
             "the inventory declares no backup of /etc/pve; add backups: {etc_pve: {host: HOST, "

@@ -270,13 +270,13 @@ class _Progress:
     def _show(self) -> None:
         if self._console.is_interactive and self._console.file.isatty():
             self._live.start()
-            self._live.update(Text("\n".join(map(_status, self._trials))), refresh=True)
+            self._live.update(Text("\n".join(map(_progress_line, self._trials))), refresh=True)
             return
         for trial in self._trials:
             stage, at = self._logged.get(trial.name, ("waiting", time.monotonic()))
             if trial.stage != stage or time.monotonic() - at > LOG_INTERVAL_S:
                 self._logged[trial.name] = (trial.stage, time.monotonic())
-                self.echo(_status(trial))
+                self.echo(_progress_line(trial))
 
     @contextmanager
     def suspended(self) -> Iterator[None]:
@@ -296,7 +296,7 @@ class _Progress:
                 return None
 
 
-def _status(trial: Trial) -> str:
+def _progress_line(trial: Trial) -> str:
     minutes, seconds = divmod(int(trial.seconds), 60)
     mebibytes = trial.cache.fetched >> 20 if trial.cache else 0
     return f"twin      {trial.name}: {minutes}:{seconds:02}, {mebibytes} MiB read, {trial.stage}"

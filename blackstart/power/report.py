@@ -54,7 +54,7 @@ def explanation_sentences(forecast: Forecast) -> list[str]:
     """Return the explanation that accompanies the chart, in the SVG file and on the pages."""
     texts = [problem.text for problem in forecast.problems()]
     if forecast.outlook.shortest is None and not forecast.has_unread_hosts:
-        texts.append(_describe_safe_search(forecast))
+        texts.append(_describe_no_machine_left_off(forecast))
     return [*texts, *(f"Unproven for {text}" for text in group_by_reason(forecast.gaps()))]
 
 
@@ -93,7 +93,7 @@ def _report_lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
         for problem in forecast.problems(kind):
             yield from _problem_lines(label, problem, explained)
     if outlook.shortest is None and not forecast.has_unread_hosts:
-        yield "sequence", _describe_safe_search(forecast), ""
+        yield "sequence", _describe_no_machine_left_off(forecast), ""
     yield from (("unproven", text, YELLOW) for text in group_by_reason(forecast.gaps()))
     shown = [it for it in outlook.numbers if everything or _is_main_input(it)]
     yield from (("input", format_input_with_source(it), "") for it in shown)
@@ -117,7 +117,7 @@ def _problem_lines(label: str, problem: Problem, explained: set[str]) -> Iterato
                 yield "", f"  {begin} {text}", ""
 
 
-def _describe_safe_search(forecast: Forecast) -> str:
+def _describe_no_machine_left_off(forecast: Forecast) -> str:
     verb = "is known to leave" if forecast.gaps() else "leaves"
     count = forecast.outlook.searched
     return f"None of the {count} simulated outage sequences {verb} a machine off."

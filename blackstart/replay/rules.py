@@ -39,7 +39,7 @@ def _check_required_keys(drift: Drift, here: Path) -> Iterator[Problem]:
                 )
         if drift.decision != "go":
             what = f"no check is expected to fail, but the decision is {drift.decision}"
-            yield Problem((*here, "decision"), what, "list failing checks in `red:`, or write go")
+            yield Problem((*here, "decision"), what, "list failing checks in `red:`, or set `decision: go`")
         return
     if (drift.drill is None) == (drift.predict_only is None):
         remedy = "write one of the two: `drill:`, or `predict_only:` with the reason"

@@ -194,7 +194,7 @@ def _parse_downloads(
             raise Unproven(
                 f"{name} {version} cannot be verified: its repository lists neither SHA-256 nor "
                 "SHA-512",
-                fix=f"have the repository add one, {hold}",
+                fix=f"have the repository publish SHA-256 checksums, {hold}",
             )
         yield Package(
             name=name,

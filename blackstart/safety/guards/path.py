@@ -75,7 +75,7 @@ class OwnPathSurvives:
             or self._check_bmc_names(request, here, falling)
             or _check_switch_paths(request, here, falling)
             or self._check_journal_directories(request, here)
-            or Pass(f"blackstart connects from {', '.join(map(str, here.addresses)) or 'nowhere'}")
+            or Pass(f"blackstart connects from {', '.join(map(str, here.addresses)) or 'an unknown address'}")
         )
 
     def _check_own_machine(self, request: Request, here: Here) -> str | None:
