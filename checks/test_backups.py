@@ -223,7 +223,8 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
     left_out = left_out_of_backups(guest_config(proxmox, row))
     expect(
         not left_out,
-        f"backups of {guest} leave out {', '.join(left_out)}, because backup=1 is not set there",
+        f"backups of {guest} leave out {', '.join(left_out)}, because backup=1 is not "
+        "set on those mount points",
         evidence=guest_config_source(proxmox, row),
         fix="; ".join(
             f"pct set {row.vmid} --{key} '{text},backup=1'" for key, text in left_out.items()
@@ -413,7 +414,8 @@ def test_backup_key_is_kept_elsewhere(
         "would be lost with the cluster",
         evidence=(proxmox.stores.source, source),
         fix="; ".join(
-            f"copy {key} off the cluster, and print it: proxmox-backup-client key paperkey {key}"
+            f"copy {key} off the cluster, and print it on paper: proxmox-backup-client "
+            f"key paperkey {key}"
             for key in (f"/etc/pve/priv/storage/{name}.enc" for name in lacking)
         ),
     )

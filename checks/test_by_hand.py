@@ -69,7 +69,7 @@ def test_docker_of_a_user_starts_at_boot(host: str, host_boots: HostBoots) -> No
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_iscsi_disks_are_logged_in_at_boot(host: str, host_boots: HostBoots) -> None:
-    """Every iSCSI target with a disk in fstab is logged in to at boot.
+    """At boot, the host logs in to every iSCSI target that has a disk in fstab.
 
     Debian sets ``node.startup`` to ``manual`` for each discovered target. The fstab entry also
     needs ``_netdev``, or the boot waits for the disk before the network is up.

@@ -107,7 +107,7 @@ def test_engine_keeps_its_directory(host: str, host_boots: HostBoots, inventory:
         f"Docker's data is in {docker.home}, but after a reboot Docker will use "
         f"{docker.next_home} and not find its containers",
         evidence=(facts.docker.source, f"ssh {host}: /etc/docker/daemon.json"),
-        fix="set data-root in /etc/docker/daemon.json to the current directory, or stop Docker "
+        fix="set data-root in /etc/docker/daemon.json to the directory that holds Docker's data now, or stop Docker "
         "and copy the data to the new one",
         touches=declared_compose_projects(inventory, host),
     )
@@ -260,7 +260,8 @@ def test_containers_can_be_made_again(
     ]
     boot.expect(
         not wrong,
-        f"no Compose file or unit defines {', '.join(wrong)}, so the options would be lost with "
+        f"no Compose file or unit defines {', '.join(wrong)}, so the `docker run` "
+        "options would be lost together with "
         "Docker's data",
         fix="define the container in a Compose file; to see its options: docker inspect CONTAINER",
         touches=declared_compose_projects(inventory, host),

@@ -161,7 +161,7 @@ def test_every_package_source_has_a_list(host: str, host_dues: HostDues) -> None
     expect(
         not plan.unlisted,
         f"apt has no package list for {abbreviate_names(plan.unlisted)}, so upgrades "
-        "from there are missed",
+        "from those sources are missed",
         evidence=source,
         fix="apt-get update; correct or remove each source that fails",
     )
@@ -215,7 +215,7 @@ def test_upgrade_removes_nothing_vital(
 def test_upgrade_removes_nothing_else(
     host: str, host_dues: HostDues, host_boots: HostBoots
 ) -> None:
-    """The upgrade removes no other packages, except old kernels and renamed packages."""
+    """The upgrade removes no packages, except old kernels and renamed packages."""
     plan, source = _require_upgrade_plan(host_dues, host)
     _, others = _classify_removed_packages(plan, boot_facts(host_boots, host))
     expect(
@@ -338,7 +338,8 @@ def test_upgrade_keeps_the_release(host: str, host_dues: HostDues) -> None:
         releases = abbreviate_names(it.release for it in foreign)
         expect(
             False,
-            f"the host has release {plan.release}, not {releases}: "
+            f"the host has release {plan.release}, but the upgrade includes packages "
+            f"from {releases}: "
             f"{_describe_package_origin(foreign)}",
             evidence=source,
             fix=f"if that is intended, follow the release notes of {releases}; otherwise use "

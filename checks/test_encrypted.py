@@ -217,7 +217,8 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
         names = ", ".join(name for _, name in by_hand)
         if others := _possible_unlockers(facts):
             raise Unproven(
-                f"{facts.crypttab.source}: there is no entry for {names}, but {others} may unlock "
+                f"{facts.crypttab.source}: there is no entry for encrypted volume "
+                f"{names}, but {others} may unlock "
                 "it at boot"
             )
         expect(

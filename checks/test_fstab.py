@@ -393,7 +393,7 @@ def test_disk_is_named_by_what_it_is(host: str, host_boots: HostBoots) -> None:
     found += [f"{entry.name} uses {entry.device}" for entry in locked]
     expect(
         not found,
-        f"{'; '.join(found)}, and such a name may be a different disk after a reboot",
+        f"{'; '.join(found)}, and such a device name may refer to a different disk after a reboot",
         evidence=cite_lines(host, (*lines, *locked)),
         fix="replace the device name with UUID=..., as shown by: lsblk -o NAME,UUID,LABEL",
     )

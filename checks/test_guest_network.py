@@ -55,7 +55,7 @@ def test_guest_has_its_bridges(
                 )
     if not declared and not wrong:
         raise Unproven(
-            f"{facts.interfaces.source}: no interface is configured there, so it is unknown "
+            f"{facts.interfaces.source}: no network interface is configured, so it is unknown "
             "whether the bridges are recreated at boot"
         )
     expect(

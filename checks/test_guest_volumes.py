@@ -207,7 +207,10 @@ def test_host_paths_of_the_guest_are_there(
         f"{guest} would not start: "
         + ", ".join(f"{item.key} {item.volid} is not on {row.node}" for item in missing),
         evidence=(guest_config_source(proxmox, row), files.source),
-        fix=f"mount or plug in what is missing on {row.node}, or remove the entry: "
+        fix=(
+            f"mount or plug in what is missing on {row.node}, or remove it from the guest's "
+            "configuration: "
+        )
         + "; ".join(dict.fromkeys(_remove_config_key_fix(row, item.key) for item in missing)),
     )
     if volatile := [item for item in paths if _normalized_host_path(item).startswith(EMPTIED)]:
@@ -289,7 +292,7 @@ def test_devices_are_passed_through_by_a_lasting_name(
         f"{guest} gets access to devices by a major number that may change at each boot: "
         + ", ".join(rules),
         evidence=guest_config_source(proxmox, row),
-        fix="replace that rule and its lxc.mount.entry with the device's path (N is an unused "
+        fix="replace the devices.allow rule and its lxc.mount.entry with the device's path (N is an unused "
         f"number): pct set {row.vmid} --devN /dev/DEVICE",
     )
 

@@ -160,7 +160,7 @@ def test_next_kernel_is_whole(host: str, host_boots: HostBoots) -> None:
     if bare and kernels.initrds and wanted != kernels.running:
         raise Unproven(
             f"{boot.facts.kernels.source}: cannot tell whether {wanted} boots without an initrd; "
-            f"{kernels.running} runs without one, but {', '.join(kernels.initrds)} has one"
+            f"{kernels.running} runs without one, but {', '.join(kernels.initrds)} has an initrd"
         )
 
 
@@ -278,7 +278,7 @@ def test_next_kernel_has_the_modules_in_use(host: str, host_boots: HostBoots) ->
     boot.skip_in_container()
     built = boot.built_modules
     if not built:
-        boot.skip("no module in use needs comparing between kernels")
+        boot.skip("none of the kernel modules that this check covers is in use")
     wanted = next_kernel(_installed_kernels(boot))
     lacking = [name for name, releases in built.items() if wanted not in releases]
     boot.expect(
@@ -381,7 +381,7 @@ def test_grub_does_not_wait_for_a_person(host: str, host_boots: HostBoots) -> No
             for line in stops
         ),
         evidence=cite_lines(host, stops),
-        fix="remove that parameter from GRUB_CMDLINE_LINUX in /etc/default/grub; for a password, "
+        fix="remove the rescue parameter from GRUB_CMDLINE_LINUX in /etc/default/grub; for a password, "
         "add --unrestricted to CLASS= in /etc/grub.d/10_linux; then: "
         + _grub_update_command(menus[0].file),
     )

@@ -102,7 +102,7 @@ def _interface_autostart_fix(stanza: Stanza) -> str:
             "connection.permissions ''"
         )
     if "netplan-" in stanza.file:
-        return f"remove activation-mode of {stanza.name} from its file in /etc/netplan"
+        return f"remove the activation-mode setting of {stanza.name} from its file in /etc/netplan"
     if stanza.by == NETWORKD:
         return f"remove ActivationPolicy= from {stanza.file}"
     return f"add this line to {stanza.file}: auto {stanza.name}"
@@ -402,7 +402,7 @@ def test_addresses_in_use_are_configured(
     boot.skip_in_container()
     added = [item.text for item in boot.unwritten if item.kind == "address"]
     if added and any(unit.name == TRUENAS and unit.active == "active" for unit in boot.units):
-        boot.skip("TrueNAS keeps its addresses in a database")
+        boot.skip("TrueNAS keeps its IP addresses in a database, which this check does not read")
     users = _address_users(host, boot.facts, inventory) if added else {}
     lost = {text: users.get(canonical(text.partition("/")[0])) for text in added}
     boot.expect(
@@ -533,7 +533,7 @@ def test_vlans_are_as_written(host: str, host_boots: HostBoots) -> None:
     severity="warning", breaks="redundancy", incident="2026-04-13-nas-mounts-after-power-loss"
 )
 def test_links_are_free_of_errors(machine: str, host_boots: HostBoots) -> None:
-    """No NIC has more than a few errors.
+    """No NIC has more than a few link errors.
 
     Many errors indicate a bad cable, connector or switch port.
 

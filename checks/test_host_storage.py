@@ -321,7 +321,10 @@ def _expect_pools_imported(host: str, facts: HostBootFacts, mounted: set[str]) -
     for act in imports if missing else ():
         # A variable or a numeric id may name the pool.
         if not any(word[:1].isalpha() for word in {*act.words} - {"import", NO_CACHE}):
-            raise Unproven(f"{act.file} imports a pool at boot, which may be {', '.join(missing)}")
+            raise Unproven(
+                f"{act.file} imports a ZFS pool at boot; cannot tell whether that pool "
+                f"is {', '.join(missing)}"
+            )
     fixes = [f"zpool set cachefile={CACHE} {quote(it)}" for it in missing if it in uncached]
     expect(
         not missing,
@@ -439,7 +442,8 @@ def test_volumes_are_activated_at_boot(host: str, host_boots: HostBoots) -> None
             found[line.path] = "/".join(named)
     if found and any(name.startswith("@") for name in listed):
         raise Unproven(
-            f"{facts.active_volumes.source}: cannot tell whether a listed tag covers the volume "
+            f"{facts.active_volumes.source}: cannot tell whether a tag in lvm.conf "
+            "activates the LVM volume "
             f"of {', '.join(found)}"
         )
     expect(

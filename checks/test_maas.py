@@ -140,7 +140,8 @@ def test_subnets_do_not_overlap(maas: MaasFacts, inventory: Inventory) -> None:
     ]
     expect(
         not wrong,
-        f"MAAS subnets overlap, so named would not start again: {'; '.join(wrong)}",
+        "MAAS subnets overlap, so the DNS server (named) would not start again: "
+        f"{'; '.join(wrong)}",
         evidence=maas.subnets.source,
         fix="delete the unused subnet: maas ADMIN subnet delete ID",
         harms=_operations_restarting_maas(inventory),

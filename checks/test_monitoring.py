@@ -93,10 +93,12 @@ def test_node_is_measured(machine: str, host_boots: HostBoots, inventory: Invent
             for seen in listening.values():
                 value_of(seen)
             seen_in = facts.listening.source
-            pytest.skip(f"no node has an exporter on port {EXPORTER_PORT} ({seen_in})")
+            pytest.skip(
+                f"no node has a Prometheus node exporter on port {EXPORTER_PORT} ({seen_in})"
+            )
     expect(
         listens or by_appliance,
-        f"no node exporter listens on port {EXPORTER_PORT}"
+        f"no Prometheus node exporter listens on port {EXPORTER_PORT}"
         + (", although one is installed" if installed else ", although other nodes have one"),
         evidence=(facts.listening.source, facts.units.source),
         fix=f"systemctl restart {installed}; check which port it listens on: ss -ltnp"

@@ -80,7 +80,7 @@ def test_battery_outlasts_the_shutdown(power_forecast: Forecast) -> None:
 
 @pytest.mark.claim(severity="warning", breaks="data", harms=("cold-start",))
 def test_outlets_stay_on_until_all_have_stopped(power_forecast: Forecast) -> None:
-    """The UPS switches off its outlets only after every secondary has shut down.
+    """The UPS switches off its outlets only after every secondary host has shut down.
 
     Notes: The primary waits only until the secondaries log out, which they do as they begin to shut
     down.

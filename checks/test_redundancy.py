@@ -69,7 +69,8 @@ def _require_group_of_guests(name: str, inventory: Inventory, graph: BootGraph) 
     undeclared = [member for member in group.members if member not in inventory.guests]
     if undeclared:
         raise Unproven(
-            f"cannot tell where {', '.join(undeclared)} of group {name} runs; list its guest in "
+            f"cannot tell where {', '.join(undeclared)} of group {name} runs; list the "
+            "guest that it runs on in "
             "the inventory instead"
         )
     return group

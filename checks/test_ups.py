@@ -116,7 +116,7 @@ def _expect_usable_minsupplies(host: str, software: UpsSoftware) -> None:
         if needed
         else "upsmon reads MINSUPPLIES as 0, so it never shuts the host down for a low battery",
         evidence=f"ssh {host}: {file}",
-        fix=f"replace that line with MINSUPPLIES 1 in {file}; then {RESTART}",
+        fix=f"replace the MINSUPPLIES line with MINSUPPLIES 1 in {file}; then {RESTART}",
     )
 
 
@@ -132,7 +132,10 @@ def _expect_appliance_cuts_outlets(host: str, appliance: Appliance, site: PowerS
         appliance.system == "DSM",
         f"{appliance.system} powers off without telling the UPS to cut its outlets, so {STAY_OFF}",
         evidence=evidence,
-        fix="connect the UPS to a Linux machine that runs NUT, and make this host its client",
+        fix=(
+            "connect the UPS to a Linux machine that runs NUT, and make this host a NUT "
+            "client of that machine"
+        ),
     )
     served = [label for label in site.supplies if site.server_of(label) == host]
     clients = {name for label in served for name in site.supplies[label].secondaries}
@@ -175,14 +178,15 @@ def test_ups_orders_no_shutdown(host: str, host_boots: HostBoots) -> None:
             for it in forced
         ),
         evidence=facts.ups.source,
-        fix="once the power is back, restart the UPS service on that server; with systemd: "
+        fix="once the power is back, restart the NUT service on the UPS server; with systemd: "
         "systemctl restart nut-server.service",
     )
     kept = [it.name for it in monitored if it.keeps_order]
     expect(
         not kept,
-        f"this host stays up after it shuts down the clients of {', '.join(kept)}, so the forced "
-        "shutdown is never cleared and they shut down again after booting",
+        f"this host stays up after it shuts down the clients of UPS {', '.join(kept)}, "
+        "so the forced "
+        "shutdown is never cleared and the clients shut down again after booting",
         evidence=facts.ups.source,
         fix='set SHUTDOWNCMD "/sbin/shutdown -h +0" and POWERDOWNFLAG /etc/killpower in '
         "upsmon.conf",
@@ -312,10 +316,10 @@ def test_ups_is_told_to_cut_its_outlets(
     elif not monitor.flag:
         fix = f"set POWERDOWNFLAG /etc/killpower in {file}; then {RESTART}"
     elif monitor.program != "nut" and monitor.hooks and not any(it.cuts for it in monitor.hooks):
-        why = "the killpower script exits before it sends the command"
+        why = "the killpower script exits before it sends the power-off command"
         fix = f"remove `exit 99` from {monitor.directory}/killpower"
     elif monitor.hooks is not None and not any(hook.cuts for hook in monitor.hooks):
-        why = "no shutdown hook sends the command"
+        why = "no shutdown hook sends the power-off command"
         fix = f"reinstall the package {package}, which contains the hook (Debian: apt-get install "
         fix += f"--reinstall {package})"
     elif why:
@@ -323,10 +327,12 @@ def test_ups_is_told_to_cut_its_outlets(
         fix += "appliance, install the vendor's update"
     elif left_out := [it.name for it in own if monitor.drivers[it.name].get("sdorder") == "-1"]:
         why = f"{left_out[0]} has sdorder = -1"
-        fix = f"remove that line from {monitor.directory}/ups.conf"
+        fix = f"remove the sdorder line from {monitor.directory}/ups.conf"
     else:
         why = "" if all(it.primary for it in own) else "this host's monitor is a secondary"
-        fix = f"set primary in the MONITOR line of {file}, and `upsmon primary` for that user "
+        fix = (
+            f"set primary in the MONITOR line of {file}, and `upsmon primary` for that line's user "
+        )
         fix += f"in upsd.users; then systemctl restart nut-server.service; {RESTART}"
     expect(
         not why,
@@ -411,7 +417,10 @@ def test_host_returns_when_the_mains_return_early(
         f"this host stays off if mains power returns during its shutdown: the UPS {label} does "
         "not cycle its outlets on mains power",
         evidence=(cycles.source, facts.power.source),
-        fix=f"{fix}; if you have seen that the UPS does cycle, declare cycles_on_mains: true"
+        fix=(
+            f"{fix}; if you have seen the UPS cycle its outlets on mains power, declare "
+            "cycles_on_mains: true"
+        )
         if site.supplies[label].cycles_on_mains is None
         else fix,
     )
@@ -451,11 +460,15 @@ def test_no_battery_timer_stops_a_host_alone(
         elif primary:
             fix = f"make {timer.script} run `upsmon -c fsd` for {timer.name} instead"
         else:
-            fix = f"remove the lines of {timer.name} from {timer.file}; to stop everything early, "
+            fix = (
+                f"remove the lines of the timer {timer.name} from {timer.file}; to shut all "
+                "machines down early, "
+            )
             fix += "give the primary a timer that runs `upsmon -c fsd`, with PIPEFN and LOCKFN"
         expect(
             returns or woken,
-            f"the timer {timer.name} shuts down only this host{after} on battery, so it stays off "
+            f"the timer {timer.name} shuts down only this host{after} on battery, so "
+            "the host stays off "
             "if mains power returns before the battery is low",
             evidence=evidence,
             fix=fix,
@@ -643,7 +656,8 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
             # A machine may be connected to one UPS and serve another.
             expect(
                 bool(obeyed) and host not in (*supply.feeds, *supply.secondaries),
-                f"this host is declared on the UPS {label}, but no monitor shuts it down for that "
+                f"the inventory assigns this host to the UPS {label}, but no monitor "
+                "shuts the host down for that "
                 "UPS",
                 evidence=evidence,
                 fix=f"configure a UPS monitor for {supply.name} on {supply.host}, or correct {key}",
@@ -678,7 +692,7 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
 def test_ups_server_is_reached_on_battery(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """The switches and routers between a secondary and its UPS server are on a UPS.
+    """The switches and routers between a secondary host and its UPS server are on a UPS.
 
     Otherwise the last status that the secondary receives is "on mains", and it runs until the
     battery is empty.
@@ -700,7 +714,7 @@ def test_ups_server_is_reached_on_battery(
         f"{', '.join(servers)}, and would run until the battery is empty",
         evidence=("inventory: power.network", host_boots[host].power.source),
         fix=f"plug {', '.join(unpowered)} into a UPS and add it to that supply's feeds; if a "
-        "device is not between the two machines, remove it from power.network",
+        "device is not between this host and the UPS server, remove it from power.network",
     )
 
 

@@ -10,7 +10,7 @@ from blackstart.model.boot_schedule import Prediction
 
 @pytest.mark.drill(fault="cold-start", budget="12m")
 def test_cold_start(drill: Drill, whole_site: str, boot_prediction: Prediction) -> None:
-    """Every machine is off at once, storage for longest; all return as the boot graph predicts."""
+    """After all machines were off, with the NAS back last, they start in the predicted order."""
     with drill.fault(cold_start(whole_site, off_s=30, nas_later_s=120)):
         predicted = boot_order_as_predicted(boot_prediction)
         drill.recovers(*everything_well(drill.inventory), predicted)

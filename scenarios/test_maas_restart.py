@@ -56,6 +56,6 @@ def test_dns_restart(drill: Drill, willing_guest: str) -> None:
 
 @pytest.mark.drill(fault="lease-renewal", budget="6m")
 def test_lease_renewal(drill: Drill, willing_guest: str) -> None:
-    """A guest that renews its DHCP lease keeps its address, which an offer alone does not show."""
+    """A guest that renews its DHCP lease keeps its address; a DHCP offer cannot prove this."""
     with drill.fault(renew_lease(willing_guest)):
         drill.recovers(*everything_well(drill.inventory))

@@ -15,7 +15,7 @@ AWAY_S = 20
 
 @pytest.mark.drill(fault="nas-cut-off", serving="mounts", budget="8m", optional=True)
 def test_node_loses_its_shares(drill: Drill, node: str) -> None:
-    """A node's mounts hang and then respond again, and its guests survive."""
+    """A node cut off from the NAS gets its mounts back afterwards, and its guests survive."""
     with drill.fault(nas_cut_off(node)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(AWAY_S)
@@ -23,7 +23,7 @@ def test_node_loses_its_shares(drill: Drill, node: str) -> None:
 
 @pytest.mark.drill(fault="nas-cut-off", serving="mounts", budget="8m", optional=True)
 def test_guest_loses_its_shares(drill: Drill, willing_guest: str) -> None:
-    """A guest's mounts hang and then respond again, and so do the services that use them."""
+    """After a guest was cut off from the NAS, its mounts and the services on them recover."""
     with drill.fault(nas_cut_off(willing_guest)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(AWAY_S)

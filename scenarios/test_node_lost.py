@@ -21,7 +21,7 @@ from blackstart import (
 
 @pytest.mark.drill(fault="rehearsal", budget="15m")
 def test_node_lost(drill: Drill, rehearsal_turn: Turn) -> None:
-    """The lost host's guests serve from another host within budget; data loss is reported."""
+    """A lost host's guests run on another host within the time budget; data loss is reported."""
     rehearsal = rehearse(rehearsal_turn)
     asked = CopiesAsked(drill.site, rehearsal)
     with drill.fault(rehearsal):

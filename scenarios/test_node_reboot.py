@@ -16,6 +16,6 @@ def test_node_reboot(drill: Drill, node: str) -> None:
 
 @pytest.mark.drill(fault="power-cut", budget="8m")
 def test_power_cut(drill: Drill, node: str) -> None:
-    """The same without a shutdown: the hypervisor's power is cut."""
+    """After a hypervisor's power is cut, every guest is back, in time, at its old address."""
     with drill.fault(power_cut(node)):
         drill.recovers(*everything_well(drill.inventory))

@@ -17,7 +17,7 @@ from blackstart import (
 
 @pytest.mark.drill(fault="rehearsal", budget="15m", optional=True)
 def test_upgrade(drill: Drill, rehearsal_turn: Turn) -> None:
-    """Upgraded and rebooted copies are healthy, and the running site is unaffected."""
+    """Upgraded and rebooted copies of guests are healthy; the running site is unaffected."""
     copies = CopiesUpgraded(drill, rehearsal_turn)
     with copies, drill.fault(copies.rehearsal):
         drill.recovers(

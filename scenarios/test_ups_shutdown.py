@@ -12,7 +12,7 @@ OFF_S = 10
 
 @pytest.mark.drill(fault="ups-shutdown", budget="8m", serving="ups", optional=True)
 def test_ups_shutdown(drill: Drill, node: str) -> None:
-    """The node's UPS shutdown command powers it off; switched on, it brings all guests back."""
+    """The UPS shutdown command powers the node off, and all guests return at its next boot."""
     with drill.fault(ups_shutdown(node)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(OFF_S)

@@ -97,7 +97,7 @@ class NextBoot:
         fix = {
             "mdev": f"define {need.name} in mdevctl(8) with automatic start",
             "pci": "set sriov_numvfs of the parent PCI device in a udev rule",
-        }.get(need.kind, f"point the domain at the file that backs {need.name}")
+        }.get(need.kind, f"change the libvirt domain to use the file that backs {need.name}")
         return Trouble("was created by hand", fix)
 
     def _libvirt_unit(self) -> str:

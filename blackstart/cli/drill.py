@@ -56,7 +56,10 @@ Extent = Literal["each", "all"] | None
 @click.option(
     "--arm",
     metavar="SITE",
-    help="Allow real faults on the site with this name. Only the rack does not need it.",
+    help=(
+        "Allow real faults on the site with this name. Required for every site except the "
+        "practice rack."
+    ),
 )
 @click.option("--each", "extent", flag_value="each", help="Run one drill for each kind of fault.")
 @click.option(

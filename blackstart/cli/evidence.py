@@ -125,5 +125,6 @@ def _show_signer(manifest: bytes, signature: bytes, signers: Path, made_at: str)
         signer(manifest, signature, signers)
     except Unproven:
         click.echo(
-            "THE KEY HAS EXPIRED since then; the date of the pack is only the signer's claim"
+            "THE SIGNING KEY HAS EXPIRED since the date of the pack, and that date is "
+            "only the signer's claim"
         )

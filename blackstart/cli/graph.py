@@ -33,7 +33,9 @@ from blackstart.wiring import connect
     help="Draw the graph in this SVG file.",
 )
 @json_option("Write the graph and the prediction to this file as JSON.")
-@click.option("--all", "everything", is_flag=True, help="Show every line, not five of each kind.")
+@click.option(
+    "--all", "everything", is_flag=True, help="Show every line, not only five of each kind."
+)
 @drills_option("The directory of earlier drills, which provide measured start times.")
 def graph(
     inventory_file: str, svg: Path | None, output: Path | None, everything: bool, drills: Path

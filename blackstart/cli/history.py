@@ -45,10 +45,10 @@ WIDE = 200
     "--also",
     multiple=True,
     metavar="FILE",
-    help="Add the site of this inventory to the page; can be repeated.",
+    help="Add the site of this inventory to the status page; can be repeated.",
 )
 @click.option(
-    "--all", "everything", is_flag=True, help="Show every problem, not five of each kind."
+    "--all", "everything", is_flag=True, help="Show every problem, not only five of each kind."
 )
 def history(  # noqa: PLR0913, PLR0917 - a parameter each
     inventory_file: str,

@@ -45,7 +45,7 @@ _results = click.option(
     type=click.Path(path_type=Path, file_okay=False),
     default=RESULTS,
     show_default=True,
-    help="The directory of replay results, with one file for each drift.",
+    help="The directory of replay results, with one file for each replayed misconfiguration.",
 )
 
 
@@ -88,7 +88,7 @@ class Replays:
         replay = Replay(bench, self.records, click.echo)
         why, stop = (
             "replaying incidents",
-            "Ctrl-C or SIGTERM, which first fixes the drift and resets the rack",
+            "Ctrl-C or SIGTERM, which first undoes the misconfiguration and resets the rack",
         )
         only_one = hold_site_lock(site, why, clock, drills / "incidents", stop=stop)
         with location_of(self.inventory).changing(), signals_as_interrupts(), only_one:

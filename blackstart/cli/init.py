@@ -69,11 +69,17 @@ def init(folder: Path) -> None:
     if is_default:
         lines.append(("site", f"{SITE} is the folder's default site (saved in {SITE_SETTING})"))
     if origin is None:
-        lines.append(("nightly", f"set BLACKSTART in {NIGHTLY} to the package that pip installs"))
+        lines.append(
+            (
+                "nightly",
+                f"set BLACKSTART in {NIGHTLY} to the source from which pip should "
+                "install blackstart",
+            )
+        )
     lines += [
         ("next", f"{there}{command_line('rack up')}  # start the practice cluster (takes minutes)"),
         ("", f"{pytest} --plan  # show what your scenarios would do"),
-        ("", f"{pytest} --arm rack  # run them on the rack"),
+        ("", f"{pytest} --arm rack  # run your scenarios on the rack"),
         ("", f"{pytest} checks  # run the checks"),
         ("", f"{command_line('discover --help')}  # describe your own site"),
     ]

@@ -30,7 +30,7 @@ from blackstart.ui.terminal import count
 from blackstart.wiring import connect
 
 DRILLS = drills_option(
-    "The directory of drill journals. Drills that ran on this computer are found without it.",
+    "The directory of drill journals. Not needed for drills that ran on this computer.",
     checked=False,
 )
 
@@ -38,7 +38,12 @@ DRILLS = drills_option(
 @click.command()
 @INVENTORY
 @DRILLS
-@click.option("--list", "list_only", is_flag=True, help="List the open faults; change nothing.")
+@click.option(
+    "--list",
+    "list_only",
+    is_flag=True,
+    help="List the faults that are not yet reverted; change nothing.",
+)
 def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
     """Revert the faults that interrupted drills left active.
 
@@ -67,7 +72,7 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
         for fault in found.open:
             aside.say(f"  {fault}")
         for error in found.unread:
-            aside.say(f"UNREADABLE JOURNAL, which may hide an open fault: {error}", err=True)
+            aside.say(f"UNREADABLE DRILL JOURNAL, which may hide an open fault: {error}", err=True)
         if list_only:
             good &= not found.open
         else:
@@ -90,7 +95,7 @@ def _describe_other_sites(inventory: Inventory, drills: Path) -> list[str]:
         for fault in found.open:
             unknown = RACK_INVENTORY if site == RACK_SITE else f"INVENTORY-OF-{site}"
             again = command_line("recover", inventory=fault.inventory or unknown)
-            lines.append(f"{site}: {fault} is open; revert it with: {again}")
+            lines.append(f"{site}: {fault} has not been reverted; revert it with: {again}")
         lines += (f"{site}: {error}" for error in found.unread)
     return lines
 

@@ -307,7 +307,9 @@ def _reject_stale_lists(upgrade: Upgrade) -> Upgrade:
     """Return the upgrade. Raises ``Unproven`` if it is empty and the package lists are old."""
     days = int(upgrade.lists_age_s or 0) // DAY_S
     if upgrade.is_empty and days > OLDEST_DAYS:
-        problem = f"its package lists are {days} days old, so its pending upgrades are unknown"
+        problem = (
+            f"the guest's package lists are {days} days old, so its pending upgrades are unknown"
+        )
         raise Unproven(problem, fix=f"run `apt-get update` on {upgrade.guest}")
     return upgrade
 

@@ -199,7 +199,9 @@ def remove(name: str) -> None:
 @click.option(
     "--timed",
     is_flag=True,
-    help="Run as the timer does: unattended, and neither late nor on a skipped day.",
+    help=(
+        "Run as the timer does: unattended, and skip the drill if it is late or on an --except day."
+    ),
 )
 def run(name: str, timed: bool) -> None:
     """Run a schedule's drill now, attended. The exit code is that of the drill."""

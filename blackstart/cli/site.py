@@ -78,7 +78,7 @@ def _usable_default(context: click.Context, fallback: Fallback) -> DefaultSite |
         )
     if fallback is Fallback.RACK_IF_NO_DEFAULT and not _is_rack(default.file):
         raise UsageError(
-            "this command arms drills, so it does not use the default site; add "
+            "this command allows real faults, so it does not use the default site; add "
             f"--inventory {shlex.quote(default.file)}, or --inventory {RACK_INVENTORY} for the rack"
         )
     return default
@@ -135,4 +135,4 @@ def adopt_as_default(file: Path) -> str:
         save_default_site(whole.relative_to(here))
     except OSError as error:
         return f"it is not the default site: cannot write {SITE_SETTING} ({error.strerror})"
-    return f"it is now the default site in this directory (saved in {SITE_SETTING})"
+    return f"the inventory is now the default site in this directory (saved in {SITE_SETTING})"

@@ -572,7 +572,7 @@ def _read_forecast(file: Path) -> Expectation:
     try:
         return Expectation.model_validate_json(file.read_bytes())
     except (OSError, ValueError):
-        return Expectation(error="the run of checks wrote no forecast")
+        return Expectation(error="the checks ran but wrote no forecast")
 
 
 def _collection_errors(output: str) -> str:
@@ -599,7 +599,9 @@ def checks_directory(candidates: Iterable[Path]) -> Path:
     for directory in candidates:
         if directory.is_dir() and not is_source_copy(directory):
             return directory
-    raise UsageError("no checks/ directory was found; run verify in the directory that has it")
+    raise UsageError(
+        "no checks/ directory was found; run verify in the directory that contains checks/"
+    )
 
 
 def own_checks(directory: Path) -> str | None:

@@ -66,7 +66,10 @@ def twin_options(command: F) -> F:
         click.option(
             "--twin",
             is_flag=True,
-            help="Also boot a copy of each host from its disks in QEMU, and compare the two.",
+            help=(
+                "Also boot a copy of each host from its disks in QEMU (a twin), and "
+                "compare it with the host."
+            ),
         ),
         click.option("--shell", is_flag=True, help="With --twin: open a shell in the twin."),
         click.option(
@@ -77,7 +80,10 @@ def twin_options(command: F) -> F:
         click.option(
             "--twin-cache",
             metavar="DIR",
-            help="Keep the blocks for the next twin. They include the host's keys and user data.",
+            help=(
+                "Cache disk blocks here for the next twin. They include the host's keys "
+                "and user data."
+            ),
         ),
     )
     for option in reversed(options):
@@ -291,7 +297,7 @@ class _Progress:
         with self.suspended():
             self.echo(f"The twin of {host} asks: {prompt}")
             try:
-                return getpass.getpass("Passphrase to type there (Enter to stop): ")
+                return getpass.getpass("Passphrase to send to the twin (Enter to stop): ")
             except EOFError:
                 return None
 

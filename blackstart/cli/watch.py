@@ -125,7 +125,7 @@ def enable(inventory_file: str, calendar: str, **twin: str | None) -> None:
     if os.geteuid() != 0:
         _print("note", "the timer stops when you log out; to keep it on: loginctl enable-linger")
     if inventory.notify is None or not inventory.notify.to:
-        _print("note", "no notifications will be sent: add notify: to the inventory")
+        _print("note", "no notifications will be sent: add `notify:` to the inventory")
     else:
         _print("next", command_line("watch test", inventory=file))
 
@@ -199,7 +199,9 @@ def send_test(inventory_file: str) -> None:
     """Send a test notification. The exit code is 1 if a destination did not accept it."""
     inventory = load(Path(inventory_file))
     if inventory.notify is None or not inventory.notify.to:
-        raise UsageError("the inventory has no destination; add notify: as in docs/watch.md")
+        raise UsageError(
+            "the inventory has no notification destination; add `notify:` as in docs/watch.md"
+        )
     title = f"TEST {inventory.site}: notifications from blackstart work"
     results = send_message(inventory.notify.to, Message(Verdict.PASS, title, "This is a test."))
     for reference, delivery in results.items():
@@ -296,7 +298,8 @@ def _load_real_site(file: Path) -> Inventory:
 def _reject_rack(inventory: Inventory) -> None:
     if inventory.rack is not None:
         raise UsageError(
-            "the watch is for your own site, not for the practice rack; name yours with --inventory"
+            "the watch is for your own site, not for the practice rack; name your site "
+            "with --inventory"
         )
 
 

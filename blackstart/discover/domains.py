@@ -15,7 +15,10 @@ from blackstart.model.guest_network import nic_macs
 from blackstart.model.guest_tools import Hypervisor
 from blackstart.model.host_survey import DomainSeen
 
-OUTSIDE = "no guest agent confirms this address; check that it is fixed and reachable from outside"
+OUTSIDE = (
+    "no guest agent confirms this address; check that it is static and reachable from "
+    "outside its host"
+)
 
 
 @dataclass(frozen=True, slots=True)

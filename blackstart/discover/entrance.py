@@ -81,7 +81,7 @@ def parse_ssh_destination(text: str, option: str = "--host") -> tuple[str, str, 
         what = f"{option}: {text[:80]!r} is not a valid host"
         raise UsageError(f"{what}; write it as root@192.0.2.21 or root@[2001:db8::21]:2222")
     if colon and not (port.isdecimal() and 0 < int(port[:6]) < 65536):
-        raise UsageError(f"{option}: {text[:80]!r} has an invalid port; write 1 to 65535")
+        raise UsageError(f"{option}: {text[:80]!r} has an invalid port; use a port from 1 to 65535")
     return _validate_user(user, option), plain, int(port) if colon else None
 
 

@@ -45,7 +45,9 @@ def render_power_section(found: HostPlacement, nodes: Mapping[str, str]) -> Iter
             label = name if name not in entries else f"{name}-{len(entries) + 1}"
             entries[label] = {key: value for key, value in body.items() if value}
         else:
-            remarks.append(f"no node monitors the UPS {name} on {server}, or its name is invalid")
+            remarks.append(
+                f"no node monitors the UPS {name} on {server}, or the UPS name is invalid"
+            )
     if entries:
         yield "# decide: `feeds` assumes that each machine is plugged into the UPS it monitors;"
         yield "#   check the cables. List switches and routers in `network:`, and in `feeds` if a"

@@ -248,7 +248,10 @@ def _decision_comments(item: HostPlaced) -> Iterator[str]:
     seen, address = host.seen, bracket_ipv6(host.address)
     if host.runs("proxmox") and item.section != "nodes":
         error = host.cluster.error if host.cluster is not None else None
-        why = error or "an inventory describes one cluster, using that cluster's node names"
+        why = (
+            error
+            or "an inventory can describe only one cluster, and must use that cluster's node names"
+        )
         yield f"{name} runs Proxmox VE, but its guests are left out: {why}"
     for row in ssh_hypervisors(seen) if item.section else ():
         yield f"add the guests of {name} that must recover to `guests:` (see {row.list_all})."

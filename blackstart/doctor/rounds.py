@@ -53,7 +53,7 @@ def check_bmc(contacts: Contacts, node: str, protocol: str) -> tuple[Reach, ...]
             return (seen,)
         if error.because is not None:
             return (misconfigured_result(thing, error.because.problem, error.because.fix),)
-        fix = f"correct user, password, system or ca in nodes.{node}.out_of_band"
+        fix = f"correct `user:`, `password:`, `system:` or `ca:` in nodes.{node}.out_of_band"
         return (misconfigured_result(thing, seen.said, fix),)
     return (reachable_result(thing, f"the machine is {state}"),)
 
@@ -64,7 +64,9 @@ def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
     thing, key = f"{switch.kind} {node}", f"nodes.{node}.power_switch"
     if declared is not None and declared.by_hand:
         return (
-            reachable_result(thing, "you pull the plug, so drills need a terminal and --attended"),
+            reachable_result(
+                thing, "the power is switched by hand, so drills need a terminal and --attended"
+            ),
         )
     try:
         switch.identify()
@@ -73,7 +75,7 @@ def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
     except DriverError as error:
         return (
             result_for_error(
-                thing, error, f"check that the switch has power and network; see {key}"
+                thing, error, f"check that the power switch has power and network; see {key}"
             ),
         )
     if state == "off":

@@ -48,7 +48,7 @@ class FollowUpFaults:
         for fault, plan in self.planned:
             if plan.reversibility is not Reversibility.SELF_HEALING or plan.undo:
                 raise UsageError(
-                    f"{fault.name} cannot be a follow-up fault: only faults that need no undo can"
+                    f"{fault.name} cannot be a follow-up fault: a follow-up fault must need no undo"
                 )
 
     @property

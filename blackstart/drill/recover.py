@@ -140,7 +140,8 @@ class Recovering:
             return Rollback(self.site, journal, self._show_message).revert(plan, reverter_of(plan))
         except (LookupError, TypeError, ValueError) as error:  # a plan written by another version
             return Proof(
-                False, f"the fault's plan in the journal lacks data needed to undo it ({error!r})"
+                False,
+                f"the plan in the drill journal lacks data needed to undo the fault ({error!r})",
             )
         except Exception as error:  # the next fault must still be reverted
             return Proof(False, f"{type(error).__name__}: {error}")

@@ -138,7 +138,7 @@ def seconds_error(value: object) -> str:
     """Return an error message if the value is not a number of seconds, else an empty string."""
     if isinstance(value, int | float) and not isinstance(value, bool) and value == value:  # noqa: PLR0124 - not nan
         return ""
-    return f"{value!r} is not a number of seconds; write 90 for a minute and a half"
+    return f"{value!r} is not a number of seconds; pass a number, such as 90"
 
 
 def call_condition(question: Callable[[], object]) -> bool:

@@ -176,7 +176,7 @@ class _Kubeconfig:
         if len(candidates) != 1 and current not in candidates:
             raise UsageError(
                 f"{self._path} has the contexts {', '.join(candidates) or 'none'}; select this "
-                "cluster's with `context:` under `k3s:` in the inventory"
+                "cluster's context with `context:` under `k3s:` in the inventory"
             )
         return current if current in candidates else candidates[0]
 

@@ -58,7 +58,9 @@ _FOLLOWED = {
     "GET": (*_REPEAT_AT, HTTPStatus.MOVED_PERMANENTLY, HTTPStatus.FOUND, HTTPStatus.SEE_OTHER),
     "POST": _REPEAT_AT,
 }
-_FOREIGN_REDIRECT = "redirects to another server, which must not get the password; correct `url:`"
+_FOREIGN_REDIRECT = (
+    "redirects to another server, and blackstart does not send the password there; correct `url:`"
+)
 _UNREACHABLE_FIX = "check that the BMC has power and network, or correct nodes.{}.out_of_band"
 # Some BMCs fail with keep-alive connections, and some with compression.
 _HEADERS = {"Connection": "close", "Accept-Encoding": "identity", "OData-Version": "4.0"}

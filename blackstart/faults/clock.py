@@ -119,7 +119,7 @@ def step_clock(node: str, by_s: int) -> ClockStep:
     """
     if type(by_s) not in (int, float) or abs(by_s) <= 2 * CLOSE_S:
         raise scenario_error(
-            f"a clock step of {by_s!r} s could not be detected; use 5 or more, or -5 or less"
+            f"a clock step of {by_s!r} s is too small to detect; use 5 or more, or -5 or less"
         )
     if not abs(by_s) <= LONGEST_STEP_S or by_s != int(by_s):
         raise scenario_error(

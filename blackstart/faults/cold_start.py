@@ -287,7 +287,9 @@ class ColdStart:
             by.setdefault(how, []).append(host)
         parts = [f"{how}: {', '.join(hosts)}" for how, hosts in by.items()]
         policies = ", ".join(f"{host} {it}" for host, it in plan.prior["restore_policy"].items())
-        parts.append(f"not tested: a start on mains power alone (restore policy: {policies})")
+        parts.append(
+            f"not tested: starting by itself when mains power returns (restore policy: {policies})"
+        )
         return "; ".join(parts)
 
 

@@ -95,7 +95,7 @@ class CpuLoad(HostFault):
             )
             return Proof(busy >= LEAST_BUSY * count, detail)
 
-        late = f"{self.target}: the CPU load was not reached within {EFFECT_S:.0f} s"
+        late = f"{self.target}: the requested CPU load was not reached within {EFFECT_S:.0f} s"
         return poll_until_proven(site, loaded, bound_s=EFFECT_S, host=self.target, otherwise=late)
 
 

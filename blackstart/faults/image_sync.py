@@ -165,7 +165,7 @@ class BootImageSync(PlannedUndo):
                 return Proof(True, f"{proof.detail}; {stable} ({error})")
             return Proof(True, f"{proof.detail}; MAAS is not importing images")
 
-        unknown = "could not confirm that the image import has ended"
+        unknown = "could not confirm that the MAAS image import has ended"
         return poll_until_proven(site, ended, bound_s=bound_s, otherwise=unknown)
 
 

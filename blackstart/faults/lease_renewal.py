@@ -213,7 +213,7 @@ class LeaseRenewal:
             return Proof(False, f"{unit} has not restarted (its invocation id is still {before})")
         held = read_current_lease(site, self.target)
         if held is None:
-            return Proof(False, f"{unit} was asked to renew and has no lease yet")
+            return Proof(False, f"{unit} was asked to renew the DHCP lease and has no lease yet")
         ended_at = (
             self._lease_at_injection.ends_at
             if self._lease_at_injection

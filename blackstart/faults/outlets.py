@@ -63,7 +63,8 @@ def add_switches(site: Site, plan: Plan, off_s: Mapping[str, float]) -> Plan:
 
 def _firmware_notice(nodes: str) -> str:
     return (
-        f"a plug does not press the power button, so the firmware of {nodes} must be set "
+        "restoring power at the outlet does not press the power button, so the "
+        f"firmware of {nodes} must be set "
         'to start after a power loss ("Restore on AC Power Loss: Power On"), or the drill fails. '
         "Do not press the power button unless blackstart asks you to"
     )

@@ -91,7 +91,9 @@ def own_fault(  # noqa: PLR0913 - one argument per shell command
         )
     unknown = [kind for kind in on if kind not in _KINDS]
     if unknown or not on:
-        raise ValueError(f"{name}: on={on!r} is invalid; write on=['node'], ['guest'] or both")
+        raise ValueError(
+            f"{name}: on={on!r} is invalid; write on=['node'], on=['guest'] or on=['node', 'guest']"
+        )
     try:
         step = RunOwn(
             line=breaks,

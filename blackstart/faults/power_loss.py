@@ -195,11 +195,11 @@ class SwitchWatch:
                     "on again; check what is plugged into it"
                 )
             elif outlet.error:
-                yield f"{node} kept running, and its switch did not respond: {outlet.error}"
+                yield f"{node} kept running, and its power switch did not respond: {outlet.error}"
             else:
                 yield (
                     f"{outlet.label} accepted the command to switch off but stayed on, and {node} "
-                    "kept running; check whether the switch is locked"
+                    "kept running; check whether the power switch is locked"
                 )
 
     def _describe_success(self) -> Iterator[str]:
@@ -210,7 +210,7 @@ class SwitchWatch:
             start = (
                 "its firmware started it"
                 if outlet.kind in MAINS_KINDS
-                else "this tests the firmware only if the device switches mains power"
+                else "this tests the firmware only if the power switch cuts mains power"
             )
             yield (
                 f"{node}: boot ID {before} became {self.boot_ids[node]} after {restorer} restored "

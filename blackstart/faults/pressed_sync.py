@@ -46,7 +46,8 @@ class PressedImageSync(BootImageSync):
         proof = pressing.prove_active(site, plan)
         if not proof.holds:
             raise Rejected(
-                f"the image import was not started, because filling memory failed: {proof.detail}"
+                "the MAAS image import was not started, because filling memory failed: "
+                f"{proof.detail}"
             )
         super().inject(site, plan)
 

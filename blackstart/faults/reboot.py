@@ -135,7 +135,7 @@ class Reboot:
             return Proof(False, "the node is still shutting down")
 
         timeout_s = float(plan.parameters["boot_budget_s"])
-        late = f"{self.target} showed no new boot within {timeout_s:.0f} s"
+        late = f"{self.target} was not seen to boot again within {timeout_s:.0f} s"
         return poll_until_proven(
             site, check_rebooted, bound_s=timeout_s, host=self.target, otherwise=late
         )

@@ -78,5 +78,5 @@ def refuse_transient_guests(node: str, guests: Iterable[RunningGuest]) -> None:
         names = ", ".join(guest.name or str(guest.id) for guest in lost)
         raise Rejected(
             f"{node} has no persistent definition of {names}, so stopping the guest would delete "
-            f"it: {TOOLS[lost[0].tool].make_persistent}, or stop it first"
+            f"it: {TOOLS[lost[0].tool].make_persistent}, or stop the guest first"
         )

@@ -112,7 +112,9 @@ class SwitchedCut:
             for node in list(waiting):
                 has_live_timer = site.clock.monotonic() < self._timers_end_at.get(node, began)
                 obstacle = self._find_obstacle(site, plan, node, outlets.get(node), began)
-                waiting[node] = obstacle or has_live_timer * f"the timer for {node} may still fire"
+                waiting[node] = (
+                    obstacle or has_live_timer * f"the power switch timer for {node} may still fire"
+                )
                 if not waiting[node]:
                     del waiting[node]
             return not waiting or None
@@ -170,7 +172,9 @@ def _require_same_device(outlet: Outlet, plan: Plan) -> None:
     if isinstance(outlet.control, Switch):
         planned, found = plan.parameters[SWITCHES][outlet.node], outlet.control.identify()
         if found != planned:
-            raise Rejected(f"{outlet.label} is now {found}, but was {planned} when planned")
+            raise Rejected(
+                f"{outlet.label} is now {found}, but was {planned} when the drill was planned"
+            )
 
 
 def _switch_off(site: Site, outlet: Outlet) -> None:

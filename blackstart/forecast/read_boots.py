@@ -149,7 +149,8 @@ def _read_host_boots(runner: CommandRunner, inventory: Inventory, host: str) -> 
     except (ValueError, LookupError, OverflowError) as error:
         reason = str(error).partition("\n")[0][:80]
         return unknown_fact(
-            _journal_source(host), f"could not parse the journal ({reason}); please report this"
+            _journal_source(host),
+            f"could not parse the systemd journal ({reason}); please report this",
         )
 
 

@@ -135,7 +135,10 @@ def suggestion_lines(expectation: Expectation, most: int | None) -> list[Line]:
     shown = expectation.proposals[:most]
     lines = [line for item in shown for line in _proposal_lines(item, undo=most is None)]
     rest = len(expectation.proposals) - len(shown)
-    return [*lines, *([("shorter", f"{rest} more suggested; use --all to list")] if rest else [])]
+    return [
+        *lines,
+        *([("shorter", f"{rest} more suggested; use --all to list every change")] if rest else []),
+    ]
 
 
 def _proposal_lines(item: Proposal, *, undo: bool) -> Iterator[Line]:

@@ -100,7 +100,7 @@ def _resolvers_for_name(
         source = names.table.source if names else f"ssh {host}: {TABLE}"
         because = names.table.because if names else None
         builder.unknown(
-            name, f"could not read whether {host} resolves it without DNS", source, because
+            name, f"could not read whether {host} resolves this name without DNS", source, because
         )
     own = names.resolvers if names else None
     if own is None or own.value is None or all(_is_stub_resolver(item) for item in own.value):
@@ -308,12 +308,12 @@ def _add_quorum(builder: GraphBuilder) -> None:
     )
     if votes is None or needed is None or online is None:
         builder.unknown(
-            quorum, "the number of required votes was not read", "api GET cluster/status"
+            quorum, "the number of votes required for quorum was not read", "api GET cluster/status"
         )
         return
     for fact in (votes, needed, online):
         if fact.value is None:
-            what = f"could not read the number of required votes ({fact.error})"
+            what = f"could not read the number of votes required for quorum ({fact.error})"
             builder.unknown(quorum, what, fact.source, fact.because)
             return
     assert votes.value is not None

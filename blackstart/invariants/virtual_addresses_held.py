@@ -51,7 +51,8 @@ class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
             seen = interface_addresses_of(facts, name)
             if seen is not None and NEIGHBOURS in seen.source:
                 seen = Observed(
-                    source=seen.source, error="no guest agent reports its other addresses"
+                    source=seen.source,
+                    error="no guest agent reports the other addresses of this guest",
                 )
             cards = read(seen, f"the addresses of {name}")
             all_seen = all_seen and cards is not None

@@ -350,7 +350,9 @@ class _CheckedParser(Parser):
         if anchor is not None and not isinstance(event, AliasEvent):
             if anchor in self._anchors:
                 line = event.start_mark.line + 1
-                raise NotReadable(line, f"the anchor &{anchor} is defined twice; rename one")
+                raise NotReadable(
+                    line, f"the anchor &{anchor} is defined twice; rename one of the two anchors"
+                )
             self._anchors.add(anchor)
         if isinstance(event, DocumentStartEvent) and event.version not in {None, (1, 2)}:
             line = event.start_mark.line + 1

@@ -168,7 +168,7 @@ def _check_address_is_fixed(book: Book, row: Row) -> Iterator[Finding | Gap]:
             )
         )
     elif mode == "inside" and not weak:
-        why = "the address is set inside the guest, or not at all"
+        why = "the address is either configured inside the guest or not fixed at all"
         gaps.append(_unconfirmed_address_gap(row, f"{why}; {_NOT_APPLICABLE_HINT}"))
     if gaps:
         yield from gaps
@@ -188,12 +188,13 @@ _NOT_APPLICABLE_HINT = (
 def _explain_missing_reservation(book: Book) -> str:
     """Explain why no reservation for an address is known on a site without MAAS."""
     if book.asked:
-        return f"the DHCP server on {' and '.join(book.asked)} does not reserve it"
+        return f"the DHCP server on {' and '.join(book.asked)} does not reserve the address"
     if book.servers:
         where = " and ".join(dict.fromkeys(book.servers))
         programs = "ISC dhcpd, Kea, dnsmasq, Pi-hole and AdGuard Home"
         return (
-            f"the DHCP server on {where} was not read; set ssh: true for it to let blackstart "
+            f"the DHCP server on {where} was not read; set ssh: true for that host to "
+            "let blackstart "
             f"read {programs}"
         )
     return "the inventory declares neither MAAS nor a DHCP server that could be read"
@@ -226,7 +227,8 @@ def _check_reservation_is_served(
     network = book.network_of(row.declared)
     if network is not None and not (book.networks or {})[network]:
         yield _unconfirmed_address_gap(
-            row, f"MAAS reserves it, but serves no DHCP in {network}; {_NOT_APPLICABLE_HINT}"
+            row,
+            f"MAAS reserves the address, but serves no DHCP in {network}; {_NOT_APPLICABLE_HINT}",
         )
         return
     text = (
@@ -257,7 +259,7 @@ def _describe_reservation_steps(book: Book, row: Row) -> str:
     """Return the steps to reserve the address in MAAS, first removing what MAAS would reject."""
     steps = []
     if book.networks is not None and book.network_of(row.declared) is None:
-        steps.append("add its subnet to MAAS")
+        steps.append("add the address's subnet to MAAS")
     ranges = {str(item.range) for item in book.ranges if row.declared in item.range}
     steps += [f"shrink the dynamic range {item} to exclude it" for item in sorted(ranges)]
     for cell in row.of("reserved"):

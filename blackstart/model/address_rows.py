@@ -210,7 +210,10 @@ def _lease_cells(
         elif (
             ours and own is None and agrees is False and _would_get_declared_address(server, guest)
         ):
-            agrees, note = None, "will expire; a host entry has the declared address"
+            agrees, note = (
+                None,
+                "this lease will expire; a DHCP host entry has the declared address",
+            )
         yield Cell(
             column="leased", says=(lease.address,), agrees=agrees, note=note, source=seen.source
         )

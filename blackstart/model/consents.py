@@ -33,7 +33,7 @@ def _check_fault_fits_target(document: Document) -> Iterator[Problem]:
             continue
         what = f"{fault} applies to a {_ONE[fitting[0]]}, but '{name}' is a {_ONE[kind]}"
         others = [other for other, row in known.items() if kind in row.applies_to]
-        remedy = f"remove the consent, or write one of {', '.join(others)}"
+        remedy = f"remove the consent, or name one of these faults instead: {', '.join(others)}"
         yield Problem((kind, name, "may_break", fault), what, remedy)
 
 
@@ -77,17 +77,17 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
     "mounts": (
         _serves_a_mount,
         "{fault} is measured on the NFS clients of '{name}', but no such mount is declared",
-        "declare one in `mounts:` with server: {name}, or remove this consent",
+        "declare a mount in `mounts:` with server: {name}, or remove this consent",
     ),
     "shares": (
         _mounts_a_share,
         "{fault} applies to a client of a NAS, but '{name}' has no declared mount",
-        "declare one in `mounts:` with host: {name}, or remove this consent",
+        "declare a mount in `mounts:` with host: {name}, or remove this consent",
     ),
     "compose": (
         _runs_compose,
         "{fault} applies to a Compose project, but '{name}' has none",
-        "declare one in `compose:` with guest: {name}, or remove this consent",
+        "declare a project in `compose:` with guest: {name}, or remove this consent",
     ),
     "ssh": (
         lambda _, __, body: body.get("ssh") is True,

@@ -192,7 +192,7 @@ def _check_libvirt_uri_has_api(document: Document) -> Iterator[Problem]:
 def _check_plain_hosts_have_no_api(document: Document) -> Iterator[Problem]:
     for name, node in entries(document, "nodes"):
         if node.get("role") == "host" and "api" in node:
-            what = f"node '{name}' has an `api` for guests, but `role: host` means it has none"
+            what = f"node '{name}' has an `api` for guests, but `role: host` means it has no guests"
             yield Problem(("nodes", name, "role"), what, "remove one of these two settings")
 
 

@@ -72,7 +72,9 @@ def _validate_k3s_server(text: str) -> str:
 
 def _require_one_server(servers: tuple[str, ...]) -> tuple[str, ...]:
     if not servers:
-        raise ValueError("a k3s cluster needs at least one server; write them as [k3s-1, k3s-2]")
+        raise ValueError(
+            "a k3s cluster needs at least one server; list the servers as [k3s-1, k3s-2]"
+        )
     return servers
 
 
@@ -129,7 +131,7 @@ class K3s(Part):
 
 def _require_one_day(days: tuple[str, ...]) -> tuple[str, ...]:
     if not days:
-        raise ValueError("a window needs at least one day; write them as [sat, sun]")
+        raise ValueError("a window needs at least one day; list the days as [sat, sun]")
     return days
 
 
@@ -443,7 +445,7 @@ class Backups(Part):
     """The maximum age of a guest's newest backup, unless the guest sets ``rpo``."""
     restore_budget: Budget | None = None
     """The time within which a restored guest must be serving, unless the guest sets its own.
-    Without either, the time is measured but cannot fail."""
+    If neither is set, the time is measured but has no limit."""
 
 
 class Rehearse(Part):
@@ -459,8 +461,9 @@ class Rehearse(Part):
     boot_budget: Budget = 600.0
     """The time within which a copy must be serving. The copies of one batch start together."""
     upgrade_budget: Budget = 1800.0
-    """With ``--upgrade``, the time allowed for installing a copy's packages, and again for its
-    images."""
+    """With ``--upgrade``, the time allowed for installing a copy's packages. Its container images
+    get the same time again.
+    """
 
 
 class Ups(Part):
@@ -619,7 +622,7 @@ class Inventory(Part):
     restores: dict[Label, OwnRestore] = {}
     """The backups that a command of yours restores in a rehearsal."""
     ups: Ups | None = None
-    """The UPS, in short form."""
+    """The site's only UPS; a shorter alternative to `power`."""
     power: Power | None = None
     """The UPS units and what is plugged into them."""
     window: Window | None = None
@@ -648,7 +651,7 @@ class Inventory(Part):
     """How long after a recovery the site may take to return to its earlier state, for example while
     DNS caches expire."""
     real: tuple[str, ...] = ()
-    """The systems of the site that are the real product, as text for reports."""
+    """The systems of the site that are real rather than emulated, as text for reports."""
     stand_ins: tuple[str, ...] = ()
     """The systems of the site that are emulated, as text for reports."""
 

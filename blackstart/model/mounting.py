@@ -211,7 +211,7 @@ def remedy(lines: Iterable[FstabLine], facts: HostBootFacts) -> str:
     if facts.container.value:
         if any(line.fstype not in NFS for line in lines):
             return (
-                "mount it on this container's node and bind-mount it into the container; on "
+                "mount the share on this container's node and bind-mount it into the container; on "
                 "Proxmox VE, with a free number N: pct set VMID -mpN DIR,mp=DIR"
             )
         wanted = "bg"

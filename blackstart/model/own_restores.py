@@ -28,8 +28,9 @@ class OwnRestore(Part):
     host: Hostname
     """The node or guest (with ``ssh: true``) on which the command runs."""
     command: ShellLine
-    """A shell command that restores the backup into the directory ``$INTO``, where it also starts.
-    Everything else is read-only to it, except the directories in ``writes``."""
+    """A shell command that restores the backup into the directory ``$INTO``, which is also its
+    working directory. Everything else is read-only to it, except the directories in ``writes``.
+    """
     into: Path = "/var/tmp"  # noqa: S108 - a directory of our own is made there
     """The directory below which ``$INTO`` is created. It needs room for the restored data."""
     writes: tuple[Path, ...] = ()

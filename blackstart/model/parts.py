@@ -67,7 +67,7 @@ def _validate_file_reference(text: str) -> str:
     if not _REFERENCE.fullmatch(text):
         raise ValueError(
             _explain_invalid_reference(text)
-            or "this key needs a file; write file:/path or file:~/path"
+            or "this setting needs a file; write file:/path or file:~/path"
         )
     return text
 

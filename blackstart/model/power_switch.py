@@ -192,7 +192,9 @@ class PowerSwitch(Part):
         declared = [kind for kind in KINDS if getattr(self, kind) is not None]
         if len(declared) != 1:
             found = " and ".join(declared) or "no kind of switch"
-            raise ValueError(f"this declares {found}; write exactly one of {', '.join(KINDS)}")
+            raise ValueError(
+                f"this power switch declares {found}; write exactly one of {', '.join(KINDS)}"
+            )
         if self.commands is not None and self.reached_through is None:
             raise ValueError(
                 "blackstart cannot tell which of your machines these commands need; add "

@@ -38,7 +38,7 @@ class Reason(StrEnum):
     NOT_RECORDED = (
         "record",
         "unproven",
-        "A part of the journal or of the output could not be written.",
+        "A part of the drill's journal or of the output could not be written.",
     )
     NO_INVARIANTS = ("invariants", "unproven", "The scenario declares no invariants to check.")
     NOT_RECOVERED = (

@@ -146,7 +146,7 @@ def _check_no_foreign_id_keys(
             (*path, other.id_key),
         )
         if row.numbered:
-            remedy = f"set this `api:` on the node, or identify the guest by `{row.id_key}`"
+            remedy = f"change the node's `api:` to match, or identify the guest by `{row.id_key}`"
             yield Problem(place, f"{what} has no `api: {other.api}`", remedy)
         else:
             yield Problem(place, f"{what} has `api: {row.api}`", f"remove `{other.id_key}`")

@@ -80,7 +80,7 @@ def metrics(
         *_drill_gauges(site, history.lines),
         Gauge(
             "blackstart_findings_open",
-            "The number of findings that have not passed in a later run.",
+            "The number of open findings, whose check has not passed since.",
             [(site, len(book.open))],
         ),
         Gauge(

@@ -180,5 +180,5 @@ def _deliver_to_references(
     for reference, reason in errors.items():
         click.echo(f"could not notify {reference}: {reason}", err=True)
     # Deliveries end up in evidence packs, which should not name the user's secret files.
-    errors |= dict.fromkeys(services.keys() - urls.keys(), "the URL could not be read")
+    errors |= dict.fromkeys(services.keys() - urls.keys(), "the notification URL could not be read")
     return {it: Delivery(service, errors.get(it, "")) for it, service in services.items()}

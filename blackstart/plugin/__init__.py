@@ -117,7 +117,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="append",
         default=[],
         metavar="GUARD=REASON",
-        help="override one guard in this run; the reason is recorded in the journal",
+        help="override one guard in this run; the reason is recorded in the drill's journal",
     )
     group.addoption(
         "--attended",
@@ -132,7 +132,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--findings",
         metavar="FILE",
-        help="write the findings of the checks to this JSON file, unless -k or -m deselects some",
+        help="write the findings of the checks to this JSON file, unless -k or -m deselects checks",
     )
     group.addoption(
         "--together",

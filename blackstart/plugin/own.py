@@ -53,7 +53,7 @@ class Own:
     def pytest_report_header(self) -> list[str]:
         """Say in pytest's header which shipped directories were added."""
         return [
-            f"{ours.name}: the shipped ones run together with yours; --shipped=none omits them"
+            f"{ours.name}: the shipped tests run together with yours; --shipped=none omits them"
             for ours in self._added
         ]
 

@@ -127,7 +127,8 @@ def _reject_duplicate_name(item: pytest.Item) -> None:
     if hidden:
         at = format_location(str(item.path), hidden)
         raise scenario_error(
-            f"{name} is defined again below, so this one never runs; rename one", at=at
+            f"{name} is defined again below, so this definition never runs; rename one of the two",
+            at=at,
         )
 
 

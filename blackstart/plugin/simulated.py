@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 
 DRILLS = "reports/simulated/drills"
 """The default directory of simulated drills, which is separate from that of real ones."""
-NOTHING_PROVEN = "SIMULATED: no real machine was contacted, so this proves nothing about them"
+NOTHING_PROVEN = (
+    "SIMULATED: no real machine was contacted, so this proves nothing about the real site"
+)
 EXCLUDED = {
     "unattended": "a simulated drill proves nothing, so it cannot replace a scheduled one",
     "engine": "Dask workers can read only real sites",

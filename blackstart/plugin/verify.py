@@ -42,8 +42,12 @@ STEPS = {
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Add the options that name the files for the parent process."""
-    parser.addoption("--changed-services", metavar="FILE", help="write them as JSON, by host")
-    parser.addoption("--progress-file", metavar="FILE", help="append each step to this file")
+    parser.addoption(
+        "--changed-services", metavar="FILE", help="write the changed services as JSON, by host"
+    )
+    parser.addoption(
+        "--progress-file", metavar="FILE", help="append each progress step to this file"
+    )
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

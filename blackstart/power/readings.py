@@ -104,7 +104,10 @@ class Readings:
             else self._low_battery_s_nut(runtime.value)
         )
         if low.value is not None and low.value >= runtime.value:
-            error = f"{low.value:g} s is not less than the full runtime, {runtime.value:g} s"
+            error = (
+                f"the low-battery threshold of {low.value:g} s must be below the full "
+                f"runtime, {runtime.value:g} s"
+            )
             return Observed(source=low.source, error=error)
         return low
 
@@ -116,7 +119,9 @@ class Readings:
             f"driver.parameter.override.{key}" in self.values
         )
         if overridden and not self.ignores_own_low:
-            error = "ups.conf overrides this value without ignorelb, so the UPS ignores it"
+            error = (
+                "ups.conf overrides this value without ignorelb, so the UPS ignores the override"
+            )
             return Observed(source=f"{self.asked}: {key}", error=error)
         if not by_charge:
             return self.positive(key)

@@ -388,7 +388,8 @@ def _poweroff_wait_instructions(
         yield f"on {join_with_and(nut)} set POWEROFF_WAIT={seconds:.0f} in /etc/nut/nut.conf"
     if bare := [it for it in nut if not monitors[it].runs_hook]:
         yield (
-            f"on {join_with_and(bare)} also install nut-server, which has the hook, and set "
+            f"on {join_with_and(bare)} also install nut-server, which has the shutdown "
+            "hook, and set "
             "POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf"
         )
     if apcupsd := [name for name in monitors if name not in nut]:

@@ -390,7 +390,9 @@ def _build_monitor(host: str, facts: HostBootFacts, label: str, watched: Watched
                 after_s=Observed(
                     source=f"ssh {host}: {timer.file}: {timer.name}",
                     value=timer.after_s,
-                    error=None if timer.after_s is not None else "the timer's duration is unknown",
+                    error=None
+                    if timer.after_s is not None
+                    else "the upssched timer's duration is unknown",
                 ),
                 action=timer.action,
                 cancelled=timer.cancelled,

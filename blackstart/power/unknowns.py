@@ -90,7 +90,9 @@ _MONITOR_INPUTS = {
         "ups-shutdown drill",
     ),
     "runs_hook": _Kind(
-        "shutdown hook", (True, False), "make the hook's files on {host} readable by the ssh user"
+        "shutdown hook",
+        (True, False),
+        "make the shutdown hook's files on {host} readable by the ssh user",
     ),
 }
 _NUT_ONLY = {"alert_poll_s", "host_sync_s", "final_delay_s", "dead_time_s"}
@@ -107,7 +109,11 @@ _ACTION = _Kind(
     "make the CMDSCRIPT in upssched.conf on {host} call upsmon -c fsd directly for that timer",
 )
 _VERSION = _Kind("NUT version", ("2.8.0", "2.8.1"), "check that upsmon -V works on {host}")
-_LOGIN = _Kind("effect of SHUTDOWNEXIT", (True, False), "upgrade NUT on {host}, or remove the line")
+_LOGIN = _Kind(
+    "effect of SHUTDOWNEXIT",
+    (True, False),
+    "upgrade NUT on {host}, or remove SHUTDOWNEXIT from upsmon.conf",
+)
 _UNREAD = _Kind(
     "UPS monitor",
     ("usual", "hasty", "none"),

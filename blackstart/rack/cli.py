@@ -42,7 +42,12 @@ def rack() -> None:
 
 
 @rack.command()
-@click.option("--replace", "take_over", is_flag=True, help="First stop the rack of another clone.")
+@click.option(
+    "--replace",
+    "take_over",
+    is_flag=True,
+    help="First stop a rack that was started from another checkout.",
+)
 @click.option("--fresh", is_flag=True, help="Delete the disks and the saved state, and boot anew.")
 @click.option("--topology", type=click.Choice(sorted(TOPOLOGIES)), default=MAIN, show_default=True)
 @_reporting_rack_errors
@@ -141,7 +146,10 @@ def power(name: str, verb: str) -> None:
     """Switch a machine on or off; 'off' cuts the power without a shutdown."""
     _, machine, guest = status.running_host(name)
     if guest:
-        raise HostError(f"'{name}' is a guest", f"switch the machine that hosts it: {machine.name}")
+        raise HostError(
+            f"'{name}' is a guest",
+            f"switch the power of the machine that hosts the guest: {machine.name}",
+        )
     host.require_root()
     client.call("POST", f"/machines/{name}/{verb}", timeout=30.0)
     click.echo(f"{name}: {'off' if verb == 'off' else 'on'}")

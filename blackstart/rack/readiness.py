@@ -36,7 +36,7 @@ STATES = {
     "off": "is off",
     "silent": "does not answer",
     "boots": "is still booting",
-    "runs": "runs and does not answer",
+    "runs": "is running but does not answer",
     "awaited": "has not been started yet",
     "closed": "refuses the ssh login",
 }
@@ -373,7 +373,7 @@ class _StartProgress:
             [it.name for it in self.topology.guests if f"; {it.name}: " in words]
         )
         look = found[0].look if found else command_line(f"rack ssh {next(iter(lacking))}")
-        return MachineError(f"the rack does not become ready{said}", look)
+        return MachineError(f"the rack did not become ready{said}", look)
 
     def _diagnose(self, silent: Collection[str]) -> tuple[Reason, ...]:
         return diagnose_silent_hosts(self.home, self.topology, silent, self.slowness * ASK_S)

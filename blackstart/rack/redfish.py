@@ -269,7 +269,9 @@ class ManagementController:
         """Switch the machine off now, and on again after ``Seconds`` (1 to 3600)."""
         seconds = (await _read_json_body(request)).get("Seconds")
         if isinstance(seconds, bool) or not isinstance(seconds, int | float):
-            raise RedfishError(400, "ActionParameterMissing", "Seconds is missing or not a number")
+            raise RedfishError(
+                400, "ActionParameterMissing", "the parameter Seconds is missing or not a number"
+            )
         if not 1 <= seconds <= LONGEST_OFF_S:
             raise RedfishError(
                 400, "ActionParameterValueOutOfRange", f"Seconds must be 1 to {LONGEST_OFF_S}"

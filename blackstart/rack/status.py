@@ -95,7 +95,10 @@ class Status:
         if self.drift:
             lines.append(f"the drift {self.drift} is applied; run: {command_line('rack reset')}")
         if self.drift_unread:
-            lines.append(f"could not read whether a drift is applied: {self.drift_unread}")
+            lines.append(
+                "could not read whether a deliberate misconfiguration is applied: "
+                f"{self.drift_unread}"
+            )
         return "\n".join([*lines, self.problem] if self.problem else lines)
 
 

@@ -50,7 +50,7 @@ def _newest_backup(
     inventory: Inventory, proxmox: ProxmoxFacts, guest: str
 ) -> tuple[GuestRow, Volume] | Refused:
     if inventory.guests[guest].vmid is None:
-        why = "only Proxmox VE guests can be restored, and this is not one"
+        why = "only Proxmox VE guests can be restored, and this guest is not on Proxmox VE"
         return Refused(guest=guest, why=why, remedy="leave this guest out of the rehearsal")
     try:
         row = find_guest_row(proxmox, inventory, guest)

@@ -105,7 +105,11 @@ class CopiesWell:
 def _describe_removed_options(copy: Copy) -> str | None:
     """Name the host resources that were removed from a copy, if a service may need them."""
     names = [name for name in copy.point.left_out if MAY_BE_NEEDED.fullmatch(name)]
-    return f"the guest may need {', '.join(names)}, which a copy cannot have" if names else None
+    return (
+        f"the guest may need {', '.join(names)}, which a restored copy may not use"
+        if names
+        else None
+    )
 
 
 def _check_restore_time(

@@ -314,7 +314,10 @@ def _explain_no_capacity(point: Point, rooms: Sequence[Room], silent: Mapping[st
         return Refused(
             guest=point.guest,
             why=f"no active storage on {', '.join(it.host for it in reading)} accepts {kind}",
-            remedy=f"allow the content {kind} on a storage: Datacenter, Storage, Edit, Content",
+            remedy=(
+                f"allow the content type {kind} on a storage, in the Proxmox VE web "
+                "interface: Datacenter, Storage, Edit, Content"
+            ),
         )
     if free >= point.disk:
         return Refused(
@@ -326,7 +329,9 @@ def _explain_no_capacity(point: Point, rooms: Sequence[Room], silent: Mapping[st
         guest=point.guest,
         why=f"the guest's disks need {_gib(point.disk)}, but only {_gib(max(free, 0))} is "
         f"available for copies on {store}",
-        remedy="free up space there, or name a larger storage in `rehearse: {stores: [...]}`",
+        remedy=(
+            "free up space on that storage, or name a larger storage in `rehearse: {stores: [...]}`"
+        ),
     )
 
 

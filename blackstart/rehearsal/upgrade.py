@@ -261,7 +261,7 @@ class _CopyUpgrade:
         if code and log.package is not None:
             raise self._failure_during_upgrade(f"the upgrade failed in {log.package}: {log.words}")
         if code:
-            wrong = f"apt failed before the first package: {log.words}"
+            wrong = f"apt failed before upgrading any package: {log.words}"
         else:
             after = Installed.read((yield from self._run_script_part("packages")))
             wrong = join_first_names(deviations_from_plan(before, after, upgrade))
@@ -302,7 +302,7 @@ class _CopyUpgrade:
         code, log = yield from self._run_job("images", "".join(steps))
         if code == NOT_LOADED and NO_ROOM.search(log.words):
             raise _UpgradeEnded(
-                f"the copy has no disk space for the images: {log.words}", proven=False
+                f"the copy has no disk space for the container images: {log.words}", proven=False
             )
         if code == NOT_LOADED:
             inspection = self._inspect_containers()

@@ -213,7 +213,8 @@ class _Judging:
         )
         if before.decision != drift.decision:
             self.reasons.append(
-                f"before {drift.before} the decision is {before.decision}, not {drift.decision}"
+                f"with --before {drift.before}, the decision is {before.decision}, not "
+                f"{drift.decision}"
             )
 
     def _check_drill(self, drill: Drilled | None) -> None:

@@ -46,7 +46,9 @@ def load(directory: Path, known: Known) -> Incident:
     try:
         document = read_yaml(read_text_file(path, FORMAT))
         if not isinstance(document.data, dict):
-            raise NotReadable(1, f"this is not a mapping; begin with `title: ...`, {FORMAT}")
+            raise NotReadable(
+                1, f"the file is not a YAML mapping; begin with `title: ...`, {FORMAT}"
+            )
     except NotReadable as error:
         raise IncidentError(format_problems(str(path), [error.problem])) from None
     incident, found = validate_document(document, Incident)

@@ -21,7 +21,9 @@ def problems(incident: Incident, known: Known) -> Iterator[Problem]:
         if wrong is not None:
             what, _, remedy = wrong.partition("; ")
             yield Problem(
-                (*here, "before"), what, remedy or f"write an operation as for --before: {what}"
+                (*here, "before"),
+                what,
+                remedy or f"write an operation that --before accepts: {what}",
             )
 
 
@@ -39,7 +41,9 @@ def _check_required_keys(drift: Drift, here: Path) -> Iterator[Problem]:
                 )
         if drift.decision != "go":
             what = f"no check is expected to fail, but the decision is {drift.decision}"
-            yield Problem((*here, "decision"), what, "list failing checks in `red:`, or set `decision: go`")
+            yield Problem(
+                (*here, "decision"), what, "list failing checks in `red:`, or set `decision: go`"
+            )
         return
     if (drift.drill is None) == (drift.predict_only is None):
         remedy = "write one of the two: `drill:`, or `predict_only:` with the reason"

@@ -222,4 +222,7 @@ def _refuse_findings(seen: Verified) -> None:
             f"the unchanged rack already has {count}, so no drift was applied: {'; '.join(told)}"
         )
     if seen.decision != GO:
-        raise Unproven(f"the unchanged rack is {seen.decision}, not {GO}, so no drift was applied")
+        raise Unproven(
+            f"the decision for the unchanged rack is {seen.decision}, not {GO}, so no "
+            "drift was applied"
+        )

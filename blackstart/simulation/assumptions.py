@@ -16,7 +16,7 @@ def assumptions(world: World) -> Iterator[str]:
     if votes and lies.votes is None and world.votes > votes:
         yield (
             f"the cluster has a quorum device in addition to the nodes' {votes} votes; if it has "
-            f"none, write `votes: {votes}` in --world FILE"
+            f"no quorum device, write `votes: {votes}` in --world FILE"
         )
     if inventory.guests and not lies.not_onboot:
         yield "every guest starts with its node (to change that, set `not_onboot:` in --world FILE)"

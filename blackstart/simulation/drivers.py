@@ -297,7 +297,9 @@ class SimulatedDeadMen:
     def arm(self, deadman: DeadMan, actions: Sequence[Undo]) -> None:
         self._require_reachable(deadman.host)
         if self.world.lies.arm_refused:
-            raise Rejected(f"{deadman.host}: the dead-man timer could not be armed: read-only")
+            raise Rejected(
+                f"{deadman.host}: the dead-man timer could not be armed: read-only file system"
+            )
         if self.world.lies.arm_swallowed:
             return
         armed = self.world.deadmen[deadman.id] = ArmedUndo(

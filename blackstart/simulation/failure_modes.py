@@ -80,7 +80,7 @@ class Lies(BaseModel):
     never_returns: frozenset[Guest] = frozenset()
     """Guests that stay off after they go down."""
     never_answers: frozenset[Subject] = frozenset()
-    """Probed subjects that stop responding after their node reboots: `service/web`, `dns/dns1`."""
+    """Probe targets that stop responding after their node reboots: `service/web`, `dns/dns1`."""
     slow: dict[Guest, Seconds] = {}
     """Guests that take this many seconds to boot, instead of 10."""
     moves: dict[Guest, Address] = {}
@@ -176,7 +176,7 @@ class Lies(BaseModel):
     config: dict[str, str] = {}
     """Extra settings in every guest's configuration: `{lock: backup}`."""
     blind: frozenset[Subject] = frozenset()
-    """Subjects that get no probe."""
+    """Probe targets, such as `service/web`, that are never probed."""
     quorate: bool = True
     """Whether the cluster has quorum before the drill."""
     votes: int | None = None

@@ -247,7 +247,10 @@ class Boot:
         automatic = self._machine.plan.host.unlocks_itself
         lack = Lack("the twin has no TPM, token or key server") if automatic else None
         stuck = self._stuck(BOOTS, "the boot waits for a passphrase", lack)
-        fix = "type it at the console at each boot, or set up remote or automatic unlocking"
+        fix = (
+            "type the passphrase at the console at each boot, or set up remote or "
+            "automatic unlocking"
+        )
         stuck.loss = replace(stuck.loss, subject="passphrase", cause=prompt, fix=fix)
         self._prompts.setdefault(prompt, stuck.loss)
         asked_at = time.monotonic()

@@ -20,7 +20,7 @@ from blackstart.twin.snapshot import NETWORK_FILE_SYSTEMS, SH, Snapshot
 
 EVIDENCE_LINES = 12
 MOST_EXPLAINED = 40
-TORN = Lack("the host changed blocks while the twin read them", transient=True)
+TORN = Lack("the host changed disk blocks while the twin read them", transient=True)
 SLOW = Lack("this computer may be too slow for the twin", transient=True)
 NO_NETWORK = Lack("the twin cannot reach the internet or other machines")
 NO_HARDWARE = Lack("the twin lacks the host's hardware")
@@ -132,7 +132,10 @@ class Examiner:
             return TORN
         plan = self.machine.plan
         if _NEEDS_MEMORY.search(text) and plan.memory_mib < plan.host.memory_mib:
-            return Lack(f"the twin has {plan.memory_mib} of {plan.host.memory_mib} MiB of memory")
+            return Lack(
+                f"the twin has only {plan.memory_mib} of the host's "
+                f"{plan.host.memory_mib} MiB of memory"
+            )
         if _NEEDS_PROCESSOR.search(text):
             return Lack("the twin's processor lacks an instruction")
         if re.search(rf"(Timed out waiting|ALERT!).*{_OTHER_DISK_NAME.pattern}", text):

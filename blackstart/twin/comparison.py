@@ -137,7 +137,7 @@ def _session_ports(before: SystemState, after: SystemState) -> Iterator[Loss]:
 def _podman(before: Snapshot, after: Snapshot) -> Iterator[Loss]:
     for name, unit in (before.podman or {}).items():
         if after.podman is not None and name not in after.podman:
-            yield Loss(CONTAINERS, name, f"container {name} of Podman no longer runs", unit=unit)
+            yield Loss(CONTAINERS, name, f"Podman container {name} no longer runs", unit=unit)
 
 
 def mount_unit(path: str) -> str:

@@ -153,14 +153,14 @@ class Reader:
         while True:
             kind, length = _REPLY.unpack(self._take(stream, _REPLY.size))
             if length > LARGEST_READ:
-                raise Unproven("the reader on the host sent a malformed reply")
+                raise Unproven("the disk reader on the host sent a malformed reply")
             self._deliver(kind, self._take(stream, length))
             self._attempt = 0
 
     def _deliver(self, kind: bytes, payload: bytes) -> None:
         with self._lock:
             if not self._pending:
-                raise Unproven("the reader on the host sent a reply without a request")
+                raise Unproven("the disk reader on the host sent a reply without a request")
             request, future = self._pending.popleft()
         operation, disk, _, offset = _REQUEST.unpack(request)
         if kind == b"E":

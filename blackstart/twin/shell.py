@@ -48,7 +48,7 @@ def visit(trial: Trial, echo: Callable[[str], None]) -> None:
         losses = list(trial.follow("shell").losses)
         trial.boots.pop()
         if not losses:
-            echo("Nothing is lost in this boot.")
+            echo("After this boot, the twin lacks nothing that the host has.")
 
 
 def _run(trial: Trial, command: str) -> str | None:

@@ -253,7 +253,7 @@ class Trial:
         assert self.cache is not None
         self._running.close()
         if self.boots:
-            self.stage = "fetching the blocks that changed on the host"
+            self.stage = "fetching the disk blocks that changed on the host"
             self.expected = self._read_host(self._plan.host)
             self._sync()
             self.cache.refresh()

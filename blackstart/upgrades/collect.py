@@ -170,7 +170,7 @@ def parse_release_checker(lines: Lines) -> tuple[str, tuple[str, ...]]:
         return "", ()
     rows = group_by_first_word(_COLOUR.sub("", line) for line in lines)
     if not rows["FAILURES:"]:
-        raise NotUnderstood("the checker exited before printing its summary")
+        raise NotUnderstood("the release upgrade checker exited before printing its summary")
     count = int(rows["FAILURES:"][0])
     failures = tuple(mask(it) for it in rows["FAIL:"] if it.strip())
     unnamed = (f"{count - len(failures)} more",) * (count > len(failures))

@@ -73,7 +73,7 @@ def _runner_for(site: Site, guest: str) -> CommandRunner:
     if declared.vmid is None or declared.kind is None or inventory.ssh_of(declared.node) is None:
         raise Unproven(
             f"cannot query the pending upgrades of {guest}: it has no ssh login, and is not on "
-            "a Proxmox VE host with one",
+            "a Proxmox VE host with an ssh login",
             fix="give the guest `ssh: true` in the inventory",
         )
     return GuestRunner(site.runner, declared.node, declared.vmid, declared.kind)
@@ -233,7 +233,9 @@ class _Sources:
         apt does not keep empty lists, so a source's Release file also counts.
         """
         if not self._targets:
-            raise Unproven(f"{self.guest} has no package sources", fix="add a source in /etc/apt")
+            raise Unproven(
+                f"{self.guest} has no package sources", fix="add a package source in /etc/apt"
+            )
         changed = {path: int(time) for time, path in self._tagged_rows("list", 2)}
         lists = {it.partition("_Packages")[0] for it in changed if "_Packages" in it}
         has_lists: dict[str, bool] = {}

@@ -270,9 +270,9 @@ class Upgrading:
         if passed or self.now - old.taken_at > STALE:
             return ""
         if changes.upgraded:
-            why = "the host has been upgraded since"
+            why = "the host has been upgraded since then"
         elif _incomplete_parts(state) - _incomplete_parts(old.state):
-            why = "this run could read less of the host than the saved one"
+            why = "this run could read less of the host than the run that saved that state"
         else:
             return ""
         return (
@@ -298,7 +298,7 @@ class Upgrading:
             back = (
                 self._report_rollback_options(turn.node, reading)
                 if reading
-                else ["unknown without an ssh login"]
+                else ["unknown, because the node has no ssh login"]
             )
             down = f"; its reboot takes down: {'; '.join(turn.carries)}" * bool(turn.carries)
             title = f"node {number} of {len(turns)}, one at a time: " * (len(turns) > 1)

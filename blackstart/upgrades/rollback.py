@@ -121,7 +121,7 @@ def _grub_rollback(menu: BootMenu, release: str, *, plain: bool) -> RollbackOpti
     entry = known.get(release, "").removesuffix(".conf")
     if not known:
         return RollbackOption(
-            "GRUB's menu entries do not name their kernels; choose one at the console"
+            "GRUB's menu entries do not name their kernels; choose an entry at the console"
         )
     if not entry:
         image = shlex.quote(f"/lib/modules/{release}/vmlinuz")

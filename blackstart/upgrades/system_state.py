@@ -260,7 +260,9 @@ class StateChanges(Record):
         ]
         lines += [_describe_leftover_config(path) for path in self.questions[:most]]
         if rest := len(self.questions) - len(self.questions[:most]):
-            lines.append(f"{rest} more configuration files have a second version beside them")
+            lines.append(
+                f"{rest} more configuration files have an old or new version saved beside them"
+            )
         return (*lines, *self.notes)
 
 

@@ -269,7 +269,8 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "apt refuses": (
         {"job": "ended 100", "log": "last E: Unmet dependencies"},
         {},
-        "unproven: the copy was not upgraded as planned: apt failed before the first package: E: "
+        "unproven: the copy was not upgraded as planned: apt failed before upgrading "
+        "any package: E: "
         "Unmet",
     ),
     "nothing installed": (

@@ -75,13 +75,15 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "disk_is_named_by_what_it_is",
         lambda: fstab("/dev/sdb1 /srv/local ext4 defaults 0 2"),
-        "/srv/local uses /dev/sdb1, and such a name may be a different disk after a reboot (ssh "
+        "/srv/local uses /dev/sdb1, and such a device name may refer to a different "
+        "disk after a reboot (ssh "
         "a1: /etc/fstab:1)",
     ),
     (
         "disk_is_named_by_what_it_is",
         lambda: crypttab("c /dev/sdc2 k"),
-        "c uses /dev/sdc2, and such a name may be a different disk after a reboot (ssh a1: "
+        "c uses /dev/sdc2, and such a device name may refer to a different disk after "
+        "a reboot (ssh a1: "
         "/etc/crypttab:1)",
     ),
     (

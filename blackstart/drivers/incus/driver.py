@@ -29,7 +29,9 @@ from blackstart.model.observed import unknown_record
 _FIXES = {
     NOT_RUNNING: f"systemctl start {DAEMON}",
     NO_ACCESS: "usermod -aG incus-admin {user}",
-    CLUSTERED: "incus cluster list; take `api: incus` and its guests out of the inventory",
+    CLUSTERED: (
+        "see `incus cluster list`; remove `api: incus` and the node's guests from the inventory"
+    ),
     "": f"systemctl status {DAEMON}",
 }
 _OWN_WORDS = frozenset(

@@ -129,7 +129,7 @@ class IpmiPower:
 
     def off_for(self, host: str, seconds: float) -> None:
         """Raise ``NotOffered``, because IPMI has no such command."""
-        raise NotOffered(f"{host}: IPMI has no timer that switches on after {seconds:.0f} s")
+        raise NotOffered(f"{host}: IPMI has no timer to restore the power after {seconds:.0f} s")
 
     def off(self, host: str) -> None:
         """Cut the power until ``power_on`` is called. Raises the same errors as ``power_cycle``."""
@@ -216,7 +216,8 @@ class IpmiPower:
                 host,
                 f"does not give user {endpoint.user} the privilege level Operator, which is needed "
                 f"to switch the power ({said})",
-                "raise the level on the BMC: ipmitool channel setaccess CHANNEL USERID privilege=3",
+                "raise the user's privilege level on the BMC: ipmitool channel "
+                "setaccess CHANNEL USERID privilege=3",
             )
         if any(words in said for words in LOGIN):
             return self._rejection(

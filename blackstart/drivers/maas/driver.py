@@ -39,7 +39,8 @@ IMPORT_BEGAN = "Started importing"
 """The event text that MAAS logs once an image import has reached its sources."""
 WITHOUT_RESERVED_IPS = "3.5"
 NO_ADMINISTRATOR = (
-    "the API key does not belong to an administrator, and MAAS silently omits what other users "
+    "the API key does not belong to an administrator, and MAAS silently omits what "
+    "non-administrators "
     "may not see (docs/maas.md)"
 )
 FILTERS = Cause(

@@ -122,7 +122,9 @@ def read_state(site: str) -> WatchState | None:
     try:
         content = file.read_bytes()
         if json.loads(content)["format"] > FORMAT:
-            raise UsageError(f"{file} was written by a newer version of blackstart; upgrade it")
+            raise UsageError(
+                f"{file} was written by a newer version of blackstart; upgrade blackstart"
+            )
         return WatchState.model_validate_json(content)
     except (FileNotFoundError, NotADirectoryError):
         return None

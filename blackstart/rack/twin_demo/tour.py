@@ -50,7 +50,9 @@ def run(phases: Phases) -> None:
         phases.tell("\n3. Boot a twin: a copy of the host, from its own disk.")
         findings = _verify(host, phases, "--twin")["findings"]
         if not any(it["verdict"] == "fail" and SERVICE in it["problem"] for it in findings):
-            raise MachineError(f"the twin did not report {SERVICE}", "see its output above")
+            raise MachineError(
+                f"the twin did not detect the broken {SERVICE}", "see its output above"
+            )
         host.run(f"systemctl is-active {SERVICE}")
         phases.tell(
             f"\nThe twin found that {SERVICE} would not survive a reboot. On the host it still "

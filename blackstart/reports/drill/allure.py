@@ -201,7 +201,7 @@ def render_without_allure(drills: Path, since: float, out: Path, later: str) -> 
     if not found.every:
         raise NoReport(f"nothing to show: no drills in {drills}")
     if not _may_replace_folder(out):
-        raise UsageError(f"{out} contains files that are not a report; move it elsewhere")
+        raise UsageError(f"{out} contains files that are not a report; move that folder elsewhere")
     with tempfile.TemporaryDirectory(prefix="blackstart-report-") as aside:
         _write_drill_pages(found, Path(aside) / DRILLS)
         _publish_report(Path(aside), out, found, Allure(missing=later))

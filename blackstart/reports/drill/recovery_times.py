@@ -229,5 +229,5 @@ def _compare_with_budget(recovery: Bounds | None, budget_s: float) -> tuple[bool
     if recovery.upper_s is None:
         return None, "had not recovered when the probes stopped"
     if recovery.upper_s > budget_s:
-        return None, "too close to its budget to tell"
+        return None, "the recovery time is too close to the budget for a verdict"
     return True, "recovered in time"

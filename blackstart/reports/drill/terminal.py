@@ -208,7 +208,7 @@ def _next_step(summary: Summary) -> str:
     # Only the rack records more about its environment than the kernels of the hosts.
     on_rack = any(not key.startswith("kernel of ") for key in summary.environment)
     if summary.refused:
-        return "resolve the refusal, then run the same command again"
+        return "fix the cause of the refusal, then run the same command again"
     if summary.plan_only:
         return step_after_plan(None if on_rack else summary.site)
     site = "" if on_rack else f" --arm {summary.site}"

@@ -50,7 +50,7 @@ STATES: Mapping[tuple[Method | None, Verdict], str] = {
     (Method.DRILL, Verdict.FAIL): "Failed a drill",
 }
 LIMITS: Mapping[Method | None, str] = {
-    Method.CHECKS: "Checks only: it was not booted.",
+    Method.CHECKS: "Checks only: the host was not booted.",
     Method.TWIN: "The hardware was not tested.",
     None: "There is no evidence yet.",
 }

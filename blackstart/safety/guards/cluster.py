@@ -175,5 +175,5 @@ class NotFenced:
         return (
             f"high availability is armed and manages {len(ha.managed)} guests, so {fault} may "
             f"cause it to fence {node}; run: ha-manager crm-command node-maintenance enable "
-            f"{node}, and disable it afterwards"
+            f"{node}, and disable maintenance mode afterwards"
         )

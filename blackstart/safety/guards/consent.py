@@ -144,7 +144,7 @@ class WithinWindow:
         if left_s is None:
             return (
                 f"the current time is outside the maintenance window ({declared}); run the drill "
-                "during the window, or waive the guard window"
+                "during the window, or waive the guard 'window'"
             )
         if left_s < request.terms.budget_s:
             return (

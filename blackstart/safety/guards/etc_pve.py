@@ -15,7 +15,7 @@ CLOCKS_APART_S = 120.0
 """Seconds by which a file may be newer than its host's clock, for coarse file systems."""
 DECLARE = (
     "add backups: {etc_pve: {host: HOST, path: /DIRECTORY}} to the inventory, "
-    "or waive etc-pve-backup with a reason"
+    "or waive the guard 'etc-pve-backup' with a reason"
 )
 
 

@@ -75,7 +75,10 @@ class OwnPathSurvives:
             or self._check_bmc_names(request, here, falling)
             or _check_switch_paths(request, here, falling)
             or self._check_journal_directories(request, here)
-            or Pass(f"blackstart connects from {', '.join(map(str, here.addresses)) or 'an unknown address'}")
+            or Pass(
+                "blackstart connects from "
+                f"{', '.join(map(str, here.addresses)) or 'an unknown address'}"
+            )
         )
 
     def _check_own_machine(self, request: Request, here: Here) -> str | None:
@@ -143,7 +146,7 @@ class OwnPathSurvives:
         if names and not _has_surviving_resolver(here, falling):
             return (
                 f"the BMC {names[0]} is declared by name, and no name server "
-                "is known to stay up; write its address into out_of_band.url"
+                "is known to stay up; write the BMC's IP address into out_of_band.url"
             )
         return None
 
@@ -160,7 +163,7 @@ class OwnPathSurvives:
             if server is not None and server not in staying:
                 return (
                     f"{path} is on a file system of {server}, which is not known to stay up; "
-                    "give --drills and XDG_STATE_HOME local directories"
+                    "set --drills and XDG_STATE_HOME to local directories"
                 )
         return None
 

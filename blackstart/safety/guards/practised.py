@@ -30,7 +30,8 @@ class Practised:
         if passed >= NEEDED:
             return Pass(f"this drill has passed {NEEDED} times while a person watched")
         return (
-            f"{terms.scenario} has passed {passed} of {NEEDED} times while a person watched; "
+            f"{terms.scenario} has passed {passed} of the required {NEEDED} times while "
+            "a person watched; "
             f"run it without --unattended, and watch it"
         )
 

@@ -23,9 +23,9 @@ def require_timer_or_person(request: Request) -> GuardResult:
     back_on_by = plan.parameters["back_on_by"]
     untimed = ", ".join(node for node in plan.nodes_down if back_on_by[node] != "timer")
     if not untimed:
-        return Pass("a timer in each switch restores the power, even if blackstart dies")
+        return Pass("a timer in each power switch restores the power, even if blackstart dies")
     if request.terms.attended:
-        return Pass(f"a person attends, who can restore the power of {untimed}")
+        return Pass(f"someone is attending and can restore the power of {untimed}")
     return AsksOwner(
         f"no timer restores the power of {untimed}, so it would stay off if blackstart or the "
         "network failed; stay beside the machines and add --attended"

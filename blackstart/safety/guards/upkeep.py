@@ -121,7 +121,7 @@ class OnMains:
             if way is None:
                 return (
                     f"{title} cannot be queried: there is no login on {supply.host} or any of its "
-                    "secondaries; declare one, or waive the guard ups with a reason"
+                    "secondaries; declare an ssh login, or waive the guard 'ups' with a reason"
                 )
             seen = request.site.circumstances.ups(*way)
             if seen.value is None:

@@ -35,7 +35,11 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
             "rack ssh one -- journalctl -b -t guest-100 -t pve-guests",
         ),
         ("= 100 boots\\nwaits for a", "still booting: waits for a", "rack ssh inner -- journalctl"),
-        ("= 100 runs\\n", "inner on one runs and does not answer", "rack ssh inner -- journalctl"),
+        (
+            "= 100 runs\\n",
+            "inner on one is running but does not answer",
+            "rack ssh inner -- journalctl",
+        ),
         ("", "one refuses the ssh login", "rack ssh one"),
     ],
 )

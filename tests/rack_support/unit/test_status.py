@@ -88,7 +88,9 @@ def test_what_nobody_can_read_is_told(
 ) -> None:
     monkeypatch.setattr(ssh, "run", answer)
     now = add_applied_drift(ready(nas1=power))
-    assert f"could not read whether a drift is applied: {said}" in now.as_text()
+    assert (
+        f"could not read whether a deliberate misconfiguration is applied: {said}" in now.as_text()
+    )
     assert now.as_json()["drift"] is None
 
 

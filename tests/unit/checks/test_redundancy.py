@@ -97,7 +97,8 @@ def test_a_member_of_which_nobody_knows_where_it_runs_is_unproven() -> None:
     k3s = given.inventory.k3s.model_copy(update={"servers": ("10.0.0.9:6443", "k3s1")})
     told = said(given, "k3s", inventory=given.inventory.model_copy(update={"k3s": k3s}))
     assert told == (
-        "Unproven: cannot tell where 10.0.0.9:6443 of group k3s runs; list its guest in the "
+        "Unproven: cannot tell where 10.0.0.9:6443 of group k3s runs; list the guest "
+        "that it runs on in the "
         "inventory instead"
     )
 

@@ -163,7 +163,7 @@ ELSEWHERE = seen(
         ),
         (
             served({**NOWHERE, "subnets": ELSEWHERE}, declared=seen(())),
-            "add its subnet to MAAS",
+            "add the address's subnet to MAAS",
         ),
     ],
 )
@@ -186,7 +186,7 @@ def test_a_reservation_where_maas_serves_no_dhcp_gives_nothing() -> None:
     found = judged(served(subnet("r1", on=False), declared=seen(())))
     assert texts(found, "disagrees") == []
     (gap,) = gaps(found, "moves")
-    assert f"MAAS reserves it, but serves no DHCP in {NETWORK}; if the guest sets" in gap
+    assert f"MAAS reserves the address, but serves no DHCP in {NETWORK}; if the guest sets" in gap
     assert "not_applicable: [{check: address_outlives_a_dhcp_restart, targets: [box]" in gap
 
 

@@ -153,7 +153,10 @@ def test_a_left_over_lease_runs_out_where_no_agent_shows_the_address() -> None:
     old = {"leases": seen((lease(at="192.0.2.120"),), LOG)}
     hidden = with_guest("box", interfaces=lost())
     (cell,) = row(hidden.model_copy(update={"dhcp": {"far": dhcp(**old)}})).of("leased")
-    assert (cell.agrees, cell.note) == (None, "will expire; a host entry has the declared address")
+    assert (cell.agrees, cell.note) == (
+        None,
+        "this lease will expire; a DHCP host entry has the declared address",
+    )
     for changes in ({"declared": seen(())}, {"recorded": seen((entry(deleted=True),))}):
         server = dhcp(**{**old, **changes})
         (cell,) = row(hidden.model_copy(update={"dhcp": {"far": server}})).of("leased")

@@ -75,7 +75,7 @@ def test_it(drill):
         drill.recovers(names_resolve())
 """,
         2,
-        "*:6: test_it is defined again below, so this one never runs; rename one",
+        "*:6: test_it is defined again below, so this definition never runs; rename one of the two",
     ),
     "an unknown fault": (
         """def test_it(drill, node): ...

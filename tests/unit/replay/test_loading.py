@@ -124,7 +124,7 @@ def test_every_problem_of_every_incident_is_told_at_once(tmp_path: Path) -> None
     ("text", "said"),
     [
         ("title: [", "1: invalid YAML: "),
-        ("- a\n", "1: this is not a mapping; begin with "),
+        ("- a\n", "1: the file is not a YAML mapping; begin with "),
         ("title: a\ntitle: b\ndrifts: {}\n", "2: key 'title' is already on line 1"),
     ],
 )

@@ -165,7 +165,7 @@ def test_recovery_against_budget(
     ("back", "within", "note"),
     [
         (49.9, True, "recovered in time"),
-        (50.05, None, "too close to its budget to tell"),
+        (50.05, None, "the recovery time is too close to the budget for a verdict"),
         (51.0, False, "over budget"),
         (1e6, False, "did not recover"),
     ],

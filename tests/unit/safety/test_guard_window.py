@@ -86,7 +86,7 @@ def test_outside(tmp_path: Path) -> None:
     said = refusal("window", asked_at(tmp_path, "2026-11-20T03:00:00+01:00", MORNING))
     assert said == (
         "the current time is outside the maintenance window (sat, sun 02:00-05:00 "
-        "Europe/Berlin); run the drill during the window, or waive the guard window"
+        "Europe/Berlin); run the drill during the window, or waive the guard 'window'"
     )
 
 

@@ -1,7 +1,7 @@
 """Stand-in for MAAS 3.6 in the rack's guest ``maas``, with a real dhcpd and BIND.
 
-It has the part of the API, services and image sync that drills use, and ``tests/rack_support`` checks
-it with recorded exchanges of a genuine MAAS. It runs inside the guest as the package
+It has the part of the API, services and image sync that drills use, and ``tests/rack_support``
+checks it with recorded exchanges of a genuine MAAS. It runs inside the guest as the package
 ``standins.maas``, with Python's standard library only.
 """
 
