@@ -107,7 +107,8 @@ def test_engine_keeps_its_directory(host: str, host_boots: HostBoots, inventory:
         f"Docker's data is in {docker.home}, but after a reboot Docker will use "
         f"{docker.next_home} and not find its containers",
         evidence=(facts.docker.source, f"ssh {host}: /etc/docker/daemon.json"),
-        fix="set data-root in /etc/docker/daemon.json to the directory that holds Docker's data now, or stop Docker "
+        fix="set data-root in /etc/docker/daemon.json to the directory that holds "
+        "Docker's data now, or stop Docker "
         "and copy the data to the new one",
         touches=declared_compose_projects(inventory, host),
     )

@@ -292,7 +292,8 @@ def test_devices_are_passed_through_by_a_lasting_name(
         f"{guest} gets access to devices by a major number that may change at each boot: "
         + ", ".join(rules),
         evidence=guest_config_source(proxmox, row),
-        fix="replace the devices.allow rule and its lxc.mount.entry with the device's path (N is an unused "
+        fix="replace the devices.allow rule and its lxc.mount.entry with the device's "
+        "path (N is an unused "
         f"number): pct set {row.vmid} --devN /dev/DEVICE",
     )
 

@@ -381,7 +381,8 @@ def test_grub_does_not_wait_for_a_person(host: str, host_boots: HostBoots) -> No
             for line in stops
         ),
         evidence=cite_lines(host, stops),
-        fix="remove the rescue parameter from GRUB_CMDLINE_LINUX in /etc/default/grub; for a password, "
+        fix="remove the rescue parameter from GRUB_CMDLINE_LINUX in /etc/default/grub; "
+        "for a password, "
         "add --unrestricted to CLASS= in /etc/grub.d/10_linux; then: "
         + _grub_update_command(menus[0].file),
     )

@@ -385,7 +385,8 @@ def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
         not wrong,
         "; ".join(f"{item.unit} would not start: {item.text} is not satisfied" for item in wrong),
         evidence=tuple(f"ssh {host}: {item.file}" for item in wrong),
-        fix="restore the file that the condition names (or remove it, if its path begins with !), or delete the condition "
+        fix="restore the file that the condition names (or remove it, if its path begins "
+        "with !), or delete the condition "
         "from the unit",
     )
     missing = [

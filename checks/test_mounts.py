@@ -323,7 +323,8 @@ def test_no_mount_hangs(host: str, host_boots: HostBoots) -> None:
         + ", ".join(f"{path} ({shares[path]})" for path in wrong)
         + ", so a shutdown may wait many minutes to unmount it",
         evidence=facts.content.source,
-        fix="bring the file server back before this host goes down; if both must go down, shut down "
+        fix="bring the file server back before this host goes down; if both must go down, "
+        "shut down "
         "this host first",
     )
 

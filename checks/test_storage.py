@@ -278,7 +278,8 @@ def test_network_store_is_known_without_a_resolver(
         + ", ".join(f"{server} for storage {named[server]}" for server in unknown)
         + " at boot, when DNS may still be down",
         evidence=(proxmox.stores.source, names.source),
-        fix=f"add the storage server's name to /etc/hosts on {hypervisor} (the server of an existing storage "
+        fix=f"add the storage server's name to /etc/hosts on {hypervisor} (the server of "
+        "an existing storage "
         "cannot be changed)",
         harms=("cold-start",)
         if boot is not None and has_independent_resolver(boot, inventory, hypervisor)

@@ -40,7 +40,7 @@ QUIET = frozenset(
         *{"differences", "leases.trying"},
     }
 )
-_HALTED = re.compile(r"halted by \S+ since [^\s:]+(:\d\d)*[^\s:]*:")
+_HALTED = re.compile(r"halted by \S+ at \S+: ")
 
 
 @dataclass(frozen=True)
@@ -80,5 +80,5 @@ class Telling:
         return "".join(told)
 
     def _line(self, entry: Entry, text: str) -> str:
-        text = _HALTED.sub("halted by SOMEBODY since THEN:", text.replace(str(self.root), "ROOT"))
+        text = _HALTED.sub("halted by SOMEBODY at THEN: ", text.replace(str(self.root), "ROOT"))
         return f"{entry.at - BEGAN_AT:7.1f}  {text}"
