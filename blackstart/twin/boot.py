@@ -398,7 +398,7 @@ class Boot:
                     raise self._unreachable(SLOW) from None
                 self.wait_for_login()
                 continue
-            self._report(f"comparing with the host: {len(losses) or 'nothing'} missing")
+            self._report(f"comparing ({len(losses) or 'nothing'} missing)")
             if state != (state := {(loss.key, loss.pending) for loss in losses}):
                 since = time.monotonic()
                 if losses and all(loss.final for loss in losses):
