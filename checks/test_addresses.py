@@ -37,7 +37,10 @@ def test_every_source_agrees(guest: str, facts: SiteFacts, inventory: Inventory)
     """
     _skip_undeclared(inventory, guest)
     if not row_of(inventory, facts, guest).cells:
-        pytest.skip(f"the inventory declares no other source for the address of {guest}")
+        pytest.skip(
+            f"the inventory declares no other source for the address of {guest}, such "
+            "as DNS or DHCP"
+        )
     expect_no_address_findings(without_undeclared_guests(inventory), facts, "disagrees", guest)
 
 

@@ -410,7 +410,8 @@ def test_backup_key_is_kept_elsewhere(
     lacking = [name for name in encrypting if f"priv/storage/{name}.enc" not in there]
     expect(
         not lacking,
-        f"the encryption key of {', '.join(lacking)} is not in the backup of /etc/pve, so it "
+        f"the encryption key of storage {', '.join(lacking)} is not in the backup of "
+        "/etc/pve, so it "
         "would be lost with the cluster",
         evidence=(proxmox.stores.source, source),
         fix="; ".join(

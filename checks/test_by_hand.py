@@ -299,7 +299,7 @@ def test_nothing_serves_from_a_login(host: str, host_boots: HostBoots) -> None:
         raise Unproven(f"cannot tell whether {', '.join(maybe)} starts {description} at boot")
     boot.expect(
         not found.left,
-        f"started by hand, and will not start at boot: {description}",
+        f"these servers were started by hand, and will not start at boot: {description}",
         fix="write a systemd unit for each server with [Install] WantedBy=multi-user.target, and "
         "enable it",
     )
@@ -313,8 +313,8 @@ PERSIST_FIXES = {
     "selinux": "check what SELinux would deny: ausearch -m AVC -ts boot; or set "
     "SELINUX=permissive in /etc/selinux/config",
     "nat": "{2}",
-    "address": "add {0} to the configuration of its interface",
-    "card": "add {0} to the network configuration, with its addresses and routes",
+    "address": "add the address {0} to the configuration of its interface",
+    "card": "add interface {0} to the network configuration, with its addresses and routes",
 }
 
 

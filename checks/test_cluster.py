@@ -320,7 +320,8 @@ def test_services_start_with_the_node(hypervisor: str, proxmox: ProxmoxFacts) ->
 
 @pytest.mark.claim(severity="warning", breaks="delay")
 def test_high_availability_is_at_work(hypervisor: str, proxmox: ProxmoxFacts) -> None:
-    """High availability is armed, and the node is not in maintenance mode.
+    """High availability is armed (its watchdog fencing is on), and the node is not in maintenance
+    mode.
 
     Maintenance mode persists across reboots, and disarmed high availability starts no guest
     (ha-manager(1)).

@@ -69,7 +69,7 @@ def test_devices_keep_their_drivers(host: str, host_boots: HostBoots) -> None:
     expect(
         not wrong,
         "; ".join(
-            f"{user} loses {path} at the next boot because of this modprobe rule: {it.text}"
+            f"{user} loses device {path} at the next boot because of this modprobe rule: {it.text}"
             for user, path, it in wrong
         ),
         evidence=tuple(dict.fromkeys(f"ssh {host}: {rule.where}" for _, _, rule in wrong)),

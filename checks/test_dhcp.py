@@ -37,7 +37,8 @@ def test_dhcp_server_offers(dhcp_server: str, facts: SiteFacts, inventory: Inven
     if partners and str(declared.address) not in partners:
         raise Unproven(
             f"DHCP server {declared.address} left the request to {', '.join(partners)}, as a "
-            f"failover partner may, so it is unknown whether it is running ({offers.source})"
+            "failover partner may, so it is unknown whether the first server is "
+            f"running ({offers.source})"
         )
     expect(
         str(declared.address) in value_of(offers),

@@ -218,10 +218,13 @@ def test_definitions_cover_what_runs(
         if definition is None:
             wrong.append(f"{item.name} has no Compose file")
         elif emptied := [file for file in item.files if file.startswith(EMPTIED)]:
-            wrong.append(f"{item.name} was created from {emptied[0]}, which is deleted at boot")
+            wrong.append(
+                f"{item.name} was created from Compose file {emptied[0]}, which is deleted at boot"
+            )
         elif definition.missing:
             wrong.append(
-                f"{item.name} was created from {', '.join(definition.missing)}, which is gone"
+                f"{item.name} was created from Compose file "
+                f"{', '.join(definition.missing)}, which is gone"
             )
         elif definition.services is None:
             unreadable.append(item.project)
@@ -422,7 +425,7 @@ def test_containers_keep_their_data(host: str, host_boots: HostBoots, inventory:
         "; ".join(
             f"container {it.container} mounts {it.path}, which is deleted at boot, and "
             + (
-                f"Docker does not wait for {it.writer} to write it"
+                f"Docker does not wait for {it.writer} to write it again"
                 if it.writer
                 else "nothing recreates it before Docker starts"
             )

@@ -139,13 +139,16 @@ def _expect_no_late_mounts(
         custom_steps_before_unit(item.starter, facts) if item.starter else "" for item in wrong
     ]
     if wrong and all(waits):
-        raise Unproven(f"cannot tell whether {waits[0]} makes {wrong[0].who} wait for {targets[0]}")
+        raise Unproven(
+            f"cannot tell whether {waits[0]} makes {wrong[0].who} wait for the mount {targets[0]}"
+        )
     wrong = [item for item, may_wait in zip(wrong, waits, strict=True) if not may_wait]
     lines = [line.where for line in value_of(facts.fstab) if line.path in targets] if wrong else []
     expect(
         not wrong,
         "; ".join(
-            f"{item.who} does not wait for {item.mount.target}, used by {', '.join(item.names)}"
+            f"{item.who} does not wait for the mount {item.mount.target}, used by "
+            f"{', '.join(item.names)}"
             for item in wrong
         )
         + ", so containers may start on an empty directory",
@@ -313,7 +316,8 @@ def test_published_addresses_are_up_first(
     expect(
         not wrong,
         "; ".join(
-            f"{published[it]} may fail to start at boot: it publishes a port on {it}, which may "
+            f"{published[it]} may fail to start at boot: it publishes a port on address "
+            f"{it}, which may "
             "not be up when Docker starts"
             for it in wrong
         ),

@@ -726,7 +726,7 @@ def test_upgrade_keeps_the_database_format(
         if new and any(re.fullmatch(service, it) for it in units):
             newest = max(new, key=version_key)
             changing |= {
-                it: f"{it} would go from {now} to {newest}, which changes its data format"
+                it: f"{it} would go from version {now} to {newest}, which changes its data format"
                 for now, it in old.items()
             }
     expect(

@@ -223,7 +223,8 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
             )
         expect(
             False,
-            f"{names} will stay locked at boot: unlocked by hand, and not in crypttab",
+            f"encrypted volume {names} will stay locked at boot: unlocked by hand, and "
+            "not in crypttab",
             evidence=(*cite_lines(host, [line for line, _ in by_hand]), facts.crypttab.source),
             fix="add the volume to /etc/crypttab, with nofail and a key that is available at boot",
         )
@@ -295,7 +296,8 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
     if unverified:
         names = ", ".join(entry.name for entry in unverified)
         raise Unproven(
-            f"{facts.crypttab.source}: {names} may contact its Tang server before the network is up"
+            f"{facts.crypttab.source}: volume {names} may contact its Tang server "
+            "before the network is up"
         )
     if unclear:
         description = ", ".join(f"{how} unlocks {entry.name}" for entry, how in unclear.items())
@@ -338,7 +340,8 @@ def test_remote_unlock_has_its_own_address(host: str, host_boots: HostBoots) -> 
     static = "ADDRESS::GATEWAY:NETMASK::INTERFACE:off"
     expect(
         not (typed and _uses_dhcp(last.text)),
-        f"{', '.join(typed)} is unlocked over ssh, but the initrd gets no address if the DHCP "
+        f"volume {', '.join(typed)} is unlocked over ssh, but the initrd gets no "
+        "address if the DHCP "
         "server starts late",
         evidence=(*cite_lines(host, [last] if last.text else []), facts.unlock_address.source),
         fix=f"add ip={static} to the kernel command line"

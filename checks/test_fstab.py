@@ -210,7 +210,8 @@ def test_network_mount_names_its_server_by_address(
     expect(
         not wrong,
         "; ".join(
-            f"{line.path} is mounted from {', '.join(named[line])}, so the mount fails if DNS is "
+            f"{line.path} is mounted from the DNS name {', '.join(named[line])}, so the "
+            "mount fails if DNS is "
             "not up yet at boot"
             for line in wrong
         ),
@@ -333,7 +334,10 @@ def test_network_mount_outlasts_the_boot_of_its_server(
         if (address := names.get(server.lower(), server)) in budgets
     }
     if not waits:
-        pytest.skip("no server of this host's network mounts has a boot_budget (inventory: nodes)")
+        pytest.skip(
+            "no server of this host's network mounts has a boot_budget (inventory: "
+            "nodes), the time that its boot may take"
+        )
     wrong = [
         line for line, needed_s in waits.items() if mounting.mount_retry_duration_s(line) < needed_s
     ]

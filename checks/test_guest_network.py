@@ -44,7 +44,7 @@ def test_guest_has_its_bridges(
         if bridge not in there:
             wrong.append(f"{key}: there is no bridge {bridge} on {row.node}")
         elif declared and stanza is None:
-            wrong.append(f"{key}: {bridge} was created by hand and is gone after a reboot")
+            wrong.append(f"{key}: bridge {bridge} was created by hand and is gone after a reboot")
         elif stanza is not None and stanza.vlan_aware and tag is not None:
             # The untagged VLAN is carried even if it is not listed.
             passed = read_vlans(stanza.vlans) | {stanza.vlan_default or DEFAULT}

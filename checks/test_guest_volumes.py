@@ -236,7 +236,8 @@ def _expect_paths_recreated_at_boot(
     config = guest_config(proxmox, row)
     if lost and ("hookscript" in config or "lxc.hook.pre-start" in config.get("lxc", "")):
         raise Unproven(
-            f"{lost[0].volid} is deleted at boot, but the hook script of {guest} may recreate it"
+            f"the path {lost[0].volid} is deleted at boot, but the hook script of "
+            f"{guest} may recreate it"
         )
     expect(
         not lost,
@@ -348,6 +349,6 @@ def _missing_volume_fix(kind: str, vmid: int, key: str, cdrom: bool, volid: str)
     if key in ("hookscript", "cicustom"):
         return f"restore the file, or {tool} set {vmid} --delete {key}"
     return (
-        f"restore {key} from a backup, or point it at the volume that holds the data: {tool} "
+        f"restore disk {key} from a backup, or point it at the volume that holds the data: {tool} "
         f"rescan --vmid {vmid}"
     )

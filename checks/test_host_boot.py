@@ -159,7 +159,8 @@ def test_next_kernel_is_whole(host: str, host_boots: HostBoots) -> None:
     _expect_kernel_files_intact(boot, wanted)
     if bare and kernels.initrds and wanted != kernels.running:
         raise Unproven(
-            f"{boot.facts.kernels.source}: cannot tell whether {wanted} boots without an initrd; "
+            f"{boot.facts.kernels.source}: cannot tell whether kernel {wanted} boots "
+            "without an initrd; "
             f"{kernels.running} runs without one, but {', '.join(kernels.initrds)} has an initrd"
         )
 
@@ -490,7 +491,7 @@ def test_somebody_can_log_in_when_a_mount_fails(host: str, host_boots: HostBoots
         and not (mounting.is_swap(line) or f"{line.path}/".startswith(BOOTED_FROM))
     ]
     if not required:
-        pytest.skip(f"the boot requires no additional mount from {boot.facts.fstab.source}")
+        pytest.skip(f"the boot requires no additional mount listed in {boot.facts.fstab.source}")
     shell = boot.emergency
     boot.expect(
         shell.forced or not shell.root_locked,

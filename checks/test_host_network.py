@@ -262,7 +262,9 @@ def _is_brought_up_by_script(name: str, file: str, facts: HostBootFacts) -> bool
         if act.program in BRING_UP and {*act.words} <= BRING_UP[act.program]:
             raise Unproven(f"cannot tell whether {act.file} brings {name} up at boot")
     if by_daemon is None:
-        raise Unproven(f"cannot tell whether a daemon or its script brings {name} up at boot")
+        raise Unproven(
+            f"cannot tell whether a daemon or its script brings interface {name} up at boot"
+        )
     return False
 
 
@@ -325,7 +327,8 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
     for card in _nics_configured_by_hand(facts):
         expect(
             _is_brought_up_by_script(card.name, card.name, facts),
-            f"{card.name} will lose {card.addresses[0]} at the next boot: no file configures it"
+            f"interface {card.name} will lose {card.addresses[0]} at the next boot: no "
+            "file configures it"
             + "".join(
                 f"; {name} is configured but does not exist"
                 for name in _missing_configured_nics(facts)
@@ -369,7 +372,9 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
         fix="; ".join(dict.fromkeys(map(_persist_config_fix, gone))),
     )
     if passing:
-        raise Unproven(f"cannot tell whether {passing[0].file} is generated again at boot")
+        raise Unproven(
+            f"cannot tell whether the network file {passing[0].file} is generated again at boot"
+        )
 
 
 def _address_users(host: str, facts: HostBootFacts, inventory: Inventory) -> dict[str, str]:
@@ -408,7 +413,7 @@ def test_addresses_in_use_are_configured(
     boot.expect(
         not any(lost.values()),
         "; ".join(
-            f"{text} was added by hand and will be gone after a reboot, but {user}"
+            f"IP address {text} was added by hand and will be gone after a reboot, but {user}"
             for text, user in lost.items()
             if user
         ),

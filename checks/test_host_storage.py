@@ -336,7 +336,7 @@ def _expect_pools_imported(host: str, facts: HostBootFacts, mounted: set[str]) -
     )
     expect(
         not (cleared and left),
-        f"{cleared} imports a pool with {NO_CACHE}, which empties {CACHE} before "
+        f"unit {cleared} imports a pool with {NO_CACHE}, which empties {CACHE} before "
         f"{ZFS_IMPORTS[0]} imports {', '.join(left)}",
         evidence=(facts.acts.source, facts.units.source),
         fix=f"systemctl edit {cleared}, with [Service] ExecStartPre=-/bin/mv {CACHE} {CACHE}.boot "
@@ -397,10 +397,12 @@ def test_exports_survive_a_reboot(host: str, host_boots: HostBoots, inventory: I
         pytest.skip(f"no NFS server is running ({facts.units.source})")
     by_hand = [path for path in exports.now if path not in exports.written]
     missing = [path for path in exports.written if path not in exports.now]
-    description = [f"exported by hand, and lost at the next boot: {', '.join(by_hand)}"] * bool(
-        by_hand
+    description = [
+        f"NFS shares exported by hand, and lost at the next boot: {', '.join(by_hand)}"
+    ] * bool(by_hand)
+    description += [f"NFS shares configured but not exported now: {', '.join(missing)}"] * bool(
+        missing
     )
-    description += [f"configured but not exported now: {', '.join(missing)}"] * bool(missing)
     mounts = inventory.mounts.items()
     expect(
         not description,

@@ -349,7 +349,8 @@ def test_no_unit_file_waits_for_a_reload(host: str, host_boots: HostBoots) -> No
     stale = [unit.name for unit in boot.units if unit.stale]
     boot.expect(
         not stale,
-        f"{_format_name_list(stale)} changed on disk without a reload, so a reboot would apply "
+        f"the unit file of {_format_name_list(stale)} changed on disk without a reload, "
+        "so a reboot would apply "
         "untested changes",
         fix="systemctl daemon-reload, then restart the changed services and check that they work",
     )
@@ -383,7 +384,10 @@ def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
     ]
     expect(
         not wrong,
-        "; ".join(f"{item.unit} would not start: {item.text} is not satisfied" for item in wrong),
+        "; ".join(
+            f"{item.unit} would not start: its condition {item.text} is not satisfied"
+            for item in wrong
+        ),
         evidence=tuple(f"ssh {host}: {item.file}" for item in wrong),
         fix="restore the file that the condition names (or remove it, if its path begins "
         "with !), or delete the condition "

@@ -180,7 +180,8 @@ def test_images_are_on_the_host_itself(
     names = dict.fromkeys(domain.name for domain, _ in remote)
     expect(
         not remote,
-        f"{', '.join(names)} would start from {', '.join(path for _, path in remote)}, and stay "
+        f"guest {', '.join(names)} would start from "
+        f"{', '.join(path for _, path in remote)}, and stay "
         "off if that network storage is not up yet",
         evidence=(asked.disks.source, mounts.source),
         fix="with the guest off, copy the image to a local disk and update its path "
@@ -250,7 +251,8 @@ def test_needs_of_domains_are_there(
             unverified.append(f"{need.told} of {domain.name} {need.why}")
         elif not need.there and (hooks := files_run_by_hooks(need.named_in, asked)):
             unverified.append(
-                f"cannot tell whether {hooks[0]} provides {need.told} for {domain.name}"
+                f"cannot tell whether the hook script {hooks[0]} provides {need.told} "
+                f"for {domain.name}"
             )
         elif not need.there:
             fix = RESTORE_FIXES[need.kind].format(need.name)

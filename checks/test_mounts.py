@@ -278,7 +278,7 @@ def test_mount_holds_something(host: str, host_boots: HostBoots, inventory: Inve
         if top is not None and mounting.needs_fstab_entry(top):
             lines.append(line)
     if not lines:
-        pytest.skip(f"no disk or network file system of {facts.fstab.source} is mounted")
+        pytest.skip(f"no disk or network file system listed in {facts.fstab.source} is mounted")
     empty = [line for line in lines if content.get(line.path) == "nothing"]
     unresponsive = [
         line
@@ -344,7 +344,8 @@ def test_backups_name_no_disk_by_its_order(host: str, host_boots: HostBoots) -> 
     boot.expect(
         not wrong,
         "; ".join(
-            f"{line.where} uses {line.text}, which may be a different disk after a reboot"
+            f"{line.where} uses the device name {line.text}, which may be a different "
+            "disk after a reboot"
             for line in wrong
         ),
         lines=wrong,

@@ -182,7 +182,9 @@ def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
     earlier = units_ordered_before(units.values(), SSH)
     own = [name for name in earlier if name in units and units[name].file.startswith(OWNERS)]
     if own:
-        raise Unproven(f"cannot tell whether {', '.join(sorted(own))} waits for {names}")
+        raise Unproven(
+            f"cannot tell whether unit {', '.join(sorted(own))} waits for interface {names}"
+        )
     # A NIC other than a tunnel may get its address in time, as it did at the last boot.
     beside = all(card.kind not in TUNNELS for card in late.values())
     if beside and started_with_target(units[SSH], units.get(NETWORK)):
@@ -194,7 +196,9 @@ def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
         and not (card.kind in TUNNELS and interface_configuration(card, facts) is None)
     ]
     if quick:
-        raise Unproven(f"{facts.units.source}: sshd may start before {quick[0]} has its address")
+        raise Unproven(
+            f"{facts.units.source}: sshd may start before interface {quick[0]} has its address"
+        )
     expect(
         False,
         f"sshd listens only on {', '.join(line.text for line in lines)} but starts before {names} "
@@ -312,7 +316,9 @@ def _expect_addresses_up_before_servers(
     waits = {name for line in late for name in units_ordered_before(units.values(), line.unit)}
     own = [name for name in waits if name in units and units[name].file.startswith(OWNERS)]
     if late and own:
-        description = f"cannot tell whether {', '.join(sorted(own))} waits for {late[0].address}"
+        description = (
+            f"cannot tell whether unit {', '.join(sorted(own))} waits for address {late[0].address}"
+        )
         raise Unproven(f"{facts.units.source}: {description}")
     expect(
         not late,

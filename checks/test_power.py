@@ -35,7 +35,7 @@ def test_controller_answers(machine: str, readiness: Readiness, inventory: Inven
     """
     node = inventory.nodes[machine]
     fixes = [
-        f"correct nodes.{machine}.{key}, or the account on {controller.host}"
+        f"in the inventory, correct nodes.{machine}.{key}, or the account on {controller.host}"
         for key, controller in node.controllers.items()
     ]
     devices = ["BMC"] if fixes else []

@@ -46,18 +46,22 @@ def test_group_survives_any_one_loss(
             f"without {item.part} it loses {', '.join(item.takes)}" for item in found.domains
         ),
         evidence=tuple(dict.fromkeys(lines)),
-        fix="move one member so that it does not share that dependency: "
+        fix="move one guest of the group so that it does not share that dependency: "
         f"{hypervisor_of(inventory, inventory.guests[group.members[0]].node).elsewhere}, another "
         "server",
         touches=(*group.members, *(item.part.partition("/")[2] for item in found.domains)),
     )
     if not all(has_queryable_hypervisor(inventory, member) for member in group.members):
         pytest.skip(
-            f"{', '.join(group.members)} share no host, and their storage is unknown because the "
+            f"the redundant guests {', '.join(group.members)} share no host, and their "
+            "storage is unknown because the "
             "inventory does not declare Proxmox VE"
         )
     if not found.starts:
-        raise Unproven(f"too few of {', '.join(group.members)} would start at all")
+        raise Unproven(
+            f"too few of the redundant guests {', '.join(group.members)} would start at "
+            "all, even without a failure"
+        )
     require_graph_parts_known(
         boot_graph, frozenset().union(*(boot_graph.behind(it) for it in found.members))
     )
@@ -69,7 +73,7 @@ def _require_group_of_guests(name: str, inventory: Inventory, graph: BootGraph) 
     undeclared = [member for member in group.members if member not in inventory.guests]
     if undeclared:
         raise Unproven(
-            f"cannot tell where {', '.join(undeclared)} of group {name} runs; list the "
+            f"cannot tell where member {', '.join(undeclared)} of group {name} runs; list the "
             "guest that it runs on in "
             "the inventory instead"
         )

@@ -42,7 +42,7 @@ FIXES = {
     "module": "install {name} into the service's Python environment",
     "file": "restore {name}, or correct the unit",
     "directory": "create {name}, or correct the unit",
-    "access": "give {detail} access to {name} and to the directories above it",
+    "access": "give the user {detail} access to {name} and to the directories above it",
     "syntax": "correct {name}",
     "job": "restore the @reboot line for {name}, or write a systemd unit for that server",
 }

@@ -330,7 +330,7 @@ def test_critical_guest_is_not_on_the_network(
                 remote[store.name] = f"{store.name} ({mount.source})"
     expect(
         not remote,
-        f"{guest} serves {serves[guest]}, but cannot start until its network storage is up: "
+        f"guest {guest} serves {serves[guest]}, but cannot start until its network storage is up: "
         f"{', '.join(remote.values())}",
         evidence=(proxmox.stores.source, *([host.mounts.source] if host else [])),
         fix="; ".join(

@@ -143,7 +143,8 @@ def _expect_appliance_cuts_outlets(host: str, appliance: Appliance, site: PowerS
     when = f"after {appliance.timer_s:g} s on battery" if appliance.timer_s else "at low battery"
     expect(
         not clients,
-        f"DSM shuts {', '.join(sorted(clients))} down {when}, but does not tell the UPS to cut "
+        f"Synology DSM shuts {', '.join(sorted(clients))} down {when}, but does not "
+        "tell the UPS to cut "
         f"its outlets, so {STAY_OFF}",
         evidence=evidence,
         fix='in Control Panel > Hardware & Power > UPS, tick "Shut down UPS when the system '
@@ -304,7 +305,10 @@ def test_ups_is_told_to_cut_its_outlets(
             fix=f"{on_the_host}; if this host is only a client, add {host} to `secondaries` of "
             "its UPS",
         )
-        pytest.skip(f"no monitor is running for a directly connected UPS ({facts.power.source})")
+        pytest.skip(
+            "no monitor (upsmon, apcupsd) is running for a directly connected UPS "
+            f"({facts.power.source})"
+        )
     file, contained = monitor.monitor_file, value_of(facts.container)
     value_of(facts.mounted)
     value_of(facts.units)
@@ -329,7 +333,11 @@ def test_ups_is_told_to_cut_its_outlets(
         why = f"{left_out[0]} has sdorder = -1"
         fix = f"remove the sdorder line from {monitor.directory}/ups.conf"
     else:
-        why = "" if all(it.primary for it in own) else "this host's monitor is a secondary"
+        why = (
+            ""
+            if all(it.primary for it in own)
+            else "this host's monitor is a secondary (a NUT client)"
+        )
         fix = (
             f"set primary in the MONITOR line of {file}, and `upsmon primary` for that line's user "
         )
@@ -464,7 +472,10 @@ def test_no_battery_timer_stops_a_host_alone(
                 f"remove the lines of the timer {timer.name} from {timer.file}; to shut all "
                 "machines down early, "
             )
-            fix += "give the primary a timer that runs `upsmon -c fsd`, with PIPEFN and LOCKFN"
+            fix += (
+                "give the primary NUT host a timer that runs `upsmon -c fsd`, with PIPEFN "
+                "and LOCKFN"
+            )
         expect(
             returns or woken,
             f"the timer {timer.name} shuts down only this host{after} on battery, so "
@@ -660,7 +671,10 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
                 "shuts the host down for that "
                 "UPS",
                 evidence=evidence,
-                fix=f"configure a UPS monitor for {supply.name} on {supply.host}, or correct {key}",
+                fix=(
+                    f"configure a UPS monitor for {supply.name} on {supply.host}, or "
+                    f"correct {key} in the inventory"
+                ),
             )
         elif label not in declared:
             expect(
@@ -668,7 +682,7 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
                 f"this host monitors the UPS {supply.name} on {supply.host}, which the inventory "
                 "does not declare",
                 evidence=("inventory: power.supplies", source),
-                fix=f"add that UPS to power.supplies, or correct {file}",
+                fix=f"add that UPS to power.supplies in the inventory, or correct {file}",
             )
         else:
             role = "primary" if watched.primary else "secondary"
@@ -677,14 +691,14 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
                 f"this host is a {role} of the UPS {label}, but the inventory does not declare "
                 "that role",
                 evidence=evidence,
-                fix=f"correct {key}, or the role in {file}",
+                fix=f"correct {key} in the inventory, or the role in {file}",
             )
             expect(
                 host in supply.feeds or host not in inventory.nodes,
                 f"this host shuts down for the UPS {label} but is not powered by it, so cycling "
                 "the outlets does not restart the host",
                 evidence=evidence,
-                fix=f"plug the host into that UPS, and add it to {key}.feeds",
+                fix=f"plug the host into that UPS, and add it to {key}.feeds in the inventory",
             )
 
 
@@ -706,14 +720,18 @@ def test_ups_server_is_reached_on_battery(
     servers = sorted({site.server_of(label) for label in site.obeyed[host]} - near)
     devices = inventory.power.network if inventory.power is not None else ()
     if not servers or not devices:
-        pytest.skip("the UPS server is on the same machine, or power.network lists no device")
+        pytest.skip(
+            "the UPS server is on the same machine, or the inventory's power.network "
+            "lists no device"
+        )
     unpowered = [device for device in devices if site.declared_feed(device) is None]
     expect(
         not unpowered,
         f"no UPS powers {', '.join(unpowered)}, so this host would not learn of an outage from "
         f"{', '.join(servers)}, and would run until the battery is empty",
         evidence=("inventory: power.network", host_boots[host].power.source),
-        fix=f"plug {', '.join(unpowered)} into a UPS and add it to that supply's feeds; if a "
+        fix=f"plug {', '.join(unpowered)} into a UPS and add it to that supply's feeds in "
+        "the inventory; if a "
         "device is not between this host and the UPS server, remove it from power.network",
     )
 
@@ -745,7 +763,7 @@ def test_wake_on_lan_reaches_its_hosts(
         f"no UPS powers {node}, so wolnut restarts after an outage and forgets which machines to "
         "wake",
         evidence=(*evidence, "inventory: power.supplies"),
-        fix=f"plug {node} into a UPS, and add it to that supply's feeds",
+        fix=f"plug {node} into a UPS, and add it to that supply's feeds in the inventory",
     )
     woken, unverified, untimed = _wake_on_lan_targets(host, site), [], []
     for name in sorted({*woken.values()} & {*inventory.nodes} - {host}):

@@ -13,7 +13,9 @@ BACK_S = -600
 
 @pytest.mark.drill(fault="clock-step", budget="5m")
 def test_clock_goes_back(drill: Drill, node: str) -> None:
-    """The site survives a clock set ten minutes back, which makes new certificates invalid."""
+    """The site survives a node's clock set ten minutes back, which makes new
+    certificates invalid.
+    """
     with drill.fault(step_clock(node, BACK_S)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(WRONG_S)

@@ -94,7 +94,8 @@ def skip_if_container(facts: HostBootFacts) -> None:
     kind = facts.container
     if value_of(kind):
         pytest.skip(
-            f"this is a container ({kind.value}, {kind.source}), so the check applies to its node"
+            f"this is a container ({kind.value}, {kind.source}), so the check applies "
+            "to its node (the container's host)"
         )
 
 

@@ -129,7 +129,8 @@ class NextBoot:
             return self._ordering_trouble(units)
         if script := next((it for it in files if it.startswith(UNORDERED)), ""):
             fix = (
-                f"move those commands from {script} into a unit with Before={self._libvirt_unit()}"
+                f"move the commands that create the device from {script} into a unit with "
+                f"Before={self._libvirt_unit()}"
             )
             return Trouble(f"is created by {script}, which libvirt does not wait for", fix, False)
         if script := next((it for it in files if not it.startswith((HOOKS, *OWNERS))), ""):

@@ -188,7 +188,10 @@ def _require_volume_visible(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) 
         return
     else:
         needed = grant_privileges_command(proxmox, vm)
-    raise Unproven(f"the API token could not see {item.volid} even if it existed: {needed}")
+    raise Unproven(
+        f"the API token could not see {item.volid} even if it existed: to grant access, "
+        f"run {needed}"
+    )
 
 
 def grant_privileges_command(proxmox: ProxmoxFacts, path: str) -> str:

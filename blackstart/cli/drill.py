@@ -164,7 +164,12 @@ def _default_site_not_armed(site: str) -> Refusal:
         (f"{program_command()} drill --inventory {RACK_INVENTORY}", "the practice cluster"),
     )
     listed = "".join(f"\n  {command}  # {effect}" for command, effect in choices)
-    return Refusal([f"the default site {site} is not armed, so no drill ran. Choose one:{listed}"])
+    return Refusal(
+        [
+            f"real faults need --arm: the default site {site} is not armed, so no drill "
+            f"ran. Choose one:{listed}"
+        ]
+    )
 
 
 def _print_labelled(label: str, text: str) -> None:
@@ -179,12 +184,15 @@ def _simulate_if_no_machines(
     If they cannot run on this computer at all, exit as unproven after the simulated drills.
     """
     if location.obstacle is not None:
-        echo(f"the rack cannot run on this computer: {location.obstacle}")
+        echo(f"the practice cluster cannot run on this computer: {location.obstacle}")
         echo("running simulated drills instead")
         simulate(inventory_file, select_scenarios(extent, pytest_args), pytest_args)
         sys.exit(Refusal.exit_code)
     if not pytest_args and location.prepare():
-        echo("running a simulated drill first; then the rack is built for the real drill")
+        echo(
+            "running a simulated drill first; then the rack (the practice cluster of "
+            "VMs) is built for the real drill"
+        )
         simulate(inventory_file, select_scenarios(None, ()))
 
 

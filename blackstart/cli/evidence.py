@@ -58,7 +58,7 @@ def evidence() -> None:
     required=True,
     help="The zip file to write.",
 )
-@click.option("--key", type=KEY, help="Sign the pack with this ssh private key.")
+@click.option("--key", type=KEY, help="Sign the evidence pack with this ssh private key.")
 def make(drill: str, drills: Path, output: Path, key: Path | None) -> None:
     """Pack a drill into a zip file.
 
@@ -101,9 +101,9 @@ def verify(pack_file: Path, signers: Path | None) -> None:
             raise Unproven(f"{pack_file} is not signed")
         _show_signer(files[MANIFEST], files[SIGNATURE], signers, manifest.made_at)
     elif SIGNATURE in files:
-        click.echo("the pack is signed; add --signers FILE to check the signature")
+        click.echo("the evidence pack is signed; add --signers FILE to check the signature")
     else:
-        click.echo("NOT SIGNED: the pack is intact, but anyone could have made it")
+        click.echo("NOT SIGNED: the evidence pack is intact, but anyone could have made it")
     failed = sum(place.verdict != "pass" for place in manifest.chain)
     click.echo(
         f"{manifest.drill} on {manifest.site}, packed {manifest.made_at} by {manifest.made_by}"

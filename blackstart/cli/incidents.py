@@ -39,7 +39,9 @@ RESULTS = Path("reports/incidents")
 SCORE = "score"
 
 RACKS = ("inventory/rack.yaml", "inventory/rack-libvirt.yaml")
-_inventory = inventory_option("The inventory of a rack; other sites are refused.", Fallback.RACK)
+_inventory = inventory_option(
+    "The inventory of a practice cluster; other sites are refused.", Fallback.RACK
+)
 _results = click.option(
     "--results",
     type=click.Path(path_type=Path, file_okay=False),
@@ -65,7 +67,8 @@ class Replays:
         inventory = load(file)
         if inventory.rack is None:
             raise UsageError(
-                f"{inventory_file}: {inventory.site} is not a rack; incidents change files and "
+                f"{inventory_file}: {inventory.site} is not a rack (a practice "
+                "cluster); incidents change files and "
                 "stop guests, so they are replayed only on the built-in rack (inventory/rack.yaml)"
             )
         known = Known.of(PACKAGE / "checks", PACKAGE / "scenarios", inventory)
@@ -88,7 +91,8 @@ class Replays:
         replay = Replay(bench, self.records, click.echo)
         why, stop = (
             "replaying incidents",
-            "Ctrl-C or SIGTERM, which first undoes the misconfiguration and resets the rack",
+            "Ctrl-C or SIGTERM, which first undoes the misconfiguration and resets the "
+            "practice cluster",
         )
         only_one = hold_site_lock(site, why, clock, drills / "incidents", stop=stop)
         with location_of(self.inventory).changing(), signals_as_interrupts(), only_one:

@@ -79,7 +79,7 @@ def init(folder: Path) -> None:
     lines += [
         ("next", f"{there}{command_line('rack up')}  # start the practice cluster (takes minutes)"),
         ("", f"{pytest} --plan  # show what your scenarios would do"),
-        ("", f"{pytest} --arm rack  # run your scenarios on the rack"),
+        ("", f"{pytest} --arm rack  # run your scenarios on the practice cluster"),
         ("", f"{pytest} checks  # run the checks"),
         ("", f"{command_line('discover --help')}  # describe your own site"),
     ]

@@ -19,10 +19,10 @@ if TYPE_CHECKING:
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 _SHOWN_DEFAULTS = {
-    Fallback.DEFAULT_SITE: "the default site, else the rack",
+    Fallback.DEFAULT_SITE: "the default site, else the practice cluster",
     Fallback.LAST_RESULT: "the site of the latest verify",
-    Fallback.RACK_IF_NO_DEFAULT: "the rack; required if a default site is set",
-    Fallback.RACK: "the rack of each incident",
+    Fallback.RACK_IF_NO_DEFAULT: "the practice cluster; required if a default site is set",
+    Fallback.RACK: "the practice cluster that each incident names",
 }
 
 

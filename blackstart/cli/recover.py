@@ -72,7 +72,9 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
         for fault in found.open:
             aside.say(f"  {fault}")
         for error in found.unread:
-            aside.say(f"UNREADABLE DRILL JOURNAL, which may hide an open fault: {error}", err=True)
+            aside.say(
+                f"UNREADABLE DRILL JOURNAL, which may hide an unreverted fault: {error}", err=True
+            )
         if list_only:
             good &= not found.open
         else:

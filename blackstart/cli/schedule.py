@@ -173,7 +173,7 @@ def _describe_last_run(
     elif "ExecMainStartTimestamp" in properties:
         outcome = _describe_exit_code(code)
     else:
-        outcome = "result unknown, none was recorded before the last boot"
+        outcome = "result unknown, none was recorded for this drill before the last boot"
     return NOT_YET if outcome == NOT_YET else f"last {triggered}: {outcome}"
 
 

@@ -79,7 +79,8 @@ def _usable_default(context: click.Context, fallback: Fallback) -> DefaultSite |
     if fallback is Fallback.RACK_IF_NO_DEFAULT and not _is_rack(default.file):
         raise UsageError(
             "this command allows real faults, so it does not use the default site; add "
-            f"--inventory {shlex.quote(default.file)}, or --inventory {RACK_INVENTORY} for the rack"
+            f"--inventory {shlex.quote(default.file)}, or --inventory {RACK_INVENTORY} "
+            "for the rack of practice VMs"
         )
     return default
 

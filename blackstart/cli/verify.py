@@ -458,13 +458,13 @@ def _describe_own_checks(asked: Iterable[Finding]) -> str:
     found = tuple(asked)
     shipped = {item.check for item in found if item.own is None}
     yours = [item for item in found if item.own is not None]
-    text = f"ran the shipped checks and yours in checks/ ({count(len(yours), 'result')})"
+    text = f"ran the built-in checks and yours in checks/ ({count(len(yours), 'result')})"
     twice = [*dict.fromkeys(str(item.own) for item in yours if item.check in shipped)]
     if not twice:
         return text
     more = f" and {len(twice) - MOST_COPIES_NAMED} more" * (len(twice) > MOST_COPIES_NAMED)
     files = f"{', '.join(twice[:MOST_COPIES_NAMED])}{more}"
-    return f"{text}; duplicates of shipped checks count once, and can be deleted ({files})"
+    return f"{text}; duplicates of built-in checks count once, and can be deleted ({files})"
 
 
 def _run_checks(  # noqa: PLR0913 - a keyword each
@@ -572,7 +572,7 @@ def _read_forecast(file: Path) -> Expectation:
     try:
         return Expectation.model_validate_json(file.read_bytes())
     except (OSError, ValueError):
-        return Expectation(error="the checks ran but wrote no forecast")
+        return Expectation(error="the checks ran but wrote no forecast of the recovery")
 
 
 def _collection_errors(output: str) -> str:

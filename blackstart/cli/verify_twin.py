@@ -71,17 +71,19 @@ def twin_options(command: F) -> F:
                 "compare it with the host."
             ),
         ),
-        click.option("--shell", is_flag=True, help="With --twin: open a shell in the twin."),
+        click.option(
+            "--shell", is_flag=True, help="With --twin: open a shell in the host's copy in QEMU."
+        ),
         click.option(
             "--twin-limit",
             metavar="SIZE",
-            help="Stop a twin that reads or writes more than this. Default: 4G.",
+            help="Stop a twin (QEMU copy) that reads or writes more than this. Default: 4G.",
         ),
         click.option(
             "--twin-cache",
             metavar="DIR",
             help=(
-                "Cache disk blocks here for the next twin. They include the host's keys "
+                "Cache disk blocks here for the next --twin run. They include the host's keys "
                 "and user data."
             ),
         ),
@@ -161,7 +163,10 @@ def boot_twins(
             *(item for trial in trials for item in findings.findings(trial, f"{command} --twin")),
             *(_no_twin(name, reason) for name, reason in skipped.items()),
         ),
-        lines=(*map(findings.summary, trials), *(f"no twin of {it} was booted" for it in skipped)),
+        lines=(
+            *map(findings.summary, trials),
+            *(f"no twin of {it} was booted in QEMU" for it in skipped),
+        ),
         booted=any(trial.boots for trial in trials),
         screenshots={it.name: it.screenshot for it in trials if it.screenshot},
         document={

@@ -70,7 +70,8 @@ def _add_twin_options(command: F) -> F:
             type=click.Choice(POLICIES),
             is_flag=False,
             flag_value=ALWAYS,
-            help="Also boot a twin of each node: in every run (--twin alone), once a week, or "
+            help="Also boot a twin (QEMU copy) of each node: in every run (--twin alone), "
+            "once a week, or "
             "when the node's kernel, packages or /etc have changed.",
         ),
         click.option("--twin-limit", metavar="SIZE", help="Passed to verify --twin."),
@@ -161,7 +162,7 @@ def run(inventory_file: str, calendar: str | None, baseline: bool, **twin: str |
     if result.notification is not None:
         _print("changes", f"{result.notification.title}\n{result.notification.body}")
     elif not baseline:
-        _print("changes", "none since the previous run, so there is no new notification")
+        _print("changes", "no changes since the previous run, so there is no new notification")
     _print_state(result.state)
     verdict = result.state.verdict or Verdict.UNPROVEN
     sys.exit(UsageError.exit_code if inventory is None else verdict.exit_code)
@@ -357,7 +358,10 @@ def _print_state(state: WatchState) -> None:
         _print("watch", f"{word} for {state.site} on {when}, with {count(failed, 'open finding')}")
     for host, twin in state.twins.items():
         if twin.booted is None:
-            _print("twin", f"the last attempt booted no twin of {host}; the next run tries again")
+            _print(
+                "twin",
+                f"the last attempt booted no twin of {host} in QEMU; the next run tries again",
+            )
         else:
             _print("twin", f"a twin of {host} was last booted on {format_time(twin.booted)}")
     for summary, detail in state.list_malfunctions(datetime.now(UTC)):

@@ -48,7 +48,8 @@ class FollowUpFaults:
         for fault, plan in self.planned:
             if plan.reversibility is not Reversibility.SELF_HEALING or plan.undo:
                 raise UsageError(
-                    f"{fault.name} cannot be a follow-up fault: a follow-up fault must need no undo"
+                    f"{fault.name} cannot be a follow-up fault (one injected after the "
+                    "first): a follow-up fault must need no undo"
                 )
 
     @property
@@ -115,7 +116,8 @@ class FollowUpFaults:
                 proof = Proof(False, f"{type(error).__name__}: {error}")
             if not proof.holds:
                 reason = (
-                    f"the revert could not be confirmed, so the fault stays open: {proof.detail}"
+                    "the revert could not be confirmed, so the fault stays open in the "
+                    f"drill journal: {proof.detail}"
                 )
                 self.log.failed(Reason.NOT_REVERTED, plan.target, reason)
             self._begun.pop()

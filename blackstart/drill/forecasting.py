@@ -86,7 +86,7 @@ def score_forecast(log: DrillLog) -> None:
     try:
         score = score_so_far(log.directory)
     except Exception as error:
-        log.note(f"the forecast could not be scored: {describe_error(error)}")
+        log.note(f"the recovery forecast could not be scored: {describe_error(error)}")
         return
     if score is not None:
         log.write(SCORED, result=str(score), **score.model_dump(mode="json"))

@@ -93,7 +93,8 @@ class InvariantEvaluator:
                 self._report_judgement(judgement)
         for name, seconds in outages_outside_radius(evidence):
             reason = (
-                f"{name} is outside the blast radius, but did not respond for "
+                f"{name} is outside the blast radius (what the fault may affect), but "
+                "did not respond for "
                 f"{format_duration(seconds)} during {evidence.fault} on {evidence.target}"
             )
             self.log.unproven(Reason.OUTSIDE_RADIUS, name, reason)

@@ -248,7 +248,10 @@ class Run:
         self._fault_context.close()
         self._planned = False
         if not proof.holds:
-            reason = f"the revert could not be confirmed, so the fault stays open: {proof.detail}"
+            reason = (
+                "the revert could not be confirmed, so the fault stays open in the drill "
+                f"journal: {proof.detail}"
+            )
             log.failed(Reason.NOT_REVERTED, plan.target, reason)
 
     def _restart_stuck_boots(self) -> None:
@@ -342,7 +345,7 @@ class Run:
                 self._log.unproven(
                     Reason.NOT_RECOVERED,
                     name,
-                    f"{name} had not been healthy for the full hold time when the drill stopped "
+                    f"{name} had not been healthy for the required time when the drill stopped "
                     "waiting",
                 )
         self._follow_ups.judge_skipped_faults()

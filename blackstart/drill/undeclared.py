@@ -99,7 +99,7 @@ def wait_for_undeclared(
             if it.value == DOWN
         ]
         if down:
-            tell(f"undeclared guests to start again: {', '.join(down)}")
+            tell(f"undeclared guests to start again (not in the inventory): {', '.join(down)}")
         nodes = dict.fromkeys(_split_guest_key(key)[0] for key in down)
         if any(_is_starting_guests(site, node, before.taken_at) for node in nodes):
             return None

@@ -24,7 +24,7 @@ class RackUps:
             return Course.model_validate(self.controllers.read(self.host, PATH).get("Course"))
         except ValidationError as error:
             raise Rejected(
-                f"{self.host}: its BMC does not provide the practice UPS that this version expects"
+                f"{self.host}: its BMC does not provide the simulated UPS that this version expects"
             ) from error
 
     def play(self, order: Order) -> None:

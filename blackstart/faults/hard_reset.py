@@ -76,7 +76,7 @@ class HardReset(Reboot):
             site.runner.forget(self.target)
             return
         if result.exit_code in (1, 2):  # Any other code comes from the broken connection.
-            why = result.stderr.strip() or "it has rebooted since the drill was planned"
+            why = result.stderr.strip() or "the node has rebooted since the drill was planned"
             raise Rejected(f"{self.target} was not reset: {why}")
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:

@@ -199,7 +199,7 @@ class NasFault(HostFault):
         ]
         if ill:
             raise Rejected(
-                f"{self.name} would prove nothing, because a mount already fails: "
+                f"the fault {self.name} would prove nothing, because a mount already fails: "
                 f"{'; '.join(ill)}; fix that first"
             )
         return {"answering": [subject("mount", name) for name in self.mounts(site)]}
@@ -245,7 +245,7 @@ class NasFault(HostFault):
             ]
             return Proof(all(it.holds for it in proofs), "; ".join(it.detail for it in proofs))
 
-        late = f"not every client was affected within {BITE_WINDOW_S:.0f} s of {self.name}"
+        late = f"not every NFS client was affected within {BITE_WINDOW_S:.0f} s of {self.name}"
         return poll_until_proven(
             site, all_affected, bound_s=BITE_WINDOW_S, otherwise=late
         ), observed

@@ -283,8 +283,9 @@ def _find_project_containers(
     if not fitting:
         wanted = ", ".join(declared.services)
         raise Rejected(
-            f"{declared.guest}: {name} is not running: no Compose project in {declared.directory} "
-            f"has a running container for each of {wanted}"
+            f"{declared.guest}: the project {name} is not running: no Compose project "
+            f"in {declared.directory} "
+            f"has a running container for each of the services {wanted}"
         )
     if len(fitting) > 1 and name not in fitting:
         raise Rejected(
@@ -318,7 +319,8 @@ def _redeploy_from_labels(
     except ValidationError as error:
         wrong = ", ".join(str(item["loc"][0]) for item in error.errors())
         raise Rejected(
-            f"{declared.guest}: the deployment of {name} cannot be repeated (unusable: {wrong}); "
+            f"{declared.guest}: the deployment of {name} cannot be repeated (unusable "
+            f"settings: {wrong}); "
             "deploy it from files: docker compose --file FILE up --detach"
         ) from error
 

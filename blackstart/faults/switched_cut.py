@@ -173,7 +173,8 @@ def _require_same_device(outlet: Outlet, plan: Plan) -> None:
         planned, found = plan.parameters[SWITCHES][outlet.node], outlet.control.identify()
         if found != planned:
             raise Rejected(
-                f"{outlet.label} is now {found}, but was {planned} when the drill was planned"
+                f"{outlet.label} is now {found}, but was {planned} when the drill was "
+                "planned, so it is a different device"
             )
 
 
@@ -231,4 +232,7 @@ def _describe_replaced_switches(plan: Plan, outlets: dict[str, Outlet]) -> Itera
         control = outlets[node].control if node in outlets else None
         with suppress(DriverError):
             if not isinstance(control, Switch) or control.identify() != planned:
-                yield f"the drill used another switch for {node} ({planned}); check that it is on"
+                yield (
+                    f"the drill used another power switch for {node} ({planned}); check "
+                    "that it is on"
+                )

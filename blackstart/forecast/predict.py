@@ -288,13 +288,16 @@ class Calculation:
         )
         if budget_s is None:
             return self._forecast_without_interval(
-                subject, Basis.UNKNOWN, "never measured, and no budget set"
+                subject, Basis.UNKNOWN, "never measured, and no budget set for its recovery time"
             )
         earliest = None if self.occasion.followed else self._lower.get(subject)
         return Return(
             subject=subject,
             basis=Basis.BUDGET,
-            source="never measured; the upper limit is its budget, not a forecast",
+            source=(
+                "never measured; the upper limit is its budget, not a forecast (the budget "
+                "is the time allowed for recovery)"
+            ),
             counted_from=_time_origin(self.occasion),
             gone=self._estimate_time_down(subject),
             budget_s=budget_s + self.occasion.later_s.get(subject, 0.0),

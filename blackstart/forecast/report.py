@@ -137,7 +137,17 @@ def suggestion_lines(expectation: Expectation, most: int | None) -> list[Line]:
     rest = len(expectation.proposals) - len(shown)
     return [
         *lines,
-        *([("shorter", f"{rest} more suggested; use --all to list every change")] if rest else []),
+        *(
+            [
+                (
+                    "shorter",
+                    f"{rest} more suggested; use --all to list every change that would "
+                    "speed up recovery",
+                )
+            ]
+            if rest
+            else []
+        ),
     ]
 
 

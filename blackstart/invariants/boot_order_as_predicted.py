@@ -61,7 +61,7 @@ class BootOrderAsPredicted:
         if never:
             judged.append(self._judge_never_starting(sorted(never), seen))
         if not judged:
-            what = "no part of the boot graph is probed"
+            what = "no part of the boot graph is probed, so the boot order cannot be checked"
             return nothing_to_judge(self.name, evidence.inventory.site, what)
         return tuple(judged)
 

@@ -40,7 +40,10 @@ class ContainersRun(ForEachDeclared[ComposeProject]):
         if was is not None:
             _check_running_before(findings, project, was)
         if digest_was == ABSENT:
-            findings.ill_before(f"{kept} did not exist before the fault; create it")
+            findings.ill_before(
+                f"{kept} did not exist before the fault; create it, so that the drill "
+                "can detect data loss"
+            )
         intact = digest_now is not None and digest_now == digest_was
         if digest_now == ABSENT:
             findings.failed(f"{kept} is gone: the volume was wiped or is not mounted")

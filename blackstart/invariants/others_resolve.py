@@ -39,7 +39,7 @@ class OthersResolve:
             return nothing_to_judge(
                 self.name,
                 evidence.target,
-                "the scenario did not hold the fault, so there was no outage to observe",
+                "the scenario did not keep the fault active, so there was no outage to observe",
             )
         return tuple(self._judge_server(evidence, dns, name, it) for name, it in others.items())
 
@@ -66,7 +66,7 @@ class OthersResolve:
             findings.unproven(
                 f"{name} was queried only {len(samples)} times in "
                 f"{format_duration(evidence.withheld_s)}, too few for {len(dns.names)} declared "
-                "names; hold the fault for longer"
+                "names; keep the fault active for longer"
             )
         cached = [sample.detail for sample in samples if sample.detail.startswith(FROM_CACHE)]
         late = any(item.held_s is None or item.lower_s > server.budget for item in seen)

@@ -108,7 +108,8 @@ def _compare_with_budget(
     elif found.upper_s is None:
         held = format_duration(found.held_s)
         findings.unproven(
-            f"probe {probe} succeeded for only {held} of the {format_duration(hold_s)} hold time"
+            f"probe {probe} succeeded for only {held} of the {format_duration(hold_s)} "
+            "hold time that confirms a recovery"
         )
     elif found.upper_s > budget_s:
         upper = format_duration(found.upper_s)

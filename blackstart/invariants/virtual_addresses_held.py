@@ -35,7 +35,8 @@ class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
         now, all_seen = self._find_holders(findings, evidence.after, declared, after=True)
         if len(was) != 1:
             findings.ill_before(
-                f"{declared.address} was held by {_format_hosts(was)} before the fault"
+                f"{declared.address} was held by {_format_hosts(was)} before the fault; "
+                "exactly one host must have it"
             )
         if len(now) > 1 or (not now and all_seen):
             findings.failed(f"{declared.address} is held by {_format_hosts(now)}")

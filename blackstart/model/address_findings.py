@@ -313,7 +313,7 @@ def _find_orphaned_records(book: Book) -> Iterator[Finding | Gap]:
     for item in book.holders:
         text = (
             f"{item.address} has a {item.kind} for {item.who} ({item.source}), "
-            "but neither is in the inventory"
+            "but neither is in the inventory, so the record may be stale"
         )
         fix = "declare the address under dns.names, or release it in MAAS if nothing uses it"
         yield Finding(kind="orphan", subject=book.site, text=text, fix=fix)
@@ -330,7 +330,10 @@ def _check_dhcp_redundancy(book: Book) -> Iterator[Finding | Gap | Waived]:
         fix = "add a second rack controller, or make leases last longer than a repair would take"
         if item.away:
             text += f"; its failover partner {'; '.join(item.away)}"
-            fix = "start dhcpd on the partner, and let the two reach each other (TCP port 647)"
+            fix = (
+                "start dhcpd on the partner, and let the two servers reach each other (TCP "
+                "port 647)"
+            )
         leave = book.one_server
         if leave is not None and not leave.over:
             yield Waived(

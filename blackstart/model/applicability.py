@@ -101,7 +101,7 @@ def _unneeded_entry_finding(check: str, target: str) -> Finding:
         verdict=Verdict.FAIL,
         severity=Severity.WARNING,
         breaks=Breaks.VISIBILITY,
-        claim="Every `not_applicable` entry in the inventory is still needed.",
+        claim="Every `not_applicable` entry in the inventory must still be needed.",
         problem=f"{check} is declared not applicable, but it passes or does not run on {target}",
         evidence=(DECLARED,),
         fix="remove the entry from not_applicable, or correct its check and targets",

@@ -33,7 +33,10 @@ def _check_fault_fits_target(document: Document) -> Iterator[Problem]:
             continue
         what = f"{fault} applies to a {_ONE[fitting[0]]}, but '{name}' is a {_ONE[kind]}"
         others = [other for other, row in known.items() if kind in row.applies_to]
-        remedy = f"remove the consent, or name one of these faults instead: {', '.join(others)}"
+        remedy = (
+            "remove the `may_break:` entry, or name one of these faults instead: "
+            f"{', '.join(others)}"
+        )
         yield Problem((kind, name, "may_break", fault), what, remedy)
 
 
@@ -72,7 +75,8 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
     "power-control": (
         lambda _, __, body: any(key in body for key in ("out_of_band", "ipmi", "power_switch")),
         "{fault} needs a BMC or a power switch, but node '{name}' declares neither",
-        "add `out_of_band:`, `ipmi:` or `power_switch:` to the node, or remove this consent",
+        "add `out_of_band:`, `ipmi:` or `power_switch:` to the node, or remove this "
+        "`may_break:` entry",
     ),
     "mounts": (
         _serves_a_mount,
@@ -92,7 +96,7 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
     "ssh": (
         lambda _, __, body: body.get("ssh") is True,
         "{fault} is injected over ssh, but guest '{name}' has no `ssh: true`",
-        "add `ssh: true` to the guest, or remove this consent",
+        "add `ssh: true` to the guest, or remove this `may_break:` entry",
     ),
 }
 """For each prerequisite of a fault: a test for it, the error without it, and the remedy."""

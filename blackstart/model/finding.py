@@ -240,7 +240,7 @@ def expired_acceptance_findings(inventory: Inventory, today: date) -> tuple[Find
             verdict=Verdict.FAIL,
             severity=Severity.WARNING,
             breaks=Breaks.VISIBILITY,
-            claim="Accepted findings are reviewed before their acceptance expires.",
+            claim="Accepted findings must be reviewed before their acceptance expires.",
             problem=f"the acceptance of {item.check} expired after {item.until} ({item.reason})",
             evidence=("inventory: accept",),
             fix="fix the finding, or give its entry in `accept:` a new date",

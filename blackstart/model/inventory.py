@@ -131,7 +131,7 @@ class K3s(Part):
 
 def _require_one_day(days: tuple[str, ...]) -> tuple[str, ...]:
     if not days:
-        raise ValueError("a window needs at least one day; list the days as [sat, sun]")
+        raise ValueError("a time window needs at least one day; list the days as [sat, sun]")
     return days
 
 

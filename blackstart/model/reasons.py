@@ -22,7 +22,7 @@ class Reason(StrEnum):
     NO_EFFECT = (
         "fault-bit",
         "unproven",
-        "The fault had no visible effect, or a follow-up fault was not injected.",
+        "The fault had no visible effect, or a later fault of the same drill was not injected.",
     )
     DID_NOT_LAST = (
         "fault-lasted",
@@ -49,7 +49,7 @@ class Reason(StrEnum):
     OUTSIDE_RADIUS = (
         "blast-radius",
         "unproven",
-        "A host that the fault should not affect went down while the fault was held.",
+        "A host that the fault should not affect went down while the fault was active.",
     )
     SCENARIO = (
         "scenario",

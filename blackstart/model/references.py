@@ -323,7 +323,8 @@ def _check_never_down_members_are_probed(document: Document) -> Iterator[Problem
         for index, member in enumerate(members if isinstance(members, list) else []):
             if isinstance(member, str) and member not in watched:
                 what = (
-                    f"never_down {name} names '{member}', which is not declared and so not probed"
+                    f"the never_down group {name} names '{member}', which is not declared "
+                    "and so not probed"
                 )
                 remedy = "write it as KIND/NAME; kinds: node, guest, dns, dhcp, service, mount"
                 yield Problem(("never_down", name, "any_of", index), what, remedy)

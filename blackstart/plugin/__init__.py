@@ -105,7 +105,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--plan",
         action="store_true",
-        help="show the targets and their impact, and run the guards; change nothing",
+        help=(
+            "show the targets and their impact, and run the guards (safety checks); change nothing"
+        ),
     )
     group.addoption(
         "--tour",
@@ -117,7 +119,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="append",
         default=[],
         metavar="GUARD=REASON",
-        help="override one guard in this run; the reason is recorded in the drill's journal",
+        help=(
+            "override one guard (safety check) in this run; the reason is recorded in the "
+            "drill's journal"
+        ),
     )
     group.addoption(
         "--attended",
@@ -137,7 +142,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--together",
         action="store_true",
-        help="with --findings: save time by running all targets of a shipped check as one test",
+        help="with --findings: save time by running all targets of a built-in check as one test",
     )
     group.addoption(
         "--keep-forecast",
@@ -170,7 +175,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--shipped",
         choices=("none", "checks", "all"),
         default="checks",
-        help="which shipped tests to add when you run your checks/ or scenarios/ directory: "
+        help="which built-in tests to add when you run your checks/ or scenarios/ directory: "
         "checks (the default), all (checks and scenarios), or none",
     )
     group.addoption(
@@ -252,7 +257,9 @@ def pytest_configure(config: pytest.Config) -> None:
         "claim(severity, breaks, incident, harms): the impact if a check fails, and the "
         "operations (cold-start, reboot, upgrade) that it endangers; without harms, all of them",
     )
-    config.addinivalue_line("markers", "rack: needs the rack's virtual machines")
+    config.addinivalue_line(
+        "markers", "rack: needs the rack's virtual machines (the built-in practice cluster)"
+    )
     if SIMULATED in config.stash:
         config.pluginmanager.register(config.stash[SIMULATED], "blackstart-simulated")
         if config.option.drills == DRILLS:
@@ -295,7 +302,8 @@ def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Ite
 
     told = [describe_planned_drill(item, _inventory_of(config)) for item in items]
     return [
-        "the rack is not running, so this plan comes from the inventory and no guard was run; "
+        "the practice rack is not running, so this plan comes from the inventory and "
+        "no guard was run; "
         f"to include the guards, first run: {command_line('rack up')}",
         *filter(None, told),
     ]
@@ -316,7 +324,8 @@ def _inventory_of(config: pytest.Config) -> Inventory:
     inventory = config.stash.get(INVENTORY, None)
     if inventory is None:
         raise pytest.UsageError(
-            "no site is selected; add --inventory FILE (for the rack: inventory/rack.yaml)"
+            "no site is selected; add --inventory FILE (for the built-in practice "
+            "cluster: inventory/rack.yaml)"
         )
     return inventory
 
@@ -365,7 +374,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if config.stash.get(UNASKED, False):
         for item in items:
             item.add_marker(
-                pytest.mark.skip(reason="planned from the inventory only; the rack is not running")
+                pytest.mark.skip(
+                    reason="drill planned from the inventory only; the practice rack is not running"
+                )
             )
     bounded = config.pluginmanager.hasplugin("timeout")
     for item in items:

@@ -55,7 +55,10 @@ def check_options(given: argparse.Namespace) -> None:
     if given.world is not None and not given.simulated:
         raise UsageError(WORLD_ALONE)
     if given.simulated and given.inventory is None:
-        raise UsageError("--simulated needs --inventory FILE (for the rack: inventory/rack.yaml)")
+        raise UsageError(
+            "--simulated needs --inventory FILE (for the built-in practice cluster: "
+            "inventory/rack.yaml)"
+        )
 
 
 @dataclass(frozen=True, slots=True, eq=False)

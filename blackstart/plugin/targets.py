@@ -256,7 +256,10 @@ def _targets_or_skip_reason(
     if fault is not None and (missing := _missing_power_control(site, fault)):
         return missing
     if _is_fault_overridden(metafunc, fault):
-        return f"{fault} is your custom fault, so its consent does not cover the shipped scenario"
+        return (
+            f"{fault} is your custom fault, so its consent does not cover the shipped "
+            "scenario (may_break allows only your version)"
+        )
     whole = fixture == "whole_site"
     targets = [name for name in found if _has_consent(site, name, fault, whole=whole)]
     if consent_assumed and fault is not None and not targets:

@@ -26,7 +26,8 @@ from blackstart.power.setup import build_power_setup
 from blackstart.power.topology import PowerSetup
 
 NOT_THE_RACK = (
-    "power-history only runs on the rack, because blackstart never sends commands to your UPS. "
+    "the fault power-history only runs on the rack (the practice cluster), because "
+    "blackstart never sends commands to your UPS. "
     "Use `blackstart power` to simulate outages of your site, or the fault ups-shutdown on a node"
 )
 NOTICE_S = paced(15.0)
@@ -51,7 +52,8 @@ class PowerHistory:
         inventory, machines = site.inventory, nodes_storage_last(site.inventory)
         if (phase := _rack_ups(site).course().phase) != "idle":
             raise Rejected(
-                f"the rack's UPS is still {phase} after an earlier drill; try again later"
+                f"the rack's UPS is still {phase} after an earlier drill on the "
+                "practice cluster; try again later"
             )
         policies = {
             host: observe(f"BMC of {host}", partial(site.power.restore_policy, host))
@@ -195,7 +197,10 @@ def _rack_ups(site: Site) -> PracticeUps:
 def _ups_behaviour(setup: PowerSetup) -> Traits:
     """Return the behaviour that the rack's UPS must emulate, from its driver and the inventory."""
     if len(setup.supplies) != 1:
-        raise Rejected(f"the rack has one UPS, not {len(setup.supplies)}; correct `power:`")
+        raise Rejected(
+            f"the rack has one UPS, not {len(setup.supplies)}; correct `power:` in the "
+            "practice cluster's inventory"
+        )
     (supply,) = setup.supplies.values()
     facts = {name: getattr(supply, name) for name in Traits.model_fields}
     if unknown := [f"{it.source}: {it.error}" for it in facts.values() if not it.known]:

@@ -185,7 +185,10 @@ def _find_unproven(result: PowerOutlook) -> Iterator[Gap]:
     for window in result.windows:
         yield from (Gap("window", name, why) for name, why in window.unproven.items())
         for name in () if window.alarming else window.close_calls:
-            why = f"if mains power returns {window.when}, the outcome depends on polling times"
+            why = (
+                f"if mains power returns {window.when}, the outcome depends on polling "
+                "times of the UPS monitors"
+            )
             yield Gap("window", name, f"{why}; leave more time between the steps of the shutdown")
     yield from (Gap("battery", it.machine, it.unproven) for it in result.needs if it.unproven)
     yield from (

@@ -27,7 +27,7 @@ def play(setup: PowerSetup, history: tuple[PowerStep, ...], phase: float = USUAL
     """
     check_history(history)
     if not 0 <= phase <= 1:
-        raise ValueError(f"the phase must be between 0 and 1, not {phase}")
+        raise ValueError(f"the polling phase must be between 0 and 1, not {phase}")
     if not setup.supplies:
         raise ValueError("this site has no UPS; declare one in the inventory")
     for number, step in enumerate(history, start=1):

@@ -28,7 +28,7 @@ connect without logging in (sshd_config(5)).
 """
 
 
-def tested_ports(topology: Topology) -> Mapping[str, tuple[str, int]]:
+def readiness_ports(topology: Topology) -> Mapping[str, tuple[str, int]]:
     """Return the address and port to test by name: machines first, then guests in start order."""
     machines = {it.name: (str(it.address), PORTS[it.role]) for it in topology.machines}
     guests = sorted(topology.guests, key=lambda guest: (guest.order, guest.vmid))
@@ -37,7 +37,7 @@ def tested_ports(topology: Topology) -> Mapping[str, tuple[str, int]]:
 
 async def find_listening(topology: Topology, names: Collection[str]) -> list[str]:
     """Return those of ``names`` that accept a connection within 2 s."""
-    asked = [(name, door) for name, door in tested_ports(topology).items() if name in names]
+    asked = [(name, door) for name, door in readiness_ports(topology).items() if name in names]
     answers = await asyncio.gather(*(_accepts_connection(*door) for _, door in asked))
     return [name for (name, _), answer in zip(asked, answers, strict=True) if answer]
 

@@ -18,7 +18,7 @@ from urllib.parse import urlencode
 
 from blackstart.invocation import command_line
 from blackstart.rack import client, record, ssh
-from blackstart.rack.doors import tested_ports
+from blackstart.rack.doors import readiness_ports
 from blackstart.rack.errors import MachineError
 from blackstart.rack.failed_units import FailedUnits
 from blackstart.rack.home import Home
@@ -193,7 +193,7 @@ def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
     ``slowness``), and at once for a kernel panic or a failed unit that a restart does not fix.
     """
     watch, failed = _StartProgress(home, topology, slowness), FailedUnits(home, topology, say)
-    waiting = list(tested_ports(topology))
+    waiting = list(readiness_ports(topology))
     count = len(waiting)
     while waiting:
         query = urlencode([("name", name) for name in waiting])

@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 from blackstart.invocation import command_line
 from blackstart.model.drift_mark import MARK, print_marker_command
 from blackstart.rack import client, record, ssh
-from blackstart.rack.doors import tested_ports
+from blackstart.rack.doors import readiness_ports
 from blackstart.rack.errors import HostError, RackError
 from blackstart.rack.record import Record
 from blackstart.rack.topology import TOPOLOGIES, Guest, Machine
@@ -165,7 +165,7 @@ def add_retried_starts(now: Status) -> Status:
         return now
     topology = TOPOLOGIES[entry.topology]
     if entry.phase != "ready":
-        names = list(tested_ports(topology))
+        names = list(readiness_ports(topology))
         try:
             query = urlencode([("name", name) for name in names])
             opened = client.call("GET", f"/doors?{query}")["open"]

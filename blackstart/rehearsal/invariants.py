@@ -59,7 +59,7 @@ class CopiesWell:
         facts = self.facts.get(guest)
         error = facts.interfaces.error or "" if facts is not None else ""
         if facts is None:
-            findings.unproven("the copy was never inspected")
+            findings.unproven("the restored copy was never inspected")
         elif facts.never_ran:
             (findings.unproven if SAYS_NOTHING.search(error) else findings.failed)(error)
         elif facts.console:
@@ -87,7 +87,8 @@ class CopiesWell:
             _check_restore_time(findings, evidence, guest, facts)
             if facts.well_at is not None and not (facts.stayed or problems):
                 findings.unproven(
-                    "the drill timed out before the copy was checked again after `hold`"
+                    "the drill timed out before the copy was checked again after "
+                    "`hold` (the time it must stay up)"
                 )
         promised = declared_ports(inventory, guest)
         findings.seen(f"expected to listen: {', '.join(promised) or 'no services declared'}")
@@ -106,7 +107,8 @@ def _describe_removed_options(copy: Copy) -> str | None:
     """Name the host resources that were removed from a copy, if a service may need them."""
     names = [name for name in copy.point.left_out if MAY_BE_NEEDED.fullmatch(name)]
     return (
-        f"the guest may need {', '.join(names)}, which a restored copy may not use"
+        f"the guest may need {', '.join(names)}, which a restored copy may not use "
+        "(host devices or host-specific options)"
         if names
         else None
     )
@@ -157,7 +159,10 @@ def _compare_sentinels(findings: Findings, evidence: Evidence, facts: CopyFacts)
         was = findings.before(running.sentinel_sha256 if running else None, f"sentinel {what}")
         now = findings.after(seen, f"sentinel {what} of the copy")
         if now == ABSENT:
-            findings.failed(f"sentinel {what} is missing from the backup")
+            findings.failed(
+                f"sentinel {what} is missing from the backup (the inventory lists it "
+                "for comparison)"
+            )
         elif None not in (was, now) and was != now:
             findings.failed(f"sentinel {what} differs between the copy and the running guest")
 
@@ -178,13 +183,16 @@ class CopiesCutOff:
             if seen.strangers:
                 ports = ", ".join(seen.strangers)
                 findings.failed(
-                    f"{ports} was attached to the copies' network, but belongs to no copy"
+                    f"{ports} was attached to the copies' network, but belongs to no "
+                    "copy of a restored guest"
                 )
             if seen.refused is None:
                 findings.failed(
                     "the host did not block the copies' frames: the nftables table was gone"
                 )
-            findings.seen(f"the host blocked {seen.refused or 0} frames of the copies")
+            findings.seen(
+                f"the host blocked {seen.refused or 0} frames of the copies (restored guests)"
+            )
             self._judge_capture(findings, seen.capture)
         return (
             findings.judgement("only copies were on the isolated network, and no frame left it"),
@@ -205,7 +213,7 @@ class CopiesCutOff:
                 f"frames from copies were dropped just before leaving the host: {which}"
             )
         elif not capture.sent:
-            findings.unproven("the copies sent no frames, so the isolation was not tested")
+            findings.unproven("the restored copies sent no frames, so the isolation was not tested")
         elif not capture.left:
             findings.unproven(
                 "the capture saw no outgoing frames at all, so it may not have worked"

@@ -142,7 +142,10 @@ def _copy_remarks(copy: Copy) -> Iterator[str]:
     if copy.point.left_out:
         yield f"removed from the copy's configuration: {', '.join(copy.point.left_out)}"
     if copy.without:
-        yield f"depends on {', '.join(copy.without)}, which this batch does not include"
+        yield (
+            f"depends on {', '.join(copy.without)}, which this batch does not include among "
+            "its restored guests"
+        )
     if copy.upgrade is not None:
         yield from _pending_upgrade_lines(copy.upgrade)
 

@@ -363,7 +363,10 @@ class _CopyUpgrade:
         """Build the failure for a copy that has problems after its reboot."""
         end = _classify_failure(*self._problems_with_logs(inspection))
         if down := self._batch.unrecovered_dependencies(self._copy):
-            why = f"the guest depends on {join_first_names(down)}, whose copy did not recover"
+            why = (
+                f"the guest depends on {join_first_names(down)}, whose copy did not recover "
+                "after the test upgrade"
+            )
             return _UpgradeEnded(f"{end.reasons[0]}; {why}", proven=False)
         if end.proven:
             self._came_back = False
@@ -507,7 +510,10 @@ class _CopyUpgrade:
             if not now.known:
                 inspection.unseen.append(f"could not read sentinel {file}: {now.error}")
             elif was.known and now.value != was.value:
-                inspection.problems.append(f"sentinel {file} changed during the upgrade")
+                inspection.problems.append(
+                    f"sentinel {file} changed during the upgrade (the inventory lists "
+                    "it for comparison)"
+                )
         if inspection.changes is not None and inspection.state is not None:
             inspection.problems += inspection.changes.losses
             inspection.final |= any(map(is_permanent_loss, inspection.changes.lost))

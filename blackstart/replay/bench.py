@@ -175,7 +175,7 @@ PAUSE_S = 3.0
 ADDED = frozenset({"number", "blocks_boot", "accepted"})
 """Fields that the decision's document adds to a finding."""
 SAID = 600
-REPLAYED = "this drill demonstrates the effect of the drift"
+REPLAYED = "this drill demonstrates the effect of the deliberate misconfiguration"
 
 
 @dataclass(frozen=True)

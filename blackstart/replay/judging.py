@@ -184,7 +184,10 @@ class _Judging:
     def _check_findings(self, before: Verified | None) -> None:
         drift = self.drift
         if before is None:
-            self.gaps.append("the site with the drift was not verified")
+            self.gaps.append(
+                "the site with the drift was not verified (the drift is a deliberate "
+                "misconfiguration)"
+            )
             self.findings = Findings(unread=_labels(_keys(drift.red)))
             return
         red, unread = before.of(Verdict.FAIL), before.of(Verdict.UNPROVEN)
@@ -197,14 +200,14 @@ class _Judging:
             unread=_labels(named & unread.keys()),
         )
         self.reasons += (
-            f"{name} was expected to fail, but did not" for name in self.findings.missed
+            f"check {name} was expected to fail, but did not" for name in self.findings.missed
         )
         self.reasons += (
             f"{label(key)} failed unexpectedly: {red[key].problem}"
             for key in sorted(red.keys() - named - also - hidden)
         )
         self.reasons += (
-            f"{name} was expected to be unproven, but is not"
+            f"check {name} was expected to be unproven, but is not"
             for name in _labels(hidden - unread.keys())
         )
         self.gaps += (
@@ -231,16 +234,20 @@ class _Judging:
         also = {item.key for item in expected.follows}
         for key in sorted(named - failed.keys()):
             if key in unknown:
-                self.gaps.append(f"in the drill {label(key)} is unproven: {unknown[key].reason}")
+                self.gaps.append(
+                    f"in the drill, check {label(key)} is unproven: {unknown[key].reason}"
+                )
             else:
-                self.reasons.append(f"in the drill {label(key)} was expected to fail, but did not")
+                self.reasons.append(
+                    f"in the drill, check {label(key)} was expected to fail, but did not"
+                )
         # Without an effect of the fault, no failure in the drill was caused by it.
         for key in sorted(key for key in unknown.keys() - named if key[0] in OF_THE_FAULT):
-            self.gaps.append(f"in the drill {label(key)} is unproven: {unknown[key].reason}")
+            self.gaps.append(f"in the drill, check {label(key)} is unproven: {unknown[key].reason}")
         for key in sorted(failed.keys() - named - also):
             if key[0] not in SEES_EVERYTHING:
                 said = failed[key].reason
-                self.reasons.append(f"in the drill {label(key)} failed unexpectedly: {said}")
+                self.reasons.append(f"in the drill, check {label(key)} failed unexpectedly: {said}")
 
     def _check_after_fix(self, before: Verified | None, after: Verified | None) -> None:
         if after is None:
@@ -249,9 +256,13 @@ class _Judging:
         stays = _keys(self.drift.stays)
         left, unread = after.of(Verdict.FAIL), after.of(Verdict.UNPROVEN)
         for key in sorted(left.keys() - stays):
-            self.reasons.append(f"after the fix {label(key)} still fails: {left[key].problem}")
+            self.reasons.append(
+                f"after the fix, check {label(key)} still fails: {left[key].problem}"
+            )
         for key in sorted(unread.keys() - stays):
-            self.gaps.append(f"after the fix {label(key)} is unproven: {unread[key].problem}")
+            self.gaps.append(
+                f"after the fix, check {label(key)} is unproven: {unread[key].problem}"
+            )
         were = _keys(self.drift.red) | ({*before.of(Verdict.FAIL)} if before else set())
         for key in sorted(were - {*after.good} - left.keys() - unread.keys()):
             self._report_missing_pass(key, after)
@@ -261,11 +272,13 @@ class _Judging:
     def _report_missing_pass(self, key: Key, after: Verified) -> None:
         """Report a check that neither fails, passes nor is unproven after the fix."""
         if key in after.not_applicable:  # its subject is gone, so nothing is fixed
-            self.reasons.append(f"after the fix {label(key)} does not apply any more")
+            self.reasons.append(f"after the fix, check {label(key)} does not apply any more")
         elif key in after.accepted:
-            self.reasons.append(f"after the fix {label(key)} is accepted, not fixed")
+            self.reasons.append(
+                f"after the fix, the failure of {label(key)} is accepted, not fixed"
+            )
         else:
-            self.gaps.append(f"after the fix {label(key)} has no result")
+            self.gaps.append(f"after the fix, check {label(key)} has no result")
 
 
 def label(key: Key) -> str:

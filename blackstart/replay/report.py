@@ -115,4 +115,9 @@ def lines(score: Score) -> Iterator[tuple[str, str, str]]:
         "",
     )
     took = format_duration(sum(item.took_s for item in score.outcomes))
-    yield "took", f"{took} for {len(score.outcomes)} drifts, not counting resets", ""
+    yield (
+        "took",
+        f"{took} for {len(score.outcomes)} drifts (deliberate misconfigurations), not "
+        "counting resets",
+        "",
+    )

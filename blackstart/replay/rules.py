@@ -35,7 +35,10 @@ def _check_required_keys(drift: Drift, here: Path) -> Iterator[Problem]:
             *(("fix", drift.fix), ("stays", drift.stays), ("follows", drift.follows)),
         ):
             if given:
-                what = f"a drift that makes no check fail cannot have '{key}'"
+                what = (
+                    "a drift (deliberate misconfiguration) that makes no check fail cannot "
+                    f"have '{key}'"
+                )
                 yield Problem(
                     (*here, key), what, "list failing checks in `red:`, or remove the key"
                 )

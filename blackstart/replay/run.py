@@ -168,7 +168,11 @@ class Replay:
         for step in drift.apply:
             self.bench.run(step)
         if not drift.shows:
-            self._record_health(taken, "with the drift, which should have no visible effect")
+            self._record_health(
+                taken,
+                "with the drift, which should have no visible effect (a deliberate "
+                "misconfiguration)",
+            )
         self.say(f"{case.id}: verify --before {drift.before}")
         verify = self.bench.verify if drift.unseen else self._verify_with_retry
         taken.before = verify(drift.before, drift.declares)
@@ -201,7 +205,8 @@ class Replay:
         if mark:
             raise Refusal(
                 [
-                    f"the drift {left} may still be applied ({mark}); "
+                    f"the drift {left} may still be applied ({mark}), leaving the "
+                    "practice cluster misconfigured; "
                     f"run: {command_line('rack reset')}"
                 ]
             )

@@ -287,7 +287,10 @@ def _build_lines(
     yield from _changed_service_lines(report, limits)
     yield from (("twin", _truncate(text, limits), "") for text in report.twins)
     if report.own_checks is not None:
-        text = f"only your checks in {report.own_checks} ran, so the result cannot be a GO"
+        text = (
+            f"only your checks in {report.own_checks} ran, so the result cannot be a GO "
+            "(safe to proceed)"
+        )
         yield "checks", _truncate(text, limits), _STYLES[Verdict.UNPROVEN]
     elif report.beside:
         yield "checks", _truncate(report.beside, limits), ""
@@ -328,7 +331,9 @@ def _meaning_of_go(report: Report) -> str:
         return ""
     besides = " besides the accepted findings" * bool(report.decision.accepted)
     booted = (
-        "a twin was booted (hardware is not tested)" if report.twin_booted else "nothing was booted"
+        "a VM copy of the host was booted (hardware is not tested)"
+        if report.twin_booted
+        else "nothing was booted"
     )
     return f"; no known cause of failure was found{besides}, and {booted}"
 

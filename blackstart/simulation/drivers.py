@@ -298,7 +298,8 @@ class SimulatedDeadMen:
         self._require_reachable(deadman.host)
         if self.world.lies.arm_refused:
             raise Rejected(
-                f"{deadman.host}: the dead-man timer could not be armed: read-only file system"
+                f"{deadman.host}: the dead-man timer could not be armed: read-only file "
+                "system (this timer undoes the drill's fault)"
             )
         if self.world.lies.arm_swallowed:
             return

@@ -34,7 +34,9 @@ def _parse_seconds(given: object) -> object:
 
 def _validate_interval(given: tuple[float, float]) -> tuple[float, float]:
     if given[0] > given[1]:
-        raise ValueError(f"the interval ends before it begins; write [{given[1]:g}, {given[0]:g}]")
+        raise ValueError(
+            f"the time interval ends before it begins; write [{given[1]:g}, {given[0]:g}]"
+        )
     return given
 
 

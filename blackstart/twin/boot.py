@@ -48,7 +48,7 @@ MOST_RESETS = 2
 """fsck and SELinux's relabelling each reboot once."""
 LOOK_INTERVAL_S = 15.0
 CALM_S = 10.0
-STILL_STARTING = Lack("it was still starting in the twin", transient=True)
+STILL_STARTING = Lack("the service or container was still starting in the twin", transient=True)
 _WAIT_FOR_SYSTEMD = (
     f"timeout 15 systemctl is-system-running --wait; {shlex.join(snapshot.BOOT_ENDED)}"
 )
@@ -311,9 +311,13 @@ class Boot:
         if not machine.network.frames and not self._console.shows(LOGIN_PROMPT):
             return self._stuck(BOOTS, "the boot stops before the network is up", lack)
         if renamed := ", ".join(nic.name for nic in machine.plan.devices.other_names):
-            lack = lack or Lack(f"the twin cannot give a NIC the name {renamed}")
+            lack = lack or Lack(
+                f"the twin cannot give a NIC the name {renamed}, which it has on the host"
+            )
         if drivers := ", ".join(nic.driver for nic in machine.plan.devices.other_drivers):
-            lack = lack or Lack(f"the host selects NICs by driver, and the twin lacks {drivers}")
+            lack = lack or Lack(
+                f"the host selects NICs by driver, and the twin lacks the drivers {drivers}"
+            )
         interface = next(
             segment.interface
             for segment in machine.plan.host.segments

@@ -12,7 +12,7 @@ SERVICES, COMPLETE, RESEMBLES = "twin_serves", "twin_lacks_nothing", "twin_resem
 CLAIMS: Mapping[str, str] = {
     BOOTS: "A twin boots from the host's disks, as after a power cut.",
     LOGIN: "The twin accepts blackstart's ssh login at the host's address, with the host's key.",
-    UNITS: "Every unit that runs on the host runs in its twin, and no other has failed.",
+    UNITS: "Every unit that runs on the host runs in its twin, and no other unit has failed.",
     PORTS: "The twin listens on the host's ports, and they are as reachable as the host's.",
     CONTAINERS: "Every container that runs on the host runs in its twin, and is as healthy.",
     MOUNTS: "The twin mounts the host's file systems.",

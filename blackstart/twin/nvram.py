@@ -46,7 +46,7 @@ def with_boot_entries(template: bytes, efi: Mapping[str, bytes]) -> bytes:
     store = int.from_bytes(template[48:50], "little")  # after the firmware volume's header
     at = store + _STORE_HEADER
     if template[store : store + 16] != _AUTHENTICATED_STORE or template[at : at + 2] != b"\xff\xff":
-        raise Unproven("OVMF's variable template is not an empty store of a known format")
+        raise Unproven("OVMF's UEFI variable template is not an empty store of a known format")
     data = b""
     for name, value in variables.items():
         encoded = f"{name}\0".encode("utf-16-le")

@@ -354,7 +354,7 @@ def confirm(
         if failures <= confirmed and not (spoilt and number == 1):
             break
         earlier = losses
-    once = Lack("this happened in only one of the twin's boots", transient=True)
+    once = Lack("this failure happened in only one of the twin's boots", transient=True)
     found = {key: replace(loss, lack=once) for key, loss in vanished.items()}
     for loss in losses:
         found[loss.key] = loss if loss.lack or loss.key in confirmed else replace(loss, lack=once)

@@ -186,7 +186,7 @@ def _parse_downloads(
         urls = sources.urls(uri)
         if not urls:
             raise Unproven(
-                f"{name} {version} comes from a {uri.partition(':')[0]}: source of "
+                f"package {name} {version} comes from a {uri.partition(':')[0]}: source of "
                 f"{sources.guest}, which this computer cannot fetch from",
                 fix=f"serve that repository over http or https, {hold}",
             )
@@ -400,7 +400,7 @@ class _Project:
             unknown = isinstance(error, HttpError) and error.status in (*NOT_FOUND, *LOGIN_WANTED)
             if not (unknown and never_pulled):
                 raise Unproven(
-                    f"{self.label}/{service}: could not check {text} for updates: {error}",
+                    f"{self.label}/{service}: could not check image {text} for updates: {error}",
                     fix=remedy_for(error),
                 ) from None
             self.notes.append(f"{self.label}/{service} keeps its image: {_LOCAL}, and {error}")

@@ -319,7 +319,10 @@ def remedy_for(error: DriverError) -> str:
     if status in NOT_FOUND or isinstance(error, NotOffered):
         return f"correct the image in the Compose file, or {local}"
     if status == 429:
-        return "the pull limit is reached: try again later, or run `docker login` on this computer"
+        return (
+            "the registry's pull limit is reached: try again later, or run `docker login` "
+            "on this computer"
+        )
     if isinstance(error, Corrupt):
         return "the registry or a proxy sent corrupt data: try again later"
     return remedy_for_connection(error)

@@ -270,7 +270,7 @@ class Upgrading:
         if passed or self.now - old.taken_at > STALE:
             return ""
         if changes.upgraded:
-            why = "the host has been upgraded since then"
+            why = "the host has been upgraded since that state was saved"
         elif _incomplete_parts(state) - _incomplete_parts(old.state):
             why = "this run could read less of the host than the run that saved that state"
         else:

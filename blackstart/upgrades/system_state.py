@@ -495,7 +495,7 @@ def _compare_units(comparison: _Comparison, old: Mapping[str, Unit], after: Unit
             comparison.add_missing("units", f"{name} {what}", _status_command(name), name)
         else:
             verb = "unmask" if file == "masked" else "enable --now"
-            text = f"{name} no longer runs: it is {file}"
+            text = f"{name} no longer runs: its unit file is {file}"
             comparison.add_missing("units", text, f"systemctl {verb} -- {shlex.quote(name)}", name)
     comparison.add_note("units that were retired or are now skipped", ended)
 
@@ -708,7 +708,7 @@ _SET_ASIDE = (".dpkg-old", ".dpkg-bak", ".ucf-old", ".rpmsave", ".rpmorig")
 def _describe_leftover_config(path: str) -> str:
     file = path.rpartition(".")[0]
     if path.endswith(_OFFERED):
-        return f"{file} was kept; the package's new version is {path}"
+        return f"your {file} was kept; the package's new version is {path}"
     return f"{file} was replaced or removed; your version is {path}"
 
 

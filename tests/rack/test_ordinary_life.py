@@ -35,7 +35,7 @@ DRILL = "scenarios/test_nas_outage.py::test_nas_is_cut_off[nas1]"
 CTRL_C, CTRL_S, CTRL_Q = b"\x03", b"\x13", b"\x11"
 STOPPED_S = 120.0
 SOON_S = 90.0
-"""On a slow computer; the drill by itself would hold the fault for longer."""
+"""On a slow computer; the drill by itself would keep the fault active for longer."""
 CHANGED = "fault.active"
 __all__ = ["shared"]
 pytestmark = pytest.mark.timeout(2 * HARNESS_S)

@@ -126,7 +126,7 @@ def test_a_backup_older_than_its_guest_may_lose_fails(tmp_path: Path) -> None:
     [
         (
             {"on_their_bridge": ("eno1",)},
-            "eno1 was attached to the copies' network, but belongs to no copy",
+            "eno1 was attached to the copies' network, but belongs to no copy of a restored guest",
         ),
         (
             {"captured": ('"eno1" . bc:24:11:00:00:01 . ff:ff:ff:ff:ff:ff . arp',)},

@@ -374,7 +374,8 @@ def test_a_copy_is_not_blamed_for_one_that_it_needs(tried: Any) -> None:
     ended = tried(box, dns1, needs=True)
     assert ended["box"].verdict == "fail"
     assert said(ended["dns1"]) == (
-        "unproven: app.service has failed; the guest depends on box, whose copy did not recover"
+        "unproven: app.service has failed; the guest depends on box, whose copy did "
+        "not recover after the test upgrade"
     )
     assert dns1.at("reboot") >= box.done[-1][1]
 

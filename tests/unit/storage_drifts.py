@@ -97,12 +97,12 @@ STORAGE_RED: list[tuple[str, Drift, str]] = [
     (
         "exports_survive_a_reboot",
         lambda: rewritten("files", "2:/srv/local", "2:#/srv/local"),
-        "exported by hand, and lost at the next boot: /srv/local",
+        "NFS shares exported by hand, and lost at the next boot: /srv/local",
     ),
     (
         "exports_survive_a_reboot",
         lambda: rewritten("files", "1:/srv/local\t192.0.2.0/24(rw,sync,no_subtree_check)", "1:"),
-        "configured but not exported now: /srv/local",
+        "NFS shares configured but not exported now: /srv/local",
     ),
     ("generated_network_is_read", lambda: sdn(included=False), "SDN networks are not created"),
     (

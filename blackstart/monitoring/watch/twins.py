@@ -53,13 +53,13 @@ def _reason_to_boot(
     if ALWAYS in triggers:
         return "--twin boots one in every run"
     if last.booted is None:
-        return "the watch has no result from a booted twin yet"
+        return "the watch has no result from a booted twin yet (a VM clone of the host)"
     comparable = fingerprint is not None and fingerprint.is_complete
     if CHANGED in triggers and comparable and fingerprint and fingerprint.digest != last.digest:
         return "its kernel, packages or /etc changed"
     # Where changes cannot be detected, a weekly twin is better than none.
     if (WEEKLY in triggers or not comparable) and not timedelta(0) <= now - last.booted < WEEK:
-        return "its twin was last booted over a week ago"
+        return "its twin was last booted over a week ago (a twin is a VM clone of the host)"
     return ""
 
 

@@ -72,7 +72,7 @@ def _unproven_twin(host: str, reason: str) -> Verified:
         verdict=Verdict.UNPROVEN,
         severity=Severity.CRITICAL,
         breaks=Breaks.BOOT,
-        claim="A twin boots from the host's disks.",
+        claim="A twin (a VM clone of the host) must boot from the host's disks.",
         problem=f"the twin of {host} has no result: {reason}",
     )
     return Verified(Verdict.UNPROVEN, (finding,))

@@ -51,7 +51,8 @@ def run(phases: Phases) -> None:
         findings = _verify(host, phases, "--twin")["findings"]
         if not any(it["verdict"] == "fail" and SERVICE in it["problem"] for it in findings):
             raise MachineError(
-                f"the twin did not detect the broken {SERVICE}", "see its output above"
+                f"the twin (a test boot of a disk copy) did not detect the broken {SERVICE}",
+                "see its output above",
             )
         host.run(f"systemctl is-active {SERVICE}")
         phases.tell(

@@ -281,7 +281,7 @@ PHASES = {
     "guard": "running the safety guards for {}",
     "baseline": "waiting for a steady state",
     "inject": "injecting the fault: {}",
-    "follow": "injecting the follow-up fault: {}",
+    "follow": "injecting the follow-up fault: {} (a further fault in this drill)",
     "hold": "keeping the fault active: {}",
     "revert": "reverting the fault",
     "recover": "waiting for recovery",

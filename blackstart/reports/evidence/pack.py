@@ -234,7 +234,10 @@ def check(files: Mapping[str, bytes]) -> Manifest:
         raise Unproven(f"{DRILL}{SUMMARY} does not match the pack's journal")
     own = [place for place in manifest.chain if place.drill == manifest.drill]
     if own and own[0].head != recorded.journal.entries[-1].hash:
-        raise Unproven(f"the pack's journal does not match drill {own[0].number} in the chain")
+        raise Unproven(
+            f"the pack's journal does not match drill {own[0].number} in the chain of "
+            "journal hashes"
+        )
     return manifest
 
 
@@ -261,11 +264,13 @@ def _check_chain(manifest: Manifest) -> None:
     for before, place in zip(manifest.chain, manifest.chain[1:], strict=False):
         if place.number != before.number + 1:
             raise Unproven(
-                f"drill {before.number + 1} of {manifest.site} is missing from the chain"
+                f"drill {before.number + 1} of {manifest.site} is missing from the "
+                "chain of journal hashes"
             )
         if place.after != before.then:
             raise Unproven(
-                f"drill {place.number} does not follow drill {before.number} in the chain"
+                f"drill {place.number} does not follow drill {before.number} in the "
+                "chain of journal hashes"
             )
     if manifest.chain and manifest.chain[0].number != 1:
         raise Unproven(f"the drills before number {manifest.chain[0].number} are missing")

@@ -178,7 +178,11 @@ def _decide_host_result(
             verdict=Verdict.UNPROVEN, at=at, reason=_describe_problem(reboot.unseen[0])
         )
     if not any(check == required or not required for check in _checks_passed_on(host, findings)):
-        reason = "its twin did not boot" if required else "no check has passed on this host"
+        reason = (
+            "its twin did not boot (a VM copy of the host)"
+            if required
+            else "no check has passed on this host"
+        )
         return HostResult(verdict=Verdict.UNPROVEN, at=at, reason=reason)
     return HostResult(verdict=Verdict.PASS, at=at)
 

@@ -57,7 +57,7 @@ class Armed:
         if request.terms.plan_only and request.terms.armed is None:
             return Pass(f"a plan changes nothing; to run the drill, add --arm {site}")
         given = (
-            "the site is not armed"
+            "the site is not armed for drills"
             if request.terms.armed is None
             else f"--arm names {request.terms.armed!r}"
         )

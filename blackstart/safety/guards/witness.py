@@ -49,7 +49,7 @@ class Witnessed:
         if request.terms.attended:
             return Pass(f"someone is attending and can switch on {nodes}")
         if request.site.inventory.rack is not None:
-            return Pass(f"{nodes} is a practice machine of the rack")
+            return Pass(f"{nodes} is a practice machine of the rack (built-in VMs)")
         return AsksOwner(
             f"{nodes} might stay off if blackstart crashed; stay within reach of the power button "
             "and add --attended"

@@ -110,12 +110,12 @@ drifts:
       says: /etc/lvm/lvm.conf:2
   exports_survive_a_reboot:
     - do: append /var/lib/nfs/etab '/srv/more 192.0.2.0/24(rw)'
-      says: "exported by hand, and lost at the next boot: /srv/more"
+      says: "NFS shares exported by hand, and lost at the next boot: /srv/more"
       reads: [/etc/exports]
       undo: sed -i /more/d /var/lib/nfs/etab
     - step: 2
       do: write /etc/exports.d/new.exports '/srv/new 192.0.2.0/24(rw)'
-      says: "configured but not exported now: /srv/new"
+      says: "NFS shares configured but not exported now: /srv/new"
   kubelet_starts_without_swap:
     - do: append /etc/fstab '/swapfile none swap sw 0 0'
       says: kubelet refuses to start with swap on

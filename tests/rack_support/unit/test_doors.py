@@ -24,13 +24,13 @@ async def test_only_what_takes_a_connection_and_was_asked_for_is_open(
         def made_up(_: Topology) -> Mapping[str, tuple[str, int]]:
             return {"one": there, "two": ("127.0.0.1", free), "inner": there}
 
-        monkeypatch.setattr(doors, "tested_ports", made_up)
+        monkeypatch.setattr(doors, "readiness_ports", made_up)
         assert await doors.find_listening(SMALL, ["one", "two"]) == ["one"]
 
 
 @pytest.mark.parametrize("topology", TOPOLOGIES.values(), ids=lambda topology: topology.name)
 def test_every_machine_and_guest_has_a_door_and_none_is_ssh(topology: Topology) -> None:
-    found = doors.tested_ports(topology)
+    found = doors.readiness_ports(topology)
     assert {*found} == {it.name for it in (*topology.machines, *topology.guests)}
     assert 22 not in {port for _, port in found.values()}
     first = topology.machines[0]

@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from blackstart.model.drift_mark import MARK
 from blackstart.rack import client, host, ssh, status
 from blackstart.rack.cli import rack
-from blackstart.rack.doors import tested_ports
+from blackstart.rack.doors import readiness_ports
 from blackstart.rack.record import Record
 from blackstart.rack.status import Status, add_applied_drift
 from blackstart.rack.topology import PVE
@@ -104,7 +104,7 @@ def test_starts_that_were_repeated_are_told(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def test_who_does_not_answer_yet_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    opened = {"open": [name for name in tested_ports(PVE) if name not in {"maas", "dns2"}]}
+    opened = {"open": [name for name in readiness_ports(PVE) if name not in {"maas", "dns2"}]}
     monkeypatch.setattr(client, "call", lambda *_, **__: opened)
     now = status.add_machine_details(replace(ready(), record=replace(ENTRY, phase="not ready")))
     assert now.as_json()["silent"] == ["maas", "dns2"]

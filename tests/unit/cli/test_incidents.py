@@ -39,7 +39,9 @@ def test_a_site_that_is_no_rack_is_refused(tmp_path: Path, words: tuple[str, ...
     lab.write_text(inventory_text())
     found = error(*words, "--inventory", str(lab))
     assert found.exit_code == 2
-    assert "lab is not a rack; incidents change files and stop guests" in str(found)
+    assert "lab is not a rack (a practice cluster); incidents change files and stop guests" in str(
+        found
+    )
 
 
 def test_the_list_says_what_proves_each() -> None:
@@ -118,7 +120,10 @@ def test_records_are_judged_by_what_is_expected_now(tmp_path: Path) -> None:
     for word in ("efi-file-gone", "no-go", "1/1", "2/2", "5m00s"):
         assert word in row
     assert "prediction    precision 1.00 (1 of 1), recall 1.00 (2 of 2)" in done.output
-    assert "took          5m00s for 1 drifts, not counting resets" in done.output
+    assert (
+        "took          5m00s for 1 drifts (deliberate misconfigurations), not counting resets"
+        in done.output
+    )
     other = record.model_copy(update={"done": "by other code"})
     replays.records.keep(other)
     assert replays.outcomes((case,)) == ((), (case.id,))

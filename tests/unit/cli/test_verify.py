@@ -157,7 +157,9 @@ def test_a_go_says_that_a_twin_was_booted(home: Home) -> None:
     with patch("blackstart.cli.verify.boot_twins", return_value=booted):
         first, *rest = home.verify("--before", "reboot:a1", "--twin").stdout.splitlines()
     assert first.startswith("GO ")
-    assert first.endswith("was found, and a twin was booted (hardware is not tested)")
+    assert first.endswith(
+        "was found, and a VM copy of the host was booted (hardware is not tested)"
+    )
     assert "--twin" not in "".join(rest)
 
 
@@ -409,7 +411,7 @@ def test_it_says_whose_checks_were_asked_and_what_is_a_copy() -> None:
     copied = shipped.model_copy(update={"own": "checks/test_old.py"})
     assert (
         _describe_own_checks([shipped, own])
-        == "ran the shipped checks and yours in checks/ (1 result)"
+        == "ran the built-in checks and yours in checks/ (1 result)"
     )
     assert _describe_own_checks([shipped, own, copied]).endswith(
         "can be deleted (checks/test_old.py)"
@@ -426,7 +428,9 @@ def test_a_decision_on_an_owners_own_checks_alone_is_never_a_go(home: Home) -> N
     done = home.verify("--json", "out.json", "--only-own")
     assert done.returncode == 3
     assert done.stdout.startswith("UNPROVEN  any reboot or cold start on lab: 1 check passed\n")
-    line = f"checks    only your checks in {own} ran, so the result cannot be a GO"
+    line = (
+        f"checks    only your checks in {own} ran, so the result cannot be a GO (safe to proceed)"
+    )
     assert line in done.stdout.splitlines()
     assert "next      blackstart verify --inventory lab.yaml" in done.stdout.splitlines()
     told = json.loads(home.path.joinpath("out.json").read_text())

@@ -143,7 +143,7 @@ def test_a_change_that_does_nothing_did_not_bite(
     proof = fault.prove_active(site, plan)
     assert not proof.holds
     assert proof.detail == (
-        f"not every client was affected within 3 s of {fault.name}: mount/vms on pve still "
+        f"not every NFS client was affected within 3 s of {fault.name}: mount/vms on pve still "
         "answers; mount/media on box still answers"
     )
 

@@ -188,4 +188,7 @@ def test_a_name_is_waited_for_until_the_first_resolver_only() -> None:
 def test_nothing_to_judge_is_unproven() -> None:
     empty = prediction().model_copy(update={"probed": frozenset()})
     (found,) = boot_order_as_predicted(empty).judge(drill())
-    assert (found.verdict, found.reason) == (UNPROVEN, "no part of the boot graph is probed")
+    assert (found.verdict, found.reason) == (
+        UNPROVEN,
+        "no part of the boot graph is probed, so the boot order cannot be checked",
+    )

@@ -360,7 +360,7 @@ def test_a_controller_that_has_a_name_instead_of_an_address_is_in_no_range() -> 
 )
 def test_a_record_of_nobody_is_an_orphan(facts: SiteFacts, said: str) -> None:
     (text,) = texts(judged(facts), "orphan")
-    assert text.startswith(f"{said}, but neither is in the inventory")
+    assert text.startswith(f"{said}, but neither is in the inventory, so the record may be stale")
 
 
 @pytest.mark.parametrize(

@@ -177,7 +177,12 @@ def test_a_zone_that_never_differs_from_utc_has_any_name(
 @pytest.mark.parametrize(
     ("result", "status", "recorded", "outcome"),
     [
-        ("success", "0", None, "result unknown, none was recorded before the last boot"),
+        (
+            "success",
+            "0",
+            None,
+            "result unknown, none was recorded for this drill before the last boot",
+        ),
         ("success", "0", "exit 2", "exit 2"),
         ("success", "0", "pass", "pass"),
         ("exit-code", "203", "pass", "exit 203"),

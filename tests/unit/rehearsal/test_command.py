@@ -141,7 +141,10 @@ def test_what_a_guest_needs_comes_along(
     assert (code, "2 guests in 1 batch" in told) == (0, True), told
     assert told.index("far (102)") < told.index("dependency of box") < told.index("box (101)")
     code, told = typed("box", given=saved(BACKUPS[0]), **site)
-    assert (code, "depends on far, which this batch does not include" in told) == (0, True), told
+    assert (
+        code,
+        "depends on far, which this batch does not include among its restored guests" in told,
+    ) == (0, True), told
 
 
 def test_what_does_not_fit_is_refused_with_its_remedy(typed: Any) -> None:

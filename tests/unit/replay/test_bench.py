@@ -153,7 +153,7 @@ def test_a_drill_is_called_with_its_waivers_and_its_own_budgets(
     assert words[1].endswith("scenarios/test_node_reboot.py::test_node_reboot[pve1]")
     assert words[-4:] == [
         *("--waive", "busy=a backup runs"),
-        *("--waive", "drift=this drill demonstrates the effect of the drift"),
+        *("--waive", "drift=this drill demonstrates the effect of the deliberate misconfiguration"),
     ]
     assert words[words.index("--arm") + 1] == "rack"
     copy = Path(words[words.index("--inventory") + 1])

@@ -88,7 +88,10 @@ def test_what_is_otherwise_fails(changes: dict[str, Any], said: str) -> None:
 @pytest.mark.parametrize(
     ("changes", "said"),
     [
-        ({"before": None}, "the site with the drift was not verified"),
+        (
+            {"before": None},
+            "the site with the drift was not verified (the drift is a deliberate misconfiguration)",
+        ),
         ({"drill": None}, "the drill did not finish"),
         ({"drill": drilled(refused=("healthy: k3s1 is ill",))}, "the drill was refused: healthy"),
         (

@@ -101,7 +101,11 @@ def drill(**changes: Any) -> dict[str, Any]:
         ),
         ({"drill": drill(waive={"armed": "I may"})}, "35: there is no guard 'armed' to waive; "),
         ({"follows": [claim(EFI)]}, "46: uefi_guest_has_its_efi_disk of k3s1 is named twice "),
-        ({"red": None}, "14: a drift that makes no check fail cannot have 'drill'; list failing"),
+        (
+            {"red": None},
+            "14: a drift (deliberate misconfiguration) that makes no check fail cannot "
+            "have 'drill'; list failing",
+        ),
     ],
 )
 def test_what_is_wrong_is_told_with_line_and_remedy(

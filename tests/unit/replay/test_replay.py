@@ -159,7 +159,8 @@ def test_a_full_disk_leaves_no_drift(records: Records, monkeypatch: pytest.Monke
 def test_a_site_that_is_not_well_with_a_silent_drift_is_told(records: Records) -> None:
     kept = replay(Rack(unwell="pve1: web does not answer"), records).one(drifts.case())
     assert kept.trouble[0] == (
-        "the site is unhealthy with the drift, which should have no visible effect: "
+        "the site is unhealthy with the drift, which should have no visible effect (a "
+        "deliberate misconfiguration): "
         "pve1: web does not answer"
     )
 

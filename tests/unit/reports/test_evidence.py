@@ -266,7 +266,7 @@ def test_the_command_packs_and_checks(
     check_it = ("evidence", "verify", "pack.zip", "--signers", str(folder / "signers"))
     assert run(*given) == (0, "wrote pack.zip with 6 files; NOT SIGNED (add --key to sign it)\n")
     assert run(*check_it[:3])[1].startswith(
-        "NOT SIGNED: the pack is intact, but anyone could have made it"
+        "NOT SIGNED: the evidence pack is intact, but anyone could have made it"
     )
     assert run(*check_it) == (3, "pack.zip is not signed")
     assert run(*given, "--key", str(key))[0] == 0
