@@ -16,7 +16,15 @@ from blackstart.drivers.sudo import Sudo
 from blackstart.errors import DriverError
 from blackstart.pace import paced
 from blackstart.twin import comparison, overlay, probes, snapshot
-from blackstart.twin.causes import EVIDENCE_LINES, OTHER_KERNEL, SLOW, Examiner, best_line, clean
+from blackstart.twin.causes import (
+    EVIDENCE_LINES,
+    OTHER_KERNEL,
+    SLOW,
+    Examiner,
+    best_line,
+    clean,
+    console_cause,
+)
 from blackstart.twin.console import LOGIN_PROMPT, Console
 from blackstart.twin.loss import (
     BOOTS,
@@ -339,7 +347,7 @@ class Boot:
         shown = dict.fromkeys([*panics, *trouble[-EVIDENCE_LINES // 2 :], *last])
         cause = best_line(relevant)
         if check == BOOTS:
-            cause = next(iter(panics), "") or cause or next(iter(trouble[-1:] or last[-1:]), "")
+            cause = next(iter(panics), "") or cause or console_cause(trouble, last)
         loss = Loss(
             check,
             "no login",

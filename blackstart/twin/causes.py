@@ -212,6 +212,12 @@ def best_line(log: Sequence[str]) -> str:
     return next(iter([*reversed(exceptions), *from_kernel, *specific, *errors]), "")
 
 
+def console_cause(errors: Sequence[str], last_lines: Sequence[str]) -> str:
+    """Return the console line that best explains a stuck boot: systemd's first failure, if any."""
+    failed = [line for line in errors if re.search(r"\[ ?(FAILED|TIME) ?\]", line)]
+    return next(iter(failed or errors[-1:] or last_lines[-1:]), "")
+
+
 def _inherit_lacks(losses: list[Loss], needs: dict[tuple[str, str], set[str]]) -> list[Loss]:
     """Pass a unit's lack on to the units that require it."""
     for _ in losses:

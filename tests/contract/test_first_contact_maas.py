@@ -200,7 +200,7 @@ def test_maas_alone_must_show_its_machines(home: Home) -> None:
     home.replay.instead[WHOAMI] = Reply(body=b'{"is_superuser": false, "username": "x"}')
     done = alone(home)
     assert (done.code, home.file.exists()) == (1, False)
-    assert "not an administrator" in done.stderr
+    assert "does not belong to an administrator" in done.stderr
 
 
 def test_one_api_must_be_named(home: Home) -> None:

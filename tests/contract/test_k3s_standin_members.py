@@ -168,7 +168,7 @@ def test_a_start_waits_for_an_address_and_not_for_ever(
     alone: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "ADDRESS_POLL_S", 0.01)
-    monkeypatch.setattr(module, "_towards", lambda addresses: None)
+    monkeypatch.setattr(module, "_local_address_towards", lambda addresses: None)
     configuration = read(alone, "k3s3", ELSEWHERE)
     given = iter([False, False, True])
     monkeypatch.setattr(module, "holds", lambda address: next(given))

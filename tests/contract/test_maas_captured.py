@@ -97,4 +97,4 @@ def test_a_guest_in_the_pool_is_told_once(tmp_path: Path) -> None:
 def test_discover_says_why_it_leaves_something_out() -> None:
     text = "\n".join(classify_maas_machines(recorded().nodes.value).left_out)
     assert "ci: MAAS has no address for it yet" in text
-    assert "tv: a MAAS device without an address" in text
+    assert "tv: MAAS lists it as a device without an address" in text

@@ -341,7 +341,9 @@ def test_a_guest_without_an_agent_or_a_known_address_is_judged(lab_of, pytester)
     less = {**lab.document, "guests": {}}
     assert drill(less, "pve1")[0] == "pass"
     no_autostart(lab, "web")
-    assert [it.problem for it in verify(pytester, less, "pve1").blockers] == ["web would stay off"]
+    assert [it.problem for it in verify(pytester, less, "pve1").blockers] == [
+        "web would stay off after its node reboots: onboot is not set"
+    ]
     assert drill(less, "pve1", lambda: stopped(lab, "web"))[0] == "fail"
 
 

@@ -212,3 +212,13 @@ def test_a_system_error_explains_more_than_an_earlier_warning():
         "apachectl: (98)Address already in use: AH00072: could not bind to address",
     ]
     assert causes.best_line(log) == log[1]
+
+
+def test_the_failed_mount_explains_an_emergency_shell():
+    errors = [
+        "[FAILED] Failed to mount srv-cache.mount - /srv/cache.",
+        "[DEPEND] Dependency failed for local-fs.target - Local File Systems.",
+        "Cannot open access to console, the root account is locked.",
+    ]
+    assert causes.console_cause(errors, ["Press Enter to continue."]) == errors[0]
+    assert causes.console_cause([], ["Loading", "GRUB"]) == "GRUB"
