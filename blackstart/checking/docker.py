@@ -315,3 +315,4 @@ own_unit = docker_unit
 is_awaited = is_awaited_by_docker
 other_waits = custom_steps_before_docker
 late = mounts_not_awaited
+directories = working_directories

@@ -275,3 +275,5 @@ def _require_supported_unit(host: str, unit: str) -> str:
 first_active = first_active_unit
 restartable = first_restartable_unit
 invocation = read_invocation_id
+named = full_unit_names
+stops = stop_steps_for_unit

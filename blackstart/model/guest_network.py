@@ -98,3 +98,4 @@ def _parse_ip_setting(ip: str | None, key: str) -> Configured:
 
 # Earlier names, which copies of released checks and scenarios import.
 bridged = nic_bridges
+cards = nic_macs

@@ -232,3 +232,4 @@ def memory_mib(kind: str, config: Mapping[str, str]) -> tuple[int, int]:
 # Earlier names, which copies of released checks and scenarios import.
 opened = volumes_opened_at_start
 boots_from = first_bootable_device
+own_name = volid_without_template

@@ -57,7 +57,7 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "network_mount_names_its_server_by_address",
         lambda: fstab("", f"nas.lab.test:/export {NFS}"),
-        "/mnt/media is mounted from nas.lab.test, so the mount fails if DNS is not up yet at "
+        "/mnt/media is mounted from the DNS name nas.lab.test, so the mount fails if DNS is not up yet at "
         "boot (ssh a1: /etc/fstab:2)",
     ),
     (
@@ -126,7 +126,7 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "backups_name_no_disk_by_its_order",
         lambda: saying("device_names", "/etc/cron.d/vzdump:3:/dev/sdc1"),
-        "/etc/cron.d/vzdump:3 uses /dev/sdc1",
+        "/etc/cron.d/vzdump:3 uses the device name /dev/sdc1",
     ),
     # the host itself
     (
@@ -300,7 +300,7 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "definitions_cover_what_runs",
         lambda: saying("definitions", "active", "project web", "missing /opt/web/compose.yaml"),
-        "web-web-1 was created from /opt/web/compose.yaml, which is gone",
+        "web-web-1 was created from Compose file /opt/web/compose.yaml, which is gone",
     ),
     # monitoring
     (

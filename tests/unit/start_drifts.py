@@ -132,7 +132,7 @@ START_RED: list[tuple[str, Drift, str]] = [
     (
         "containers_wait_for_network_mounts",
         lambda: engine(container("web", "/mnt/media/films"), units=MEDIA),
-        "Docker does not wait for /mnt/media, used by web, so containers may start on an empty "
+        "Docker does not wait for the mount /mnt/media, used by web, so containers may start on an empty "
         "directory (ssh a1: /etc/fstab:6; ssh a1: docker",
     ),
     (
@@ -141,29 +141,29 @@ START_RED: list[tuple[str, Drift, str]] = [
         lambda: engine(
             container("web", "/mnt/media"), units=docker_after("mnt-media.mount", units=MEDIA)
         ),
-        "does not wait for /mnt/media, used by web",
+        "does not wait for the mount /mnt/media, used by web",
     ),
     (
         "containers_wait_for_local_mounts",
         lambda: engine(container("web", "/srv/local/web"), units=nofail("/srv/local")),
-        "does not wait for /srv/local, used by web, so containers may start on an empty "
+        "does not wait for the mount /srv/local, used by web, so containers may start on an empty "
         "directory (ssh a1: /etc/fstab:5",
     ),
     (
         "containers_wait_for_local_mounts",
         lambda: engine(container().replace(HOME, "/srv/local/docker"), units=nofail("/srv/local")),
-        "does not wait for /srv/local, used by all containers",
+        "does not wait for the mount /srv/local, used by all containers",
     ),
     (
         "published_addresses_are_up_first",
         lambda: engine(container(address="192.0.2.11"), units=without_waiter()),
-        "web may fail to start at boot: it publishes a port on 192.0.2.11, which may not be up "
+        "web may fail to start at boot: it publishes a port on address 192.0.2.11, which may not be up "
         "when Docker starts (ssh a1",
     ),
     (
         "published_addresses_are_up_first",
         lambda: engine(container(address="192.0.2.250")),
-        "web may fail to start at boot: it publishes a port on 192.0.2.250",
+        "web may fail to start at boot: it publishes a port on address 192.0.2.250",
     ),
     (
         "shared_network_is_there_first",
@@ -248,7 +248,7 @@ START_RED: list[tuple[str, Drift, str]] = [
             "vfio",
             "device eno1 igc 8086:125C",
         ),
-        "the network loses eno1 at the next boot",
+        "the network loses device eno1 at the next boot",
     ),
     (
         "selinux_lets_units_start",

@@ -74,7 +74,7 @@ def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -
     assert all(f"drills/{name}.html" in text for name in kept)
 
 
-@pytest.fixture(params=[FORMAT_1, "5cc2fd6e"])
+@pytest.fixture(params=[FORMAT_1, "5cc2fd6e", "befa9636"])
 def version(request: pytest.FixtureRequest, tmp_path: Path) -> str:
     """A released version; its checks, scenarios and inventories are in an empty folder."""
     asked = ["git", "-C", str(ROOT), "archive", request.param, "checks", "scenarios", "inventory"]
@@ -103,7 +103,7 @@ def test_released_checks_and_scenarios_are_collected(version: str, tmp_path: Pat
     done = run_pytest(tmp_path, "--collect-only", "checks", "scenarios", *inventory)
     assert done.returncode == 0, done.stdout[-2000:]
     own = [line for line in done.stdout.splitlines() if line.startswith(("checks/", "scenarios/"))]
-    assert len(own) == {FORMAT_1: 437, "5cc2fd6e": 619}[version]
+    assert len(own) == {FORMAT_1: 437, "5cc2fd6e": 619, "befa9636": 0}[version]
 
 
 CONNECT = """

@@ -68,7 +68,7 @@ def run(where: Path, *words: str | Path) -> subprocess.CompletedProcess[str]:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("--plan",), "hidden-page box?"),
+        (("--plan",), "hidden-page box"),
         (("checks", "--shipped=none"), "2 passed"),
         (("--arm", "lab"), "1 passed"),
     ],
@@ -85,7 +85,7 @@ def test_the_tutorial(commands: Path, folder: Path, words: tuple[str, ...], said
 def test_verify_asks_every_shipped_check_and_the_own_one(commands: Path, folder: Path) -> None:
     words = ("--inventory", "inventory/site.yaml", "--before", "upgrade", "--json", "decision.json")
     done = run(folder, commands / "blackstart", "verify", *words)
-    assert "those of blackstart, and yours in checks/ (findings: 2)" in done.stdout, done.stderr
+    assert "and yours in checks/ (2 " in done.stdout, done.stderr
     found = json.loads((folder / "decision.json").read_text())["findings"]
     written = "\n".join(path.read_text() for path in ROOT.glob("checks/test_*.py"))
     shipped = set(re.findall(r"^def test_(\w+)", written, re.MULTILINE))

@@ -163,7 +163,7 @@ RED: list[tuple[str, Given, str]] = [
     (
         "backup_key_is_kept_elsewhere",
         site(readiness=copied(files=tuple(it for it in COPY.files if ".enc" not in it))),
-        "key of pbs is not in the backup",
+        "key of storage pbs is not in the backup",
     ),
     (
         "controller_answers",

@@ -40,7 +40,7 @@ RED: list[tuple[dict[str, Any], str]] = [
     (given(net0=TAGGED.replace("tag=3", "tag=77")), "net0: vmbr0 does not carry VLAN 77 .*2-4 10"),
     (
         given(rewritten("files", "iface vmbr0", "iface vmbr1"), net1=TAGGED),
-        "net1: vmbr0 was created by hand and is gone after a reboot",
+        "net1: bridge vmbr0 was created by hand and is gone after a reboot",
     ),
 ]
 

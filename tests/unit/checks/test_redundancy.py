@@ -88,7 +88,7 @@ def test_a_member_of_which_nobody_sees_where_it_is_now_is_unproven() -> None:
 def test_a_group_that_does_not_start_is_unproven() -> None:
     given = with_guest(inputs(3), "maas", onboot=seen(False, "api"))
     given = with_guest(given, "dns2", onboot=seen(False, "api"))
-    assert said(given) == "Unproven: too few of dns2, maas would start at all"
+    assert said(given) == "Unproven: too few of the redundant guests dns2, maas would start at all, even without a failure"
 
 
 def test_a_member_of_which_nobody_knows_where_it_runs_is_unproven() -> None:
@@ -97,7 +97,7 @@ def test_a_member_of_which_nobody_knows_where_it_runs_is_unproven() -> None:
     k3s = given.inventory.k3s.model_copy(update={"servers": ("10.0.0.9:6443", "k3s1")})
     told = said(given, "k3s", inventory=given.inventory.model_copy(update={"k3s": k3s}))
     assert told == (
-        "Unproven: cannot tell where 10.0.0.9:6443 of group k3s runs; list the guest "
+        "Unproven: cannot tell where member 10.0.0.9:6443 of group k3s runs; list the guest "
         "that it runs on in the "
         "inventory instead"
     )

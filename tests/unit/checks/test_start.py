@@ -210,7 +210,7 @@ ILL: list[tuple[str, Drift, str]] = [
     (
         "containers_wait_for_network_mounts",
         lambda: engine(VOLUME, units=MEDIA, about=['["volume","films","none","/mnt/media/f"]']),
-        "Docker does not wait for /mnt/media, used by web",
+        "Docker does not wait for the mount /mnt/media, used by web",
     ),
     (
         "published_addresses_are_up_first",

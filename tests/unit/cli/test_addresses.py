@@ -100,7 +100,7 @@ def test_what_is_not_known_is_3(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     code, output = typed(tmp_path, monkeypatch, with_guest("box", interfaces=lost()))
     assert code == 3
     assert "?" in line(output, "box")
-    assert line(output, "unproven (disagrees): box").endswith("no answer")
+    assert line(output, "unproven (disagrees): box").endswith("no answer (read)")
 
 
 def test_json_has_every_source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -246,4 +246,4 @@ def test_a_simulated_drill_remains_where_no_machine_can_run_and_proves_nothing(
     code, said = tour()
     assert tour.ran == ["simulated"]
     assert code == 3
-    assert "\nthe rack cannot run on this computer: no rights; take some\n" in said
+    assert "\nthe practice cluster cannot run on this computer: no rights; take some\n" in said

@@ -58,7 +58,7 @@ def test_standard_output_that_goes_into_a_file_is_continued(tmp_path: Path, name
     """``--json /dev/stdout >>history`` must neither replace that file nor cut it."""
     history = tmp_path / "history"
     history.write_text("before\n")
-    words = "console(to).print('for a person'); put('new', to)"
+    words = "console(to).print('for a person'); write_atomically('new', to)"
     code = f"from blackstart.ui.output import *; to = Path({name!r}); {words}"
     with history.open("a") as file:
         subprocess.run(

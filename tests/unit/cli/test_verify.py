@@ -166,11 +166,11 @@ def test_a_go_says_that_a_twin_was_booted(home: Home) -> None:
 CHANGED = """
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_services import ChangedService
-from blackstart.model.observed import Observed, unread
+from blackstart.model.observed import Observed, unknown_record
 
 @pytest.fixture(scope="session")
 def host_boots():
-    facts = unread(HostBootFacts, "ssh", "denied")
+    facts = unknown_record(HostBootFacts, "ssh", "denied")
     web = ChangedService(unit="nginx.service", files=("/etc/nginx/nginx.conf",))
     changed = facts.model_copy(update={"changed_services": Observed(value=(web,), source="ssh")})
     return {"a1": changed, "box": facts, "a2": changed}

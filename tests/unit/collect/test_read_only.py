@@ -169,7 +169,7 @@ OFFLINE: dict[str, str] = {
 }
 MAKERS = {"program", "shell", "builtin", "Section"}
 RAW = {("circumstances", "newest_file"), ("circumstances", "ups")}
-RAW |= {("jump_hosts", "login_source"), ("jump_hosts", "carried")}
+RAW |= {("jump_hosts", "login_source"), ("jump_hosts", "addresses_hosted_on")}
 """Commands that are no sections: by module and function."""
 
 

@@ -63,12 +63,12 @@ def test_of_several_a_person_decides() -> None:
     several = {MAC: ("192.0.2.100", "192.0.2.9")}
     found = address_of(guest(CARD, several), {})
     assert found == Known(
-        "192.0.2.9", MAC, "it also has 192.0.2.100; which address must stay the same?"
+        "192.0.2.9", MAC, "it also has 192.0.2.100; declare the address that must stay the same"
     )
     reserved = reserved_by_mac([held("192.0.2.100")])
     found = address_of(guest(CARD, several), reserved)
     assert found == Known(
-        "192.0.2.100", MAC, "it also has 192.0.2.9; which address must stay the same?"
+        "192.0.2.100", MAC, "it also has 192.0.2.9; declare the address that must stay the same"
     )
     config = {**CARD, "ipconfig0": "ip=192.0.2.100/24,gw=192.0.2.1"}
     assert address_of(guest(config, several), {}) == found

@@ -74,7 +74,7 @@ def test_one_without_an_agent_has_the_address_that_its_host_knows(tmp_path: Path
     host = virsh(tmp_path, {"qemu-agent-command.error": NO_AGENT})
     written = text(survey_domains(host, "kvm1"))
     assert str(parse(written, "written").guests["web"].address) == "192.168.122.62"
-    assert "# decide: web's address: only its host reports it, not a guest agent" in written
+    assert "# decide: web's address: no guest agent confirms this address" in written
 
 
 @pytest.mark.parametrize(

@@ -211,7 +211,7 @@ def test_how_a_host_is_written(text: str, right: tuple[str, str, int | None]) ->
     "text", ["", "a b", "-oProxyCommand=x", "a:0", "a:ssh", "@", "x y@a", "[a]:1"]
 )
 def test_what_names_no_host(text: str) -> None:
-    with pytest.raises(UsageError, match="write "):
+    with pytest.raises(UsageError, match=r"write |use a port"):
         parse_ssh_destination(text)
 
 

@@ -129,11 +129,11 @@ UNKNOWN = {
     ),
     "nobody had it before": (
         put(moved(), "before", "guests.box.interfaces", shown("box")),
-        f"{VIP} was held by no host before the fault",
+        f"{VIP} was held by no host before the fault; exactly one host must have it",
     ),
     "two had it before": (
         put(moved(), "before", "guests.far.interfaces", shown("far", VIP)),
-        f"{VIP} was held by box and far before the fault",
+        f"{VIP} was held by box and far before the fault; exactly one host must have it",
     ),
 }
 

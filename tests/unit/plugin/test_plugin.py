@@ -272,7 +272,7 @@ REPORTED = """
 import ast, os, sys, warnings
 import pytest
 from blackstart.errors import Rejected, Unproven
-from blackstart.redaction import remember
+from blackstart.redaction import register_secret
 
 pytestmark = pytest.mark.check
 
@@ -305,7 +305,7 @@ def test_our_own_errors_need_no_source_to_be_told(pytester: pytest.Pytester) -> 
 
 def test_a_report_shows_no_secret(pytester: pytest.Pytester) -> None:
     """Whatever broke: its source line, its arguments, what was printed and logged."""
-    body = """remember("hunter2222")
+    body = """register_secret("hunter2222")
     print("out hunter2222")
     monkeypatch.setenv("X", "hunter2222" + 1)"""
     result = reported(pytester, body)

@@ -45,7 +45,7 @@ def test_all_as_expected() -> None:
         ),
         (
             {"before": verified(finding(EFI), decision="go")},
-            "before reboot:pve1 the decision is go, not no-go",
+            "with --before reboot:pve1, the decision is go, not no-go",
         ),
         (
             {"before": verified(finding(EFI), finding(ONBOOT))},
@@ -53,12 +53,12 @@ def test_all_as_expected() -> None:
         ),
         (
             {"drill": drilled(guests_boot__k3s1="pass")},
-            "in the drill guests-boot [k3s1] was expected to fail, but did not",
+            "in the drill, check guests-boot [k3s1] was expected to fail, but did not",
         ),
-        ({"drill": drilled()}, "in the drill guests-boot [k3s1] was expected to fail, but did not"),
+        ({"drill": drilled()}, "in the drill, check guests-boot [k3s1] was expected to fail, but did not"),
         (
             {"drill": drilled(**{**FELL, "guests_boot__maas": "fail"})},
-            "in the drill guests-boot [maas] failed unexpectedly: so it was",
+            "in the drill, check guests-boot [maas] failed unexpectedly: so it was",
         ),
         (
             {"after": verified(finding(EFI))},
@@ -96,7 +96,7 @@ def test_what_is_otherwise_fails(changes: dict[str, Any], said: str) -> None:
         ({"drill": drilled(refused=("healthy: k3s1 is ill",))}, "the drill was refused: healthy"),
         (
             {"drill": drilled(guests_boot__k3s1="unproven")},
-            "in the drill guests-boot [k3s1] is unproven",
+            "in the drill, check guests-boot [k3s1] is unproven",
         ),
         ({"after": None}, "the site was not verified after the fix"),
         (
@@ -118,7 +118,7 @@ def test_what_is_otherwise_fails(changes: dict[str, Any], said: str) -> None:
         ({"trouble": ("rack ssh pve1 exited 1",)}, "rack ssh pve1 exited 1"),
         (
             {"drill": drilled(**FELL, fault_bit__pve1="unproven")},
-            "in the drill fault-bit [pve1] is unproven",
+            "in the drill, check fault-bit [pve1] is unproven",
         ),
     ],
 )

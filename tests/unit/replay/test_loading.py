@@ -92,7 +92,7 @@ def drill(**changes: Any) -> dict[str, Any]:
         ),
         (
             {"drill": drill(follows=document()["drill"]["red"])},
-            "29: guests-boot of k3s1 is named twice (line 23); keep one of the two",
+            "29: guests-boot of k3s1 is named twice (line 23); keep only one of these two entries",
         ),
         ({"drill": drill(red=[])}, "22: 'red' is empty; give it at least one entry"),
         (
