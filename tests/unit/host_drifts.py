@@ -57,7 +57,8 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "network_mount_names_its_server_by_address",
         lambda: fstab("", f"nas.lab.test:/export {NFS}"),
-        "/mnt/media is mounted from the DNS name nas.lab.test, so the mount fails if DNS is not up yet at "
+        "/mnt/media is mounted from the DNS name nas.lab.test, so the mount fails if "
+        "DNS is not up yet at "
         "boot (ssh a1: /etc/fstab:2)",
     ),
     (

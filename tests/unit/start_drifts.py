@@ -132,7 +132,8 @@ START_RED: list[tuple[str, Drift, str]] = [
     (
         "containers_wait_for_network_mounts",
         lambda: engine(container("web", "/mnt/media/films"), units=MEDIA),
-        "Docker does not wait for the mount /mnt/media, used by web, so containers may start on an empty "
+        "Docker does not wait for the mount /mnt/media, used by web, so containers may "
+        "start on an empty "
         "directory (ssh a1: /etc/fstab:6; ssh a1: docker",
     ),
     (
@@ -157,7 +158,8 @@ START_RED: list[tuple[str, Drift, str]] = [
     (
         "published_addresses_are_up_first",
         lambda: engine(container(address="192.0.2.11"), units=without_waiter()),
-        "web may fail to start at boot: it publishes a port on address 192.0.2.11, which may not be up "
+        "web may fail to start at boot: it publishes a port on address 192.0.2.11, "
+        "which may not be up "
         "when Docker starts (ssh a1",
     ),
     (

@@ -140,8 +140,8 @@ RED: list[tuple[str, Given, str]] = [
             f"{key} .*local:.*{part}.* does not exist.*{fix}",
         )
         for part, key, fix in (
-            ("disk-1", "scsi0", "restore scsi0"),
-            ("disk-2", "tpmstate0", "restore tpmstate0"),
+            ("disk-1", "scsi0", "restore disk scsi0"),
+            ("disk-2", "tpmstate0", "restore disk tpmstate0"),
             ("debian.iso", "sata0", "--sata0 none,media=cdrom"),
             ("user.yaml", "cicustom", "--delete cicustom"),
         )

@@ -181,7 +181,11 @@ RED: list[tuple[str, Given, str]] = [
         given(needs=(need("/base", role="backing file", of_drive=True, there=False),)),
         "^box would not start without the backing file /base.*virsh edit box",
     ),
-    (IMAGES, given(needs=(need("/mnt/nas/kernel"),)), "^guest box would start from /mnt/nas/kernel"),
+    (
+        IMAGES,
+        given(needs=(need("/mnt/nas/kernel"),)),
+        "^guest box would start from /mnt/nas/kernel",
+    ),
     (
         "needs_of_domains_are_there",
         given(needs=(need(there=False),)),

@@ -88,7 +88,10 @@ def test_a_member_of_which_nobody_sees_where_it_is_now_is_unproven() -> None:
 def test_a_group_that_does_not_start_is_unproven() -> None:
     given = with_guest(inputs(3), "maas", onboot=seen(False, "api"))
     given = with_guest(given, "dns2", onboot=seen(False, "api"))
-    assert said(given) == "Unproven: too few of the redundant guests dns2, maas would start at all, even without a failure"
+    assert said(given) == (
+        "Unproven: too few of the redundant guests dns2, maas would start at all, even "
+        "without a failure"
+    )
 
 
 def test_a_member_of_which_nobody_knows_where_it_runs_is_unproven() -> None:

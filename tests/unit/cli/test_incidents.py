@@ -143,7 +143,8 @@ def test_what_was_otherwise_is_told(tmp_path: Path) -> None:
     output = run("score", "--inventory", RACK, "--results", str(tmp_path)).output
     assert "OTHERWISE" in output
     assert (
-        "unexpected    2025-12-07-missing-efi-disk efi-file-gone: check uefi_guest_has_its" in output
+        "unexpected    2025-12-07-missing-efi-disk efi-file-gone: check uefi_guest_has_its"
+        in output
     )
     assert (
         "unproven      2025-12-07-missing-efi-disk efi-file-gone: rack ssh pve1 exited 1" in output

@@ -96,7 +96,8 @@ def test_one_whose_end_cannot_even_be_asked_stops_no_other(
     assert still_open.plan.target == "k1"
     said = [it.data["reason"] for it in one.journal().of("judgement")]
     assert said == [
-        "the revert could not be confirmed, so the fault stays open in the drill journal: RuntimeError: a defect"
+        "the revert could not be confirmed, so the fault stays open in the drill "
+        "journal: RuntimeError: a defect"
     ]
 
 

@@ -47,7 +47,10 @@ def test_a_few_lines_say_when_all_is_back_why_and_what_to_do() -> None:
         ("shorter", "service/web would be back 40s sooner: wait 20s after starting maas"),
         ("", "  on pve1: qm set 102 --startup order=1,up=20"),
         ("", "  caution: keep the delay if later guests need it"),
-        ("shorter", "1 more suggested; use --all to list every change that would speed up recovery"),
+        (
+            "shorter",
+            "1 more suggested; use --all to list every change that would speed up recovery",
+        ),
     ]
 
 

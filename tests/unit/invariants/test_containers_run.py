@@ -121,7 +121,8 @@ UNKNOWN = {
     "none before": (then((), (WEB,)), "web was not running before the fault"),
     "no sentinel before": (
         put(put(good(), "before", SENTINEL, seen("")), "after", SENTINEL, seen("")),
-        "the sentinel file /opt/shop/data/sentinel did not exist before the fault; create it, so that the drill can detect data loss",
+        "the sentinel file /opt/shop/data/sentinel did not exist before the fault; "
+        "create it, so that the drill can detect data loss",
     ),
 }
 

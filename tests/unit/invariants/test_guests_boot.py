@@ -133,7 +133,8 @@ UNKNOWN = {
     ),
     "not held": (
         with_series(good(ended_at=140.0), series("guest/box", (101.0, 135.0), ended=140.0)),
-        "probe icmp guest/box succeeded for only 5.0s of the 10s hold time that confirms a recovery",
+        "probe icmp guest/box succeeded for only 5.0s of the 10s hold time that "
+        "confirms a recovery",
     ),
     "fell silent": (
         with_series(good(), series("guest/box", ended=180.0)),

@@ -110,7 +110,8 @@ UNKNOWN = {
     "not asked": (good(during=()), "mount/media was not probed during the drill"),
     "not held": (
         with_series(good(ended_at=140.0), series(MEDIA, (101.0, 135.0), ended=140.0)),
-        "probe icmp mount/media succeeded for only 5.0s of the 10s hold time that confirms a recovery",
+        "probe icmp mount/media succeeded for only 5.0s of the 10s hold time that "
+        "confirms a recovery",
     ),
     "not read before": (
         put(good(), "before", "mounts.media", lost()),

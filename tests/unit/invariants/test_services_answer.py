@@ -52,7 +52,8 @@ UNKNOWN = {
     "not asked": (good(during=()), "service/shop was not probed during the drill"),
     "not held": (
         with_series(good(ended_at=140.0), series(SHOP, (101.0, 135.0), ended=140.0)),
-        "probe icmp service/shop succeeded for only 5.0s of the 10s hold time that confirms a recovery",
+        "probe icmp service/shop succeeded for only 5.0s of the 10s hold time that "
+        "confirms a recovery",
     ),
 }
 

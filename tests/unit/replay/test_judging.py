@@ -41,7 +41,7 @@ def test_all_as_expected() -> None:
     [
         (
             {"before": verified(decision="no-go")},
-            "uefi_guest_has_its_efi_disk [k3s1] was expected to fail, but did not",
+            "check uefi_guest_has_its_efi_disk [k3s1] was expected to fail, but did not",
         ),
         (
             {"before": verified(finding(EFI), decision="go")},
@@ -55,27 +55,31 @@ def test_all_as_expected() -> None:
             {"drill": drilled(guests_boot__k3s1="pass")},
             "in the drill, check guests-boot [k3s1] was expected to fail, but did not",
         ),
-        ({"drill": drilled()}, "in the drill, check guests-boot [k3s1] was expected to fail, but did not"),
+        (
+            {"drill": drilled()},
+            "in the drill, check guests-boot [k3s1] was expected to fail, but did not",
+        ),
         (
             {"drill": drilled(**{**FELL, "guests_boot__maas": "fail"})},
             "in the drill, check guests-boot [maas] failed unexpectedly: so it was",
         ),
         (
             {"after": verified(finding(EFI))},
-            "after the fix uefi_guest_has_its_efi_disk [k3s1] still fails",
+            "after the fix, check uefi_guest_has_its_efi_disk [k3s1] still fails",
         ),
         (
             {"after": verified(finding(ONBOOT, severity=Severity.WARNING))},
-            "after the fix guest_starts_with_its_node [app1] still fails",
+            "after the fix, check guest_starts_with_its_node [app1] still fails",
         ),
         ({"after": verified(decision="no-go")}, "after the fix the decision is no-go, not go"),
         (
             {"after": verified(good=(ONBOOT,), not_applicable=(EFI,))},
-            "after the fix uefi_guest_has_its_efi_disk [k3s1] does not apply any more",
+            "after the fix, check uefi_guest_has_its_efi_disk [k3s1] does not apply any more",
         ),
         (
             {"after": verified(good=(ONBOOT,), accepted=(EFI,))},
-            "after the fix uefi_guest_has_its_efi_disk [k3s1] is accepted, not fixed",
+            "after the fix, the failure of uefi_guest_has_its_efi_disk [k3s1] is "
+            "accepted, not fixed",
         ),
     ],
 )
@@ -101,11 +105,11 @@ def test_what_is_otherwise_fails(changes: dict[str, Any], said: str) -> None:
         ({"after": None}, "the site was not verified after the fix"),
         (
             {"after": verified(finding(EFI, UNREAD), decision="go")},
-            "after the fix uefi_guest_has_its_efi_disk [k3s1] is unproven",
+            "after the fix, check uefi_guest_has_its_efi_disk [k3s1] is unproven",
         ),
         (
             {"after": verified(good=(ONBOOT,))},
-            "after the fix uefi_guest_has_its_efi_disk [k3s1] has no result",
+            "after the fix, check uefi_guest_has_its_efi_disk [k3s1] has no result",
         ),
         (
             {"before": verified(finding(EFI, UNREAD), decision="no-go")},
@@ -133,7 +137,7 @@ def test_what_followed_is_to_hold_again_as_well() -> None:
     before = verified(finding(EFI), finding(ONBOOT))
     found = judged(follows, before=before, after=verified(good=(EFI,), not_applicable=(ONBOOT,)))
     assert found.reasons == (
-        "after the fix guest_starts_with_its_node [app1] does not apply any more",
+        "after the fix, check guest_starts_with_its_node [app1] does not apply any more",
     )
 
 
@@ -169,7 +173,7 @@ def test_what_the_drift_hides_must_be_hidden() -> None:
     hidden = verified(finding(EFI), finding(ONBOOT, UNREAD))
     assert judged(hides, before=hidden).verdict is Verdict.PASS
     assert judged(hides).reasons == (
-        "guest_starts_with_its_node [app1] was expected to be unproven, but is not",
+        "check guest_starts_with_its_node [app1] was expected to be unproven, but is not",
     )
 
 
