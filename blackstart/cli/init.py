@@ -72,8 +72,8 @@ def init(folder: Path) -> None:
         lines.append(
             (
                 "nightly",
-                f"set BLACKSTART in {NIGHTLY} to the source from which pip should "
-                "install blackstart",
+                f"set BLACKSTART in {NIGHTLY} to the pip source (a git URL or a wheel) "
+                "of blackstart",
             )
         )
     lines += [

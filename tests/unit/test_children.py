@@ -99,7 +99,7 @@ import time
 from blackstart import signals
 signals.ONE_WISH_S, signals.PARENT_POLL_S = 0.0, 0.01
 signals.end_with_parent()
-with signals.interrupting():
+with signals.signals_as_interrupts():
     try:
         print(flush=True)
         input()

@@ -125,7 +125,7 @@ def test_a_node_may_have_a_fingerprint_of_its_own_but_not_beside_a_ca() -> None:
     assert parse(own, "F").nodes["a1"].fingerprint == "ab" * 32
     both = own.replace("env:PVE_TOKEN", "env:PVE_TOKEN\n  ca: file:/ca.pem")
     said = "10: node 'a1' has a `fingerprint`, but proxmox already has `ca` (line 5)"
-    assert answer(both) == [f"{said}; keep one of the two"]
+    assert answer(both) == [f"{said}; keep only one of these two entries"]
 
 
 @pytest.mark.parametrize(

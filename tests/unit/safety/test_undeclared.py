@@ -181,7 +181,7 @@ class TestAfterwards:
         InvariantEvaluator(
             site, Headlines(site.clock.monotonic, said.append)
         ).wait_for_settled_facts(self.BEFORE)
-        assert said[0].endswith("undeclared guests to start again: a2/998")
+        assert said[0].endswith("undeclared guests to start again (not in the inventory): a2/998")
         assert 10 <= len(said) <= 13, "a line every 30 s"
         assert all("a2/998" in line and "999" not in line for line in said)
 

@@ -33,7 +33,7 @@ def assert_all_restored(lab):
     ("switch", "proof"),
     [
         (SHELLY, "the timer of the simulated power switch of a1 restored the power, and its firm"),
-        (FENCE, "blackstart restored the power, and that tests its firmware only if"),
+        (FENCE, "blackstart restored the power, and this tests the firmware only if"),
         (BY_HAND, "you restored the power, and its firmware started it"),
     ],
     ids=KINDS,

@@ -157,16 +157,20 @@ def test_the_cause_is_the_programs_own_error(tmp_path):
 @pytest.mark.parametrize(
     ("line", "options", "reason"),
     [
-        ("curl: Could not resolve host: example.org", {}, "no internet"),
+        ("curl: Could not resolve host: example.org", {}, "cannot reach the internet"),
         ("cannot open /mnt/media/db: No such file or directory", {}, "file server"),
         ("Error: cannot open /dev/ttyUSB0", {}, "hardware"),
         ("Main process exited, code=killed, status=4/ILL", {}, "processor"),
         ("killed by the OOM killer: oom-kill", {}, "memory"),
         ("start operation timed out. Terminating.", {"kvm": False}, "too slow"),
         ("start operation timed out. Terminating.", {}, None),
-        ("Error: database disk image is malformed", {"changed": [1]}, "changed blocks"),
+        ("Error: database disk image is malformed", {"changed": [1]}, "changed disk blocks"),
         ("Error: database disk image is malformed", {}, None),
-        ("failed", {"changed": [1], "kernel": "EXT4-fs error (device vda1)"}, "changed blocks"),
+        (
+            "failed",
+            {"changed": [1], "kernel": "EXT4-fs error (device vda1)"},
+            "changed disk blocks",
+        ),
         ("Failed to find module 'i2c-dev'", {"kernel_image": "generic"}, "generic kernel"),
         ("Failed to find module 'i2c-dev'", {}, None),
         ("cannot open /mnt/media2/db: No such file or directory", {}, None),
