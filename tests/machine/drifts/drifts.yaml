@@ -27,7 +27,7 @@ drifts:
       do: |
         write /etc/systemd/system/nginx.service.d/flag.conf '[Unit]' ConditionPathExists=/opt/flag
         systemctl daemon-reload
-      says: "nginx.service would not start: ConditionPathExists=/opt/flag"
+      says: "nginx.service would not start: its condition ConditionPathExists=/opt/flag"
   services_ask_for_no_password:
     - do: write /etc/openvpn/office.conf auth-user-pass
       says: openvpn@office.service waits for a password
