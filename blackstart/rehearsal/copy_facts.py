@@ -250,10 +250,7 @@ def explain_by_isolation(
     missing.
     """
     if copy.without:
-        return (
-            f"the guest needs {', '.join(copy.without)}, which was not restored with it "
-            "(guests that it depends on)"
-        )
+        return f"the guest needs {', '.join(copy.without)}, which was not restored with it"
     own = (facts.interfaces.value or {}).get(inventory.guests[copy.point.guest].mac)
     giving = {server.guest for server in inventory.dhcp.values()}
     if inventory.maas is not None:

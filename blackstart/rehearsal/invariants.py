@@ -159,10 +159,7 @@ def _compare_sentinels(findings: Findings, evidence: Evidence, facts: CopyFacts)
         was = findings.before(running.sentinel_sha256 if running else None, f"sentinel {what}")
         now = findings.after(seen, f"sentinel {what} of the copy")
         if now == ABSENT:
-            findings.failed(
-                f"sentinel {what} is missing from the backup (the inventory lists it "
-                "for comparison)"
-            )
+            findings.failed(f"sentinel {what} is missing from the backup")
         elif None not in (was, now) and was != now:
             findings.failed(f"sentinel {what} differs between the copy and the running guest")
 

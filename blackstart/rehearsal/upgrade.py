@@ -510,10 +510,7 @@ class _CopyUpgrade:
             if not now.known:
                 inspection.unseen.append(f"could not read sentinel {file}: {now.error}")
             elif was.known and now.value != was.value:
-                inspection.problems.append(
-                    f"sentinel {file} changed during the upgrade (the inventory lists "
-                    "it for comparison)"
-                )
+                inspection.problems.append(f"sentinel {file} changed during the upgrade")
         if inspection.changes is not None and inspection.state is not None:
             inspection.problems += inspection.changes.losses
             inspection.final |= any(map(is_permanent_loss, inspection.changes.lost))
