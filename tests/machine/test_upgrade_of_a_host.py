@@ -83,7 +83,7 @@ def test_a_good_upgrade_and_its_reboot_lose_nothing(host: Machine) -> None:
     assert (changes.losses, changes.unknown, changes.rebooted) == ((), (), True)
     assert changes.lines() == (
         "packages upgraded (1): web 1 → 2",
-        "/etc/web.conf was kept; the package's new version is /etc/web.conf.dpkg-dist",
+        "your /etc/web.conf was kept; the package's new version is /etc/web.conf.dpkg-dist",
     )
 
 

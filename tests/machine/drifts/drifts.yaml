@@ -20,7 +20,7 @@ drifts:
       says: "masked and will not start at boot: pve-cluster.service"
   conditions_of_units_hold:
     - do: rm /etc/app/environment
-      says: "app.service would not start: EnvironmentFile=/etc/app/environment"
+      says: "app.service would not start: its condition EnvironmentFile=/etc/app/environment"
       reads: [/etc/systemd/system/app.service]
       undo: write /etc/app/environment
     - step: 2
@@ -86,7 +86,7 @@ drifts:
       says: siez
   network_mount_names_its_server_by_address:
     - do: append /etc/fstab 'nas.lab.test:/b /mnt/b nfs nofail 0 0'
-      says: /mnt/b is mounted from nas.lab.test
+      says: /mnt/b is mounted from the DNS name nas.lab.test
       reads: [/etc/hosts]
   network_mount_is_not_required:
     - do: append /etc/fstab '192.0.2.20:/c /mnt/c nfs defaults 0 0'
@@ -249,11 +249,11 @@ drifts:
         append /etc/fstab 'backup@192.0.2.20:/films /srv/media/films fuse.sshfs _netdev,nofail 0 0'
         network_mount backup@192.0.2.20:/films /srv/media/films
         systemctl daemon-reload
-      says: Docker does not wait for /srv/media/films
+      says: Docker does not wait for the mount /srv/media/films
   published_addresses_are_up_first:
     - host: docker
       do: tunnel tun0 198.51.100.1; run_container private --restart always -p 198.51.100.1:8082:80
-      says: "private may fail to start at boot: it publishes a port on 198.51.100.1"
+      says: "private may fail to start at boot: it publishes a port on address 198.51.100.1"
   shared_network_is_there_first:
     - host: docker
       only: dockerd --version | grep -qE 'version (1.|2[0-8])\.'
@@ -294,7 +294,7 @@ drifts:
   upgrade_keeps_the_database_format:
     - host: packages
       do: offered mariadb-server 11.8.1; apt_update
-      says: mariadb-server would go from 10.11 to 11.8
+      says: mariadb-server would go from version 10.11 to 11.8
   upgrade_has_room:
     - host: packages
       do: "installed atlas 1; offered atlas 2 'Installed-Size: 2000000000'; apt_update"
