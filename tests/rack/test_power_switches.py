@@ -74,7 +74,7 @@ class Bench:
     def start(self, *words, terminal=None):
         """Run ``blackstart WORDS`` in a session of its own, which is killed at the end."""
         command = ["-m", "blackstart", *words, "--inventory", str(self.inventory)]
-        command += ["--drills", str(self.drills)] * (words[0] != "doctor")
+        command += [f"--drills={self.drills}"]
         with (self.directory / "output").open("wb") as output:
             process = subprocess.Popen(
                 [sys.executable, *(["-c", WITH_TERMINAL] if terminal else []), *command],
