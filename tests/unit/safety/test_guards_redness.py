@@ -209,6 +209,8 @@ def test_who_is_alone_repeats_what_passed_three_times_while_a_person_watched(
 
     assert refusal("three", passed=3) is None
     assert "passed 2 of the required 3 times" in (refusal("two") or "")
-    assert "passed 0 of 3" in (refusal("another", passed=3, scenario="test_other[a1]") or "")
-    assert "passed 0 of 3" in (refusal("elsewhere", passed=3, site="home") or "")
-    assert "passed 0 of 3" in (refusal("unwatched", passed=3, unattended=True) or "")
+    assert "passed 0 of the required 3" in (
+        refusal("another", passed=3, scenario="test_other[a1]") or ""
+    )
+    assert "passed 0 of the required 3" in (refusal("elsewhere", passed=3, site="home") or "")
+    assert "passed 0 of the required 3" in (refusal("unwatched", passed=3, unattended=True) or "")
