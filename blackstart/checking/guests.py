@@ -136,13 +136,13 @@ def require_storage_state_known(
 def inactive_storage_cause(proxmox: ProxmoxFacts, row: GuestRow) -> Cause | None:
     """Return the root cause if one inactive storage is all that blocks the guest's volumes."""
     definitions, states = value_of(proxmox.stores), value_of(node_facts(proxmox, row.node).stores)
-    ill = {
+    unhealthy = {
         item.store: is_storage_inactive(item, row.node, definitions, states)
         for item in guest_volumes(proxmox, row)
         if storage_problem(proxmox, row, item) is not None
     }
-    (name, *others) = ill or [None]
-    return inactive(name) if name is not None and not others and ill[name] else None
+    (name, *others) = unhealthy or [None]
+    return inactive(name) if name is not None and not others and unhealthy[name] else None
 
 
 def missing_volumes(proxmox: ProxmoxFacts, row: GuestRow, items: Iterable[Opened]) -> list[Opened]:

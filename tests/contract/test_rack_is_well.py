@@ -152,6 +152,6 @@ def test_a_seed_that_lacks_a_firmware_disk_would_be_seen(
         update={"content": {**given["proxmox"].content, "pve1/local": seen(())}}
     )
     rights = {**gone.rights, "/storage/local": seen(("Datastore.Allocate",))}
-    ill = {**given, "proxmox": gone.model_copy(update={"rights": rights}), "guest": "maas"}
+    unhealthy = {**given, "proxmox": gone.model_copy(update={"rights": rights}), "guest": "maas"}
     with pytest.raises(Found, match="does not exist"):
-        call(CHECKS["uefi_guest_has_its_efi_disk"], ill)
+        call(CHECKS["uefi_guest_has_its_efi_disk"], unhealthy)
