@@ -99,8 +99,8 @@ LOSSES = {
     ),
     "web.service no longer runs": (units(WEB), {}),
     "wg-quick@wg0.service no longer": (units(unit("wg-quick@wg0.service", "active/exited")), {}),
-    "it is disabled": (units(unit("web.service", file="disabled")), {}),
-    "it is masked": (units(WEB), units(unit("web.service", "inactive", "masked"))),
+    "its unit file is disabled": (units(unit("web.service", file="disabled")), {}),
+    "its unit file is masked": (units(WEB), units(unit("web.service", "inactive", "masked"))),
     "nftables.service no longer runs": (
         units(FIREWALL),
         units(unit("nftables.service", "inactive")),
