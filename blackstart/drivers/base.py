@@ -460,6 +460,8 @@ class Site:
     A fault older than this was injected on previous machines and ended with them.
     """
     simulated: bool = False
+    twin: bool = False
+    """Whether the drivers lead to copies of the machines in QEMU (``drill --twin``)."""
     """Whether the site exists only in memory, so that its drills prove nothing."""
     ups: PracticeUps | None = None
     """The emulated UPS, on the rack only: a user's real UPS never receives commands."""
