@@ -93,11 +93,13 @@ def test_a_refused_plan_is_only_a_plan(home):
         assert noise not in ran.said
 
 
-def test_a_terminal_gets_colour_a_progress_line_and_whole_words(home):
+def test_a_terminal_gets_colour_a_progress_line_and_whole_words(home, monkeypatch):
+    # Before version 14, rich turns colour off even if NO_COLOR is empty.
+    monkeypatch.delenv("NO_COLOR", raising=False)
     (home / "world.yaml").write_text("node_moves: {nuc1: 192.0.2.99}\n")
     master, slave = pty.openpty()
     fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("4H", 24, 60, 0, 0))
-    settings = {"PYTHONPATH": str(ROOT), "TERM": "xterm", "COLUMNS": "60", "NO_COLOR": ""}
+    settings = {"PYTHONPATH": str(ROOT), "TERM": "xterm", "COLUMNS": "60"}
     words = ["drill", "--simulated", "--inventory=home.yaml", "--world=world.yaml"]
     with subprocess.Popen(
         [preloaded.executable(), "-m", "blackstart", *words],
