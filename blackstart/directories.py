@@ -12,6 +12,8 @@ from typing import NamedTuple
 
 VERIFIED = Path("reports/verify")
 """The directory in which ``verify`` stores its results."""
+TWIN_DRILLS = Path("reports/twin/drills")
+"""The default directory of twin drills, which is separate from that of real ones."""
 RACK_INVENTORY = "inventory/rack.yaml"
 """The inventory of the built-in rack, which commands use if no default site is set."""
 SITE_VARIABLE = "BLACKSTART_INVENTORY"

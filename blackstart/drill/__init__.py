@@ -233,19 +233,21 @@ class Drill:
     @contextmanager
     def _run_phases(self, block: Block, faults: tuple[Fault, ...]) -> Iterator[Plan]:
         """Lock the site and run the phases of one drill, yielding while the fault is active."""
-        inventory, clock = self.site.inventory, self.site.clock
+        name, clock, is_twin = self.site.qualified_name, self.site.clock, self.site.twin
         with ExitStack() as stack:
             leases = self.terms.leases
-            stack.enter_context(hold_site_lock(inventory.site, self.terms.scenario, clock, leases))
-            stack.callback(unregister_closed_drills, leases, inventory.site, self.site.made_at)
+            stop = "press Ctrl-C in its terminal" if is_twin else ""
+            stack.enter_context(hold_site_lock(name, self.terms.scenario, clock, leases, stop=stop))
+            stack.callback(unregister_closed_drills, leases, name, self.site.made_at)
             if self._started:  # each further drill of a test gets its own directory
                 self.terms = replace(self.terms, directory=unused_path(self.terms.directory))
             journal = Journal(self.terms.directory, clock)
-            log = DrillLog(journal, self.observer, self.terms.directory)
+            log = DrillLog(journal, self.observer, self.terms.directory, twin=is_twin)
             stack.callback(log.end)
             own = InterruptibleClock(clock)
             site, self._started = with_progress_marks(self.site, own), True
-            admission = Admission(site, self.terms, faults, log, self._forecaster)
+            forecaster = None if is_twin else self._forecaster  # twins say nothing about timing
+            admission = Admission(site, self.terms, faults, log, forecaster)
             if self.terms.plan_only:
                 plan, self._before = admission.plan()
                 yield plan

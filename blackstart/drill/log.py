@@ -29,7 +29,8 @@ class DrillLog:
     """Writes a drill's journal and files to ``directory``, and notifies its observer.
 
     ``lost`` lists the distinct errors that prevented output. Once ``rolling_back`` is set, the undo
-    takes priority and write errors are recorded but not raised.
+    takes priority and write errors are recorded but not raised. ``twin`` means that the drill runs
+    on twins, where ``recover`` does not apply.
     """
 
     journal: Journal
@@ -38,6 +39,7 @@ class DrillLog:
     verdicts: list[Judgement] = field(default_factory=list)
     lost: list[str] = field(default_factory=list)
     rolling_back: bool = False
+    twin: bool = False
     _reported_losses: int = 0
 
     def write(self, step: str, **data: Any) -> None:
@@ -119,11 +121,13 @@ class DrillLog:
         """Describe the output errors that no judgement reports yet, or return ``None``."""
         if len(self.lost) == self._reported_losses:
             return None
+        errors = "; ".join(self.lost[self._reported_losses :])
+        problem = f"some of the drill's output could not be saved or displayed: {errors}"
+        if self.twin:
+            return problem
         return (
-            "some of the drill's output could not be saved or displayed: "
-            f"{'; '.join(self.lost[self._reported_losses :])}; to close any fault that the "
-            "journal still "
-            f"shows as open, run: {command_line('recover')}"
+            f"{problem}; to close any fault that the journal still shows as open, run: "
+            f"{command_line('recover')}"
         )
 
     def save_facts(self, name: str, facts: SiteFacts) -> None:

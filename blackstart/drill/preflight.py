@@ -33,6 +33,7 @@ from blackstart.model.proxmox_facts import Volume
 from blackstart.model.reasons import Reason
 from blackstart.model.restore_points import KNOWN, KnownBackup, damage, restorable
 from blackstart.model.samples import Series
+from blackstart.model.site_kind import SiteKind
 from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Verdict
 from blackstart.pace import paced
@@ -41,7 +42,7 @@ from blackstart.safety.etc_pve import save_copies
 from blackstart.safety.guard import Request, run_guards
 from blackstart.safety.guards.consent import NothingOpen, describe_open_faults
 from blackstart.safety.halt import halt_reason
-from blackstart.safety.journal import SIMULATED
+from blackstart.safety.journal import site_fields
 from blackstart.safety.open_drills import register_open_drill
 from blackstart.safety.place import user_at_host
 from blackstart.safety.private import private_directory
@@ -127,6 +128,11 @@ ENDINGS = {
     Reversibility.IRREVERSIBLE: "it cannot be reverted",
 }
 
+STAND_INS = {
+    SiteKind.TWIN: "every machine is a twin (a copy in QEMU)",
+    SiteKind.SIMULATED: "the whole site is simulated",
+}
+
 
 @dataclass(slots=True)
 class ProbeRecording:
@@ -160,7 +166,7 @@ class Admitted:
 
 def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition, ...]:
     """Return the abort conditions of every drill: ``blackstart halt``, and lost output."""
-    name = site.inventory.site
+    name = site.qualified_name
 
     def stopped() -> DrillAborted | None:
         reason = halt_reason(terms.leases, name)
@@ -256,15 +262,14 @@ class Admission:
         inventory, terms = self.site.inventory, self.terms
         numbered: dict[str, Any] = {}
         parts = {"real": list(inventory.real), "stand_in": list(inventory.stand_ins)}
-        if self.site.simulated:  # simulated drills are not part of the numbered chain
-            numbered[SIMULATED] = True
-            parts = {"real": [], "stand_in": ["the whole site is simulated"]}
+        if self.site.kind is not SiteKind.REAL:  # only real drills are part of the numbered chain
+            parts = {"real": [], "stand_in": [STAND_INS[self.site.kind]]}
         elif not terms.plan_only:
             numbered["chain"] = next_chain_link(terms.drills, inventory.site).document()
         self.log.write(
             "drill.begin",
             scenario=terms.scenario,
-            site=inventory.site,
+            **site_fields(inventory.site, self.site.kind),
             targets=list(dict.fromkeys(fault.target for fault in self.faults)),
             fault=self.faults[0].name,
             budget_s=terms.budget_s,
@@ -298,15 +303,21 @@ class Admission:
             if refusals:
                 raise Refusal(list(dict.fromkeys(refusals)))
             if not self.terms.plan_only:
-                register_open_drill(
-                    self.terms.leases, self.site.inventory.site, self.log.journal.path, plans
-                )
-                self._save_rescue_files(requests)
-                known = [item.model_dump(mode="json") for item in known_backups(self.site)]
-                self.log.write(KNOWN, backups=known)
+                if not self.site.twin:  # twins are discarded, never repaired
+                    self._prepare_for_recovery(requests)
                 before = with_test_leases(self.site, self.log, before)
                 self.log.save_facts("facts-before.json", before)
         return plans, before
+
+    def _prepare_for_recovery(self, requests: Sequence[Request]) -> None:
+        """Record what ``recover`` or a person would need to repair the site after this drill."""
+        plans = [request.plan for request in requests]
+        register_open_drill(
+            self.terms.leases, self.site.inventory.site, self.log.journal.path, plans
+        )
+        self._save_rescue_files(requests)
+        known = [item.model_dump(mode="json") for item in known_backups(self.site)]
+        self.log.write(KNOWN, backups=known)
 
     def _read_facts_with_retry(self) -> SiteFacts:
         """Read the site's facts, retrying once if something did not respond: it may be busy."""
@@ -324,16 +335,21 @@ class Admission:
         as the likely cause.
         """
         try:
-            first, *others = (
-                add_running_guests_to_plan(self.site, fault.plan(self.site))
-                for fault in self.faults
-            )
+            first, *others = map(self._plan_fault, self.faults)
         except BlackstartError as error:
-            earlier = describe_open_faults(self.site, self.terms)
+            earlier = None if self.site.twin else describe_open_faults(self.site, self.terms)
             if earlier is None:
                 raise
             raise Refusal([f"{NothingOpen.name}: {earlier}", str(error)]) from error
         return (self._with_deadman(first), *others)
+
+    def _plan_fault(self, fault: Fault) -> Plan:
+        """Plan one fault. On twins, omit the instructions that address the real machines."""
+        plan = add_running_guests_to_plan(self.site, fault.plan(self.site))
+        if not self.site.twin:
+            return plan
+        parameters = {key: value for key, value in plan.parameters.items() if key != "notices"}
+        return replace(plan, rescue=(), parameters=parameters)
 
     def _run_guards(self, request: Request) -> Iterator[str]:
         """Run the guards on one plan, journal every answer, and yield the refusals."""

@@ -290,6 +290,11 @@ class Run:
         """Report the unreverted fault and its rescue commands on a forced exit."""
         plan, self._planned = self._plan, False
         self._log.write("fault.abandoned", fault=plan.fault, target=plan.target)
+        if self._site.twin:
+            self._log.note(
+                f"{plan.fault} on {plan.target} was not reverted; it ends with the twins"
+            )
+            return
         self._log.note(
             f"{plan.fault} on {plan.target} was not reverted; to revert it, run: "
             f"{command_line('recover')}"

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal, Protocol
 
 from blackstart.drivers.reachability import Reachability
+from blackstart.model.site_kind import SiteKind
 
 if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
     from blackstart.model.census import Census
@@ -460,9 +461,9 @@ class Site:
     A fault older than this was injected on previous machines and ended with them.
     """
     simulated: bool = False
+    """Whether the site exists only in memory, so that its drills prove nothing."""
     twin: bool = False
     """Whether the drivers lead to copies of the machines in QEMU (``drill --twin``)."""
-    """Whether the site exists only in memory, so that its drills prove nothing."""
     ups: PracticeUps | None = None
     """The emulated UPS, on the rack only: a user's real UPS never receives commands."""
     host_power: Callable[[], Mapping[str, HostBootFacts]] | None = None
@@ -471,3 +472,15 @@ class Site:
     """Seconds between polls of the probes near the end of a wait for steady state."""
     census: Census | None = None
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
+
+    @property
+    def kind(self) -> SiteKind:
+        """Whether the drivers lead to the real machines, to their twins or to a simulation."""
+        if self.twin:
+            return SiteKind.TWIN
+        return SiteKind.SIMULATED if self.simulated else SiteKind.REAL
+
+    @property
+    def qualified_name(self) -> str:
+        """The site's name in journals and locks, which differs for its twins."""
+        return self.kind.qualify(self.inventory.site)

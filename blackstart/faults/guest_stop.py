@@ -140,11 +140,11 @@ class GuestStop(HostFault):
         for action in lost:
             if not self._wait_for_redeploy(site, plan, action):
                 by_person = manual_command(site.inventory, self.target, action.by_hand())
+                fix = f"; redeploy it with: {by_person}; or run: {command_line('recover')}"
                 return Proof(
                     False,
                     f"{self.target} is running, but did not redeploy the Compose project "
-                    f"{self.wipe} within {REDEPLOY_S:.0f} s; redeploy it with: {by_person}; or "
-                    f"run: {command_line('recover')}",
+                    f"{self.wipe} within {REDEPLOY_S:.0f} s{'' if site.twin else fix}",
                 )
         healed = f"; {self.wipe} was redeployed without help from the drill" if lost else ""
         return Proof(True, f"{proof.detail}{healed}")

@@ -11,6 +11,7 @@ import pytest
 
 from blackstart.errors import BlackstartError, Refusal, Unproven, UsageError
 from blackstart.model.printable import printable
+from blackstart.model.site_kind import SiteKind
 from blackstart.redaction import redact
 
 EXIT_CODE, REASONS, REFUSED = "blackstart_exit_code", "blackstart_reasons", "blackstart_refused"
@@ -94,7 +95,7 @@ def _junit_properties(
     """Return the JUnit XML properties of a drill or check.
 
     They hold the verdict (JUnit has no "unproven"), the drill's directory, and whether it was
-    simulated.
+    simulated or ran on twins.
     """
     marked = item.get_closest_marker("drill") or item.get_closest_marker("check")
     if marked is None or report.skipped:
@@ -106,8 +107,8 @@ def _junit_properties(
     used = getattr(item, "funcargs", {}).get("drill")
     if drill is not None and isinstance(used, drill.Drill) and used.begun:
         found.append(("drill", used.terms.directory.name))
-        if used.site.simulated:
-            found.append(("simulated", "true"))
+        if used.site.kind is not SiteKind.REAL:
+            found.append((used.site.kind.value, "true"))
     return found
 
 

@@ -17,6 +17,7 @@ from pathlib import Path, PurePosixPath
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.sections import require_outputs, run, shell_section
 from blackstart.errors import DriverError, Refusal, Rejected
+from blackstart.model.site_kind import SiteKind
 from blackstart.pace import paced
 from blackstart.redaction import redact_config_lines
 from blackstart.safety.private import private_directory, write_private
@@ -86,7 +87,7 @@ def save_copies(site: Site, nodes: Iterable[str], directory: Path) -> list[Path]
 
     Returns the files. Raises ``Refusal`` if a copy cannot be read or written.
     """
-    if site.inventory.backups.etc_pve is not None or site.simulated:
+    if site.inventory.backups.etc_pve is not None or site.kind is not SiteKind.REAL:
         return []
     saved = []
     for node in dict.fromkeys(nodes):

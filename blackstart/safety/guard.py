@@ -73,6 +73,16 @@ NEVER_WAIVED = frozenset(
 PERMISSIONS = frozenset({"armed", "consent", "window", "etc-pve-backup"})
 """The guards that require the user's permission. A simulated drill reports them and continues."""
 
+NOT_FOR_TWINS = PERMISSIONS | {
+    *("not-halted", "practised", "nothing-open", "witness"),
+    *("busy", "storage", "ha-fencing", "ups", "out-of-band", "own-path"),
+}
+"""The guards that a twin drill skips, because they protect only the real site.
+
+The others make the result meaningful. ``healthy`` and ``leftovers`` find what an earlier drill left
+on the same twins; journals do not, because twins end with their run.
+"""
+
 
 def guard_names() -> tuple[str, ...]:
     """Return the names of all guards, in the order in which they run."""
@@ -94,7 +104,7 @@ def check_waivers(waive: Mapping[str, str]) -> None:
 
 
 def run_guards(request: Request, guards: Iterable[Guard] = GUARDS) -> tuple[Answer, ...]:
-    """Run every guard in order and return the answers; a driver error counts as a refusal.
+    """Run the site's guards in order and return the answers; a driver error counts as a refusal.
 
     Raises ``UsageError`` for an invalid waiver.
     """
@@ -102,6 +112,8 @@ def run_guards(request: Request, guards: Iterable[Guard] = GUARDS) -> tuple[Answ
     check_waivers(waive)
     given: list[Answer] = []
     for guard in guards:
+        if request.site.twin and guard.name in NOT_FOR_TWINS:
+            continue
         try:
             said = guard.refuse(request)
         except DriverError as error:

@@ -10,20 +10,26 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.errors import JournalError
+from blackstart.model.site_kind import SiteKind
 from blackstart.redaction import without_secrets
 from blackstart.safety.private import private_directory, private_file, sync_directory
 
 GENESIS = "0" * 64
 FILE_NAME = "journal.jsonl"
 SIMULATED = "simulated"
-"""The key in a journal's first entry that is true if the drill was simulated."""
+"""The key in a journal's first entry that is true if the drill was simulated.
+
+Twin drills set it too, so that versions without twin drills do not count them as real.
+"""
+TWIN_OF = "twin_of"
+"""The key in the first entry of a twin drill's journal that names the real site."""
 BY_HAND = (
     "revert its faults by hand with the rescue commands in the journal, then move the journal "
     "out of this directory"
@@ -175,25 +181,42 @@ def _parse_entry(line: bytes, prev: str) -> Entry | None:
         return None
 
 
-def is_simulated(path: Path) -> bool:
-    """Return whether a journal's intact first entry marks the drill as simulated.
+def site_fields(site: str, kind: SiteKind) -> dict[str, Any]:
+    """Return the fields of a journal's first entry that say where the drill runs."""
+    fields: dict[str, Any] = {"site": kind.qualify(site)}
+    if kind is not SiteKind.REAL:
+        fields[SIMULATED] = True
+    if kind is SiteKind.TWIN:
+        fields[TWIN_OF] = site
+    return fields
+
+
+def site_kind_in(begin: Mapping[str, Any]) -> SiteKind:
+    """Return where a drill ran, given the data of its journal's first entry."""
+    if TWIN_OF in begin:
+        return SiteKind.TWIN
+    return SiteKind.SIMULATED if begin.get(SIMULATED) is True else SiteKind.REAL
+
+
+def read_site_kind(path: Path) -> SiteKind:
+    """Return where a drill ran, according to its journal's first entry.
 
     A damaged journal counts as real, because it may hide an open fault.
     """
     if not path.is_file():  # reading a pipe would block
-        return False
+        return SiteKind.REAL
     try:
         with path.open("rb") as file:
             first = _parse_entry(file.readline().removesuffix(b"\n"), GENESIS)
     except OSError:
-        return False
-    return first is not None and first.data.get(SIMULATED) is True
+        return SiteKind.REAL
+    return SiteKind.REAL if first is None else site_kind_in(first.data)
 
 
-def journals(root: Path, *, simulated: bool = False) -> Iterator[Path]:
+def journals(root: Path, kind: SiteKind = SiteKind.REAL) -> Iterator[Path]:
     """Return the journal paths of the real drills in a directory, oldest first.
 
-    With ``simulated``, return those of simulated drills instead; the two are never mixed. A path
+    With ``kind``, return those of twin or simulated drills instead; kinds are never mixed. A path
     may not be a regular file. A missing directory has no journals, and an unreadable one raises
     ``JournalError``.
     """
@@ -204,4 +227,4 @@ def journals(root: Path, *, simulated: bool = False) -> Iterator[Path]:
     except OSError as error:
         raise JournalError(f"cannot list the journals in {root}: {error.strerror}") from error
     found = (drill / FILE_NAME for drill in drills if os.path.lexists(drill / FILE_NAME))
-    return (journal for journal in found if is_simulated(journal) is simulated)
+    return (journal for journal in found if read_site_kind(journal) is kind)

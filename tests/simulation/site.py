@@ -22,6 +22,11 @@ def site_of(world: World, *, blind: frozenset[str] = frozenset()) -> Site:
     return site
 
 
+def twins_of(world: World) -> Site:
+    """Return a simulated site that the engine takes for twins."""
+    return replace(site_of(world), twin=True)
+
+
 def circumstances_of(site: Site, **answers: object) -> Site:
     """The same site with other circumstances."""
     return replace(site, circumstances=SimulatedCircumstances(**answers))  # type: ignore[arg-type]

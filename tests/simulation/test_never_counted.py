@@ -1,4 +1,4 @@
-"""A simulated drill that lies beside real ones: whoever reads drills goes on as without it."""
+"""Simulated and twin drills that are stored beside real ones do not count as real."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import pytest
 
 from blackstart.faults.reboot import reboot
 from blackstart.faults.service_stop import stop_service
+from blackstart.model.site_kind import SiteKind
 from blackstart.monitoring.notify import list_journal_files
 from blackstart.reports.drill.contents import contents
 from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
@@ -28,7 +29,7 @@ from blackstart.simulation.world import World
 
 from .drilling import Harness
 from .families import shared_site
-from .site import site_of
+from .site import site_of, twins_of
 
 SITE = shared_site()
 TODAY = datetime.fromtimestamp(EPOCH, UTC).date()
@@ -46,23 +47,26 @@ READERS: Mapping[str, Callable[[Path], object]] = {
 }
 
 
-def drill(root: Path, *, simulated: bool, left_open: bool) -> Path:
+SITES = {SiteKind.REAL: site_of, SiteKind.TWIN: twins_of, SiteKind.SIMULATED: simulated_site}
+
+
+def drill(root: Path, kind: SiteKind, *, left_open: bool) -> Path:
     """One that passed, or one that left its fault open."""
     world = World(SITE, Lies(undo_swallowed=frozenset({"start-unit"}), deadman_idle=True))
-    harness = Harness(root, world, simulated_site(world) if simulated else site_of(world))
+    harness = Harness(root, world, SITES[kind](world))
     harness.run(stop_service("box", "docker.service") if left_open else reboot("a1"))
     return harness.drills / "one"
 
 
 @pytest.fixture(scope="module")
-def made(tmp_path_factory: pytest.TempPathFactory) -> Mapping[bool, tuple[Path, ...]]:
-    """The same two drills, simulated and real."""
+def made(tmp_path_factory: pytest.TempPathFactory) -> Mapping[SiteKind, tuple[Path, ...]]:
+    """The same two drills on each kind of site."""
     return {
-        simulated: tuple(
-            drill(tmp_path_factory.mktemp("made"), simulated=simulated, left_open=left_open)
+        kind: tuple(
+            drill(tmp_path_factory.mktemp("made"), kind, left_open=left_open)
             for left_open in (False, True)
         )
-        for simulated in (False, True)
+        for kind in SiteKind
     }
 
 
@@ -73,13 +77,14 @@ def put(drills: tuple[Path, ...], into: Path, prefix: str) -> None:
 
 
 @pytest.mark.parametrize("reader", READERS)
-def test_a_simulated_drill_beside_real_ones_changes_nothing(
-    reader: str, made: Mapping[bool, tuple[Path, ...]], tmp_path: Path
+@pytest.mark.parametrize("kind", [SiteKind.TWIN, SiteKind.SIMULATED])
+def test_another_kind_of_drill_beside_real_ones_changes_nothing(
+    reader: str, kind: SiteKind, made: Mapping[SiteKind, tuple[Path, ...]], tmp_path: Path
 ) -> None:
     ask = READERS[reader]
-    put(made[False][:1], tmp_path, "1-real-")
+    put(made[SiteKind.REAL][:1], tmp_path, "1-real-")
     alone = ask(tmp_path)
-    put(made[True], tmp_path, "2-simulated-")
+    put(made[kind], tmp_path, f"2-{kind}-")
     assert ask(tmp_path) == alone
-    put(made[False], tmp_path, "3-real-")
+    put(made[SiteKind.REAL], tmp_path, "3-real-")
     assert ask(tmp_path) != alone, "real ones count"

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.errors import JournalError
+from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Verdict, worst
 from blackstart.power.page import saved_files
 from blackstart.reports.drill.allure_results import drill_of, results_in
@@ -124,10 +125,14 @@ def contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
 
 
 def _list_drill_directories(drills: Path) -> list[Path]:
-    """Return the directories of real drills, oldest first; if there are none, of simulated ones."""
+    """Return the directories of real drills, oldest first.
+
+    If there are none, return those of twin drills, or else of simulated ones.
+    """
     with suppress(JournalError):
-        found = tuple(journal.journals(drills)) or tuple(journal.journals(drills, simulated=True))
-        return [path.parent for path in found]
+        for kind in SiteKind:
+            if found := [path.parent for path in journal.journals(drills, kind)]:
+                return found
     return []
 
 

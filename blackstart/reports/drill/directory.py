@@ -14,10 +14,11 @@ from blackstart.invocation import command_line
 from blackstart.model.differences import Difference
 from blackstart.model.facts import SiteFacts
 from blackstart.model.samples import Series
+from blackstart.model.site_kind import SiteKind
 from blackstart.model.subjects import Subject
 from blackstart.model.verdict import Judgement
 from blackstart.safety.afterwards import TOLD
-from blackstart.safety.journal import FILE_NAME, Entry, Reading, read
+from blackstart.safety.journal import FILE_NAME, TWIN_OF, Entry, Reading, read, site_kind_in
 from blackstart.safety.open_faults import PUT_BACK
 
 SAMPLES = "samples.json"
@@ -73,7 +74,17 @@ class Recorded:
     @property
     def marks(self) -> tuple[str, ...]:
         """The qualifiers that a page shows next to the verdict, such as ``simulated``."""
-        return ("simulated",) if self.begin.data.get("simulated") else ()
+        return () if self.kind is SiteKind.REAL else (self.kind.value,)
+
+    @property
+    def kind(self) -> SiteKind:
+        """Where the drill ran."""
+        return site_kind_in(self.begin.data)
+
+    @property
+    def site(self) -> str:
+        """The name of the site; for a twin drill, that of the real site."""
+        return str(self.begin.data.get(TWIN_OF) or self.begin.data["site"])
 
     @property
     def end(self) -> Entry | None:

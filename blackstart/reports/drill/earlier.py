@@ -18,6 +18,7 @@ from blackstart.model.observed import Observed, Record
 from blackstart.model.quantities import format_duration
 from blackstart.model.reasons import Reason
 from blackstart.model.restore_points import SERVING_AFTER
+from blackstart.model.site_kind import SiteKind
 from blackstart.reports.drill.directory import FACTS_BEFORE, Recorded
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import FILE_NAME, Summary
@@ -226,7 +227,7 @@ def measured_stops(site_name: str, drills_dir: Path) -> Mapping[str, Observed[fl
     stops: dict[str, list[Observed[float]]] = {}
     for file in _summary_files_newest_first(drills_dir):
         summary = _read_summary(file)
-        if summary is None or summary.site != site_name or summary.simulated:
+        if summary is None or summary.site != site_name or summary.kind is not SiteKind.REAL:
             continue
         hung = next((it.reason for it in summary.invariants if it.name == Reason.NOT_OFF), None)
         if summary.stop_s is not None or hung is not None:
@@ -248,7 +249,7 @@ def _summary_files_newest_first(drills: Path) -> list[Path]:
 
 def is_effective_real_drill(summary: Summary) -> bool:
     """Return whether a drill ran to its end on a real site, and its fault took effect."""
-    return _fault_took_effect(summary) and not summary.simulated
+    return _fault_took_effect(summary) and summary.kind is SiteKind.REAL
 
 
 def _read_journal_if_fault_held(summary: Summary, directory: Path) -> journal.Reading | None:

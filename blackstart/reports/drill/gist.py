@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from blackstart.model.quantities import format_duration
+from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.earlier import recovery_times_of
@@ -95,7 +96,7 @@ def _runs_on_failed_host(name: str, gone: Collection[str], under: dict[str, str 
 
 
 def _next_steps(recorded: Recorded, summary: Summary) -> Iterator[str]:
-    if summary.simulated:
+    if summary.kind is not SiteKind.REAL:
         yield from (
             f"a real drill would be refused by the guard {reason}"
             for reason in summary.not_permitted

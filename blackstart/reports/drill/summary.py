@@ -21,6 +21,7 @@ from pydantic import (
 
 from blackstart.forecast.expectation import SCORED
 from blackstart.forecast.model import STEP, Forecast, Score
+from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.recovery_times import (
@@ -31,7 +32,6 @@ from blackstart.reports.drill.recovery_times import (
     probes,
 )
 from blackstart.safety.guards.base import IN_MEMORY
-from blackstart.safety.journal import SIMULATED
 from blackstart.safety.open_faults import open_plans_in
 from blackstart.safety.private import write_private
 
@@ -96,6 +96,7 @@ class Summary(Record):
         rescue: The commands with which to examine those faults.
         simulated: Whether the site existed only in memory, so that nothing real was tested.
         not_permitted: For a simulated drill, why guards would have refused a real one.
+        twin: Whether the drill ran on twins, so that it shows neither hardware nor timing.
         stop_s: The time from the shutdown command until the target was off.
         forecast: The forecast that was made before the fault.
         score: How accurate that forecast was.
@@ -130,6 +131,7 @@ class Summary(Record):
     rescue: tuple[str, ...]
     simulated: bool = False
     not_permitted: tuple[str, ...] = ()
+    twin: bool = False
     stop_s: float | None = None
     forecast: Forecast | None = None
     score: Score | None = None
@@ -140,10 +142,19 @@ class Summary(Record):
         written: dict[str, Any] = write(self)
         if not self.simulated:
             del written["simulated"], written["not_permitted"]
+        if not self.twin:
+            del written["twin"]
         for name in ("stop_s", "forecast", "score"):
             if getattr(self, name) is None:
                 del written[name]
         return written
+
+    @property
+    def kind(self) -> SiteKind:
+        """Where the drill ran."""
+        if self.twin:
+            return SiteKind.TWIN
+        return SiteKind.SIMULATED if self.simulated else SiteKind.REAL
 
     @property
     def begun(self) -> str:
@@ -186,7 +197,7 @@ def summary_of(recorded: Recorded) -> Summary:
         id=recorded.directory.name,
         scenario=begin.data["scenario"],
         test=begin.data.get("test", begin.data["scenario"]),
-        site=begin.data["site"],
+        site=recorded.site,
         targets=tuple(begin.data["targets"]),
         fault=begin.data["fault"],
         verdict=_drill_verdict(recorded),
@@ -221,7 +232,8 @@ def summary_of(recorded: Recorded) -> Summary:
         environment=_drill_environment(recorded),
         open_faults=tuple(f"{item['fault']} on {item['target']}" for item in open_now),
         rescue=tuple(plan.get("rescue", ())),
-        simulated=begin.data.get(SIMULATED) is True,
+        simulated=recorded.kind is SiteKind.SIMULATED,
+        twin=recorded.kind is SiteKind.TWIN,
         not_permitted=_refusals_waived_in_simulation(recorded),
         stop_s=recorded.first("fault.stopped").get("stop_s"),
         forecast=_validate_or_none(Forecast, recorded.first(STEP)),

@@ -20,6 +20,7 @@ from blackstart.forecast.expectation import Expectation
 from blackstart.invocation import command_line
 from blackstart.model.fault_table import SHIPPED, kind_of
 from blackstart.model.quantities import format_duration
+from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.directory import NO_PICTURES
 from blackstart.reports.drill.recovery_times import GuestRecovery
@@ -29,6 +30,7 @@ from blackstart.ui.terminal import count, format_line, print_line
 
 MOST_BLOCKERS = 5
 MOST_NAMES = 12
+TWIN_NOTE = f"this drill ran on twins, so it {TWIN_LIMITS}"
 COLOURS = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 _LABEL_STYLES = {
     **dict.fromkeys(("pass", "ready"), COLOURS[Verdict.PASS]),
@@ -60,8 +62,7 @@ def lines(summary: Summary, directory: Path) -> Iterator[Line]:
     """Yield all lines of a drill's result, in order."""
     took = format_duration(summary.duration_s)
     headline = f"{summary.scenario} on {summary.site} in {took}: {_describe_outcome(summary)}"
-    simulated = "SIMULATED " * summary.simulated
-    yield Line(summary.verdict.upper(), simulated + headline, brief=True)
+    yield Line(summary.verdict.upper(), summary.kind.prefix + headline, brief=True)
     injected = summary.marks.injected_at is not None
     fault = f"{summary.fault} {', '.join(summary.targets)}"
     yield Line("fault", f"{fault}{', not injected' * (not injected)}; started {summary.begun}")
@@ -82,6 +83,8 @@ def lines(summary: Summary, directory: Path) -> Iterator[Line]:
         yield Line("forecast", forecast.format_score(summary.score), brief=predicted)
     elif summary.plan_only and summary.forecast is not None:
         yield Line("forecast", forecast.headline(Expectation(forecast=summary.forecast)))
+    if summary.twin and injected:
+        yield Line("twin", TWIN_NOTE, brief=True, cause=TWIN_NOTE)
     if summary.parts.stand_in:
         yield Line("stand-ins", ", ".join(summary.parts.stand_in))
     if not summary.plan_only:
@@ -125,6 +128,8 @@ def _problem_lines(summary: Summary) -> Iterator[Line]:
     blocks = f"This blocks further drills. Revert it with: {command_line('recover')}"
     if summary.simulated:
         blocks = "On a real site, this would block further drills."
+    elif summary.twin:
+        blocks = "It ends with the twins, and the real site is not affected."
     for fault in summary.open_faults:
         yield Line("open", f"{fault}: the fault may still be active. {blocks}")
     for reason in summary.not_permitted:
@@ -201,8 +206,8 @@ def _describe_changes(summary: Summary) -> str:
 
 
 def _next_step(summary: Summary) -> str:
-    if summary.simulated:
-        return "to drill the real site, run the same command without --simulated"
+    if summary.kind is not SiteKind.REAL:
+        return _next_step_after_copy(summary)
     if summary.rescue and (summary.open_faults or summary.verdict is Verdict.FAIL):
         return summary.rescue[0]
     # Only the rack records more about its environment than the kernels of the hosts.
@@ -218,6 +223,19 @@ def _next_step(summary: Summary) -> str:
     here = Path(summary.test.partition("::")[0]).is_file()
     again = shlex.join([summary.test] if here else ["-k", summary.scenario])
     return command_line(f"drill {again}") + site
+
+
+def _next_step_after_copy(summary: Summary) -> str:
+    """Return the next step after a simulated or twin drill; it never changes the real site."""
+    if summary.simulated:
+        return "to drill the real site, run the same command without --simulated"
+    if summary.plan_only and not summary.refused:
+        return step_after_plan(None)
+    if summary.verdict is Verdict.PASS:
+        return "to test the hardware and the timing, drill the real site"
+    if summary.verdict is Verdict.FAIL:
+        return "fix the cause on the real site, then run the same command to test new twins"
+    return "fix the cause, then run the same command again"
 
 
 def step_after_plan(site_to_arm: str | None) -> str:
@@ -357,6 +375,8 @@ class Headlines:
             for line in brief_result_lines(summary, directory, self.reported):
                 self.write(line)
             self.reported.update(summary.refused[:MOST_BLOCKERS], summary.not_permitted)
+            if summary.twin and summary.marks.injected_at is not None:
+                self.reported.add(TWIN_NOTE)
         except BlackstartError as error:
             self.write(format_line("error", _no_summary(error)))
         self._began = None

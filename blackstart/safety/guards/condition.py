@@ -220,6 +220,12 @@ class NoLeftovers:
             for host in hosts
             if host is not None and (traces := request.site.deadmen.traces(host))
         ]
+        if found and request.site.twin:
+            return (
+                f"there is a dead-man timer on the twin of {'; '.join(found)}; an earlier drill of "
+                "this run left it, or it was copied during a drill of the real site; run this "
+                "drill again by itself, on new twins"
+            )
         if found:
             return (
                 f"another drill left a dead-man timer on {'; '.join(found)}; on the machine that "

@@ -1,0 +1,138 @@
+"""The engine never confuses a site with its twins: journals, locks, guards and advice."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+from pydantic import ValidationError
+
+from blackstart.drill import Drill
+from blackstart.errors import Refusal
+from blackstart.faults.reboot import reboot
+from blackstart.faults.service_stop import stop_service
+from blackstart.model.inventory import Inventory
+from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.gist import gist_of
+from blackstart.reports.drill.summary import summarise
+from blackstart.reports.drill.terminal import lines
+from blackstart.safety.guard import GUARDS, guard_names, run_guards
+from blackstart.safety.halt import halt
+from blackstart.safety.lease import hold_site_lock
+from blackstart.simulation.failure_modes import Lies
+from blackstart.simulation.world import World
+from tests.unit.safety.test_guards_redness import REFUSED
+
+from .drilling import Harness
+from .families import mark, shared_site
+from .site import site_of, twins_of
+
+SITE = shared_site()
+STOP = stop_service("box", "docker.service")
+NO_UNDO = Lies(undo_swallowed=frozenset({"start-unit"}), deadman_idle=True)
+KEPT_GUARDS = {
+    *("guest-identity", "healthy", "quorum", "survivor-memory"),
+    *("guest-locks", "leftovers", "drift", "never-down"),
+}
+
+
+def on_twins(root: Path, lies: Lies | None = None) -> Harness:
+    world = World(SITE, lies)
+    return Harness(root, world, twins_of(world))
+
+
+def everything_shown(harness: Harness) -> str:
+    """Return the progress messages, the result and the advice of the drill ``one``."""
+    directory = harness.drills / "one"
+    summary = summarise(directory)
+    result = (line.text for line in lines(summary, directory))
+    advice = gist_of(read_directory(directory), summary).to_do
+    return "\n".join((*harness.watcher.notes, *result, *advice, summary.model_dump_json()))
+
+
+def test_the_journal_names_a_site_that_no_inventory_can_have(tmp_path: Path) -> None:
+    """Every released ``recover`` selects journals by comparing ``site`` with the inventory's."""
+    twins = on_twins(tmp_path)
+    assert twins.run(reboot("a1")) == "pass"
+    begin = twins.journal().entries[0].data
+    assert (begin["site"], begin["twin_of"], begin["simulated"]) == ("lab (twin)", "lab", True)
+    assert "chain" not in begin
+    with pytest.raises(ValidationError) as refused:
+        Inventory.model_validate({"site": begin["site"]})
+    assert ("site",) in [error["loc"] for error in refused.value.errors()]
+
+
+def test_an_open_twin_fault_concerns_neither_the_real_site_nor_new_twins(tmp_path: Path) -> None:
+    assert on_twins(tmp_path, NO_UNDO).run(STOP) == "fail"
+    assert summarise(tmp_path / "drills/one").open_faults
+    real = Harness(tmp_path, World(SITE))
+    assert not list(real.leases.glob("*.open"))
+    assert real.recover() == ()
+    assert real.run(STOP, name="real") == "pass"
+    assert real.journal("real").entries[0].data["chain"]["number"] == 1
+    assert on_twins(tmp_path).run(STOP, name="again") == "pass"
+
+
+def test_an_open_fault_still_blocks_the_same_twins(tmp_path: Path) -> None:
+    twins = on_twins(tmp_path, NO_UNDO)
+    twins.run(STOP)
+    with pytest.raises(Refusal, match=r"leftovers: .* on new twins") as refused:
+        twins.run(mark("box"), name="two")
+    assert "blackstart recover" not in str(refused.value)
+
+
+def test_the_state_of_the_real_site_neither_blocks_twins_nor_is_changed(tmp_path: Path) -> None:
+    real = Harness(tmp_path, World(SITE, NO_UNDO))
+    real.run(STOP, name="real")
+    halt(real.leases, "lab", "guests are coming")
+    registered = list(real.leases.glob("*.open"))
+    world = World(SITE)
+    newer_than_every_drill = replace(twins_of(world), made_at=4e9)
+    with hold_site_lock("lab", "a real drill", real.site.clock, real.leases):
+        assert Harness(tmp_path, world, newer_than_every_drill).run(STOP) == "pass"
+    assert list(real.leases.glob("*.open")) == registered != []
+
+
+@pytest.mark.parametrize("twin", [False, True])
+def test_only_a_real_drill_gives_commands_for_the_real_machines(twin: bool, tmp_path: Path) -> None:
+    world = World(SITE, NO_UNDO)
+    harness = Harness(tmp_path, world, (twins_of if twin else site_of)(world))
+    harness.run(STOP)
+    shown = everything_shown(harness)
+    for advice in ("blackstart recover", "rescue: ", "manual recovery"):
+        assert (advice in shown) is not twin, advice
+    assert (harness.drills / "one/rescue").exists() is not twin
+    assert bool(harness.journal().of("fault.planned")[0].data["plan"]["rescue"]) is not twin
+
+
+def test_lost_output_does_not_advise_recover(tmp_path: Path) -> None:
+    twins = on_twins(tmp_path)
+
+    def block_the_samples_file(_: Drill) -> None:
+        (twins.drills / "one/samples.json").mkdir()
+
+    assert twins.run(STOP, body=block_the_samples_file) == "unproven"
+    text = json.dumps([entry.data for entry in twins.journal().of("judgement")])
+    assert "could not be saved" in text
+    assert "blackstart recover" not in text
+
+
+def test_no_forecast_is_made_and_no_backup_is_written(tmp_path: Path) -> None:
+    world = World(SITE.model_copy(update={"backups": type(SITE.backups)()}))
+    forecaster = Mock()
+    twins = Harness(tmp_path, world, twins_of(world), forecaster=forecaster)
+    assert twins.run(reboot("a1")) == "pass"
+    assert not forecaster.mock_calls
+    assert not list(tmp_path.rglob("etc-pve-*"))
+    assert {it.data["guard"] for it in twins.journal().of("guard.answer")} == KEPT_GUARDS
+
+
+@pytest.mark.parametrize("guard", guard_names())
+def test_only_the_guards_that_make_the_result_meaningful_refuse(guard: str, tmp_path: Path) -> None:
+    request = REFUSED[guard](tmp_path)
+    request = replace(request, site=replace(request.site, twin=True))
+    refusals = [it.stands for it in run_guards(request, [it for it in GUARDS if it.name == guard])]
+    assert refusals == ([True] if guard in KEPT_GUARDS else [])
