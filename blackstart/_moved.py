@@ -14,7 +14,7 @@ _TABLE = os.path.join(os.path.dirname(__file__), "moved.txt")  # noqa: PTH118, P
 
 
 def moved_modules() -> dict[str, str]:
-    """Return the present name of each moved module; it is empty for a dissolved package."""
+    """Map each old import path to its current one, or to "" for a package that no longer exists."""
     with open(_TABLE, encoding="utf-8") as table:  # noqa: PTH123
         rows = [line.split() for line in table if not line.startswith("#")]
     return {f"blackstart.{old}": "".join(f"blackstart.{it}" for it in new) for old, *new in rows}

@@ -174,7 +174,10 @@ def logins_with_privilege(privilege: Privilege, logins: list[SudoLogin]) -> list
 
 
 def _typed_passwords() -> dict[str, str]:
-    """Return the passwords typed for this command; an empty one was skipped or rejected."""
+    """Return the sudo passwords that the user typed at the start of this command, by login.
+
+    An empty password means that the user skipped the prompt, or that sudo rejected it.
+    """
     typed: dict[str, str] = json.loads(os.environ.get(PASSWORDS, "{}"))
     return typed
 

@@ -25,10 +25,10 @@ def resolve_shipped(path: str | Path, directory: Path = Path()) -> Path:
 
 
 def is_source_copy(path: Path) -> bool:
-    """Return whether ``path`` holds only shipped checks or scenarios of a source checkout.
+    """Return whether ``path`` is just blackstart's own checks or scenarios, in a clone of it.
 
-    A clone of blackstart has them at its top level. If blackstart is installed somewhere else,
-    they would otherwise look like the user's own.
+    A clone has them at its top level. If blackstart is installed somewhere else, they would
+    otherwise be mistaken for the user's own.
     """
     whole = path.absolute()
     if whole.is_dir():

@@ -87,8 +87,8 @@ def signals_as_interrupts() -> Iterator[None]:
 def _handling_signals(handler: Handler) -> Iterator[None]:
     """Install a handler for the termination signals during the block.
 
-    An ignored SIGHUP stays ignored, because that means nohup(1). An ignored SIGINT is handled,
-    because a shell ignores it for every background process.
+    If SIGHUP is ignored, as under nohup(1), it stays ignored. SIGINT is handled even if it was
+    ignored, because shells ignore it in every background process.
     """
     before: dict[signal.Signals, object] = {}
     for number in ENDS:

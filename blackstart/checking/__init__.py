@@ -131,7 +131,11 @@ class HostView:
         touches: tuple[str, ...] = (),
         harms: tuple[str, ...] | None = None,
     ) -> None:
-        """Fail the check unless ``holds`` is true, citing ``lines`` and every other fact used."""
+        """Fail the check with ``problem`` and ``fix`` unless ``holds`` is true.
+
+        The evidence cites ``lines``, and the source of every other fact that the check has read.
+        ``touches`` and ``harms`` are passed on to ``Found``.
+        """
         if holds:
             return
         lines = tuple(lines)

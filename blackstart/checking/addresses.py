@@ -31,10 +31,10 @@ def units_creating_interface(card: Card) -> tuple[str, ...]:
 
 
 def is_interface_up_before_unit(card: Card, facts: HostBootFacts, name: str) -> bool:
-    """Return whether this interface has its addresses before the unit ``name`` starts.
+    """Return whether the interface gets its addresses before the unit ``name`` starts at boot.
 
-    A tunnel gets its addresses from its own unit or, like other interfaces, from the network
-    configuration.
+    The addresses come from the network configuration. A tunnel's may also come from the unit that
+    creates the tunnel.
     """
     units = value_of(facts.units)
     earlier = units_ordered_before(units, name)

@@ -12,10 +12,11 @@ from blackstart.model.host_docker import EngineContainer
 def matches_compose_project(
     item: EngineContainer, paths: Iterable[str], names: Iterable[str] = ()
 ) -> bool:
-    """Return whether a Compose command with these paths and project names covers this container.
+    """Return whether a Compose command would start this container.
 
-    If the container's labels record no file path, the project name decides. It defaults to the name
-    of the directory.
+    ``paths`` and ``names`` are the paths and project names that appear in the command. They are
+    compared with the container's Compose labels. If the labels have no file path, only the project
+    name is compared, which defaults to the name of the directory.
     """
     given = {name.strip("\"'") for name in names}
     if item.project in given:

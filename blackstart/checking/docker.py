@@ -82,8 +82,9 @@ def docker_facts_from_view(boot: HostView) -> DockerFacts:
 
 
 def _is_kind_node(item: EngineContainer, docker: DockerFacts) -> bool:
-    """Return whether the container is a node of kind (Kubernetes in Docker), whose restart policy
-    starts it only once.
+    """Return whether the container is a Kubernetes node of the tool "kind".
+
+    kind gives its nodes a restart policy that starts them only once.
     """
     clusters = (it.name.removesuffix(NODE) for it in docker.containers if it.name.endswith(NODE))
     return item.restart_policy == "on-failure" and any(
@@ -268,9 +269,11 @@ def custom_steps_before_unit(unit: Unit, facts: HostBootFacts) -> str:
 def mounts_not_awaited(
     facts: HostBootFacts, paths: dict[str, list[str]], starter: Unit | None = None
 ) -> Iterator[tuple[Mounted, list[str]]]:
-    """Yield each mount that neither Docker nor ``starter`` waits for, with the containers using it.
+    """Yield the mounts that containers use but that may not be ready when Docker starts.
 
-    ``paths`` maps each host path to the names of the containers that use it.
+    Each comes with the names of those containers. ``paths`` maps each host path to the containers
+    that use it. A mount is also ready if ``starter``, the unit that starts the containers, waits
+    for it.
     """
     needed: dict[str, tuple[Mounted, list[str]]] = {}
     for path, names in paths.items():
@@ -283,9 +286,10 @@ def mounts_not_awaited(
 
 
 def _is_mounted_before_docker(item: Mounted, facts: HostBootFacts, starter: Unit | None) -> bool:
-    """Return whether Docker starts only after this mount has succeeded, or it mounts on access.
+    """Return whether this mount is ready when Docker starts at boot.
 
-    Mounts without a unit file pass here, because ``what_is_mounted_comes_back`` checks them.
+    It is ready if Docker requires it and starts after it, or if it is an automount. A mount without
+    a unit file also counts as ready: the check ``what_is_mounted_comes_back`` covers it.
     """
     mounted, units = value_of(facts.mounted), value_of(facts.units)
     if any(other.target == item.target and other.fstype == "autofs" for other in mounted):

@@ -55,7 +55,7 @@ class Trouble:
 
 
 def files_run_by_hooks(files: Iterable[str], domains: DomainFacts) -> list[str]:
-    """Return the files that libvirt runs as hooks, or that a working hook may call."""
+    """Select the files that libvirt runs as hook scripts, or that a working hook may call."""
     below = [it for it in files if it.startswith(HOOKS)]
     runs = {it.path: it.state == "runs" for it in known(domains.hooks)} if below else {}
     return [it for it in below if runs.get(it, OTHER_HOOKS.fullmatch(it) or any(runs.values()))]
@@ -113,9 +113,10 @@ class NextBoot:
     def _creation_trouble(
         self, need: Need, files: tuple[str, ...], otherwise: Trouble
     ) -> Trouble | None:
-        """Check that one of ``files`` creates the resource before libvirt starts.
+        """Return why a resource may not exist yet when libvirt starts, or ``None`` if it will.
 
-        Returns ``otherwise`` if none of the files is run at boot.
+        ``files`` are the scripts and units that may create it. If none of them runs at boot, the
+        result is ``otherwise``.
         """
         if files_run_by_hooks(files, self.domains) or any(it.startswith(EARLY) for it in files):
             return None

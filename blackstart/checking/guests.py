@@ -216,9 +216,11 @@ def guest_backups(
 ) -> tuple[list[Volume], tuple[str, ...]]:
     """Return the guest's backups, newest first, and the sources that were read.
 
-    ``only`` limits the search to these storages. Raises ``Unproven`` if no backup is listed but one
-    may be hidden or on unreadable storage. With ``since`` (a Unix time), only restorable backups
-    from then on count for that.
+    ``only`` limits the search to these storages.
+
+    Raises ``Unproven`` if no backup is listed, but some storage is unreadable or hidden from the
+    API token. If ``since`` (a Unix time) is given, the same applies when no listed backup is both
+    restorable and at least that recent.
     """
     holding = {
         store.name

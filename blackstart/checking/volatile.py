@@ -91,7 +91,10 @@ def _effective_unit_settings(unit: Unit, facts: HostBootFacts) -> list[VolatileU
 
 
 def _is_created_by_tmpfiles(path: str, facts: HostBootFacts) -> bool:
-    """Return whether tmpfiles.d creates the path, something in it, or a link or copy above it."""
+    """Return whether a tmpfiles.d entry creates the path at boot.
+
+    Entries that create something inside it count, as do those that link or copy a parent.
+    """
     return any(
         (kind in "dDvqQfFpLC" and _is_within(made, path))
         or (kind in "LC" and _is_within(path, made))
@@ -103,7 +106,10 @@ def _is_created_by_tmpfiles(path: str, facts: HostBootFacts) -> bool:
 
 
 def _may_write_path(uses: Iterable[VolatileUse], path: str) -> bool:
-    """Return whether these settings mention the path's directory other than as a prerequisite."""
+    """Return whether these unit settings or scripts may write to the path's directory.
+
+    Any mention of the directory counts, except in a setting that only requires it to exist.
+    """
     return any(
         _program_directory(it) == _program_directory(path)
         for use in uses
@@ -130,7 +136,7 @@ def _came_up_at_boot(unit: Unit, facts: HostBootFacts) -> bool:
 
 
 def is_created_at_boot(path: str, unit: Unit, facts: HostBootFacts) -> bool:
-    """Return whether the path is created at boot by something other than this unit's commands."""
+    """Return whether anything creates the path at boot, not counting the unit's own commands."""
     if path in ROOTS or _SYSTEM_PATHS.match(path) or _is_created_by_tmpfiles(path, facts):
         return True
     own = [
@@ -195,7 +201,10 @@ def _required_paths(uses: list[VolatileUse]) -> Iterator[tuple[VolatileUse, str]
 
 
 def _is_created_outside_sandbox(path: str, uses: list[VolatileUse]) -> bool:
-    """Return whether an unsandboxed command creates the path before the first sandboxed one."""
+    """Return whether an ``ExecStartPre=`` command creates the path before the sandbox needs it.
+
+    Only commands that run outside the unit's sandbox, ahead of all sandboxed ones, count.
+    """
     all_outside = any(it.key == "PermissionsStartOnly" and "unconfined" in it.flags for it in uses)
     commands = (it for it in uses if it.key == "ExecStartPre")
     outside = [*takewhile(lambda it: all_outside or "unconfined" in it.flags, commands)]
@@ -210,9 +219,10 @@ def _setting_writes_path(use: VolatileUse, path: str) -> bool:
 
 
 def paths_missing_at_boot(unit: Unit, facts: HostBootFacts) -> dict[str, VolatileUse]:
-    """Return the paths that a unit needs but nothing creates at boot, with the setting for each.
+    """Map each path that a unit needs, but nothing creates at boot, to the setting that needs it.
 
-    A unit that has been running since the last boot evidently found its paths, so it has none.
+    The result is empty for a unit that has run since the last boot, which proves that its paths
+    existed then.
     """
     if _came_up_at_boot(unit, facts):
         return {}

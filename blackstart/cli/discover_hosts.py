@@ -84,11 +84,13 @@ class LeftOut(str):
 
 @dataclass(frozen=True, slots=True)
 class HostToRead:
-    """A host to read.
+    """A host that ``discover`` should read, and how to log in to it.
 
-    ``host`` is its address or DNS name, and ``called`` is the user's name for it. ``libvirt`` means
-    that it was given as a libvirt host, even if libvirt is not running. ``own`` allows reading it
-    without ssh if it is this computer. The other fields are those of ``Login``.
+    - ``called``: the name that the user gave.
+    - ``host``: its address or DNS name.
+    - ``libvirt``: the user gave it as a libvirt host, even if libvirt is not running.
+    - ``own``: read it without ssh if it turns out to be this computer.
+    - The other fields are the same as in ``Login``.
     """
 
     called: str
@@ -108,11 +110,12 @@ def hosts_to_read(
     *,
     own: bool = False,
 ) -> tuple[tuple[HostToRead, ...], tuple[str, ...]]:
-    """Return the hosts to read without duplicates, and the reasons why others are left out.
+    """Combine the hosts from all command-line sources into one list without duplicates.
 
-    ``inventories`` are Ansible files, ``hypervisors`` are libvirt URLs, and ``plain`` has the
-    default ssh settings. With ``own``, this computer is read without ssh unless another login is
-    given. Raises ``UsageError``.
+    Returns the hosts, and the reason for each one that was left out. ``inventories`` are Ansible
+    inventory files, ``hypervisors`` are libvirt URLs, and ``plain`` has the default ssh settings.
+    If ``own`` is true, this computer is read without ssh unless another user or port is given.
+    Raises ``UsageError``.
     """
     found: dict[object, HostToRead] = {}
     left_out: list[str] = []

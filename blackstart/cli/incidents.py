@@ -53,7 +53,11 @@ _results = click.option(
 
 @dataclass(frozen=True)
 class Replays:
-    """One rack, the drifts that can be replayed on it, and their stored results."""
+    """The state of ``blackstart incidents`` for one rack (practice cluster).
+
+    It holds the rack's inventory, the misconfigurations that can be replayed on it, and the stored
+    results of earlier replays.
+    """
 
     file: Path
     inventory: Inventory
@@ -79,11 +83,13 @@ class Replays:
 
     @contextmanager
     def replaying(self) -> Iterator[Replay]:
-        """Reset the rack to its saved, healthy state, and yield a ``Replay`` for it.
+        """Lock the rack, reset it to its saved healthy state, and yield a ``Replay`` for it.
 
-        Only one process can replay at a time. A signal acts like Ctrl-C: the drill rolls back, the
-        drift is fixed, and the rack is reset. Raises ``Refusal`` if another replay or a drill is
-        running or an earlier drift is still applied, and ``Unproven`` as ``Replay.begin`` does.
+        A signal acts like Ctrl-C: the drill rolls back, the replayed misconfiguration is undone,
+        and the rack is reset.
+
+        Raises ``Refusal`` if another replay or a drill is running, or if an earlier
+        misconfiguration is still applied. Raises ``Unproven`` if ``Replay.begin`` does.
         """
         site, clock, drills = self.inventory.site, SystemClock(), lease_directory()
         log = self.records.directory / "log.txt"

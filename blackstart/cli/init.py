@@ -92,7 +92,7 @@ def _starter_files() -> list[Path]:
 
 
 def _starter_inventory() -> str:
-    """Return the rack's inventory, with one guest's consent to the starter's custom fault."""
+    """Return the rack's inventory, with the example fault added to one guest's ``may_break:``."""
     before, target, after = (
         resolve_shipped("inventory/rack.yaml", STARTER).read_text("utf-8").partition(OWN_TARGET)
     )

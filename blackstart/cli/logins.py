@@ -28,10 +28,11 @@ NO_PROXY_COMMAND = "blackstart does not support ProxyCommand in the ssh config; 
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """How to reach a host. ``other_user`` is tried if the host refuses the first user.
+    """The address and ssh settings with which to log in to a host.
 
-    ``redirected`` is true if the ssh config sends the name to another host or through a jump host.
-    ``note`` says what part of the ssh config was ignored; it is shown if the login fails.
+    - ``other_user``: the user to try if the host refuses the first one.
+    - ``redirected``: the ssh config maps the name to another host, or uses a jump host.
+    - ``note``: which part of the ssh config was ignored; shown if the login fails.
     """
 
     host: str
@@ -62,10 +63,10 @@ def default_ssh_access(
 
 
 def login_for(host: str, plain: SshAccess, own: Mapping[str, Any]) -> Login:
-    """Return the login for a host.
+    """Work out how to log in to a host.
 
-    Its ``own`` settings override ``plain``, the settings for all hosts, which override the ssh
-    config.
+    In order of precedence, the settings come from ``own`` (given for this host), ``plain`` (given
+    for all hosts), and the user's ssh config.
     """
     given = plain.model_dump(exclude_unset=True) | {key: it for key, it in own.items() if it}
     try:
@@ -133,7 +134,7 @@ def _ssh_settings(found: HostConfig) -> dict[str, Any]:
 
 
 def _file_with_host_key(found: HostConfig) -> Path:
-    """Return the first known_hosts file that has the host's key, or else the first such file."""
+    """Return the known_hosts file that has the host's key, or the first configured one."""
     default = Path(DEFAULT_KNOWN.removeprefix("file:")).expanduser()
     own = [it for it in found.known_hosts if str(it) != os.devnull] or [default]
     target = SshTarget(found.hostname, found.port, "", None, own[0], alias=found.host_key_alias)
@@ -145,11 +146,11 @@ def _file_with_host_key(found: HostConfig) -> Path:
 
 
 def _jump_host_settings(found: HostConfig, *, first: bool) -> JumpHost:
-    """Return the settings of a jump host.
+    """Convert a jump host's ssh config into its inventory settings.
 
-    A name with a private address is replaced by the address, so that the login does not depend on
-    the site's DNS. A public name is kept, because its address may change. Later hops are resolved
-    by the hop before them.
+    If the ``first`` hop's name resolves to a private address, that address is stored, so that
+    logins work while the site's DNS is down. A public name is kept, because its address may change.
+    The names of later hops are kept too: the previous hop resolves them.
     """
     settings = _ssh_settings(found) | {"address": found.hostname}
     if first and family(found.hostname) is None:

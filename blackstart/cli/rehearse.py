@@ -317,7 +317,11 @@ def _reject_stale_lists(upgrade: Upgrade) -> Upgrade:
 def _with_upgrades(
     turns: Iterable[Turn], upgrades: Mapping[str, Upgrade], graph: BootGraph
 ) -> Iterator[Turn]:
-    """Assign each guest's upgrade to its first copy; later copies only serve as dependencies."""
+    """Yield the batches with the pending upgrades attached to their copies.
+
+    A guest that is restored in several batches is upgraded only in the first. In later ones it is
+    only there because other guests depend on it.
+    """
     left = dict(upgrades)
     for turn in turns:
         guests = [copy.point.guest for copy in turn.copies]

@@ -154,10 +154,10 @@ def list_schedules() -> None:
 def _describe_last_run(
     triggered: str | None, properties: Mapping[str, str], recorded: str | None = None
 ) -> str:
-    """Describe a schedule's last run from its service's properties and its stored result.
+    """Describe the outcome of a schedule's last run, from systemd and the stored result.
 
-    Exit status 0 alone is not a pass: systemd also reports it for a service that has not run since
-    the last boot, and for a skipped day.
+    The stored result is needed because systemd's exit status 0 does not prove a pass: systemd also
+    reports 0 for a skipped day, and for a service that has not run since the last boot.
     """
     if properties.get("ActiveState") == "activating":
         return "is running now"

@@ -65,7 +65,10 @@ def choose_inventory(context: click.Context, given: str | None, fallback: Fallba
 
 
 def _usable_default(context: click.Context, fallback: Fallback) -> DefaultSite | None:
-    """Return the default site, unless the command line means the rack. Raises ``UsageError``."""
+    """Return the default site, or ``None`` if there is none or ``--arm`` names the rack.
+
+    Raises ``UsageError`` if its inventory is missing, or if this command may not use it.
+    """
     default = default_site()
     if default is None:
         return None
@@ -122,9 +125,9 @@ def _peek_site_name(file: Path) -> str:
 
 
 def adopt_as_default(file: Path) -> str:
-    """Make a new inventory the default site if it is below the working directory.
+    """Make a new inventory the default site, provided that it is inside the working directory.
 
-    Returns a sentence for the user that says whether it is the default now.
+    Returns a message that says whether it is now the default.
     """
     whole, here = file.resolve(), Path.cwd().resolve()
     if SITE_VARIABLE in os.environ:

@@ -34,12 +34,14 @@ SUDO_FINDS = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """The hosts that were named on the command line, and their temporary inventory.
+    """The hosts given to ``blackstart verify HOST...``, with the inventory generated for them.
 
-    ``typed`` repeats the host arguments and ssh options. ``text`` is the inventory as YAML, and
-    ``here`` names the hosts that are this computer. ``act`` is the default operation to decide on.
-    ``unseen`` has the unproven findings from discovery. ``as_root`` has, for each host, the command
-    that verifies it as root.
+    - ``typed``: the host arguments and ssh options, as on the command line.
+    - ``text``: the inventory as YAML.
+    - ``here``: the hosts that are this computer.
+    - ``act``: the operation to decide on by default, such as a reboot.
+    - ``unseen``: unproven findings about what discovery could not read.
+    - ``as_root``: for each host, the command that verifies it as root.
     """
 
     typed: str

@@ -85,9 +85,10 @@ def _take_host_census(wires: Wires, host: str, containers: bool) -> HostCensus:
 
 
 def _detect_hypervisor(wires: Wires, node: str, seen: HostContents) -> HostCensus:
-    """Detect a node's hypervisor and, unless it is Proxmox VE, list its undeclared guests.
+    """Detect a node's hypervisor, and list the guests on it that the inventory omits.
 
-    A node has only one ``api:``, so the guests of a second hypervisor are recorded as a gap.
+    Proxmox VE guests are not listed here. A node can declare only one ``api:``, so guests of a
+    second hypervisor are reported as not covered (``gaps``).
     """
     inventory, kinds = wires.inventory, seen.kinds.value or ()
     declared = inventory.nodes[node]
@@ -178,7 +179,7 @@ def _with_field_values(
 
 
 def _is_expected_to_run(guest: Shown) -> bool:
-    """Return whether a guest is expected to run: any that is not stopped without autostart."""
+    """Return whether a guest should be running: true unless it is stopped and has no autostart."""
     return guest.facts.status.value != "stopped" or guest.facts.onboot.value is not False
 
 

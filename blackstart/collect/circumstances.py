@@ -76,10 +76,10 @@ class HostCircumstances:
         return observe(f"ssh {host}: files below {directory}", read)
 
     def ups(self, host: str, name: str) -> Observed[str]:
-        """Return ``ups.status`` (upsc(8)) or, on a host without NUT, apcupsd's ``STATUS``.
+        """Return a UPS's status, from NUT's ``ups.status`` or else from apcupsd's ``STATUS``.
 
-        ``name`` may include another server, as in ``ups@192.0.2.20``. ``DISCHRG`` is dropped on
-        mains power with a full battery, because some models report it all the time.
+        ``name`` may include a remote server, as in ``ups@192.0.2.20``. Some models always report
+        ``DISCHRG``, so that flag is removed if the UPS is on mains power and fully charged.
         """
         source = f"ssh {host}: upsc {name}"
         upsc = f"timeout -k 1 8 upsc {shlex.quote(name if '@' in name else f'{name}@localhost')}"

@@ -118,9 +118,10 @@ _PACKED = 'gzip -c "$file" | base64'
 
 
 def _print_file_script(places: Places, root: str, which: int, command: str, most: int) -> str:
-    """Build shell text that prints a file's path, then runs ``command`` on that file.
+    """Build a script that finds one of dhcpd's files, prints its path and runs ``command`` on it.
 
-    The file is element ``which`` of the first pair in ``places`` whose configuration exists.
+    ``places`` are the candidate pairs of configuration and lease file. The first pair whose
+    configuration exists is used, and ``which`` is the index of the wanted file in that pair.
     """
     words = " ".join(shlex.quote(f"{pair[0]}:{pair[which]}") for pair in places)
     return _SH("first_server", ROOT=shlex.quote(root), PLACES=words, MAX_BYTES=most, PRINT=command)

@@ -112,9 +112,10 @@ def collect_dhcp_servers(
 def _servers_for_addresses(
     servers: Sequence[DhcpFacts], addresses: Collection[str]
 ) -> list[DhcpFacts]:
-    """Select the servers with a range or a reservation in the /24 of one of the addresses.
+    """Select the DHCP servers that serve the network of any of these addresses.
 
-    The real netmask is often not in the configuration: dnsmasq takes it from its interface.
+    A server matches if it has a range or a reservation in the same /24. The prefix length is
+    assumed because the configuration often lacks it: dnsmasq takes it from its interface.
     """
 
     def slash24_of(address: str) -> int:

@@ -45,11 +45,13 @@ Look = Callable[[], Any]
 
 
 def take_snapshots(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
-    """Take the snapshots ``FACTS``, ``HOSTS`` and ``READINESS``; each may be a ``DriverError``.
+    """Read the site's three snapshots, keyed ``FACTS``, ``HOSTS`` and ``READINESS``.
 
-    This ends after ``WHOLE_S`` seconds and a short grace, even if endpoints hang. The exception is
-    when every endpoint answers and the snapshots run in sequence: then each has only its own
-    timeout, because such a site is slow but nothing hangs.
+    A snapshot that failed has a ``DriverError`` as its value. The call returns after ``WHOLE_S``
+    seconds and a short grace period, even if endpoints hang.
+
+    That overall limit is not applied if every endpoint answers and the snapshots run one after
+    another. Such a site is slow rather than hung, so each snapshot has only its own timeout.
     """
     # The quickest goes first, so the others get the time that it does not use.
     offered = {READINESS: site.readiness, FACTS: site.facts, HOSTS: site.host_boots}
@@ -91,16 +93,17 @@ def boot_inputs_of(site: Site) -> BootInputs:
 
 
 def boot_inputs_and_readiness(site: Site) -> tuple[BootInputs, Readiness]:
-    """Collect the inputs of the boot graph, and the facts for checks that are read with them."""
+    """Read a site, and return the boot graph's inputs along with the ``Readiness`` facts."""
     found = require_snapshots(site)
     readiness = found.get(READINESS, Readiness())
     return boot_inputs(site.inventory, found[FACTS], found[HOSTS], readiness.proxmox), readiness
 
 
 def find_silent_endpoints(greetings: Mapping[str, Look]) -> Mapping[str, DriverError]:
-    """Return the endpoints that do not answer, with their errors; a refusal counts as an answer.
+    """Contact every endpoint, and return the errors of those that are unreachable or time out.
 
-    Each error names its endpoint as the cause, so that everything it affects becomes one finding.
+    An endpoint that refuses the request has answered, and is not returned. Each error names its
+    endpoint as the cause, so that all checks that it affects are reported as one finding.
     """
     answers = gather(greetings, workers=max(len(greetings), 1), timeout_s=GREET_S)
     return {
@@ -111,7 +114,10 @@ def find_silent_endpoints(greetings: Mapping[str, Look]) -> Mapping[str, DriverE
 
 
 def _with_endpoint_cause(name: str, error: DriverError) -> DriverError:
-    """Return an error with its endpoint as the cause, copying it, since timeouts share one."""
+    """Return a copy of the error with the endpoint ``name`` as its cause, unless it has a cause.
+
+    The error is copied because several endpoints that timed out may share one instance.
+    """
     if error.because is not None:
         return error
     own = type(error)(str(error))

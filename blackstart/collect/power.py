@@ -23,7 +23,10 @@ NEEDED = {
 
 
 def reread_timed_out(site: Site, hosts: Mapping[str, HostBootFacts]) -> dict[str, HostBootFacts]:
-    """Read the needed facts that timed out again, without the rest of the boot script."""
+    """Retry the host facts that the power forecast needs, where reading them timed out.
+
+    Only the sections for those facts run again, not the whole boot script.
+    """
     late = {
         host: names
         for host, facts in hosts.items()

@@ -180,7 +180,7 @@ class SiteCollector:
     def _deferred_ssh_read(
         self, read: Callable[..., Any], what: object, **more: object
     ) -> Callable[[], Any]:
-        """Defer a read over ssh, with the time that is left when it starts as its timeout."""
+        """Return a function that calls ``read`` over ssh, using the remaining time as timeout."""
         return lambda: read(self.runner, what, timeout_s=self._seconds_left(), **more)
 
     def _query_dns_server(self, server: str) -> Round:
@@ -240,7 +240,7 @@ def _unreadable_membership(error: DriverError) -> tuple[Observed[Any], ...]:
 
 
 def _first_known(counts: list[Observed[int]]) -> Observed[int]:
-    """Return the first count that could be read, or else the first node's error."""
+    """Return the first vote count that is known, or else the first one, with its error."""
     if not counts:
         return unknown_fact("ssh", "the inventory declares no hypervisor")
     return next((count for count in counts if count.known), counts[0])

@@ -53,7 +53,7 @@ def find_missing_entries(found: Inventory, declared: Inventory) -> dict[tuple[st
 
 
 class _NameTranslator:
-    """Translates discovered machines' names to the inventory's names, matching by address."""
+    """Maps a discovered machine's name to the name of the inventory entry with the same address."""
 
     def __init__(self, found: Inventory, declared: Inventory) -> None:
         self._known: dict[str, str] = {}

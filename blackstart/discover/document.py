@@ -298,7 +298,10 @@ class _SshDiscovery:
         *,
         whole: bool,
     ) -> _SshDiscovery:
-        """Match the hosts to an API's nodes and guests; ``whole`` means none was left out."""
+        """Match the hosts read over ssh to the nodes and guests that an API listed.
+
+        ``whole`` is true if no guest was left out of the API's list.
+        """
         placement = hosts.place(nodes, guests)
         inside = domains.select_ssh_guests(placement, {**nodes, **guests}, reserved)
         if inside.placed:  # some of the hosts may be guests of another

@@ -48,10 +48,11 @@ class DomainPlacement:
 def select_ssh_guests(
     found: HostPlacement, others: Mapping[str, str], reserved: Reserved
 ) -> DomainPlacement:
-    """Select and name the guests of hosts that no API lists; each needs a unique address.
+    """Choose which guests of ssh-managed hypervisors go into the inventory, and name them.
 
-    ``others`` are the declared nodes and guests, with their addresses. A guest that was also read
-    as a host keeps that name.
+    A guest needs a known address that no other machine has. ``others`` maps the nodes and guests
+    that are already declared to their addresses. A guest that was also read as a host keeps the
+    name that it got as a host.
     """
     carriers = [it for it in found.placed if not it.section and ssh_hypervisors(it.host.seen)]
     hosts = [it for it in found.placed if not it.section and it not in carriers]
@@ -96,7 +97,7 @@ def render_ssh_guests(found: DomainPlacement, hosts: HostPlacement) -> Iterator[
 
 
 def _find_guest_address(seen: DomainSeen, reserved: Reserved) -> Known | Unknown:
-    """Return a guest's address as ``address_of`` does, else the one that its host knows."""
+    """Return a guest's address from ``address_of``, or else one that its host has seen it use."""
     known = address_of(seen, reserved)
     if isinstance(known, Known):
         return known

@@ -34,8 +34,9 @@ class Entrance:
 
     @property
     def lasting(self) -> str | None:
-        """The host if an inventory can use it as an address; ``None`` for a name or link-local
-        IPv6.
+        """The host's IP address, or ``None`` if it is a name or a link-local IPv6 address.
+
+        An inventory can use neither of those as an address.
         """
         found = self.ip
         if found is None or (found.version == 6 and found.is_link_local):

@@ -23,11 +23,13 @@ _CARRIERS: frozenset[Kind] = frozenset({*HYPERVISORS, "k3s-server", "k3s-agent"}
 
 @dataclass(frozen=True, slots=True)
 class HostFound:
-    """A host that ``discover`` has read; ``called`` is the name or address that the user gave.
+    """A host that ``discover`` has read.
 
-    ``resolves`` has its DNS server's answers by name, or ``None`` if it runs none. ``domains`` are
-    its guests, read over ssh. ``here`` is whether it is the local machine, read without ssh.
-    ``cluster`` is what pvesh reported there, if it was run.
+    - ``called``: the name or address that the user gave.
+    - ``resolves``: the answers of its DNS server by name, or ``None`` if it runs none.
+    - ``domains``: its guests, read over ssh.
+    - ``here``: it is the local machine, and was read without ssh.
+    - ``cluster``: what pvesh reported on it, if pvesh was run.
     """
 
     called: str
@@ -121,10 +123,11 @@ class Hosts:
         return Observed(source="ssh", value=found.most_common(1)[0][0])
 
     def place(self, nodes: Mapping[str, str], guests: Mapping[str, str]) -> HostPlacement:
-        """Give each distinct host a name, matching it to the ``nodes`` and ``guests`` of an API.
+        """Assign each host its inventory name, dropping hosts that are the same machine.
 
-        Both map names to addresses. A host with the same address or name as a node is that node. Of
-        two other hosts with one name, the second gets the name that the user gave, or a number.
+        ``nodes`` and ``guests`` map the names that an API lists to their addresses. A host with the
+        address or name of such a node is that node. If two other hosts share a name, the second
+        gets the name that the user gave, or a number.
         """
         placed: list[HostPlaced] = []
         left_out = list(self.left_out)
@@ -158,7 +161,7 @@ class HostPlacement:
     hosts: Hosts = field(default_factory=Hosts)
 
     def body(self, name: str) -> dict[str, Any]:
-        """Return the ``ssh`` key to add to a node or guest that an API lists, if it needs one."""
+        """Return the ``ssh:`` entry for a node or guest that an API lists; empty if not needed."""
         if not self.hosts:
             return {}
         for item in self.placed:
@@ -168,7 +171,7 @@ class HostPlacement:
         return {}
 
     def closed(self, name: str) -> dict[str, Any]:
-        """Return a node's ``ssh`` key like ``body``, but ``ssh: none`` if it was not read."""
+        """Return a node's ``ssh:`` entry, which is ``ssh: none`` if the node was not read."""
         asked = not self.hosts or any(item.name == name for item in self.placed)
         return self.body(name) if asked else {"ssh": "none"}
 
@@ -211,9 +214,10 @@ def is_nas(host: HostFound) -> bool:
 
 
 def ssh_hypervisors(seen: HostSurvey) -> list[Hypervisor]:
-    """Return a host's hypervisors that are controlled over ssh; none if it also runs Proxmox VE.
+    """Return the hypervisors on a host that are controlled over ssh, such as libvirt and Incus.
 
-    A node has one ``api:``, so only the first is declared.
+    The result is empty if the host also runs Proxmox VE. Only the first one goes into the
+    inventory, because a node has a single ``api:``.
     """
     rows = [row for api, row in HYPERVISORS.items() if api in (seen.kinds.value or ())]
     return rows if all(row.over_ssh for row in rows) else []

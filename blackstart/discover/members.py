@@ -18,10 +18,10 @@ DECIDE_BMC = "# decide: add `out_of_band:` to each node with a BMC, to reach it 
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """How ``discover`` reached the Proxmox VE API, to be written into the inventory.
+    """How ``discover`` reached the Proxmox VE API; these settings go into the inventory.
 
-    ``fingerprint`` is the one that was pinned for this connection. Without a ``token``, pvesh was
-    used on the nodes whose ssh addresses are in ``reached``.
+    ``fingerprint`` is the certificate that was pinned for the connection. If there is no ``token``,
+    pvesh was run over ssh instead, and ``reached`` has the ssh address of each node.
     """
 
     entrance: Entrance
@@ -32,10 +32,10 @@ class Access:
 
     @property
     def pinned(self) -> bool:
-        """Whether each node's certificate fingerprint must be written into the inventory.
+        """Whether the inventory must pin each node's certificate by its fingerprint.
 
-        That includes a certificate that was verified by name, since it usually lacks the IP
-        addresses that the inventory uses.
+        It must if the user pinned one, or if the certificate was verified by host name: the
+        inventory uses IP addresses, which such a certificate usually does not list.
         """
         by_name = self.ca is None and self.entrance.ip is None
         return self.fingerprint is not None or by_name
@@ -50,9 +50,10 @@ class Members:
 
 
 def members(nodes: Iterable[NodeSeen], access: Access) -> Members:
-    """Choose each node's address: the IPv4 one that answered, or else the cluster's own.
+    """Choose the inventory address of each cluster node.
 
-    An IPv6 address that answered is used only if the cluster lists none.
+    In order of preference: the IPv4 address at which it answered, the address that the cluster
+    lists for it, and the IPv6 address at which it answered.
     """
     addresses: dict[str, str] = {}
     left_out: list[str] = []

@@ -41,11 +41,12 @@ _NAME: TypeAdapter[str] = TypeAdapter(Fqdn)
 
 @dataclass(frozen=True, slots=True)
 class Mounts:
-    """The discovered NFS mounts, and the servers that they come from.
+    """The discovered NFS mounts and their servers.
 
-    ``entries`` are mounts whose server is a node. ``waiting`` are mounts of ``servers`` that may be
-    nodes. ``stores`` are servers that become nodes without a login, by name with their address.
-    ``left_out`` explains the other mounts.
+    - ``entries``: mounts whose server is a node.
+    - ``stores``: the address by name of each server that is added as a node without a login.
+    - ``servers``: servers that may or may not be nodes; ``waiting`` has their mounts.
+    - ``left_out``: why each remaining mount cannot be declared.
     """
 
     entries: Mapping[str, Mapping[str, str]]
@@ -62,11 +63,11 @@ def mounts_of(
     *,
     whole: bool = False,
 ) -> Mounts:
-    """Collect the hosts' NFS mounts; ``nodes`` and ``guests`` map all declared names to addresses.
+    """Collect the hosts' NFS mounts, and match their servers to nodes.
 
-    A server that is known only by its address becomes a node ``nasN`` if it cannot be anything
-    else. It may be a guest, unless the addresses of all guests are known (``whole``), or a host
-    that did not answer.
+    ``nodes`` and ``guests`` map all declared names to addresses. A server that is known only by its
+    address is added as a node ``nasN``, unless it might be a guest or a host that did not answer.
+    ``whole`` says that all guests' addresses are known, which rules out a guest.
     """
     entries: dict[str, Mapping[str, str]] = {}
     waiting: dict[str, Mapping[str, str]] = {}

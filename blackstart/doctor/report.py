@@ -94,7 +94,7 @@ def _format_group(inventory: Inventory, group: Sequence[Reach]) -> Iterator[Line
 
 
 def _without_host(inventory: Inventory, item: Reach, text: str) -> str:
-    """Return a text without the name and address of the host that an endpoint belongs to."""
+    """Remove the name and address of the endpoint's host from a message."""
     name = item.thing.rpartition(" ")[2]
     host = inventory.nodes.get(name) or inventory.guests.get(name)
     if host is None:

@@ -309,7 +309,7 @@ DEADLINE_S = paced(60.0)
 
 
 def check_all_endpoints(contacts: Contacts, *, deadline_s: float = DEADLINE_S) -> tuple[Reach, ...]:
-    """Test every endpoint within ``deadline_s`` seconds. One that is late counts as away."""
+    """Test every endpoint; one without an answer after ``deadline_s`` seconds counts as down."""
     tests = _endpoint_tests(contacts)
     answers = gather(tests, workers=max(WORKERS, 1), timeout_s=deadline_s)
     return tuple(item for thing, answer in answers.items() for item in _as_results(thing, answer))

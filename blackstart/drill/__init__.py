@@ -87,8 +87,10 @@ class Drill:
 
     @property
     def runner(self) -> CommandRunner:
-        """A command runner like ``site.runner``. Inside the ``fault`` block each command counts as
-        progress, so that the dead-man timer does not mistake a long command for a hung drill.
+        """A command runner like ``site.runner``, for use inside the ``fault`` block.
+
+        There each command counts as progress, which keeps the dead-man timer from mistaking a long
+        command for a hung drill.
         """
         return self._runner if self._run is not None and self._runner else self.site.runner
 
@@ -151,10 +153,10 @@ class Drill:
         return self._before
 
     def _require_open_block(self, method: str, wrong: str) -> Run | None:
-        """Return the active run, or ``None`` when only planning.
+        """Check that ``method`` is called inside the ``fault`` block, and return the active run.
 
-        Raises ``ScenarioError`` outside the ``fault`` block, or if ``wrong`` describes a bad
-        argument.
+        Returns ``None`` if the drill is only being planned. Raises ``ScenarioError`` outside the
+        block, or if ``wrong``, the error message about the call's arguments, is not empty.
         """
         if self.blocks.open is None:
             raise scenario_error((LATE if self.blocks.ended else EARLY).format(method))
@@ -284,10 +286,11 @@ class Drill:
     def _roll_back(
         self, run: Run, log: DrillLog, stopped: BaseException | None
     ) -> BaseException | None:
-        """Revert the faults and return the error that stopped the drill, if any.
+        """Revert the faults, and return the error that stopped the drill, if any.
 
-        A first signal during the rollback is reported, and the rollback continues. A second one
-        abandons the fault and is raised. An unexpected exception is raised after one more attempt.
+        The first interrupt only prints a notice, and the rollback continues. A second interrupt is
+        raised, and leaves the fault active. After an unexpected exception the rollback is tried
+        once more, and a further exception is raised.
         """
         answered = False
         if stopped is not None:
@@ -313,7 +316,10 @@ class Drill:
 
 
 def _is_same_invariant(one: Invariant, two: Invariant) -> bool:
-    """Return whether two invariants are duplicates. Unhashable ones may mutate, so never are."""
+    """Return whether two invariants are duplicates.
+
+    Unhashable invariants may change later, so they are compared by identity only.
+    """
     try:
         return one is two or (hash(one) == hash(two) and one == two)
     except TypeError:

@@ -58,7 +58,7 @@ class InterruptibleClock:
         self.mark_progress()
 
     def mark_progress(self, bound_s: float = 0.0) -> None:
-        """Record progress, and allow the next step ``bound_s`` seconds more than usual."""
+        """Restart the hang timeout, extending it by ``bound_s`` seconds for the next step."""
         self._step_ends_at = self.inner.monotonic() + STEP_S + bound_s
 
     def is_hung(self) -> bool:
@@ -136,8 +136,9 @@ class NeverDownCondition:
     def __call__(self) -> DrillAborted | None:
         """Return ``DrillAborted`` if no member has responded for longer than the grace period.
 
-        The drill also aborts if no member could be probed, because it must not continue unobserved.
-        That counts as harm only if every member was probed, and failed, for the whole period.
+        This includes members that could not be probed, because a drill must not continue
+        unobserved. The error is marked as ``harm``, which fails the drill, only if every member was
+        probed and down for the whole period.
         """
         now = self.clock.monotonic()
         if any(self.probes.held(member) is not None for member in self.declared.any_of):

@@ -72,7 +72,7 @@ class Consoles:
         self._began_at = self._polled_at = self.clock.monotonic()
 
     def abort_if_boot_stuck(self) -> DrillAborted | None:
-        """Return the error that aborts the drill if a boot is stuck; that fails the drill."""
+        """Return an error that aborts and fails the drill if a machine is stuck in boot."""
         for host, machine in self._find_stuck_boots():
             machine.told = True
             return DrillAborted(

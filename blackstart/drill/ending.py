@@ -37,10 +37,11 @@ class DrillUnproven(Unproven):
 
 @dataclass
 class Block:
-    """The state of one ``drill.fault`` call.
+    """The state of one ``with drill.fault(...)`` block.
 
-    ``at`` is its ``FILE:LINE`` in the scenario. ``certain`` has the line ranges of the
-    ``drill.recovers`` calls that must run, and ``reached`` the lines of those that did.
+    - ``at``: its ``FILE:LINE`` in the scenario.
+    - ``certain``: the line ranges of its unconditional ``drill.recovers`` calls.
+    - ``reached``: the lines of the ``drill.recovers`` calls that have run.
     """
 
     at: str
@@ -68,7 +69,7 @@ class Block:
         return left
 
     def caught(self) -> BaseException:
-        """Return the error to report for a block whose outcome the scenario ignored or caught."""
+        """Return the error to report if the scenario caught or ignored this block's outcome."""
         if self.ended_by is None or isinstance(self.ended_by, ScenarioError):
             return self.ended_by or scenario_error(NO_WITH, at=self.at)
         kind = DrillFailed if isinstance(self.ended_by, DrillFailed) else DrillUnproven
@@ -109,8 +110,8 @@ class Blocks:
     def unheard(self, *, over: bool) -> BaseException | None:
         """Return an error that the scenario caught or ignored, so that the test cannot pass.
 
-        If the test is ``over``, a fault that is still active is reverted. A scenario may catch a
-        refusal if another of its drills passed.
+        ``over`` means that the test has ended; a fault that is still active is then reverted. A
+        caught ``Refusal`` is tolerated if another drill of the same test passed.
         """
         if over and self.open is not None:
             return self.open.leave()

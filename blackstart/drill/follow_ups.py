@@ -32,7 +32,7 @@ counts as healthy until then.
 
 @dataclass
 class FollowUpFaults:
-    """Injects and closes the faults that follow a drill's first one.
+    """Injects the additional faults of a drill (``then=``), and confirms that they ended.
 
     ``site`` must use the drill's interruptible clock.
     """
@@ -66,10 +66,11 @@ class FollowUpFaults:
         )
 
     def inject(self, probes: ProbeSession) -> None:
-        """Inject each fault whose required services recover in time, then confirm the effects.
+        """Inject each follow-up fault once the services that it needs have recovered.
 
-        A skipped fault is not reported as a failure here, because the missing service has its own
-        invariant. Raises ``DriverError`` if a command is rejected.
+        Then confirm that the faults took effect. A fault whose services do not recover in time is
+        skipped. That is not reported as a failure here, because each service has its own invariant.
+        Raises ``DriverError`` if a command is rejected.
         """
         waiting = RequiredServices(self.site, probes)
         if any(plan.needs for _, plan in self.planned):
@@ -135,7 +136,10 @@ class FollowUpFaults:
 
 @dataclass
 class RequiredServices:
-    """Waits for the services that follow-up faults need, once each and within its budget."""
+    """Waits for the services that follow-up faults need to recover.
+
+    Each service is awaited only once, and for no longer than its recovery budget.
+    """
 
     site: Site
     probes: ProbeSession
@@ -153,7 +157,10 @@ class RequiredServices:
 
 
 def wait_until_steady(clock: Clock, probes: ProbeSession, name: str, bound_s: float) -> bool:
-    """Return whether a probed subject responds for 3 s on end within ``bound_s`` seconds."""
+    """Wait up to ``bound_s`` seconds for the target ``name`` to respond for 3 s in a row.
+
+    Returns whether it did; ``False`` if no probe watches it.
+    """
     if name not in probes.subjects():
         return False
 

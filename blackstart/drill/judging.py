@@ -52,9 +52,10 @@ class InvariantEvaluator:
     log: DrillLog
 
     def wait_for_settled_facts(self, before: SiteFacts) -> SiteFacts:
-        """Return the site's facts once slow-changing values match ``before``, or at the timeout.
+        """Poll the site until values that recover gradually match ``before``; return its facts.
 
-        This also waits for undeclared guests, which have no probe.
+        The wait ends after the inventory's ``settle`` time. It begins by waiting for undeclared
+        guests, which have no probe.
         """
         waiting = _WaitReporter(self.site, self.log)
         wait_for_undeclared(self.site, before, waiting.tell)
@@ -116,10 +117,10 @@ class InvariantEvaluator:
         return (Judgement(name=name, target=evidence.target, verdict=unproven, reason=reason),)
 
     def judge_harm(self, invariants: Sequence[Invariant], evidence: Evidence) -> None:
-        """Report only definite damage, for a drill that is otherwise unproven.
+        """Evaluate only the invariants that show definite damage, in a drill that is unproven.
 
-        For example, a hypervisor that is out of memory can miss its renewals, so that its dead-man
-        timer aborts the drill. A guest killed meanwhile, or a DNS outage, must still fail the
+        A guest that was OOM-killed, or a DNS outage, must fail even an aborted drill. For example,
+        a hypervisor that runs out of memory may not renew its dead-man timer, which aborts the
         drill.
         """
         lasting: list[Invariant] = [it for it in invariants if isinstance(it, NobodyKilled)]

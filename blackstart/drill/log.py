@@ -28,9 +28,9 @@ from blackstart.safety.terms import DrillObserver, Note
 class DrillLog:
     """Writes a drill's journal and files to ``directory``, and notifies its observer.
 
-    ``lost`` lists the distinct errors that prevented output. Once ``rolling_back`` is set, the undo
-    takes priority and write errors are recorded but not raised. ``twin`` means that the drill runs
-    on twins, where ``recover`` does not apply.
+    ``lost`` lists the distinct errors that occurred while writing. Once ``rolling_back`` is set,
+    write errors are only recorded and not raised, so that they cannot stop the undo. ``twin`` means
+    that the drill runs on twins, where ``recover`` does not apply.
     """
 
     journal: Journal

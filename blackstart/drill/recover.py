@@ -80,11 +80,12 @@ class BestEffortJournal(Journal):
 
 @dataclass(frozen=True, slots=True)
 class Recovering:
-    """Reverts the open faults of one site for ``blackstart recover``.
+    """Reverts the faults that are still active on one site, for ``blackstart recover``.
 
-    ``drills`` is the directory of journals, and ``leases`` holds this machine's locks and its list
-    of open drills. ``note`` displays messages; an ``OSError`` from it does not stop the undo.
-    ``owner`` is the uid of the inventory's owner, whose drills are trusted.
+    - ``drills``: the directory of journals.
+    - ``leases``: the directory with this machine's locks and its list of open drills.
+    - ``note``: displays a message; an ``OSError`` from it does not stop the undo.
+    - ``owner``: the uid of the inventory's owner, whose drills are trusted.
     """
 
     site: Site
@@ -109,8 +110,10 @@ class Recovering:
                 unregister_closed_drills(self.leases, name, since)
 
     def _recover_fault(self, fault: OpenFault) -> Recovered:
-        """Revert one fault, unless an untrusted user registered it: an undo runs commands on the
-        site's hosts.
+        """Revert one fault, and record the result in its journal.
+
+        A fault that an untrusted user registered is refused, because its undo would run commands on
+        the site's hosts.
         """
         if not self._is_trusted_user(fault.listed_by):
             drills = shlex.quote(str(fault.journal.parent.parent))

@@ -42,11 +42,11 @@ class Rollback:
         return self.prove(plan, reverter, self.send(plan, reverter))
 
     def send(self, plan: Plan, reverter: Reverter) -> str:
-        """Send the undo, and return the last error, or an empty string on success.
+        """Run the plan's undo; return the last error message, or "" on success.
 
-        A failed undo is tried up to three times before waiting for confirmation, because every
-        second prolongs the outage. It is not retried if the host is unreachable: the confirmation
-        waits for the host, whose dead-man timer may already have undone the fault.
+        A failed undo is tried up to three times in quick succession, because every second prolongs
+        the outage. An unreachable host is not retried here: ``prove`` waits for it, and its
+        dead-man timer may have reverted the fault already.
         """
         wrong = ""
         for attempt in range(1, REVERT_ATTEMPTS + 1):
@@ -64,10 +64,10 @@ class Rollback:
         return wrong
 
     def prove(self, plan: Plan, reverter: Reverter, wrong: str) -> Proof:
-        """Confirm an undo that was sent, resending it at most twice, then close the fault.
+        """Confirm that the undo worked, repeating it at most twice, and close the fault.
 
-        ``wrong`` is the error that ``send`` returned. Raises ``JournalError`` if everything is
-        undone but the closing entry cannot be written.
+        ``wrong`` is the error message that ``send`` returned. Raises ``JournalError`` if the fault
+        is reverted but the closing journal entry cannot be written.
         """
         named = {"fault": plan.fault, "target": plan.target}
         last = self._check_reverted(plan, reverter, wrong)

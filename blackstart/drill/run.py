@@ -163,9 +163,10 @@ class Run:
             self._clock.sleep(seconds)
 
     def check(self) -> None:
-        """Check at the end of the block that the fault lasted, or healed if it should.
+        """At the end of the ``fault`` block, check that the fault was still active.
 
-        Raises ``DrillAborted`` if an abort condition is met.
+        For a fault from which the site must recover by itself, check that it has. Raises
+        ``DrillAborted`` if an abort condition is met.
         """
         self._clock.check()
         if self._log.verdicts:
@@ -255,7 +256,10 @@ class Run:
             log.failed(Reason.NOT_REVERTED, plan.target, reason)
 
     def _restart_stuck_boots(self) -> None:
-        """Power-cycle machines stuck in boot. It runs as an abort condition but never aborts."""
+        """Power-cycle the machines that are stuck in boot.
+
+        It is registered as an abort condition only so that it is polled; it never aborts.
+        """
         self._consoles.restart()
 
     def _deliberate_downtime_s(self, plan: Plan) -> float:
@@ -308,7 +312,7 @@ class Run:
             self._log.note(f"rescue: {command}")
 
     def end(self) -> None:
-        """Roll back if a signal arrived between two steps and the fault is still open."""
+        """Close the drill, first rolling back if a signal left the fault active."""
         if self._planned:
             self.roll_back()
             self.close()
@@ -344,7 +348,7 @@ class Run:
         return tuple(self._log.verdicts)
 
     def _judge_unrecovered(self) -> None:
-        """Report as unproven any subject that did not recover but failed no invariant."""
+        """Mark the drill as unproven if all invariants passed but a target did not recover."""
         if worst(item.verdict for item in self._log.verdicts) is Verdict.PASS:
             for name in self._missing:
                 self._log.unproven(

@@ -232,9 +232,12 @@ class BlockLinter:
     """Lints one ``drill.fault`` block without running it.
 
     ``drill`` is the drill object, or its placeholder in ``place.names``, and ``kind`` is its class.
-    After ``mistakes`` has run, ``certain`` has the lines of the unconditional ``drill.recovers``
-    calls and ``invariants`` the invariants that could be evaluated; ``complete`` says if that is
-    all of them.
+
+    ``mistakes`` fills in three attributes:
+
+    - ``certain``: the lines of the unconditional ``drill.recovers`` calls.
+    - ``invariants``: the invariants that could be evaluated statically.
+    - ``complete``: whether those are all of the block's invariants.
     """
 
     place: Place
@@ -343,7 +346,8 @@ class BlockLinter:
     def _lint_statements(self, body: Sequence[ast.stmt], *, sure: bool) -> Iterator[Problem]:
         """Yield the problems in a list of statements, in order.
 
-        If not ``sure``, the statements may not run, and only unconditional mistakes are reported.
+        ``sure`` is false for statements that may never run, such as the body of an ``if``. Only
+        what would be a mistake in every case is reported for those.
         """
         for number, statement in enumerate(body, start=1):
             if sure and isinstance(statement, SIMPLE):

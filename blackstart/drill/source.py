@@ -48,7 +48,7 @@ def parse_source_file(file: str) -> ast.Module | None:
 
 
 def find_shadowed_test_line(file: str, name: str) -> int:
-    """Return the line of a test that a later one of the same name shadows, or 0."""
+    """Return the line of a test function that is redefined later in its file, or 0."""
     tree = _parsed_files.get(file)
     for part in ast.walk(tree) if tree is not None else ():
         suite = part.body if isinstance(part, ast.Module | ast.ClassDef) else []
@@ -118,9 +118,10 @@ class Mistake(Exception):
 class Values:
     """Evaluates a scenario's expressions statically, without side effects.
 
-    ``drill`` is the drill object or its placeholder. ``meanwhile`` has the names assigned since
-    ``place``, and ``known`` those of their values that are known. Once other code ``ran``, mutable
-    objects count as unknown.
+    - ``drill``: the drill object or its placeholder.
+    - ``meanwhile``: the names that were assigned after ``place``.
+    - ``known``: the values of those names, where they could be evaluated.
+    - ``ran``: other code may have run, so the contents of mutable objects are unknown.
     """
 
     place: Place

@@ -109,10 +109,11 @@ class RecoveryWait:
 
 
 def make_ha_start_predicate(site: Site) -> Callable[[str, str], bool]:
-    """Return a predicate that says whether high availability may still start ``(node, guest id)``.
+    """Return a function ``(node, guest id)`` that says whether HA may still start that guest.
 
-    Its local resource managers begin after ``startall`` (pve-ha-lrm(8)). The list of managed guests
-    is read once, on first use; if it is unavailable, any guest may still start.
+    Proxmox VE's high availability starts its guests only after the node's ``startall`` task
+    (pve-ha-lrm(8)). The list of HA guests is read once, on first use. If it cannot be read, the
+    function is true for every guest.
     """
 
     @cache

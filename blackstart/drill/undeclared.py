@@ -38,10 +38,11 @@ UNDECLARED = "undeclared"
 
 
 def add_running_guests_to_plan(site: Site, plan: Plan) -> Plan:
-    """Return the plan with every running guest of its ``nodes_down`` added to the blast radius.
+    """Return the plan with the guests that may go down added to its blast radius.
 
-    Guests that the undo starts are added too, since any of them may go down. Raises ``DriverError``
-    if a node cannot be queried, or has a transient guest that would be lost.
+    These are the running guests of the nodes in ``nodes_down``, and the guests that the undo
+    starts. Raises ``DriverError`` if a node cannot be queried, or has a transient guest that would
+    be lost.
     """
     inventory = site.inventory
     radius, unknown = list(plan.blast_radius), []
@@ -84,10 +85,11 @@ def with_undeclared_guests_after(site: Site, before: SiteFacts, after: SiteFacts
 def wait_for_undeclared(
     site: Site, before: SiteFacts, tell: Callable[[str], None] = lambda _: None
 ) -> None:
-    """Wait up to 300 s for undeclared guests to start and boot again.
+    """Wait up to 300 s for the guests that the inventory omits to start and boot again.
 
-    The wait skips a guest whose node does not respond, or has finished starting guests, unless high
-    availability may still start it. ``tell`` receives the missing guests at each poll.
+    A stopped guest is no longer awaited once its node has finished starting guests or does not
+    respond, unless high availability may still start it. At each poll, ``tell`` is called with a
+    message that names the missing guests.
     """
     if not before.undeclared:
         return

@@ -112,10 +112,11 @@ class WithAgentless:
 
 
 def _has_no_agent(facts: GuestFacts, guest: Guest) -> bool:
-    """Return whether a running guest has no agent, as opposed to one that does not respond.
+    """Return whether a running guest has no guest agent, rather than an unresponsive one.
 
-    A configured agent that is silent means that the guest hangs, unless the inventory says that the
-    guest has none. With ``agent: 0``, Proxmox VE reports the agent as not running.
+    A configured agent that does not respond means that the guest hangs, unless the inventory says
+    that it has no agent. The configuration is checked too, because for ``agent: 0`` Proxmox VE
+    reports only that the agent is not running.
     """
     if facts.status.value != "running" or facts.interfaces.known:
         return False

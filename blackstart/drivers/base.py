@@ -136,9 +136,9 @@ class PowerControl(Protocol):
         """Cut and restore power with a single command, so the harness is not needed in between."""
 
     def back_on_by(self, host: str) -> BackOn:
-        """Query the BMC for how it can switch the machine on after a planned power-off.
+        """Return how the BMC would power the machine on again: by timer or by command.
 
-        Raises ``Rejected`` if it has no way to do so.
+        Raises ``Rejected`` if it can do neither.
         """
 
     def off_for(self, host: str, seconds: float) -> None:
@@ -406,10 +406,11 @@ class ProbeSession(Protocol):
         """
 
     def seen_down(self, subject: str, since: float) -> bool:
-        """Return whether a working probe of ``subject`` has failed continuously since ``since``.
+        """Return whether ``subject`` was observed to be down for the whole time since ``since``.
 
-        ``since`` is in seconds on the drill's clock, and a gap in the samples breaks the
-        continuity. This is not the opposite of ``held``: while no probe can be sent, neither holds.
+        ``since`` is in seconds on the drill's clock. One of its probes must have been sent and have
+        failed throughout, without a gap in the samples. So while no probe can be sent, the subject
+        is neither down by this test nor up according to ``held``.
         """
 
     def subjects(self) -> frozenset[str]:

@@ -165,7 +165,7 @@ def call_with_timeout(call: Callable[[], V], *, timeout_s: float, what: str) -> 
 def with_remote_timeout(command: str, bound_s: int) -> str:
     """Wrap a shell command in timeout(1), so that the host ends it after ``bound_s`` seconds.
 
-    ``exit $?`` turns death by a signal into an exit status (128 + n). sshd would report it as
-    ``exit-signal``, which paramiko does not pass on.
+    If the command is killed by a signal, the wrapper exits with 128 plus the signal's number.
+    Otherwise sshd would report an ``exit-signal``, which paramiko does not pass on.
     """
     return f"timeout -k {KILL_AFTER_S} {bound_s} sh -c {shlex.quote(command)}; exit $?"

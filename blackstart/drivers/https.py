@@ -207,9 +207,9 @@ class JsonApi:
     ) -> None:
         """Create a client. Raises ``UsageError`` if there is nothing to verify TLS against.
 
-        ``name`` prefixes every error. ``declared`` names the inventory key of ``ca`` and
-        ``fingerprint``, with ``{}`` for either. ``headers`` builds the authentication headers for
-        each request.
+        ``name`` prefixes every error message. ``declared`` is a template for the inventory key that
+        certificate errors refer to; its ``{}`` is filled with ``ca`` or ``fingerprint``.
+        ``headers`` returns the authentication headers for each request.
         """
         self._url = url.rstrip("/")
         self._name = name
@@ -313,10 +313,11 @@ def to_driver_error(error: Exception, name: str, declared: str, bounds: Bounds) 
 
 
 def describe_tls_failure(error: BaseException, declared: str) -> str:
-    """Explain a failed TLS connection, naming the inventory key for a rejected certificate.
+    """Explain why a TLS connection failed.
 
-    ``declared`` names that key, with ``{}`` for ``ca`` or ``fingerprint``. No key is named if the
-    connection was closed or is not TLS, because no certificate was presented.
+    If the certificate was rejected, the message refers to the inventory key ``declared``, whose
+    ``{}`` is filled with ``ca`` or ``fingerprint``. It does not if the server closed the connection
+    or does not speak TLS, because it then presented no certificate.
     """
     cause = root_cause(error)
     if cause.code == "closed":

@@ -125,7 +125,10 @@ class SshHypervisor(HypervisorDriver, Generic[F_co]):
 
     @abstractmethod
     def private_names(self, answers: Mapping[str, Answer], generic: frozenset[str]) -> set[str]:
-        """Return the user's own names in the output, except ``generic`` ones, for anonymising."""
+        """Return the site-specific names in a host's output, so that they can be anonymised.
+
+        Names in ``generic`` identify nothing and are left out.
+        """
 
     @abstractmethod
     def greet(self, runner: CommandRunner, inventory: Inventory, host: str) -> str:

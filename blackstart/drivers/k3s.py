@@ -48,9 +48,7 @@ class _TryAgain(Exception):
 
 
 def _attempts_until(deadline: float) -> Iterator[None]:
-    """Yield once for each attempt: immediately, then after each pause that ends before
-    ``deadline``.
-    """
+    """Drive a retry loop: yield at once, then after each pause, until ``deadline`` is too near."""
     yield
     for pause_s in RETRY_PAUSES_S:
         if time.monotonic() + pause_s >= deadline:

@@ -68,9 +68,11 @@ def read_login(
 ) -> Login:
     """Read the credentials of ``context`` from the kubeconfig at ``path``.
 
-    The default is the context that points to one of ``servers``, so ``kubectl config use-context``
-    has no effect; if there is none, the current context. An embedded CA is written to a file in
-    ``directory``. Raises ``UsageError`` if the credentials cannot be used.
+    Without ``context``, the context that points to one of ``servers`` is used, so that ``kubectl
+    config use-context`` has no effect. The current context is the last resort.
+
+    An embedded CA is written to a file in ``directory``. Raises ``UsageError`` if the credentials
+    cannot be used.
     """
     kubeconfig = _Kubeconfig(path)
     name = kubeconfig.choose_context(context, servers)

@@ -14,15 +14,17 @@ T = TypeVar("T")
 
 
 class PreferredPower:
-    """A ``PowerControl`` that uses the first driver whose BMC responds and offers the operation.
+    """A ``PowerControl`` that picks, for each call, one of a host's drivers (Redfish, IPMI).
 
-    A refusal does not lead to the next driver. Neither does an unexpected certificate, because the
-    next protocol would talk to the same untrusted device. A command is sent through only one
-    driver, which has just answered a query, because a command without a response may still have
-    been carried out. It goes to the next driver only if the first does not offer it.
+    It uses the first driver whose BMC responds and supports the operation, with these limits:
 
-    A power switch is used only for a host without a BMC: it knows the state of the outlet, and not
-    that of the machine. ``by_protocol`` gives access to both.
+    - A refusal is final. So is an unexpected certificate, because the next protocol would talk to
+      the same untrusted device.
+    - A command is sent through one driver only, just after that driver has answered a query: a
+      command without a response may still have been carried out. The next driver is tried only if
+      the first does not support the command.
+    - A power switch is used only for a host without a BMC, because it knows the state of the outlet
+      and not that of the machine. ``by_protocol`` gives access to both.
     """
 
     def __init__(

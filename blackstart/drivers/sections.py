@@ -192,9 +192,10 @@ def builtin_section(name: str, text: str, *, source: str = "") -> Section:
 
 
 def print_blocked(prefix: str, need: Literal["find", "read"], patterns: Iterable[str]) -> str:
-    """Return shell text that prints, after ``prefix``, each path that the login has no access to.
+    """Return a shell command that prints the paths that the login may not ``find`` or ``read``.
 
-    A file is printed by its name; what may be below a closed directory, as the rest of its pattern.
+    Each is preceded by ``prefix``. For an inaccessible directory, the unexpanded rest of the
+    pattern is printed.
     """
     return shlex.join(["blocked", prefix, need, *patterns])
 
@@ -202,10 +203,11 @@ def print_blocked(prefix: str, need: Literal["find", "read"], patterns: Iterable
 def require_file_access(
     section: Section, *, read: Sequence[str] = (), find: Sequence[str] = ()
 ) -> Section:
-    """Make a section fail where the login cannot ``read`` or ``find`` files of these patterns.
+    """Return the section with a test that fails it if the login cannot access these files.
 
-    Without this, an unreadable file looks empty and a file in a closed directory looks absent.
-    Files that do not exist are no error. The test has no timeout, so name only local paths.
+    ``read`` and ``find`` are patterns of files that must be readable, or at least visible. Without
+    the test, an unreadable file looks empty, and a file in an inaccessible directory looks absent.
+    Files that do not exist are no error. The test has no timeout, so give only local paths.
     """
     tests = [print_blocked(NO_RIGHT, "read", read)] if read else []
     tests += [print_blocked(NO_RIGHT, "find", find)] if find else []

@@ -54,10 +54,10 @@ def as_testinfra(runner: CommandRunner, name: str, *, timeout_s: float = COMMAND
 
 
 class NamedHost(str, Host):  # type: ignore[misc]
-    """A host as checks receive it: both its name as a string and testinfra's ``Host``.
+    """A host as checks receive it: both its name (a ``str``) and a testinfra ``Host``.
 
-    It connects on first use, and does not retry once it is unreachable. Where a testinfra module
-    would fail an assertion because it cannot read something, ``Unproven`` is raised.
+    It connects on first use, and does not retry once the host is unreachable. If a testinfra module
+    cannot read something, ``Unproven`` is raised instead of an assertion error.
     """
 
     connect: Callable[[], CommandRunner] | None = None

@@ -91,9 +91,7 @@ class Proof:
 
 
 class Final(Proof):
-    """A result that waiting cannot change, so ``poll_until_proven`` stops polling even if it is
-    negative.
-    """
+    """A ``Proof`` that is final: ``poll_until_proven`` stops polling even if it is negative."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -30,10 +30,11 @@ LATE_S = paced(30.0)
 
 @dataclass
 class PowerLossWatch:
-    """Watches whether the machines in ``plan.nodes_down`` go off at their BMCs and boot again.
+    """Confirms that the machines in ``plan.nodes_down`` lose power and boot again.
 
-    The proof is a new boot ID, and not an accepted command or the state that a BMC reports. A
-    machine whose BMC has no timer is switched on after its off time, and added to ``switched_on``.
+    Only a new boot ID counts as proof; an accepted command or a BMC's reported state does not. If a
+    machine's BMC has no power-on timer, this class switches it on after its planned off time, and
+    adds it to ``switched_on``.
     """
 
     site: Site
@@ -45,7 +46,7 @@ class PowerLossWatch:
     _confirmed: dict[str, str] = field(default_factory=dict)
 
     def proof(self) -> Proof:
-        """Wait until every machine has rebooted, or until one of them certainly will not.
+        """Wait until every machine has rebooted or one has definitely failed to; return the result.
 
         Raises ``DriverError`` if blackstart cannot switch on a machine that has no timer.
         """
@@ -92,7 +93,7 @@ class PowerLossWatch:
         return None
 
     def _is_off(self, host: str) -> bool:
-        """Return whether the BMC reports off. After an off and an on, it is not queried again."""
+        """Return whether the BMC reports the machine as off; ``False`` once power has returned."""
         if host in self._power_restored:
             return False
         try:
@@ -148,10 +149,10 @@ class ColdStart:
         return "cold-start"
 
     def plan(self, site: Site) -> Plan:
-        """Record every boot ID, and what would switch each machine on again.
+        """Plan the power cut: record each machine's boot ID and how it will be switched on again.
 
-        Raises ``DriverError`` if a machine cannot be read. A machine that nothing could switch on
-        again is recorded in the plan, and the ``witness`` guard then refuses the drill.
+        Raises ``DriverError`` if a machine cannot be read. If a machine cannot be switched on
+        remotely, the plan records that, and the ``witness`` guard then refuses the drill.
         """
         inventory, machines = site.inventory, nodes_storage_last(site.inventory)
         by_bmc = tuple(host for host in machines if inventory.nodes[host].power_switch is None)
@@ -307,7 +308,10 @@ def nodes_storage_last(inventory: Inventory) -> tuple[str, ...]:
 
 
 def _find_restorers(site: Site, machines: tuple[str, ...]) -> tuple[dict[str, str], dict[str, str]]:
-    """Return what would switch each machine on again, and the errors of those without a means."""
+    """Ask each machine's BMC whether a timer or a command would switch it on again.
+
+    Returns the answers by host, and the errors of the hosts for which neither is possible.
+    """
     back_on_by: dict[str, str] = {}
     unwitnessed: dict[str, str] = {}
     for host in machines:

@@ -105,7 +105,10 @@ class DiskFill(HostFault):
         return {"free_mib": self._read_space_mib(site)[1]}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Confirm that free space has dropped; not all file systems reserve empty blocks."""
+        """Confirm that free space has dropped by about the filler's size.
+
+        This is measured because some file systems do not reserve space for empty blocks.
+        """
         (fill,) = plan.parameters["changes"]
         before_mib, (_, free_mib) = int(plan.prior["free_mib"]), self._read_space_mib(site)
         said = (

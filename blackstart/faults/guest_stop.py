@@ -32,9 +32,10 @@ REDEPLOY_S = paced(120.0)
 
 @dataclass(frozen=True)
 class GuestStop(HostFault):
-    """Stop the guest ``target`` hard; ``wipe`` names a Compose project whose containers are lost.
+    """The fault that forces the guest ``target`` off.
 
-    A plain stop (``guest-stop``) and a wipe (``containers-lost``) need separate consent.
+    If ``wipe`` names a Compose project, its containers are deleted first. That variant is called
+    ``containers-lost`` instead of ``guest-stop``, and needs its own consent.
     """
 
     target: str
@@ -50,10 +51,10 @@ class GuestStop(HostFault):
         return site.inventory.guests[self.target].node
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """Return the step that stops the guest with the declared id on the declared node.
+        """Return the step that stops the guest, found by its declared id on its declared node.
 
-        The ``guest-identity`` guard checks that it is the intended guest. From then on its MAC
-        address identifies it.
+        The ``guest-identity`` guard checks that this is the intended guest. Later steps identify it
+        by its MAC address.
         """
         guest, node = site.inventory.guests[self.target], self.host(site)
         own = identity(site.inventory, self.target)

@@ -192,10 +192,11 @@ class Quiet:
 
 @dataclass
 class ImportEnd:
-    """A ``hold_until`` condition: the MAAS image import has ended.
+    """A ``hold_until`` condition that becomes true when the MAAS image import has ended.
 
-    MAAS does not always report a running import. So it counts as ended when the guest is off, or
-    when memory use is stable, MAAS reports no import and no further image is incomplete.
+    MAAS does not always report a running import, so all of these must hold: the guest's memory use
+    is stable, MAAS reports no import, and no image is newly incomplete. The import has also ended
+    if the guest is off.
     """
 
     site: Site

@@ -225,9 +225,11 @@ class LeaseRenewal:
         return Proof(True, f"{said} ({unit})")
 
     def _confirm_via_hypervisor(self, site: Site, plan: Plan) -> Proof | None:
-        """Check the renewal through the hypervisor; return ``None`` if it shows no change.
+        """Ask the hypervisor whether the guest's address has changed since the renewal.
 
-        A new address confirms the renewal. No address confirms it only at the timeout.
+        Returns ``None`` if it is unchanged or unknown, and a positive proof for a new address. If
+        the guest has no address, the proof is negative; the caller accepts that only at its
+        timeout.
         """
         seen = site.guests.observe()[self.target].interfaces
         if seen.value is None:

@@ -99,10 +99,10 @@ exec sleep infinity
 
 
 def fill_script(path: str, mib: int) -> str:
-    """Return a script that writes ``mib`` MiB below ``path``, stopping at the first OOM kill.
+    """Return a script that writes up to ``mib`` MiB below ``path``, until the first OOM kill.
 
-    After a kill, or if 256 KiB take 30 s, it releases an eighth (at least 128 MiB), so that the
-    drill kills one guest rather than all of them.
+    After a kill, or if writing 256 KiB takes 30 s, the script frees an eighth of the data (at least
+    128 MiB). That way the drill kills one guest rather than all of them.
     """
     chunks = -(-mib // CHUNK_MIB)
     return _WRITER.format(

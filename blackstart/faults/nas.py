@@ -209,10 +209,10 @@ class NasFault(HostFault):
         return self._wait_for_mount_states(site, self.expected_states)[0]
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
-        """Confirm that the clients still show the fault.
+        """Confirm that the clients' mounts are still affected by the fault.
 
-        A client that rebooted meanwhile has nothing mounted, so then the changes themselves are
-        checked.
+        A client that has rebooted has no mount to test. In that case, check on the server that the
+        fault has not been undone.
         """
         shown, states = self._wait_for_mount_states(
             site, self.expected_states | {MountState.NOT_MOUNTED}
@@ -229,9 +229,10 @@ class NasFault(HostFault):
     def _wait_for_mount_states(
         self, site: Site, states: frozenset[MountState]
     ) -> tuple[Proof, set[MountState]]:
-        """Wait up to 20 s for one mount per client and server to be in one of ``states``.
+        """Wait up to 20 s until the affected mounts are in one of ``states``.
 
-        Return the result and the mount states of the last poll.
+        One mount is tested for each pair of client and server. Returns the proof, and the states
+        seen in the last poll.
         """
         mounts = self.mounts(site).items()
         clients = {(it.host, it.server, it.protocol): (name, it) for name, it in mounts}

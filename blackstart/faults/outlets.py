@@ -24,10 +24,11 @@ def uses_switches(plan: Plan) -> bool:
 
 
 def add_switches(site: Site, plan: Plan, off_s: Mapping[str, float]) -> Plan:
-    """Return the plan of a power cut or cold start, extended for the nodes with a power switch.
+    """Add the power switches of the affected nodes to the plan of a power cut or cold start.
 
-    ``off_s`` is each node's time without power. The boot IDs of all other nodes are recorded too,
-    to detect a switch that feeds the wrong machine. Raises ``Refusal`` if a switch is unusable.
+    ``off_s`` is each node's time without power. The plan also records the boot IDs of all other
+    nodes, to detect a switch that feeds the wrong machine. Raises ``Refusal`` if a switch is
+    unusable.
     """
     nodes = site.inventory.nodes
     declared = {name: it for name in plan.nodes_down if (it := nodes[name].power_switch)}
@@ -131,7 +132,10 @@ class Outlet:
 
 
 def outlets_of(site: Site, plan: Plan) -> Iterator[Outlet]:
-    """Yield the outlet of each node that a plan takes down, unless its declaration is gone."""
+    """Yield an ``Outlet`` for each node that the plan takes down.
+
+    A node is skipped if the inventory no longer declares a power switch or BMC for it.
+    """
     for name in plan.nodes_down:
         node = site.inventory.nodes.get(name)
         if node is None or not (node.power_switch or node.controllers):

@@ -26,10 +26,11 @@ TIMER_GRACE_S = paced(15.0)
 
 @dataclass(frozen=True, slots=True)
 class PowerLoss(Proof):
-    """The result of a power cut through switches.
+    """The ``Proof`` of a power cut that was made with power switches.
 
-    ``off_s`` is the measured time until the power returned, which budgets do not count. ``reason``
-    is the judgement to record if the cut did harm, as opposed to having no effect.
+    ``off_s`` is the measured time without power, which does not count against recovery budgets.
+    ``reason`` is the failure to record if the cut did harm; it is not set if the cut merely had no
+    effect.
     """
 
     off_s: float
@@ -38,10 +39,11 @@ class PowerLoss(Proof):
 
 @dataclass
 class SwitchWatch:
-    """Follows ``outlets`` from their cut until every node's boot ID is known.
+    """Monitors a power cut through ``outlets``, until every node has booted again.
 
-    ``started_at`` is when the injection began. ``boot_ids`` fills with the boot ID that each node
-    has after the cut. ``incomplete`` says why some outlets were not cut, if so.
+    - ``started_at``: when the injection began.
+    - ``incomplete``: why some outlets were not cut, if any were not.
+    - ``boot_ids``: filled in with each node's boot ID after the cut.
     """
 
     site: Site
@@ -130,7 +132,10 @@ class SwitchWatch:
             self.boot_ids[node] = boot.boot_id
 
     def _measure_off_s(self) -> float:
-        """Return the time until the first power returned, less that node's planned extra delay."""
+        """Return the seconds from the injection until the first outlet had power again.
+
+        If a node was planned to stay off longer than the others, that extra time is subtracted.
+        """
         return (
             min(
                 (outlet.restored_at or outlet.due_at) - (outlet.off_s - self.plan.off_s)

@@ -148,8 +148,8 @@ class Reboot:
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
         """Wait until the node responds and has finished booting, within its boot budget.
 
-        A shutdown may begin seconds after its command, because logind waits for inhibitors. So a
-        node that has the old boot ID counts as restored only after it has kept running for 30 s.
+        If the boot ID is unchanged, the node must stay up for 30 s to count as restored. A shutdown
+        can begin seconds after its command, because logind waits for inhibitors.
         """
         if uses_switches(plan):
             return self._switched.prove_reverted(site, plan)

@@ -214,10 +214,11 @@ def _is_persistent_layer_path(item: Container, path: str) -> bool:
 def _was_written_during_startup(
     item: Container, modified: float, changed: float, path: str
 ) -> bool:
-    """Return whether a file was written during startup, so a new container would recreate it.
+    """Return whether a file in a container was written at startup, and so is safe to lose.
 
-    Files in /etc count if any start wrote them, and other files only if the first start did. A file
-    older than the container came with its image, although a start may have changed its owner.
+    A new container would write such a file again. A file in /etc may be from any start; other files
+    must be from the container's first start. A file that is older than the container came with the
+    image, and counts if at most its metadata was changed during a start.
     """
     begun = item.started - 1 <= changed <= item.started + START_S  # file times are whole seconds
     if modified < item.created:

@@ -238,10 +238,11 @@ def find_dependent_units(site: Site, host: str, unit: str) -> Chain:
 
 
 def stop_steps_for_unit(site: Site, host: str, unit: str) -> tuple[StopUnit, ...]:
-    """Return a stop step for ``unit`` and each dependent and trigger, so the undo starts them all.
+    """Return the steps that stop ``unit``, its dependents, and the units that trigger it.
 
-    The undo runs in reverse order, triggers first, because systemd does not start the socket of a
-    running service. Raises ``Rejected`` if a unit could not be started again.
+    Each gets its own step so that the undo starts it again. The undo runs in reverse, triggers
+    first, because systemd will not start a socket whose service is already running. Raises
+    ``Rejected`` if a unit could not be started again.
     """
     chain = find_dependent_units(site, host, unit)
     return tuple(StopUnit(unit=name) for name in (*chain.along, chain.unit, *chain.triggers))

@@ -42,10 +42,10 @@ class SwitchedCut:
     """
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Cut the power: by hand first, and last where a timer starts to run.
+        """Switch the outlets off: manual plugs first, and outlets with a power-on timer last.
 
-        Raises ``DriverError`` if a switch is unusable or refuses. If that is known beforehand, no
-        outlet is switched off.
+        Raises ``DriverError`` if a switch is unusable or refuses. The switches are checked first,
+        so that a problem known in advance leaves every outlet on.
         """
         started_at = site.clock.monotonic()
         self._watch, self._outlets, self._notes = None, [], set()
@@ -227,7 +227,7 @@ def _have_plugs_pulled(site: Site, plan: Plan, outlets: list[Outlet]) -> str:
 
 
 def _describe_replaced_switches(plan: Plan, outlets: dict[str, Outlet]) -> Iterator[str]:
-    """Yield a warning for each switch that the inventory has stopped declaring since the cut."""
+    """Yield a warning for each node whose power switch is no longer the one that cut it."""
     for node, planned in plan.parameters[SWITCHES].items():
         control = outlets[node].control if node in outlets else None
         with suppress(DriverError):

@@ -73,7 +73,7 @@ def _recoveries_with_interval(calculation: Calculation) -> list[Return]:
 
 
 def _wait_chain(calculation: Calculation, subject: str) -> list[str]:
-    """Return the chain of parts that a subject waits for longest, in chronological order."""
+    """Return the critical path to a subject: each part's slowest dependency, earliest first."""
     path = [subject]
     while (before := calculation.likely[path[-1]].by) is not None:
         path.append(before)
@@ -81,7 +81,11 @@ def _wait_chain(calculation: Calculation, subject: str) -> list[str]:
 
 
 def _build_critical_path(item: Return, calculation: Calculation) -> Chain:
-    """Split an outage into steps; configured delays are exact, and the others are scaled to fit."""
+    """Break a subject's outage down into the steps of its critical path.
+
+    Configured delays keep their exact length. The other steps are scaled so that all add up to the
+    forecast downtime.
+    """
     path, walk, away_s = (
         _wait_chain(calculation, item.subject),
         calculation.likely,
@@ -136,7 +140,11 @@ def _describe_step(calculation: Calculation, name: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Change:
-    """A candidate change: new settings for some guests, and seconds saved in some parts."""
+    """A configuration change that might shorten an outage, before its gain is calculated.
+
+    Its effect is given as new ``settings`` by guest, and as ``saved_s``, the seconds saved by boot
+    graph part.
+    """
 
     kind: ProposalKind
     host: str
@@ -151,8 +159,8 @@ class _Change:
 def suggest_speedups(sources: Sources, occasion: Occasion) -> tuple[Proposal, ...]:
     """Suggest changes that shorten the longest outage and those of DNS and DHCP, best first.
 
-    Each gain applies to that change alone. A guest's start is never moved earlier if it needs
-    another machine or has unknown dependencies, because a start that comes too early fails.
+    Each gain is calculated for that change alone. A guest is never started earlier if it needs
+    another machine or has unknown dependencies, because starting it too early would fail.
     """
     best: dict[str, Proposal] = {}
     for calculation in calculations(sources, occasion):
@@ -244,9 +252,10 @@ class _Advisor:
         )
 
     def _external_dependencies(self, name: str) -> frozenset[str]:
-        """Return what a storage or mount needs besides its node and the mounts that boot waits for.
+        """Return the dependencies of a storage or mount that its own node's boot does not cover.
 
-        If that is unknown, return the part itself.
+        An example is the NAS behind a mount that the boot does not wait for. If the dependencies
+        are unknown, the result is the part itself.
         """
         if name not in self._foreign:
             part = self._graph.by_id[name]
@@ -265,10 +274,10 @@ class _Advisor:
         return self._graph.by_id[f"start/{guest}"].host or ""
 
     def _suggest_shorter_delay(self, guest: str) -> _Change | None:
-        """Suggest a shorter delay after a guest's start.
+        """Suggest shortening the ``up`` delay that follows a guest's start, if that is safe.
 
-        The delay must still let this guest and all earlier ones respond in a slow boot, because
-        later guests may have dependencies that the graph does not know.
+        The new delay still lets this guest and all earlier ones respond in a slow boot, because
+        later guests may depend on them in ways that the boot graph does not show.
         """
         calculation, node = self._calculation, self._node_of(guest)
         order = self._layout.order(node, self._settings)
@@ -299,7 +308,7 @@ class _Advisor:
         )
 
     def _suggest_earlier_start(self, guest: str) -> _Change | None:
-        """Suggest starting a guest before the earlier guests that nothing depends on."""
+        """Suggest moving a guest up in the start order, ahead of guests that nothing needs."""
         node = self._node_of(guest)
         order = self._layout.order(node, self._settings)
         if guest not in order or not self._may_start_sooner(guest):
@@ -430,7 +439,7 @@ class _Advisor:
     # -- the boot of a node -----------------------------------------------------------
 
     def _suggest_shorter_network_wait(self, node: str) -> _Change | None:
-        """Suggest waiting only for the node's own address instead of every interface."""
+        """Suggest that a node's wait-online unit wait for its address, not for all interfaces."""
         past = self._sources.boots.get(node)
         waits = [_wait_online_delay(boot) for boot in (past.ordinary[-2:] if past else ())]
         if not waits or waits[-1] is None:
@@ -482,9 +491,10 @@ class _Advisor:
 
 
 def _wait_online_delay(boot: Boot) -> tuple[str, float] | None:
-    """Return a boot's wait-online unit, and for how long it alone held up the boot.
+    """Return a boot's wait-online unit, and the seconds by which it alone delayed the boot.
 
-    A unit that timed out has failed, and shows only as a late ``network-online.target``.
+    A unit that timed out is not logged as started, so the time of ``network-online.target`` is used
+    instead.
     """
     waited = [name for name in boot.units if name.endswith("wait-online.service")]
     unit = max(waited, key=lambda name: boot.units[name].done_s, default=None)

@@ -24,16 +24,16 @@ def reached_shutdown_timeout(took_s: float, settings: Mapping[str, str]) -> bool
 
 
 class Replay:
-    """A past drill, recalculated for today's start order and timeouts.
+    """A past drill's measurements, adjusted to today's start order and shutdown timeouts.
 
-    ``event`` is the drill's position in the site's history. ``back`` and ``gone`` have a sample for
-    each subject that recovered, and ``fixed_s`` the configured delays in it. ``own`` has the own
-    startup time of each measured part.
-
-    ``waited``: parts that were ready before another dependency, so their own time is a guess.
-    ``killed``: guests that did not shut down. ``changed``: subjects whose configuration has changed
-    since. ``held_up``: parts that recovered only after a machine that was kept off, and may have
-    been waiting for it.
+    - ``event``: the drill's position in the site's history.
+    - ``gone``, ``back``: when each recovered subject went down and came back.
+    - ``fixed_s``: the configured delays that are included in ``back``.
+    - ``own``: how long each measured part took to start once its dependencies were ready.
+    - ``waited``: parts whose ``own`` time is a guess, because they also waited for a dependency.
+    - ``held_up``: parts that may have been waiting for a machine that was kept off.
+    - ``killed``: guests that did not shut down in time.
+    - ``changed``: subjects whose configuration has changed since the drill.
     """
 
     def __init__(
@@ -97,7 +97,10 @@ class Replay:
         return self._seen[subject].back_s - held_s
 
     def _went_down_s(self, subject: str) -> float:
-        """Return when the subject went down, adjusted to today's timeouts of the killed guests."""
+        """Return when the subject would have gone down with today's shutdown timeouts.
+
+        Only the timeouts of guests that had to be killed in the drill make a difference.
+        """
         gone_s = self._seen[subject].gone_s
         by_place: dict[int | str, list[str]] = {}
         for guest, place in self.killed.items():
@@ -155,7 +158,7 @@ class Replay:
         return self.own[part]
 
     def _earliest_guest_recovery_s(self, node: str) -> float | None:
-        """Return when a node's fastest guest would have been back, had it been started first."""
+        """Return the earliest recovery time among a node's guests, minus start order delays."""
         waited_s: dict[str, float] = {}
         for guest in self._layout.order(node, self._past_settings):
             if turn := self._turns.get(f"start/{guest}"):
@@ -167,7 +170,10 @@ class Replay:
         )
 
     def _estimate_waiting_parts(self) -> None:
-        """Estimate the own time of parts that waited, from parts of the same kind that did not."""
+        """Estimate the startup time of parts whose measurement includes a wait for a dependency.
+
+        The estimate is the median of the parts of the same kind that did not have to wait.
+        """
         unhindered: dict[str, list[float]] = {}
         for part in self.own.keys() - self.waited:
             unhindered.setdefault(part.partition("/")[0], []).append(self.own[part].seconds)

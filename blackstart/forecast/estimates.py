@@ -79,7 +79,10 @@ WIDEN_BY, FREE_MISSES, WIDEST = 0.3, 1.0, 3.0
 
 
 class Estimate(NamedTuple):
-    """The estimated own startup time of a part (see ``timing.py``), with its sources."""
+    """The estimated time that a part needs to start once its dependencies are ready.
+
+    ``basis`` and ``sources`` say what data the estimate comes from.
+    """
 
     seconds: Interval
     basis: Basis
@@ -88,11 +91,11 @@ class Estimate(NamedTuple):
 
 
 class Variation(NamedTuple):
-    """How much recovery times vary between drills of the same operation.
+    """How much recovery times vary between repeated drills of the same operation.
 
-    ``newest`` is the last drill that repeated an operation, and ``shift`` its overall deviation, or
-    0. The machines may have become slower or faster, which drills of other operations do not show
-    yet.
+    ``newest`` is the index of the last drill that was such a repeat, and ``shift`` is how much
+    slower or faster it was overall, or 0. A shift may mean that the machines have changed speed,
+    which older drills of other operations do not reflect.
     """
 
     spread: Spread
@@ -101,7 +104,11 @@ class Variation(NamedTuple):
 
 
 class Wanted(NamedTuple):
-    """The operation to estimate for: the indexes of its own drills, and how many nodes it boots."""
+    """Describes the operation that is being forecast, for choosing comparable drills.
+
+    ``same`` has the indexes of past drills of that operation, and ``nodes`` is how many nodes it
+    boots.
+    """
 
     same: frozenset[int] = frozenset()
     nodes: int = 0
@@ -154,12 +161,12 @@ class Sources:
 
     @cached_property
     def logged(self) -> Mapping[str, Logged]:
-        """Return the parts' own startup times according to the hosts' journals."""
+        """Return each boot graph part's startup times as logged in the hosts' journals."""
         return journal_times(self.layout, self.boots)
 
     @cached_property
     def replays(self) -> Mapping[Kind, Sequence[Replay]]:
-        """Return the replayed drills, grouped by operation, oldest first."""
+        """Return the past drills, adjusted to today's settings, by operation and oldest first."""
         replays: dict[Kind, list[Replay]] = {}
         for event, drill in enumerate(self.drills):
             replay = Replay(self.layout, self.logged, drill, event)
@@ -169,7 +176,8 @@ class Sources:
     def drills_of_operation(self, occasion: Occasion) -> Sequence[Replay]:
         """Return the past drills of this operation.
 
-        If no scenario is given, use those of the most recently drilled single-fault scenario.
+        If the operation names no scenario, use the most recently drilled scenario that has the same
+        fault and target, and no follow-up faults.
         """
         fault, target, scenario, later = kind = operation_key(occasion)
         if scenario or kind in self.replays:
@@ -185,10 +193,11 @@ class Sources:
     # --- How much times vary on this site.
 
     def variation(self, occasion: Occasion) -> Variation:
-        """Return the variation for operations that boot a node, or for all others, as applicable.
+        """Return how much recovery times vary between drills of operations like this one.
 
-        The two differ: the few seconds of a guest or service may double, while the many steps of a
-        boot average out. Each class serves only as the prior of the other.
+        Operations that boot a node are kept apart from all others: the many steps of a boot average
+        out, while the few seconds of a guest or service restart may double. Each group serves only
+        as the statistical prior of the other.
         """
         return self._variations[occasion.fault in BOOTS_NODES]
 
@@ -204,9 +213,10 @@ class Sources:
         return {it: _compute_variation(series[it], priors[it]) for it in series}
 
     def _prior_with_past_boots(self, prior: Spread) -> Spread:
-        """Update a prior with the times at which nodes responded in past boots.
+        """Refine a prior spread with how much the nodes' past boot times vary.
 
-        The end of the boot is not used, because it waits for units that nothing needs.
+        A boot is timed until the node responds. Its official end is not used, because that waits
+        for units that nothing needs.
         """
         boots = [
             [
@@ -233,9 +243,10 @@ class Sources:
 
     @cached_property
     def widening(self) -> Mapping[bool, float]:
-        """Return the factor that widens intervals after past misses.
+        """Return the factors by which to widen intervals because past forecasts missed too often.
 
-        The key is whether the forecast is based on drills of the same operation.
+        The key ``True`` is for forecasts based on drills of the same operation, ``False`` for all
+        others.
         """
         excess = {True: 0.0, False: 0.0}
         most = FREE_MISSES + log(WIDEST) / WIDEN_BY
@@ -258,7 +269,7 @@ class Sources:
 
     @cached_property
     def _drills_by_part(self) -> Mapping[str, Sequence[Replay]]:
-        """Return, for each part, the single-fault drills that measured its boot, oldest first."""
+        """Map each part to the single-fault drills that measured its startup, oldest first."""
         drilled: dict[str, list[Replay]] = {}
         every = (replay for replays in self.replays.values() for replay in replays)
         for replay in sorted(every, key=lambda it: it.event):
@@ -282,7 +293,7 @@ class Sources:
         return pool_spread((logged.samples for logged in self.logged.values()), OWN_TIMES)
 
     def estimates(self, scene: Scene) -> dict[str, Estimate]:
-        """Estimate the own time of every part and every shutdown in an outage."""
+        """Estimate how long each startup and each shutdown in an outage takes, by part id."""
         same = frozenset(replay.event for replay in self.drills_of_operation(scene.occasion))
         wanted = Wanted(same, len(scene.nodes))
         estimates = {
@@ -334,9 +345,9 @@ class Sources:
     def _estimate_from_drills(
         self, part: str, wanted: Wanted, way: tuple[str | None, bool] | None = None
     ) -> Estimate | None:
-        """Estimate a part's own time from the most similar drills.
+        """Estimate a part's startup time from the drills most similar to the forecast operation.
 
-        ``way`` is the part's node and whether that node boots too.
+        ``way`` is a pair: the part's node, and whether that node boots in the operation too.
         """
 
         def doubt(replay: Replay) -> float:
@@ -379,7 +390,7 @@ class Sources:
         )
 
     def from_journal(self, key: str) -> Estimate | None:
-        """Estimate a part's own time from the journals; ``key`` is a key of ``logged``."""
+        """Estimate a part's startup time from its samples in the journals, if it has any."""
         logged = self.logged.get(key)
         if logged is None:
             return None
@@ -400,10 +411,10 @@ class Sources:
 
     @cached_property
     def _estimates_by_class(self) -> Mapping[str, Estimate]:
-        """Return a rough estimate for each kind of guest, service and mount, from this site's
-        others.
+        """Return a rough startup time for each kind of guest, service and mount on this site.
 
-        Nodes differ too much for that.
+        It is the fallback for a part that was never measured. Nodes get none, because they differ
+        too much from each other.
         """
         known: dict[str, list[Interval]] = {}
         for name in self.budgets:
@@ -425,7 +436,11 @@ class Sources:
         }
 
     def _assume_typical_boot(self, part: Part) -> Estimate:
-        """Assume a typical boot time for a guest without a login, given its node's journal."""
+        """Return a generic boot time for a guest that has no measurements of its own.
+
+        This applies only if its node's boot time is known from the journal. Any other part gets
+        ``UNMEASURED``.
+        """
         if part.kind is PartKind.GUEST and f"{PartKind.BOOT}/{part.host}" in self.logged:
             return _typical_duration(
                 self._similarity_class(part), "a typical guest boot time"
@@ -436,8 +451,8 @@ class Sources:
 def recovery_samples(replays: Sequence[Replay], subject: str) -> list[Sample]:
     """Return a subject's recovery times in these drills, minus the configured delays.
 
-    Configured delays do not vary. The newest drill with the subject decides whether the times count
-    from the revert.
+    The delays are removed because they do not vary. Times that count from the revert are not mixed
+    with times that count from the injection: only drills like the newest are used.
     """
     having = [replay for replay in replays if subject in replay.back]
     fixed_s, by_itself = (
@@ -459,7 +474,7 @@ def _compute_variation(series: Sequence[Sequence[Sample]], prior: Spread) -> Var
 
 
 def weakest_basis(*bases: Basis) -> Basis:
-    """Return the least reliable of these bases."""
+    """Return the least reliable of these kinds of data behind a forecast."""
     return max(bases, key=_RANK.__getitem__)
 
 
@@ -481,7 +496,7 @@ def _sum_estimates(one: Estimate, other: Estimate) -> Estimate:
 
 
 def _widened_interval(intervals: Sequence[Interval]) -> Interval:
-    """Return a wide interval for a part that only resembles the ones measured."""
+    """Merge the intervals of similar parts into a wide one for a part that was never measured."""
     return ordered_interval(
         min(it.lower_s for it in intervals) / 3,
         median(it.likely_s for it in intervals),

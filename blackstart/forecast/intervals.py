@@ -35,9 +35,9 @@ LEAST_SHARE = 0.8
 
 
 class Sample(NamedTuple):
-    """A duration, known to within ``resolution_s``.
+    """One measured duration, accurate to within ``resolution_s`` seconds.
 
-    Samples from one drill or boot share their ``event``, which increases with time.
+    ``event`` numbers the drill or boot that it is from; later ones have higher numbers.
     """
 
     seconds: float
@@ -46,11 +46,13 @@ class Sample(NamedTuple):
 
 
 class Spread(NamedTuple):
-    """The variance of log durations, and how well it is known.
+    """How much durations scatter: the ``variance`` of their logarithms.
 
-    ``uncertainty`` is the variance of the log of the standard deviation; 1 means a factor of 2.7.
-    ``offset_s`` is added before taking the log, because short durations vary by seconds and not in
-    proportion.
+    ``uncertainty`` says how well that is known. It is the variance of the log of the standard
+    deviation, so 1 means a factor of 2.7.
+
+    ``offset_s`` is added to each duration before taking the log, because short durations vary by a
+    few seconds rather than by a percentage.
     """
 
     variance: float
@@ -59,12 +61,12 @@ class Spread(NamedTuple):
 
     @property
     def variance_inflation(self) -> float:
-        """Return the factor that inflates the variance for long tails and for its uncertainty."""
+        """Return a safety factor for the variance, which allows for long tails and uncertainty."""
         return 1.4 + 2 * self.uncertainty
 
 
 class Error(NamedTuple):
-    """A squared prediction error, and the part of it that measurement resolution would explain."""
+    """A prediction's ``squared`` error, and the variance from inexact measuring (``blur``)."""
 
     squared: float
     blur: float
@@ -72,10 +74,10 @@ class Error(NamedTuple):
 
 @dataclass
 class Level:
-    """The weighted mean of a series of log durations.
+    """A running weighted mean of log durations, which predicts the next duration.
 
-    ``outlier`` is the newest sample's distance from the mean, if it is too far to be included yet.
-    ``errors`` has the prediction error of each sample, keyed by event.
+    If the newest sample is an outlier, it is left out of the mean for now, and ``outlier`` is its
+    distance from the mean. ``errors`` records, by event, how badly each sample was predicted.
     """
 
     mean: float
@@ -87,11 +89,15 @@ class Level:
 
     @property
     def inflation(self) -> float:
-        """Return the ratio of a prediction's variance to one sample's, given the uncertain mean."""
+        """Return how much the uncertainty of the mean multiplies a prediction's variance."""
         return 1 + self.squared_weights / self.weights**2
 
     def add(self, sample: Sample, spread: Spread) -> None:
-        """Add the next sample. Two consecutive outliers on the same side start a new level."""
+        """Update the mean with the next sample.
+
+        A single outlier is held back. A second one in the same direction means that the duration
+        has really changed, and the mean restarts from there.
+        """
         error = _log_duration(sample.seconds, spread) - self.mean
         blur = _resolution_variance(sample, spread)
         limit = FAR * sqrt((spread.variance * spread.variance_inflation + blur) * self.inflation)
@@ -111,12 +117,15 @@ def _log_duration(seconds: float, spread: Spread) -> float:
 
 
 def _resolution_variance(sample: Sample, spread: Spread) -> float:
-    """Return the variance that a sample has because it lies somewhere between two probes."""
+    """Return the variance that the probes' sampling interval adds to a measured log duration.
+
+    The true time is taken to be uniformly distributed between two consecutive probes.
+    """
     return (sample.resolution_s / (max(sample.seconds, 0.0) + spread.offset_s)) ** 2 / 12
 
 
 def level_of(samples: Sequence[Sample], spread: Spread) -> Level:
-    """Return the level of a series of at least one sample, given oldest first."""
+    """Return the running mean of a non-empty series of samples, given oldest first."""
     level = Level(_log_duration(samples[0].seconds, spread), samples[0])
     for sample in samples[1:]:
         level.add(sample, spread)
@@ -124,12 +133,14 @@ def level_of(samples: Sequence[Sample], spread: Spread) -> Level:
 
 
 def pool_spread(series: Iterable[Sequence[Sample]], prior: Spread, likeness: float = 1.0) -> Spread:
-    """Estimate one spread from all series together.
+    """Estimate one common ``Spread`` from several series of durations.
 
-    The durations of one event tend to be late together, so each event counts once. Which samples
-    are outliers depends on the spread, so the estimate is iterated, starting narrow; otherwise an
-    outlier would hide in the spread that it causes. If the series measure something else than what
-    is wanted, ``likeness`` is the correlation between the two spreads.
+    Durations from the same drill or boot tend to be late together, so each such event counts only
+    once. The estimate starts narrow and is iterated, because an outlier could otherwise widen the
+    spread enough to hide itself.
+
+    Pass a ``likeness`` below 1 if the series only resemble what is to be predicted. It is the
+    correlation between their spread and the wanted one.
     """
     repeated = [samples for samples in series if len(samples) > 1]
     if not repeated:
@@ -151,13 +162,16 @@ def pool_spread(series: Iterable[Sequence[Sample]], prior: Spread, likeness: flo
 
 
 def _weighted_mean_error(errors: Sequence[Error], spread: Spread) -> Error:
-    """Return the weighted mean of errors; those from infrequent probes count less."""
+    """Average prediction errors, giving less weight to those that were measured coarsely."""
     weights = [(spread.variance + it.blur) ** -2 for it in errors]
     return Error(*(fmean(column, weights) for column in zip(*errors, strict=True)))
 
 
 def _posterior_spread(prior: Spread, errors: Sequence[Error]) -> Spread:
-    """Update the prior by Bayes' rule over ``DEVIATIONS``, for t-distributed errors."""
+    """Update a prior ``Spread`` with observed prediction errors, using Bayes' rule.
+
+    The errors are modelled as t-distributed, on the grid of log standard deviations ``DEVIATIONS``.
+    """
     centre, fits = log(prior.variance) / 2, []
     for deviation in DEVIATIONS:
         fit = 0.0
@@ -174,7 +188,7 @@ def _posterior_spread(prior: Spread, errors: Sequence[Error]) -> Spread:
 
 
 def _series_variance(level: Level, spread: Spread) -> float:
-    """Return the site's variance, adjusted towards that of this series."""
+    """Return the variance for one series: a blend of the site-wide variance and its own errors."""
     total, weight = spread.variance * POOL_WEIGHT, POOL_WEIGHT
     for squared, blur in level.errors.values():
         beyond = min(squared, FAR**2 * (spread.variance + blur)) - blur
@@ -185,11 +199,13 @@ def _series_variance(level: Level, spread: Spread) -> float:
 def prediction_interval(
     level: Level, spread: Spread, *, doubt: float = 0.0, widen: float = 1.0, shift: float = 0.0
 ) -> Interval:
-    """Return the prediction interval for the next sample.
+    """Return the prediction interval for the next duration in a series.
 
-    ``doubt`` is an extra standard deviation, for samples of something slightly different. ``widen``
-    multiplies the width. ``shift`` is a possible change of level; the interval covers both levels,
-    as it does after an outlier.
+    - ``doubt``: an extra standard deviation, for samples that measure something slightly different
+      from what is predicted.
+    - ``widen``: a factor for the interval's width.
+    - ``shift``: a possible change of the mean. The interval is extended to cover both means, as it
+      is after an outlier.
     """
     variance = _series_variance(level, spread) * spread.variance_inflation + _resolution_variance(
         level.newest, spread

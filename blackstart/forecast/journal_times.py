@@ -36,9 +36,10 @@ UNITS = {
 
 @dataclass(frozen=True, slots=True)
 class Logged:
-    """The durations of one part in the journal of ``host``, oldest first.
+    """The durations of one boot step, as logged in the journal of ``host``, oldest first.
 
-    ``rough`` means that the part's unit is unknown, so the end of the boot was used instead.
+    ``rough`` means that the step's systemd unit is unknown, so that the end of the whole boot was
+    measured instead.
     """
 
     samples: tuple[Sample, ...]
@@ -70,7 +71,10 @@ def guest_launch_times(boots: Mapping[str, PastBoots]) -> dict[str, float]:
 
 
 def boot_time_slot(boot: Boot) -> int:
-    """Return a boot's ten-minute time slot; a node and its guests in one slot are slow together."""
+    """Return the index of the ten-minute period in which a boot began.
+
+    Boots in the same period count as one event, because a node and its guests are slow together.
+    """
     return int(boot.began_at // 600)
 
 
@@ -91,8 +95,10 @@ def seconds_until_guests_start(boot: Boot) -> float | None:
 
 
 def journal_times(layout: Layout, boots: Mapping[str, PastBoots]) -> dict[str, Logged]:
-    """Return the durations in the journals, by part id, optionally prefixed (``STOP``, ``GAP``,
-    ``GONE``).
+    """Extract the durations of all boot and shutdown steps from the hosts' past boots.
+
+    A startup time is keyed by its boot graph part id. The keys of other times have the prefix
+    ``STOP``, ``GAP`` or ``GONE``.
     """
     journals = _Journals(layout, boots)
     for host in boots:
@@ -132,7 +138,7 @@ class _Journals:
             self.times[key] = Logged(samples, host, what, present, rough)
 
     def _find_boots_without_nas_wait(self, host: str) -> Sequence[Boot]:
-        """Return a host's boots, without those that waited for a NAS unless all of them did."""
+        """Return a host's boots that were not delayed by a late mount, or all if every one was."""
         parts = self._layout.on_host.get(host, ())
         units = [_mount_unit(it.label) for it in parts if it.kind is PartKind.MOUNT]
 
@@ -164,8 +170,9 @@ class _Journals:
             )
 
     def add_guest_start_offset(self, part: Part) -> None:
-        """Add the delay between the node's first guest start and this one, if it has no start
-        order.
+        """Record how long after its node's first guest start this guest was started.
+
+        This applies only to guests that are not part of the node's start order.
         """
         node, guest = part.host or "", part.label
         boots = self._boots_without_nas_wait(node) if node in self._boots else ()

@@ -25,9 +25,10 @@ STEP = "forecast"
 class Occasion(Record):
     """The operation to forecast: a drill's fault, or a planned reboot, cold start or upgrade.
 
-    ``scenario`` distinguishes drills with the same fault and target, and is empty outside drills.
-    ``held``: the fault lasts until it is reverted. ``followed``: further faults follow it.
-    ``copies``: the guests that a rehearsal restores.
+    - ``scenario``: distinguishes drills with the same fault and target; empty outside drills.
+    - ``held``: the fault lasts until it is reverted.
+    - ``followed``: further faults are injected after it.
+    - ``copies``: the guests that a rehearsal restores.
     """
 
     fault: str
@@ -70,11 +71,10 @@ class Interval(Record):
 
 
 class Basis(StrEnum):
-    """The kind of data behind a forecast recovery time, best first. The last three give no
-    interval.
+    """The kind of data that a forecast recovery time is based on, most reliable first.
 
-    ``estimate`` means that some step was never measured, and comes from similar parts or typical
-    values.
+    ``ESTIMATE`` means that some step was never measured, and was taken from similar components or
+    typical values. ``BUDGET``, ``UNKNOWN`` and ``NEVER`` come without an interval.
     """
 
     DRILLS = "drills"
@@ -92,15 +92,15 @@ Origin = Literal["start", "power", "revert"]
 
 
 class Return(Record):
-    """The forecast for one subject: when it goes down, and when it has recovered for good.
+    """The forecast for one subject (host, guest or service): when it goes down and recovers.
 
-    ``gone`` counts from the start of the operation, and is ``None`` if unknown. ``back`` counts
-    from ``counted_from``. ``source`` describes the data behind the interval, or why there is none.
-
-    If only a budget is known, ``budget_s`` is the allowed time (not a forecast), and
-    ``not_before_s`` the earliest recovery of the subject's dependencies. In an upgrade, ``during``
-    is the node from whose reboot the times count. ``too_wide``: an interval was calculated but
-    discarded as useless.
+    - ``gone``: when it goes down, from the start of the operation; ``None`` if unknown.
+    - ``back``: when it has recovered for good, measured from ``counted_from``.
+    - ``source``: the data behind the interval, or why there is no interval.
+    - ``budget_s``, ``not_before_s``: if there is no data, its allowed recovery time (not a
+      forecast), and the earliest time at which its dependencies recover.
+    - ``during``: in an upgrade, the node from whose reboot the times count.
+    - ``too_wide``: an interval was calculated, but was too wide to be useful.
     """
 
     subject: str
@@ -124,10 +124,10 @@ class Return(Record):
 
 
 class Forecast(Record):
-    """The recovery times of everything that an operation takes down, earliest first.
+    """The predicted recovery times of everything that an operation takes down, earliest first.
 
-    A subject that recovers while the fault is still held counts from the start, regardless of
-    ``counted_from``.
+    Times are measured from ``counted_from``. The exception is a subject that recovers while the
+    fault is still active: its time is measured from the start of the operation.
     """
 
     occasion: Occasion
@@ -141,9 +141,9 @@ class Forecast(Record):
 class Seen(Record):
     """One subject's measured outage in a drill, in seconds since the injection.
 
-    The subject recovered for good between ``lower_s`` and ``upper_s``, which are one probe interval
-    apart. ``upper_s`` is ``None`` if it had not recovered, or not for the hold time, when the
-    probes stopped.
+    It went down at ``gone_s``, and recovered for good between the probes at ``lower_s`` and
+    ``upper_s``. ``upper_s`` is ``None`` if, when the probes stopped, it was still down or had not
+    yet been up for the required time.
     """
 
     gone_s: float
@@ -200,10 +200,10 @@ class Outcome(StrEnum):
 
 
 class Scored(Record):
-    """One subject's measured recovery time compared with its forecast.
+    """One subject's measured recovery time, compared with its forecast.
 
-    ``back_s`` has the forecast's zero point, and is ``None`` if the subject did not recover.
-    ``width`` is the interval's width as a share of the measured outage.
+    ``back_s`` is measured from the same moment as the forecast, and is ``None`` if the subject did
+    not recover. ``width`` is the width of the forecast interval divided by the measured outage.
     """
 
     subject: str
@@ -264,11 +264,11 @@ class Score(Record):
 
 
 class Calibration(Record):
-    """The accuracy of the forecasts over several drills.
+    """How accurate the forecasts were over several drills.
 
-    ``width`` is the median interval width as a share of the outage. ``chance`` is the probability
-    of this many misses if the intervals really cover 90%. ``too_narrow`` is set if that is too
-    improbable.
+    - ``width``: the median of the interval widths, each divided by its outage.
+    - ``chance``: the probability of this many misses if the intervals really covered 90%.
+    - ``too_narrow``: that probability is so low that the intervals must be too narrow.
     """
 
     drills: int

@@ -138,10 +138,10 @@ class GuestBoot(NamedTuple):
 
 
 def boots_with_host(host: PastBoots, name: str, guest: PastBoots) -> Iterator[GuestBoot]:
-    """Yield the boots of the guest ``name`` that were part of a boot of its host, oldest first.
+    """Yield the boots of the guest ``name`` that happened as its host booted, oldest first.
 
-    They are matched by wall-clock time: LXC and systemd-nspawn give a container its own boot id,
-    and a virtual machine also has its own monotonic clock.
+    Boots are matched by wall-clock time, because nothing else is shared: a container has its own
+    boot id, and a virtual machine also has its own monotonic clock.
     """
     loader_s = CONTAINER_S if guest.container else LOADER_S
     for boot in host.boots:

@@ -100,9 +100,10 @@ class Calculation:
         settings: Settings | None = None,
         saved_s: Mapping[str, float] | None = None,
     ) -> Walk:
-        """Calculate when each part is back, using the lower, likely or upper own times.
+        """Calculate when each part of the boot graph is back.
 
-        ``settings`` and ``saved_s`` (seconds saved, by part) try out a change.
+        ``end`` selects the lower, likely or upper estimate of every startup time. To try out a
+        change, pass other guest ``settings``, or ``saved_s``, the seconds saved by part.
         """
 
         def own_of(part: str, *_: float | None) -> Own:
@@ -130,7 +131,11 @@ class Calculation:
 
     @cached_property
     def summed(self) -> Mapping[str, Estimate]:
-        """Return, for each part, the weakest basis among its dependencies, and their sources."""
+        """Return how reliable each part's forecast is, taking its dependencies into account.
+
+        Each result has the least reliable basis among the part and all that it waits for, and the
+        names of the data sources.
+        """
         summed: dict[str, Estimate] = {}
         for part, reached in self.likely.items():
             own = self.estimates[part]
@@ -178,10 +183,10 @@ class Calculation:
         return None
 
     def _affected_subjects(self) -> list[str]:
-        """Return the subjects that are expected to go down.
+        """Return the subjects that the operation is expected to take down.
 
-        These come from the graph, the fault's plan and recent drills, minus those that always
-        stayed up in these drills.
+        They come from the boot graph, the fault's plan, and what went down in recent drills. A
+        subject that stayed up in all of those drills is left out.
         """
         budgets, recent = self.sources.budgets, self.replays[-RECENT:]
         copies = [f"copy/{guest}" for guest in self.occasion.copies]
@@ -309,7 +314,10 @@ class Calculation:
         return Return(subject=subject, basis=basis, source=why, counted_from=origin, gone=gone)
 
     def _estimate_time_down(self, subject: str) -> Interval | None:
-        """Estimate when a subject goes down, without a drill: immediately, or during a shutdown."""
+        """Estimate when a subject goes down, for an operation that was never drilled.
+
+        That is at once for an abrupt fault, and otherwise at some point during the shutdown.
+        """
         if self.occasion.fault in ABRUPT:
             return NOTHING
         part, stops = self.scene.down.get(subject), [*self.scene.stops.values()]

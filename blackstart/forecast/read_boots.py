@@ -360,7 +360,10 @@ class _Guests:
         }
 
     def tasks(self, kind: str, offset_s: float) -> Iterator[tuple[str, Span]]:
-        """Yield Proxmox VE's tasks of one kind on the monotonic clock; they have whole seconds."""
+        """Yield the guest and time span of each Proxmox VE task of one kind.
+
+        Task times are whole wall-clock seconds; ``offset_s`` converts them to the monotonic clock.
+        """
         for match in self._tasks:
             if match[2] == kind:
                 begun_s, done_s = (int(match[it], 16) + 0.5 - offset_s for it in (1, 4))
@@ -445,7 +448,10 @@ class _BootLog:
 
     @property
     def origin_s(self) -> float:
-        """Return the monotonic time at which the boot began; a container uses its host's clock."""
+        """Return the reading of the monotonic clock at the start of this boot.
+
+        This is 0, except in a container, which shares the clock of a host that booted earlier.
+        """
         if not self.container:
             return 0.0
         if self.finished is None:
@@ -463,9 +469,10 @@ class _BootLog:
         return any(abs(a.offset_s - b.offset_s) > STEP_S for a, b in pairwise(self.entries))
 
     def _gap_s(self, before: _BootLog) -> float | None:
-        """Return the seconds since the previous boot ended, if both clocks are reliable.
+        """Return the seconds between the end of the previous boot and the start of this one.
 
-        If this boot's clock had to be corrected, the previous boot's must have been corrected too.
+        Returns ``None`` if the wall clocks cannot be compared. For example, this boot's clock was
+        corrected, but the previous boot ended too early for the same correction.
         """
         offset_s, last = self.settled_offset_s, before.entries[-1]
         if abs(self.entries[-1].offset_s - offset_s) > STEP_S:
@@ -480,7 +487,10 @@ class _BootLog:
         return round(gap_s, 2) if 0 < gap_s <= LONGEST_S else None
 
     def _unit_starts(self) -> dict[str, Span]:
-        """Return the unit starts from the switch-root until ``LATE_S`` after the boot."""
+        """Return the start of each unit in this boot, not counting the initrd.
+
+        Units that started up to ``LATE_S`` seconds after the boot finished are included.
+        """
         if self.finished is None:
             return {}
         last_s = min(self.finished.at_s + LATE_S, self.shutdown_at_s or float("inf"))
@@ -530,7 +540,11 @@ class _BootLog:
 
     @cached_property
     def shutdown_at_s(self) -> float | None:
-        """Return when the shutdown began: logind's message, or the first of the final stops."""
+        """Return when the shutdown that ended this boot began, or ``None`` if there was none.
+
+        That is the time of logind's shutdown message. Without one, it is when the last series of
+        unit stops began.
+        """
         if self.present:
             return None
         entries = self._entries_after_boot
@@ -557,7 +571,10 @@ class _BootLog:
 
     @cached_property
     def _shutdown_entries(self) -> list[_Entry]:
-        """Return the shutdown's entries; none unless it finished or unmounted a separate /var."""
+        """Return the journal entries of this boot's shutdown, if it was logged to the end.
+
+        The log also counts as complete if it ends because a separate /var was unmounted.
+        """
         if (first_s := self.shutdown_at_s) is None:
             return []
         entries = [it for it in self.entries if it.at_s >= first_s]

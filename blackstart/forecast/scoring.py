@@ -80,11 +80,12 @@ def _compare_with_interval(expected: Return, seen: Seen | None, origin_s: float)
 
 
 def calibration(scores: Iterable[Score]) -> Calibration:
-    """Return coverage and width over drills (oldest first), and whether the last 20 miss too often.
+    """Summarise the accuracy of forecasts over several drills, given oldest first.
 
-    The recoveries of one drill tend to miss together, so each drill is one trial, weighted by the
-    share that missed. Among trials with a mean of 10%, all-or-nothing ones vary the most, so the
-    binomial tail is the conservative choice.
+    This includes a test of whether the last 20 drills missed their intervals too often. Misses
+    within one drill are correlated, so each drill is a single trial, weighted by its share of
+    misses. The test is binomial, which is conservative: of all trials with a mean of 10%,
+    all-or-nothing ones vary the most.
     """
     counted = [item for item in scores if item.counted]
     widths = [width for item in counted for width in item.widths]

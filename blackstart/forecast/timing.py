@@ -39,8 +39,8 @@ Settings = Mapping[str, Mapping[str, str]]
 class Turn(NamedTuple):
     """A guest's place in the start order: it starts after the guest ``after``.
 
-    It waits for the configured ``delay_s``, plus ``pause_s``, the time that the earlier start
-    takes.
+    The wait between the two is the configured ``delay_s``, plus ``pause_s``, the time that starting
+    the earlier guest takes.
     """
 
     after: str
@@ -129,10 +129,10 @@ def stop_timeout_s(settings: Mapping[str, str]) -> float:
 
 
 class Own(NamedTuple):
-    """A part's own startup time.
+    """How long one part of the boot graph takes to start, not counting its dependencies.
 
-    The part is back ``seconds`` after what it runs on, and at least ``lag_s`` after its other
-    dependencies: a guest boots while it waits for a lease, not afterwards.
+    The part is up ``seconds`` after the machine that it runs on, and at least ``lag_s`` after each
+    other dependency. The two overlap: a guest keeps booting while it waits for its DHCP lease.
     """
 
     seconds: float
@@ -140,11 +140,12 @@ class Own(NamedTuple):
 
 
 class Reached(NamedTuple):
-    """The time at which a part is back, and what it waited for.
+    """When one part of the boot graph is back (``at_s``), and what it waited for.
 
-    ``by`` is the last dependency to be ready, and ``turn`` is set if that was the start order.
-    ``waited`` lists all dependencies. ``fixed_s`` is the part of the time that is configured
-    delays.
+    - ``waited``: all dependencies that it waited for.
+    - ``by``: the dependency that was ready last.
+    - ``turn``: set if that last wait was for the guest start order.
+    - ``fixed_s``: how much of the time consists of configured delays.
     """
 
     at_s: float
@@ -160,9 +161,10 @@ Walk = dict[str, Reached]
 
 
 class Scene:
-    """The parts that go down in one operation; none for a fault that boots nothing.
+    """The parts of the boot graph that one operation takes down.
 
-    ``returning`` are the parts that come back by themselves, and ``nodes`` the machines that boot.
+    There are none for a fault that boots nothing. ``nodes`` are the machines that boot, and
+    ``returning`` the parts that come back by themselves.
     """
 
     def __init__(self, layout: Layout, occasion: Occasion) -> None:
@@ -195,10 +197,11 @@ class Scene:
                 self._leads_to[need].append(part)
 
     def _with_dependent_mounts(self, parts: Iterable[Part]) -> dict[str, Part]:
-        """Add the mounts that these parts serve, and the quorum, leases and names that they need.
+        """Extend the parts that go down with the mounts that they serve.
 
-        A running guest keeps its lease, and a node keeps running without quorum, so these matter
-        only for parts that start.
+        Also add the quorum, DHCP leases and DNS names that these parts need in order to start.
+        Parts that stay up are not affected by those: a running guest keeps its lease, and a node
+        keeps running without quorum.
         """
         graph, down = self.layout.graph, {part.id: part for part in parts}
         for server in [*down]:
@@ -208,7 +211,7 @@ class Scene:
         return down | {part.id: part for part in needs if part.kind in ANY_OF}
 
     def _count_awaited_needs(self, part: Part) -> int:
-        """Return for how many of its dependencies that are down a part must wait."""
+        """Return how many of a part's dependencies must come back before it can start."""
         graph = self.layout.graph
         needs = [graph.by_id[link.before] for link in graph.needs[part.id]]
         up = sum(it.id not in self.down and not _is_stopped_guest(it) for it in needs)
@@ -227,12 +230,15 @@ class Scene:
 
     @cached_property
     def stops(self) -> Mapping[str, str]:
-        """Return the shutdown step that precedes each root part, if the fault begins with one."""
+        """Map each node or guest that the fault reboots to the id of its shutdown step.
+
+        The result is empty unless the fault begins with an orderly shutdown.
+        """
         orderly = self.occasion.fault in ORDERLY
         return {part: STOP + what for part, what in self._roots.items() if orderly}
 
     def turns(self, settings: Settings) -> dict[str, Turn]:
-        """Return the place in the start order of each guest start that follows another."""
+        """Return, for each guest but the first on its node, its place in the start order."""
         turns = {}
         for node in self.nodes:
             order = self.layout.order(node, settings)

@@ -30,8 +30,9 @@ class Cycle(Record):
     def evidence(self) -> tuple[str, ...]:
         """Return the configuration lines that cause the cycle.
 
-        For a mount or storage whose server is a guest, these are its own line and the server's.
-        Otherwise there is one line for each link.
+        Normally there is one line for each link. If a mount or storage is served by a guest, there
+        are just two: the line that defines the mount or storage, and the one that places its
+        server.
         """
         asking = [link for link in self.links if _part_kind(link.after) in _STORAGE_KINDS]
         named = [link for link in asking if _part_kind(link.before) == PartKind.NAME] or asking

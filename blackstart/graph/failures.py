@@ -33,10 +33,10 @@ class Failure(Record):
 
 
 class Shared(Record):
-    """The failure domains that the members of a redundant group share.
+    """The single points of failure of one redundant group, such as the DNS servers.
 
     Losing any one of ``domains`` leaves fewer than ``needed`` members. ``starts`` is whether enough
-    members start at all.
+    members start even when nothing fails.
     """
 
     name: str
@@ -47,10 +47,10 @@ class Shared(Record):
 
 
 def single_points_of_failure(graph: BootGraph, groups: Mapping[str, Group]) -> tuple[Failure, ...]:
-    """Return every part whose failure affects others in a cold start, most severe first.
+    """Return the components whose failure would take others down in a cold start, worst first.
 
-    Omits guests that affect only their own services, and parts that depend on exactly one other
-    listed part, such as a disk on its machine.
+    Two kinds are left out as uninformative: a guest that only takes its own services down, and a
+    component whose sole dependency is already listed, such as a disk of a listed machine.
     """
     whole = graph.starting()
     place = {part.id: turn for turn, part in enumerate(graph.parts) if part.kind in SEEN}
@@ -106,9 +106,10 @@ def shared_failure_domains(graph: BootGraph, groups: Mapping[str, Group]) -> tup
 def _failure_domains(
     name: str, group: Group, whole: frozenset[str], fatal: Mapping[str, frozenset[str]]
 ) -> Iterator[Failure]:
-    """Yield each failure domain once, omitting those implied by another (a storage by its host).
+    """Yield a ``Failure`` for each single point of failure of a redundant group.
 
-    ``fatal`` maps each part that the group cannot do without to what is lost with it.
+    ``fatal`` maps each such component to everything that is lost with it. A component that is lost
+    with another one is skipped: if a host is reported, its storage is not.
     """
     for part, lost in fatal.items():
         if not any(part in more and other not in lost for other, more in fatal.items()):

@@ -147,9 +147,10 @@ def _add_guest(builder: GraphBuilder, name: str, guest: Guest) -> tuple[str, Sta
 
 
 def _ha_status(builder: GraphBuilder, start: str, own: Identity) -> tuple[Managed | None, bool]:
-    """Return a guest's high availability entry, and whether it takes part in the start order.
+    """Return a guest's high availability entry, and whether the start order applies to it.
 
-    A managed guest is started regardless of ``onboot``, later and in no order (ha-manager(1)).
+    It does not apply to an HA guest, which is started later, in no particular order and regardless
+    of ``onboot`` (ha-manager(1)).
     """
     managing = builder.given.high_availability
     if managing is None or own.tool.managed_as is None:

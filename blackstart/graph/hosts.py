@@ -33,7 +33,10 @@ class ResolverPart:
 def add_server_dependency(
     builder: GraphBuilder, host: str, asker: str, server: str, *evidence: str
 ) -> None:
-    """Make ``asker``, a part on ``host``, depend on ``server`` and on resolving its name."""
+    """Make the part ``asker`` depend on the machine ``server``, and on DNS if that is a name.
+
+    ``host`` is the machine that ``asker`` runs on, whose /etc/hosts may make DNS unnecessary.
+    """
     part, known = find_machine_at(builder, server)
     builder.needs(asker, part, f"connects to {server}", *evidence, *([known] if known else []))
     if not mounting.is_address(server) and _hosts_file_entry(builder, host, server) is None:
@@ -93,7 +96,10 @@ def _add_name_lookup(builder: GraphBuilder, host: str, fqdn: str) -> str:
 def _resolvers_for_name(
     builder: GraphBuilder, host: str, fqdn: str, name: str
 ) -> Iterator[ResolverPart]:
-    """Yield the host's DNS servers that know the name, or the declared ones if it is unreadable."""
+    """Yield the DNS servers through which a host can resolve a name.
+
+    If the host's resolver configuration is unknown, the declared DNS servers are assumed.
+    """
     given = builder.given
     names = given.names.get(host)
     if names is None or not names.table.known:

@@ -26,10 +26,10 @@ from blackstart.model.verdict import Verdict
 def predict_cold_start(
     graph: BootGraph, inventory: Inventory, measured: Sequence[tuple[str, Mapping[str, float]]]
 ) -> Prediction:
-    """Predict when each part would be back after a cold start.
+    """Predict when each component would be back after a cold start.
 
-    ``measured`` has (drill id, recovery seconds by subject), most relevant first. A part's own
-    startup time comes from the first drill in which it went down.
+    ``measured`` lists past drills, most relevant first, as (drill id, recovery seconds by subject).
+    Each component's startup time is taken from the first of them in which it went down.
     """
     own: dict[str, Own] = {}
     for drill, back_s in measured:
@@ -72,7 +72,7 @@ class Outlook(Record):
 
     @property
     def unread(self) -> tuple[Cause, ...]:
-        """Return what could not be read, with one entry for all gaps that share a cause."""
+        """Return the reasons why parts of the graph could not be read, one for each root cause."""
         causes: dict[str, Cause] = {}
         for gap in self.graph.unknown:
             cause = gap.because or Cause(str(gap), str(gap))

@@ -18,10 +18,10 @@ HICCUP_S = 10.0
 
 
 def is_in_blast_radius(evidence: Evidence, full_name: str) -> bool:
-    """Return whether a subject is in the blast radius, or depends on something that is.
+    """Return whether the fault is expected to affect a subject, directly or indirectly.
 
-    If the DHCP server is affected, any lease may expire. A subject on no declared host may depend
-    on anything.
+    When in doubt it is: any guest may lose its lease if the DHCP server is affected, and a subject
+    that runs on no declared host may depend on anything.
     """
     inventory, radius = evidence.inventory, {evidence.target, *evidence.blast_radius}
     if full_name in radius or radius & _dhcp_server_guests(inventory):
@@ -61,7 +61,10 @@ def longest_outage(series: Series, evidence: Evidence) -> Outage | None:
 
 
 def outages_outside_radius(evidence: Evidence) -> Iterator[tuple[str, float]]:
-    """Yield each host outside the blast radius that went down during the hold, and the seconds."""
+    """Yield each host that went down although the fault should not have affected it.
+
+    Each comes with its outage in seconds. Nothing is yielded unless the fault was held for a time.
+    """
     if evidence.withheld_s <= 0:
         return
     for series in evidence.during:

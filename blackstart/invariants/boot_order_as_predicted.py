@@ -113,7 +113,7 @@ class BootOrderAsPredicted:
 
 
 def _with_intermediate_dependencies(graph: BootGraph, part: str) -> frozenset[str]:
-    """Return a part plus its intermediate dependencies, such as its start step or its storage."""
+    """Return a part and the internal steps that it depends on, such as its storage."""
     found, left = {part}, [part]
     while left:
         for link in graph.needs[left.pop()]:
@@ -167,10 +167,11 @@ class _ObservedBoot:
         return max(found, key=lambda item: item.upper_s)
 
     def earliest(self, part: str, above: frozenset[str] = frozenset()) -> float:
-        """Return the seconds after power-on until which a part was certainly down, or 0.
+        """Return the earliest time, in seconds after power-on, at which a part can have been up.
 
-        The sampling error is subtracted, because a single lost probe proves nothing. Mount probes
-        are ignored, because they must log in to the host first and so succeed late.
+        The result is 0 if nothing shows that it was down. The sampling error is subtracted, because
+        a single lost probe proves nothing. Mount probes are ignored: they must log in to the host
+        first, so they succeed later than the mount does.
         """
         if part in above:
             return 0.0

@@ -129,10 +129,10 @@ class _PlaceholderEvidence:
 
 
 def explain_missing_targets(invariant: Invariant, inventory: Inventory, target: str) -> str:
-    """Return why a built-in invariant would have no targets after a fault on ``target``.
+    """Return why a built-in invariant would have nothing to check, or "" if it has targets.
 
-    The invariant is run on placeholder evidence. If it tries to read facts or produces evidence, it
-    has targets and the result is an empty string.
+    This is decided before the drill, by running the invariant on placeholder evidence for a fault
+    on ``target``. An invariant that tries to read the placeholder, or cites evidence, has targets.
     """
     if not type(invariant).__module__.startswith("blackstart."):
         return ""

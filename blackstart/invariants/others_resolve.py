@@ -83,7 +83,10 @@ class OthersResolve:
 
 
 def _with_cached_answers_failed(series: Series) -> Series:
-    """Return the series with cached answers marked as failures, since they expire with the TTL."""
+    """Return DNS samples with answers from a cache marked as failures.
+
+    Such an answer does not show that the server can resolve: it expires with its TTL.
+    """
     samples = (
         sample.model_copy(update={"ok": sample.ok and not sample.detail.startswith(FROM_CACHE)})
         for sample in series.samples

@@ -25,11 +25,14 @@ from blackstart.model.samples import (
 
 @dataclass(frozen=True, slots=True)
 class Recovery:
-    """Bounds on one probe's recovery time, in seconds since injection, excluding the hold.
+    """The recovery time that one probe measured, in seconds since the injection.
 
-    ``upper_s`` is ``None`` unless successes lasted for the hold time. ``held_s`` is how long the
-    probe had been succeeding at the end, or ``None`` if it was not. ``fell`` means that a sample
-    failed.
+    The time for which the fault was held is not counted.
+
+    - ``lower_s``, ``upper_s``: the bounds; ``upper_s`` is ``None`` unless the probe then kept
+      succeeding for the required time.
+    - ``held_s``: how long it had been succeeding at the end; ``None`` if it was failing.
+    - ``fell``: whether any sample failed.
     """
 
     lower_s: float

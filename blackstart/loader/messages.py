@@ -120,9 +120,9 @@ def _describe_empty_value(finding: _ValidationIssue) -> str:
 def _wrong_type_formatter(
     kind: str, example: str, unquoted: str = ""
 ) -> Callable[[_ValidationIssue], str]:
-    """Return a formatter for a value of the wrong type.
+    """Return a function that words the error for a value that should be of type ``kind``.
 
-    ``unquoted`` is a regular expression for strings that would be valid without their quotes.
+    A string that matches the regex ``unquoted`` gets the hint that its quotes are the problem.
     """
 
     def write(finding: _ValidationIssue) -> str:

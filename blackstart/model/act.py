@@ -37,10 +37,10 @@ class Act(Record):
         return frozenset({inventory.site, *hosts, *_names_hosted_on(hosts, inventory)})
 
     def is_harmed(self, harms: tuple[str, ...]) -> bool:
-        """Return whether a finding that harms the given operations applies to this one.
+        """Return whether this operation is among the ``harms`` of a finding.
 
-        ``harms`` has entries such as ``cold-start``, ``reboot`` or ``reboot:NODE``; if it is empty,
-        every operation is harmed. Whatever harms a reboot also harms an upgrade.
+        ``harms`` has entries such as ``cold-start``, ``reboot`` or ``reboot:NODE``; an empty list
+        means every operation. An upgrade includes reboots, so whatever harms a reboot harms it too.
         """
         if self.kind == UPGRADE and any(act.startswith(REBOOT) for act in harms):
             return True

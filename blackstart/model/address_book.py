@@ -33,11 +33,12 @@ COLUMNS: tuple[Column, ...] = (
 
 
 class Cell(Record):
-    """One source's entry for one guest: addresses, or DNS names in the column ``reverse``.
+    """One cell of the address table: what one source, such as DNS or DHCP, has for one guest.
 
-    ``agrees`` is whether the entry matches the inventory, or ``None`` if it cannot be compared.
-    ``note`` distinguishes sources in the same column (``reservedip``, ``dynamic``). ``error`` is
-    set if the source could not be read; ``because`` is as in ``Observed``.
+    - ``says``: the addresses, or in the column ``reverse`` the DNS names.
+    - ``agrees``: whether they match the inventory; ``None`` if they cannot be compared.
+    - ``note``: tells apart sources in the same column, such as ``reservedip`` and ``dynamic``.
+    - ``error``, ``because``: why the source could not be read, as in ``Observed``.
     """
 
     column: Column
@@ -82,7 +83,7 @@ class Holder(Record):
 class Served(Record):
     """A network and its DHCP servers; a single server is a single point of failure.
 
-    ``away`` explains, for each configured failover partner that serves no addresses, why not.
+    ``away`` has the reason for each configured failover partner that is not serving addresses.
     """
 
     network: str

@@ -121,11 +121,11 @@ def _find_disagreeing_sources(row: Row) -> Iterator[Finding | Gap]:
 
 
 def _check_address_is_fixed(book: Book, row: Row) -> Iterator[Finding | Gap]:
-    """Yield a finding if the guest's address would change when the DHCP server restarts.
+    """Yield a finding if the guest's IPv4 address could change when the DHCP server restarts.
 
-    MAAS removes every host entry from the lease file before it starts dhcpd, so entries made while
-    dhcpd ran are lost; the address of a pool lease may go to another client. Other servers keep
-    what their configuration reserves. Only IPv4 addresses are checked.
+    MAAS deletes all host entries from the lease file before it starts dhcpd, so entries that were
+    added while dhcpd ran are lost. An address that is only leased from a pool may go to another
+    client. Servers other than MAAS keep the reservations in their configuration.
     """
     mode = row.configured.mode if row.configured is not None else "inside"
     if mode in ("static", "no such card") or family(row.declared) == 6:
@@ -207,7 +207,10 @@ def _unconfirmed_address_gap(row: Row, why: str) -> Gap:
 
 
 def _check_dhcp_assigns_other_address(row: Row) -> Iterator[Gap]:
-    """Yield a gap if DHCP assigns the NIC another of the addresses that MAAS has for it."""
+    """Report as unproven a guest to which DHCP would assign an address other than its own.
+
+    This happens if MAAS has several addresses for the guest's NIC.
+    """
     if any(cell.agrees for cell in row.of("seen")):
         return  # the guest sets the declared address itself, since DHCP assigns another
     for cell in row.of("host entry"):

@@ -119,10 +119,9 @@ def dhcp_server_cells(
 
 
 def _maas_addresses_of_nic(facts: SiteFacts, guest: Guest) -> set[str]:
-    """Return the addresses that MAAS has for the guest's NIC.
+    """Return all addresses that MAAS has reserved for the guest's MAC address.
 
-    MAAS writes one host entry per NIC, with the first of these addresses. Only a DHCP client gets
-    it.
+    DHCP hands out only the first of them, because MAAS writes one host entry for each NIC.
     """
     held = (facts.maas.reservations.value if facts.maas is not None else None) or ()
     return {item.ip for item in held if item.mac == guest.mac}
@@ -532,11 +531,14 @@ def _all_address_records(sources: _Sources) -> Iterator[Holder]:
 def _orphaned_records(
     sources: _Sources, others: dict[str, str], ranges: tuple[SourcedRange, ...]
 ) -> Iterator[Holder]:
-    """Yield the address records whose owner is not in the inventory, once per address and owner.
+    """Yield the reservations, leases and DNS records that belong to nothing in the inventory.
 
-    A lease within a dynamic range is not an orphan. A DNS record counts only when nothing else
-    reserves its address. Addresses that MAAS itself uses are not orphans either: those of machines,
-    devices, controllers and their BMCs, and those in a DNS record that a user created.
+    Each pair of address and owner is reported once. These are not reported:
+
+    - leases within a dynamic range;
+    - DNS records whose address is already covered by another record;
+    - addresses that MAAS knows as those of machines, devices, controllers and their BMCs;
+    - addresses in a DNS record that a user created.
     """
     inventory = sources.inventory
     macs = {guest.mac for guest in inventory.guests.values()}

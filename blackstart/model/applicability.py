@@ -28,11 +28,14 @@ DECLARED = "inventory: not_applicable"
 def apply_not_applicable(
     findings: Iterable[Finding], inventory: Inventory, *, whole: bool = True
 ) -> tuple[Finding, ...]:
-    """Mark the findings that the inventory declares not applicable as passed, with the reason.
+    """Turn the findings that the inventory declares ``not_applicable`` into passes.
 
-    Findings about a NAS that refuses ssh get a hint about ``ssh: none``. An entry whose check
-    passes anyway, or matches no check and target, becomes a finding itself, because it would hide a
-    future failure. That is detected only if all checks ran (``whole``).
+    Each keeps the user's reason. A finding about a NAS that refuses ssh gets a hint to declare
+    ``ssh: none``.
+
+    If all checks ran (``whole``), unneeded entries become findings themselves, because they would
+    hide a future failure. An entry is unneeded if its check passes anyway, or if it matches no
+    check and target.
     """
     reasons = not_applicable_reasons(inventory)
     told: list[Finding] = []

@@ -18,13 +18,13 @@ from blackstart.model.observed import Observed, Record
 
 
 class Support:
-    """Computes which components can start, and which are lost when others are removed.
+    """Computes which components can start, and which are lost if others are removed.
 
-    ``needs`` lists each component's dependencies, one entry per link. ``enough`` is how many of
-    them must be up; a component without an entry never starts.
+    ``needs`` lists each component's dependencies, with one entry for each link. ``enough`` says how
+    many of them must be up; a component that is missing from it never starts.
 
-    Construction is linear in the number of links, and ``without`` in the number of lost components,
-    so that each component of a large site can be removed in turn.
+    Construction takes time linear in the number of links, and ``without`` linear in the number of
+    lost components. That is fast enough to try removing every component of a large site.
     """
 
     def __init__(self, needs: Mapping[str, Sequence[str]], enough: Mapping[str, int]) -> None:
@@ -38,7 +38,7 @@ class Support:
 
     @cached_property
     def _earlier_dependency_counts(self) -> dict[str, int]:
-        """For each component, the number of its dependencies that start before it."""
+        """The number of each component's dependencies that come before it in the start order."""
         place, last = self._place, len(self._place)
         return {
             part: sum(place.get(need, last) < own for need in self._needs[part])
@@ -75,9 +75,10 @@ class Support:
         return frozenset(lost)
 
     def _find_unsupported_parts(self, taken: set[str]) -> set[str]:
-        """Return the components that lose too many of the dependencies that started before them.
+        """Return the components that may be unable to start once those in ``taken`` are removed.
 
-        Some of them may still start with other dependencies.
+        Only dependencies that come earlier in the start order are counted, so this is a superset:
+        some of the result may still start, later, with their other dependencies.
         """
         lost, queue, less = set(taken), list(taken), Counter[str]()
         for part in queue:  # the queue grows during the loop
@@ -140,13 +141,16 @@ class LinkKind(StrEnum):
 
 
 class Part(Record):
-    """A component of the boot graph, such as a node, a mount or a guest. ``id`` is ``KIND/NAME``.
+    """A component of the boot graph, such as a node, a mount or a guest.
 
-    ``host`` is the machine that it runs on, or ``None`` if it is site-wide. A ``node`` is up when
-    its system answers, ``boot`` when it begins to start guests, ``start`` when a guest's start is
-    due, and ``guest`` when the guest answers. ``at_least`` is how many of its dependencies suffice,
-    or ``None`` for all. ``never`` is why it does not start automatically, and ``evidence`` where
-    that was read.
+    - ``id``: ``KIND/NAME``.
+    - ``host``: the machine that it runs on, or ``None`` if it is site-wide.
+    - ``at_least``: how many of its dependencies must be up, or ``None`` for all.
+    - ``never``: why it does not start automatically; ``evidence`` says where that was read.
+
+    What "up" means depends on the kind. For ``node``, its system responds; for ``boot``, the node
+    begins to start guests; for ``start``, a guest's start is due; and for ``guest``, the guest
+    responds.
     """
 
     id: str
@@ -255,14 +259,18 @@ class BootGraph(Record):
         return support.parts - support.without(lost) if lost else support.parts
 
     def lost(self, gone: Iterable[str], *, given: Iterable[PartKind] = ()) -> frozenset[str]:
-        """Return the ids of the components that fail without ``gone``, or start too early."""
+        """Return the ids of the components that would not come up if those in ``gone`` failed.
+
+        Components that are started before one of their dependencies count as failed in any case.
+        """
         return self._support_assuming(given).without((*gone, *self.too_early))
 
     @cached_property
     def too_early(self) -> Mapping[str, frozenset[str]]:
-        """The components that start before a dependency, each with the components that start later.
+        """The components that are started before one of their dependencies, and so fail.
 
-        The boot neither waits for the dependency nor retries, so the start fails.
+        The boot neither waits for the dependency nor retries. Each such component maps to those
+        that come after it in the start order.
         """
         turns: dict[str, list[str]] = {}
         for link in self.links:

@@ -30,10 +30,11 @@ class Own(Record):
 
 
 class Expected(Record):
-    """The predicted time at which a component is up; ``stage`` is its depth in the dependencies.
+    """The predicted time ``at_s`` at which a component is up.
 
-    ``lower_bound`` is set if one of its dependencies was never measured. ``held_by`` is the
-    dependency that comes up last.
+    - ``stage``: its depth in the dependency graph.
+    - ``lower_bound``: the time is only a minimum, because a dependency was never measured.
+    - ``held_by``: the dependency that comes up last.
     """
 
     part: str
@@ -58,7 +59,10 @@ class Prediction(Record):
     probed: frozenset[str] = frozenset()
 
     def expected(self, late: Mapping[str, float] | None = None) -> tuple[Expected, ...]:
-        """Predict when each component is up, in order; ``late`` delays their power (seconds)."""
+        """Predict when each component is up, earliest first.
+
+        ``late`` gives the seconds by which the power of individual components returns late.
+        """
         return _Sweep(self, late or {}).expected()
 
     def stages(self, late: Mapping[str, float] | None = None) -> tuple[Stage, ...]:

@@ -26,7 +26,7 @@ SSH_FAILED = "ssh-failed"
 
 
 def shared_cause(causes: Iterable[Cause | None]) -> Cause | None:
-    """Return the first cause if every item has one; ``None`` if any item has no known cause."""
+    """Return the first of these causes, or ``None`` if there is none or any of them is ``None``."""
     found = list(causes)
     return found[0] if found and None not in found else None
 

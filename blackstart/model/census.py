@@ -120,12 +120,12 @@ def without_undeclared_guests(inventory: Inventory) -> Inventory:
 
 
 def is_undeclared(guest: Guest) -> bool:
-    """Return whether a guest was added by the census instead of being declared."""
+    """Return whether a guest was found on its hypervisor, rather than declared in the inventory."""
     return isinstance(guest, UndeclaredGuest)
 
 
 def undeclared_keys(inventory: Inventory) -> dict[str, str]:
-    """Map the name of each added guest to ``NODE/ID``, its key in facts and in ``tolerate:``."""
+    """Map the name of each undeclared guest to ``NODE/ID``, its key in facts and ``tolerate:``."""
     return {
         name: f"{guest.node}/{identity(inventory, name).id}"
         for name, guest in inventory.guests.items()

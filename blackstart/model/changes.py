@@ -102,7 +102,7 @@ class RunOwn(Change):
         return self.network or changes_network(self.line) or changes_network(self.back)
 
     def possible(self) -> str:
-        """Return a shell test that succeeds if the undo would restore the current state."""
+        """Return the custom fault's precondition ``possible_if``, wrapped in its own shell."""
         return f"sh -c {shlex.quote(self.possible_if)}"
 
     def command(self) -> str:

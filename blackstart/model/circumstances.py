@@ -48,7 +48,10 @@ class Managed(Record):
 
     @property
     def stays_off(self) -> str | None:
-        """The HA state that keeps a stopped guest off, if any; ``error`` needs manual action."""
+        """The HA state that prevents this guest from being started, or ``None``.
+
+        It is ``stopped``, ``disabled`` or ``error``; the last needs manual action.
+        """
         if self.requested in ("stopped", "disabled"):
             return self.requested
         return self.state if self.state == "error" else None
@@ -72,9 +75,10 @@ class HighAvailability(Record):
     shutdown_policy: str = ""
 
     def are_idle(self, nodes: Iterable[str]) -> bool:
-        """Return whether none of these nodes would currently fence itself on losing quorum.
+        """Return whether these nodes have no HA guests and no open watchdog.
 
-        The master closes its own watchdog when it loses its lock (pve-ha-manager, CRM.pm).
+        Such nodes do not reset (fence) themselves when they lose quorum. That includes the HA
+        master, which closes its own watchdog when it loses its lock (pve-ha-manager, CRM.pm).
         """
         return {*nodes} <= {*self.idle} - {item.node for item in self.managed}
 

@@ -50,11 +50,11 @@ class DeadMan:
         return f"{UNIT_PREFIX}{self.id}"
 
     def renewal(self) -> str:
-        """Return the shell command that renews the timer's lease.
+        """Return the shell command that postpones the dead-man timer by rewriting its lease file.
 
-        The lease holds the uptime and the boot id: neither can be set, and a lease never outlives a
-        boot. The heartbeat and a guarded command may renew it at the same moment, so each writes
-        its own temporary file.
+        The file holds the boot id and the uptime rather than a date: nobody can set those, and the
+        lease cannot outlive a boot. It is written through a temporary file for each process,
+        because the heartbeat and a fault's command may renew it at the same moment.
         """
         return (
             'echo "$(cat /proc/sys/kernel/random/boot_id) $(cut -d. -f1 /proc/uptime)" '
@@ -62,12 +62,13 @@ class DeadMan:
         )
 
     def guarding(self, command: str) -> str:
-        """Wrap ``command`` so that it renews the lease first, and runs only if the timer is armed.
+        """Wrap ``command`` so that it runs only if the dead-man timer is still armed.
 
-        Otherwise, after sleeping longer than the lease (a closed laptop), blackstart could inject a
-        fault that nothing undoes. The result exits with ``FIRED`` if the timer fired before or
-        during the command, and with ``NOT_RENEWED``, without running the command, if the lease
-        cannot be written.
+        The wrapper renews the timer first. Without it, blackstart could wake from a long sleep (a
+        closed laptop) and inject a fault that nothing would undo.
+
+        The wrapper exits with ``FIRED`` if the timer fired before or during the command. If the
+        renewal fails, it exits with ``NOT_RENEWED`` without running the command.
         """
         armed = f"[ -e {self.run}/lease ] && ! [ -e {self.run}/fired ]"
         return (

@@ -53,10 +53,13 @@ Members = Mapping[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """A fact as text members, ready for comparison; ``None`` and ``why`` if it was not read.
+    """A fact in the form in which two snapshots are compared: a mapping of text to text.
 
-    A plain value is the single member ``""``. With ``only_new``, vanished members are no
-    difference; with ``only_old``, new ones are none.
+    A list or table has one entry in ``members`` for each item, and a plain value has the single key
+    ``""``. If the fact could not be read, ``members`` is ``None`` and ``why`` has the reason.
+
+    With ``only_new``, only added entries count as differences; with ``only_old``, only removed
+    ones.
     """
 
     klass: Klass
@@ -80,17 +83,17 @@ def to_reading(
 
 
 def single_member(value: object) -> Members:
-    """Convert a value to a single member, so that it is compared as a whole."""
+    """Convert a value to the ``members`` of a ``Reading`` that is compared as a whole."""
     return {"": str(value)}
 
 
 def sorted_single_member(values: Iterable[str]) -> Members:
-    """Sort values and join them into a single member, so that their order does not matter."""
+    """Convert values to the ``members`` of a ``Reading`` that ignores their order."""
     return {"": ", ".join(sorted(values)) or "none"}
 
 
 def presence_members(values: Iterable[str]) -> Members:
-    """Make each value its own member, so that each is compared by presence."""
+    """Convert values to the ``members`` of a ``Reading`` that reports each added or lost one."""
     return dict.fromkeys(values, "present")
 
 
@@ -98,11 +101,11 @@ def presence_members(values: Iterable[str]) -> Members:
 
 
 def maas_readings(maas: MaasFacts) -> Iterator[tuple[str, Reading]]:
-    """Yield each MAAS fact by name, ready for comparison.
+    """Yield each MAAS fact with its name, in the form in which snapshots are compared.
 
-    MAAS reports names and services late, so they are ``converging``. Names that follow a lease come
-    and go with their clients and are not compared. Neither are image versions, because MAAS imports
-    images every hour.
+    MAAS reports DNS names and services with a delay, so these are ``converging``: they get time to
+    return to their old value. Two things are not compared: names that come and go with DHCP leases,
+    and image versions, which MAAS updates every hour.
     """
     yield (
         "version",
@@ -261,7 +264,10 @@ def _prefix_paths(
 
 
 def _undeclared_readings(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
-    """Yield the facts about undeclared guests, containers and mounts; only a loss counts."""
+    """Yield the facts about undeclared guests, containers and mounts, for comparison.
+
+    Only something that disappears counts as a difference, not something new.
+    """
 
     def kept(seen: Observed[Any], members: Callable[[Any], Members]) -> Reading:
         return replace(to_reading(seen, "converging", members), only_old=True)
@@ -469,11 +475,13 @@ def compare(
     rebooted: Set[str] = frozenset(),
     filled: Set[str] = frozenset(),
 ) -> tuple[Difference, ...]:
-    """Return all differences between two snapshots by path, including volatile ones.
+    """Return all differences between two snapshots, sorted by path, including volatile ones.
 
-    A change from unhealthy to healthy is not a difference. A new boot id is expected on the
-    ``rebooted`` hosts, and OOM kills on the ``filled`` ones. A fact that only one snapshot could
-    read is ``converging``, because it may be readable again in a moment.
+    - A change from unhealthy to healthy is not a difference.
+    - A new boot id on the ``rebooted`` hosts is marked ``expected``, as are OOM kills on the
+      ``filled`` hosts, whose memory the fault filled.
+    - A fact that only one snapshot could read is marked ``converging``, because it may be readable
+      again in a moment.
     """
     was, now = flatten_facts(before), flatten_facts(after)
     inner = tuple(f"undeclared/{key}/" for key in before.undeclared_guests)

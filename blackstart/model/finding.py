@@ -101,8 +101,9 @@ FINDINGS: TypeAdapter[tuple[Finding, ...]] = TypeAdapter(tuple[Finding, ...])
 def deduplicate_findings(found: Iterable[Finding]) -> tuple[Finding, ...]:
     """Remove duplicate findings of the same check and target.
 
-    A custom check may have the name of a built-in one, often as an old copy of it. A pass counts
-    once, and is dropped next to a finding that did not pass. Findings that differ are kept.
+    Duplicates arise when a custom check has the name of a built-in one, often as an old copy of it.
+    Findings that differ are all kept, except that a pass is kept only once, and only if all its
+    duplicates passed too.
     """
     kept: dict[tuple[str, str], list[Finding]] = {}
     for finding in sorted(found, key=lambda item: item.own is not None):
@@ -169,17 +170,16 @@ class Decision(Record):
 def decide(
     findings: Iterable[Finding], act: Act | None, inventory: Inventory, today: date
 ) -> Decision:
-    """Decide whether an operation is safe, given the findings.
+    """Decide from the findings whether an operation is safe: GO, NO-GO or UNPROVEN.
 
-    It is GO only if at least one relevant check passed, and no critical check that harms the
+    GO requires that at least one relevant check passed, and that no critical check that harms the
     operation failed or is unproven.
 
-    A critical finding that does not harm the operation is a warning. An unproven check that would
-    at most be a warning blocks nothing: a critical check that needs the same source is unproven
-    itself.
-
-    An acceptance in the inventory removes a failed or unproven finding from the decision until its
-    date; an expired one has no effect and is itself a finding.
+    - A critical failure that does not harm this operation is only a warning.
+    - An unproven check of warning severity never blocks. A critical check that needs the same data
+      is unproven itself.
+    - A finding that the inventory accepts is ignored until the acceptance expires. An expired
+      acceptance has no effect, and is itself a finding.
     """
     scope = act.touches(inventory) if act else None
     accepted: list[Accepted] = []

@@ -19,7 +19,10 @@ Reserved = Mapping[str, tuple[str, ...]]
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """A guest's IP address and its NIC's MAC; ``decide`` is a doubt for the user to resolve."""
+    """A guest's IP address and the MAC address of its NIC.
+
+    If the choice of address is uncertain, ``decide`` has a note that asks the user to confirm it.
+    """
 
     address: str
     mac: str

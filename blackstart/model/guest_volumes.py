@@ -203,11 +203,11 @@ def boot_order(config: Mapping[str, str]) -> tuple[str, ...]:
 
 
 def first_bootable_device(config: Mapping[str, str]) -> str | None:
-    """Return the first device in a VM's boot order at which the firmware boots or stops.
+    """Return the first device in a VM's boot order that the firmware does not skip.
 
-    The firmware skips a network where no server answers or MAAS says to boot from disk, an empty
-    drive, the cloud-init disc, and a Windows guest's discs: the driver disc is not bootable, and
-    the installer waits only a few seconds for a key.
+    The firmware skips network boot (when no server answers, or MAAS says to boot from disk), empty
+    drives and the cloud-init disc. It also skips a Windows guest's discs: the driver disc is not
+    bootable, and the installer waits only a few seconds for a key.
     """
     windows = config.get("ostype", "").startswith("w")
     for key in boot_order(config):

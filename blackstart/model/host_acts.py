@@ -12,9 +12,9 @@ from blackstart.model.observed import Record
 class BootAct(Record):
     """One command that a script runs at boot, such as ``mount /mnt/nas``.
 
-    ``file`` is where the boot finds it: rc.local, a crontab with ``@reboot``, a network
-    configuration file or a unit. ``words`` are only those arguments that are names or paths; the
-    others stay on the host, as they may be passwords.
+    ``file`` is what runs it: rc.local, a crontab with ``@reboot``, a network configuration file or
+    a unit. ``words`` has only the arguments that are names or paths. The others are never read from
+    the host, because they may be passwords.
     """
 
     file: str
@@ -66,9 +66,7 @@ def at_boot(acts: Iterable[BootAct], units: Iterable[Unit]) -> tuple[BootAct, ..
 
 
 def unreadable_crontab_cause(script: str, host: str) -> Cause | None:
-    """Return the cause ``needs_root_cause`` if a script is a crontab directory that only root can
-    read.
-    """
+    """Return "needs root" as the cause if ``script`` is a crontab directory, else ``None``."""
     return needs_root_cause(host) if script in ONLY_ROOT else None
 
 

@@ -44,10 +44,13 @@ class DrivenDevice(Record):
 
 
 class DriverChanges(Record):
-    """The modprobe.d rules that changed since the boot, and the devices that they may affect.
+    """The modprobe.d rules that have changed since the boot, and the devices that they may affect.
 
-    The other fields are read only if there are such ``rules``. ``vfio_loads`` is whether a boot
-    loads vfio-pci; ``given`` are the device paths in LXC configurations.
+    The other fields are read only if ``rules`` is not empty:
+
+    - ``devices``: the devices in use, with their drivers.
+    - ``given``: the device paths that LXC configurations pass to containers.
+    - ``vfio_loads``: whether a boot loads vfio-pci.
     """
 
     rules: tuple[Line, ...] = ()
@@ -72,8 +75,8 @@ class LabelledProgram(Record):
 class MonitoredUps(Record):
     """A UPS that powers this host (upsmon.conf(5)); ``status`` is empty if it did not answer.
 
-    ``keeps_order`` is set if this host is the primary for other clients, but neither shuts down nor
-    has the power cut, so that nothing ever clears a forced shutdown.
+    ``keeps_order`` marks a setup in which nothing ever clears NUT's forced-shutdown flag: this host
+    is the primary for other clients, but it neither shuts down nor loses power itself.
     """
 
     name: str
@@ -122,8 +125,8 @@ class TypedKey(Record):
 class BoundService(Located):
     """A unit that is configured to listen on one specific address, and the line that sets it.
 
-    ``lasts`` is set if the unit starts without that address and then never listens on it.
-    ``address`` may also be the name of an interface.
+    ``address`` may also be an interface name. ``lasts`` means that the failure would be silent: if
+    the address is missing at startup, the unit runs but never listens on it.
     """
 
     unit: str
@@ -132,10 +135,11 @@ class BoundService(Located):
 
 
 class UserUnit(Record):
-    """A running unit of a user's systemd instance.
+    """A running unit of a user's own systemd instance (``systemctl --user``).
 
-    ``starts`` is whether it starts with that instance, which a boot starts only for a user who
-    ``lingers``. ``quadlet`` is whether Podman generated it from a container file.
+    - ``starts``: it starts whenever that instance does.
+    - ``lingers``: the instance starts at boot, not only when the user logs in.
+    - ``quadlet``: Podman generated the unit from a container file.
     """
 
     user: int
@@ -148,9 +152,14 @@ class UserUnit(Record):
 class VolatileUse(Record):
     """A line in a unit, tmpfiles.d or a boot script that uses paths that a reboot clears.
 
-    ``key`` is the unit's setting, ``tmpfiles`` or ``script``. ``flags`` may have ``mkdir`` (it
-    creates directories), ``root`` (it runs as root), ``unconfined`` (outside the unit's sandbox),
-    ``optional``, ``reset``, or the line's type in tmpfiles.d(5).
+    ``key`` is the name of the unit's setting, or ``tmpfiles``, or ``script``. ``flags`` may
+    contain:
+
+    - ``mkdir``: the command creates directories.
+    - ``root``: it runs as root.
+    - ``unconfined``: it runs outside the unit's sandbox.
+    - ``optional`` or ``reset``.
+    - For tmpfiles.d(5), the type of the line.
     """
 
     file: str
@@ -222,11 +231,12 @@ class HostsLine(Located):
 
 
 class Kernels(Record):
-    """The releases of the running kernel and of the installed kernels.
+    """The releases of a host's running kernel and of its installed kernels.
 
-    ``pinned`` is the one that proxmox-boot-tool or GRUB boots next; empty for the newest.
-    ``firmware`` are kernels without a release in their name, which a board's firmware, ostree or
-    systemd-boot loads. ``bare`` is whether the running kernel started without an initrd.
+    - ``pinned``: the one that proxmox-boot-tool or GRUB is set to boot; empty means the newest.
+    - ``firmware``: kernel files without a release in their name, which a board's firmware, ostree
+      or systemd-boot loads.
+    - ``bare``: whether the running kernel was started without an initrd.
     """
 
     running: str

@@ -121,9 +121,11 @@ class DockerFacts(Record):
 class Starter(Record):
     """A custom systemd unit that starts containers.
 
-    ``file`` is the unit file and ``containers`` are their names. ``projects`` are the directories
-    or files of Compose projects, and ``names`` the project names that the unit sets.
-    ``tests_mounts`` is whether one of its commands tests that something is mounted.
+    - ``file``: the unit file.
+    - ``containers``: the names of the containers that it starts.
+    - ``projects``: the directories or files of the Compose projects that it starts.
+    - ``names``: the Compose project names that it sets.
+    - ``tests_mounts``: whether one of its commands tests that something is mounted.
     """
 
     file: str

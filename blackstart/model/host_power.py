@@ -30,9 +30,10 @@ def sleep_seconds(text: str) -> float | None:
 def machine_meant(
     names: Collection[str], on: str, known: Iterable[tuple[str, Iterable[str]]]
 ) -> str | None:
-    """Return the machine that one of these names or addresses refers to on the host ``on``.
+    """Return the machine that the host ``on`` means by any of these names or addresses.
 
-    ``known`` lists machines with their addresses and aliases; the first match wins.
+    A loopback address means ``on`` itself. ``known`` lists the machines with their addresses and
+    aliases; the first match wins.
     """
     if any(it in ("localhost", "::1") or (family(it) and it.startswith("127.")) for it in names):
         return on
@@ -42,9 +43,9 @@ def machine_meant(
 class WatchedUps(Record):
     """A UPS whose failure makes the UPS monitor shut this host down.
 
-    ``server`` is the machine that the monitor queries, as written but without a port. ``values``
-    are the relevant readings of upsc(8) or apcaccess(8), and ``commands`` the UPS's ``shutdown.*``
-    commands (``upscmd -l``). Without an answer, they are empty and ``None``.
+    - ``server``: the machine that the monitor queries, as configured but without a port.
+    - ``values``: the relevant readings from upsc(8) or apcaccess(8); empty if it did not answer.
+    - ``commands``: its ``shutdown.*`` commands (``upscmd -l``); ``None`` if it did not answer.
     """
 
     name: str
@@ -173,10 +174,10 @@ class UpsSoftware(Record):
 
 
 class Waker(Record):
-    """wolnut's configuration, or a script that sends Wake-on-LAN packets after a power failure.
+    """A program that wakes other hosts by Wake-on-LAN after a power failure: wolnut or a script.
 
-    ``targets`` are MAC addresses, and names or addresses of hosts. ``looks_after_s`` is how long
-    after mains power returns wolnut makes its only attempt to wake the hosts that do not answer.
+    ``targets`` are the MAC addresses, names or IP addresses of those hosts. wolnut makes only one
+    attempt, ``looks_after_s`` seconds after mains power returns.
     """
 
     file: str

@@ -27,11 +27,14 @@ NeedKind = Literal[
 
 
 class UnmetNeed(Record):
-    """Something that a unit, as it is on disk, needs and does not have.
+    """Something that a service would lack if it were started now, such as a user or a file.
 
-    ``name`` is the user, group, path, library or module. ``detail`` depends on the kind: the
-    setting or file that needs it, the user without ``access``, or the ``syntax`` error. The kind
-    ``unchecked`` marks a path that could not be examined, with the reason as its detail.
+    ``name`` is the user, group, path, library or module. What ``detail`` holds depends on ``kind``:
+
+    - ``access``: the user who lacks access.
+    - ``syntax``: the error message.
+    - ``unchecked``: why the path could not be examined.
+    - Any other kind: the setting or file that needs it.
     """
 
     unit: str
@@ -41,10 +44,11 @@ class UnmetNeed(Record):
 
 
 class RejectedUnit(Record):
-    """A unit that systemd would not start once it reads the unit files again.
+    """A unit that systemd would refuse to start after reloading the unit files.
 
-    ``culprit`` is the unit itself, a unit that it requires, or the default ``target`` at which a
-    boot stops instead. ``detail`` is systemd's message.
+    ``culprit`` is the unit that has the problem: this one, or one that it requires. For the reason
+    ``target``, it is the default target, at which a boot stops before reaching this unit.
+    ``detail`` is systemd's message.
     """
 
     unit: str

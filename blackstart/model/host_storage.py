@@ -117,10 +117,10 @@ class Exports(Record):
 
 
 class PoolImport(Record):
-    """What limits the import of ZFS pools at boot, apart from the contents of the cache.
+    """Settings, other than the cache file's content, that keep ZFS pools from being imported.
 
-    ``scan_skipped``: ``zfs-import-scan.service`` does not run, because the cache is not empty.
-    ``not_in_proxmox``: pools that no Proxmox VE storage names, so that it does not import them.
+    - ``scan_skipped``: ``zfs-import-scan.service`` does not run, because the cache is not empty.
+    - ``not_in_proxmox``: the pools that Proxmox VE will not import, because no storage uses them.
     """
 
     scan_skipped: bool = False

@@ -182,9 +182,13 @@ def services_awaited_by_network_online(
 ) -> tuple[str, ...]:
     """Return the services that ``network-online.target`` waits for at boot.
 
-    These are the services that it wants. Among those ordered before it, custom units count too, and
-    so does ifupdown's if it configures an interface (``declared``). Others merely start earlier and
-    do not wait for an address.
+    These are:
+
+    - the services that it wants;
+    - custom units that are ordered before it;
+    - ifupdown's service, if that configures one of the ``declared`` interfaces.
+
+    Other services that are ordered before it do not count, because they do not wait for an address.
     """
     known = {unit.name: unit for unit in units}
     first = {

@@ -46,10 +46,10 @@ class Connection:
 
     @property
     def info(self) -> str:
-        """The definition of the shell function ``info DOMAIN``, a tolerant ``virsh dominfo``.
+        """Shell code that defines ``info DOMAIN``: ``virsh dominfo``, ignoring one known error.
 
         For a container that has just started, virsh prints everything but the security label, and
-        fails.
+        then fails.
         """
         return f"""\
 info() {{
@@ -64,10 +64,10 @@ info() {{
 
     @property
     def has_started(self) -> str:
-        """A script prefix that exits if a query would start libvirt.
+        """Shell code that ends a script if libvirt has not been started since the boot.
 
-        The first query after a boot would start libvirt through its socket, and with it the guests,
-        hiding that they did not come back by themselves.
+        A query would start libvirt through its socket, and libvirt would start the guests. That
+        would hide the fact that they did not come back by themselves.
         """
         return f"""\
 systemctl is-active --quiet libvirtd.service virt{self.driver}d.service ||

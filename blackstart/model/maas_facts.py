@@ -42,11 +42,12 @@ class Reservation(Record):
 
     @property
     def fixes(self) -> bool:
-        """Whether DHCP gives the interface this address at every start.
+        """Whether DHCP always gives the interface this address, which requires a MAC address.
 
-        MAAS writes a ``host`` block for an address with an interface (``make_hosts_for_subnets``,
-        maasserver/dhcp.py); without one it only keeps the address from other clients. Of several
-        addresses of an interface, only the first of each family has such a block.
+        MAAS writes a dhcpd ``host`` block only for a reservation with an interface
+        (``make_hosts_for_subnets``, maasserver/dhcp.py). Otherwise it merely keeps the address from
+        other clients. If an interface has several addresses, only the first of each IP version gets
+        a block.
         """
         return self.mac is not None
 
@@ -111,9 +112,11 @@ class DynamicRange(Record):
 class DnsRecord(Record):
     """One DNS record that MAAS serves.
 
-    ``node`` is the system id of the machine or device that it belongs to, ``resource`` the id of a
-    DNS resource made by a user; a record with neither follows a lease or a reservation.
-    ``leased``: it is known to follow a lease, and goes with it.
+    - ``node``: the system id of the machine or device that it belongs to.
+    - ``resource``: the id of the DNS resource, if a user created the record.
+    - ``leased``: it is known to come from a DHCP lease, and disappears with that lease.
+
+    A record with neither ``node`` nor ``resource`` comes from a lease or a reservation.
     """
 
     fqdn: str

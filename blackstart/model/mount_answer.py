@@ -45,9 +45,10 @@ class MountAnswer:
 
 
 def mount_probe_command(path: str, bound_s: int) -> str:
-    """Return the shell command that probes the mount at ``path``, with a timeout of ``bound_s``.
+    """Return a shell command that tests whether a mount responds within ``bound_s`` seconds.
 
-    timeout(1) kills itself as well, which ``exit $?`` turns into an exit status.
+    On a timeout, timeout(1) is killed along with its child; ``exit $?`` turns that into an exit
+    status.
     """
     look = f'stat -f -c %T -- "$1" || exit; {wait_for_open_command("$1")}'
     asked = f"timeout -s KILL {bound_s} sh -c {shlex.quote(look)} sh {shlex.quote(path)}"

@@ -179,7 +179,10 @@ def is_automount(line: FstabLine) -> bool:
 
 
 def units_pulling_in_mount(line: FstabLine) -> tuple[str, ...]:
-    """Return the units that pull in an fstab entry when they start, instead of every boot."""
+    """Return the units named in an fstab entry that mount it when they start.
+
+    Such an entry is not mounted at every boot.
+    """
     return tuple(it.partition("=")[2] for it in line.options if it.startswith(_WITH))
 
 
@@ -202,10 +205,10 @@ def _is_nfs_background_mount(line: FstabLine) -> bool:
 
 
 def remedy(lines: Iterable[FstabLine], facts: HostBootFacts) -> str:
-    """Return the fix that keeps network mounts from delaying a boot or giving up too early.
+    """Return the fix for network mounts that would delay a boot or give up too early.
 
-    All related checks use this same fix, so that following one never makes another fail. A
-    container has no automount (/dev/autofs), so there NFS is retried in the background.
+    All related checks suggest this same fix, so that applying it never makes another check fail. A
+    container cannot use an automount (/dev/autofs), so there the fix is NFS's ``bg`` option.
     """
     wanted, besides = "x-systemd.automount", ""
     if facts.container.value:
@@ -449,10 +452,10 @@ def is_mounted_by_other_program(item: Mounted, mounted: Iterable[Mounted]) -> bo
 
 
 def is_dedicated_engine_disk(item: Mounted, mounted: Iterable[Mounted]) -> bool:
-    """Return whether a dedicated disk holds a container engine's data or a Proxmox VE storage.
+    """Return whether a mount is a disk dedicated to a container engine or Proxmox VE storage.
 
-    Those programs do not mount such a disk themselves. Docker and kubelet may bind such a directory
-    to itself; the source is then mounted twice, and does not count.
+    Those programs do not mount such a disk themselves. Docker and kubelet do bind-mount their
+    directory onto itself, so a device that is mounted twice does not count.
     """
     whole = item.target in ("/var/lib/docker", *_ENGINES) or item.target.startswith(PVE_STORES)
     alone = sum(other.source == item.source for other in mounted) == 1

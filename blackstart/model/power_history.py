@@ -20,10 +20,11 @@ _WORDS: Mapping[Happening, str] = {
 
 
 class PowerStep(Record):
-    """One event of a power history, ``after_s`` seconds after the previous one.
+    """One event in a sequence of power events, such as "mains power fails".
 
-    It can instead count from when the machine ``while_stopping`` begins to shut down, or from when
-    the UPS outlets go off (``once_dark``).
+    It happens ``after_s`` seconds after the previous step. Alternatively, the time counts from when
+    the machine ``while_stopping`` begins to shut down or, with ``once_dark``, from when the UPS
+    outlets go off.
     """
 
     what: Happening
@@ -134,11 +135,12 @@ class Loss(Record):
 
 
 class Outcome(Record):
-    """The outcome of a power history for each machine.
+    """What a sequence of power events does to each machine.
 
-    ``lost`` machines stay off until they are switched on by hand. ``hard_cut`` machines lose power
-    before they have shut down. For ``unproven`` machines the outcome depends on something unknown,
-    which is named; they are in neither of the other groups.
+    - ``lost``: machines that stay off until someone switches them on.
+    - ``hard_cut``: machines that lose power before they have shut down.
+    - ``unproven``: machines whose outcome depends on an unknown value, with a description of it.
+      They are in neither of the other groups.
     """
 
     changes: tuple[Change, ...] = ()

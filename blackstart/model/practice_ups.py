@@ -27,11 +27,11 @@ class Traits(Record):
 
 
 class Order(Record):
-    """A request to the emulated UPS to play a whole power history by itself.
+    """A request to the emulated UPS to play a whole sequence of power events by itself.
 
-    The history ends once nothing has changed for ``quiet_s`` after its last step, or ``bound_s``
-    after its first. ``restore_after_s`` later, the UPS restores the site unless it was asked to
-    earlier.
+    The sequence ends when nothing has changed for ``quiet_s`` seconds after its last step, or at
+    the latest ``bound_s`` seconds after its first. Unless it is told to sooner, the UPS powers the
+    whole site on again ``restore_after_s`` seconds after that.
     """
 
     history: Annotated[tuple[PowerStep, ...], Field(min_length=2)]
@@ -42,10 +42,11 @@ class Order(Record):
 
 
 class Course(Record):
-    """The progress of the latest power history that the emulated UPS played.
+    """The progress of the sequence of power events that the emulated UPS played last.
 
-    ``ended`` has each machine's state at the end, ``unplayed`` the steps whose condition never
-    occurred, and ``switched_on`` the machines that had to be switched on afterwards.
+    - ``ended``: each machine's state at the end.
+    - ``unplayed``: the steps whose condition never occurred.
+    - ``switched_on``: the machines that had to be switched on afterwards.
     """
 
     phase: Literal["idle", "playing", "over", "restoring"] = "idle"

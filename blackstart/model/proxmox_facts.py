@@ -37,7 +37,7 @@ class StoreDefinition(Record):
 
     @property
     def is_opened_by_starts(self) -> bool:
-        """Whether the storage can hold what guests start from, not only backups and templates."""
+        """Whether guests may need this storage to start, unlike one for backups or templates."""
         return not self.content or not _OPENED.isdisjoint(self.content)
 
 

@@ -22,9 +22,11 @@ class ControllerFacts(Record):
 class ConfigurationCopy(Record):
     """The newest archive of ``/etc/pve`` in the declared backup directory.
 
-    ``age_s`` is by its host's clock, and ``files`` are its regular files, relative to ``/etc/pve``.
-    ``parsed`` has the keys of each guest configuration and the storage names in ``storage.cfg``;
-    secret files are left out. ``path`` is empty if there is no archive.
+    - ``path``: empty if there is no archive.
+    - ``age_s``: its age, by its host's clock.
+    - ``files``: its regular files, relative to ``/etc/pve``.
+    - ``parsed``: the keys of each guest configuration, and the storage names in ``storage.cfg``.
+      Files with secrets are left out.
     """
 
     path: str

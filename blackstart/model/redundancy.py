@@ -39,12 +39,14 @@ def etcd_members(k3s: K3sFacts | None) -> Observed[tuple[str, ...]] | None:
 
 
 def groups(inventory: Inventory, etcd: Observed[tuple[str, ...]] | None = None) -> dict[str, Group]:
-    """Return every redundant group of two or more guests, by name.
+    """Return the site's redundant groups of two or more guests, by name.
 
-    DNS servers, DHCP servers and a ``never_down`` entry need one member. A group with a member that
-    is not a guest is left out: that member survives the loss of any hypervisor, so the group cannot
-    fail as a whole. k3s needs a majority of the servers in ``etcd`` (of all servers, if that is
-    unknown), or any one server with an external database.
+    The DNS servers, the DHCP servers and each ``never_down`` entry form a group that needs one
+    member. Such a group is left out if a member is not a guest, because losing a hypervisor then
+    cannot take the whole group down.
+
+    The k3s servers need a majority of the ``etcd`` members, or of all servers if those are unknown.
+    With an external database, any one server is enough.
     """
     servers = inventory.dns.servers.values() if inventory.dns else ()
     alike: dict[str, list[str | None]] = {

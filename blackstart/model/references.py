@@ -215,7 +215,10 @@ def _check_unique_dns_names(document: Document) -> Iterator[Problem]:
 
 
 def _check_guest_names_are_in_dns(document: Document) -> Iterator[Problem]:
-    """Report guest names that ``dns.names`` lacks or gives another address; they go untested."""
+    """Report each guest's name that is missing from ``dns.names`` or has another address there.
+
+    Such a name would never be tested.
+    """
     if "dns" not in document:
         return
     declared = {name.rstrip(".").lower(): body for name, body in entries(document, "dns", "names")}

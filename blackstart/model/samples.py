@@ -133,10 +133,10 @@ def certain_downtime_periods(
 
 
 def _first_certain_downtime(failed: Sequence[Sample]) -> float:
-    """Return when the first failed sample completed or the second began, whichever is earlier.
+    """Return the earliest time at which the target of these failed samples was certainly down.
 
-    The first sample's start is not used: on a busy machine its request may have been sent much
-    later, and the target was up until then.
+    That is when the first sample completed or the second began, whichever is earlier. The start of
+    the first sample proves nothing: a busy machine may have sent the request much later.
     """
     first, second = failed[0], failed[min(1, len(failed) - 1)]
     return min(first.at + first.latency_s, second.at)
@@ -159,10 +159,10 @@ def healthy_since(samples: Sequence[Sample], max_gap_s: float | None = None) -> 
 
 
 def longest_silence_s(period_s: float) -> float:
-    """Return the longest pause between two samples that still counts as regular sampling.
+    """Return the longest pause between two samples that does not count as a gap.
 
-    That is three periods, but at least one period plus a second: at 10 Hz, a busy machine can be a
-    few periods late without missing anything.
+    It is three sampling periods, but at least one period plus a second. At 10 Hz, a busy machine
+    can be several periods late without missing an outage.
     """
     return max(3 * period_s, period_s + 1.0)
 

@@ -72,7 +72,10 @@ class Change(Step, ABC):
 
     @abstractmethod
     def possible(self) -> str:
-        """Return a shell test that the undo would restore the current state; a drill needs that."""
+        """Return a shell test of whether the change can be made and then undone exactly.
+
+        A drill is refused unless the test succeeds.
+        """
 
     @abstractmethod
     def command(self) -> str:
@@ -87,7 +90,10 @@ class Change(Step, ABC):
         host.pending.update(dict.fromkeys(self.undo(), self))
 
     def drops(self, peer: str | None, port: int) -> bool:  # noqa: ARG002 - for subclasses
-        """Return whether the simulated host drops packets to a port of ``peer``, or its own."""
+        """In a simulation, return whether this change drops packets to ``port`` on ``peer``.
+
+        A ``peer`` of ``None`` means the changed host itself.
+        """
         return False
 
 

@@ -112,9 +112,9 @@ def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
 
 
 def behind_jump_hosts(inventory: Inventory) -> dict[str, str]:
-    """Map each address behind a jump host to the host whose login uses that jump host.
+    """Map each address that is reached through a jump host to the host whose ssh settings apply.
 
-    A guest without a login is taken to be on the same side as its node.
+    For a guest without a login, those of its node are used.
     """
     found = {}
     for name, declared in (inventory.guests | inventory.nodes).items():

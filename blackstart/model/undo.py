@@ -146,12 +146,13 @@ class StartGuest(Undo):
 
 
 class Redeploy(Undo):
-    """Deploy a Compose project again after a fault removed its containers.
+    """Undo step: deploy a Compose project again after a fault removed its containers.
 
-    It runs inside the guest, through ``recover`` or manually. A drill first waits for the site's
-    own redeployment, so that this never hides a missing one. ``project``, ``files`` and
-    ``environment`` are those of the original deployment; others would give it other volumes. Plans
-    of older versions have only the directory.
+    It runs inside the guest, from ``recover`` or manually. A drill first waits for the site to
+    redeploy the project by itself, so that this step never hides a failure to do so.
+
+    ``project``, ``files`` and ``environment`` repeat those of the original deployment, because
+    other values would give it other volumes. Plans from older versions have only the directory.
     """
 
     kind: Literal["redeploy"] = "redeploy"

@@ -49,7 +49,7 @@ def _escape_label(text: str) -> str:
 class Decided:
     """The latest decision of ``verify``.
 
-    ``act`` is the operation that it was for, and ``cause`` is the first problem against a GO.
+    ``act`` is the operation that it was for, and ``cause`` the first problem that prevented a GO.
     """
 
     act: str

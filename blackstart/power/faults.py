@@ -209,7 +209,7 @@ def _ups_behaviour(setup: PowerSetup) -> Traits:
 
 
 def _longest_delay_s(setup: PowerSetup) -> float:
-    """Return the longest time that a monitor may appear idle and still shut its machine down."""
+    """Return the longest delay between a power event and a UPS monitor's shutdown of its host."""
     delays = [0.0]
     for monitor in (it.monitor for it in setup.machines.values() if it.monitor is not None):
         waits = [monitor.alert_poll_s, monitor.host_sync_s, monitor.final_delay_s]

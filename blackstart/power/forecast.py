@@ -133,9 +133,9 @@ def group_by_reason(gaps: Iterable[Gap]) -> list[str]:
 
 
 def _split_reasons(text: str, missing: Iterable[str]) -> Iterator[str]:
-    """Split a joined list of reasons into the ``missing`` texts that it contains, and the rest.
+    """Split the joined reasons in ``text`` into those listed in ``missing``, and the remainder.
 
-    The texts come from the same forecast, so this does not depend on their wording.
+    Both come from the same forecast, so the match does not depend on any fixed wording.
     """
     for reason in missing:
         if reason in text:

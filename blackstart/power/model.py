@@ -15,9 +15,9 @@ def join_with_and(names: Sequence[str]) -> str:
 
 
 class Edge(Record):
-    """A window boundary, in seconds after mains power fails.
+    """One end of a range of outage lengths, in seconds after mains power fails.
 
-    Polling may move the boundary by ``margin_s`` in either direction.
+    The timing of the UPS monitors' polls may move it by ``margin_s`` in either direction.
     """
 
     at_s: float
@@ -25,11 +25,11 @@ class Edge(Record):
 
 
 class Window(Record):
-    """A range of outage lengths that all have the same outcome.
+    """A range of outage lengths, from ``start`` to ``end``, that all have the same outcome.
 
-    Mains power returns between ``start`` and ``end``; without an ``end`` the range is open.
-    ``example`` is an outage sequence that ends in the middle of the range. ``close_calls`` lists
-    the machines whose outcome depends on polling times even in that example.
+    Without an ``end``, it covers all longer outages. ``example`` is an outage from the middle of
+    the range. ``close_calls`` are the machines for which even that example's outcome depends on
+    when the UPS monitors happen to poll.
     """
 
     start: Edge
@@ -72,10 +72,11 @@ class Window(Record):
 
 
 class Need(Record):
-    """A machine's shutdown time compared with the battery time, with the slowest polling.
+    """The time that a machine needs to shut down, and the time that the battery gives it.
 
-    Both times count from the shutdown trigger: "battery low" or a timer. ``unproven`` says why one
-    of them is unknown. ``fix`` is set if the battery is too short.
+    Both count from the event that triggers the shutdown ("battery low" or a timer), and assume that
+    the UPS monitor notices it as late as possible. ``unproven`` says why either time is unknown.
+    ``fix`` is set if the battery is too short.
     """
 
     machine: str
@@ -99,10 +100,11 @@ class Need(Record):
 
 
 class Race(Record):
-    """A machine that finishes its shutdown ``late_s`` seconds after it lost ``other``.
+    """A machine that is still shutting down when it loses its power or its NAS.
 
-    ``other`` is a UPS whose outlets went off, or a NAS. If ``unproven`` is set, it names the
-    missing value, and the race is only a possibility. ``late_s`` is ``None`` if unknown.
+    ``other`` is that UPS or NAS, and ``late_s`` how many more seconds the machine would have needed
+    (``None`` if unknown). If ``unproven`` is set, this is only a possibility, and ``unproven``
+    names the value that is missing.
     """
 
     machine: str
@@ -114,12 +116,15 @@ class Race(Record):
 
 
 class Number(Record):
-    """One input of the simulation, for display. ``of`` is a machine or ``ups/NAME``.
+    """One input of the power simulation, formatted for display.
 
-    ``value`` is formatted (``3m00s``, ``yes``), or ``None`` if unknown or implausible; then
-    ``missing`` explains why and how to supply it. ``field`` is the input's key, such as ``stop_s``.
-    ``cause`` names a cause that hides several inputs, such as an unreadable host. Files of older
-    versions have neither ``field`` nor ``cause``.
+    - ``of``: the machine, or ``ups/NAME``, that it belongs to.
+    - ``value``: such as ``3m00s`` or ``yes``; ``None`` if it is unknown or implausible.
+    - ``missing``: why there is no value, and how to supply it.
+    - ``field``: the input's key, such as ``stop_s``.
+    - ``cause``: a problem that hides several inputs at once, such as an unreadable host.
+
+    Files written by older versions have neither ``field`` nor ``cause``.
     """
 
     of: str
@@ -141,12 +146,13 @@ class Losing(Record):
 class PowerOutlook(Record):
     """The complete result of the power simulation; empty for a site without a UPS.
 
-    ``windows`` cover all outage lengths from 0 without gaps, including the harmless ones.
-    ``course`` lists the state changes if mains power never returns, starting with every machine
-    running. ``needs`` has every machine on a UPS that a monitor shuts down. ``early_cuts`` and
-    ``nas_first`` list only failed or unproven cases. Of the ``searched`` outage sequences that
-    leave a machine off, ``shortest`` has the fewest steps and then the shortest duration; it is
-    ``None`` if there is no such sequence.
+    - ``windows``: the outcome for every outage length from 0, including harmless lengths.
+    - ``course``: the state changes if mains power never returns, from all machines running.
+    - ``needs``: shutdown time against battery time, for each machine that a UPS monitor stops.
+    - ``early_cuts``, ``nas_first``: only the cases that fail or are unproven.
+    - ``searched``: the outage sequences that were tried.
+    - ``shortest``: the simplest of them that leaves a machine off (fewest steps, then shortest
+      duration), or ``None``.
     """
 
     windows: tuple[Window, ...] = ()

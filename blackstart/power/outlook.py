@@ -94,11 +94,11 @@ def _event_times(played: Run) -> list[float]:
 
 
 class _OutcomeByLength:
-    """The outcome of one plan as a step function of the outage length.
+    """Finds the outage lengths at which the outcome of one power setup changes.
 
-    The outcome can only change where the return of mains power overtakes an event of the outage, or
-    where something that the return triggers does. The former points are simulated from both sides,
-    and the latter are found by bisection.
+    The outcome can change in two ways. Mains power may return just before instead of just after
+    some event of the outage; each such event is simulated from both sides. Or something that the
+    return triggers may overtake an event; those points are found by bisection.
     """
 
     def __init__(self, plan: Plan, outage: Run, *, paths: bool) -> None:
@@ -206,7 +206,7 @@ class _OutlookBuilder:
 
     @cached_property
     def _polling_shifts(self) -> list[tuple[float, float]]:
-        """Return the time of each event of the outage, and how far polling can move it."""
+        """Return the time of each event in an outage, and how far poll timing can shift it."""
         timed = []
         for phase in (USUAL_PHASE, 0.0, 1.0):
             seen: Counter[tuple[str, str]] = Counter()
@@ -241,7 +241,10 @@ class _OutlookBuilder:
 
     @cached_property
     def _uninterrupted_runs(self) -> list[tuple[Run, Run]]:
-        """Simulate each plan without any power cut, with the slowest and the fastest polling."""
+        """Simulate an outage for each variant of the setup, letting every shutdown finish.
+
+        Each variant is run twice: with the latest and with the earliest polls of the UPS monitors.
+        """
         return [
             (run(it, [FAIL], 1.0, patient=True), run(it, [FAIL], 0.0, patient=True))
             for it in self.plans
@@ -262,7 +265,10 @@ class _OutlookBuilder:
         return ""
 
     def _inputs_that_matter(self, name: str, values: Sequence[object]) -> list[str]:
-        """Return the unknown inputs that make ``values``, one for each plan, differ."""
+        """Describe the unknown inputs that affect a result for the machine ``name``.
+
+        ``values`` has that result for the typical setup, followed by the result for each variant.
+        """
         doubts = UnprovenMachines({})
         for variant, value in zip(self.variants, values[1:], strict=True):
             if value != values[0]:
@@ -416,8 +422,9 @@ def _evenly_spaced(values: Sequence[float], count: int) -> list[float]:
 def _shutdown_and_battery_seconds(
     plan: Plan, played: Run, name: str, supply: str
 ) -> tuple[float | None, float]:
-    """Return the seconds from a machine's shutdown trigger until it is off, and until the battery
-    is empty.
+    """Return how many seconds a machine needs to shut down, and how many the battery lasts.
+
+    Both count from the event that triggers the shutdown.
     """
     monitor = plan.machines[name].monitor
     watched = monitor.supply if monitor else supply

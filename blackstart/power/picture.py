@@ -96,10 +96,10 @@ def _build_lanes(forecast: Forecast) -> Iterator[Lane]:
 
 
 class Axis:
-    """Maps seconds since the power failure to a percentage of the chart's width.
+    """The chart's time axis, which maps seconds since the power failure to percent of the width.
 
-    Half an hour on battery would squeeze the important minutes into a corner, so an idle stretch is
-    compressed if it is longer than all shorter stretches together.
+    A stretch without events is compressed if it is longer than all shorter stretches together.
+    Otherwise half an hour on battery would squeeze the important minutes into a corner.
     """
 
     def __init__(self, moments: Iterable[float]) -> None:

@@ -15,12 +15,14 @@ USUAL_PHASE = 0.5
 
 
 def play(setup: PowerSetup, history: tuple[PowerStep, ...], phase: float = USUAL_PHASE) -> Outcome:
-    """Simulate an outage sequence until nothing changes any more, and return its outcome.
+    """Simulate a sequence of power events until nothing changes any more; return the outcome.
 
-    Polling times are unknown: with ``phase`` 0 every shutdown starts as early as possible, with 1
-    as late as possible. A step with ``while_stopping`` or ``once_dark`` counts from the previous
-    step if its condition already holds (the machine has begun to stop and not restarted, or the
-    outlets of any UPS are off); otherwise from when the condition next holds.
+    ``phase`` stands for the unknown moments at which the UPS monitors poll: with 0 every shutdown
+    starts as early as possible, and with 1 as late as possible.
+
+    A step may wait for a condition: ``while_stopping`` (the machine has begun to shut down and has
+    not restarted) or ``once_dark`` (the outlets of some UPS are off). If the condition already
+    holds, the step's delay counts from the previous step; otherwise from when it next holds.
 
     Raises ``ValueError`` for a site without a UPS, for steps in an impossible order, and for a step
     whose condition never holds.
@@ -43,7 +45,7 @@ def simulate_sequence(
     history: Sequence[PowerStep],
     phase: float,
 ) -> Outcome:
-    """Simulate an outage sequence for a setup whose variants are already built."""
+    """Simulate a sequence of power events like ``play``, reusing precomputed setup variants."""
     usual = run(possible.usual, history, phase)
     others = [(it, run(it.plan, history, phase)) for it in variants]
     if usual.stalled and all(other.stalled for _, other in others):
@@ -68,7 +70,10 @@ def simulate_sequence(
 def agreed_state_changes(
     possible: PossibleSetups, usual: Run, others: Sequence[Run]
 ) -> tuple[Change, ...]:
-    """Return the state changes of each machine and UPS; ``unknown`` once the runs differ."""
+    """Return the state changes of each machine and UPS on which all simulation runs agree.
+
+    From the first point at which the runs differ, its state is ``unknown``.
+    """
     hidden = possible.machines.keys() - possible.setup.machines.keys()
     runs: list[dict[str, list[tuple[float, int, str]]]] = []
     for played in (usual, *others):

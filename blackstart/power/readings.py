@@ -29,10 +29,10 @@ def parse_reading(text: str | None) -> float | None:
 
 @dataclass(frozen=True)
 class Readings:
-    """The values that a UPS reported to the command ``asked``, and its driver options.
+    """The values that a UPS reported, and the options of its driver.
 
-    ``options`` is the UPS's section of ups.conf, or the settings of apcupsd.conf, read from
-    ``file``.
+    ``asked`` is the command that read the values. ``options`` are the UPS's section of ups.conf, or
+    the settings in apcupsd.conf; ``file`` is the path of that file.
     """
 
     asked: str

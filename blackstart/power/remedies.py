@@ -337,9 +337,10 @@ class _Advice:
         yield _make_step(text, "monitor", name, "reboots_after_s", "none")
 
     def enable_poweroff_wait(self) -> Iterator[_Step]:
-        """Yield the step that makes the machines reboot themselves if their power stays on.
+        """Yield the fix that sets ``POWEROFF_WAIT``, so that machines reboot if power stays on.
 
-        In a long outage the outlets must go off before the reboot, and systemd limits the wait.
+        The wait must be long enough for the outlets to go off first in a long outage, but systemd
+        limits how long it can be.
         """
         monitors = {
             name: it.monitor
@@ -421,7 +422,7 @@ class Remedies:
     def _remaining_harms(
         self, runs: list[Run], name: str, lost: bool
     ) -> Iterator[tuple[Run, str, Harm]]:
-        """Yield the machine's problem if it remains, then any new problems that the fix causes."""
+        """Yield what still goes wrong after a fix: this machine's problem, then any new ones."""
         for played in runs:
             if harm := (played.lost if lost else played.hard_cut).get(name):
                 yield played, name, harm

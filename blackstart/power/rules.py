@@ -96,7 +96,7 @@ class MonitorPlan:
         return self.runs_hook and wait_s is not None and wait_s < self.hook_timeout_s
 
     def first_poll_after(self, seconds: float) -> float:
-        """Return the time from one poll to the first poll that is more than ``seconds`` later."""
+        """Return ``seconds``, rounded up to the monitor's next poll that is strictly later."""
         period = max(self.alert_poll_s, 1.0)
         return (seconds // period + 1) * period
 
@@ -123,7 +123,10 @@ class Plan:
 
 
 class Harm(NamedTuple):
-    """Why a machine stayed off or lost power: cause, other party, and seconds lacking."""
+    """Why a machine stayed off or lost power in a simulation.
+
+    ``other`` is the UPS or machine involved, and ``short_s`` how many seconds were lacking.
+    """
 
     cause: str
     other: str = ""
@@ -749,9 +752,9 @@ class _Simulation:
 def run(
     plan: Plan, steps: Sequence[PowerStep], phase: float = 0.5, *, patient: bool = False
 ) -> Run:
-    """Simulate the steps, and continue until nothing changes any more.
+    """Simulate the power events in ``steps``, and continue until nothing changes any more.
 
-    ``patient`` measures how long each shutdown takes when nothing interferes: the outlets stay on,
-    no unmount hangs, and no hook reboots.
+    Use ``patient`` to measure how long each shutdown takes when nothing interferes: the outlets
+    then stay on, no unmount hangs, and no shutdown hook reboots.
     """
     return _Simulation(plan, steps, phase, patient).run()

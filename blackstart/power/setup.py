@@ -71,9 +71,9 @@ def build_power_setup(
 
 @dataclass(frozen=True)
 class PowerSite:
-    """All UPS units of a site, declared or only monitored, and which of them each host monitors.
+    """All UPS units of a site, whether declared or only found in a host's configuration.
 
-    ``obeyed`` is keyed by host, then by the label of the UPS.
+    ``obeyed[host][label]`` is a UPS that the host's monitor watches.
     """
 
     inventory: Inventory
@@ -111,10 +111,10 @@ class PowerSite:
         return next((label for label, it in self.supplies.items() if name in it.feeds), None)
 
     def feed(self, node: str) -> str | None:
-        """Return the UPS that feeds a node, if any.
+        """Return the label of the UPS that a node is plugged into, if any.
 
-        If ``feeds`` is not declared, assume the UPS that the node monitors or serves, or the first
-        UPS for a node that could not be read.
+        If the inventory's ``feeds`` does not say, assume the UPS that the node monitors or is the
+        server of. For a node that could not be read, assume the first UPS.
         """
         undeclared = [label for label, it in self.supplies.items() if not it.feeds]
         own = {node, *self.inventory.guests_of(node)}
@@ -148,10 +148,10 @@ class PowerSite:
         return Readings(asked, watched.values, watched.commands, options, file, apcupsd)
 
     def cycles_on_mains(self, label: str) -> Observed[bool]:
-        """Return whether a UPS cycles its outlets on mains power, as declared in the inventory.
+        """Return whether a UPS turns its outlets off and on even if mains power is already back.
 
-        Without a declaration it is false for a UPS that lacks ``shutdown.return`` or is only told
-        to switch its load off, and unknown for any other.
+        The inventory's declaration decides. Without one, the answer is no for a UPS that lacks
+        ``shutdown.return`` or is only told to switch its load off, and unknown for any other.
         """
         key = f"power.supplies.{label}.cycles_on_mains"
         declared = self.supplies[label].cycles_on_mains
@@ -244,7 +244,7 @@ def _why_ups_unread(site: PowerSite, label: str) -> Cause | None:
 
 
 def _with_cause(fact: Observed[T], cause: Cause | None) -> Observed[T]:
-    """Attribute an unknown value to ``cause``, so that the cause is reported in its place."""
+    """Return the fact with ``cause`` attached as the reason to report, if its value is unknown."""
     return fact if fact.known or cause is None else fact.model_copy(update={"because": cause})
 
 
@@ -309,7 +309,10 @@ def _build_machine(
 def _restore_policies(
     inventory: Inventory, from_bmcs: Mapping[str, Observed[str]]
 ) -> dict[str, Observed[str]]:
-    """Return each node's power restore policy; nodes without a BMC share one cause if unknown."""
+    """Return what each node does when power returns (its power restore policy).
+
+    If this is unknown for several nodes without a BMC, they are reported under one cause.
+    """
     policies = {
         name: _restore_policy(inventory, name, from_bmcs.get(name)) for name in inventory.nodes
     }
@@ -462,7 +465,10 @@ def hook_obstacle(facts: HostBootFacts, software: UpsSoftware) -> str:
 
 
 def unmounted_before_hooks(facts: HostBootFacts, software: UpsSoftware) -> str:
-    """Return the mount with the flag file or configuration, if it is unmounted before hooks run."""
+    """Return a mount that NUT's shutdown hook needs but that is unmounted by then, or "".
+
+    The hook needs the power-down flag file and the monitor's configuration.
+    """
     if any(it.name == _EARLY_HOOK and it.active == "active" for it in facts.units.value or ()):
         return ""
     targets = [it.target for it in facts.mounted.value or ()]
@@ -474,9 +480,10 @@ def unmounted_before_hooks(facts: HostBootFacts, software: UpsSoftware) -> str:
 
 
 def poweroff_wait_s(software: UpsSoftware) -> float | None:
-    """Return the seconds after which a hook reboots the host: POWEROFF_WAIT, or a time of its own.
+    """Return how many seconds a shutdown hook waits for the power cut before it reboots.
 
-    It is 0 where sleep rejects the value, because the hook then reboots at once.
+    That is ``POWEROFF_WAIT``, or a time that is fixed in the hook; ``None`` if no hook reboots. It
+    is 0 if sleep(1) rejects the value, because the hook then reboots at once.
     """
     waits = (_hook_wait_s(software, hook) for hook in software.hooks or ())
     return min((it for it in waits if it is not None), default=None)

@@ -34,7 +34,11 @@ POLICIES = ("AlwaysOn", "LastState", "AlwaysOff")
 
 
 class _Kind(NamedTuple):
-    """A type of input. ``choices`` has a typical value first; ``hint`` says how to supply it."""
+    """A kind of simulation input, such as a shutdown time.
+
+    ``choices`` are the values to try if it is unknown, the typical one first. ``hint`` tells the
+    user how to supply it.
+    """
 
     what: str
     choices: tuple[Any, ...]
@@ -204,7 +208,7 @@ def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
 
 
 class Variant(NamedTuple):
-    """A simulation plan in which the unknown inputs ``changed`` have non-typical values."""
+    """A simulation plan that tries non-typical values for the unknown inputs in ``changed``."""
 
     plan: Plan
     changed: tuple[Fact, ...]
@@ -217,7 +221,7 @@ class Variant(NamedTuple):
 
 
 class PossibleSetups:
-    """The simulation plans that are consistent with a partly unknown setup.
+    """Fills the unknown values of a power setup with guesses, to get plans that can be simulated.
 
     ``usual`` is the plan with a typical value for each unknown input.
     """
@@ -328,9 +332,10 @@ class PossibleSetups:
         return names
 
     def variants(self) -> list[Variant]:
-        """Return a variant for each alternative value of each unknown input, then combined ones.
+        """Return the alternatives to the typical plan, to find out which unknown inputs matter.
 
-        Machines on which no other depends barely interact, so their inputs are varied together.
+        First each unknown input is varied alone, then several at once. Machines that nothing else
+        depends on barely interact, so the same input is varied on all of them together.
         """
         central = self.shared_dependencies()
         unknown = [it for it in self.facts if it.problem]

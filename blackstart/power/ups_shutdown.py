@@ -64,7 +64,7 @@ def _run_script(site: Site, node: str, request: str) -> dict[str, str]:
 
 @dataclass
 class _ShutdownWatcher:
-    """Distinguishes a node that will never shut down from one that has not started to yet."""
+    """Polls a node to tell whether its shutdown is merely slow to begin, or is not happening."""
 
     site: Site
     plan: Plan
@@ -184,9 +184,7 @@ class UpsShutdown:
         return Stop(True, f"{late}; check its console to see what it is waiting for", None)
 
     def _confirm_powered_off(self, site: Site, stop_s: float, command: str) -> Proof:
-        """Return the measured shutdown time, unless the node still answers despite the BMC's
-        report.
-        """
+        """Return the ``Stop`` proof for a node that is reported off, unless it accepts a login."""
         site.runner.forget(self.target)
         with suppress(DriverError):
             read_boot(site, self.target)

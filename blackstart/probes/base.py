@@ -84,7 +84,7 @@ class Probe(Protocol):
 
 @runtime_checkable
 class QuickProbe(Probe, Protocol):
-    """A probe that reports through a callback, since an asyncio task costs more than a request."""
+    """A probe that delivers its result to a callback, to avoid the cost of an asyncio task."""
 
     def send(self, on_result: OnAnswer) -> None:
         """Send one request; call ``on_result`` within the timeout. Raises like ``ask``."""

@@ -76,8 +76,8 @@ class DnsProbe:
     async def ask(self) -> Answer:
         """Query the next name. Raises ``ProbeBroken`` if this machine cannot send the query.
 
-        While the server fails for uncached names, the detail of a correct answer notes that it may
-        come from a cache.
+        A correct answer may come from the server's cache. The result's ``detail`` notes that if the
+        server is currently failing for names that it cannot have cached.
         """
         name, kind = next(self._turn)
         deadline = asyncio.get_running_loop().time() + self.timeout_s

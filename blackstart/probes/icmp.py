@@ -39,7 +39,7 @@ TICK_S = 0.01
 
 
 class Bounds:
-    """A timer wheel for numbered requests, on the running event loop.
+    """Tracks the timeouts of many numbered requests with a few shared timers (a timer wheel).
 
     ``late`` is called with the number of each request that times out.
     """
@@ -89,7 +89,10 @@ class Heard(NamedTuple):
 
 @dataclass(slots=True)
 class Echo:
-    """The echo codec of one socket. ``headed``: received packets include the IP header."""
+    """Encodes and decodes the ICMP echo packets of one socket.
+
+    ``headed`` is true if the socket's received packets begin with the IP header.
+    """
 
     version: int
     ident: int

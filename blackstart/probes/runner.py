@@ -78,7 +78,7 @@ class _Track:
             self.samples.append(sample)
 
     def settled(self) -> list[Sample]:
-        """Return the samples that precede the oldest pending request."""
+        """Return the samples that are in their final order: those before any pending request."""
         if not self.open:
             return self.samples
         return self.samples[: bisect_left(self.samples, min(self.open), key=_sample_time)]
@@ -217,10 +217,10 @@ class ProbeRunner:
             asking.result()
 
     async def _run_heartbeat(self) -> None:
-        """Detect pauses of the harness, which invalidate timeouts, and cancel overdue requests.
+        """Wake up regularly to cancel overdue requests, and to notice if this process was paused.
 
-        One scan covers all pending requests, whereas ``asyncio.timeout`` would need a timer for
-        each.
+        A timeout during such a pause says nothing about the target. One loop for all requests is
+        cheaper than an ``asyncio.timeout`` for each.
         """
         loop = asyncio.get_running_loop()
         while True:
@@ -287,7 +287,7 @@ class ProbeRunner:
     def _send_without_task(
         self, track: _Track, send: Callable[[OnAnswer], None], now: float
     ) -> None:
-        """Send a request without a task; only a failed result needs a task to evaluate it."""
+        """Send a ``QuickProbe``'s request; an asyncio task is created only if it fails."""
         at = self._register_request(track)
 
         def on_result(outcome: Answer | Exception) -> None:

@@ -100,11 +100,12 @@ class Running(Record):
 
 
 class Capture(Record):
-    """Frame counters that show whether anything from the copies tried to leave the host.
+    """Frame counters that show whether traffic from the restored copies tried to leave the host.
 
-    ``sent``: frames that the copies sent on their own network. ``left``: all outgoing frames on the
-    host's interfaces. ``kept``: those that came from copies and were dropped. ``frames`` describes
-    the dropped frames that were recorded.
+    - ``sent``: frames that the copies sent on their own network.
+    - ``left``: all outgoing frames on the host's interfaces.
+    - ``kept``: those of them that came from copies, and were dropped.
+    - ``frames``: descriptions of the dropped frames that were recorded.
     """
 
     sent: int
@@ -114,11 +115,11 @@ class Capture(Record):
 
 
 class Isolation(Record):
-    """The observed isolation of the copies' network.
+    """The observed isolation of the network that the restored copies are on.
 
-    ``strangers`` are bridge ports that belong to no copy. ``refused`` counts the frames that the
-    host blocked, and is ``None`` if its rules are gone. ``capture`` is ``None`` if nothing records
-    frames.
+    - ``strangers``: bridge ports that belong to no copy.
+    - ``refused``: how many frames the host blocked; ``None`` if its firewall rules are gone.
+    - ``capture``: the frame counters; ``None`` if nothing records frames.
     """
 
     strangers: tuple[str, ...]
@@ -136,11 +137,12 @@ class Isolation(Record):
 class CopyFacts(Record):
     """What was read from a restored copy through its guest agent.
 
-    ``interfaces`` maps each MAC to its addresses. ``sentinels`` has the SHA-256 of each Compose
-    project's sentinel file, or ``ABSENT``. ``well_at`` is when the copy was first healthy, on the
-    drill's clock, and ``stayed`` whether it was still healthy after the hold time. ``console`` is
-    the last serial output of a copy without an agent. ``never_ran`` means that its restore or start
-    failed.
+    - ``interfaces``: the addresses of each MAC address.
+    - ``sentinels``: the SHA-256 of each Compose project's sentinel file, or ``ABSENT``.
+    - ``well_at``: when the copy was first healthy, on the drill's clock.
+    - ``stayed``: whether it was still healthy after the hold time.
+    - ``console``: the last serial output, for a copy without an agent.
+    - ``never_ran``: its restore or start failed.
     """
 
     interfaces: Observed[dict[str, tuple[str, ...]]]
@@ -170,12 +172,11 @@ class DeclaredEndpoint(Record):
     tcp: bool = True
 
     def is_kept(self, sockets: Iterable[Listening], own: Iterable[str]) -> bool:
-        """Return whether one of these sockets serves the endpoint; ``own`` has the guest's
-        addresses.
+        """Return whether one of a copy's listening sockets serves this endpoint.
 
-        Networks inside the guest have their own servers (dnsmasq of libvirt and LXD), which no
-        other machine reaches. An address that the guest does not have is assumed to be translated
-        (NAT).
+        ``own`` are the guest's addresses. A socket that is bound to another of them does not count:
+        it may be a server for an internal network, like the dnsmasq of libvirt or LXD. If the
+        endpoint's address is not in ``own``, NAT is assumed and any socket on the port counts.
         """
         there = canonical(self.address)
         anywhere = there not in own
@@ -244,9 +245,9 @@ def find_copy_problems(inventory: Inventory, guest: str, facts: CopyFacts) -> tu
 def explain_by_isolation(
     inventory: Inventory, turn: Turn, copy: Copy, facts: CopyFacts
 ) -> str | None:
-    """Return how the isolation could explain a copy's problems, or ``None`` if it cannot.
+    """Return how being isolated could explain a restored copy's problems, or ``None``.
 
-    Only other copies are on its network, so a guest that it needs, or its DHCP server, may be
+    The copy's network has only other copies, so a guest that it needs, or its DHCP server, may be
     missing.
     """
     if copy.without:

@@ -176,11 +176,12 @@ def _is_root_unexpectedly_read_only(lines: list[str]) -> bool:
 
 @dataclass
 class CopiesAsked:
-    """Polls the copies of a rehearsal until each is healthy for the hold time, or never ran.
+    """Polls the restored copies of a rehearsal until each has stayed healthy or has failed to run.
 
-    ``facts`` has the latest results by guest. ``network`` has the observed isolation by host; the
-    first sign of a leak ends the wait and is kept. With ``guarded``, each command first checks the
-    copy's mark.
+    - ``facts``: the latest results, by guest.
+    - ``network``: the observed isolation, by host. The first sign of a leak is kept, and ends the
+      wait.
+    - ``guarded``: each command first checks that the guest with the copy's id is still our copy.
     """
 
     site: Site
@@ -200,7 +201,7 @@ class CopiesAsked:
         return "; ".join(f"the copy of {guest} {self.missing(guest)}" for guest in waiting)
 
     def missing(self, guest: str) -> str:
-        """Describe what one copy has yet to do, as an infinitive."""
+        """Describe what a copy is still expected to do, such as "to boot" or "to stay up"."""
         facts = self.facts.get(guest)
         if facts is None:
             return "to boot"
@@ -227,7 +228,11 @@ class CopiesAsked:
         return any(map(self._has_final_state, once))
 
     def is_over(self, copy: Copy) -> bool:
-        """Return whether a copy never ran, has stayed healthy, or lacks a dependency."""
+        """Return whether there is no need to keep polling a copy.
+
+        That is so if it never ran, has stayed healthy, or cannot work because a guest that it needs
+        was not restored.
+        """
         guest = copy.point.guest
         if self._has_final_state(guest):
             return self.facts[guest].stayed or self.facts[guest].well_at is None

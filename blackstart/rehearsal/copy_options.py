@@ -21,10 +21,11 @@ def _names_pattern(names: str) -> str:
 
 @dataclass(frozen=True)
 class Allowed:
-    """Options that a copy may have, if their value matches the pattern ``value``.
+    """An allowlist entry: the options in ``names``, and the values that a copy may have for them.
 
-    If ``parts`` is set, the value is a list: ``value`` matches its unnamed item, and ``parts`` are
-    the allowed sub-options, each a name or ``name=pattern``.
+    The value must match the pattern ``value``. If ``parts`` is set, the value is a comma-separated
+    list instead: ``value`` matches its unnamed item, and ``parts`` are the allowed sub-options,
+    each given as ``name`` or ``name=pattern``.
     """
 
     names: str

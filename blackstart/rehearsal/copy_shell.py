@@ -134,10 +134,10 @@ class InsideCopy:
         return inside.run(f"copy {self.copy.vmid}", command, timeout_s=timeout_s, data=data)
 
     def reboot(self, within_s: int) -> None:
-        """Start shutting the copy down and starting it again; errors go to its claim file.
+        """Begin to reboot the copy in the background, logging errors to its claim file.
 
-        The unit has the same name as the restore's, which the undo stops first. Raises
-        ``DriverError``.
+        The reboot runs in a unit with the same name as the restore's, so the undo stops it too.
+        Raises ``DriverError``.
         """
         log, tool, vmid = claim_file_path(self.mark), self.copy.tool, self.copy.vmid
         steps = (

@@ -35,7 +35,10 @@ START_S = round(CHANGE_TIMEOUT_S) - 10
 
 @dataclass(frozen=True)
 class Rehearsal(HostFault):
-    """A fault that restores one batch of copies; ``run`` makes their marks and bridge unique."""
+    """The fault that restores and starts one batch of copies.
+
+    ``run`` is a random id that makes the name of their bridge and their ownership marks unique.
+    """
 
     target: str
     turn: Turn
@@ -91,10 +94,10 @@ class Rehearsal(HostFault):
         return {}
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Restore all copies in parallel, wait for them, and start them in order.
+        """Restore all copies in parallel, wait for the restores, and start the copies in order.
 
-        Each step is guarded. A backup that cannot be restored does not keep other copies from
-        starting. Raises ``Rejected`` with the reason if a start is refused.
+        Each step runs only while the dead-man timer is armed. If one backup cannot be restored, the
+        other copies still start. Raises ``Rejected`` with the reason if a start is refused.
         """
         steps = changes_of(plan)
         for change in steps:

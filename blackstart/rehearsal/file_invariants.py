@@ -15,7 +15,10 @@ from blackstart.rehearsal.file_steps import FULL, RestoredFiles
 
 @dataclass(frozen=True, slots=True)
 class FilesRestored:
-    """The invariant for one entry of the inventory's ``restores``; ``seen`` is by name."""
+    """The invariant that the inventory's ``restores`` entry ``restore`` produced correct files.
+
+    ``seen`` has the results of the restores, by name.
+    """
 
     restore: str
     seen: Mapping[str, RestoredFiles]

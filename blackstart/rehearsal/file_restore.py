@@ -161,6 +161,9 @@ def verification_commands(restore: FileRestore) -> dict[str, str]:
 
 
 def _command_for_restored_file(files: str, path: str, line: str) -> str:
-    """Return a command that runs ``line`` on the restored file ``$it``, unless it links out."""
+    """Return a command that runs ``line`` with ``$it`` set to the path of a restored file.
+
+    Nothing runs if the file is missing, or is a link that leads out of the directory ``files``.
+    """
     at = f"it=$(readlink -f {shlex.quote(files + path)})"
     return f'{at}; case $it in "$(readlink -f {files})"/*) if [ -e "$it" ]; then {line}; fi ;; esac'

@@ -145,11 +145,14 @@ class RestoreFiles(Change):
 
 
 class RestoredFiles(Record):
-    """The result of a file restore after ``took_s`` seconds; ``said`` is its last line of output.
+    """The result of restoring files with the user's own command.
 
-    ``sentinel`` and ``running`` are the SHA-256 of the restored and the live sentinel file.
-    ``age_s`` is the age of the restored ``written`` file. Each is empty if the file is missing.
-    ``proof`` is the output of a failed ``proof`` command, or empty if it succeeded.
+    - ``took_s``, ``said``: the command's duration and its last line of output.
+    - ``sentinel``, ``running``: the SHA-256 of the restored and of the live sentinel file.
+    - ``age_s``: the age of the restored file that the inventory names as ``written``.
+    - ``proof``: the output of the ``proof`` command if it failed; otherwise empty.
+
+    A digest or age is empty if its file is missing.
     """
 
     ended: Observed[str]

@@ -120,11 +120,14 @@ def _parse_disk_size(text: str) -> int | None:
 
 
 class Point(Record):
-    """A restore point: a guest's newest restorable backup, and the resources that a copy needs.
+    """A guest's newest restorable backup, and the resources that a restored copy needs.
 
-    ``vmid`` and ``node`` belong to the running guest. ``readers`` are the hosts that can read the
-    backup. ``made_at`` is a Unix time, and sizes are in bytes. For ``cards``, ``left_out`` and
-    ``agent``, see ``ArchivedGuest``.
+    - ``vmid``, ``node``: those of the running guest.
+    - ``readers``: the hosts that can read the backup.
+    - ``made_at``: the backup's Unix time.
+    - ``cards``, ``left_out``, ``agent``: as in ``ArchivedGuest``.
+
+    Sizes are in bytes.
     """
 
     guest: str
@@ -142,9 +145,10 @@ class Point(Record):
 
 
 class Room(Record):
-    """A host's capacity for copies, in bytes: memory, and each storage by content type.
+    """A host's free capacity for restored copies, in bytes.
 
-    ``willing`` means that the host has consented to rehearsals, so it is preferred.
+    ``stores`` has the free space of each storage, by content type. A ``willing`` host has consented
+    to rehearsals, and is preferred.
     """
 
     host: str
@@ -154,12 +158,13 @@ class Room(Record):
 
 
 class Copy(Record):
-    """A planned copy of a guest, restored under the id ``vmid``.
+    """A planned copy of a guest, to be restored from its backup under the id ``vmid``.
 
-    ``without`` lists the guests that it needs but that are not in its batch. ``needed_by`` lists
-    the guests for which it is included, if it was not requested itself. ``upgrade`` is installed
-    once it runs. If any copy is upgraded, ``needs`` lists the earlier copies in the batch that this
-    one waits for.
+    - ``without``: the guests that it depends on but that are not in its batch.
+    - ``needed_by``: the guests that depend on it, if it is only included for their sake.
+    - ``upgrade``: what to install once it runs.
+    - ``needs``: the earlier copies of the batch that it waits for; set only if any copy is
+      upgraded.
     """
 
     point: Point

@@ -115,10 +115,11 @@ def plan(  # noqa: PLR0913 - the last two are optional
     *,
     spare: Collection[str] = (),
 ) -> RehearsalPlan:
-    """Assign the guests, given in start order, to batches. This is a pure function.
+    """Divide the guests into batches that each fit on one host. This is a pure function.
 
-    ``silent`` has the error of each host whose capacity is unknown. ``spare`` are guests among
-    ``points`` that were not requested; they are included only for a guest that needs them.
+    ``points`` are the guests' backups, in start order. Those named in ``spare`` were not requested,
+    and are restored only if another guest needs them. ``silent`` has the error of each host whose
+    capacity is unknown.
     """
     needs = _Dependencies(graph)
     left = {point.guest: point for point in points if point.guest not in spare}
@@ -178,7 +179,10 @@ class _Dependencies:
         return self._known[guest]
 
     def missing_dependencies(self, guest: str, there: Iterable[str]) -> tuple[str, ...]:
-        """Return the guest's dependencies that are not in ``there``, if it fails without them."""
+        """Return the guests that ``guest`` depends on but that are not in ``there``.
+
+        The result is empty if it would work without them.
+        """
         absent = self.of(guest) - {*there}
         part = f"guest/{guest}"
         if not absent or part not in self._ready_without(frozenset()):
@@ -188,7 +192,10 @@ class _Dependencies:
     def minimal_dependencies(
         self, guests: Collection[str], usable: Sequence[str]
     ) -> frozenset[str]:
-        """Return the minimal subset of ``usable`` that the guests need, preferring earlier ones."""
+        """Return the smallest subset of ``usable`` that ``guests`` need in order to work.
+
+        Among alternatives, those that come earlier in ``usable`` are preferred.
+        """
         others = {other for guest in guests for other in self.of(guest)} - {*guests}
         for name in (*sorted(others - {*usable}), *reversed(usable)):
             there = {*guests, *others} - {name}
@@ -197,10 +204,10 @@ class _Dependencies:
         return frozenset(others & {*usable})
 
     def _ready_without(self, guests: frozenset[str]) -> frozenset[str]:
-        """Return the parts that still work while these guests are down.
+        """Return the boot graph parts that still work while these guests are down.
 
-        The rehearsal starts each copy from new disks, so the dependencies of a guest's start are
-        ignored.
+        What a guest needs only for its start, such as its storage, is ignored: a copy starts from
+        newly restored disks.
         """
         if guests not in self._ready:
             gone = [*self._unreachable, *(f"guest/{it}" for it in guests)]
@@ -218,7 +225,7 @@ class _CandidateBatch:
     stores: dict[str, str] = field(default_factory=dict)
 
     def sort_key(self, left: Mapping[str, Point]) -> tuple[bool, int, int]:
-        """Return the sort key: the host's consent, guests placed, and guests on their own host."""
+        """Rank this batch by the host's consent, its guests, and those on their own node."""
         done = [left[name] for name in self.stores if name in left]
         own = sum(point.node == self.room.host for point in done)
         return bool(done) and self.room.willing, len(done), own

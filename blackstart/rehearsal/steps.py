@@ -253,8 +253,9 @@ class StartCopy(Change):
     def _remove_options_command(self) -> str:
         """Return a command that removes ``left_out``, snapshots and pending changes from the copy.
 
-        ``qm set`` or ``pct set`` deletes whole options, and only those that the restore wrote. The
-        rest is edited in the file first, because the tool would apply pending changes.
+        Whole options are deleted with ``qm set`` or ``pct set``, if the restore wrote them.
+        Everything else is edited out of the configuration file first, because those tools would
+        apply pending changes.
         """
         options, edits = [], []
         for name in self.left_out:
@@ -276,10 +277,10 @@ class StartCopy(Change):
         )
 
     def _edit_config_command(self, *edits: str) -> str:
-        """Return a command that applies sed(1) edits to the configuration and drops its sections.
+        """Return a command that edits the copy's configuration and drops its ``[sections]``.
 
-        It writes in place: a temporary file with the mark could outlive the copy, while an emptied
-        configuration is still identified by the claim file.
+        The file is overwritten in place. A temporary file would carry the copy's ownership mark and
+        could outlive it, whereas a truncated configuration is still recognised by the claim file.
         """
         script, file = ";".join(["/^[[]/,$d", *edits]), self._config_file
         return (
@@ -296,9 +297,10 @@ class StartCopy(Change):
         )
 
     def _volume_ownership_test(self) -> str:
-        """Return a shell test that succeeds if every volume on standard input belongs to the copy.
+        """Return a shell test that every volume id on standard input belongs to the copy.
 
-        Proxmox VE's own storage types and LINSTOR have the owner in the name; others are queried.
+        Proxmox VE's own storage types and LINSTOR have the owner's vmid in the volume name. For
+        other types, ``pvesm list`` is asked.
         """
         vmid = self.vmid
         named = f"[^:/]+:(({vmid}/)?(vm|subvol)-{vmid}-[^/]+|pm-[0-9a-f]+_{vmid})"

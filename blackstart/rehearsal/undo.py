@@ -51,9 +51,10 @@ def is_our_copy_test(vmid: Vmid, mark: Mark, tool: CopyTool) -> str:
 
 
 class DestroyCopy(Undo):
-    """Destroy a restored copy and its disks, even if the restore is incomplete.
+    """Undo step: destroy a restored copy and its disks, even if the restore is incomplete.
 
-    Disks that its configuration does not list yet carry its id, which no volume had before.
+    Disks that are not yet in its configuration are recognised by its vmid, which no volume had
+    before the restore.
     """
 
     kind: Literal["destroy-copy"] = "destroy-copy"

@@ -98,7 +98,7 @@ class Drilling(Protocol):
 
 
 class _UpgradeEnded(Exception):
-    """Ends a copy's upgrade for these reasons: as failed if ``proven``, and else as unproven."""
+    """Raised to end a copy's upgrade early: as a failure if ``proven``, otherwise as unproven."""
 
     def __init__(self, *reasons: str, proven: bool) -> None:
         self.reasons, self.proven = reasons, proven
@@ -661,7 +661,11 @@ def _script_with_prologue(part: str) -> str:
 
 
 def _classify_failure(causes: list[str], others: list[str]) -> _UpgradeEnded:
-    """Build a failure, or an unproven result if every logged cause is a lack of network access."""
+    """Return the exception that ends a failed upgrade of a copy.
+
+    If every logged cause is a lack of network access, which a copy never has, the upgrade is
+    unproven rather than failed.
+    """
     if causes and all(map(NO_NETWORK.search, causes)):
         why = f"the upgrade needs network access, which a copy does not have: {causes[0]}"
         return _UpgradeEnded(why, proven=False)
@@ -689,7 +693,7 @@ class CopiesUpgraded:
         self.started_at = math.inf
 
     def __enter__(self) -> Self:
-        """Download the upgrades. Raises ``Unproven`` if that leaves no copy to upgrade."""
+        """Download the upgrades of all copies. Raises ``Unproven`` if every download fails."""
         for guest, course in self._courses.items():
             try:
                 course.fetch()
@@ -712,7 +716,10 @@ class CopiesUpgraded:
 
     @property
     def bound_s(self) -> float:
-        """Return a total timeout that allows for sequential upgrades; each step has its own."""
+        """Return an overall timeout in seconds that lets the copies upgrade one after another.
+
+        Each step also has a timeout of its own.
+        """
         limits, hold = self.site.inventory.rehearse, self.site.inventory.hold
         size = sum(it.size for course in self._courses.values() for it in course.parcels.values())
         each = 2 * limits.upgrade_budget + 6 * (limits.boot_budget + hold + SILENCE_S)
@@ -748,7 +755,10 @@ class CopiesUpgraded:
         return self.site.clock.monotonic() < ends_at or self.before.is_holding()
 
     def may_change(self, copy: Copy) -> bool:
-        """Return whether the pre-upgrade state of every copy that needs this one has been read."""
+        """Return whether this copy may be upgraded now.
+
+        It may once the pre-upgrade state of every copy that depends on it has been recorded.
+        """
         guest = copy.point.guest
         needing = (it for it in self.rehearsal.turn.copies if guest in it.needs)
         return all(map(self._is_baseline_read, needing))

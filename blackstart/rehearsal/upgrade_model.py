@@ -96,16 +96,20 @@ def join_last_lines(lines: Iterable[str]) -> str:
 
 
 def is_permanent_loss(loss: Problem) -> bool:
-    """Return whether waiting cannot undo a loss; a port may open late, and a loop may end."""
+    """Return whether something that stopped working after an upgrade cannot recover by waiting.
+
+    A port may still open, and a restart loop may still end.
+    """
     return loss.part in ("packages", "modules", "units") and not loss.looping
 
 
 @dataclass(frozen=True, slots=True)
 class Installed:
-    """The packages installed in a copy, by ``NAME:ARCHITECTURE``.
+    """The packages that are installed in a copy, keyed by ``NAME:ARCHITECTURE``.
 
-    ``by_hand`` has the manually installed names, except libraries, which images often mark as
-    manual. ``stand_in_for`` has the names that each package provides or replaces.
+    - ``by_hand``: the names of those marked as manually installed. Libraries are left out, because
+      images often mark them so.
+    - ``stand_in_for``: the names that each package provides or replaces.
     """
 
     versions: Mapping[str, str]
@@ -228,8 +232,9 @@ class Container:
     options: tuple[str, ...]
 
     def trouble(self, earlier: Mapping[str, Container]) -> str | None:
-        """Describe why the container is not healthy, if so; ``earlier`` is the previous poll, by
-        id.
+        """Describe why the container is not healthy, or return ``None`` if it is.
+
+        ``earlier`` has the containers of the previous poll by id, to detect restarts.
         """
         again = self.id in earlier and earlier[self.id].restarts < self.restarts
         if self.status == "restarting" or again:

@@ -51,9 +51,9 @@ def run(
 ) -> subprocess.CompletedProcess[str]:
     """Run ``python -m MODULE WORDS`` in a directory, and append its output to ``log``.
 
-    After ``timeout_s`` seconds the child is stopped as ``ENDS`` says, and ``Unproven`` is raised.
-    Any other exception, such as Ctrl-C, also stops it first. The child has its own process group,
-    so that a terminal's Ctrl-C reaches it only once, through this process.
+    After ``timeout_s`` seconds the child is stopped, and ``Unproven`` is raised. It is also stopped
+    before any other exception, such as Ctrl-C, propagates. The child has its own process group, so
+    that a terminal's Ctrl-C reaches it only once, through this process.
     """
     child: subprocess.Popen[bytes] | None = None
     late = False
@@ -97,7 +97,7 @@ def _spawn(
 
 
 def _stop_child(child: subprocess.Popen[bytes]) -> None:
-    """Signal the child, then kill it, within ``ENDS``. Ctrl-C meanwhile skips to the next step."""
+    """Stop the child with the escalating signals in ``ENDS``; Ctrl-C skips to the next one."""
     again: KeyboardInterrupt | None = None
     for number, bound_s in ENDS:
         _signal_group(child, number)
@@ -234,10 +234,11 @@ class RackBench:
             return parse_verify_result(json.loads(output.read_text("utf-8")))
 
     def drill(self, drill: DrillOf, declares: Changes, directory: Path) -> Drilled:
-        """Run a drill and return its result. Raises ``Unproven`` if it wrote no summary.
+        """Run a drill on the rack, and return its result.
 
-        Files of an earlier replay in ``directory`` are deleted first: after a reset of the rack a
-        killed drill would still be open in its journal, and this one would be refused.
+        Raises ``Unproven`` if it wrote no summary. The files of an earlier replay in ``directory``
+        are deleted first: a drill that was killed would still be open in its journal after the
+        rack's reset, and would cause this one to be refused.
         """
         if directory.exists():
             shutil.rmtree(directory)

@@ -28,10 +28,10 @@ are also an undeclared change, and a guest that stays off is missing from the bo
 
 
 class Foresight(Record):
-    """How well the blockers of ``verify`` predicted the failures of a drill.
+    """How well the blocking findings of ``verify`` predicted the failures of a drill.
 
-    Blockers ``came_true`` or ``did_not``; failures were ``foreseen`` or ``surprised``. ``unknown``
-    are unproven invariants, which count for neither.
+    Each blocker is in ``came_true`` or ``did_not``. Each failure is in ``foreseen`` or
+    ``surprised``. ``unknown`` has the unproven invariants, which count neither way.
     """
 
     came_true: tuple[str, ...]
@@ -107,11 +107,13 @@ OF_THE_FAULT = ("fault-bit", "fault-lasted")
 
 
 class Findings(Record):
-    """The findings of ``verify`` with the drift applied, compared with the expected ones.
+    """The findings of ``verify`` on the misconfigured rack, compared with the expected ones.
 
-    ``found`` had to fail and did, ``followed`` were allowed to fail and did, ``wrong`` failed
-    unexpectedly, and ``missed`` had to fail but passed. Expected findings that were unproven are in
-    ``unread``, and never count as correct.
+    - ``found``: had to fail, and did.
+    - ``followed``: were allowed to fail, and did.
+    - ``wrong``: failed unexpectedly.
+    - ``missed``: had to fail, but passed.
+    - ``unread``: were expected to fail but are unproven; these never count as correct.
     """
 
     found: tuple[str, ...] = ()
@@ -270,7 +272,7 @@ class _Judging:
             self.reasons.append(f"after the fix the decision is {after.decision}, not {GO}")
 
     def _report_missing_pass(self, key: Key, after: Verified) -> None:
-        """Report a check that neither fails, passes nor is unproven after the fix."""
+        """Report why a check that should pass after the fix has no pass, failure or unproven."""
         if key in after.not_applicable:  # its subject is gone, so nothing is fixed
             self.reasons.append(f"after the fix, check {label(key)} does not apply any more")
         elif key in after.accepted:

@@ -25,7 +25,7 @@ FORMAT = "docs/incidents.md describes the format"
 
 @dataclass(frozen=True)
 class Case:
-    """One drift of an incident, with the names of both."""
+    """One replayable misconfiguration (``drift``), with its name and that of its incident."""
 
     incident: str
     name: str

@@ -58,11 +58,13 @@ class Remainder(Claim):
 
 
 class DrillOf(Part):
-    """The drill that shows whether a drift causes the predicted failure.
+    """The drill that shows whether a misconfiguration causes the predicted failure.
 
-    ``scenario`` is ``FILE::FUNCTION[TARGET]`` below ``scenarios/``. Invariants in ``red`` must
-    fail, and those in ``follows`` may fail for the same cause. ``declares`` sets shorter budgets
-    for things that cannot recover; ``waive`` lists guards with the reason for waiving each.
+    - ``scenario``: ``FILE::FUNCTION[TARGET]``, below ``scenarios/``.
+    - ``red``: the invariants that must fail.
+    - ``follows``: the invariants that may fail for the same reason.
+    - ``declares``: shorter recovery budgets for things that cannot recover anyway.
+    - ``waive``: the guards to waive, each with the reason.
     """
 
     scenario: Text
@@ -73,14 +75,16 @@ class DrillOf(Part):
 
 
 class Drift(Part):
-    """A change that has no visible effect until a restart. It is harmless if ``red`` is empty.
+    """A drift: a misconfiguration that has no visible effect until a restart.
 
-    ``apply`` makes the change. With ``shows`` it is visible at once, so the replay does not wait
-    for a healthy site. ``before`` is the operation for ``blackstart verify --before``, and
-    ``decision`` the expected decision. Checks in ``red`` must fail, those in ``follows`` may fail,
-    and those in ``unseen`` must be unproven. Either ``drill`` demonstrates the failure, or
-    ``predict_only`` says why no drill can. ``fix`` reverts the change; afterwards every check
-    except those in ``stays`` must pass.
+    - ``apply``: the steps that make the change.
+    - ``shows``: it is visible at once, so the replay does not wait for a healthy site.
+    - ``before``, ``decision``: the operation for ``verify --before``, and the expected decision.
+    - ``red``: the checks that must fail; the drift is harmless if there are none.
+    - ``follows``: the checks that may fail too.
+    - ``unseen``: the checks that must be unproven.
+    - ``drill``: demonstrates the failure. Without one, ``predict_only`` says why no drill can.
+    - ``fix``: reverts the change. All checks except those in ``stays`` must then pass.
     """
 
     changes: Text

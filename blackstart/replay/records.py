@@ -71,10 +71,11 @@ class _Applied(Record):
 
 
 class Replayed(Record):
-    """The record of one replay: the prediction, the drill, and the findings after the fix.
+    """The record of one replay: the findings ``before`` the drill, the drill, and those ``after``.
 
-    ``trouble`` has errors of the replay itself, such as a failed command. ``done`` is a digest of
-    the code and commands that ran, and ``took_s`` the duration in seconds.
+    - ``trouble``: errors of the replay itself, such as a failed command.
+    - ``done``: a digest of the code and commands that ran.
+    - ``took_s``: the duration in seconds.
     """
 
     incident: str

@@ -75,11 +75,11 @@ class Replay:
     say: Callable[[str], None]
 
     def begin(self) -> None:
-        """Reset the rack and record its findings. Raises ``Refusal``.
+        """Reset the rack, and record the findings of the unchanged site as the baseline.
 
-        Refuses while an earlier process may have left a drift applied; raises ``Unproven`` when the
-        rack is unhealthy by itself or has findings, because the effects of a drift could not be
-        told apart.
+        Raises ``Refusal`` if an earlier process may have left a misconfiguration applied. Raises
+        ``Unproven`` if the rack is already unhealthy or has findings, because the effects of a
+        misconfiguration could not be told apart from those.
         """
         self._refuse_if_drift_applied()
         self.bench.reset()
@@ -93,10 +93,10 @@ class Replay:
             self.records.keep_healthy(seen)
 
     def one(self, case: Case) -> Replayed:
-        """Replay a drift on a reset rack, and keep its record.
+        """Replay one misconfiguration, save the record, and reset the rack.
 
-        Raises ``Refusal`` while another one may be applied, ``BlackstartError`` when the rack could
-        not be reset: then this one may still be applied.
+        Raises ``Refusal`` if an earlier misconfiguration may still be applied. Raises
+        ``BlackstartError`` if the reset fails, in which case this one may still be applied.
         """
         self._refuse_if_drift_applied()
         began = time.monotonic()

@@ -27,9 +27,10 @@ class Rate(Record):
 class Score(Record):
     """Precision and recall over all replays. Unproven results never count as correct.
 
-    For checks, precision is the share of expected findings among all failing ones, and recall the
-    share of failing ones among all expected. For predictions, precision is the share of blockers
-    that came true, and recall the share of failures that were predicted.
+    - For checks: precision is the share of failing checks that were expected to fail, and recall is
+      the share of expected failures that occurred.
+    - For predictions: precision is the share of blocking findings that a drill confirmed, and
+      recall is the share of drill failures that were predicted.
     """
 
     verdict: Verdict

@@ -14,10 +14,10 @@ EPOCH = 1_800_000_000.0
 
 @dataclass
 class SimulatedClock:
-    """A clock that only advances in ``sleep``, calling the ``on_tick`` callbacks as it does.
+    """A clock that advances only in ``sleep``, calling the ``on_tick`` callbacks at each step.
 
-    While the machine running blackstart is suspended, time passes only for the world. The clock
-    includes that time, like ``CLOCK_BOOTTIME`` (clock_gettime(2)).
+    It can simulate a suspend of the machine that runs blackstart: the simulated site then goes on,
+    but the callbacks do not run. The clock counts that time, like ``CLOCK_BOOTTIME``.
     """
 
     lies: Lies

@@ -89,7 +89,7 @@ class SimulatedHost:
         return any(unit.active for name in names if (unit := self.units.get(name)) is not None)
 
     def name_unit(self, name: str) -> None:
-        """Create an active unit for a name that a scenario uses, unless it exists."""
+        """Create an active unit with this name if there is none, so that scenarios can use any."""
         if name not in self.units:
             self.units[name] = Unit(named=True)
 

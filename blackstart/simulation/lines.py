@@ -46,7 +46,7 @@ Patterns = tuple[tuple[str, re.Pattern[str]], ...]
 
 
 def command_pattern(line: str, samples: Samples = SAMPLES) -> re.Pattern[str]:
-    """Compile a regex that matches the command with any values in place of the samples."""
+    """Turn an example command into a regex, with a named group for each sample value in it."""
     text = re.escape(line)
     for name, (sample, values) in samples.items():
         text = text.replace(re.escape(sample), f"(?P<{name}>{values})", 1)
@@ -66,7 +66,7 @@ def patterns_of(steps: Iterable[Step], samples: Samples = SAMPLES) -> Patterns:
 
 @cache
 def patterns() -> Patterns:
-    """Return the patterns of the unit steps and the mount test, which every site may need."""
+    """Return regexes for the commands that start, stop or restart a unit, or test a mount."""
     steps = (StartUnit(unit=UNIT), StopUnit(unit=UNIT), RestartUnit(unit=UNIT))
     return (*patterns_of(steps), ("mount", command_pattern(mount_probe_command(PATH, VMID))))
 
@@ -112,10 +112,10 @@ def _guest_commands(tool: Tool, guest: GuestId, mac: str | None) -> Mapping[str,
 
 
 def recognise_custom_fault_command(line: str) -> Meaning | None:
-    """Recognise a command of a custom fault; the keys of its values are the faults' names.
+    """Return which custom faults a command belongs to, and its role in them, or ``None``.
 
-    A user's command cannot be interpreted, so it is assumed to do exactly what it is declared to
-    do.
+    A user's command cannot be interpreted, so the simulation assumes that it does exactly what it
+    is declared to do.
     """
     return _custom_fault_commands(tuple(row.runs for row in faults().values())).get(line)
 

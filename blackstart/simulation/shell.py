@@ -173,7 +173,7 @@ class Shell:
         return CommandResult(FIRED, "", "") if result.ok and gone else result
 
     def _host_with_unit(self, host: str, unit: str) -> SimulatedHost:
-        """Return the host, first creating the unit if only a scenario has named it."""
+        """Return a simulated host, first creating the unit if it may be the scenario's own."""
         machine = self.world.hosts[host]
         if unit not in ALTERNATIVES and not unit.startswith("blackstart-"):
             machine.name_unit(unit)
@@ -199,7 +199,7 @@ class Shell:
         return OK
 
     def _ups_shutdown(self, host: str, request: str, wake_at: str = "0") -> str:
-        """Simulate the UPS shutdown script on a NUT secondary whose clock is the world's."""
+        """Simulate the script of the ``ups-shutdown`` fault on a node, and return its output."""
         world, node = self.world, self.world.nodes[host]
         if request == "look":
             return "under-way no\n"
@@ -329,7 +329,7 @@ class Shell:
         return _exit_status(all(action.simulate_proof(machine) for action in undo))
 
     def do(self, host: str, step: str, role: str, values: Values) -> CommandResult:
-        """Execute a command of a shared step by calling the method ``_STEP_ROLE``."""
+        """Simulate one command of a built-in step, by dispatching to the method ``_STEP_ROLE``."""
         answer: CommandResult = getattr(self, f"_{step.replace('-', '_')}_{role}")(host, values)
         return answer
 

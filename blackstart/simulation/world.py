@@ -83,7 +83,8 @@ class SimulatedGuest:
 class ArmedUndo:
     """A dead-man timer on a simulated host; ``renewed_at`` is in simulated seconds.
 
-    Its files exist before it is ``ticking``. Since it is enabled, a boot starts it too.
+    ``ticking`` is false while the timer is installed but not yet started. A boot starts it too,
+    because its unit is enabled.
     """
 
     host: str
@@ -293,10 +294,10 @@ class World:
         return self.pings(name) and not (mute and mute[0] <= self.elapsed < mute[1])
 
     def serves(self, name: str, kind: str) -> bool:
-        """Return whether a host runs the units behind its ``dns``, ``dhcp`` or ``service`` probes.
+        """Return whether a host's units for one ``kind`` of probe (DNS, DHCP, service) are running.
 
-        A unit that only a scenario names could serve anything, so nothing responds while it is
-        down.
+        If a unit that only the scenario names is down, nothing on the host responds, because that
+        unit could be serving anything.
         """
         host = self.hosts[name]
         if not host.named_units_run:

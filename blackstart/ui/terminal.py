@@ -40,11 +40,11 @@ _COMMAND_LABELS = frozenset({"next", "fix"})
 
 
 def wrap(text: str, width: int, indent: int = 0, *, command: bool | None = None) -> str:
-    """Wrap text at spaces for a terminal of ``width`` columns; it starts in column ``indent``.
+    """Wrap text for a terminal of ``width`` columns, given that it starts in column ``indent``.
 
-    Prose is broken with newlines. Text that may contain a ``command`` (detected unless stated) is
-    padded with spaces to the right edge instead, so that the terminal itself wraps it and a copy
-    still runs in a shell. A word that is longer than a row is left to the terminal.
+    Prose is broken with newlines. Text with a shell command in it is instead padded with spaces to
+    the right edge, so that the terminal wraps it and the command can still be copied and run.
+    Commands are detected unless ``command`` is given. Words longer than a row are not broken.
     """
     if width - indent < NARROWEST:
         return text

@@ -115,7 +115,10 @@ def parse_pending_upgrade(host: str, answers: Mapping[str, Answer]) -> HostDue:
 
 
 def _parse_plan_fact(host: str, reader: Reader) -> Observed[Plan]:
-    """Parse the upgrade plan. A failure gets a cause, so that all its checks report it once."""
+    """Parse a host's upgrade plan into a fact.
+
+    An error gets a shared cause, so that it is reported once rather than by every check.
+    """
     try:
         plan = explain_timeout(reader.fact("due", read_plan), f"packages of {host}")
     except StaleLists as error:
@@ -148,9 +151,10 @@ def parse_upgrade_conditions(lines: Lines) -> Ground:
 
 
 def parse_routing_rules(lines: Lines) -> ForeignRules:
-    """Parse the routing rule lines ``setting FILE [VALUE]``, ``tunnel NAME`` and ``rule PRIORITY``.
+    """Parse a host's routing policy rules, and whether systemd-networkd would remove them.
 
-    Among files with the same name the first wins; drop-ins follow the main file, sorted by name.
+    The lines are ``setting FILE [VALUE]``, ``tunnel NAME`` and ``rule PRIORITY``. As in systemd,
+    the first of several files with one name wins, and drop-ins apply after the main file, by name.
     """
     rows = group_by_first_word(lines)
     files: dict[str, str] = {}

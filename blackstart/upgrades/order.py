@@ -58,7 +58,10 @@ def _mount_clients(inventory: Inventory, node: str) -> list[str]:
 
 
 def _count_storage_dependents(inventory: Inventory, node: str) -> int:
-    """Count the nodes that need this node's shares, also indirectly; a NAS serves all."""
+    """Return a weight for how many nodes need this node's shares, directly or indirectly.
+
+    A NAS counts as being needed by all nodes.
+    """
     reached, todo = {node}, [node]
     while todo:
         new = {*_mount_clients(inventory, todo.pop())} - reached

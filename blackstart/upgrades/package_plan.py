@@ -206,7 +206,10 @@ def _releases_by_suite(lines: Sequence[str]) -> dict[str, set[str]]:
 
 
 def _with_deb_kernel(change: Change, fields: Mapping[str, str], installed: list[str]) -> Change:
-    """Add the kernel that a package holds; ``installed`` are the releases in its old version."""
+    """Return a Debian package change with ``kernel`` set, if the package contains a kernel.
+
+    ``installed`` are the kernel releases that the package's installed version contains.
+    """
     if match := DEB_KERNEL.fullmatch(change.name):
         return change.model_copy(update={"kernel": match[1] or match[2]})
     release = fields.get("Armbian-Kernel-Version-Family", "")
@@ -364,9 +367,10 @@ def _parse_dnf_plan(rows: Rows) -> Plan:
 
 
 def _with_rpm_kernel(change: Change, provided: Rows) -> Change:
-    """Add the kernel that a package holds; ``provided`` is what installed kernel packages provide.
+    """Return an RPM package change with ``kernel`` set, if the package contains a kernel.
 
-    The release of a flavour ends in a suffix such as ``+rt``, which the version lacks.
+    ``provided`` lists what each installed kernel package provides. It supplies the suffix of a
+    kernel flavour, such as ``+rt``, which the package version lacks.
     """
     if change.name not in provided and not RPM_KERNEL.fullmatch(change.name):
         return change

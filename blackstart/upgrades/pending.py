@@ -35,15 +35,16 @@ Action = Literal["install", "upgrade", "downgrade", "remove"]
 
 
 class Change(Record):
-    """One package change in an upgrade; ``old`` or ``new`` is empty if there is no such version.
+    """The installation, upgrade or removal of one package.
 
-    ``source`` is the repository. ``release`` is the distribution release that the package comes
-    from, if it differs from the host's. ``successor`` takes over the files of a removed package,
-    and ``renamed`` means that it also provides the old name.
-
-    ``kernel`` is the release of the kernel in the package, or empty. An ``in_place`` package
-    replaces the installed kernel under the same name; if its release is unknown before
-    installation, ``kernel`` is the package's name and version.
+    - ``old``, ``new``: the versions; empty if there is none.
+    - ``source``: the repository.
+    - ``release``: the distribution release that the package is from, if not the host's own.
+    - ``successor``: the package that takes over the files of a removed one. ``renamed`` means that
+      it also provides the old name.
+    - ``kernel``: the release of the kernel in the package, or empty.
+    - ``in_place``: the package overwrites the installed kernel. If its release cannot be known
+      before installation, ``kernel`` is the package's name and version.
     """
 
     name: str
@@ -62,8 +63,8 @@ class Change(Record):
 class EditedFile(Record):
     """A locally modified configuration file of a package that has a pending upgrade.
 
-    ``certain`` means that the downloaded package has a different version of the file. Otherwise the
-    package is not downloaded, or generates the file during installation.
+    ``certain`` means that the new package is known to bring another version of the file. That is
+    not known if the package has not been downloaded, or generates the file when it is installed.
     """
 
     package: str
@@ -84,19 +85,22 @@ class UsedModule(Record):
 
 
 class Plan(Record):
-    """The upgrade that apt or dnf would perform now.
+    """The upgrade that apt or dnf would perform on a host now.
 
-    - ``manager`` is empty on a host with neither; ``error`` says why the upgrade cannot be planned.
-    - ``release`` is the host's release, ``releases`` are those that the distribution's sources
-      offer, and ``release_numbers`` maps code names to versions.
-    - ``unlisted`` are the sources without a package list.
-    - ``held`` packages are held back; ``unfinished`` ones remain from an interrupted run.
-    - ``services`` has the units of each changed package; ``restarting`` are the packages whose
-      installed version restarts its units in an upgrade.
-    - ``for_kernels`` are the installed headers and akmods; ``inspected`` are the downloaded
-      packages of a new kernel whose modules were listed.
-    - ``growth`` and ``download`` are in bytes.
-    - ``installonly`` are the packages of which dnf keeps several versions.
+    - ``manager``: ``apt`` or ``dnf``; empty on a host with neither.
+    - ``error``: why the upgrade cannot be planned.
+    - ``release``: the host's distribution release.
+    - ``releases``: the releases that the distribution's package sources offer.
+    - ``release_numbers``: the version number of each release's code name.
+    - ``unlisted``: the sources whose package list has not been downloaded.
+    - ``held``: the packages that are held back.
+    - ``unfinished``: the packages that an interrupted upgrade left half installed.
+    - ``services``: the systemd units of each changed package.
+    - ``restarting``: the packages whose installed version restarts its units when upgraded.
+    - ``for_kernels``: the installed kernel header and akmod packages.
+    - ``inspected``: the downloaded packages of a new kernel whose modules could be listed.
+    - ``growth``, ``download``: the additional disk space and the download size, in bytes.
+    - ``installonly``: the packages of which dnf keeps several versions installed.
     """
 
     manager: Literal["apt", "dnf", ""]
@@ -175,9 +179,10 @@ class Space(Record):
 class Ground(Record):
     """The conditions on a host that an upgrade depends on: free space, initrd tools and Docker.
 
-    ``sizes`` has the bytes of the running kernel's ``image`` and ``initrd``. ``copies`` are the
-    mounted boot partitions that hold copies of kernels. ``initrd_makers`` are the tools that build
-    an initrd when a kernel is installed. ``live_restore`` is Docker's setting.
+    - ``sizes``: the bytes of the running kernel's ``image`` and ``initrd``.
+    - ``copies``: the mounted boot partitions that hold copies of the kernels.
+    - ``initrd_makers``: the tools that build an initrd when a kernel is installed.
+    - ``live_restore``: whether containers keep running while Docker restarts.
     """
 
     spaces: tuple[Space, ...] = ()

@@ -198,9 +198,10 @@ class Upgrading:
         return f"{program_command()} verify {self.named.typed} {words}"
 
     def _state_files(self, host: str) -> tuple[Path, ...]:
-        """Return the path of a host's saved state, followed by an alternative to look for.
+        """Return the paths at which a host's saved state may be, the one to write to first.
 
-        The alternative exists because ``--save`` turns named hosts into declared ones.
+        A declared host may have been saved earlier as a host named on the command line, before
+        ``--save`` put it into an inventory.
         """
         declared = self.inventory.nodes.get(host) or self.inventory.guests[host]
         access = self.inventory.ssh_of(host)
@@ -230,7 +231,10 @@ class Upgrading:
     # --- Before.
 
     def _save_host_state(self, host: str, state: SystemState) -> str:
-        """Save a host's state unless the existing file is more useful; return a remark, if any."""
+        """Save a host's pre-upgrade state, and return a remark for the user, or "".
+
+        An existing saved state is kept if it is the better baseline for the comparison.
+        """
         file = self._state_files(host)[0]
         if _is_wholly_unreadable(state):
             self._report_unreadable_host(host, state, Severity.WARNING)

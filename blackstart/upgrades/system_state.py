@@ -188,10 +188,11 @@ class SystemState(Record):
 
 
 class Problem(Record):
-    """A loss or an undecided item in one part of the state; ``fix`` runs on the system itself.
+    """Something that stopped working in an upgrade, or that could not be compared.
 
-    ``subject`` is the affected unit, port (``53/udp``), container key or module. ``looping`` marks
-    a restart loop, which may still end.
+    - ``fix``: a command to run on the system itself.
+    - ``subject``: the affected unit, port (``53/udp``), container key or module.
+    - ``looping``: it is in a restart loop, which may still end.
     """
 
     part: Part
@@ -202,12 +203,15 @@ class Problem(Record):
 
 
 class StateChanges(Record):
-    """The differences between two states of a system.
+    """The differences between a system's state before and after an upgrade or reboot.
 
-    ``lost`` worked before and does not now, ``unread`` could not be compared, and ``pending`` is
-    still starting, so a later comparison may decide. ``changed`` has old and new package versions,
-    ``questions`` the files that a package left next to a configuration file, and ``notes`` all
-    other differences. ``waiting_kernel`` is newly installed but not running yet.
+    - ``lost``: what worked before and does not now.
+    - ``unread``: what could not be compared.
+    - ``pending``: what is still starting, so that only a later comparison can decide.
+    - ``changed``: the old and new versions of packages.
+    - ``questions``: new versions of configuration files that packages left next to the old ones.
+    - ``notes``: all other differences.
+    - ``waiting_kernel``: a kernel that was installed but is not running yet.
     """
 
     added: dict[str, str] = Field(default_factory=dict)
@@ -560,7 +564,7 @@ def _is_stable_port(key: str, ports: Ports) -> bool:
 
 
 def _is_transient_listener(listener: Listener, units: Units | None) -> bool:
-    """Return whether a listener's unit is transient, or a local on-demand helper such as CUPS."""
+    """Return whether a port's unit is transient, or is local and started on demand (CUPS)."""
     if units is None or listener.unit not in units.units:
         return False
     on_demand = listener.unit in units.triggers or not _should_stay_active(

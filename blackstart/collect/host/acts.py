@@ -26,10 +26,10 @@ _RUN = re.compile(r"^(%t|/var/run)/")
 
 
 def parse_volatile_uses(lines: Lines) -> tuple[VolatileUse, ...]:
-    """Parse the uses of /run, /tmp and /dev/shm from ``volatile FILE KEY WORD...`` lines.
+    """Parse which units and scripts use paths in /run, /tmp and /dev/shm. Raises ``ValueError``.
 
-    A script's lines are attributed to the file that calls it (``by FILE SCRIPT``). Raises
-    ``ValueError``.
+    Each use is a line ``volatile FILE KEY WORD...``. A line ``by FILE SCRIPT`` means that FILE
+    calls SCRIPT, and the script's uses are then attributed to FILE.
     """
     by: dict[str, set[str]] = {}
     uses: list[VolatileUse] = []

@@ -75,11 +75,11 @@ DEADLINE_S = paced(45.0)
 
 @dataclass(frozen=True, slots=True)
 class HostBoots:
-    """A callable that reads the boot facts of all hosts, each within ``deadline_s`` seconds.
+    """Reads the boot facts of all hosts when called, allowing ``deadline_s`` seconds for each.
 
-    A slow host that makes progress gets extra time for the remaining sections, unless another host
-    is unreachable. ``only`` restricts the hosts, if several readers share a site. Facts that are
-    not covered by ``sections`` stay unknown.
+    A slow host that is making progress gets extra time, unless another host is unreachable.
+    ``only`` restricts the hosts, for when several readers share a site. ``sections`` selects the
+    parts of the script to run; the facts of the other parts stay unknown.
     """
 
     inventory: Inventory
@@ -119,10 +119,11 @@ def collect_boot_facts(
     until: float = 0.0,
     sections: tuple[Section, ...] = SECTIONS,
 ) -> HostBootFacts:
-    """Read one host within ``timeout_s`` seconds; if it is silent, every fact is an error.
+    """Run the boot script on one host, with a timeout of ``timeout_s``, and parse its facts.
 
-    Unfinished sections are run again until the time ``until``, as long as each run makes progress.
-    A section that was cut off goes last in the next run, because it may hang forever.
+    If the host does not answer, every fact is an error. Sections that did not finish are retried
+    until the monotonic time ``until``, as long as each retry finishes at least one. The section
+    that was interrupted is retried last, because it may hang forever.
     """
     answers: dict[str, Answer] = {}
     left = sections

@@ -20,12 +20,13 @@ from blackstart.model.observed import Observed
 
 @dataclass(frozen=True, slots=True)
 class _Server:
-    """How to find the listen addresses of one kind of server in its configuration.
+    """Describes where one kind of server configures the addresses that it listens on.
 
-    ``files`` is a path regex whose groups fill in the names in ``units``. ``last``: a later line
-    replaces an earlier one. ``lasts``: the server starts even if the address is missing, and then
-    never listens on it. The address is needed only with the option ``only``, and not with the
-    option ``unless``. ``names``: the option lists interfaces instead of addresses.
+    - ``files``: a regex for its configuration files; the groups fill in the names in ``units``.
+    - ``last``: if the option is repeated, the last line wins.
+    - ``lasts``: the server starts even if the address is missing, but then never listens on it.
+    - ``only``, ``unless``: the address is needed only with, or only without, this other option.
+    - ``names``: the option lists interfaces instead of addresses.
     """
 
     files: str

@@ -75,7 +75,10 @@ def kubelet_allows_swap(files: Files) -> bool:
 
 
 def parse_rootless_docker_users(lines: Lines) -> dict[int, bool]:
-    """Map each uid that runs rootless Docker to whether it lingers. Raises ``ValueError``."""
+    """Map the uid of each rootless Docker user to whether systemd lingering is enabled for it.
+
+    Raises ``ValueError``.
+    """
     pairs = (line.split() for line in lines)
     return {int(number): lingers == "yes" for number, lingers in pairs}
 

@@ -25,10 +25,10 @@ _YES = {"yes": True, "no": False}
 
 
 def read_conditions(lines: Lines) -> tuple[Condition, ...]:
-    """Parse the unmet unit conditions from ``FILE KEY=VALUE`` lines. Raises ``ValueError``.
+    """Parse the unmet start conditions of units from ``FILE KEY=VALUE`` lines.
 
-    ``FILE reset`` clears all earlier conditions of its unit, and ``FILE reset KEY`` those of one
-    setting.
+    A drop-in can clear earlier conditions of its unit: ``FILE reset`` clears all, and ``FILE reset
+    KEY`` those of one setting. Raises ``ValueError``.
     """
     found: list[Condition] = []
     for line in lines:

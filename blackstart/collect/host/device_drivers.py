@@ -23,10 +23,10 @@ def _parse_grep_line(text: str) -> Line:
 
 
 def parse_driver_changes(lines: Lines) -> DriverChanges:
-    """Parse new modprobe rules and the devices in use. Raises ``ValueError`` or ``KeyError``.
+    """Parse the modprobe rules that are new, and the devices whose drivers they could affect.
 
-    The lines are ``rule`` or ``given`` with ``FILE:LINE:TEXT``, ``device NAME MODULE [ID]``, and
-    ``vfio``.
+    The input has lines of four forms: ``rule FILE:LINE:TEXT``, ``given FILE:LINE:TEXT``, ``device
+    NAME MODULE [ID]`` and ``vfio``. Raises ``ValueError`` or ``KeyError``.
     """
     rows: dict[str, list[str]] = {"rule": [], "given": [], "device": [], "vfio": []}
     for line in dict.fromkeys(lines):

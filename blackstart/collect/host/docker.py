@@ -42,10 +42,10 @@ BEGAN = "%Y-%m-%dT%H:%M:%S.%f"
 
 
 def seconds_before_ready(started: str | None, ready: str) -> float | None:
-    """Return how many seconds before the engine was ready a container started.
+    """Return how many seconds before Docker reported readiness a container was started.
 
-    The engine starts its containers before it reports readiness, so the result is negative for a
-    container that was started later. Returns ``None`` if a time is unknown.
+    The result is positive for containers that Docker starts at boot, negative for those that were
+    started later, and ``None`` if either time is unknown.
     """
     try:
         # Docker prints nanoseconds, without trailing zeros.
@@ -205,9 +205,9 @@ def _is_relative(name: str) -> bool:
 
 
 def _absolute_compose_files(files: tuple[str, ...], directory: str) -> tuple[str, ...]:
-    """Make Compose file paths absolute.
+    """Make the Compose file paths in a container's labels absolute.
 
-    Compose 1 records the files as they were typed, along with the first one's directory.
+    Compose 1 records the paths as the user typed them, plus the ``directory`` of the first file.
     """
     if not (files and directory):
         return files

@@ -74,7 +74,7 @@ class _HostNetwork:
         return None
 
     def listeners(self, own: Interface, interface: str) -> Iterator[tuple[str, int, str]]:
-        """Yield protocol, port and program of each server at an address."""
+        """Yield the protocol, port and program of each server listening on ``own``."""
         wildcards = ("*", "0.0.0.0" if own.version == 4 else "::", str(own.ip))  # noqa: S104
         for protocol, place, *program in map(str.split, self.lines["listen"]):
             address, _, text = place.rpartition(":")
@@ -92,7 +92,7 @@ def _example_neighbour(own: Interface) -> Address | None:
 
 
 def _named_sources(rules: str) -> list[Address]:
-    """Return source addresses that the live rules single out."""
+    """Return the source addresses that are named in these firewall rules."""
     found = []
     for text in dict.fromkeys(_SOURCE.findall(rules)):
         with suppress(ValueError):
@@ -103,9 +103,10 @@ def _named_sources(rules: str) -> list[Address]:
 def _test_connections(
     host: _HostNetwork, live: str, *, shared: bool
 ) -> Iterator[tuple[str, Packet]]:
-    """Yield a description and the first packet of each connection that is worth comparing.
+    """Yield the connections with which the live and the saved firewall rules are compared.
 
-    In a ``shared`` table, other programs open their own interfaces, so only uplinks are compared.
+    Each is a description and the connection's first packet. If the table is ``shared`` with other
+    programs, which add rules for their own interfaces, only the uplinks are tested.
     """
     login = host.login_packet()
     if login is not None:
@@ -136,9 +137,10 @@ def _test_connections(
 def _is_blocked_after_boot(
     first: Packet, live: Ruleset, saved: Ruleset, *, established: bool
 ) -> bool:
-    """Return whether the live rules surely accept a connection and the saved ones surely do not.
+    """Return whether a connection is certainly allowed now and certainly blocked after a boot.
 
-    An ``established`` connection is known to pass the tables that the file does not define.
+    ``live`` are the current firewall rules, and ``saved`` those that a boot loads. If the
+    connection is already ``established``, tables that exist only in ``live`` are known to allow it.
     """
 
     def verdicts_after_boot(packet: Packet) -> frozenset[Verdict]:

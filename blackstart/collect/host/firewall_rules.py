@@ -120,9 +120,10 @@ def _evaluate_chain(
 def possible_verdicts(
     table: Table, packet: Packet, trusted: Table | None = None
 ) -> frozenset[Verdict]:
-    """Return the possible verdicts of a table. The packet has to pass each of its base chains.
+    """Return the verdicts (accept, drop) that a firewall table might give a packet.
 
-    With ``trusted``, an accept in a chain that is not among those is uncertain.
+    The packet has to pass every base chain on its path. If ``trusted`` is given, an accept in a
+    chain that ``trusted`` lacks counts as uncertain.
     """
     hooks = {packet.hook}
     hooks |= {"prerouting"} if packet.incoming else set()

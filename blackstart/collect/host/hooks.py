@@ -73,11 +73,12 @@ HOOKS = shell_section(
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """A line of a script or configuration file that changes a network or kernel setting.
+    """A line in a script or configuration file that changes a network or kernel setting.
 
-    ``origin`` is the file that the boot or a daemon reads directly. ``card`` is the interface whose
-    block contains the line (frr.conf). The kind ``closed`` stands for a file that this login may
-    not read, and ``runtime`` for a line that writes configuration below /run.
+    ``origin`` is the file that systemd or a daemon reads directly, which may call the script.
+    ``card`` is the interface whose block in frr.conf contains the line. Two values of ``kind`` are
+    special: ``closed`` marks a file that the login may not read, and ``runtime`` a line that writes
+    configuration below /run.
     """
 
     origin: str
@@ -127,7 +128,7 @@ def _first_matching_pattern(file: str, patterns: Iterable[str]) -> str:
 
 
 def _units_reading(file: str) -> list[str]:
-    """Return patterns of the units that read a file; none if every boot reads it."""
+    """Return name patterns of the units that read a file; empty if it is read at every boot."""
     if own := re.search(r"/systemd/system/([^/]+\.service)", file):
         return [own[1].replace("@.", "@*.")]
     names = _DAEMONS.get(_first_matching_pattern(file, _DAEMONS), "").split()

@@ -97,10 +97,10 @@ def read_interfaces(files: Mapping[str, Rows]) -> tuple[Stanza, ...]:
 
 
 def _auto_pattern_matches(pattern: str, name: str) -> bool:
-    """Return whether a word of an ``auto`` line selects an interface.
+    """Return whether an entry of an ``auto`` line in /etc/network/interfaces matches an interface.
 
-    ``all``, ``swp[1-12]`` and the regex ``/^...$/`` are ifupdown2's patterns; ``/eth*`` and
-    ``/eth*/1=lan`` are ifupdown's (interfaces(5)).
+    ifupdown2 accepts ``all``, ``swp[1-12]`` and ``/^regex$/``. ifupdown accepts ``/eth*`` and
+    ``/eth*/1=lan`` (interfaces(5)).
     """
     if pattern in ("all", name):
         return True

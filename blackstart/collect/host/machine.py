@@ -88,8 +88,9 @@ def parse_corosync_comparison(lines: Lines) -> ClusterFile:
 def _oom_kills_and_failures(reader: Reader, container: Observed[str]) -> Observed[Lines]:
     """Return the log lines about OOM kills and failed scopes since boot.
 
-    A container cannot see the kernel's lines. Elsewhere the kernel's counter decides, because the
-    journal may have been truncated or have lost lines while memory was short.
+    The kernel's counter decides whether there were kills, because the journal may have been
+    truncated or have lost lines while memory was short. For a container, which cannot read the
+    kernel's log, only failed scopes are returned.
     """
     failures = reader.fact("failures", read_failures)
     if container.value:

@@ -171,10 +171,11 @@ def resolve_fstab_paths(
     mounted: Collection[Mounted],
     sources: Mapping[str, str],
 ) -> tuple[FstabLine, ...]:
-    """Rewrite fstab entries to use real paths; ``sources`` maps tags such as UUIDs to devices.
+    """Return the fstab entries with the symbolic links in their paths resolved.
 
-    If the host did not resolve a path, a mount is assumed to belong to the entry if it has the same
-    source and base name, and no entry of its own.
+    ``real`` maps paths to their real paths, and ``sources`` maps tags such as UUIDs to devices. If
+    ``real`` lacks a mount point, it is taken from a current mount that has the same source and base
+    name, and no fstab entry of its own.
     """
     real = dict(real)
     written, targets = {it.path for it in entries}, {it.target for it in mounted}

@@ -120,9 +120,10 @@ def parse_wildcard_ports(lines: Lines) -> tuple[int, ...]:
 
 
 def parse_exclusively_bound_addresses(lines: Lines) -> frozenset[str]:
-    """Return the IPv4 addresses that are the only listen address of some port.
+    """Return the IPv4 addresses to which some server is specifically bound.
 
-    A server that opens a port on several addresses may simply take all that it finds.
+    An address counts only if it is the sole listen address of a port. A server that listens on
+    several addresses may simply have bound all that it found.
     """
     by_port: dict[str, set[str]] = {}
     for line in lines:

@@ -108,7 +108,11 @@ _SHELL = re.compile(r"""^\s*(\w+)=(?:"([^"]*)"|'([^']*)'|([^\s#]*))""")
 
 @dataclass(frozen=True, slots=True)
 class _Profile:
-    """A NetworkManager connection; ``name`` is empty if it fits several NICs or a missing one."""
+    """A NetworkManager connection profile.
+
+    ``name`` is the interface that it configures. It is empty if the profile matches several NICs,
+    or one that does not exist.
+    """
 
     path: str
     uuid: str
@@ -394,7 +398,7 @@ def _has_only_known_conditions(file: IniFile, card: Card | None) -> bool:
 
 
 def _uncertain_stanza(name: str, file: IniFile) -> Stanza:
-    """Build a minimal stanza for a NIC that a file may apply to."""
+    """Build a placeholder configuration for a NIC that this file may or may not match."""
     return Stanza(
         file=file.path,
         line=1,
@@ -433,7 +437,10 @@ def _matches_globs(patterns: list[str], *names: str) -> bool:
 
 
 def _missing_ports(networks: Iterable[IniFile], there: set[str]) -> dict[str, str]:
-    """Map each bridge or bond to the MAC address of a configured port that no NIC has."""
+    """Find bridges and bonds with a port that is matched by a MAC address that no NIC has.
+
+    Returns that MAC address by the name of the bridge or bond.
+    """
     return {
         file.last_value("Network", option): macs[0]
         for file in networks
@@ -494,7 +501,7 @@ _MARKS = ("nm-generated=true", "org.freedesktop.NetworkManager.origin=nm-initrd-
 
 
 def fate_after_boot(path: str, files: Files) -> Fate:
-    """Return whether a file of systemd-networkd or NetworkManager will exist after a boot."""
+    """Predict whether a systemd-networkd or NetworkManager file will still exist after a reboot."""
     name = PurePosixPath(path).name
     if not path.startswith(("/run/systemd/network/", "/run/NetworkManager/system-connections/")):
         return "stays"
@@ -505,9 +512,9 @@ def fate_after_boot(path: str, files: Files) -> Fate:
 
 
 def _netplan_file_fate(name: str, files: Files, *, wireless: bool) -> Fate:
-    """Return whether netplan will generate the file for this name again at boot.
+    """Predict whether netplan will generate the file for the interface ``name`` again at boot.
 
-    A ``wireless`` profile may have the name of its network appended.
+    For a ``wireless`` profile, ``name`` may end with the name of the Wi-Fi network.
     """
     words = {
         word

@@ -44,8 +44,8 @@ _AGAIN = {"none": (), "always": ("always",), "both": ("always", "unless-stopped"
 def read_podman(lines: Lines) -> tuple[PodmanContainer, ...]:
     """Parse the running Podman containers of each user. Raises ``ValueError``.
 
-    Each user has a line ``owner NUMBER LINGERS AGAIN``, optionally ``survives DIRECTORY``, and then
-    one line per container.
+    A user's block begins with ``owner UID LINGERS AGAIN``, where AGAIN says which containers are
+    started at boot. An optional ``survives DIRECTORY`` follows, then one line for each container.
     """
     found = []
     number, lingers, again, surviving = "", "", "", ""

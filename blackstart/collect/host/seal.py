@@ -11,9 +11,10 @@ _UNSHARE = "unshare --mount --propagation private"
 
 
 def with_read_only_mounts(text: str) -> str:
-    """Return a script that runs ``text`` with the host read-only, or else as it is.
+    """Wrap the script ``text`` so that it runs in a namespace with the host's mounts read-only.
 
-    The variable ``sealed`` (``yes`` or ``no``) tells ``text`` which of the two applies.
+    If the namespace cannot be created, the script runs unprotected. It can tell which applies from
+    the shell variable ``sealed``, which is ``yes`` or ``no``.
     """
     inner = shlex.quote(_SH("seal") + text)
     return f"! {_UNSHARE} true 2>/dev/null || exec {_UNSHARE} sh -c {inner}\nsealed=no\n{text}"

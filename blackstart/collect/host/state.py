@@ -239,8 +239,8 @@ def _parse_mounts(lines: Lines) -> tuple[Mount, ...]:
 def read_oom(lines: Lines, kills: int | None) -> Lines:
     """Return the kernel's log lines about OOM kills, newest last.
 
-    Raises ``NotUnderstood`` if the journal is incomplete and the kernel's count of ``kills`` cannot
-    make up for that.
+    ``kills`` is the kernel's own count, if known. Raises ``NotUnderstood`` if the journal is too
+    incomplete to tell whether there were any.
     """
     if not lines and kills != 0:
         raise NotUnderstood("the journal has no kernel messages from this boot")

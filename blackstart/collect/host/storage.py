@@ -121,16 +121,16 @@ def read_datasets(lines: Lines) -> tuple[Dataset, ...]:
 
 
 def zfs_names_marked(lines: Lines, word: str) -> Lines:
-    """Return the names of the ZFS datasets or pools in the lines that start with ``word``.
+    """Return the ZFS dataset or pool names from the output lines that begin with ``word``.
 
-    These are datasets with ``canmount=noauto``, or pools that are missing from the cache file
-    (``uncached``) or from Proxmox VE's storage (``unstored``).
+    The script marks datasets with ``canmount=noauto``, pools that are not in the cache file
+    (``uncached``), and pools that are not Proxmox VE storage (``unstored``).
     """
     return tuple(line.split(" ", 2)[2] for line in lines if line.startswith(f"{word} "))
 
 
 def read_pool_import(lines: Lines) -> PoolImport:
-    """Parse what limits the import of pools at boot."""
+    """Parse the settings that could keep ZFS pools from being imported at boot."""
     return PoolImport(
         scan_skipped=bool(zfs_names_marked(lines, "unscanned")),
         not_in_proxmox=zfs_names_marked(lines, "unstored"),
@@ -192,13 +192,13 @@ def _group_by_file(lines: Lines) -> dict[str, dict[int, str]]:
 
 
 def read_declared_arrays(files: Files) -> Lines:
-    """Return the UUIDs of the ``ARRAY`` lines in mdadm.conf(5).
+    """Return the UUIDs of the RAID arrays that mdadm.conf(5) declares.
 
-    The result is empty if arrays are assembled as they are found, and ends with ``-all`` if other
-    arrays are not assembled (``AUTO -all``).
+    The result is empty if there are no ``ARRAY`` lines, in which case mdadm assembles all that it
+    finds. It ends with ``-all`` if ``AUTO -all`` forbids assembling undeclared arrays.
 
-    An indented line continues the previous one. Keywords are case-insensitive and may be cut to
-    three letters. ``<ignore>`` arrays are never assembled.
+    As in mdadm, indented lines continue the previous one, keywords are case-insensitive and may be
+    cut to three letters, and ``<ignore>`` arrays do not count.
     """
     lines: list[list[str]] = []
     for _, text in (row for path in files if path.startswith(MDADM) for row in files[path]):

@@ -34,10 +34,11 @@ class IncompleteFile(ValueError):
 
 
 def read_files(lines: Sequence[str]) -> Mapping[str, Rows]:
-    """Parse the files in ``file NAME`` and ``NUMBER:LINE|`` lines. Raises ``IncompleteFile``.
+    """Parse the files that a host printed into numbered lines by path. Raises ``IncompleteFile``.
 
-    A marker ends each line, because readers of the stream treat a carriage return, and other
-    Unicode line breaks, as the end of a line.
+    Each file begins with ``file NAME``, and each of its lines has the form ``NUMBER:LINE|``. The
+    final ``|`` marks the true end, because the transport also splits at carriage returns and other
+    Unicode line breaks.
     """
     found: dict[str, list[tuple[int, str]]] = {}
     name, open_row = "", ""
@@ -175,9 +176,10 @@ class Reader:
         return self.fact_from_files(path, lambda found: parse(found.get(path, ())))
 
     def fact_from_files(self, named: str, parse: Callable[[Files], T]) -> Observed[T]:
-        """Derive a fact from several files. It is unknown if it uses an unreadable one.
+        """Parse a fact from several files; the fact is unknown if a needed file is unreadable.
 
-        Files whose path begins with ``named`` always count as used, such as those in ``NAMED.d``.
+        A file is needed if ``parse`` reads it, or if its path begins with ``named`` (which includes
+        the files in ``NAMED.d``).
         """
         assert self._files is not None
         source = f"ssh {self._host}: {named}"
@@ -201,11 +203,12 @@ class Reader:
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """One topic of the boot script: its commands, the files that it reads, and its parser.
+    """One topic of the script that reads a host, such as Docker or mounts.
 
-    ``facts`` returns fields of ``HostBootFacts`` by name. ``files`` maps paths and patterns to the
-    filter for their lines. ``more_files`` is shell text that prints further files (``show FILE
-    KEPT``).
+    - ``facts``: parses the output into fields of ``HostBootFacts``, by name.
+    - ``sections``: the commands to run.
+    - ``files``: the paths and patterns of the files to read, each with a filter for its lines.
+    - ``more_files``: shell code that prints further files with ``show FILE KEPT``.
     """
 
     facts: Callable[[Reader], Mapping[str, Observed[Any]]]

@@ -31,9 +31,10 @@ def is_timeout(error: str | None) -> bool:
 def run_with_retry(
     runner: CommandRunner, host: str, sections: Sequence[Section], *, timeout_s: float
 ) -> Mapping[str, Answer]:
-    """Run the sections, then run those that timed out once more, when the host's caches are warm.
+    """Run the script's sections on a host, and retry once those that timed out.
 
-    Each attempt has ``timeout_s`` seconds. Raises ``DriverError`` if the first has no output.
+    A retry often succeeds because the host's caches are warm by then. Each attempt has
+    ``timeout_s`` seconds. Raises ``DriverError`` if the first attempt produces no output.
     """
     answers = dict(run(runner, host, sections, timeout_s=timeout_s))
     if late := [it for it in sections if is_timeout(answers[it.name].error)]:
@@ -48,7 +49,10 @@ def run_with_retry(
 
 
 def explain_timeout(fact: Observed[T], subject: str = "") -> Observed[T]:
-    """Name the timeout as the cause of a missing fact; ``subject`` groups its findings."""
+    """Return the fact with a timeout recorded as its cause, if that is why it is unknown.
+
+    Findings whose causes have the same ``subject`` are reported together.
+    """
     if fact.because is not None or not is_timeout(fact.error):
         return fact
     cause = Cause(subject or fact.source, f"{fact.source} timed out ({fact.error})", FIX)

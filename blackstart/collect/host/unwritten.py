@@ -36,11 +36,11 @@ def parse_runtime_only_settings(lines: Lines) -> tuple[Unwritten, ...]:
 
 
 def parse_runtime_only_openings(lines: Lines) -> Lines:
-    """Return what firewalld allows now but not permanently, as options of firewall-cmd.
+    """Return the firewalld rules that are active but not permanent, as firewall-cmd options.
 
-    An example is ``--zone=public --add-port=80/tcp``. The input is the output of ``firewall-cmd
-    --list-all-zones``, a line ``kept:``, and the same for the permanent configuration. Raises
-    ``ValueError`` if a script may open the same ports again.
+    An example is ``--zone=public --add-port=80/tcp``. The input is the runtime output of
+    ``firewall-cmd --list-all-zones``, a line ``kept:``, and then the permanent output. Raises
+    ``ValueError`` if a script might add the rules again at boot.
     """
     if not lines:
         return ()

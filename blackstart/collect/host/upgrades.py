@@ -18,10 +18,10 @@ _PACKAGES = ("containerd.io", "docker.io", "lxc-pve")
 
 
 def read_upgrades(lines: Lines) -> Upgrades:
-    """Parse installed and pending package versions, and clients of the Docker API.
+    """Parse the installed and pending package versions, and the containers that use Docker's API.
 
-    The lines are ``installed`` or ``due`` with ``PACKAGE VERSION``, ``client NAME IMAGE DAY``, and
-    ``confined``. Raises ``ValueError``.
+    The input has lines of four forms: ``installed PACKAGE VERSION``, ``due PACKAGE VERSION``
+    (pending), ``client NAME IMAGE DAY`` and ``confined``. Raises ``ValueError``.
     """
     versions: dict[str, dict[str, str]] = {"installed": {}, "due": {}}
     clients = []

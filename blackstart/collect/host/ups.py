@@ -113,7 +113,11 @@ def read_power(lines: Lines) -> HostPower:
 
 
 def _parse_appliance(line: str) -> Appliance:
-    """Parse the UPS settings of DSM or OPNsense: ``SYSTEM FILE cabled|client yes|no [SECONDS]``."""
+    """Parse the UPS settings of a Synology DSM or OPNsense appliance.
+
+    The line is ``SYSTEM FILE cabled|client yes|no [SECONDS]``: how it is connected to the UPS,
+    whether it cuts the UPS's power, and its shutdown timer.
+    """
     system, file, role, cuts, *seconds = line.split()
     return Appliance(
         system="DSM" if system == "DSM" else "OPNsense",
@@ -163,9 +167,10 @@ def _parse_ups_software(lines: list[str]) -> UpsSoftware:
 
 
 def _hook_timeout(groups: _Grouped) -> float:
-    """Return systemd's compiled-in timeout, from the comments in system.conf and the distribution.
+    """Return the seconds that systemd allows a shutdown hook, which is a compile-time default.
 
-    An owner may have edited a comment in /etc, or kept that file from an older release.
+    The value is taken from the commented-out default in system.conf, or else from the distribution.
+    The copy in /etc may only lower it, because that may be edited or outdated.
     """
     shown: dict[str, list[float]] = defaultdict(list)
     for file, _, text in (row.partition(" ") for row in groups["systemd-timeout"]):
@@ -180,9 +185,9 @@ def _hook_timeout(groups: _Grouped) -> float:
 
 
 def _shutdown_hooks(groups: _Grouped) -> Iterator[ShutdownHook]:
-    """Yield the shutdown scripts that check the power-down flag or cut the UPS's power.
+    """Yield the shutdown scripts that check the UPS power-down flag or cut the UPS's output.
 
-    A ``killpower`` script that exits with 99 replaces apcupsd's own cut.
+    apcupsd's own cut does not count if a ``killpower`` script disables it by exiting with 99.
     """
     own_cut = commands_for_event(groups["cut-does"])
     disabled = ("exit", "99") in own_cut and shutdown_action_of(own_cut) == "nothing"
@@ -272,7 +277,7 @@ def _notify_commands(groups: _Grouped, event: str) -> tuple[Command, ...]:
 
 
 def _notifycmd_timers(groups: _Grouped, directory: str) -> Iterator[BatteryTimer]:
-    """Yield a timer of unknown delay if NOTIFYCMD itself shuts the host down on battery."""
+    """Yield a shutdown timer of unknown delay if NUT's NOTIFYCMD shuts the host down on battery."""
     if shutdown_action_of(_notify_commands(groups, "ONBATT")) in ("force", "stop"):
         yield BatteryTimer(
             name="NOTIFYCMD",
@@ -285,7 +290,11 @@ def _notifycmd_timers(groups: _Grouped, directory: str) -> Iterator[BatteryTimer
 
 
 def _upssched_rules(groups: _Grouped, kind: str) -> list[list[str]]:
-    """Return event, UPS, verb, name and seconds of the AT lines for which upssched is called."""
+    """Return the ``AT`` rules of upssched.conf that are in effect.
+
+    Each is ``[event, UPS, verb, name, seconds]``. A rule is in effect only if upsmon calls upssched
+    for its event.
+    """
     rules = ([*row.split(), "", "", ""][:5] for row in groups[kind])
     return [
         [event.upper(), *rest]
@@ -323,7 +332,7 @@ def _upssched_defect(groups: _Grouped, directory: str) -> Defect | None:
 
 
 def _upssched_timers(groups: _Grouped, directory: str, event: str) -> Iterator[BatteryTimer]:
-    """Yield what upssched starts at an event of a monitored UPS (upssched.conf(5))."""
+    """Yield the timers and immediate commands that upssched.conf(5) starts for a UPS event."""
     rules = [] if groups["upssched-lacks"] else _upssched_rules(groups, "at")
     cancelled = {rule[3] for rule in rules if (rule[0], rule[2]) == ("ONLINE", "CANCEL-TIMER")}
     for when, _, verb, name, seconds in rules:

@@ -234,10 +234,11 @@ class Wire:
 
 @dataclass(frozen=True, slots=True)
 class Lease:
-    """An address that a server offered or leased to this client.
+    """An address that a DHCP server has offered or leased to this client.
 
-    ``xid`` is the transaction id under which an offer is accepted (RFC 2131, 4.4.1). ``secs`` is
-    how long the transaction had lasted; relays and servers use it to decide who answers.
+    ``xid`` is the transaction id, which must be repeated to accept an offer (RFC 2131, 4.4.1).
+    ``secs`` is how long the client had been trying; relays and servers use it to decide which of
+    them answers.
     """
 
     address: IPv4Address
@@ -319,13 +320,14 @@ class DhcpClient:
         raise TimedOut(f"{lease.server} did not answer within {timeout_s:g} s")
 
     async def _send_and_receive(self, message: Message, window_s: float) -> AsyncGenerator[Message]:
-        """Send a message every 2 s, and yield every reply until the window closes.
+        """Send a DHCP message every 2 s, and yield the replies until ``window_s`` has passed.
 
-        A single request is not enough: while a server pings an address before offering it, it drops
-        requests from the same client (dhcpd: "already acking lease"). ``secs`` grows with each
-        repetition, because a failover partner waits for that, but a REQUEST that accepts an offer
-        repeats the value of the DISCOVER (RFC 2131, 4.4.1). Each reply is given the ``secs`` that
-        were sent last.
+        One request is not enough: dhcpd ignores a client while it pings the address that it is
+        about to offer ("already acking lease").
+
+        The ``secs`` field grows with each repetition, because a failover partner answers only above
+        a threshold. A REQUEST that accepts an offer keeps the value of its DISCOVER instead (RFC
+        2131, 4.4.1). Each reply carries the ``secs`` that was sent last.
         """
         accepts = message.kind is Kind.REQUEST and message.server is not None
         loop = asyncio.get_running_loop()

@@ -33,10 +33,11 @@ _QUOTE = '"'
 class Configuration:
     """The parts of a DHCP server's configuration that assign addresses.
 
-    ``partners`` are the failover peers that a pool actually uses. ``lease_s`` is the longest lease
-    that a client gets without requesting a length. ``lease_files`` are the server's lease files,
-    oldest first. If none of them exists, ``without_lease_file`` explains why the leases are
-    unknown; an empty text means that there are no leases.
+    - ``partners``: the failover peers that some pool uses.
+    - ``lease_s``: the longest lease that a client gets if it does not request a length.
+    - ``lease_files``: the server's lease files, oldest first.
+    - ``without_lease_file``: why the leases are unknown if none of those files exists. If this is
+      empty, missing files mean that there are no leases.
     """
 
     hosts: tuple[HostEntry, ...]
@@ -86,9 +87,9 @@ def read_configuration(text: str, files: Files | None = None) -> Configuration:
 
 
 def _longest_lease(found: _ParserState) -> int:
-    """Return the longest lease time; dhcpd's default applies to ranges that set none.
+    """Return the longest lease time of any range, in seconds.
 
-    That default is capped by ``max-lease-time``.
+    A range that sets none gets dhcpd's default, capped by ``max-lease-time``.
     """
     if found.timed or (found.lease_times and not found.untimed_ranges):
         return max(found.lease_times)

@@ -11,10 +11,11 @@ File = tuple[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Files:
-    """The fetched files of one server, by requested path; a directory maps to all of its files.
+    """The configuration files of one DHCP server that have been fetched so far.
 
-    ``wanted`` collects the paths that a parser requested but that have not been fetched. The caller
-    must then discard the parser's result, fetch them and parse again.
+    ``known`` maps each requested path to its file, or to all files of a directory. If a parser asks
+    for another path, that path is added to ``wanted``. The caller must then discard the parser's
+    result, fetch the wanted files, and parse again.
     """
 
     known: Mapping[str, tuple[File, ...]] = field(default_factory=dict)

@@ -87,7 +87,10 @@ def _build_configuration(server: Part, data: str) -> Configuration:
 
 
 def _lease_files(database: Part, data: str) -> tuple[tuple[str, ...], str]:
-    """Return the paths of the lease files, and why leases are unknown if none of them exists."""
+    """Return the paths of Kea's lease files, and an error text for the case that none exists.
+
+    The text is empty if missing files simply mean that there are no leases.
+    """
     if database.get("type", "memfile") != "memfile":
         return (), "Kea keeps its leases in a database, which blackstart does not read"
     if database.get("persist") is False:

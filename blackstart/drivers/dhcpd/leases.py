@@ -103,11 +103,11 @@ def _parse_host(record: Statement) -> HostEntry:
 
 
 def _validate_host_update(was: HostEntry | None, now: HostEntry) -> None:
-    """Raise ``Malformed`` if a host record contradicts the previous one with its name.
+    """Raise ``Malformed`` if a host record contradicts the previous record of the same name.
 
-    dhcpd reuses the name of an entry that it created only after deleting it. Of two entries with
-    one name it would keep the first (mdb.c, ``enter_host``). A deletion that is not ``dynamic``
-    refers to an entry in ``dhcpd.conf``.
+    dhcpd deletes a host entry before it reuses the name, and would ignore a second live entry
+    (mdb.c, ``enter_host``). A deletion needs an earlier record only if it is ``dynamic``; other
+    deletions refer to entries in ``dhcpd.conf``.
     """
     if was is None and now.deleted and now.dynamic:
         raise Malformed(

@@ -23,7 +23,7 @@ WITHOUT_END_S = 2**32 - 1
 
 
 def reject_duplicate(found: Statement | None, statement: Statement) -> Statement:
-    """Return ``statement``, or raise ``Malformed`` if its block already had one (``found``)."""
+    """Return ``statement``. Raises ``Malformed`` if an earlier one of its kind was ``found``."""
     if found is not None:
         raise Malformed(statement.line, f"`{statement.keyword}` appears twice in one block")
     return statement

@@ -157,7 +157,10 @@ def describe_parse_error(error: Exception) -> str:
 
 
 def reduce_to_records(answers: Mapping[str, Answer]) -> dict[str, Answer]:
-    """Replace Incus' JSON with secret-free records, and the ``server`` output with its version."""
+    """Reduce Incus' JSON output to the records that are needed, which contain no secrets.
+
+    The ``server`` section is reduced to the version.
+    """
     server = _reduce_json(answers["server"], _parse_server)
     in_turn = server.error is None and _starts_all_sequentially(server.lines[0])
     readers: Mapping[str, Callable[[Any], Iterable[str]]] = {
@@ -261,7 +264,10 @@ def _parse_path_states(lines: Lines) -> dict[str, bool | None]:
 
 
 def _parse_units(lines: Lines) -> Iterator[IncusUnit]:
-    """Parse Incus' systemd units; one may start at boot through a target link, unenabled."""
+    """Parse Incus' systemd units, and whether each starts at boot.
+
+    A unit that is not enabled still starts if a target wants or requires it.
+    """
     for block in "\n".join(lines).strip().split("\n\n"):
         unit = dict(line.split("=", 1) for line in block.splitlines())
         state = unit.get("UnitFileState", "")

@@ -121,8 +121,9 @@ class IpmiPower:
         self._send_control(host, CYCLE)
 
     def back_on_by(self, host: str) -> BackOn:
-        """Return ``command``, because IPMI has no timer that can be verified beforehand. Raises
-        ``DriverError`` unless the BMC accepts a login that may switch the power.
+        """Return ``command``: IPMI has no power-on timer that could be verified in advance.
+
+        Raises ``DriverError`` unless the BMC accepts a login that may switch the power.
         """
         self._read_status(host)
         return "command"

@@ -32,8 +32,10 @@ class Login(TypedDict):
 
 
 class Request(Login):
-    """One IPMI request. With ``once`` it is never retried, because a second one would act again.
-    ``packet_s`` is the timeout of each login packet, and ``answer_s`` that of a ``once`` request.
+    """One IPMI request, with the login for it.
+
+    ``once`` forbids retries, for commands that would take effect twice. ``packet_s`` is the timeout
+    of each login packet, and ``answer_s`` that of a ``once`` request.
     """
 
     level: int

@@ -50,13 +50,14 @@ Told = tuple[bool, dict[str, tuple[str, ...]]]
 
 @dataclass(frozen=True, slots=True)
 class GuestCommands:
-    """The commands that query and shut down one kind of libvirt guest from the inside.
+    """The shell commands that query and shut down one kind of libvirt guest.
 
-    ``question`` is shell text that queries the guest ``$1``, and ``name`` identifies it in reports.
-    ``read`` parses its output, raising ``ValueError``, ``LookupError``, ``TypeError`` or
-    ``AttributeError`` if that is invalid. ``process`` prints the age in seconds of the process
-    ``$pid`` and the guest's memory in KiB, given the output of ``dominfo`` in ``$info``.
-    ``shutdown`` tells the system of ``{domain}`` to power off.
+    - ``question``: queries the system inside the guest ``$1``; ``name`` identifies it in reports.
+    - ``read``: parses that output. For invalid output it raises ``ValueError``, ``LookupError``,
+      ``TypeError`` or ``AttributeError``.
+    - ``process``: prints the age of the process ``$pid`` in seconds and the guest's memory in KiB;
+      ``$info`` has the output of ``virsh dominfo``.
+    - ``shutdown``: makes the system inside ``{domain}`` power off.
     """
 
     name: str

@@ -112,9 +112,9 @@ _DOCUMENT = re.compile(r"^<(domain|network)[ >].*?^</\1>", re.MULTILINE | re.DOT
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """A host resource that a domain refers to, before the host was checked for it.
+    """A host resource, such as an image or a bridge, that a domain's XML refers to.
 
-    ``asked`` holds further arguments for that check.
+    Whether it exists on the host is checked later; ``asked`` has further arguments for that check.
     """
 
     kind: Kind
@@ -343,9 +343,10 @@ def _search_terms(item: Named) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The host's results for resources: the rest of each row, keyed by its first two columns.
+    """The results of checking on the host whether the domains' resources exist.
 
-    ``bridges`` maps each bridge that a libvirt network creates to that network.
+    ``rows`` maps each resource's kind and name to its state and real path. ``bridges`` maps each
+    bridge that a libvirt network creates to that network.
     """
 
     rows: Mapping[tuple[str, str], list[tuple[str, str]]]

@@ -220,7 +220,10 @@ class Maas:
 def _unless_filtered(
     name: str, administrator: Observed[bool], call: Callable[[], T]
 ) -> Callable[[], T]:
-    """Return ``call``, or a call that raises if MAAS would filter the response for this user."""
+    """Return ``call`` if this user may see its full response, or else a function that raises.
+
+    MAAS silently omits entries from some lists for users who are not administrators.
+    """
 
     def refuse() -> T:
         refused = Rejected(administrator.error or NO_ADMINISTRATOR)
@@ -240,7 +243,7 @@ def _result_as_fact(what: str, found: Mapping[str, Any]) -> Observed[Any]:
 
 
 def _attach_failure_cause(administrator: Observed[bool]) -> Observed[bool]:
-    """Attach a cause to a failed ``whoami``, so that all skipped requests are reported as one."""
+    """Record a failed ``whoami`` request as the common cause of the requests skipped after it."""
     if administrator.value is not None:
         return administrator
     message = (administrator.error or "no answer").removeprefix("MAAS: ")

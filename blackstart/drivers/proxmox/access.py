@@ -110,9 +110,10 @@ OWN_PRIVILEGES_SINCE = 9
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """A required permission: one of ``privileges`` on ``path``, or on everything ``below`` it.
+    """A permission that the API token needs: any one of ``privileges`` on ``path``.
 
-    ``shows`` says what it is needed for.
+    If ``below`` is true, it is needed on everything below the path too. ``shows`` says what it is
+    needed for.
     """
 
     privileges: tuple[str, ...]
@@ -301,9 +302,9 @@ class Rights:
         return {str(entry.get("path")) for entry in self.entries}
 
     def _holders_of_entry(self, path: str, *, barred: bool) -> tuple[str, ...]:
-        """Return which of the token and its user have an entry on a path.
+        """Return the token's id, its user's id, or both, if they have an ACL entry on a path.
 
-        With ``barred``, only ``NoAccess`` entries count; otherwise only other roles.
+        If ``barred`` is true, only ``NoAccess`` entries count; otherwise only the other roles do.
         """
         named = {
             str(entry.get("ugid"))
@@ -313,10 +314,11 @@ class Rights:
         return tuple(it for it in token_and_its_user(self.who) if it in named)
 
     def _holders_without_inheritance(self, path: str) -> tuple[str, ...]:
-        """Return which of the token and its user inherit no privileges on a path.
+        """Return the token's id, its user's id, or both, if they inherit nothing on a path.
 
-        Only these can get a new entry: it would take the inherited privileges from the other. An
-        entry of a group, or one that the token may not read, shows only by its effect.
+        Only for these is it safe to add an ACL entry there, because an entry replaces inherited
+        privileges. Entries of groups, and those that the token may not read, are inferred from a
+        difference between the privileges on the path and on its parent.
         """
         both, own = token_and_its_user(self.who), self._holders_of_entry(path, barred=False)
         here = self.granted.get(path)

@@ -259,12 +259,14 @@ def parse_storage_state(entry: Json) -> StoreState:
 
 
 def infer_storage_from_cluster(entries: Iterable[Json], node: str) -> tuple[StoreState, ...]:
-    """Infer the state of a node's storage from ``/cluster/resources``, if the node times out.
+    """Infer which of a node's storages are active from ``/cluster/resources``.
 
-    One dead server delays the node's response by 10 s per storage. The cluster gets a report for
-    each active storage and forgets it after five minutes. So a storage without a report is the dead
-    one; if all have reports, any network storage may have died since. Returns nothing if the data
-    is inconclusive, as when the node has reported no storage at all.
+    This is the fallback for a node that times out: one dead storage server delays its response by
+    10 s per storage. The cluster keeps a report of each active storage for five minutes, so a
+    storage without a report is inactive. If all have reports, any network storage may have died
+    since, and its state is unknown.
+
+    Returns an empty tuple if nothing can be inferred, as when the node has reported no storage.
     """
     here = [it for it in entries if it.get("type") == "storage" and it.get("node") == node]
     heard = [it for it in here if it.get("status") == "available"]

@@ -183,7 +183,7 @@ class ProxmoxApi:
         self.who = f"{token.user}!{token.name}"
 
     def declared(self, places: Mapping[str, str]) -> None:
-        """Set the inventory key that certificate errors name, for nodes with a key of their own."""
+        """Set, by node name, the inventory key that certificate errors for that node refer to."""
         for endpoint in self._endpoints:
             endpoint.declared = places.get(endpoint.node, endpoint.declared)
 
@@ -340,10 +340,11 @@ def to_driver_error(endpoint: _Endpoint, path: str, error: Exception) -> DriverE
 
 
 def _describe_stopped_services(asked: str, about: str) -> str:
-    """Name the services that may be down when a node's proxy gets "connection refused".
+    """Return a message that names the services to start after a "connection refused" error.
 
-    For the node itself that is pvedaemon. For another node it is that node's pveproxy or pvedaemon,
-    since the proxy passes on the same error (pveproxy(8)).
+    The request went to the node ``asked`` and concerned the node ``about``. If they are the same,
+    pvedaemon is down. Otherwise it is pveproxy or pvedaemon on ``about``, because the proxy passes
+    the error on unchanged (pveproxy(8)).
     """
     units = "pvedaemon" if asked == about else "pveproxy or pvedaemon"
     names = units.replace(" or", "")
@@ -368,10 +369,10 @@ def node_in_path(path: str) -> str:
 
 
 class CircuitBreaker:
-    """Stops requests, for one snapshot, to a node that timed out without ever answering.
+    """Skips further requests to a node that has timed out, for the rest of one snapshot.
 
-    A node that has answered anything still gets requests. A timeout of a request about storage or
-    disks never counts, because a dead NAS causes it on a healthy node. Thread-safe.
+    A node that has answered any request is never skipped. Timeouts of requests about storage or
+    disks are ignored, because a dead NAS causes them on a healthy node. Thread-safe.
     """
 
     def __init__(self) -> None:
@@ -380,7 +381,7 @@ class CircuitBreaker:
         self._silent: dict[str, DriverError] = {}
 
     def asking(self, path: str, ask: Callable[[], T]) -> Callable[[], T]:
-        """Wrap a request so that it raises the node's first error once the node counts as down."""
+        """Wrap the request ``ask`` so that it fails at once if its node has already timed out."""
         node = node_in_path(path)
         about_disks = path.startswith((f"{_NODES}{node}/storage", f"{_NODES}{node}/disks/"))
 

@@ -27,10 +27,13 @@ LISTS_S = paced(40.0)
 
 @dataclass(frozen=True, slots=True)
 class Omitted:
-    """The undeclared guests of declared nodes, and the undeclared nodes.
+    """What a Proxmox VE cluster has that the inventory does not declare.
 
-    ``managed`` holds the vmids that high availability keeps running. ``hidden`` maps the paths of
-    guests and pools that the token may not see to the commands that reveal them.
+    - ``guests``: the undeclared guests of declared nodes.
+    - ``members``: the undeclared nodes.
+    - ``managed``: the vmids of the guests that high availability keeps running.
+    - ``hidden``: for each guest or pool path that the token may not see, the command that grants
+      access.
     """
 
     guests: tuple[GuestSeen, ...]

@@ -114,10 +114,11 @@ def create_https_client(wires: Wires, access: ProxmoxAccess, nodes: tuple[str, .
 
 
 def _reachability_tests(api: ProxmoxApi) -> Mapping[str, Callable[[], object]]:
-    """Return the reachability tests for the whole API and for each node.
+    """Return the functions that test whether the API, and each node's own API, responds.
 
-    A silent node must not delay the others. A node that only this machine cannot reach, because of
-    a firewall, is queried through the others.
+    Nodes are tested separately so that a hanging one does not delay the others. A node that this
+    machine merely cannot connect to, as behind a firewall, passes: it is queried through the
+    others.
     """
     several = api.nodes if len(api.nodes) > 1 else ()
     return {

@@ -60,7 +60,10 @@ class Listed(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A guest's node and API path. ``seen`` is false if only the inventory places it there."""
+    """The node that a guest is on, and the guest's API path.
+
+    ``seen`` is false if the cluster did not list the guest, so that the node is the declared one.
+    """
 
     node: str
     path: str
@@ -198,7 +201,11 @@ def _parse_status(answer: object) -> str:
 
 
 def _booted_from_agent(seen: Observed[dict[str, tuple[str, ...]]]) -> Observed[bool]:
-    """Infer whether a guest has booted from whether its agent answers or is known to be silent."""
+    """Infer from the guest agent's response whether a guest has booted.
+
+    It has if the agent answered, and has not if Proxmox VE reports the agent as unresponsive. After
+    any other error, the result is unknown.
+    """
     if seen.known:
         return Observed[bool](source=seen.source, value=True)
     if seen.error is not None and _AGENT_SILENT.match(seen.error):

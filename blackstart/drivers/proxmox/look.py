@@ -275,7 +275,10 @@ def _paths_to_check_privileges(
 
 
 def _backup_pool_paths(jobs: Iterable[BackupJob], rows: Iterable[GuestRow]) -> set[str]:
-    """Return the paths of backup jobs' pools, if a guest may be in one that is hidden."""
+    """Return the ACL paths of the pools that backup jobs cover, to check access to them.
+
+    The result is empty if every guest's pool is known, because no hidden pool can matter then.
+    """
     if all(row.pool for row in rows):
         return set()
     return {f"/pool/{job.pool}" for job in jobs if job.enabled and job.pool}

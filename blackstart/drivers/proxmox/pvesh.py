@@ -80,7 +80,7 @@ class Pvesh:
         return answer
 
     def prefetch(self, paths: Iterable[str]) -> None:
-        """Read paths in one batch, for calls of ``get`` that follow at once."""
+        """Read these API paths in one batch, and cache the results briefly for ``get``."""
         since = time.monotonic() - RECENT_S
         fresh = {path for path, (read_at, _) in self._recent.copy().items() if read_at > since}
         calls = {path: partial(self._get, path, {}) for path in paths}
@@ -192,13 +192,13 @@ def _perl_program() -> str:
 
 
 def prefetch(api: Client, *paths: str) -> None:
-    """Announce reads that follow one after another, so that pvesh starts only once for them."""
+    """Fetch API paths in advance if the client is pvesh, which is slow to start for each."""
     if isinstance(api, Pvesh):
         api.prefetch(paths)
 
 
 def workers_for(api: Client, default: int) -> int:
-    """Return how many requests to make at once: those to pvesh should share a batch."""
+    """Return the number of parallel requests for a client; pvesh has its own batch size."""
     return WORKERS if isinstance(api, Pvesh) else default
 
 
@@ -237,7 +237,10 @@ def _cluster_fs_error(host: str, message: str) -> Unreachable:
 
 
 def _extract_error(stderr: str) -> str:
-    """Extract the error: from the line with a status onwards, else the last line."""
+    """Extract pvesh's error message from its stderr.
+
+    The message begins at the line with an HTTP status. Without such a line, it is the last line.
+    """
     lines = [line for line in stderr.splitlines() if line and not _NOISE.match(line)]
     for number, line in enumerate(lines):
         if _STATUS.match(line):

@@ -58,7 +58,7 @@ def resolve(host: str, user: str = "", port: int | None = None) -> HostConfig | 
 
 
 def _resolve(host: str, user: str, port: int | None, jumps_left: int | None) -> HostConfig:
-    """Resolve one host, and its own jump hosts unless ``jumps_left`` is ``None``."""
+    """Read a host's settings from ``ssh -G``; skip jump hosts if ``jumps_left`` is ``None``."""
     login = [*(["-l", user] if user else []), *(["-p", str(port)] if port else [])]
     options = _run_ssh_g(*_config_file_arguments(), *login, "--", host)
     config = HostConfig(options["hostname"][0], options["user"][0], int(options["port"][0]))

@@ -52,16 +52,15 @@ logging.getLogger(LOG).disabled = True
 
 @dataclass(frozen=True, slots=True)
 class SshTarget:
-    """Where and how one host is reached.
+    """The address and credentials with which one host is reached over ssh.
 
-    ``key`` and ``more_keys`` are offered first. The agent's keys follow if there is no ``key`` or
-    if ``any_key`` is set; ``agent`` is its socket, where that is not ``SSH_AUTH_SOCK``.
-
-    known_hosts may have the host key under ``alias`` (HostKeyAlias), the address, or one of
-    ``names``: ssh(1) stores the name that was typed, and no address beside it.
-
-    ``SshRunner`` connects through ``jump`` and runs commands through ``sudo``. ``connect`` replaces
-    the TCP connection: it takes a timeout in seconds and returns a socket.
+    - ``key``, ``more_keys``: the key files, which are offered first.
+    - ``any_key``: offer the agent's keys as well. They are always offered if there is no ``key``.
+    - ``agent``: the agent's socket, if it is not ``SSH_AUTH_SOCK``.
+    - ``alias``, ``names``: the HostKeyAlias and other names under which known_hosts may list the
+      host. ssh(1) stores a key under the name that was typed, without the address.
+    - ``jump``, ``sudo``: the jump host and the sudo settings that ``SshRunner`` uses.
+    - ``connect``: replaces the TCP connection; it takes a timeout in seconds and returns a socket.
     """
 
     address: str
@@ -84,7 +83,10 @@ class SshTarget:
         return self._known_hosts_name(self.address)
 
     def keys_in(self, known: KnownHosts) -> list[PKey]:
-        """Return the keys of the alias and the address, else of the first name that has any."""
+        """Return this host's keys from known_hosts.
+
+        They are looked up under its alias and address, and failing that under each of ``names``.
+        """
         # OpenSSH stores an alias without the port.
         aliases = (
             dict.fromkeys([self.alias, self._known_hosts_name(self.alias)]) if self.alias else ()
@@ -297,9 +299,9 @@ def _default_fix(error: Exception, host: str, target: SshTarget) -> str:
 
 
 def _handshake_timed_out(error: SSHException) -> bool:
-    """Return whether the ssh handshake timed out, in paramiko's thread or in ``start_client``.
+    """Return whether a paramiko error means that the ssh handshake timed out.
 
-    Both use the same timeout, and either may notice first. The thread reads the banner and raises
-    the same message for a closed connection (EOFError), so the message alone is not enough.
+    Either ``start_client`` or paramiko's transport thread may notice the timeout first. The thread
+    uses the same message for a closed connection, so its underlying exception is checked instead.
     """
     return str(error) == "No existing session" or isinstance(error.__context__, TimeoutError)

@@ -30,9 +30,7 @@ class _Output:
         self._wait_s = POLL_S
 
     def pump(self, *, sending: bool) -> None:
-        """Read the available output, waiting briefly for more, and longer while the channel is
-        idle.
-        """
+        """Read any new output from the channel; the wait for it grows while the channel is idle."""
         self._channel.settimeout(POLL_S if sending else self._wait_s)
         try:
             data = self._channel.recv(_CHUNK)

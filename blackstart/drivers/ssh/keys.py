@@ -46,10 +46,10 @@ class _Agent(AgentSSH):
 
 @dataclass(frozen=True, slots=True)
 class KeyLogin:
-    """A paramiko ``auth_strategy`` that offers ``files`` first.
+    """A paramiko ``auth_strategy`` that tries ssh keys in turn, beginning with ``files``.
 
-    With ``any_key`` it then offers the agent's keys, and the default key files if no file is named.
-    ``agent`` is the agent's socket; ``None`` means ``SSH_AUTH_SOCK``.
+    If ``any_key`` is set, the agent's keys follow, and then the default key files if ``files`` is
+    empty. ``agent`` is the agent's socket; ``None`` means ``SSH_AUTH_SOCK``.
     """
 
     user: str

@@ -169,7 +169,10 @@ class Link:
         return left
 
     def drop(self, connection: Connection | None = None) -> None:
-        """Close the connection, unless another one has replaced ``connection``; never waits."""
+        """Close the current connection in the background.
+
+        If ``connection`` is given, do nothing unless it is still the current one.
+        """
         current = self._connection
         if current is None or (connection is not None and connection is not current):
             return
