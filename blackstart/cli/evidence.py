@@ -9,12 +9,15 @@ import click
 
 from blackstart.cli.options import drills_option
 from blackstart.errors import Unproven, UsageError
+from blackstart.model.site_kind import TWIN_LIMITS
 from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.evidence.pack import (
     MANIFEST,
     SIGNATURE,
     as_zip,
     check,
+    is_of_twin_drill,
     pack,
     sign,
     signer,
@@ -25,6 +28,7 @@ from blackstart.safety.place import user_at_host
 from blackstart.safety.private import write_private
 
 KEY = click.Path(exists=True, dir_okay=False, path_type=Path)
+OF_TWINS = f"TWIN: the real site was not tested. {TWIN_LIMITS}"
 
 
 class _OrDrill(click.Group):
@@ -67,20 +71,24 @@ def make(drill: str, drills: Path, output: Path, key: Path | None) -> None:
     drills of the site, so a failed drill cannot be omitted unnoticed. Without --key, the pack
     reveals corruption but does not prove who made it.
     """
-    directory = next((it for it in (drills / drill, Path(drill)) if it.is_dir()), None)
+    directory = next(
+        (it for it in (drill_directory(drills, drill), Path(drill)) if it.is_dir()), None
+    )
     if directory is None:
         raise UsageError(
             f"there is no drill {drill} in {drills}; to list the drills, run: ls {drills}"
         )
     now = datetime.now(UTC).isoformat(timespec="seconds")
     directory = directory.absolute()
-    found = current(directory.parent, read_directory(directory).begin.data["site"]).findings
+    found = current(directory.parent, read_directory(directory).site).findings
     files = dict(pack(directory, made_at=now, made_by=user_at_host(), findings=found))
     if key is not None:
         files[SIGNATURE] = sign(files[MANIFEST], key)
     write_private(output, as_zip(files))
     unsigned = "" if key else "; NOT SIGNED (add --key to sign it)"
     click.echo(f"wrote {output} with {len(files)} files{unsigned}")
+    if is_of_twin_drill(files):
+        click.echo(OF_TWINS)
 
 
 @evidence.command()
@@ -108,6 +116,9 @@ def verify(pack_file: Path, signers: Path | None) -> None:
     click.echo(
         f"{manifest.drill} on {manifest.site}, packed {manifest.made_at} by {manifest.made_by}"
     )
+    if is_of_twin_drill(files):
+        click.echo(OF_TWINS)
+        return
     click.echo(
         f"chain: {len(manifest.chain)} drills of the site, none missing; {failed} did not pass"
     )

@@ -84,6 +84,11 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
             "a simulated drill proves nothing about the site and cannot be scheduled; "
             "remove --simulated"
         )
+    if "--twin" in drill_args:
+        raise UsageError(
+            "a twin drill sends no notification and cannot be scheduled; remove --twin, or boot "
+            "twins every night with the watch command"
+        )
     inventory = load(Path(inventory_file))
     reject_environment_secrets(inventory)
     try:

@@ -129,7 +129,7 @@ ENDINGS = {
 }
 
 STAND_INS = {
-    SiteKind.TWIN: "every machine is a twin (a copy in QEMU)",
+    SiteKind.TWIN: "twins (copies in QEMU, instead of the real machines)",
     SiteKind.SIMULATED: "the whole site is simulated",
 }
 

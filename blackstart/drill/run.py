@@ -389,6 +389,7 @@ class Run:
                     + item.budget_s
                     + self._site.inventory.hold
                     for item in subjects_of(self._site.inventory)
+                    if not self._site.twin  # only the scenario's budget limits the wait for twins
                 },
                 Reminder(clock, self._log.note),
             )
@@ -419,4 +420,5 @@ class Run:
             withheld_s=self._withheld_s or 0.0,
             later_s=plan.later_s,
             rebooted=self._follow_ups.rebooted,
+            twin=self._site.twin,
         )

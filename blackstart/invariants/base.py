@@ -46,6 +46,8 @@ class Evidence:
     """Extra time that budgets do not count, for individual subjects such as ``node/nas1``."""
     rebooted: frozenset[str] = frozenset()
     """The nodes that follow-up faults rebooted."""
+    twin: bool = False
+    """Whether the drill ran on twins, whose recovery times say nothing about the real site."""
 
 
 class Invariant(Protocol):

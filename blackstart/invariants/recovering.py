@@ -3,7 +3,7 @@
 A recovery time is an interval, from the last failed sample to the first of the successful samples
 that lasted for the hold time. The result is unproven if the budget lies inside that interval, or if
 the successes did not last. Subjects outside the blast radius are measured by their longest outage,
-even while the fault is held.
+even while the fault is held. On twins, a subject inside it must recover, but may take any time.
 """
 
 from __future__ import annotations
@@ -33,12 +33,14 @@ class Recovery:
       succeeding for the required time.
     - ``held_s``: how long it had been succeeding at the end; ``None`` if it was failing.
     - ``fell``: whether any sample failed.
+    - ``timed``: whether the budget applies; on twins, it does not.
     """
 
     lower_s: float
     upper_s: float | None
     held_s: float | None
     fell: bool
+    timed: bool = True
 
 
 def measure_recovery(
@@ -80,6 +82,8 @@ def check_recovery_budget(
         )
         if not is_in_blast_radius(evidence, subject):
             found = _extend_to_outage(found, longest_outage(series, evidence))
+        elif evidence.twin:
+            found = replace(found, timed=False)
         seen.append(found)
         _compare_with_budget(findings, found, series.probe, budget_s, evidence.hold_s)
     return tuple(seen)
@@ -99,8 +103,8 @@ def _compare_with_budget(
 ) -> None:
     budget = format_duration(budget_s)
     lower = format_duration(found.lower_s)
-    findings.seen(f"{probe}: {_describe_recovery(found)}, budget {budget}")
-    if found.lower_s > budget_s:
+    findings.seen(f"{probe}: {_describe_recovery(found)}, {_describe_budget(found, budget_s)}")
+    if found.timed and found.lower_s > budget_s:
         findings.failed(
             f"probe {probe} was still failing {lower} after the fault; its budget is {budget}"
         )
@@ -114,7 +118,7 @@ def _compare_with_budget(
             f"probe {probe} succeeded for only {held} of the {format_duration(hold_s)} "
             "hold time that confirms a recovery"
         )
-    elif found.upper_s > budget_s:
+    elif found.timed and found.upper_s > budget_s:
         upper = format_duration(found.upper_s)
         findings.unproven(
             f"probe {probe} recovered after {lower} to {upper}, so it may or may not have met its "
@@ -130,12 +134,15 @@ def _describe_recovery(found: Recovery) -> str:
     return f"recovered after {format_duration(found.lower_s)} to {format_duration(found.upper_s)}"
 
 
+def _describe_budget(found: Recovery | None, budget_s: float) -> str:
+    if found is not None and not found.timed:
+        return "no budget applies to a twin"
+    return f"budget {format_duration(budget_s)}"
+
+
 def describe_slowest_recovery(recoveries: tuple[Recovery, ...], budget_s: float) -> str:
     """Describe the slowest recovery and the budget, for the reason of a passing judgement."""
     ended = [item for item in recoveries if item.upper_s is not None]
-    slowest = (
-        _describe_recovery(max(ended, key=lambda item: item.upper_s or 0.0))
-        if ended
-        else "recovery not measured"
-    )
-    return f"{slowest}, budget {format_duration(budget_s)}"
+    slowest = max(ended, key=lambda item: item.upper_s or 0.0, default=None)
+    took = "recovery not measured" if slowest is None else _describe_recovery(slowest)
+    return f"{took}, {_describe_budget(slowest, budget_s)}"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-TWIN_LIMITS = "shows the software and the start order, not the hardware or the timing"
-"""What a twin drill proves, as the predicate of a sentence."""
+TWIN_LIMITS = "A twin drill shows the software and the start order, not the hardware or the timing."
+"""The statement that accompanies the result of a twin drill."""
 
 
 class SiteKind(StrEnum):

@@ -39,6 +39,10 @@ WATCH_ENTITIES: Mapping[str, tuple[str, str, Payload]] = {
     "watch_deadline": ("sensor", "Watch deadline", {"device_class": "timestamp"}),
 }
 """The additional entities of a site that has a nightly watch."""
+TWIN_ENTITIES: Mapping[str, tuple[str, str, Payload]] = {
+    "twin_drill": ("sensor", "Last twin drill", ENTITIES["drill"][2]),
+}
+"""The additional entity of a site that has twin drills."""
 
 
 def messages(  # noqa: PLR0913 - one parameter per source of results
@@ -54,6 +58,8 @@ def messages(  # noqa: PLR0913 - one parameter per source of results
     state = _state_payload(inventory, history, book, decided, today)
     state |= dict.fromkeys(WATCH_ENTITIES)  # they remain in Home Assistant after watch disable
     entities = dict(ENTITIES)
+    if history.twins:
+        entities |= TWIN_ENTITIES
     if watch is not None:
         entities |= WATCH_ENTITIES
         state["watch"] = DECISION_WORDS[watch.verdict or Verdict.UNPROVEN]
@@ -92,7 +98,8 @@ def _state_payload(
     passed = max((line.proven for line in history.lines if line.proven), default=None)
     late = len(overdue(book, inventory, today))
     no_go = decided is not None and decided.decision == "no-go"
-    has_problem = late > 0 or no_go or history.verdict is Verdict.FAIL
+    twin = max((line.last for line in history.twins), key=lambda it: it.started, default=None)
+    has_problem = late > 0 or no_go or history.verdict is Verdict.FAIL or history.failed_twins
     return {
         "problem": "ON" if has_problem else "OFF",
         "drill": last.verdict.value if last else None,
@@ -101,4 +108,5 @@ def _state_payload(
         "passed": passed.isoformat() if passed else None,
         "verify": decided.decision if decided else None,
         "overdue": late,
+        "twin_drill": twin.verdict.value if twin else None,
     }

@@ -7,7 +7,7 @@ Names and units follow the conventions of Prometheus: base units, timestamps ins
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta
 from pathlib import Path
@@ -78,6 +78,7 @@ def metrics(
     late = overdue(book, inventory, today)
     gauges = [
         *_drill_gauges(site, history.lines),
+        *_twin_drill_gauges(site, history.twins),
         Gauge(
             "blackstart_findings_open",
             "The number of open findings, whose check has not passed since.",
@@ -169,6 +170,14 @@ def _drill_gauges(site: Labels, lines: Iterable[Line]) -> tuple[Gauge, ...]:
         last.series.append((labels, line.last.started.timestamp()))
         proven.series.append((labels, line.proven.timestamp() if line.proven else 0.0))
     return verdict, recovery, budget, last, proven
+
+
+def _twin_drill_gauges(site: Labels, lines: Iterable[Line]) -> Iterator[Gauge]:
+    """Yield the gauges of twin drills: they have their own names, and no recovery times."""
+    verdict, _, _, last, proven = _drill_gauges(site, lines)
+    for gauge in (verdict, last, proven):
+        name = gauge.name.replace("_drill_", "_twin_drill_")
+        yield Gauge(name, gauge.about.replace("drill", "twin drill"), gauge.series)
 
 
 def _next_overdue_timestamp(book: Book, inventory: Inventory, today: date) -> tuple[float, ...]:

@@ -47,9 +47,10 @@ class Delivery:
 def notifying_about_drills(inventory: Inventory, pytest_args: Sequence[str]) -> Iterator[None]:
     """Send one notification about the drills that ran in the block, even if it is interrupted.
 
-    The deliveries are recorded in each drill's journal. Nothing is sent without ``--unattended``.
+    The deliveries are recorded in each drill's journal. Nothing is sent without ``--unattended``,
+    or with ``--twin``.
     """
-    if inventory.notify is None or "--unattended" not in pytest_args:
+    if inventory.notify is None or "--unattended" not in pytest_args or "--twin" in pytest_args:
         yield
         return
     drills = drills_directory(pytest_args)

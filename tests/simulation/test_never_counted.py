@@ -35,7 +35,9 @@ SITE = shared_site()
 TODAY = datetime.fromtimestamp(EPOCH, UTC).date()
 READERS: Mapping[str, Callable[[Path], object]] = {
     "passes-before-a-drill-runs-by-itself": lambda at: count_watched_passes(at, "lab", "one"),
-    "history-and-what-is-made-of-it": lambda at: history(SITE, at, TODAY),
+    "history-and-what-is-made-of-it": lambda at: history(SITE, at, TODAY).model_dump(
+        exclude={"twins"}
+    ),
     "outages-in-verify": lambda at: past_drills("lab", at),
     "recoveries-in-forecasts": lambda at: boot_recovery_history("lab", at),
     "findings": lambda at: [*runs_of_drills(at, "lab", ())],

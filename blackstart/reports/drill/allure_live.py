@@ -13,11 +13,11 @@ from pathlib import Path
 import allure
 
 from blackstart.errors import BlackstartError
+from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill import story
 from blackstart.reports.drill.story import Step
 from blackstart.reports.drill.summary import Summary, summarise
-from blackstart.safety.journal import SIMULATED
 
 JUDGING = "judge"
 
@@ -90,11 +90,11 @@ def _add_allure_labels(summary: Summary) -> None:
     allure.dynamic.label(story.DRILL_LABEL, summary.id)
     # Excluded from the identity by which Allure finds the same drill in past reports.
     allure.dynamic.parameter("fault", summary.fault, excluded=True)
-    if summary.simulated:
+    if summary.kind is not SiteKind.REAL:
         allure.dynamic.title(story.title(summary))
-        allure.dynamic.tag(SIMULATED)
-        # Included in the identity, so that simulated drills have their own trend.
-        allure.dynamic.parameter(story.WORLD, SIMULATED)
+        allure.dynamic.tag(summary.kind.value)
+        # Included in the identity, so that each kind of site has its own trend.
+        allure.dynamic.parameter(story.WORLD, summary.kind.value)
 
 
 def _report_step_to_allure(step: Step) -> None:

@@ -26,12 +26,12 @@ from allure_commons.model2 import (
 from allure_commons.types import LabelType
 from allure_commons.utils import md5, represent
 
+from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill import story
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.story import Step
 from blackstart.reports.drill.summary import Summary, summary_of
-from blackstart.safety.journal import SIMULATED
 
 STATUS = {
     Verdict.PASS: Status.PASSED,
@@ -120,11 +120,11 @@ def _merge_environments(shown: list[Summary]) -> dict[str, str]:
             gathered.setdefault(_shorten_component_name(part), []).append("real")
         for name, value in summary.environment.items():
             gathered.setdefault(name, []).append(value)
-    simulated = sum(summary.simulated for summary in shown)
-    if simulated:
-        gathered["SIMULATED"] = [
-            f"{simulated} of {len(shown)} drills; the real site was not tested"
-        ]
+    for kind in (SiteKind.TWIN, SiteKind.SIMULATED):
+        if number := sum(summary.kind is kind for summary in shown):
+            gathered[kind.upper()] = [
+                f"{number} of {len(shown)} drills; the real site was not tested"
+            ]
     joined = {name: ", ".join(dict.fromkeys(values)) for name, values in gathered.items()}
     return {name: value for name, value in joined.items() if value}
 
@@ -152,7 +152,7 @@ def write_result(directory: Path, results: Path) -> None:
     result.testCaseId = md5(result.fullName)
     parameter = _test_parameter_id(summary.test)
     # As allure-pytest computes it, so that generated and live results of a drill match.
-    world = [represent(SIMULATED)] if summary.simulated else []
+    world = [] if summary.kind is SiteKind.REAL else [represent(summary.kind.value)]
     result.historyId = md5(result.fullName, *([parameter] if parameter else []), *world)
     result.titlePath = list(Path(summary.test.partition("::")[0]).parts)
     result.status = STATUS[summary.verdict]
@@ -195,7 +195,7 @@ def _allure_labels(summary: Summary) -> list[Label]:
         LabelType.PARENT_SUITE: ".".join(Path(path).parent.parts),
         LabelType.SUITE: Path(path).stem,
         story.DRILL_LABEL: summary.id,
-        **({LabelType.TAG: SIMULATED} if summary.simulated else {}),
+        **({} if summary.kind is SiteKind.REAL else {LabelType.TAG: summary.kind.value}),
     }
     return [Label(name=name, value=value) for name, value in found.items()]
 

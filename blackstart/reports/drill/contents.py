@@ -6,7 +6,7 @@ A scenario's own assertion may fail after its drill has passed; the worse verdic
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -54,8 +54,9 @@ class Drill:
 
     @property
     def is_open(self) -> bool:
-        """Whether the drill's fault may not have been reverted."""
-        return self.details is not None and bool(self.details.summary.open_faults)
+        """Whether the drill's fault may not have been reverted; a fault on twins ends with them."""
+        summary = self.details.summary if self.details else None
+        return summary is not None and bool(summary.open_faults) and not summary.twin
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +101,7 @@ def contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
     ended = {name: result for result in given if (name := drill_of(result)) is not None}
     every = [
         path
-        for path in _list_drill_directories(drills)
+        for path in _list_drill_directories(drills, ended)
         if not since or _drill_start_time(path) >= since
     ]
     recent = every[-MOST_DRILLS:]
@@ -119,20 +120,21 @@ def contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
     tests = [test for test in map(_parse_test_result, others) if test is not None]
     current, earlier = (shown, []) if given else _split_latest_and_superseded(shown)
     older = 0 if given else len(every) - len(recent)
-    sites = {it.details.summary.site for it in shown if it.details is not None}
-    forecasts = [file for file in saved_files(drills) if not sites or file.stem in sites]
+    summaries = [it.details.summary for it in shown if it.details is not None]
+    sites = {summary.site for summary in summaries if not summary.twin}
+    forecasts = [file for file in saved_files(drills) if not summaries or file.stem in sites]
     return Contents(given, current, earlier, tests, len(others) - len(tests), older, forecasts)
 
 
-def _list_drill_directories(drills: Path) -> list[Path]:
-    """Return the directories of real drills, oldest first.
+def _list_drill_directories(drills: Path, of_run: Collection[str]) -> list[Path]:
+    """Return the directories of one kind of drill, oldest first.
 
-    If there are none, return those of twin drills, or else of simulated ones.
+    That is the kind of the drills that are named in ``of_run``. Without any, real drills are
+    preferred to twin drills, and those to simulated ones.
     """
     with suppress(JournalError):
-        for kind in SiteKind:
-            if found := [path.parent for path in journal.journals(drills, kind)]:
-                return found
+        kinds = [[path.parent for path in journal.journals(drills, kind)] for kind in SiteKind]
+        return max(kinds, key=lambda paths: (any(it.name in of_run for it in paths), bool(paths)))
     return []
 
 

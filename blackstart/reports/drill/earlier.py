@@ -80,7 +80,7 @@ def recovery_times_of(summary: Summary, directory: Path) -> Comeback | None:
 
 def hold_note(recorded: Recorded, summary: Summary) -> str:
     """Explain why the recovery time is shorter than the outages; empty if nothing is excluded."""
-    if not _fault_took_effect(summary) or summary.marks.recovered_at is None:
+    if summary.twin or not fault_took_effect(summary) or summary.marks.recovered_at is None:
         return ""
     held_s = recorded.first("fault.held").get("withheld_s", 0.0)
     delays = recorded.first("fault.planned").get("plan", {}).get("later_s", {})
@@ -249,12 +249,12 @@ def _summary_files_newest_first(drills: Path) -> list[Path]:
 
 def is_effective_real_drill(summary: Summary) -> bool:
     """Return whether a drill ran to its end on a real site, and its fault took effect."""
-    return _fault_took_effect(summary) and summary.kind is SiteKind.REAL
+    return fault_took_effect(summary) and summary.kind is SiteKind.REAL
 
 
 def _read_journal_if_fault_held(summary: Summary, directory: Path) -> journal.Reading | None:
     """Return the journal of a complete drill whose fault was planned and held, or ``None``."""
-    if not _fault_took_effect(summary):
+    if not fault_took_effect(summary):
         return None
     try:
         entries = journal.read(directory / journal.FILE_NAME)
@@ -263,7 +263,8 @@ def _read_journal_if_fault_held(summary: Summary, directory: Path) -> journal.Re
     return entries if entries.of("fault.held") and entries.of("fault.planned") else None
 
 
-def _fault_took_effect(summary: Summary) -> bool:
+def fault_took_effect(summary: Summary) -> bool:
+    """Return whether a drill ran to its end, and its fault took effect."""
     return summary.complete and not summary.plan_only and summary.marks.active_at is not None
 
 

@@ -37,7 +37,8 @@ def _draw_charts(recorded: Recorded, summary: Summary) -> None:
         (recorded.directory / NO_PICTURES).write_text(f"{remedy}\n", "utf-8")
         return
     timeline.draw(recorded, summary)
-    recovery.draw(recorded.directory, summary)
+    if not summary.twin:  # this chart compares recovery times with budgets
+        recovery.draw(recorded.directory, summary)
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,7 @@ class Gist:
     """The key points of one drill, as text for a report.
 
     ``recovery`` compares the recovery time with its objective (RTO). ``share`` is their ratio, or
-    ``None`` if not everything recovered.
+    ``None`` if not everything recovered, or if the drill ran on twins.
     """
 
     cause: str
@@ -34,7 +34,11 @@ class Gist:
 def gist_of(recorded: Recorded, summary: Summary) -> Gist:
     """Return the key points of a drill."""
     took_s, budget = recovery_s(recorded, summary), format_duration(summary.budget_s)
-    if took_s is not None:
+    if took_s is not None and summary.twin:
+        said = (
+            f"not measured: the twins took {format_duration(took_s)}, and no budget applies to them"
+        )
+    elif took_s is not None:
         relation = "over" if took_s > summary.budget_s else "within"
         said = f"everything recovered in {format_duration(took_s)}, {relation} the {budget} budget"
     elif not summary.complete:
@@ -45,7 +49,7 @@ def gist_of(recorded: Recorded, summary: Summary) -> Gist:
         said = f"not everything had recovered when the drill ended (budget {budget})"
     else:
         said = f"no probe saw an outage (budget {budget})"
-    share = None if took_s is None else took_s / summary.budget_s
+    share = None if took_s is None or summary.twin else took_s / summary.budget_s
     return Gist(
         explain_verdict(recorded, summary), said, share, tuple(_next_steps(recorded, summary))
     )
@@ -67,7 +71,7 @@ def explain_verdict(recorded: Recorded, summary: Summary) -> str:
     if summary.open_faults:
         return f"NOT REVERTED: {', '.join(summary.open_faults)}"
     if summary.verdict is Verdict.PASS:
-        took_s = recovery_s(recorded, summary)
+        took_s = None if summary.twin else recovery_s(recorded, summary)
         return "everything recovered" + ("" if took_s is None else f" in {format_duration(took_s)}")
     gone = unrecovered_subjects(summary)
     under = {subject.name: subject.under for subject in recorded.subjects}

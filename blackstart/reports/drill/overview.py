@@ -16,6 +16,7 @@ from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.invocation import command_line
 from blackstart.model.quantities import format_duration
+from blackstart.model.site_kind import TWIN_LIMITS
 from blackstart.model.verdict import Verdict, worst
 from blackstart.power import picture
 from blackstart.power.page import add_forecasts
@@ -82,7 +83,8 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
     sites = ", ".join(dict.fromkeys(it.site for it in summaries))
     root, body = new_page(f"blackstart: {sites or 'report'}", STYLE)
     body.set("id", ID)
-    headline(body, "h1", worst(every), _format_verdict_counts(contents))
+    marks = dict.fromkeys(mark for it in contents.drills if it.details for mark in it.details.marks)
+    headline(body, "h1", worst(every), _format_verdict_counts(contents), marks)
     began = sorted(_format_minute(it.started) for it in summaries)
     span = [began[0], began[-1]][: len(set(began))] if began else []
     about = [sites, " to ".join(span), f"written {now:%Y-%m-%d %H:%M} UTC"]
@@ -185,6 +187,9 @@ def _format_minute(started: str) -> str:
 def _add_recovery_time(body: Element, details: Details) -> None:
     """Add a drill's recovery time, and a bar that compares it with its objective (RTO)."""
     took_s, budget_s = details.took_s, details.summary.budget_s
+    if details.summary.twin:
+        paragraph(body, TWIN_LIMITS, "faint")
+        return
     if took_s is None:
         paragraph(body, f"Recovery: {details.gist.recovery}.")
         return

@@ -14,6 +14,7 @@ from html import escape
 from pathlib import Path
 
 from blackstart.forecast.report import format_score
+from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import RECOVERY, TIMELINE, Recorded, read_directory
 from blackstart.reports.drill.earlier import hold_note
@@ -24,10 +25,9 @@ from blackstart.safety.journal import FILE_NAME as JOURNAL
 from blackstart.safety.journal import Entry
 
 EPIC = "blackstart"
-NOT_REAL = "SIMULATED, the real site was not tested"
 DIFFERENCES = "Differences after the drill"
 WORLD = "world"
-"""The Allure parameter that marks a simulated drill; its name sorts after pytest's parameters."""
+"""The Allure parameter that marks a twin or simulated drill; it sorts after pytest's own."""
 DRILL_LABEL = "drill"
 """The Allure label with the name of the drill's directory."""
 QUIET = {"phase.begin", "phase.end", "judgement", "differences", "drill.begin", "drill.end"}
@@ -55,8 +55,8 @@ class Exhibit:
 
 
 def title(summary: Summary) -> str:
-    """Return the title of a drill's Allure result, marked if the drill was simulated."""
-    return f"SIMULATED {summary.scenario}" if summary.simulated else summary.scenario
+    """Return the title of a drill's Allure result, marked unless the drill was real."""
+    return summary.kind.prefix + summary.scenario
 
 
 def invariant_steps(summary: Summary) -> list[Step]:
@@ -172,11 +172,14 @@ def description(summary: Summary, directory: Path) -> str:
     recorded = read_directory(directory)
     gist = gist_of(recorded, summary)
     held = f"; {summary.reason}" if summary.verdict is Verdict.PASS else ""
-    simulated = f" {NOT_REAL}" if summary.simulated else ""
+    is_real = summary.kind is SiteKind.REAL
+    mark = "" if is_real else f" {summary.kind.upper()}, the real site was not tested"
     text = [
-        f"<p><b>{summary.verdict.upper()}{simulated}</b>: {escape(gist.cause + held)}</p>",
+        f"<p><b>{summary.verdict.upper()}{mark}</b>: {escape(gist.cause + held)}</p>",
         f"<p><b>Recovery (RTO)</b>: {escape(gist.recovery)}</p>",
     ]
+    if summary.twin:
+        text.append(f"<p>{TWIN_LIMITS}</p>")
     if note := hold_note(recorded, summary):
         text.append(f"<p>{note}</p>")
     if gist.to_do:

@@ -193,6 +193,10 @@ def summary_of(recorded: Recorded) -> Summary:
     outcomes = probes(recorded.series, injected_at, seen_until)
     open_now = open_plans_in(recorded.journal)
     plan = recorded.first("fault.planned").get("plan", {})
+    held = Held(recorded.first("fault.held").get("withheld_s", 0.0), plan.get("blast_radius", ()))
+    recoveries = guests(recorded.series, recorded.subjects, injected_at, seen_until, held)
+    if recorded.kind is SiteKind.TWIN:
+        recoveries = tuple(map(_without_budget_verdict, recoveries))
     return Summary(
         id=recorded.directory.name,
         scenario=begin.data["scenario"],
@@ -218,13 +222,7 @@ def summary_of(recorded: Recorded) -> Summary:
         ),
         phases=_read_phases(recorded),
         invariants=recorded.judgements,
-        guests=guests(
-            recorded.series,
-            recorded.subjects,
-            injected_at,
-            seen_until,
-            Held(recorded.first("fault.held").get("withheld_s", 0.0), plan.get("blast_radius", ())),
-        ),
+        guests=recoveries,
         probes=outcomes,
         compared=bool(recorded.journal.of("differences")),
         differences=_non_volatile_changes(recorded),
@@ -238,6 +236,15 @@ def summary_of(recorded: Recorded) -> Summary:
         stop_s=recorded.first("fault.stopped").get("stop_s"),
         forecast=_validate_or_none(Forecast, recorded.first(STEP)),
         score=_validate_or_none(Score, {"returns": recorded.first(SCORED).get("returns")}),
+    )
+
+
+def _without_budget_verdict(guest: GuestRecovery) -> GuestRecovery:
+    """Return the recovery of a twin's guest, which neither meets nor misses the real budget."""
+    if guest.recovery_s is None or guest.recovery_s.upper_s is None:
+        return guest
+    return guest.model_copy(
+        update={"within": None, "note": "recovered; no budget applies to a twin"}
     )
 
 

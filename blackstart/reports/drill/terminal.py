@@ -30,7 +30,6 @@ from blackstart.ui.terminal import count, format_line, print_line
 
 MOST_BLOCKERS = 5
 MOST_NAMES = 12
-TWIN_NOTE = f"this drill ran on twins, so it {TWIN_LIMITS}"
 COLOURS = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 _LABEL_STYLES = {
     **dict.fromkeys(("pass", "ready"), COLOURS[Verdict.PASS]),
@@ -84,7 +83,7 @@ def lines(summary: Summary, directory: Path) -> Iterator[Line]:
     elif summary.plan_only and summary.forecast is not None:
         yield Line("forecast", forecast.headline(Expectation(forecast=summary.forecast)))
     if summary.twin and injected:
-        yield Line("twin", TWIN_NOTE, brief=True, cause=TWIN_NOTE)
+        yield Line("twin", TWIN_LIMITS, brief=True, cause=TWIN_LIMITS)
     if summary.parts.stand_in:
         yield Line("stand-ins", ", ".join(summary.parts.stand_in))
     if not summary.plan_only:
@@ -155,10 +154,15 @@ def _describe_guests(summary: Summary) -> str:
     stayed = len(summary.guests) - len(affected) - len(unknown)
     in_time = sum(1 for guest in affected if guest.within)
     text = f"{in_time} of {count(len(affected), 'affected guest')} recovered in time"
+    details = [f"{guest.guest} {_format_recovery(guest)}" for guest in affected]
+    if summary.twin:
+        down = [it.guest for it in affected if it.recovery_s and it.recovery_s.upper_s is None]
+        text = f"{len(affected) - len(down)} of {count(len(affected), 'affected guest')} recovered"
+        details = [f"{name} did not recover" for name in down]
     text = text if affected else "no guest was seen to go down"
     text += f", {stayed} stayed up" if stayed else ""
     text += f", {len(unknown)} not measured" if unknown else ""
-    return _with_details(text, [f"{guest.guest} {_format_recovery(guest)}" for guest in affected])
+    return _with_details(text, details)
 
 
 def _with_details(text: str, parts: list[str]) -> str:
@@ -376,7 +380,7 @@ class Headlines:
                 self.write(line)
             self.reported.update(summary.refused[:MOST_BLOCKERS], summary.not_permitted)
             if summary.twin and summary.marks.injected_at is not None:
-                self.reported.add(TWIN_NOTE)
+                self.reported.add(TWIN_LIMITS)
         except BlackstartError as error:
             self.write(format_line("error", _no_summary(error)))
         self._began = None

@@ -204,7 +204,7 @@ def _draw_title_and_legend(figure: Figure, axes: Axes, summary: Summary, height_
     figure.text(
         0.012,
         1 - 0.28 / height_in,
-        f"{summary.verdict.upper()}  {summary.scenario}: {summary.fault} "
+        f"{summary.verdict.upper()}  {summary.kind.prefix}{summary.scenario}: {summary.fault} "
         f"{', '.join(summary.targets)}",
         fontsize=12,
         fontweight="bold",

@@ -82,7 +82,7 @@ def pack(
     """Return the files of an unsigned evidence pack by name; ``findings`` are those of the site.
 
     Raises ``JournalError`` if any journal of the site is damaged, and ``UsageError`` for a
-    simulated drill.
+    simulated drill. A twin drill is not part of the site's chain, so its pack has none.
     """
     recorded = read_directory(directory)
     summary = summary_of(recorded)
@@ -97,10 +97,10 @@ def pack(
         if path.is_file() and not path.is_symlink()
     }
     files[f"{DRILL}{SUMMARY}"] = _serialise_summary(summary)
-    places = tuple(_chain_entries(directory.parent, summary.site))
+    places = () if summary.twin else tuple(_chain_entries(directory.parent, summary.site))
     told = tuple(it for it in findings if it.closed is None or it.closed_by == directory.name)
     files[FINDINGS] = _FINDINGS.dump_json(told, indent=1) + b"\n"
-    missed = missed_runs(directory.parent, summary.site)
+    missed = () if summary.twin else missed_runs(directory.parent, summary.site)
     standing = _describe_chain_position(places, directory.name)
     files[PAGE] = page(recorded, summary, standing, told, missed).encode()
     manifest = Manifest(
@@ -239,6 +239,11 @@ def check(files: Mapping[str, bytes]) -> Manifest:
             "journal hashes"
         )
     return manifest
+
+
+def is_of_twin_drill(files: Mapping[str, bytes]) -> bool:
+    """Return whether a pack that has passed ``check`` is that of a twin drill."""
+    return bool(json.loads(files[f"{DRILL}{SUMMARY}"]).get("twin"))
 
 
 def _is_safe_relative_path(name: str) -> bool:

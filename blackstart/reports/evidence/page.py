@@ -11,6 +11,7 @@ from xml.etree.ElementTree import Element, SubElement
 from blackstart.forecast import report as forecast
 from blackstart.model.quantities import format_duration
 from blackstart.model.restore_points import KNOWN, UPGRADE_JUDGEMENT, KnownBackup
+from blackstart.model.site_kind import TWIN_LIMITS
 from blackstart.reports.drill import track
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.earlier import hold_note
@@ -44,7 +45,7 @@ def page(
     ``findings`` are the site's open findings and those that this drill closed. ``missed`` are
     scheduled runs that never began.
     """
-    root, body = new_page(f"{summary.scenario} on {summary.site}", track.STYLE)
+    root, body = new_page(f"{summary.kind.prefix}{summary.scenario} on {summary.site}", track.STYLE)
     _add_verdict_section(body, recorded, summary)
     table(body, "Scope", (), _scope_rows(recorded, summary, standing))
     table(
@@ -54,6 +55,7 @@ def page(
         [
             (item.guest, _format_recovery_time(item), format_duration(item.budget_s), item.note)
             for item in summary.guests
+            if not summary.twin
         ],
     )
     table(
@@ -91,13 +93,13 @@ def page(
         body,
         "Notifications",
         ("sent", "message", "service", "delivered"),
-        _notification_rows(recorded),
+        () if summary.twin else _notification_rows(recorded),
     )
     table(
         body,
         "Backups known before the drill",
         ("backup of", "newest", "age", "objective (RPO)"),
-        _backup_rows(recorded),
+        () if summary.twin else _backup_rows(recorded),
     )
     table(
         body,
@@ -116,6 +118,8 @@ def _add_verdict_section(body: Element, recorded: Recorded, summary: Summary) ->
     title = f"{summary.scenario} on {summary.site}"
     headline(body, "h1", summary.verdict, title, recorded.marks)
     paragraph(body, gist.cause)
+    if summary.twin:
+        paragraph(body, f"The real site was not tested. {TWIN_LIMITS}")
     paragraph(body, f"Recovery (RTO): {gist.recovery}.")
     if gist.share is not None:
         bar(body, gist.share, f"{gist.share:.0%} of the objective")
@@ -131,7 +135,7 @@ def _scope_rows(recorded: Recorded, summary: Summary, standing: str) -> Iterable
     yield "started", f"{summary.begun}, ran for {format_duration(summary.duration_s)}"
     begin = recorded.begin.data
     yield (
-        "armed by",
+        "run by" if summary.twin else "armed by",
         f"{begin.get('by', 'not recorded')}{', unattended' * bool(begin.get('unattended'))}",
     )
     yield "drill", f"{summary.id}{f', {standing}' if standing else ''}"
@@ -139,7 +143,8 @@ def _scope_rows(recorded: Recorded, summary: Summary, standing: str) -> Iterable
     yield "evidence that the fault took effect", summary.proof or "none"
     if summary.open_faults:
         yield "NOT REVERTED", ", ".join(summary.open_faults)
-    yield "objective", f"everything recovered and stable within {format_duration(summary.budget_s)}"
+    limit = "timeout" if summary.twin else "objective"
+    yield limit, f"everything recovered and stable within {format_duration(summary.budget_s)}"
 
 
 def _format_recovery_time(item: GuestRecovery) -> str:
@@ -211,6 +216,6 @@ def _format_backup_age(seconds: float) -> str:
 
 
 def _assumption_rows(summary: Summary) -> Iterable[Row]:
-    yield "real", "; ".join(summary.parts.real) or "not declared"
+    yield "real", "; ".join(summary.parts.real) or ("nothing" if summary.twin else "not declared")
     yield "stand-ins", "; ".join(summary.parts.stand_in) or "none declared"
     yield from summary.environment.items()

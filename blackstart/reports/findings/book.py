@@ -15,7 +15,13 @@ from pydantic import Field, ValidationError
 from blackstart.errors import UsageError
 from blackstart.model.observed import Record
 from blackstart.pace import paced
-from blackstart.reports.findings.deficiency import Deficiency, Run, apply_runs, runs_of_drills
+from blackstart.reports.findings.deficiency import (
+    Deficiency,
+    Run,
+    apply_runs,
+    runs_of_drills,
+    runs_of_twin_drills,
+)
 from blackstart.safety.private import private_directory, private_file, write_private
 
 FORMAT = 1
@@ -80,7 +86,11 @@ def with_new_runs(book: Book, drills: Path, verified: Run | None = None) -> Book
 
     Raises ``JournalError`` if the drills directory cannot be read.
     """
-    found = tuple(runs_of_drills(drills, book.site, frozenset(book.drills)))
+    known = frozenset(book.drills)
+    found = (
+        *runs_of_drills(drills, book.site, known),
+        *runs_of_twin_drills(drills, book.site, known),
+    )
     runs = [run for _, run in found if run is not None]
     changes = {
         "drills": tuple(sorted({*book.drills, *(name for name, _ in found if name)})),

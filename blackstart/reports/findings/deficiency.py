@@ -17,12 +17,15 @@ from blackstart.model.finding import Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.verdict import Judgement, Verdict, worst
-from blackstart.reports.drill.earlier import is_effective_real_drill
+from blackstart.reports.drill.earlier import fault_took_effect
 from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.reports.drill.twin_drills import read_twin_drills
 from blackstart.safety.journal import journals
 
 VERIFY = "verify"
 """The ``source`` of findings from ``blackstart verify``; a drill's findings have its scenario."""
+ON_TWINS = " on twins"
+"""The suffix of the ``source`` of a twin drill's findings, so that twins never close a real one."""
 TOLD_WHEN_WRONG = frozenset({"reverted", "acceptance_has_not_expired", "declaration_is_needed"})
 """Checks that a run reports only when they fail, so a complete run without them closes them."""
 Key = tuple[str, str, str]
@@ -70,6 +73,11 @@ class Deficiency(Record):
         within = "" if self.source == VERIFY else f", {self.source}"
         return f"{self.claim} [{self.target}]{within}"
 
+    @property
+    def is_of_twins(self) -> bool:
+        """Whether a twin drill found the problem."""
+        return self.source.endswith(ON_TWINS)
+
     def set_aside(self, inventory: Inventory, today: date) -> str:
         """Return the inventory's reason to accept the finding or call it not applicable."""
         if self.source != VERIFY:
@@ -113,21 +121,23 @@ class Run:
 def apply_runs(known: Iterable[Deficiency], runs: Iterable[Run]) -> tuple[Deficiency, ...]:
     """Return the tracked findings after applying these runs in chronological order.
 
-    A run that is older than a finding's latest result does not change that finding.
+    A run that is older than a finding's latest result does not change that finding. A pass on the
+    real site also closes the same finding on twins.
     """
     held = {item.key: item for item in known}
     for run in sorted(runs, key=lambda item: item.at):
-        told = dict(run.said)
+        told, sources = dict(run.said), (run.source, run.source + ON_TWINS)
         if run.whole:
-            silent = (it for it in held.values() if it.source == run.source)
+            silent = (it for it in held.values() if it.source in sources)
             for item in silent:
                 if item.claim in TOLD_WHEN_WRONG:
                     told.setdefault((item.claim, item.target), Said(Verdict.PASS))
         for (claim, target), said in told.items():
-            key = (run.source, claim, target)
-            now = _apply_result(held.get(key), key, run, said)
-            if now is not None:
-                held[key] = now
+            for source in sources if said.verdict is Verdict.PASS else sources[:1]:
+                key = (source, claim, target)
+                now = _apply_result(held.get(key), key, run, said)
+                if now is not None:
+                    held[key] = now
     return tuple(held.values())
 
 
@@ -202,6 +212,16 @@ def runs_of_drills(
             yield (directory.name if summary.complete else ""), run
 
 
+def runs_of_twin_drills(
+    drills: Path, site: str, known: Collection[str]
+) -> Iterator[tuple[str, Run]]:
+    """Yield the same as ``runs_of_drills`` for twin drills, whose names end in ``ON_TWINS``."""
+    skip = {name.removesuffix(ON_TWINS) for name in known if name.endswith(ON_TWINS)}
+    for directory, summary in read_twin_drills(drills, site, skip):
+        name = directory.name + ON_TWINS if summary.complete else ""
+        yield name, _run_from_drill_summary(summary)
+
+
 def finding_target(summary: Summary, item: Judgement) -> str:
     """Return the target under which a drill's judgement is tracked as a finding."""
     return summary.site if item.name in RENUMBERED else item.target
@@ -218,8 +238,10 @@ def _run_from_drill_summary(summary: Summary) -> Run:
     for key, every in heard.items():
         verdict = worst(found for found, _ in every)
         problem = next(reason for found, reason in every if found is verdict)
-        proven = verdict is not Verdict.PASS or is_effective_real_drill(summary)
+        proven = verdict is not Verdict.PASS or fault_took_effect(summary)
         said[key] = Said(verdict if proven else Verdict.UNPROVEN, problem)
     ended = datetime.fromisoformat(summary.started) + timedelta(seconds=summary.duration_s)
-    whole = summary.verdict is Verdict.PASS and is_effective_real_drill(summary)
-    return Run(summary.scenario, summary.id, ended.astimezone(UTC), said, whole)
+    whole = summary.verdict is Verdict.PASS and fault_took_effect(summary)
+    return Run(
+        summary.scenario + ON_TWINS * summary.twin, summary.id, ended.astimezone(UTC), said, whole
+    )

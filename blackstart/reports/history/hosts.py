@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
 from blackstart.model.fault_table import kind_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
+from blackstart.reports.findings.deficiency import ON_TWINS
 from blackstart.reports.history.record import History
 from blackstart.reports.history.verifications import HostResult, Verifications
 from blackstart.reports.titles import drill_title
@@ -65,15 +66,34 @@ def hosts_of(inventory: Inventory, history: History, verified: Verifications) ->
     """Return the nodes of the inventory, the worst first."""
     hosts = []
     for name in inventory.nodes:
-        drills = sorted(_drill_results(name, history), key=lambda it: it.at, reverse=True)
-        failed = (it for it in drills if it.verdict is Verdict.FAIL)
+        booted = [verified.twins[name]] if name in verified.twins else []
         results = {
             Method.CHECKS: verified.checks.get(name),
-            Method.TWIN: verified.twins.get(name),
-            Method.DRILL: next(failed, drills[0] if drills else None),
+            Method.TWIN: _decisive([*booted, *_twin_drill_results(name, history)]),
+            Method.DRILL: _decisive(_drill_results(name, history)),
         }
         hosts.append(Host(name, {method: it for method, it in results.items() if it is not None}))
     return tuple(sorted(hosts, key=lambda host: WORST_FIRST.index(host.verdict)))
+
+
+def _decisive(results: Iterable[HostResult]) -> HostResult | None:
+    """Return the latest failure, or else the latest result."""
+    return max(results, key=lambda it: (it.verdict is Verdict.FAIL, it.at), default=None)
+
+
+def _twin_drill_results(host: str, history: History) -> Iterator[HostResult]:
+    """Yield the result of each scenario that rebooted the host's twin, and passed or failed."""
+    for line in history.twins:
+        attempt = line.decided
+        if not kind_of(line.fault).reboots or host not in attempt.hosts:
+            continue
+        title = drill_title(line.scenario, line.targets) + ON_TWINS
+        if line in history.failed_twins:
+            reason = f"{title}: {attempt.reason}"
+            yield HostResult(verdict=Verdict.FAIL, at=attempt.started, reason=reason)
+        elif attempt.verdict is Verdict.PASS and host in attempt.went_down:
+            reason = f"{title}. The hardware and the timing were not tested."
+            yield HostResult(verdict=Verdict.PASS, at=attempt.started, reason=reason)
 
 
 def _drill_results(host: str, history: History) -> Iterator[HostResult]:

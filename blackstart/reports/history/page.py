@@ -10,13 +10,15 @@ from blackstart.errors import JournalError
 from blackstart.invocation import command_line
 from blackstart.model.finding import Severity
 from blackstart.model.quantities import format_duration
+from blackstart.model.site_kind import TWIN_LIMITS
 from blackstart.model.verdict import Verdict
 from blackstart.power import picture
 from blackstart.power.page import add_forecasts, forecast_path
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import explain_verdict
 from blackstart.reports.drill.summary import summary_of
-from blackstart.reports.findings.deficiency import VERIFY, Deficiency
+from blackstart.reports.drill.twin_drills import drill_directory
+from blackstart.reports.findings.deficiency import ON_TWINS, VERIFY, Deficiency
 from blackstart.reports.findings.table import urgent_first
 from blackstart.reports.history import page_style
 from blackstart.reports.history.hosts import WORST_FIRST, Host, Method
@@ -56,7 +58,8 @@ LIMITS: Mapping[Method | None, str] = {
 }
 LEGEND = (
     "Checks read a host's configuration. A twin boots a copy of its disks. "
-    "A drill reboots the host itself. Recovery times exclude the time for which a fault was held. "
+    "A drill reboots the host itself; a drill on twins counts as a twin. "
+    "Recovery times exclude the time for which a fault was held. "
     "This page is static: ages count from its last update."
 )
 
@@ -161,9 +164,12 @@ def _add_history_section(parent: Element, site: Status, now: datetime) -> None:
         _add_verify_row(rows, site.verified.runs, now)
     for line in site.history.lines:
         _add_drill_row(rows, site, line, now)
+    for line in site.history.twins:
+        _add_drill_row(rows, site, line, now, twin=True)
     rows[:] = sorted(rows, key=lambda row: WORST_FIRST.index(Verdict(row.attrib["data-verdict"])))
     if not site.history.lines:
-        _add_command_hint(rows, "No drills yet. Plan the first one: ", "drill --plan", site)
+        label = f"No {'real ' * bool(site.history.twins)}drills yet. Plan the first one: "
+        _add_command_hint(rows, label, "drill --plan", site)
     for run in site.history.missed:
         row = _add_element(rows, "p", verdict=Verdict.UNPROVEN)
         _add_element(
@@ -212,16 +218,21 @@ def _add_verify_row(parent: Element, runs: Sequence[Verification], now: datetime
         paragraph(row, _truncate_reason(last.reason))
 
 
-def _add_drill_row(parent: Element, site: Status, line: Line, now: datetime) -> None:
+def _add_drill_row(
+    parent: Element, site: Status, line: Line, now: datetime, *, twin: bool = False
+) -> None:
     last = line.last
     title = drill_title(line.scenario, line.targets) + " (simulated)" * last.simulated
     subtitle = age(last.started, now)
     if last.verdict is not Verdict.PASS:
         subtitle += f"; last passed {age(line.proven, now)}" if line.proven else "; never passed"
-    row = _add_history_row(parent, line.verdict, result(line), title, subtitle)
+    row = _add_history_row(parent, line.verdict, result(line), title + ON_TWINS * twin, subtitle)
     row[0].set("title", line.scenario)
     _add_verdict_strip(row, [(it.verdict, _attempt_tooltip(it)) for it in line.attempts])
-    _add_recovery_time(SubElement(row, "div"), last)
+    if twin:
+        paragraph(SubElement(row, "div"), TWIN_LIMITS, "faint")
+    else:
+        _add_recovery_time(SubElement(row, "div"), last)
     for note in _drill_row_notes(site, line):
         paragraph(row, _truncate_reason(note))
 
@@ -261,7 +272,7 @@ def _drill_row_notes(site: Status, line: Line) -> Iterator[str]:
 def _root_cause_of(site: Status, attempt: Attempt) -> str:
     """Return the root cause of a verdict, or the stored reason if the drill's files are damaged."""
     try:
-        recorded = read_directory(site.drills / attempt.drill)
+        recorded = read_directory(drill_directory(site.drills, attempt.drill))
         return explain_verdict(recorded, summary_of(recorded))
     except (JournalError, OSError, ValueError, LookupError):
         return attempt.reason
@@ -300,6 +311,8 @@ def _add_finding_row(parent: Element, site: Status, item: Deficiency) -> None:
     row = _add_element(parent, "div", "finding", verdict=NONE if accepted else colour)
     heading = SubElement(row, "h3")
     _add_element(heading, "span", "tag", item.severity.upper()).tail = " "
+    if item.is_of_twins:
+        _add_element(heading, "span", "tag", "TWIN", Verdict.UNPROVEN).tail = " "
     if item.is_overdue(site.inventory, site.today):
         _add_element(heading, "span", "tag", "OVERDUE", Verdict.FAIL).tail = " "
     problem = item.problem.removeprefix(f"{item.target} ")
@@ -312,7 +325,9 @@ def _add_finding_row(parent: Element, site: Status, item: Deficiency) -> None:
             _add_element(row, "code", text=fix)
     else:
         origin = f"found on {item.since:%Y-%m-%d}"
-        title, evidence = drill_title(item.source, ()), site.drills / item.found_by
+        scenario = item.source.removesuffix(ON_TWINS)
+        title = drill_title(scenario, ()) + ON_TWINS * item.is_of_twins
+        evidence = drill_directory(site.drills, item.found_by)
         paragraph(row, f"Fix the cause and repeat the drill: {title}. Evidence: {evidence}")
     facts = (
         accepted,

@@ -21,6 +21,7 @@ from blackstart.model.subjects import subject
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.earlier import is_effective_real_drill, recovery_times_of
 from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.reports.drill.twin_drills import read_twin_drills
 from blackstart.safety import journal
 from blackstart.safety.private import private_directory, private_file
 
@@ -245,7 +246,8 @@ class History(Record):
 
     ``unreadable`` names the drills that cannot be read, and why. ``missed`` has the scheduled runs
     of the last 90 days that never began. ``forecasts``, oldest first, record blackstart's own
-    accuracy and do not affect the site's verdict.
+    accuracy and do not affect the site's verdict. Neither do ``twins``, the twin drills, which have
+    no recovery times.
     """
 
     site: str
@@ -254,6 +256,20 @@ class History(Record):
     unreadable: tuple[str, ...]
     missed: tuple[Missed, ...] = ()
     forecasts: tuple[Forecasted, ...] = ()
+    twins: tuple[Line, ...] = ()
+
+    @property
+    def failed_twins(self) -> tuple[Line, ...]:
+        """The scenarios that failed on twins, and have passed neither there nor for real since."""
+        proven = {(line.scenario, line.targets): line.proven for line in self.lines}
+        return tuple(
+            line
+            for line in self.twins
+            if line.decided.verdict is Verdict.FAIL
+            and not (
+                (at := proven.get((line.scenario, line.targets))) and at > line.decided.started
+            )
+        )
 
     @property
     def verdict(self) -> Verdict:
@@ -293,7 +309,21 @@ def history(inventory: Inventory, drills: Path, today: date) -> History:
             for it in found
             if it.score is not None and it.score.counted
         ),
+        twins=_twin_lines(inventory, drills),
     )
+
+
+def _twin_lines(inventory: Inventory, drills: Path) -> tuple[Line, ...]:
+    """Return the site's twin drills by scenario, without anything that depends on timing."""
+    found = sorted(read_twin_drills(drills, inventory.site), key=lambda it: it[1].started)
+    attempts = {
+        summary.id: _attempt_from_summary(summary, directory, inventory).model_copy(
+            update={"recovery_s": None, "back_s": {}, "open_faults": ()}
+        )
+        for directory, summary in found
+    }
+    lines = _group_by_scenario((summary for _, summary in found), attempts)
+    return tuple(line.model_copy(update={"flaky": False}) for line in lines)
 
 
 def _attempt_from_summary(summary: Summary, directory: Path, inventory: Inventory) -> Attempt:

@@ -11,6 +11,7 @@ from pathlib import Path
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.reports.findings.book import Book
+from blackstart.reports.findings.deficiency import ON_TWINS
 from blackstart.reports.findings.table import critical, overdue
 from blackstart.reports.history.hosts import WORST_FIRST, Host, Method, hosts_of
 from blackstart.reports.history.record import History
@@ -67,6 +68,7 @@ class Status:
             *self._open_fault_headlines(),
             *self._failed_verify_headlines(),
             *self._failed_drill_headlines(),
+            *self._failed_twin_drill_headlines(),
             *self._finding_headlines(),
             *self._power_forecast_headlines(),
             *self.notices,
@@ -110,8 +112,8 @@ class Status:
         failed = [
             (host.name, result)
             for host in self.hosts
-            for method, result in host.results.items()
-            if method is not Method.DRILL and result.verdict is FAIL
+            for results in (self.verified.checks, self.verified.twins)
+            if (result := results.get(host.name)) and result.verdict is FAIL
         ]
         if failed:
             reboot = [(name, result) for name, result in failed if not result.power_cut_only]
@@ -136,8 +138,14 @@ class Status:
                 text = f"{title} has no result"
                 yield Headline(UNPROVEN, "UNPROVEN", text, line.last.reason, of_drills=True)
 
+    def _failed_twin_drill_headlines(self) -> Iterator[Headline]:
+        for line in sorted(self.history.failed_twins, key=lambda it: it.last.started, reverse=True):
+            text = f"{drill_title(line.scenario, line.targets)} failed{ON_TWINS}"
+            yield Headline(FAIL, "FAIL", text, line.decided.reason)
+
     def _finding_headlines(self) -> Iterator[Headline]:
         failing = {line.scenario for line in self.history.lines if line.decided.verdict is FAIL}
+        failing |= {line.scenario + ON_TWINS for line in self.history.failed_twins}
         urgent = critical(self.book, self.inventory, self.today)
         for word, state, found in (
             ("CRITICAL", "critical and open", [it for it in urgent if it.source not in failing]),
@@ -145,7 +153,8 @@ class Status:
         ):
             if found:
                 count = "1 finding is" if len(found) == 1 else f"{len(found)} findings are"
-                yield Headline(FAIL, word, f"{count} {state}", found[0].problem)
+                detail = "On twins: " * found[0].is_of_twins + found[0].problem
+                yield Headline(FAIL, word, f"{count} {state}", detail)
 
     def _power_forecast_headlines(self) -> Iterator[Headline]:
         if self.power_problem:

@@ -39,6 +39,7 @@ def document(history: History) -> Mapping[str, Any]:
         "unreadable": list(history.unreadable),
         "missed": [item.model_dump(mode="json") for item in history.missed],
         **({"forecasts": _forecast_accuracy_as_json(history)} if history.forecasts else {}),
+        **({"twin_drills": [*map(_line_as_json, history.twins)]} if history.twins else {}),
     }
 
 
@@ -218,6 +219,10 @@ def _remarks_by_label(history: History) -> Mapping[str, list[str]]:
         ],
         "flaky": [f"{line.scenario}: {FLAKY}" for line in history.lines if line.flaky],
         "unproven": list(_describe_drills_with_verdict(history, Verdict.UNPROVEN)),
+        "on twins": [
+            f"{line.scenario}: {line.last.verdict}, {line.last.reason} ({line.last.drill})"
+            for line in sorted(history.twins, key=lambda it: WORST_FIRST.index(it.verdict))
+        ],
         "missed": [f"{it.schedule}, {it.seen:%Y-%m-%d}: {it.why}" for it in history.missed],
         "never drilled": [f"{name}: {it}" for name, it in undrilled_faults(history).items()],
         "cannot be read": list(history.unreadable),

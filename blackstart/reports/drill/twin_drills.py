@@ -1,0 +1,46 @@
+"""Finds twin drills, which are stored among the real drills or in a directory beside them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from blackstart.directories import TWIN_DRILLS
+from blackstart.errors import JournalError
+from blackstart.model.site_kind import SiteKind
+from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.safety.journal import journals
+
+
+def twin_drills_beside(drills: Path) -> Path:
+    """Return ``reports/twin/drills`` for ``reports/drills``, wherever ``reports`` is."""
+    return drills.parent.joinpath(*TWIN_DRILLS.parts[1:])
+
+
+def drill_directory(drills: Path, name: str) -> Path:
+    """Return the directory of a drill by name: in ``drills``, or else among the twin drills."""
+    beside = twin_drills_beside(drills) / name
+    return beside if beside.is_dir() and not (drills / name).is_dir() else drills / name
+
+
+def read_twin_drills(
+    drills: Path, site: str, skip: Collection[str] = ()
+) -> Iterator[tuple[Path, Summary]]:
+    """Yield the directory and summary of each twin drill of a site, except those named in ``skip``.
+
+    Plans are omitted. So are unreadable drills, because they cannot hide a fault on the real site.
+    """
+    found: list[Path] = []
+    for root in dict.fromkeys((drills, twin_drills_beside(drills))):
+        with suppress(JournalError):
+            found += (journal.parent for journal in journals(root, SiteKind.TWIN))
+    for directory in found:
+        if directory.name in skip:
+            continue
+        try:
+            summary = stored_summary(directory)
+        except (JournalError, ValueError, LookupError, OSError):
+            continue
+        if summary.site == site and not summary.plan_only:
+            yield directory, summary

@@ -1,0 +1,244 @@
+"""Every record of a twin drill is marked, and none of its times counts against an objective."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+from click.testing import CliRunner
+
+from blackstart.cli.evidence import evidence
+from blackstart.cli.schedule import schedule
+from blackstart.errors import Unproven
+from blackstart.faults.reboot import reboot
+from blackstart.model.site_kind import TWIN_LIMITS
+from blackstart.monitoring import notify
+from blackstart.monitoring.home_assistant import messages
+from blackstart.monitoring.publish import read_status, render_metrics, render_page
+from blackstart.reports.drill import overview
+from blackstart.reports.drill.allure_results import environment, write_result
+from blackstart.reports.drill.contents import contents
+from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.files import write_files
+from blackstart.reports.drill.summary import summarise
+from blackstart.reports.drill.terminal import brief_result_lines
+from blackstart.reports.evidence import pack as packing
+from blackstart.reports.evidence.page import page
+from blackstart.reports.findings.book import current
+from blackstart.reports.findings.update import save_findings
+from blackstart.reports.history.hosts import Method
+from blackstart.reports.history.record import history
+from blackstart.reports.history.status import Status
+from blackstart.reports.history.table import document
+from blackstart.simulation.clock import EPOCH
+from blackstart.simulation.failure_modes import Lies
+from blackstart.simulation.world import World
+
+from .drilling import Harness
+from .families import promises, shared_site
+from .running import ROOT, run
+from .site import site_of, twins_of
+
+SITE = shared_site()
+NOW = datetime.fromtimestamp(EPOCH, UTC)
+SCENARIO = "test_node_reboot[a1]"
+BROKEN = Lies(never_returns=frozenset({"box"}))
+SLOW = Lies(slow={"box": SITE.guests["box"].budget + 60})
+REAL, TWINS = Path("reports/drills"), Path("reports/twin/drills")
+
+
+@pytest.fixture(autouse=True)
+def in_empty_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+def drill(day: int, lies: Lies | None = None, *, twin: bool = True, into: Path = TWINS) -> Path:
+    """Reboot a1 on the given day, and return the drill's directory."""
+    world = World(SITE, lies)
+    world.reset_to_initial_state(EPOCH + day * 86400)
+    harness = Harness(Path.cwd(), world, (twins_of if twin else site_of)(world))
+    made, drills = harness.drill(SCENARIO, budget_s=1200), Path.cwd() / (into if twin else REAL)
+    made.terms = replace(made.terms, drills=drills, directory=drills / f"day{day}")
+    try:
+        with made.fault(reboot("a1")):
+            made.recovers(*promises(harness.site, reboot("a1")))
+    except AssertionError:
+        assert lies is not None
+    write_files(made.terms.directory, pictures=False)
+    return made.terms.directory
+
+
+def status() -> Status:
+    return read_status(SITE, history(SITE, REAL, NOW.date()), REAL)
+
+
+def home_assistant() -> dict[str, Any]:
+    found = status()
+    return dict(messages(SITE, found.history, found.book, None, NOW.date()))
+
+
+def test_the_summary_and_the_terminal_are_marked() -> None:
+    directory = drill(1)
+    stored = json.loads((directory / "summary.json").read_text())
+    assert (stored["site"], stored["twin"], "simulated" in stored) == ("lab", True, False)
+    headline, *others = brief_result_lines(summarise(directory), directory)
+    assert headline.split()[:3] == ["PASS", "TWIN", SCENARIO]
+    assert TWIN_LIMITS in others[-1]
+
+
+def test_a_slow_guest_fails_on_the_real_site_but_not_on_twins() -> None:
+    assert summarise(drill(1, SLOW, twin=False)).verdict == "fail"
+    summary = summarise(drill(2, SLOW))
+    assert summary.verdict == "pass"
+    (box,) = (guest for guest in summary.guests if guest.guest == "box")
+    assert box.recovery_s is not None
+    assert box.recovery_s.lower_s > box.budget_s
+    assert box.within is None
+
+
+def test_the_pages_are_marked_and_show_no_objective() -> None:
+    directory = drill(1, SLOW)
+    own = page(read_directory(directory), summarise(directory))
+    report = overview.page(contents(Path("none"), TWINS), overview.Allure(), NOW)
+    for html in (own, report):
+        assert '<span class="mark">TWIN</span>' in html
+        assert TWIN_LIMITS in html
+        assert "of the objective" not in html
+
+
+def test_the_report_of_a_twin_run_shows_it_even_among_real_drills() -> None:
+    drill(1, twin=False)
+    directory = drill(2, into=REAL)
+    write_result(directory, Path("results"))
+    assert [it.directory.name for it in contents(Path("results"), REAL).drills] == ["day2"]
+    assert [it.directory.name for it in contents(Path("none"), REAL).drills] == ["day1"]
+
+
+def test_junit_and_allure_are_marked(tmp_path: Path) -> None:
+    (tmp_path / "as_twins.py").write_text(
+        "from dataclasses import replace\n"
+        "from blackstart.simulation import drivers\n"
+        "simulated = drivers.simulated_site\n"
+        "drivers.simulated_site = lambda it: replace(simulated(it), simulated=False, twin=True)\n"
+    )
+    scenario = f"{ROOT}/scenarios/test_node_reboot.py::test_node_reboot[pve1]"
+    options = "--simulated", f"--inventory={ROOT}/inventory/rack.yaml", "--rootdir=."
+    outputs = "--alluredir=live", "--junitxml=junit.xml"
+    ran = run(tmp_path, "pytest", "-p", "as_twins", *options, *outputs, scenario)
+    assert ran.code == 0, ran.said
+    junit = (tmp_path / "junit.xml").read_text()
+    assert '<property name="twin" value="true" />' in junit
+    assert 'name="simulated"' not in junit
+    (directory,) = ran.drills
+    assert not (directory / "recovery.png").exists()
+    write_result(directory, tmp_path / "made")
+    live, made = (
+        json.loads(next(Path(name).glob("*-result.json")).read_text()) for name in ("live", "made")
+    )
+    for result in (live, made):
+        assert result["name"] == "TWIN test_node_reboot[pve1]"
+        assert {"name": "tag", "value": "twin"} in result["labels"]
+        assert TWIN_LIMITS in result["descriptionHtml"]
+    assert live["historyId"] == made["historyId"]
+    assert environment([summarise(directory)], {})["TWIN"].startswith("1 of 1 drills")
+
+
+@pytest.mark.parametrize("into", [TWINS, REAL])
+def test_a_pass_counts_as_a_twin_and_never_as_a_drill(into: Path) -> None:
+    drill(0, into=into)
+    found = status()
+    (a1,) = (host for host in found.hosts if host.name == "a1")
+    assert (a1.method, a1.verdict, Method.DRILL in a1.results) == (Method.TWIN, "pass", False)
+    assert (found.history.lines, found.history.verdict) == ((), "unproven")
+    assert ("a1", "reboot") in [(it.target, it.fault) for it in found.history.undrilled]
+    (attempt,) = document(found.history)["twin_drills"][0]["attempts"]
+    assert (attempt["recovery_s"], attempt["back_s"]) == (None, {})
+    html = render_page([SITE], REAL)
+    assert "Reboot of a1 on twins" in html
+    assert "Came back in a drill" not in html
+
+
+def test_metrics_and_home_assistant_keep_twin_drills_apart() -> None:
+    drill(1, twin=False)
+    before, state = render_metrics(SITE, REAL), home_assistant()["blackstart/lab/state"]
+    drill(2, SLOW)
+    added = set(render_metrics(SITE, REAL).splitlines()) ^ set(before.splitlines())
+    assert {line.partition("{")[0] for line in added if not line.startswith("#")} == {
+        "blackstart_twin_drill_verdict",
+        "blackstart_twin_drill_last_run_timestamp_seconds",
+        "blackstart_twin_drill_last_pass_timestamp_seconds",
+    }
+    published = home_assistant()
+    assert published["blackstart/lab/state"] == state | {"twin_drill": "pass"}
+    assert "homeassistant/sensor/blackstart_lab/twin_drill/config" in published
+
+
+@pytest.mark.parametrize("twin", [True, False])
+def test_a_failure_on_twins_is_shown_until_the_scenario_passes_anywhere(twin: bool) -> None:
+    drill(1, BROKEN)
+    save_findings(SITE, REAL)
+    failed = status()
+    assert failed.headline.text == "Reboot of a1 failed on twins"
+    assert (failed.hosts[0].name, failed.hosts[0].method) == ("a1", Method.TWIN)
+    assert {it.source for it in failed.book.open} == {f"{SCENARIO} on twins"}
+    html = render_page([SITE], REAL)
+    assert html.count(">TWIN</span>") == len(failed.book.open)
+    assert "Evidence: reports/twin/drills/day1" in html
+    assert home_assistant()["blackstart/lab/state"]["problem"] == "ON"
+    drill(2, twin=twin)
+    fixed = status()
+    assert not fixed.book.open
+    assert "fail" not in [it.verdict for it in (*fixed.problems, *fixed.hosts)]
+    assert home_assistant()["blackstart/lab/state"]["problem"] == "OFF"
+
+
+def test_a_pass_on_twins_does_not_clear_a_real_failure() -> None:
+    drill(1, BROKEN, twin=False)
+    findings = current(REAL, "lab").open
+    drill(2)
+    assert current(REAL, "lab").open == findings != ()
+    assert status().headline.text == "Reboot of a1 failed"
+    assert (status().hosts[0].method, status().hosts[0].verdict) == (Method.DRILL, "fail")
+
+
+@pytest.mark.parametrize("into", [TWINS, REAL])
+def test_an_evidence_pack_is_marked_and_has_no_chain(into: Path) -> None:
+    drill(1, twin=False)
+    drill(2, into=into)
+    for arguments in (["day2", "-o", "pack.zip"], ["verify", "pack.zip"]):
+        result = CliRunner().invoke(evidence, arguments)
+        assert result.exit_code == 0, result.output
+        assert "TWIN: the real site was not tested" in result.output
+    files = packing.unzip(Path("pack.zip"))
+    assert packing.check(files).chain == ()
+    assert TWIN_LIMITS in files["report.html"].decode()
+
+
+def test_a_pack_without_the_mark_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
+    directory = drill(1)
+    unmarked = summarise(directory).model_copy(update={"twin": False})
+    with monkeypatch.context() as patched:
+        patched.setattr(packing, "summary_of", lambda _: unmarked)
+        files = packing.pack(directory, made_at="", made_by="")
+    with pytest.raises(Unproven, match="does not match the pack's journal"):
+        packing.check(files)
+
+
+@pytest.mark.parametrize("twin", [True, False])
+def test_only_a_real_drill_is_notified(twin: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    sent: list[object] = []
+    monkeypatch.setattr(notify, "send_with_heartbeat", lambda _, it: sent.append(it) or ())
+    inventory = SITE.model_copy(update={"notify": object()})
+    with notify.notifying_about_drills(inventory, ["--unattended", *["--twin"] * twin]):
+        drill(1, twin=twin, into=REAL)
+    assert len(sent) == (not twin)
+
+
+def test_a_twin_drill_cannot_be_scheduled() -> None:
+    site = f"--inventory={ROOT}/inventory/rack.yaml"
+    result = CliRunner().invoke(schedule, ["add", "x", site, "--on", "Sat 03:00", "--", "--twin"])
+    assert "a twin drill sends no notification" in f"{result.exception}{result.output}"
