@@ -38,6 +38,7 @@ class FaultKind:
         runs: The commands of a custom fault.
         stays_off: Only blackstart is sure to switch the node on again, so a person must attend.
         stops_guest: The target is a guest that is shut down or rebooted.
+        has_drill: Whether a scenario can inject it; otherwise it only names a consent and an undo.
     """
 
     applies_to: tuple[Kind, ...]
@@ -54,6 +55,7 @@ class FaultKind:
     runs: str = ""
     stays_off: bool = False
     stops_guest: bool = False
+    has_drill: bool = True
 
 
 _NODE: tuple[Kind, ...] = ("nodes",)
@@ -141,6 +143,19 @@ SHIPPED: Mapping[str, FaultKind] = {
         steps=(
             "blackstart.rehearsal.file_steps:RestoreFiles",
             "blackstart.rehearsal.file_steps:RemoveFiles",
+        ),
+    ),
+    "twin-snapshot": FaultKind(
+        _HOST,
+        fencing="never",
+        has_drill=False,
+        steps=(
+            "blackstart.twin.frozen.steps:TakeLvmSnapshot",
+            "blackstart.twin.frozen.steps:RemoveLvmSnapshot",
+            "blackstart.twin.frozen.steps:TakeZfsCheckpoint",
+            "blackstart.twin.frozen.steps:DiscardZfsCheckpoint",
+            "blackstart.twin.frozen.steps:TakeBtrfsSnapshots",
+            "blackstart.twin.frozen.steps:RemoveBtrfsSnapshots",
         ),
     ),
 }

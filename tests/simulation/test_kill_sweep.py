@@ -49,7 +49,7 @@ def test_killed_between_two_faults_nothing_stays_broken(root: Path) -> None:
 
 def test_every_fault_is_swept() -> None:
     swept = {fault_of(family).name for family in FAMILIES}
-    assert swept == {*SHIPPED, "mark"}
+    assert swept == {"mark", *(name for name, row in SHIPPED.items() if row.has_drill)}
 
 
 def test_dead_men_that_do_nothing_turn_the_sweep_red(root: Path) -> None:

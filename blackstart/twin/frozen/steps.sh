@@ -1,0 +1,101 @@
+#: prologue
+export LC_ALL=C TZ=UTC LVM_SUPPRESS_FD_WARNINGS=1 PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
+
+#: lvm_unchanged
+[ "$(vgs --noheadings -o vg_seqno @GROUP@ | tr -d ' ')" = @SEQNO@ ]
+
+#: lvm_create
+# setsid: LVM suspends the volume for a moment, and a timeout must not kill it in between.
+# --monitor n: dmeventd would stay running, and could grow the snapshot.
+setsid -w lvcreate -qq --config 'backup{archive=0}' --monitor n --snapshot --permission r \
+    --chunksize 32k --size @SIZE@b --name @NAME@ @GROUP@/@VOLUME@
+
+#: lvm_remove
+volume=@GROUP@/@NAME@
+lvs "$volume" >/dev/null 2>&1 || exit 0
+# After a lost connection, our disk reader still has the device open.
+if device=$(readlink -e "/dev/$volume"); then
+    for reader in $(grep -ls 'blackstart-reade[r]' /proc/[0-9]*/cmdline | cut -d/ -f3); do
+        if readlink "/proc/$reader"/fd/* | grep -qxF "$device"; then kill "$reader"; fi
+    done
+fi
+setsid -w lvremove -qq --config 'backup{archive=0}' --yes "$volume"
+
+#: lvm_absent
+volumes=$(lvs --noheadings -o lv_name @GROUP@) || exit
+! echo "$volumes" | tr -d ' ' | grep -qxF @NAME@
+
+#: lvm_status
+state=$(dmsetup status @DEVICE@) || exit
+case $state in *' snapshot '[0-9]*) ;; *) echo "it is full" >&2; exit 1 ;; esac
+
+#: zfs_possible
+[ "$(zpool list -H -o checkpoint @POOL@)" = - ]
+
+#: zfs_create
+marker=@MARKER@
+zfs snapshot "$marker" || exit
+zpool checkpoint @POOL@ || { zfs destroy "$marker"; exit 1; }
+created=$(zpool status @POOL@ | sed -n 's/^ *checkpoint: created \([^,]*\),.*/\1/p')
+[ -n "$created" ] && zfs set "blackstart:checkpoint=$created" "$marker"
+
+#: zfs_remove
+marker=@MARKER@
+ours=$(zfs get -H -o value blackstart:checkpoint "$marker" 2>/dev/null) || exit 0
+status=$(zpool status @POOL@) || exit
+created=$(echo "$status" | sed -n 's/^ *checkpoint: created \([^,]*\),.*/\1/p')
+# "-": the creation was interrupted before it recorded the time.
+if [ -n "$created" ] && { [ "$ours" = "$created" ] || [ "$ours" = - ]; }; then
+    zpool checkpoint -d @POOL@ || exit
+fi
+zfs destroy "$marker"
+
+#: zfs_absent
+# A pool that is not imported yet may still have the checkpoint.
+snapshots=$(zfs list -H -o name -t snapshot -d 1 @POOL@) || exit
+! echo "$snapshots" | grep -qxF @MARKER@
+
+#: zfs_status
+state=$(zpool list -Hp -o health,capacity @POOL@) || exit
+set -- $state
+[ "$1" = ONLINE ] || { echo "the pool is $1" >&2; exit 1; }
+[ "$2" -lt @FULL@ ] || { echo "the pool is $2% full" >&2; exit 1; }
+zpool status @POOL@ | grep -o 'checkpoint: created [^,]*' || { echo "it was discarded" >&2; exit 1; }
+
+#: zfs_txg
+zpool history -i @POOL@ | sed -n 's/.* checkpointed uberblock txg=\([0-9]*\).*/\1/p' | tail -n 1
+
+#: btrfs_is
+[ "$(btrfs inspect-internal rootid @PATH@)" = @ID@ ]
+
+#: btrfs_prepare
+# Private, because a subvolume's own parent directory may be.
+mkdir -m 700 @DIRECTORY@ && btrfs filesystem sync @DIRECTORY@ >/dev/null || exit
+timeout @SECONDS@ btrfs subvolume sync @DIRECTORY@ >/dev/null
+exit 0
+
+#: btrfs_create
+btrfs subvolume snapshot -r @PATH@ @TARGET@ >/dev/null
+
+#: btrfs_sync
+# btrfs drops deleted but open files from a new snapshot; commit that too.
+btrfs filesystem sync @DIRECTORY@ >/dev/null
+
+#: btrfs_remove
+directory=@DIRECTORY@
+[ -d "$directory" ] && ! [ -L "$directory" ] || exit 0
+for snapshot in "$directory"/[0-9]*; do
+    [ -L "$snapshot" ] || ! [ -d "$snapshot" ] || btrfs subvolume delete "$snapshot" >/dev/null
+done
+rmdir "$directory" && sync -f "${directory%/*}/"
+
+#: btrfs_absent
+# A file system that is not mounted yet may still have the snapshots.
+[ "$(stat -f -c %T @MOUNT@)" = btrfs ] && ! [ -e @DIRECTORY@ ]
+
+#: btrfs_status
+# A balance moves the blocks of a snapshot, which gives it a new generation.
+for snapshot in @DIRECTORY@/[0-9]*; do
+    shown=$(btrfs subvolume show "$snapshot") || exit
+    echo "${snapshot##*/}" $(echo "$shown" | awk '/^\t(Subvolume ID|Generation):/ { print $NF }')
+done

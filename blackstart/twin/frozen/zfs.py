@@ -1,0 +1,141 @@
+"""Checkpoint ZFS pools, and show their labels as they were at the checkpoint.
+
+A dataset's snapshot would not do: ZFS reuses the blocks of the pool's own metadata within seconds.
+A checkpoint keeps every block that one uberblock refers to (zpool-checkpoint(8)).
+"""
+
+from __future__ import annotations
+
+import hashlib
+import struct
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+
+from blackstart.errors import Unproven
+from blackstart.twin.frozen.disks import Region, Saved
+from blackstart.twin.frozen.layout import Layout, Place, Query, Unsupported
+from blackstart.twin.frozen.steps import TakeZfsCheckpoint, script
+from blackstart.twin.reader import Reader
+
+FULLEST_PERCENT = 80
+RELEASE_PERCENT = 90
+"""A checkpoint keeps deleted data, so it is given up when the pool is this full."""
+LABEL, RING = 256 << 10, 128 << 10
+"""The size of each of a device's four labels, and of the ring of uberblocks that ends a label."""
+_SLOT_SIZES = (1024, 2048, 4096, 8192)
+_UBERBLOCK_MAGIC = struct.pack("<Q", 0x00BAB10C)
+_TXG, _CHECKPOINT_TXG = 16, 200
+
+
+@dataclass(frozen=True, slots=True)
+class Pool:
+    """A pool, with the places of its devices."""
+
+    change: TakeZfsCheckpoint
+    devices: Sequence[str]
+    places: Sequence[Place]
+
+    @property
+    def title(self) -> str:
+        """Its name in messages."""
+        return f"ZFS pool {self.change.pool}"
+
+    @property
+    def lines(self) -> Sequence[str]:
+        """Describe the checkpoint and its side effects."""
+        return [
+            f"checkpoint of {self.title}; meanwhile, deleting frees no space, and no disk can be "
+            "attached, replaced or removed"
+        ]
+
+    @property
+    def changes(self) -> Sequence[TakeZfsCheckpoint]:
+        """The step that takes the checkpoint."""
+        return [self.change]
+
+    @property
+    def status(self) -> str:
+        """A command that fails if the checkpoint is gone, or if the pool needs it gone."""
+        return script("zfs_status", pool=self.change.pool, full=RELEASE_PERCENT)
+
+    def freeze(self, reader: Reader, take: Callable[[], str], query: Query) -> Sequence[Region]:
+        """Save the labels at once, while their rings still have the checkpoint's uberblock."""
+        take()
+        reads = [
+            (place, at, reader.read(place.disk, place.start + at, LABEL))
+            for place in self.places
+            for at in label_offsets(place.size)
+        ]
+        labels = [(place, at, future.result()) for place, at, future in reads]
+        txg = query(script("zfs_txg", pool=self.change.pool)).strip()
+        if not txg.isdecimal():
+            raise Unproven(f"the history of {self.title} does not list the checkpoint")
+        rewound = [(place, at, *rewind(label, at, int(txg))) for place, at, label in labels]
+        if not any(found for *_, found in rewound):
+            raise Unproven(f"{self.title} overwrote the uberblock of its checkpoint too quickly")
+        return [Saved(place.disk, place.start + at, label) for place, at, label, _ in rewound]
+
+
+def label_offsets(size: int) -> tuple[int, ...]:
+    """Return where a device of this size has its labels."""
+    end = size // LABEL * LABEL
+    return 0, LABEL, end - 2 * LABEL, end - LABEL
+
+
+def rewind(label: bytes, offset: int, txg: int) -> tuple[bytes, bool]:
+    """Return a label with no uberblock but that of ``txg``, and whether it has that one.
+
+    The uberblock is marked as a checkpoint, as by ``zpool import --rewind-to-checkpoint``, so that
+    ZFS ignores the intent log, whose blocks a checkpoint does not keep.
+    """
+    for at in range(LABEL - RING, LABEL, _SLOT_SIZES[0]):
+        if label[at : at + 8] != _UBERBLOCK_MAGIC:
+            continue
+        if struct.unpack_from("<Q", label, at + _TXG)[0] != txg:
+            continue
+        for size in _SLOT_SIZES:
+            slot = bytearray(label[at : at + size])
+            if with_checksum(slot, offset + at) == slot:
+                struct.pack_into("<Q", slot, _CHECKPOINT_TXG, txg)
+                before = label[: LABEL - RING].ljust(at, b"\0")
+                return (before + with_checksum(slot, offset + at)).ljust(LABEL, b"\0"), True
+    return label[: LABEL - RING].ljust(LABEL, b"\0"), False
+
+
+def with_checksum(slot: bytes | bytearray, offset: int) -> bytes:
+    """Return an uberblock's slot with the checksum that it needs at this offset of its device."""
+    body = bytes(slot[:-32])
+    words = struct.unpack(">4Q", hashlib.sha256(body + struct.pack("<Q24x", offset)).digest())
+    return body + struct.pack("<4Q", *words)
+
+
+def find(layout: Layout, name: str) -> Iterator[Pool | str]:
+    """Yield each pool that can be checkpointed, and a line for each other one."""
+    pools: list[tuple[list[str], list[str]]] = []
+    for line in layout.answers["pools"].output():
+        kind, *words = line.split()
+        if kind == "pool":
+            pools.append((words, []))
+        else:
+            pools[-1][1].append(words[0].removeprefix("/dev/"))
+    for (pool, *properties), members in pools:
+        try:
+            _require_suitable(properties)
+            places = [layout.place(member) for member in dict.fromkeys(members)]
+            yield Pool(TakeZfsCheckpoint(pool=pool, name=name), members, places)
+        except Unsupported as reason:
+            yield f"no checkpoint of ZFS pool {pool}: {reason}"
+
+
+def _require_suitable(properties: Sequence[str]) -> None:
+    if len(properties) != 5 or properties[4] == "disabled":
+        raise Unsupported("it lacks the feature zpool_checkpoint")
+    health, capacity, readonly, checkpoint, feature = properties
+    if health != "ONLINE":
+        raise Unsupported(f"it is {health}, and a checkpoint would prevent replacing a disk")
+    if readonly == "on":
+        raise Unsupported("it is read-only")
+    if checkpoint != "-" or feature == "active":
+        raise Unsupported("it has a checkpoint already")
+    if int(capacity) > FULLEST_PERCENT:
+        raise Unsupported(f"it is {capacity}% full, and the limit is {FULLEST_PERCENT}%")

@@ -1,0 +1,94 @@
+"""Reading through regions, with files in place of the disk and its snapshot."""
+
+import os
+import struct
+from contextlib import closing
+
+import pytest
+
+from blackstart.errors import Unproven
+from blackstart.twin.frozen import zfs
+from blackstart.twin.frozen.disks import Disks, Redirected, Saved
+from blackstart.twin.reader import CHUNK, Reader, digest
+from tests.unit.twin.parts import LocalStreams
+
+SIZE = 8 * CHUNK
+
+
+@pytest.fixture
+def files(tmp_path):
+    paths = tmp_path / "first", tmp_path / "disk", tmp_path / "snapshot"
+    for path in paths:
+        path.write_bytes(os.urandom(SIZE))
+    return paths
+
+
+def open_disks(files, trouble=lambda: None):
+    regions = [
+        Redirected(1, CHUNK + 512, 3 * CHUNK, str(files[2]), 4096),
+        Saved(1, 512, b"s" * 1024),
+        Saved(1, 4 * CHUNK + 512, b"t" * CHUNK),
+    ]
+    return closing(Disks(LocalStreams(), [str(it) for it in files[:2]], (), regions, trouble))
+
+
+def test_every_range_has_the_data_and_the_digests_of_its_regions(files):
+    expected = bytearray(files[1].read_bytes())
+    expected[512:1536] = b"s" * 1024
+    expected[CHUNK + 512 : 5 * CHUNK + 512] = (
+        files[2].read_bytes()[4096 : 4096 + 3 * CHUNK] + b"t" * CHUNK
+    )
+    with open_disks(files) as disks:
+        assert disks.read(0, 0, SIZE).result() == files[0].read_bytes()
+        assert disks.read(1, 512, 512).result() == b"s" * 512
+        for start in range(0, SIZE, CHUNK):
+            for end in range(start + CHUNK, SIZE + 1, CHUNK):
+                digests = (digest(expected[at : at + CHUNK]) for at in range(start, end, CHUNK))
+                assert disks.read(1, start, end - start).result() == expected[start:end]
+                assert disks.digests(1, start, end - start).result() == b"".join(digests)
+
+
+def test_a_snapshot_that_fails_just_after_a_read_invalidates_that_read(files, monkeypatch):
+    submit = Reader._submit
+
+    def overflow_after_the_first(reader, request):
+        future = submit(reader, request)
+        future.exception()
+        files[2].write_bytes(b"")
+        return future
+
+    monkeypatch.setattr(Reader, "_submit", overflow_after_the_first)
+    with open_disks(files) as disks, pytest.raises(Unproven, match="probably full"):
+        disks.read(1, 2 * CHUNK, CHUNK).result()
+
+
+@pytest.mark.parametrize("offset", [512, 2 * CHUNK, 7 * CHUNK])
+def test_nothing_is_read_once_the_snapshots_may_be_gone(files, offset):
+    with open_disks(files, lambda: "fired") as disks, pytest.raises(Unproven, match="fired"):
+        disks.read(1, offset, 512).result()
+
+
+def label_with(txgs, offset, slot_size):
+    label = b"c" * (zfs.LABEL - zfs.RING)
+    for txg in txgs:
+        slot = struct.pack("<3Q", 0x00BAB10C, 5000, txg).ljust(slot_size, b"\0")
+        label += zfs.with_checksum(slot, offset + len(label))
+    return label.ljust(zfs.LABEL, b"\0")
+
+
+@pytest.mark.parametrize("slot_size", [1024, 4096, 8192])
+def test_a_zfs_label_keeps_only_the_uberblock_of_the_checkpoint(slot_size):
+    label = label_with([40, 41, 42], zfs.LABEL, slot_size)
+    rewound, found = zfs.rewind(label, zfs.LABEL, 41)
+    at = zfs.LABEL - zfs.RING + slot_size
+    slot = rewound[at : at + slot_size]
+    assert found
+    assert rewound == (label[: at - slot_size] + bytes(slot_size) + slot).ljust(zfs.LABEL, b"\0")
+    assert struct.unpack_from("<16xQ176xQ", slot) == (41, 41)
+    assert slot == zfs.with_checksum(slot, zfs.LABEL + at)
+
+
+def test_a_torn_or_overwritten_uberblock_is_not_used():
+    label = label_with([41], 0, 4096)
+    assert not zfs.rewind(label, 0, 40)[1]
+    assert not zfs.rewind(label.replace(struct.pack("<Q", 5000), bytes(8)), 0, 41)[1]
