@@ -6,9 +6,9 @@ export LC_ALL=C TZ=UTC LVM_SUPPRESS_FD_WARNINGS=1 PATH="$PATH:/usr/local/sbin:/u
 
 #: lvm_create
 # setsid: LVM suspends the volume for a moment, and a timeout must not kill it in between.
-# --monitor n: dmeventd would stay running, and could grow the snapshot.
-setsid -w lvcreate -qq --config 'backup{archive=0}' --monitor n --snapshot --permission r \
-    --chunksize 32k --size @SIZE@b --name @NAME@ @GROUP@/@VOLUME@
+# monitoring=0: dmeventd would stay running, and could grow the snapshot.
+setsid -w lvcreate -qq --config 'backup{archive=0} activation{monitoring=0}' --snapshot \
+    --permission r --chunksize 32k --size @SIZE@b --name @NAME@ @GROUP@/@VOLUME@
 
 #: lvm_remove
 volume=@GROUP@/@NAME@
@@ -19,7 +19,7 @@ if device=$(readlink -e "/dev/$volume"); then
         if readlink "/proc/$reader"/fd/* | grep -qxF "$device"; then kill "$reader"; fi
     done
 fi
-setsid -w lvremove -qq --config 'backup{archive=0}' --yes "$volume"
+setsid -w lvremove -qq --config 'backup{archive=0} activation{monitoring=0}' --yes "$volume"
 
 #: lvm_absent
 volumes=$(lvs --noheadings -o lv_name @GROUP@) || exit
