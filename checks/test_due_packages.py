@@ -27,7 +27,6 @@ from blackstart.model.cause import Cause
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.next_kernel import next_kernel
-from blackstart.model.releases import skipped_release
 from blackstart.model.versions import series, version_key, without_epoch
 from blackstart.upgrades.pending import (
     UNMANAGED,
@@ -37,6 +36,7 @@ from blackstart.upgrades.pending import (
     UsedModule,
     abbreviate_names,
 )
+from blackstart.upgrades.releases import skipped_release
 
 pytestmark = pytest.mark.check
 

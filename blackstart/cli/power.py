@@ -11,7 +11,6 @@ import click
 
 from blackstart.cli.options import INVENTORY, drills_option, json_option
 from blackstart.collect.looking import HOSTS, READINESS, require_snapshots
-from blackstart.collect.power import reread_timed_out
 from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
 from blackstart.locate import enter_location
@@ -20,6 +19,7 @@ from blackstart.model.readiness import Readiness
 from blackstart.model.verdict import Verdict
 from blackstart.power import page
 from blackstart.power import report as text
+from blackstart.power.collect import reread_timed_out
 from blackstart.power.forecast import NO_UPS, Forecast, site_forecast
 from blackstart.power.picture import render_svg_file
 from blackstart.reports.drill.earlier import measured_stops

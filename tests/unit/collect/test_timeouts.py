@@ -8,10 +8,10 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.collect.host import boot
-from blackstart.collect.power import NEEDED, reread_timed_out
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import NOT_REACHED, Answer
 from blackstart.errors import TimedOut, Unreachable
+from blackstart.power.collect import NEEDED, reread_timed_out
 from blackstart.power.setup import build_power_setup
 from blackstart.power.unknowns import PossibleSetups
 from blackstart.upgrades import collect as due

@@ -100,7 +100,7 @@ def test_power_reads_a_section_that_timed_out_again(site: Site, monkeypatch) -> 
         hosts | {"pve1": hosts["pve1"].model_copy(update={"power": late})}
     )
     printed = {"power": Answer(tuple(HEALTHY._nut("pve1")))}
-    monkeypatch.setattr("blackstart.collect.power.run_with_retry", lambda *_, **__: printed)
+    monkeypatch.setattr("blackstart.power.collect.run_with_retry", lambda *_, **__: printed)
     assert site.power()[0] == 0
 
 
