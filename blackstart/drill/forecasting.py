@@ -11,12 +11,11 @@ from typing import Protocol
 
 from blackstart.drill.log import DrillLog
 from blackstart.errors import describe_error
-from blackstart.faults.base import Fault, Plan, Reversibility
+from blackstart.faults.base import Fault, Plan, Restoring, Reversibility
 from blackstart.forecast.expectation import NOT_MADE, SCORED, Expectation
 from blackstart.forecast.model import STEP, Occasion
 from blackstart.forecast.report import has_interval, notes
 from blackstart.model.facts import SiteFacts
-from blackstart.rehearsal.faults import Rehearsal
 from blackstart.reports.drill.scoring import score_so_far
 from blackstart.safety.terms import Note, NoteKind, Terms
 
@@ -36,7 +35,6 @@ class Forecaster(Protocol):
 def describe_drill_for_forecast(terms: Terms, faults: Sequence[Fault], plan: Plan) -> Occasion:
     """Describe a drill for the forecaster, based on the plan of its first fault."""
     first = faults[0]
-    copies = first.turn.copies if isinstance(first, Rehearsal) else ()
     return Occasion(
         fault=plan.fault,
         target=plan.target,
@@ -47,7 +45,7 @@ def describe_drill_for_forecast(terms: Terms, faults: Sequence[Fault], plan: Pla
         later_s=plan.later_s,
         held=plan.reversibility is Reversibility.REVERSIBLE,
         followed=len(faults) > 1,
-        copies=tuple(copy.point.guest for copy in copies),
+        copies=first.restored_guests if isinstance(first, Restoring) else (),
     )
 
 

@@ -200,5 +200,14 @@ class Healing(Protocol):
         """Wait for the site to recover without help; a negative result fails the drill."""
 
 
+@runtime_checkable
+class Restoring(Protocol):
+    """A fault that breaks nothing, but restores copies of guests beside the running site."""
+
+    @property
+    def restored_guests(self) -> tuple[str, ...]:
+        """The names of the guests whose copies it restores."""
+
+
 # Earlier names, which copies of released checks and scenarios import.
 by_hand = manual_command

@@ -1,4 +1,4 @@
-"""Helpers for comparing and formatting IPv4 and IPv6 addresses.
+"""Helpers for parsing, comparing and formatting IPv4 and IPv6 addresses.
 
 A dual-stack machine has one declared address; an address of the other family does not contradict
 it.
@@ -43,3 +43,11 @@ def endpoint_parts(text: str) -> tuple[str, int]:
     """Split ``192.0.2.10:443`` or ``[2001:db8::10]:443`` into host and port."""
     host, _, port = text.rpartition(":")
     return host.strip("[]"), int(port)
+
+
+def parse_proc_net_address(text: str) -> Ip:
+    """Parse an address from /proc/net, which consists of little-endian 32-bit words."""
+    words = bytes.fromhex(text)
+    address = ip_address(b"".join(words[i : i + 4][::-1] for i in range(0, len(words), 4)))
+    mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None
+    return mapped or address

@@ -2,6 +2,7 @@
 
 Entry point: ``forecast.site_forecast``, used by ``blackstart power`` and the power checks.
 
+- ``collect``: read again those host facts that the forecast needs and that timed out.
 - ``readings``, ``setup``: turn the inventory and host facts into the records in ``topology``.
 - ``rules``: simulate a UPS, NUT and apcupsd. ``unknowns`` builds variants for unknown inputs.
 - ``play`` simulates one outage sequence (a "history"), and ``outlook`` all outage lengths.

@@ -15,6 +15,7 @@ from blackstart.drivers.base import CommandResult, Site
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.facts import ABSENT
+from blackstart.model.families import parse_proc_net_address
 from blackstart.model.observed import Observed, unknown_fact
 from blackstart.pace import paced
 from blackstart.rehearsal.copy_facts import (
@@ -33,7 +34,6 @@ from blackstart.rehearsal.faults import Rehearsal
 from blackstart.rehearsal.model import Copy
 from blackstart.rehearsal.steps import failure_log_command, isolation_status_command
 from blackstart.rehearsal.undo import has_mark_test
-from blackstart.upgrades.read_state import parse_proc_net_address
 
 # --- The serial console, for a copy without a guest agent (qm.conf(5), ``serial0: socket``).
 

@@ -50,6 +50,11 @@ class Rehearsal(HostFault):
         """Return the name of the bridge that the copies are attached to."""
         return f"bsr{self.run}"
 
+    @property
+    def restored_guests(self) -> tuple[str, ...]:
+        """The names of the guests in this batch, in start order."""
+        return tuple(copy.point.guest for copy in self.turn.copies)
+
     def mark_of(self, copy: Copy) -> str:
         """Return the marker that identifies a copy in its configuration."""
         return f"blackstart-copy-{self.run}-{copy.vmid}"

@@ -3,6 +3,7 @@
 Entry point: ``report.Upgrading``, used by ``verify --before upgrade`` and ``--after upgrade``.
 
 - ``collect``, ``package_plan``: read a host's apt or dnf plan into the records in ``pending``.
+- ``releases``: which distribution releases an upgrade must not skip.
 - ``read_state``: read a system's state. ``system_state`` has the records and compares two states.
 - ``read_rollback``, ``rollback``: read and describe the rollback options (boot menu, snapshots).
 - ``collect_states``: read the state and rollback options of all hosts. ``order`` sorts the nodes.

@@ -11,7 +11,6 @@ import re
 import shlex
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime
-from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any, TypeVar
 
 from blackstart.drivers import sections
@@ -24,6 +23,7 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.errors import TimedOut
+from blackstart.model.families import parse_proc_net_address
 from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.versions import version_key
 from blackstart.upgrades.system_state import (
@@ -268,14 +268,6 @@ def _parse_units(lines: Lines) -> Units:
             if (it["LoadState"], it["ActiveState"]) != ("not-found", "inactive")
         },
     )
-
-
-def parse_proc_net_address(text: str) -> IPv4Address | IPv6Address:
-    """Parse an address from /proc/net, which consists of little-endian 32-bit words."""
-    words = bytes.fromhex(text)
-    address = ip_address(b"".join(words[i : i + 4][::-1] for i in range(0, len(words), 4)))
-    mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None
-    return mapped or address
 
 
 def _parse_ports(lines: Lines) -> Ports:

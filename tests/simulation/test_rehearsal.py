@@ -12,7 +12,10 @@ from typing import Any
 import pytest
 
 from blackstart.drill import DrillFailed, DrillUnproven
+from blackstart.drill.forecasting import describe_drill_for_forecast
+from blackstart.faults.reboot import reboot
 from blackstart.rehearsal import copy_inspection as copy_look
+from blackstart.rehearsal.faults import rehearse
 from blackstart.rehearsal.model import Turn
 from blackstart.simulation.world import World
 
@@ -54,6 +57,13 @@ def test_copies_that_are_as_promised(tmp_path: Path) -> None:
     assert verdict == "pass", said
     assert said["dns1"] == "pass: the copy booted with the declared address and serves dns/dns1"
     assert set(said) == {"box", "dns1"}
+
+
+def test_the_forecast_of_a_rehearsal_covers_its_copies(tmp_path: Path) -> None:
+    harness = Harness(tmp_path, World(shared_site(), LiesOfCopies()))
+    for fault, guests in ((rehearse(TURN), ("box", "dns1")), (reboot("a1"), ())):
+        plan = fault.plan(harness.site)
+        assert describe_drill_for_forecast(harness.drill().terms, [fault], plan).copies == guests
 
 
 def test_the_evidence_says_how_long_a_copy_took(tmp_path: Path) -> None:

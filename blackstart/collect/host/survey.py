@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import get_args
 
 from blackstart.collect.host.boot import SECTIONS as OF_BOOTS
@@ -20,6 +19,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.hypervisors import DRIVERS
 from blackstart.drivers.sections import Answer, builtin_section, run
 from blackstart.errors import Rejected
+from blackstart.model.families import parse_proc_net_address
 from blackstart.model.host_survey import HostSurvey, Kind, Listener
 
 MOST_LISTENERS = 500
@@ -90,18 +90,10 @@ def read_listeners(lines: Lines) -> tuple[Listener, ...]:
     found = set()
     for line in lines[:MOST_LISTENERS]:
         text, _, port = line.partition(":")
-        address = _parse_proc_address(text)
+        address = parse_proc_net_address(text)
         if not address.is_loopback:
             found.add(("" if address.is_unspecified else str(address), int(port, 16)))
     return tuple(Listener(address=address, port=port) for address, port in sorted(found))
-
-
-def _parse_proc_address(text: str) -> IPv4Address | IPv6Address:
-    """Parse an address of /proc/net/tcp, which is in little-endian words of four bytes."""
-    raw = bytes.fromhex(text)
-    address = ip_address(b"".join(raw[at : at + 4][::-1] for at in range(0, len(raw), 4)))
-    mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None
-    return mapped or address
 
 
 def _parse_host_kinds(lines: Lines) -> tuple[Kind, ...]:
