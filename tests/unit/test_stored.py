@@ -1,8 +1,10 @@
-"""What format 1 stored (written by 5f579ac), and what people wrote for it, is read as it was."""
+"""What the released versions stored, and what people wrote for them, still works unchanged."""
 
 from __future__ import annotations
 
+import json
 import os
+import runpy
 import subprocess
 from datetime import UTC, datetime
 from pathlib import Path
@@ -13,13 +15,18 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.loader.inventory import load
 from blackstart.model.finding import FINDINGS
+from blackstart.rehearsal.model import Turn
 from blackstart.reports.drill.contents import contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.overview import Allure, page
 from blackstart.reports.drill.summary import Summary
 from blackstart.safety.open_faults import find_open_faults
+from blackstart.simulation.world import World
 from tests import preloaded
+from tests.simulation.copying import LiesOfCopies
+from tests.simulation.drilling import Harness
+from tests.simulation.families import copies, shared_site
 
 ROOT = Path(__file__).parents[2]
 RELEASED = ROOT.parent / "shared/released"
@@ -61,7 +68,35 @@ def test_commands_go_on_where_it_left_off(home: Path) -> None:
 
 
 @stored
-@pytest.mark.parametrize("version", [".", "5cc2fd6e"])
+@pytest.mark.parametrize(("version", "count"), [(".", 5), ("5cc2fd6e", 2), ("befa9636", 2)])
+def test_history_findings_and_recover_read_every_drill(
+    home: Path, version: str, count: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(home / version)
+    inventory = "site.yaml" if version == "." else str(ROOT / "inventory/rack.yaml")
+
+    def run(*words: str) -> str:
+        return CliRunner().invoke(blackstart, [*words, "--inventory", inventory]).output
+
+    drills = sorted(Path("reports/drills").iterdir())
+    assert [read_directory(drill).unreadable for drill in drills] == [()] * count
+    run("history", "--json", "history.json")
+    history = json.loads(Path("history.json").read_text())
+    assert not history["unreadable"]
+    assert [drill for drill in drills if drill.name not in str(history)] == []
+    assert ": 0 open" in run("findings", "list")
+    assert "has no open faults" in run("recover", "--list")
+
+
+@stored
+def test_a_released_evidence_pack_is_intact_and_signed(home: Path) -> None:
+    words = ["evidence", "verify", "5cc2fd6e/pack.zip", "--signers", "5cc2fd6e/allowed_signers"]
+    done = CliRunner().invoke(blackstart, words)
+    assert (done.exit_code, "signed by " in done.output) == (0, True), done.output
+
+
+@stored
+@pytest.mark.parametrize("version", [".", "5cc2fd6e", "befa9636"])
 def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -> None:
     reports = home / version / "reports"
     kept = {
@@ -98,7 +133,7 @@ def run_pytest(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_released_checks_and_scenarios_are_collected(version: str, tmp_path: Path) -> None:
-    load(tmp_path / "inventory/rack.yaml")
+    assert len([load(file) for file in (tmp_path / "inventory").glob("*.yaml")]) >= 2
     inventory = ("--inventory", "inventory/example-homelab.yaml")
     done = run_pytest(tmp_path, "--collect-only", "checks", "scenarios", *inventory)
     assert done.returncode == 0, done.stdout[-2000:]
@@ -129,3 +164,15 @@ def test_released_scenarios_pass_in_the_simulation(version: str, tmp_path: Path)
     some = ("-k", "test_node_reboot and pve1 or test_cold_start")
     done = run_pytest(tmp_path, "scenarios", "--shipped=none", "--simulated", *some, *inventory)
     assert done.returncode == 0, done.stdout[-4000:]
+
+
+@pytest.mark.parametrize("version", ["5cc2fd6e", "befa9636"], indirect=True)
+@pytest.mark.parametrize(("name", "lost"), [("test_restore", None), ("test_node_lost", "a2")])
+def test_released_rehearsals_pass_in_the_simulation(
+    version: str, name: str, lost: str | None, tmp_path: Path
+) -> None:
+    """``--simulated`` skips these scenarios, because only ``rehearse`` gives them a batch."""
+    scenario = runpy.run_path(str(tmp_path / f"scenarios/{name}.py"))[name]
+    harness = Harness(tmp_path, World(shared_site(), LiesOfCopies()))
+    scenario(harness.drill(budget_s=900.0), Turn(host="a1", copies=copies("box"), lost=lost))
+    assert harness.verdict() == "pass"

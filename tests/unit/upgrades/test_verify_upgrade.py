@@ -22,7 +22,16 @@ from blackstart.upgrades.report import GUEST_RUNS, STATES, Upgrading
 from blackstart.upgrades.rollback import HostReading, kernel_rollback, snapshot_rollback
 from tests.unit.calling import checks_in
 from tests.unit.first_contact import typed
-from tests.unit.upgrades.test_system_state import FAILED, WEB, state, system, units
+from tests.unit.upgrades.test_system_state import (
+    FAILED,
+    WEB,
+    container,
+    loaded,
+    port,
+    state,
+    system,
+    units,
+)
 
 RUNNING, NEW = "6.1.0-27-amd64", "6.1.0-28-amd64"
 EVENING = datetime(2027, 1, 15, 20, tzinfo=UTC)
@@ -97,6 +106,16 @@ def test_a_loss_fails_with_its_fix_and_the_way_back() -> None:
     (loss,) = (it for it in run.findings if it.problem)
     assert loss.fix == "on box: systemctl status -- web.service"
     assert "rollback: reinstall the earlier package" in loss.evidence[-1]
+
+
+def test_a_state_that_befa9636_saved_is_compared() -> None:
+    FILE.parent.mkdir(parents=True)
+    FILE.write_bytes(Path(__file__).with_name("state-befa9636.json").read_bytes())
+    same = reading(**port("443/tcp", program="nginx"), **container(), **loaded("igb"))
+    assert wrong(after(same)) == []
+    lost = {check for check, _, _ in wrong(after(reading(**units(FAILED))))}
+    parts = ("units", "ports", "containers", "modules")
+    assert lost == {f"{part}_survive_the_upgrade" for part in parts}
 
 
 def test_a_kernel_that_waits_is_a_warning() -> None:
