@@ -103,12 +103,14 @@ class Unproven(BlackstartError):
 
 
 class Found(BlackstartError):
-    """A check failed.
+    """Raised when a check fails; it carries the ``problem``, its ``evidence`` and a ``fix``.
 
-    It has the ``problem``, the ``evidence`` for it, and a ``fix``. ``touches`` names other hosts or
-    services that the finding concerns. ``harms`` names the operations that it endangers if that
-    depends on the site; ``None`` uses the check's marker. The problem and evidence quote hosts, so
-    anything that looks like a secret is removed.
+    ``touches`` names other hosts or services that the finding concerns. ``harms`` names the
+    operations that it endangers, for cases where that depends on the site; with ``None``, the
+    check's marker decides.
+
+    Anything that looks like a secret is removed from the problem and the evidence, because they
+    quote hosts.
     """
 
     def __init__(  # noqa: PLR0913 - a keyword each

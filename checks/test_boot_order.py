@@ -69,7 +69,7 @@ def _expect_no_cycles(found: list[Cycle], problem: str, graph: BootGraph) -> Non
 
 
 def _reboots_triggering_cycle(cycle: Cycle, graph: BootGraph) -> set[str]:
-    """Return the reboot that triggers this cycle, if all of its parts are on one machine."""
+    """Return the operation ``reboot:NODE`` if the whole cycle is on one machine, else nothing."""
     hosts = {graph.by_id[part].host for part in cycle.parts} - {None}
     return {f"reboot:{host}" for host in hosts} if len(hosts) == 1 else set()
 

@@ -191,9 +191,10 @@ def test_quorum_device_is_no_guest(
 def _operations_at_risk(
     owners: Iterable[str], inventory: Inventory, proxmox: ProxmoxFacts
 ) -> tuple[str, ...]:
-    """Return the operations that a quorum device on these machines puts at risk.
+    """Return the operations that are endangered if the quorum device runs on these machines.
 
-    That is a cold start and, if high availability may fence, a reboot of the device's node.
+    A cold start always is. If high availability manages guests and so may reset nodes, a reboot of
+    the device's node is too.
     """
     ha = proxmox.high_availability.value
     if ha is not None and not ha.managed:

@@ -117,9 +117,10 @@ def test_engine_keeps_its_directory(host: str, host_boots: HostBoots, inventory:
 def _boot_script_in_project_directory(
     containers: Iterable[EngineContainer], facts: HostBootFacts
 ) -> str:
-    """Return a boot script that may start containers without a restart policy, or an empty string.
+    """Return a boot script that might start those containers that lack a restart policy, or "".
 
-    Such a script runs some program, such as make, in the directory of their Compose project.
+    A script qualifies if it changes into the directory of their Compose project and runs a program
+    such as make, whose effect is unknown.
     """
     left = [item for item in containers if item.restart_policy not in LASTING]
     acts = value_of(facts.acts)

@@ -131,7 +131,10 @@ def _expect_no_late_mounts(
     inventory: Inventory,
     fix: str,
 ) -> None:
-    """Fail the check for these mounts. Raises ``Unproven`` if a custom unit may wait for them."""
+    """Fail the check if there are mounts that Docker does not wait for.
+
+    Raises ``Unproven`` instead if a custom unit or command might be doing the waiting.
+    """
     targets = [item.mount.target for item in wrong]
     if wrong and (unknown := custom_steps_before_docker(facts)):
         raise Unproven(f"cannot tell whether {unknown} makes Docker wait for {', '.join(targets)}")
@@ -251,10 +254,10 @@ def _has_docker_run_since_boot(facts: HostBootFacts) -> bool:
 
 
 def _was_address_up_at_last_boot(address: str, card: Card | None, facts: HostBootFacts) -> bool:
-    """Return whether a NIC's address was up in time for its containers at the last boot.
+    """Return whether the last boot shows that a NIC's address comes up in time for its containers.
 
-    This matters because Debian's installer uses ``allow-hotplug``, so the boot does not wait for
-    the NIC.
+    The configuration alone often cannot show that: Debian's installer uses ``allow-hotplug``, for
+    which the boot does not wait.
     """
     return (
         card is not None

@@ -168,9 +168,10 @@ def test_every_package_source_has_a_list(host: str, host_dues: HostDues) -> None
 
 
 def _classify_removed_packages(plan: Plan, boot: HostBootFacts) -> tuple[dict[str, str], list[str]]:
-    """Return the packages that the upgrade removes: vital ones with a description, and the rest.
+    """Split the packages that the upgrade removes into vital ones and others.
 
-    Renamed packages and old kernels are left out of both.
+    Each vital one maps to a description for the message. Renamed packages and old kernels are in
+    neither group.
     """
     vital, others = {}, []
     added = [it.name for it in plan.to("install")]

@@ -110,9 +110,10 @@ def _fstab_lines_for_volume(entry: CryptLine, facts: HostBootFacts) -> list[Fsta
 
 
 def _contacts_tang_before_network(entry: CryptLine, facts: HostBootFacts) -> bool:
-    """Return whether a volume that a Tang server unlocks is ordered before the network.
+    """Return whether the boot tries to unlock a volume through Tang before the network is up.
 
-    NetworkManager starts after ``cryptsetup.target`` and, like ifupdown, after ``local-fs.target``.
+    NetworkManager starts only after ``cryptsetup.target``. Both it and ifupdown also start only
+    after ``local-fs.target``.
     """
     if entry.bound not in ("tang", "shares") or entry.key or entry.early or entry.online:
         return False

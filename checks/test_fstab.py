@@ -65,8 +65,9 @@ def _block_device_fstab_lines(facts: HostBootFacts) -> list[FstabLine]:
 
 
 def _underlying_fstab_line(line: FstabLine, lines: Iterable[FstabLine]) -> FstabLine:
-    """Return the network mount that this fstab entry depends on, else the entry that holds its
-    data.
+    """Return the fstab entry that this one really depends on, preferring a network mount.
+
+    Bind mounts and ``x-systemd.requires`` are followed.
     """
     lines = [*lines]
     found = [mounting.follow_bind_mount(line, lines)]

@@ -85,10 +85,11 @@ def test_own_name_is_an_address_of_its_own(
 
 
 def _installed_kernels(boot: HostView) -> Kernels:
-    """Return the host's installed kernels. Skips the check if they have only unversioned names.
+    """Return the host's installed kernels.
 
-    Raises ``Unproven`` if they cannot be inspected: /boot is mounted only for updates, or it has no
-    kernel and no boot loader is known to need one there.
+    Skips the check if their file names have no version. Raises ``Unproven`` if /boot is not
+    mounted, as where it is mounted only for updates, or if it has no kernel and no known boot
+    loader expects one there.
     """
     kernels, facts = boot.kernels, boot.facts
     if kernels.images:

@@ -189,7 +189,10 @@ def test_generated_network_is_read(host: str, host_boots: HostBoots) -> None:
 
 
 def _nics_configured_by_hand(facts: HostBootFacts) -> tuple[Card, ...]:
-    """Return NICs with an address that no file configures, if only files configure the network."""
+    """Return the NICs that have an address although no file configures one.
+
+    The result is empty if something other than files, such as a custom unit, may have set it.
+    """
     units = value_of(facts.units)
     active = {unit.name for unit in units if unit.active == "active"}
     # A custom unit that has exited may have set the address.

@@ -94,11 +94,11 @@ SCRIPTS = "/etc/init.d/"
 
 
 def _lacks_install_section(unit: Unit) -> bool:
-    """Return whether the unit is a quadlet, or a custom unit without an [Install] section.
+    """Return whether a unit is of a kind that cannot be enabled, having no [Install] section.
 
-    Such a unit is neither enabled nor disabled, and starts only if another unit pulls it in.
-    Template instances such as ``usb-mount@sdb1`` are excluded, because programs like udev start
-    them.
+    That applies to Podman quadlets and to custom static units, which start only if another unit
+    pulls them in. Template instances such as ``usb-mount@sdb1`` do not count, because programs like
+    udev start them.
     """
     own = unit.enabled == "static" and unit.file.startswith(OWNERS)
     quadlet = QUADLETS in unit.source and not unit.source.endswith(ONE_SHOT_QUADLETS)
@@ -149,7 +149,10 @@ def _is_trigger_active_at_boot(trigger: str, units: Mapping[str, Unit]) -> bool:
 
 
 def _is_wanted_at_boot(unit: Unit, units: Mapping[str, Unit]) -> bool:
-    """Return whether a unit that wants this one starts at boot. Packaged units are assumed to."""
+    """Return whether a unit that starts at boot wants this one.
+
+    Units from packages are assumed to start at boot.
+    """
     return any(
         other is None or not other.file.startswith(OWNERS) or bool(other.wanted_by)
         for other in map(units.get, unit.wanted_by)

@@ -560,10 +560,10 @@ def test_guests_that_ran_run_again(
 
 
 def _unexpected_stop_reason(end: GuestEnd | None, ends: GuestEnds) -> str | None:
-    """Describe why a guest is off unexpectedly: it stopped with its host, or it crashed.
+    """Describe why a libvirt guest is off, if it stopped with its host or has crashed since.
 
-    Returns an empty string if it was stopped on purpose, was migrated, or has no start or stop in
-    its log, and ``None`` if the reason is unknown.
+    Returns "" if nothing is wrong: it was stopped on purpose or migrated, or its log has no start
+    or stop. Returns ``None`` if the reason cannot be determined.
     """
     if end is None or end.reason == "migrated":
         return ""

@@ -167,7 +167,7 @@ def test_what_is_mounted_comes_back(host: str, host_boots: HostBoots) -> None:
 
 
 def _program_mounting_from_database(paths: Iterable[str], facts: HostBootFacts) -> str:
-    """Name a running program that may mount all of these paths from its own database, if any."""
+    """Return a running program that manages mounts without fstab and may own all these paths."""
     active = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
     return next(
         (
@@ -188,9 +188,10 @@ def _is_mounted_by_boot_script(path: str, facts: HostBootFacts) -> bool:
 
 
 def _was_mounted_at_unit_start(path: str, facts: HostBootFacts) -> bool:
-    """Return whether the mount appeared together with a unit that mounts a path from a variable.
+    """Return whether a custom unit probably made this mount, although its path is in a variable.
 
-    An example is ``rclone mount "$REMOTE" "$PLACE"``.
+    An example is ``rclone mount "$REMOTE" "$PLACE"``. The evidence is that the mount appeared when
+    the unit started.
     """
     acts, units = value_of(facts.acts), value_of(facts.units)
     return any(

@@ -23,8 +23,9 @@ NOT_FOR_SYSTEMD = (
 
 
 def _was_started_under_enforcing(program: LabelledProgram, unit: Unit) -> bool:
-    """Return whether systemd has already run this file while enforcing, as a local policy may
-    allow.
+    """Return whether systemd has already started this program under enforcing SELinux.
+
+    If so, a local policy evidently allows it, despite its label.
     """
     return (
         program.enforced_s is not None

@@ -46,7 +46,7 @@ def _is_any_unit_active(facts: HostBootFacts, *units: str) -> bool:
 def _ups_software_facts(host: str, host_boots: HostBoots) -> HostPower:
     """Return the facts about a host's UPS software.
 
-    Skips the check if these need root to read and no UPS software is running.
+    Skips the check if reading them needs root, provided that no UPS software is running.
     """
     facts = boot_facts(host_boots, host)
     if facts.power.because == needs_root_cause(host) and not _is_any_unit_active(

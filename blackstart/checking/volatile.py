@@ -171,8 +171,9 @@ def _makes_directories(use: VolatileUse) -> bool:
 def _required_paths(uses: list[VolatileUse]) -> Iterator[tuple[VolatileUse, str]]:
     """Yield each path that must exist for a unit to start, with the setting that requires it.
 
-    systemd opens most of them before it runs any command, including ``ExecStartPre=``. A program
-    may create the directory for its socket or PID file itself, but in /run only if it runs as root.
+    systemd opens most of these paths before it runs any of the unit's commands, even
+    ``ExecStartPre=``. The directory of a socket or PID file is different: the program may create it
+    itself, though in /run only if it runs as root.
     """
     keys = {use.key for use in uses if "root" in use.flags}
     user = any(use.key in ("User", "DynamicUser") and "root" not in use.flags for use in uses)

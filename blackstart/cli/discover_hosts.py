@@ -309,7 +309,7 @@ def _list_guests(
 def _read_proxmox_cluster(
     runner: CommandRunner, answers: Mapping[str, HostSurvey | DriverError]
 ) -> Mapping[str, Observed[Survey]]:
-    """Read the cluster with pvesh on the first Proxmox VE node: each node shows all of it."""
+    """Read the cluster with pvesh on the first Proxmox VE node; one node knows all of it."""
     for key, seen in answers.items():
         if isinstance(seen, HostSurvey) and "proxmox" in (seen.kinds.value or ()):
             return {
@@ -355,7 +355,7 @@ def _resolve_addresses(wanted: Iterable[HostToRead]) -> Mapping[HostToRead, str 
 
 
 def _address_behind_jump(item: HostToRead) -> str:
-    """Ask a host for its own address, because only the jump host may be able to resolve it."""
+    """Log in to a host to learn its address, since only its jump host may resolve its name."""
     if family(item.host) is not None or item.host == "localhost":
         return _resolve_address(item.host)
     refusal: DriverError = Unreachable(f"{item.host} did not report its own address")
@@ -394,9 +394,10 @@ def _resolve_address(host: str) -> str:
 
 
 def _external_address_if_local(address: str) -> str | None:
-    """Return this computer's externally reachable address if ``address`` is local, else ``None``.
+    """If ``address`` belongs to this computer, return an address that other machines can reach.
 
-    For a loopback address, the address in the default gateway's network is preferred.
+    Returns ``None`` for the address of another machine. A loopback address is replaced, preferably
+    by the address in the default gateway's network.
     """
     seen = describe_local_machine().value
     own = seen.addresses if seen is not None else ()

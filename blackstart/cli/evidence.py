@@ -125,7 +125,10 @@ def verify(pack_file: Path, signers: Path | None) -> None:
 
 
 def _show_signer(manifest: bytes, signature: bytes, signers: Path, made_at: str) -> None:
-    """Verify the signature as of the pack's date, so that it stays valid after the key expires."""
+    """Verify a pack's signature and print the signer.
+
+    The key is checked as of the pack's date, so that a pack stays valid after the key expires.
+    """
     try:
         made = min(datetime.fromisoformat(made_at).astimezone(UTC), datetime.now(UTC))
     except (ValueError, OverflowError):

@@ -44,9 +44,9 @@ def parse_with_includes(
     root: str = "",
     timeout_s: float,
 ) -> T:
-    """Run the parser ``parse``, fetching the files that it requests until it has them all.
+    """Run ``parse`` repeatedly, fetching the files that it asks for until it has them all.
 
-    ``root`` is the server's root directory, if it runs in a container. Raises ``DriverError``.
+    ``root`` is the DHCP server's root directory, if it runs in a container. Raises ``DriverError``.
     """
     end = time.monotonic() + timeout_s
     known: dict[str, tuple[File, ...]] = {}

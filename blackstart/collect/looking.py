@@ -130,7 +130,7 @@ def _with_endpoint_cause(name: str, error: DriverError) -> DriverError:
 
 
 class _TimeBudget:
-    """A time budget that reserves a share for each snapshot that has not started."""
+    """Divides the time until a deadline among snapshots, so that early ones cannot use it all."""
 
     def __init__(self, site: Site, end: float, at_once: int, waiting: int) -> None:
         self._site = site

@@ -89,7 +89,7 @@ def query_declared_names(
 
 
 def _blame_silent_server(server: str, found: Round) -> Round:
-    """Name the server as the cause in every result, if it answered no query at all."""
+    """If a DNS server answered no query, mark it as the common cause of all their errors."""
     answers = [*found.names.values(), *found.reverse.values()]
     if not answers or any(answer.known for answer in answers):
         return found

@@ -332,7 +332,7 @@ class _SshDiscovery:
         return tuple(domains.render_ssh_guests(self.domains, self.placement))
 
     def guests_alone(self) -> Iterator[str]:
-        """Yield a complete ``guests:`` section, for a site where no API lists other guests."""
+        """Yield a whole ``guests:`` section, for a site whose guests were all read over ssh."""
         if self.domains != NO_DOMAINS:
             yield from guests.render_guests_section(NO_GUESTS, (), more=self.guests())
             yield ""

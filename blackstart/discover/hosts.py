@@ -236,7 +236,7 @@ def _ssh_override(host: HostFound, hosts: Hosts) -> dict[str, Any]:
 
 
 def _is_same_machine(one: HostFound, other: HostFound) -> bool:
-    """Return whether two hosts are one machine: one was reached at an address of the other."""
+    """Return whether two discovered hosts are the same machine, judging by their addresses."""
     return one.address in other.addresses or other.address in one.addresses
 
 

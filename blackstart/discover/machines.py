@@ -132,7 +132,10 @@ def _node_hosting_vm(item: MaasNode, nodes: dict[str, Machine]) -> str | None:
 
 
 def _choose_address(item: MaasNode) -> tuple[str | None, str | None, str]:
-    """Return a machine's first address (IPv4 preferred), its MAC, and its others of that family."""
+    """Choose a MAAS machine's address, preferring IPv4.
+
+    Returns that address, its MAC address, and the machine's other addresses of that IP version.
+    """
     held = [
         (link.address, card.mac)
         for card in item.interfaces

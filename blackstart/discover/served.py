@@ -120,7 +120,7 @@ def _unused_nas_name(called: str, taken: Collection[str]) -> str:
 def _is_separate_machine(
     name: str, servers: Mapping[str, str], found: HostPlacement, *, whole: bool
 ) -> bool:
-    """Return whether a file server is surely a separate machine, not a guest or unread host."""
+    """Return whether an NFS server is certainly neither a guest nor a host that did not answer."""
     address = next(address for address, known in servers.items() if known == name)
     if address in found.hosts.files_only:
         return True

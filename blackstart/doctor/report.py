@@ -80,7 +80,10 @@ def _group_by_cause(inventory: Inventory, things: Sequence[Reach]) -> list[list[
 
 
 def _format_group(inventory: Inventory, group: Sequence[Reach]) -> Iterator[Line]:
-    """Yield one cause with each distinct fix, followed by the other endpoints that it affects."""
+    """Yield the output lines for endpoints that failed for the same reason.
+
+    These are the reason, each distinct fix, and the names of the other endpoints.
+    """
     first, *others = group
     yield first.state.value, f"{first.thing}: {first.said}", _STATE_STYLES[first.state]
     fixes: dict[str, str] = {}

@@ -101,9 +101,9 @@ class InterruptibleClock:
 
 @dataclass
 class SingleRetryClock:
-    """A clock that makes any polling loop time out after its first sleep.
+    """A clock on which every timeout expires after the first sleep.
 
-    It is used to repeat a proof quickly: the loop polls at most twice.
+    It makes a polling loop poll at most twice, which is used to re-check a result quickly.
     """
 
     inner: Clock

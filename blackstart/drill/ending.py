@@ -80,8 +80,8 @@ class Block:
 class Blocks:
     """All ``drill.fault`` blocks of one test, in order.
 
-    ``wrong`` is the first error raised by a drill method in the current block. It is kept in case
-    the scenario catches it.
+    ``wrong`` is the first error that a drill method raised in the current block. It is kept so that
+    the test still fails if the scenario catches it.
     """
 
     all: list[Block] = field(default_factory=list)

@@ -150,11 +150,11 @@ class Recovering:
             return Proof(False, f"{type(error).__name__}: {error}")
 
     def strays(self) -> dict[str, tuple[str, ...]]:
-        """Return the leftover dead-man files and units of each host, regardless of any journal.
+        """Return the dead-man timer files and units that are left on each host.
 
-        A host that cannot be read maps to its error. Hosts with ``ssh: none`` cannot have a timer
-        and are skipped. Hosts are read 16 at a time with a 25 s timeout, because many hang after a
-        power loss.
+        This looks at the hosts themselves, not at journals. A host that cannot be read maps to its
+        error. Hosts with ``ssh: none`` cannot have a timer and are skipped. Hosts are read 16 at a
+        time with a 25 s timeout, because many hang after a power loss.
         """
         inventory = self.site.inventory
         names = (*inventory.nodes, *inventory.guests)

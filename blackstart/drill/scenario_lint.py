@@ -303,7 +303,7 @@ class BlockLinter:
         return (call.func.attr, call) if ours else None
 
     def _may_declare_elsewhere(self, parts: Sequence[ast.AST]) -> bool:
-        """Return whether code outside this block could declare invariants while it runs."""
+        """Return whether code outside this block, such as a helper, might declare invariants."""
         owners = {id(part.value) for part in parts if isinstance(part, ast.Attribute)}
         for part in parts:
             if isinstance(part, ast.Yield | ast.YieldFrom | ast.Await):
@@ -335,7 +335,7 @@ class BlockLinter:
                 )
 
     def _lint_calls_after_block(self) -> Iterator[Problem]:
-        """Yield the drill calls that come after the block but belong inside it."""
+        """Yield a problem for each drill method that is called after the block instead of in it."""
         for statement in self.written.after:
             called = self._as_drill_call(statement)
             if called is not None:

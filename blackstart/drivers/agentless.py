@@ -128,10 +128,10 @@ def _has_no_agent(facts: GuestFacts, guest: Guest) -> bool:
 def _merge_ping_result(
     facts: GuestFacts, name: str, guest: Guest, answer: list[str] | DriverError
 ) -> GuestFacts:
-    """Fill in a guest's boot state and address from the result of pinging it.
+    """Fill in whether an agentless guest has booted, and its address, from pinging it.
 
-    No reply, or a reply from another MAC address, leaves them unknown rather than failed: macvtap,
-    a firewall or proxy ARP look the same.
+    If there is no reply, or one from another MAC address, both stay unknown rather than count as
+    failed: macvtap, a firewall or proxy ARP would have the same effect on a healthy guest.
     """
     node = facts.node.value or guest.node
     source = f"ssh {node}: {NEIGHBOURS} {guest.address}"

@@ -292,7 +292,7 @@ class Circumstances(Protocol):
         """Return, for each host, the addresses that belong to it or to a guest on it."""
 
     def by_hand(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
-        """Return, for each host, notes without secrets for restoring it manually.
+        """Return notes for each host on how to restore it manually; they contain no secrets.
 
         ``hosts`` maps each host to the ids of the guests whose configurations to include.
         """

@@ -35,9 +35,9 @@ def gather(
 ) -> dict[K, V | DriverError]:
     """Run the calls in up to ``workers`` threads, within ``timeout_s`` seconds in total.
 
-    The result of a call that raised ``DriverError`` is that error. The result of one that did not
-    end in time, or never started, is ``Abandoned``; its thread continues, so each call needs a
-    timeout of its own. Any other exception is a bug and is re-raised.
+    Each key maps to its call's return value, or to the ``DriverError`` that it raised. Any other
+    exception is a bug and is re-raised. A call that did not finish in time, or never started, maps
+    to ``Abandoned``. Its thread cannot be stopped, so each call needs a timeout of its own.
     """
     answers = _run_until_deadline(calls, workers, timeout_s)
     late = Abandoned(f"no answer within {timeout_s:.0f} s")

@@ -264,10 +264,10 @@ class JsonApi:
         return accepted | dict(self._headers())
 
     def _send(self, request: requests.PreparedRequest, bounds: Bounds) -> Answer:
-        """Send a prepared request without a session, which would use proxies and redirects.
+        """Send a prepared request directly, since a session would use proxies and follow redirects.
 
-        Anything but a GET uses a new connection. On an idle one that the server is just closing,
-        the request would be lost, and nobody could tell whether it had arrived.
+        Any method but GET gets a new connection. The server might be just closing an idle one, and
+        the request could then not be retried, because it may or may not have arrived.
         """
         fresh = request.method != "GET"
         trust = self._trust

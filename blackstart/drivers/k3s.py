@@ -132,10 +132,10 @@ class K3sServers:
             api.close()
 
     def _get_from_any_server(self, path: str, read: Callable[[Answer], T]) -> T:
-        """Request a path from each server until one responds, and try that one first from now on.
+        """Request a path from each server in turn, until one responds.
 
-        Servers that refused the request are retried after each pause. Their error is raised only
-        if no server has responded by then.
+        That server is tried first in later calls. Servers that answer with a temporary error are
+        retried after a pause, and their error is raised only if no server has responded in the end.
         """
         deadline = time.monotonic() + CALL_S
         failures: dict[str, DriverError] = {}

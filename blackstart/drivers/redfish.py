@@ -297,10 +297,10 @@ class _System:
     def _request(
         self, method: Literal["GET", "POST"], link: str, until: float, body: object = None
     ) -> Answer:
-        """Send a request and follow same-origin redirects: iLO redirects to add a final slash.
+        """Send a request to the BMC, following redirects to the same origin.
 
-        Raises ``NotOffered`` for a redirect that cannot be followed and has had no effect, so that
-        another protocol may be tried.
+        iLO, for example, redirects to add a final slash. A redirect that cannot be followed raises
+        ``NotOffered``: the request had no effect, so another protocol may be tried.
         """
         path, who = _link_path(link), f"{self._host}: its BMC"
         for _ in range(MAX_REDIRECTS + 1):

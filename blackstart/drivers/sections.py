@@ -176,10 +176,10 @@ def program_section(
 def shell_section(
     name: str, seconds: int, text: str, *, statuses: tuple[int, ...] = (0,), source: str = ""
 ) -> Section:
-    """Build a section that runs shell text in its own shell, under a timeout.
+    """Build a script section that runs ``text`` in its own shell, with a timeout.
 
-    The script's arguments are $1 and $2. ``exec`` before the last command saves a process; few
-    shells do that by themselves.
+    The script's arguments are available as $1 and $2. Put ``exec`` before the last command to save
+    a process; few shells do that by themselves.
     """
     seconds = paced_seconds(seconds)
     line = f'{_timeout_prefix(seconds)} sh -c {shlex.quote(text)} sh "$1" "$2"'

@@ -109,9 +109,10 @@ class Sudo:
         return Privilege.WRONG_PASSWORD if self._rejected else Privilege.SUDO_WITH_PASSWORD
 
     def wrap(self, command: str, privilege: Privilege) -> tuple[str, str]:
-        """Return the command line that runs ``command`` through sudo, and the input to send first.
+        """Return the command line that runs ``command`` through sudo, and the stdin to send first.
 
-        Both output streams of that command line have ``STARTED`` before the command's own output.
+        The command line prints the marker ``STARTED`` to both stdout and stderr, to separate sudo's
+        output from that of the command.
         """
         options, script, first = "-n", _AS_ROOT_LOGIN + command, ""
         if privilege is Privilege.SUDO_WITH_PASSWORD:

@@ -38,10 +38,10 @@ class TlsLook:
         self._tunnels = tunnels or {}
 
     def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
-        """Describe the certificate presented at ``host:port``.
+        """Connect to ``host:port``, and describe the TLS certificate that it presents.
 
-        ``verified`` covers the CA, the dates, and that ``host`` (an address) is among its names. If
-        the endpoint does not answer, all three facts are errors.
+        ``verified`` is true if the CA signed it, its dates are valid, and its names include the
+        address ``host``. If the endpoint does not answer, every fact is an error.
         """
         source = f"tls {host}:{port}"
         verified: Observed[bool]

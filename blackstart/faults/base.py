@@ -109,10 +109,10 @@ def poll_until_proven(
     host: str | None = None,
     otherwise: str = "",
 ) -> Proof:
-    """Call ``ask`` every second until its proof holds, for at most ``bound_s`` seconds.
+    """Call ``ask`` every second until it returns a positive proof, for up to ``bound_s`` seconds.
 
-    A ``DriverError`` counts as a negative result and drops the connection to ``host``. On timeout,
-    the detail is ``otherwise`` followed by the last result.
+    A ``DriverError`` counts as a negative proof, and drops the connection to ``host``. On a
+    timeout, the returned proof's detail is ``otherwise``, followed by the last detail seen.
     """
     last = ""
 

@@ -52,10 +52,10 @@ class GuestReboot:
         site.guests.reboot(self.target, timeout_s=REBOOT_S)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Confirm within the guest's budget that it has started again.
+        """Confirm, within the guest's recovery budget, that the reboot happened.
 
-        A guest that shut down and stays off also counts as an effect; an invariant reports that
-        failure.
+        It did if the guest has a new start time. It also did if the guest shut down and stays off;
+        an invariant reports that as a failure.
         """
         before = float(plan.prior["started_at"])
         bound_s = float(plan.parameters["budget_s"])

@@ -183,9 +183,10 @@ class LeaseRenewal:
         self._lease_at_injection = parse_lease(site, self.target, result.stdout)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Confirm that the lease now expires later, or that the hypervisor sees a new address.
+        """Confirm that the renewal took place.
 
-        A guest that is left without an address at the timeout also counts as an effect.
+        It did if the lease now expires later, or the hypervisor sees a new address. It also counts
+        as an effect if the guest has no address at all when the wait ends.
         """
         bound_s = float(plan.parameters["bound_s"])
         outside: Proof | None = None

@@ -482,9 +482,10 @@ class MemoryUntilOom(_MemoryFault):
         )
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Confirm that the kernel logged a new OOM kill of a guest, and that the guest is down.
+        """Confirm that the kernel has OOM-killed a guest during the fault, and that it is down.
 
-        If something else kills a guest, the wait ends at once so that no more are killed.
+        If something other than the kernel kills a guest, the wait ends at once, so that no further
+        guests are killed.
         """
         (fill,) = plan.parameters["changes"]
         bound_s = _fill_timeout_s(int(fill["mib"]))

@@ -186,7 +186,7 @@ def _paths_at_risk(item: Container, said: list[str]) -> tuple[str, ...]:
 
 
 def _files_written_after_startup(item: Container, said: Iterable[str]) -> Iterator[str]:
-    """Yield the files that a running container wrote after its startup."""
+    """Yield the files that a container wrote after its startup, from a timed listing."""
     for line in said:
         modified, changed, rest = line.split(" ", 2)
         kind, _, path = rest.partition(":")

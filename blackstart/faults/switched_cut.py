@@ -179,7 +179,10 @@ def _require_same_device(outlet: Outlet, plan: Plan) -> None:
 
 
 def _switch_off(site: Site, outlet: Outlet) -> None:
-    """Cut one outlet. A lost response is no error if the outlet's timer restores the power."""
+    """Switch one outlet off.
+
+    If the outlet has a timer, a lost response is only recorded: the power returns either way.
+    """
     outlet.cut_at = site.clock.monotonic()
     if not outlet.has_timer:
         outlet.control.off(outlet.node)

@@ -1,6 +1,6 @@
 """Forecast how long an operation takes each host and service down. This never changes a verdict.
 
-Entry point: ``collect.expect``, used by ``verify``, ``graph``, ``rehearse`` and every drill.
+Entry point: ``collect.calculate_expectation``, for ``verify``, ``graph``, ``rehearse`` and drills.
 
 - ``read_boots``: read the hosts' journals into the records in ``past_boots``.
 - ``journal_times``, ``drill_times``: extract each part's startup time from journals and drills.

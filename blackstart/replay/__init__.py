@@ -1,1 +1,1 @@
-"""Past outages as data: the changes behind each, the expected findings, and the drill."""
+"""Replay past outages on the rack, and test whether the checks and drills detect their causes."""

@@ -22,8 +22,10 @@ from blackstart.replay.records import Drilled, Replayed, Verified
 # counted separately.
 
 SEES_EVERYTHING = frozenset({"nothing-else-changed", "boot-order-as-predicted"})
-"""Invariants that fail whenever another one does, and so identify no lost component: most drifts
-are also an undeclared change, and a guest that stays off is missing from the boot order.
+"""Invariants that fail whenever any other does, and so say nothing about what was lost.
+
+Most misconfigurations also count as an unexpected change, and a guest that stays off is also
+missing from the boot order.
 """
 
 

@@ -1,4 +1,4 @@
-"""An incident as written: drifts, the findings that each must cause, and its fix."""
+"""The schema of an incident file: its misconfigurations (drifts), expected findings and fixes."""
 
 from __future__ import annotations
 

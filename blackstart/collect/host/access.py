@@ -2,7 +2,7 @@
 
 To a login that is not root, an unreadable file looks empty, and a file in a closed directory looks
 absent. A section that lacks access to one of its files fails, so that its checks are unproven.
-Files of ``Subject.files``, paths of ``where_there_is``, and paths that a script tests with
+Files of ``Subject.files``, paths of ``only_if_path_exists``, and paths that a script tests with
 ``hidden`` or ``closed`` need no entry.
 """
 
@@ -85,7 +85,7 @@ _NEEDS_UDEV = f"""\
 
 
 def with_access_checks(sections: Iterable[Section]) -> tuple[Section, ...]:
-    """Make each section fail where the login lacks access to its files."""
+    """Return the sections, each made to fail if the login cannot read the files that it needs."""
     return tuple(map(_with_access_check, sections))
 
 

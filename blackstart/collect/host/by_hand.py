@@ -95,10 +95,10 @@ def read_iscsi(lines: Lines) -> tuple[IscsiSession, ...]:
 
 
 def parse_leftover_programs(lines: Lines) -> ByHand:
-    """Parse the listening programs that were left running from a login. Raises ``ValueError``.
+    """Parse the servers that were started by hand from a login session. Raises ``ValueError``.
 
-    The output has their process ids, all listening sockets, and the files that might restart them
-    at boot.
+    The output lists their process ids, then all listening sockets, and the files that might start
+    them at boot.
     """
     if not lines:
         return ByHand()
@@ -131,7 +131,7 @@ def _next_hostname(reader: Reader) -> Observed[str]:
 
 
 def _forwarding_state(reader: Reader) -> Observed[Routing]:
-    """Return the state of IP forwarding, counting boot scripts outside /etc as persistent."""
+    """Return whether IP forwarding is on, and whether a file or boot script enables it at boot."""
     found = reader.fact("routing", read_routing)
     if found.value != "by hand":
         return found

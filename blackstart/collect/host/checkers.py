@@ -29,7 +29,7 @@ _LONGEST = 300
 
 
 def _parse_test_results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
-    """Yield each unit, its test's message, and whether the test could run."""
+    """Yield each unit, the message of its configuration test, and whether that test could run."""
     for line in filter(None, lines):
         match = _LINE.fullmatch(line)
         if match is None:

@@ -18,7 +18,7 @@ _SHOW = _SH("show", MOST_ROWS=MOST_ROWS)
 
 
 def files_section(subjects: Iterable[Subject]) -> Section:
-    """Build the single section that prints the configuration files of all subjects."""
+    """Build the one script section that prints all configuration files that the topics need."""
     subjects = tuple(subjects)
     kept: dict[str, list[str]] = {}
     for subject in subjects:

@@ -205,7 +205,7 @@ def brings_interface_up(found: Iterable[Statement], card: Card) -> bool | None:
 def not_restored_at_boot(
     reader: Reader, found: Observed[tuple[Unwritten, ...]]
 ) -> Observed[tuple[Unwritten, ...]]:
-    """Filter run-time settings down to those that no daemon or script restores at boot."""
+    """Return those run-time settings that no daemon or script would apply again at boot."""
     if not found.value:
         return found
     stated = boot_statements(reader)

@@ -232,7 +232,7 @@ def _address_entries(item: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 
 def _annotated_interfaces(reader: Reader) -> Observed[tuple[Card, ...]]:
-    """Return the interfaces, noting which a daemon brings up and which dhcpcd ignores."""
+    """Return the host's interfaces, with details on what configures and uses their addresses."""
     stated = boot_statements(reader).value
     dhcpcd = reader.fact_from_file(DHCPCD, lambda rows: rows).value or ()
     served = reader.fact("listening", parse_exclusively_bound_addresses).value or frozenset()

@@ -244,7 +244,10 @@ def _parse_ifcfg(path: str, settings: Mapping[str, str], by_mac: Mapping[str, st
 def _network_manager_stanza(
     name: str, profiles: Mapping[str, _Profile], carriers: Mapping[str, str]
 ) -> Stanza:
-    """Merge all profiles of one interface; activating a port also activates its controller."""
+    """Merge the NetworkManager profiles of one interface into its boot configuration.
+
+    A bridge or bond also comes up if one of its ports is set to connect automatically.
+    """
     own = {key: item for key, item in profiles.items() if item.name == name}
     first = next((item for item in own.values() if item.auto), next(iter(own.values())))
     ports = [profiles[key] for key, carrier in carriers.items() if carrier == name]
@@ -539,7 +542,10 @@ def _all_stanzas(files: Files, cards: tuple[Card, ...]) -> tuple[Stanza, ...]:
 def _stanzas_with_persistence(
     files: Files, cards: tuple[Card, ...], reader: Reader
 ) -> tuple[Stanza, ...]:
-    """Return the configured interfaces, marking those whose configuration is lost with /run."""
+    """Return the configuration of each interface, and whether it survives a reboot.
+
+    It does not if it exists only in /run and nothing generates it again.
+    """
     found = _all_stanzas(files, cards)
     fates = {path: fate_after_boot(path, files) for path in files}
     if all(fates[stanza.file] == "stays" for stanza in found):

@@ -205,9 +205,10 @@ def _parse_available_memory(lines: Lines) -> int:
 
 
 def _parse_addresses(lines: Lines) -> dict[str, tuple[str, ...]]:
-    """Parse the addresses of each interface, omitting the loopback and tunnels' peers.
+    """Parse the addresses of each interface.
 
-    Link-local IPv6 addresses are left out, and so are interfaces without any other address.
+    Left out are the loopback interface, the peer addresses of tunnels, link-local IPv6 addresses,
+    and interfaces that have no address after that.
     """
     found: dict[str, tuple[str, ...]] = {}
     for line in lines:

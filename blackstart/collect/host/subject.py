@@ -83,9 +83,9 @@ def split_unreadable(lines: Sequence[str]) -> tuple[list[str], list[str]]:
 
 
 class _Unreadable(tuple[tuple[int, str], ...]):
-    """The rows of a file that the login cannot read.
+    """A placeholder for the lines of a file that the login cannot read.
 
-    Any use raises ``Rejected``, so that exactly the facts that depend on this file are unknown.
+    Any use of it raises ``Rejected``, so that only the facts that need this file become unknown.
     """
 
     path = ""
@@ -164,7 +164,7 @@ class Reader:
         return observe(source, lambda: parse(answer.lines))
 
     def _shared_cause(self, error: str) -> Cause | None:
-        """Return the shared cause of an error, if it is the lack of systemd or of root access."""
+        """Return "no systemd" or "needs root" as the root cause of an error, or else ``None``."""
         if _NO_SYSTEMD.search(error):
             return no_systemd_cause(self._host, self._container)
         return (

@@ -129,7 +129,11 @@ def _classify_command(command: Command, harmless: frozenset[str]) -> Action:
 def shutdown_action_of(
     commands: Iterable[Command], harmless: frozenset[str] = frozenset()
 ) -> Action:
-    """Classify commands by the first one that shuts down, or else as unknown or harmless."""
+    """Classify what a list of commands does to the host.
+
+    The first command that shuts it down decides. If none does, the result is ``unknown`` if any
+    command is unrecognised, and ``nothing`` otherwise.
+    """
     actions = [_classify_command(command, harmless) for command in commands]
     acting = (action for action in actions if action in ("force", "stop"))
     return next(acting, "unknown" if "unknown" in actions else "nothing")

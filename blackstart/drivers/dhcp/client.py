@@ -290,9 +290,9 @@ class DhcpClient:
     async def keep(self, lease: Lease, timeout_s: float) -> Lease:
         """Confirm that a lease is still valid, as a rebooted client does (INIT-REBOOT).
 
-        A renewal would not work: its reply goes to the leased address, which this machine does not
-        have. Raises ``Rejected`` for a NAK or a different address, and ``TimedOut`` without a
-        reply.
+        An ordinary renewal would not work, because the server replies to the leased address, which
+        this machine does not use. Raises ``Rejected`` for a NAK or a different address, and
+        ``TimedOut`` if there is no reply.
         """
         ask = self._new_message(Kind.REQUEST, requested=lease.address)
         return await self._request_lease(lease, ask, timeout_s)

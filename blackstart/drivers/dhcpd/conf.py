@@ -170,7 +170,7 @@ def _parse_host(statement: Statement, found: _ParserState) -> None:
 
 
 def _parse_failover(statement: Statement, found: _ParserState) -> None:
-    """Record a failover peer: a block declares it, and a plain statement in a pool uses it."""
+    """Record a ``failover peer`` statement: with a block it declares the peer, else it uses it."""
     given = statement.arguments
     if len(given) != 2 or given[0].lower() != "peer":
         raise Malformed(statement.line, "expected `failover peer NAME`")

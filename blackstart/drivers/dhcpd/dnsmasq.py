@@ -126,7 +126,10 @@ def _apply_option(name: str, value: str, found: _ParserState) -> None:
 
 
 def _conf_dir_includes(path: str, suffixes: Sequence[str]) -> bool:
-    """Return whether ``conf-dir`` loads a file: ``.old`` excludes, ``*.conf`` selects."""
+    """Return whether dnsmasq's ``conf-dir`` option loads this file.
+
+    In the option's ``suffixes``, ``.old`` excludes files, and ``*.conf`` selects only those.
+    """
     name = path.rpartition("/")[2]
     if name.endswith("~") or name.startswith(".") or (name[0] == name[-1] == "#"):
         return False

@@ -310,7 +310,7 @@ def _boot_state_and_addresses(
 
 
 def _guest_config(instance: Instance, pools: Iterable[StoragePool]) -> dict[str, str]:
-    """Return the configuration of an instance's next start, with Proxmox-style keys.
+    """Return an Incus instance's configuration for its next start, with Proxmox-style keys.
 
     A volume is identified by its pool's directory, or as ``DRIVER:POOL`` if the pool is remote.
     """

@@ -208,7 +208,8 @@ def _parse_server(server: Any) -> Lines:
 def _starts_all_sequentially(version: str) -> bool:
     """Return whether this Incus version starts all instances one after another.
 
-    From 6.0.6 and 6.21 on, instances without priority and delay start first, in no order.
+    Versions from 6.0.6 and from 6.21 on do not: they first start the instances that have no
+    priority or delay, in no particular order.
     """
     return not at_least(version, "6.21" if at_least(version, "6.1") else "6.0.6")
 

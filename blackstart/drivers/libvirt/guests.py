@@ -178,10 +178,10 @@ _ADDRESS = re.compile(
 
 
 def _vitals_script(connection: Connection, domain: GuestId) -> str:
-    """Build a script that prints a guest's state and, if it runs, its uptime and memory.
+    """Build a script that prints a guest's state and, if it runs, its uptime and memory use.
 
-    libvirt does not report the uptime, so the age of the process is used. ``domname`` takes no name
-    (virsh(1)), whereas ``dominfo`` takes a name or a UUID.
+    libvirt does not report uptime, so the age of the guest's process is used. The name is read with
+    ``dominfo``, because that accepts both names and UUIDs, unlike ``domname`` (virsh(1)).
     """
     return rf"""
 {connection.has_started}

@@ -217,10 +217,10 @@ def _attribute(element: Element, where: str, key: str) -> str:
 
 
 def _image_needs(disk: Element, volumes: Mapping[str, str]) -> Iterator[Named]:
-    """Yield the image files of a disk.
+    """Yield the image files that a domain's disk needs.
 
-    If the definition does not end with an empty ``<backingStore/>``, the image's header names the
-    next backing file.
+    The XML may not list the whole backing chain. Unless it ends with an empty ``<backingStore/>``,
+    the last image's header is consulted for the next file.
     """
     if _attribute(disk, "source", "startupPolicy") == "optional":
         return
@@ -329,9 +329,9 @@ def need_sections(named: Iterable[Named], connection: Connection) -> tuple[Secti
 
 
 def _search_terms(item: Named) -> tuple[str, ...]:
-    """Return the strings that a script which creates this resource would contain.
+    """Return the strings to search for in boot scripts, to find one that creates this resource.
 
-    A script may use a variable for part of a path, as in ``/run/guests/$1``.
+    They allow for a variable in part of a path, as in ``/run/guests/$1``.
     """
     if item.kind == "pci":
         return (*_VIRTUAL_FUNCTIONS, item.name, item.name.removeprefix("0000:"))

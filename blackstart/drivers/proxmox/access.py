@@ -202,10 +202,10 @@ _SHOWN_BY = {
 
 @dataclass(frozen=True, slots=True)
 class Rights:
-    """A token's privileges by path, and the access list, which only auditors can read.
+    """An API token's privileges by path, and the cluster's ACL entries if it may read them.
 
-    An entry on a path replaces everything that its user or token inherits there (pveum(1),
-    Inheritance), so a grant on ``/`` does not reach such a path.
+    The entries matter because one on a path replaces everything that its user or token would
+    inherit there (pveum(1), Inheritance). A grant on ``/`` therefore does not reach such a path.
     """
 
     who: str

@@ -249,9 +249,10 @@ class ProxmoxApi:
         raise combine_errors(failures)
 
     def _endpoints_for(self, path: str) -> list[_Endpoint]:
-        """Order the endpoints: the node in the path first, since any other would forward to it.
+        """Return the nodes' API endpoints in the order in which to try them for a path.
 
-        Nodes that are known to be down come last.
+        The node that the path names comes first, because any other would only forward to it. Nodes
+        that are known to be down come last.
         """
         about = node_in_path(path)
         with self._lock:

@@ -248,7 +248,10 @@ def _storage_with_fallback(
 def _paths_to_check_privileges(
     rows: Iterable[GuestRow], plans: Plans, content: Content
 ) -> set[str]:
-    """Return the paths whose privileges decide whether a volume is missing or only hidden."""
+    """Return the ACL paths to check for volumes that are not listed.
+
+    The token's privileges there show whether such a volume is missing or merely hidden.
+    """
     found: set[str] = set()
     stores = {place.partition("/")[2] for place in content}
     saved = {

@@ -132,7 +132,10 @@ class _Batcher:
         self._waiting: dict[Command, Future[CommandResult]] = {}
 
     def run(self, command: Command) -> CommandResult:
-        """Run a command in the next batch, which the first caller sends."""
+        """Queue a command for the next batch, and wait for its result.
+
+        The thread that queued the first command sends the whole batch.
+        """
         with self._lock:
             first = not self._waiting
             future = self._waiting.setdefault(command, Future())

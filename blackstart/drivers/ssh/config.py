@@ -33,8 +33,9 @@ _Options = Mapping[str, list[str]]
 class HostConfig:
     """The settings that ``ssh`` would use for one host.
 
-    ``identity_files`` and ``known_hosts`` are empty where OpenSSH's defaults apply. ``jumps`` are
-    the jump hosts, the nearest first. A ProxyCommand that names no jump host is never run.
+    ``identity_files`` and ``known_hosts`` are empty if OpenSSH's defaults apply. ``jumps`` are the
+    jump hosts, nearest first. A ``ProxyCommand`` is understood only if it names a jump host;
+    blackstart never runs one.
     """
 
     hostname: str

@@ -209,10 +209,10 @@ def _client_trusting(name: str, keys: Iterable[PKey]) -> SSHClient:
 
 
 def _enable_dead_peer_detection(connection: Connection) -> None:
-    """Break the connection when the peer acknowledges nothing for ``PEER_SILENCE_S`` seconds.
+    """Make the connection fail if the peer acknowledges nothing for ``PEER_SILENCE_S`` seconds.
 
-    paramiko's keepalive only sends; TCP_USER_TIMEOUT (tcp(7)) makes an unacknowledged keepalive an
-    error, where TCP alone would wait for a quarter of an hour.
+    paramiko sends keepalives but never checks for a reply, and TCP alone would wait for a quarter
+    of an hour. TCP_USER_TIMEOUT (tcp(7)) turns an unacknowledged keepalive into an error.
     """
     connection.transport.set_keepalive(KEEPALIVE_S)
     raw = connection.transport.sock
