@@ -16,7 +16,7 @@ import pytest
 from execnet import XSpec
 
 from blackstart import redaction
-from tests import fast_disk, preloaded, programs, reach, untimed  # noqa: F401
+from tests import fast_disk, preloaded, programs, reach, suites, untimed  # noqa: F401
 
 programs.to_path()
 # As in an activated environment, where printed commands begin with the bare name.
@@ -55,11 +55,22 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="only the tests that reach this file or folder; may be given several times",
     )
     parser.addoption("--map", action="store_true", help="record what the tests reach, for --for")
+    parser.addoption(
+        "--suite",
+        choices=("fast", "integration"),
+        help="only this suite (tests/suites.py); --for and --map always cover both",
+    )
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object]:
-    """``--for`` narrows the paths before anything is collected or a worker is started."""
+    """Narrow the paths for ``--for`` and ``--suite``, before any worker is started."""
+    if config.option.changed or config.option.map:
+        config.option.suite = None
+    if config.option.suite == "integration":
+        config.args = [str(it) for it in suites.integration_files(config.args)]
+        if not config.args:
+            raise pytest.UsageError("--suite: these paths have no integration test")
     if changed := [Path(it).resolve() for it in config.option.changed]:
         for path in changed:
             if not path.exists() or not path.is_relative_to(reach.ROOT):
@@ -79,10 +90,20 @@ def pytest_report_header(config: pytest.Config) -> list[str]:
     return [f"--for: {len(config.args)} files of tests, {how}"]
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Avoid importing files that have no fast test."""
+    return (config.option.suite == "fast" and suites.is_integration_path(collection_path)) or None
+
+
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """The small tests come last, and the long files of them first; ``--for`` has its own order."""
     if config.option.changed:
         return
+    if config.option.suite:
+        wanted = config.option.suite == "integration"
+        others = [it for it in items if suites.is_integration(it.nodeid) != wanted]
+        items[:] = [it for it in items if suites.is_integration(it.nodeid) == wanted]
+        config.hook.pytest_deselected(items=others)
 
     def place(item: pytest.Item) -> tuple[bool, bool]:
         file = item.nodeid.partition("::")[0]
@@ -133,7 +154,10 @@ def anyio_backend() -> str:
 
 def pytest_xdist_setupnodes(config: pytest.Config, specs: Sequence[XSpec]) -> None:
     """What tests and commands need is imported once, and not by each worker."""
-    worker = preloaded.share(config.args)
+    files = suites.files_in(config.args)
+    if config.option.suite == "fast":
+        files = (it for it in files if not suites.is_integration_path(it))
+    worker = preloaded.share(files)
     for spec in specs:
         spec.python = worker
 

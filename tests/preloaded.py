@@ -108,17 +108,17 @@ def executable() -> str:
     return os.environ.get(SHARED) or str(_start() / "python")
 
 
-def share(paths: Sequence[str]) -> str:
-    """What to start the workers with that collect ``paths``.
+def share(files: Iterable[Path]) -> str:
+    """What to start the workers with that collect ``files``.
 
     Whatever this process starts has the same stand-in: one process imports for all.
     """
-    home = _start(*paths)
+    home = _start(*files)
     os.environ[SHARED] = str(home / "python")
     return str(home / "worker")
 
 
-def _start(*tests: str) -> Path:
+def _start(*tests: Path) -> Path:
     """Start the process that imports; its directory, with what stands in for Python."""
     home = Path(tempfile.mkdtemp(prefix="blackstart-python-"))
     atexit.register(shutil.rmtree, home, ignore_errors=True)
@@ -144,13 +144,11 @@ def _start(*tests: str) -> Path:
     return home
 
 
-def _modules(paths: Iterable[str]) -> Iterator[str]:
-    """The names of the test modules at these paths, as pytest has them."""
-    for path in paths:
-        place = Path(path.partition("::")[0]).resolve()
-        for file in sorted(place.rglob("test_*.py")) if place.is_dir() else [place]:
-            if file.is_relative_to(ROOT):
-                yield ".".join(file.relative_to(ROOT).with_suffix("").parts)
+def _modules(files: Iterable[Path]) -> Iterator[str]:
+    """Yield the module names of these test files, as pytest has them."""
+    for file in files:
+        if file.is_relative_to(ROOT):
+            yield ".".join(file.relative_to(ROOT).with_suffix("").parts)
 
 
 def _import(modules: Iterable[str]) -> None:

@@ -1,0 +1,81 @@
+"""The split between the fast tests (``tox -e test``) and ``tox -e integration``.
+
+An integration test starts a real server, systemd, QEMU, a browser, Allure or a package installer.
+Every test that is not listed here is a fast one, so none can be left out of both suites.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+ROOT = Path(__file__).parents[1]
+
+INTEGRATION = (
+    # systemd, Docker, libvirt and Incus. These take longest, so they start first.
+    "tests/machine",
+    # A browser, and Allure on Node.js
+    "tests/unit/reports/test_browser.py",
+    "tests/unit/reports/test_report.py::test_report_of_drills_alone",
+    "tests/unit/reports/test_report.py::test_rendering_again_counts_once_and_a_new_drill_counts",
+    "tests/unit/reports/test_report.py::test_live_results_and_a_drill_that_died_in_the_same_run",
+    "tests/unit/reports/test_report.py::test_command_line_says_where_and_how",
+    # An installed package, pip and apt
+    "tests/unit/test_wheel.py",
+    "tests/unit/test_installation.py::test_the_printed_command_installs_with_pip_and_without",
+    "tests/unit/cli/test_verify.py::test_an_installed_package_has_its_checks_with_it",
+    "tests/unit/upgrades/test_collect_guest.py",
+    "tests/unit/upgrades/test_pending.py::TestRealApt",
+    # sshd
+    "tests/contract/test_first_contact_go.py",
+    "tests/contract/test_first_contact_hosts.py",
+    "tests/contract/test_host_away.py",
+    "tests/contract/test_pvesh.py::test_with_only_a_login_guests_are_discovered_and_judged",
+    "tests/contract/test_pvesh.py::test_discover_with_a_token_tries_ssh",
+    "tests/contract/test_verify_hosts.py",
+    "tests/unit/cli/test_looking.py",
+    "tests/unit/cli/test_new_user.py",
+    "tests/unit/discover/test_hosts.py",
+    "tests/unit/doctor/test_doctor_hosts.py",
+    "tests/unit/drivers/test_ssh.py",
+    "tests/unit/drivers/test_ssh_connection.py",
+    "tests/unit/test_ssh_config.py",
+    # IPMI servers
+    "tests/contract/test_ipmi_console.py",
+    "tests/contract/test_ipmi_driver.py",
+    "tests/contract/test_ipmi_rack.py",
+    "tests/unit/drivers/test_ipmi.py",
+    # A Dask cluster, an MQTT broker, QEMU, and a tmpfs that really fills
+    "tests/unit/plugin/test_engine.py",
+    "tests/unit/drivers/test_mqtt.py",
+    "tests/unit/twin/test_machine.py",
+    "tests/unit/faults/test_fill_memory.py",
+)
+"""Directories, files, and single functions or classes, relative to the repository's root."""
+
+
+def is_integration(name: str) -> bool:
+    """Return whether a relative path or a pytest node ID is covered by ``INTEGRATION``."""
+    return name in INTEGRATION or name.startswith(_PREFIXES)
+
+
+_PREFIXES = tuple(entry + separator for entry in INTEGRATION for separator in ("/", "::", "["))
+
+
+def is_integration_path(path: Path) -> bool:
+    """Return whether all tests at an absolute path are integration tests."""
+    return path.is_relative_to(ROOT) and is_integration(str(path.relative_to(ROOT)))
+
+
+def files_in(arguments: Iterable[str]) -> Iterator[Path]:
+    """Yield the test files that pytest's path arguments name."""
+    for argument in arguments:
+        place = Path(argument.partition("::")[0]).resolve()
+        yield from sorted(place.rglob("test_*.py")) if place.is_dir() else [place]
+
+
+def integration_files(arguments: Iterable[str]) -> list[Path]:
+    """Return the files among these arguments that have integration tests, in the listed order."""
+    given = set(files_in(arguments))
+    listed = dict.fromkeys(files_in(str(ROOT / entry) for entry in INTEGRATION))
+    return [file for file in listed if file in given]
