@@ -16,7 +16,7 @@ import pytest
 from execnet import XSpec
 
 from blackstart import redaction
-from tests import fast_disk, preloaded, programs, reach, suites, untimed  # noqa: F401
+from tests import fast_disk, fast_metadata, preloaded, programs, reach, suites, untimed  # noqa: F401
 
 programs.to_path()
 # As in an activated environment, where printed commands begin with the bare name.

@@ -39,7 +39,7 @@ from typing import Any, TextIO
 
 from pydantic import BaseModel
 
-from tests import reach
+from tests import fast_metadata, reach
 
 ROOT = Path(__file__).parents[1]
 PARTS = (
@@ -283,6 +283,7 @@ def main(home: Path, tests: Sequence[str]) -> None:
         _compile_ahead(tests)
         _import(IMPORTED)
         _prepare_simulation()
+        fast_metadata.read_ahead()
         _ready_to_fork()
         serving = commands
         if tests and os.fork() == 0:

@@ -54,7 +54,7 @@ def record() -> None:
     def opened(event: str, arguments: tuple[object, ...]) -> None:
         if event == "open" and sys.gettrace() is called:
             path = str(arguments[0])
-            if path not in reached and not path.endswith((".py", ".pyc")):
+            if path not in reached and not path.endswith(".py") and "__pycache__" not in path:
                 add(path)
 
     sys.addaudithook(opened)
