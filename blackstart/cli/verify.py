@@ -57,6 +57,7 @@ from blackstart.reports.findings.update import save_findings
 from blackstart.safety.private import private_directory, write_private
 from blackstart.shipped import PACKAGE, is_source_copy, short_path
 from blackstart.signals import child_environment
+from blackstart.twin.loss import UPGRADE_CLAIMS
 from blackstart.ui.console import Console
 from blackstart.ui.output import console, free_name, new_file, write_atomically, write_new
 from blackstart.ui.terminal import count, echo, print_line
@@ -155,6 +156,7 @@ def verify(  # noqa: PLR0913 - an option each
       blackstart verify localhost
       blackstart verify root@nas root@192.0.2.7:2222
       blackstart verify root@nas --twin
+      blackstart verify root@nas --twin --before upgrade
       blackstart verify root@nas --save home.yaml
       blackstart verify --inventory home.yaml --before reboot:pve1
       blackstart verify --inventory home.yaml --before cold-start --json decision.json
@@ -165,7 +167,7 @@ def verify(  # noqa: PLR0913 - an option each
     check could not be read.
     """
     when = _upgrade_stage(before, after, engine)
-    twin = take_twin_options(given)
+    twin = take_twin_options(given, upgrade=when == BEFORE)
     checks, own = _find_checks(only_own=only_own)
     site = _load_site(hosts, inventory_file, engine, given)
     inventory, named = site.inventory, site.named
@@ -186,11 +188,12 @@ def verify(  # noqa: PLR0913 - an option each
     decision = decide(found, act, inventory, today)
     if only_own:
         decision = downgrade_partial_decision(decision)
-    upgrade.decided(decision.verdict)
+    upgrade.decided(decision.verdict, twin.arguments if twin else ())
     findings = result.sort_findings(decision, found)
     file = _result_file(inventory.site, only_own=only_own) if named is None else named.record
     new = _new_finding_keys(findings, _load_result(file))
-    lasting = (item for item in found if item.check not in CLAIMS)  # a later run never closes these
+    # A later run never closes the findings of an upgrade.
+    lasting = (it for it in found if it.check not in CLAIMS and it.check not in UPGRADE_CLAIMS)
     run = run_of_verify(lasting, now, whole=not only_own)
     # Findings are tracked only for a site that has an inventory.
     late, trouble = save_findings(inventory, drills, run) if named is None else ((), "")

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -26,14 +26,14 @@ from blackstart.model.act import Act
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
-from blackstart.twin.loss import BOOTS, CLAIMS
+from blackstart.twin.loss import BOOTS, CLAIMS, UPGRADE_CLAIMS
 from blackstart.ui.console import Console
 
 if TYPE_CHECKING:
     from blackstart.twin.emulator import Emulator
     from blackstart.twin.trial import Settings, Trial
 
-TWIN_CHECKS = frozenset(CLAIMS)
+TWIN_CHECKS = frozenset({*CLAIMS, *UPGRADE_CLAIMS})
 RECORDS = VERIFIED / "twin"
 LOG_INTERVAL_S = 60.0
 """Between two lines of progress about the same stage, where there is no terminal."""
@@ -42,11 +42,21 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 @dataclass(frozen=True, slots=True)
 class TwinOptions:
-    """The options of ``--twin``; ``limit`` is in bytes."""
+    """The options of ``--twin``; ``limit`` is in bytes.
+
+    With ``upgrade``, each twin is also upgraded: to ``release``, or within its present one.
+    """
 
     shell: bool
     limit: int
     cache: Path | None
+    upgrade: bool = False
+    release: str = ""
+
+    @property
+    def arguments(self) -> tuple[str, ...]:
+        """The options that select the same test in another run."""
+        return ("--twin", *(("--release", self.release) if self.release else ()))
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +85,14 @@ def twin_options(command: F) -> F:
             "--shell", is_flag=True, help="With --twin: open a shell in the host's copy in QEMU."
         ),
         click.option(
+            "--release",
+            metavar="CODENAME",
+            help=(
+                "With --twin --before upgrade: upgrade the host's copy in QEMU to this release, "
+                "such as trixie."
+            ),
+        ),
+        click.option(
             "--twin-limit",
             metavar="SIZE",
             help="Stop a twin (QEMU copy) that reads or writes more than this. Default: 4G.",
@@ -93,8 +111,16 @@ def twin_options(command: F) -> F:
     return command
 
 
-def take_twin_options(given: dict[str, Any]) -> TwinOptions | None:
-    """Remove the twin's options from a command's arguments. Raises ``UsageError``."""
+def take_twin_options(given: dict[str, Any], *, upgrade: bool = False) -> TwinOptions | None:
+    """Remove the twin's options from a command's arguments. Raises ``UsageError``.
+
+    ``upgrade`` is whether the command has ``--before upgrade``.
+    """
+    release = given.pop("release", None)
+    if release is not None and not (given["twin"] and upgrade):
+        raise UsageError("--release needs --twin --before upgrade")
+    if release is not None and not re.fullmatch(r"[a-z]{2,30}", release):
+        raise UsageError(f"--release {release!r}: write the release's codename, such as trixie")
     values = {name: given.pop(name) for name in ("shell", "twin_limit", "twin_cache")}
     if not given.pop("twin"):
         if stray := next((name for name, value in values.items() if value), None):
@@ -108,7 +134,8 @@ def take_twin_options(given: dict[str, Any]) -> TwinOptions | None:
     kept = Path(values["twin_cache"]).expanduser() if values["twin_cache"] else None
     if kept is not None and kept.exists() and not kept.is_dir():
         raise UsageError(f"--twin-cache {kept}: this is a file; name a directory")
-    return TwinOptions(values["shell"], int(size[1]) << (20 if size[2] in "Mm" else 30), kept)
+    limit = int(size[1]) << (20 if size[2] in "Mm" else 30)
+    return TwinOptions(values["shell"], limit, kept, upgrade, release or "")
 
 
 def boot_twins(
@@ -129,10 +156,15 @@ def boot_twins(
     from blackstart.access import ssh_runner, ssh_targets
     from blackstart.twin import findings
     from blackstart.twin.trial import Trial
+    from blackstart.twin.upgrade import findings as upgrade_findings
+    from blackstart.twin.upgrade.trial import UpgradeTrial
 
     names = [act.node] if act is not None and act.node else list(inventory.nodes)
     if options.shell and len(names) > 1:
-        raise UsageError(f"--shell is for one host; add --before reboot:{names[0]}")
+        remedy = f"add --before reboot:{names[0]}"
+        if options.upgrade:
+            remedy = "name it on the command line, as in: verify root@HOST"
+        raise UsageError(f"--shell is for one host; {remedy}")
     if inventory.rack is not None:
         raise UsageError("--twin: the rack's machines have no boot loader; name a real host")
     targets = ssh_targets(inventory, None, here)
@@ -149,32 +181,33 @@ def boot_twins(
         if len(skipped) < len(names):
             with ssh_runner(inventory, None, here) as runner:
                 settings = _settings(options, inventory, display)
-                trials += (
-                    Trial(it, targets[it], runner, settings) for it in names if it in targets
-                )
+                new = partial(UpgradeTrial, release=options.release) if options.upgrade else Trial
+                trials += (new(it, targets[it], runner, settings) for it in names if it in targets)
                 display.run()
     except Unproven as error:
         skipped = dict.fromkeys(names, str(error))
     command = command.strip()
     if act is not None and act.node and len(inventory.nodes) > 1:
         command += f" --before {act}"
+    upgraded = [trial for trial in trials if isinstance(trial, UpgradeTrial)]
+    again = " ".join([command, "--before upgrade", *options.arguments])
+    documents = {trial.name: _document(trial) for trial in trials}
+    for trial in upgraded:
+        documents[trial.name]["upgrade"] = upgrade_findings.document(trial)
     return Twins(
         findings=(
             *(item for trial in trials for item in findings.findings(trial, f"{command} --twin")),
+            *(item for trial in upgraded for item in upgrade_findings.findings(trial, again)),
             *(_no_twin(name, reason) for name, reason in skipped.items()),
         ),
         lines=(
             *map(findings.summary, trials),
+            *(line for trial in upgraded for line in upgrade_findings.summary(trial)),
             *(f"no twin of {it} was booted in QEMU" for it in skipped),
         ),
         booted=any(trial.boots for trial in trials),
         screenshots={it.name: it.screenshot for it in trials if it.screenshot},
-        document={
-            "twins": {
-                **{name: {"boots": []} for name in skipped},
-                **{trial.name: _document(trial) for trial in trials},
-            }
-        },
+        document={"twins": {**{name: {"boots": []} for name in skipped}, **documents}},
     )
 
 

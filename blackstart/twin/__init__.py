@@ -9,4 +9,5 @@ The entry point is ``trial.Trial``, which ``cli/verify_twin.py`` runs for each h
 - The isolated network: ``network``, ``packets``, ``tcp``, ``probes``.
 - Judging a boot: ``boot``, ``console``, ``screen``, ``comparison``, ``causes``, ``loss``.
 - Output: ``findings``, and ``shell`` for ``--shell``.
+- ``upgrade/`` installs the pending packages in the twin, for ``--before upgrade``.
 """

@@ -19,6 +19,13 @@ def describe(loss: Loss) -> str:
     return f"{text}; unproven, because {loss.lack.reason}" if loss.lack else text
 
 
+def evidence_of(loss: Loss, trial: Trial) -> tuple[str, ...]:
+    """Return the evidence of a loss, with the screenshot if the twin got stuck."""
+    if trial.screenshot and any(line.startswith("console: ") for line in loss.evidence):
+        return (*loss.evidence, f"screenshot: {trial.screenshot}")
+    return loss.evidence
+
+
 def findings(trial: Trial, command: str) -> Iterator[Finding]:
     """Yield a finding for each loss, and a pass for each check that was carried out without one.
 
@@ -39,21 +46,20 @@ def findings(trial: Trial, command: str) -> Iterator[Finding]:
 
     affected = set()
     for loss in trial.losses:
-        evidence = loss.evidence
-        if trial.screenshot and any(line.startswith("console: ") for line in evidence):
-            evidence += (f"screenshot: {trial.screenshot}",)
-        common = {"problem": describe(loss), "evidence": evidence}
+        if loss.check not in CLAIMS:  # upgrade/findings.py reports those of an upgrade
+            continue
+        common = {"problem": describe(loss), "evidence": evidence_of(loss, trial)}
         if loss.lack is None:
             affected.add(loss.check)
             fix = f"try a fix in the twin: {command} --shell"
-            if not trial.last.logged_in:
+            if not trial.logged_in:
                 fix = f"correct it on {trial.name} before it reboots, then: {command}"
             harms = (COLD_START,) * loss.power_cut_only
             fix = f"on {trial.name}: {loss.fix}" if loss.fix else fix
             yield finding(loss.check, Verdict.FAIL, fix=fix, harms=harms, **common)
             continue
         # A lack has a check of its own, so that accepting it hides no failure.
-        lasting = not loss.lack.transient and trial.last.logged_in and loss.check != BOOTS
+        lasting = not loss.lack.transient and trial.logged_in and loss.check != BOOTS
         check = RESEMBLES if loss.lack.minor else COMPLETE if lasting else loss.check
         affected |= {check, *(() if loss.lack.minor else (loss.check,))}
         yield finding(check, Verdict.UNPROVEN, **common)

@@ -23,6 +23,14 @@ CLAIMS: Mapping[str, str] = {
     COMPLETE: "The twin has everything that the host's services need.",
     RESEMBLES: "The twin has the host's kind of hardware and firmware.",
 }
+UPGRADE_INSTALLS, UPGRADE_BOOTS = "twin_upgrade_installs", "twin_upgrade_boots"
+UPGRADE_KEEPS = "twin_upgrade_loses_nothing"
+UPGRADE_CLAIMS: Mapping[str, str] = {
+    UPGRADE_INSTALLS: "The pending packages install in the twin, and their scripts succeed.",
+    UPGRADE_BOOTS: "The upgraded twin boots and accepts blackstart's ssh login.",
+    UPGRADE_KEEPS: "Everything that worked in the twin before the upgrade works after it.",
+}
+"""The checks of ``--before upgrade``."""
 
 
 @dataclass(frozen=True, slots=True)

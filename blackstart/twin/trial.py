@@ -92,6 +92,7 @@ class Trial:
         boots: The kind of each boot so far.
         losses: What is lost or unproven, after ``run``.
         compared: The checks that were carried out.
+        logged_in: Whether the unchanged twin accepted a login in its last boot.
         screenshot: The screen of a twin that got stuck.
         kernel: The generic kernel of an arm64 twin.
     """
@@ -102,6 +103,7 @@ class Trial:
         self.boots: list[str] = []
         self.losses: list[Loss] = []
         self.compared: set[str] = set()
+        self.logged_in = False
         self.screenshot: Path | None = None
         self.emulator: Emulator | None = None
         self.kernel: generic_kernel.GenericKernel | None = None
@@ -156,6 +158,8 @@ class Trial:
                 kernel=self.kernel,
             )
             self._try()
+            self.logged_in = self.last.logged_in
+            self._try_change()
             self.losses += self._differences()
             self._ended = time.monotonic()
             stored.save_order(cache, settings.records / f"{self.name}.chunks")
@@ -247,6 +251,9 @@ class Trial:
             for key, loss in after_reboot.items()
             if key not in after_cut or (after_cut[key].lack and not loss.lack)
         ]
+
+    def _try_change(self) -> None:
+        """Change the running twin and add what that loses. A subclass overrides this."""
 
     def _power_on(self) -> Outcome:
         """Boot a fresh twin. A second one starts from the host as it is now."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import ip_address
@@ -17,7 +17,14 @@ from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from blackstart.drivers.base import CommandRunner, Site
-from blackstart.drivers.sections import LOGIN_S, ShellFile, max_duration_s, run, shell_section
+from blackstart.drivers.sections import (
+    LOGIN_S,
+    Answer,
+    ShellFile,
+    max_duration_s,
+    run,
+    shell_section,
+)
 from blackstart.errors import DriverError, Unproven, Untrusted
 from blackstart.upgrades.downloads import LOGIN_WANTED, NOT_FOUND, HttpError, fetch_mirror_list
 from blackstart.upgrades.guest_shell import GuestRunner
@@ -26,11 +33,7 @@ from blackstart.upgrades.pending import DAY_S
 from blackstart.upgrades.registry import Engine, Manifest, Reference, Repository, remedy_for
 
 _SHELL = ShellFile(__file__)
-APT = (
-    shell_section("installed", 20, _SHELL("installed")),
-    shell_section("sources", 30, _SHELL("sources")),
-    shell_section("plan", 120, _SHELL("plan")),
-)
+APT_SECONDS = {"installed": 20, "sources": 30, "plan": 120}
 PROJECT = shell_section("project", 60, _SHELL("project"))
 OLD_LISTS_DAYS = 3
 MAX_MIRRORS = 4
@@ -41,7 +44,7 @@ def read_guest_upgrade(site: Site, guest: str) -> Upgrade:
     """Return the pending upgrade of a declared guest. Raises ``Unproven`` with a remedy."""
     runner, address = _runner_for(site, guest), str(site.inventory.guests[guest].address)
     try:
-        upgrade = _read_package_upgrade(runner, guest, address)
+        upgrade = read_package_upgrade(runner, guest, address)
         images: list[Image] = []
         notes = list(upgrade.notes)
         for label, declared in site.inventory.compose.items():
@@ -110,13 +113,32 @@ _LEFT_OUT = {
 }
 
 
-def _read_package_upgrade(runner: CommandRunner, guest: str, address: str) -> Upgrade:
-    answers = run(runner, guest, APT, timeout_s=max_duration_s(APT) + LOGIN_S)
+def _query_apt(
+    runner: CommandRunner, guest: str, parts: Iterable[str], slowness: int
+) -> Mapping[str, Answer]:
+    wanted = [shell_section(it, APT_SECONDS[it] * slowness, _SHELL(it)) for it in parts]
+    return run(runner, guest, wanted, timeout_s=max_duration_s(wanted) + LOGIN_S)
+
+
+def read_sources(runner: CommandRunner, guest: str, address: str, slowness: int = 1) -> AptSources:
+    """Read a system's apt sources. Raises ``DriverError``."""
+    answer = _query_apt(runner, guest, ["sources"], slowness)["sources"]
+    return AptSources(guest, address, answer.output())
+
+
+def read_package_upgrade(
+    runner: CommandRunner, guest: str, address: str, slowness: int = 1
+) -> Upgrade:
+    """Return what ``apt-get dist-upgrade`` would do; ``slowness`` multiplies the timeouts.
+
+    Raises ``Unproven``, ``DriverError``, and ``ValueError`` for unexpected output.
+    """
+    answers = _query_apt(runner, guest, APT_SECONDS, slowness)
     if answers["installed"].lines == ("no apt",):
         raise Unproven(
             f"{guest} has no apt: upgrades are rehearsed only for Debian, Ubuntu and their "
             "derivatives",
-            fix="take a snapshot before you upgrade the guest",
+            fix=f"take a snapshot before you upgrade {guest}",
         )
     for answer in answers.values():
         if answer.error is not None:
@@ -126,7 +148,7 @@ def _read_package_upgrade(runner: CommandRunner, guest: str, address: str) -> Up
             )
     rows = (line.split() for line in answers["installed"].lines)
     installed = {row[1]: row[2] for row in rows if row[0] not in ("not-installed", "config-files")}
-    sources, plan = _Sources(guest, address, answers["sources"].lines), answers["plan"].lines
+    sources, plan = AptSources(guest, address, answers["sources"].lines), answers["plan"].lines
     age_s = sources.age_s()
     removed = tuple(
         it.rstrip("*")
@@ -167,7 +189,7 @@ def _packages_under_heading(plan: Lines, heading: str) -> list[str]:
 
 
 def _parse_downloads(
-    plan: Lines, sources: _Sources, installed: Mapping[str, str]
+    plan: Lines, sources: AptSources, installed: Mapping[str, str]
 ) -> Iterator[Package]:
     """Yield the packages to download, from the output of ``apt-get --print-uris``.
 
@@ -210,7 +232,7 @@ def _parse_downloads(
 
 
 @dataclass
-class _Sources:
+class AptSources:
     """The guest's apt repositories, with their package lists, mirrors and proxies."""
 
     guest: str
@@ -254,6 +276,14 @@ class _Sources:
         ((now,),) = self._tagged_rows("now", 1)
         return max(0, int(now) - max(changed.values()))
 
+    def index_url(self, uri: str) -> str | None:
+        """Return the URL of a file that ``apt-get update`` requests, if a source contains it."""
+        url = _rewrite_loopback_url(uri, self.address)
+        repositories = {row[0].rstrip("/") + "/" for row in self._targets}
+        roots = tuple(root for it in repositories for root in self.urls(it))
+        escapes = re.search(r"(^|/)\.\.(/|$)|[?#\\]", unquote(url))
+        return url if url.startswith(roots) and not escapes else None
+
     def urls(self, uri: str) -> tuple[str, ...]:
         """Return the URLs from which this computer can download apt's ``uri``."""
         urls = [uri]
@@ -276,7 +306,7 @@ class _Sources:
         except DriverError as error:
             raise Unproven(
                 f"the list of mirrors that {self.guest} uses cannot be fetched: {error}",
-                fix="name a single mirror in the guest's apt sources",
+                fix=f"name a single mirror in the apt sources of {self.guest}",
             ) from None
         return [re.sub(r"://[^\s/]*@", "://", line) for line in lines]
 

@@ -16,6 +16,7 @@ import time
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import BinaryIO, TypeVar
 from urllib.parse import urljoin, urlsplit
 
@@ -48,6 +49,8 @@ PAUSE_S = 1.0
 MAX_REDIRECTS = 5
 MAX_DOCUMENT_BYTES = 4 << 20
 """The size limit for responses that are read into memory: mirror lists, manifests and tokens."""
+MAX_INDEX_BYTES = 256 << 20
+"""The size limit for a package list, whose size is not known in advance."""
 NOT_FOUND = (404, 410)
 LOGIN_WANTED = (401, 403)
 _REDIRECTS = (301, 302, 303, 307, 308)
@@ -259,33 +262,64 @@ def fetch_mirror_list(url: str) -> list[str]:
     return with_retries(read).decode(errors="replace").splitlines()
 
 
-def fetch_package(package: Package) -> BinaryIO:
+def fetch_index(url: str, proxy: str | None, system: str) -> BinaryIO:
+    """Download a Release file or a package list of ``system``, whose apt must verify it.
+
+    The caller must close the temporary file. Raises ``HttpError`` if the server does not have the
+    file, and otherwise ``Unproven``.
+    """
+    errors: list[DriverError] = []
+    with unnamed_temporary_file("a package list", 0) as file:
+
+        def save(response: requests.Response) -> None:
+            file.seek(0)
+            file.truncate()
+            file.writelines(_iter_body(response, MAX_INDEX_BYTES))
+
+        for route in dict.fromkeys((proxy, None)):
+            try:
+                _download(url, route, save)
+            except DriverError as error:
+                if isinstance(error, HttpError) and error.status in NOT_FOUND:
+                    raise
+                errors.append(error)
+            else:
+                return file
+        raise _download_failure("a package list", errors, system)
+
+
+def fetch_package(package: Package, system: str = "the guest") -> BinaryIO:
     """Download and verify a package into a temporary file, which the caller must close.
 
-    Each mirror is tried through the guest's proxy, if it has one, and then directly. Raises
+    Each mirror is tried through the proxy of ``system``, if it has one, and then directly. Raises
     ``Unproven``.
     """
     what = f"{package.name} {package.version}"
     errors: list[DriverError] = []
     with unnamed_temporary_file(what, package.size) as file:
+        save = partial(save_verified_body, file=file, size=package.size, digest=package.digest)
         for url in package.urls:
             for proxy in dict.fromkeys((package.proxy, None)):
                 try:
-                    _download(package, url, proxy, file)
+                    _download(url, proxy, save)
                 except DriverError as error:
                     errors.append(error)
                 else:
                     return file
-        reasons = "; ".join(dict.fromkeys(map(str, errors)))
-        raise Unproven(f"{what} cannot be fetched: {reasons}; {_suggest_download_fix(errors)}")
+        raise _download_failure(what, errors, system)
 
 
-def _download(package: Package, url: str, proxy: str | None, file: BinaryIO) -> None:
+def _download_failure(what: str, errors: list[DriverError], system: str) -> Unproven:
+    reasons = "; ".join(dict.fromkeys(map(str, errors)))
+    return Unproven(f"{what} cannot be fetched: {reasons}; {_suggest_download_fix(errors, system)}")
+
+
+def _download(url: str, proxy: str | None, save: Callable[[requests.Response], None]) -> None:
     headers: dict[str, str] = {}
 
     def attempt() -> None:
         with request(url, headers, proxy=proxy) as response:
-            save_verified_body(response, file, package.size, package.digest)
+            save(response)
 
     try:
         with_retries(attempt)
@@ -308,16 +342,16 @@ def _netrc_login(url: str) -> str | None:
     return basic_login(entry[0], entry[2] or "")
 
 
-def _suggest_download_fix(errors: list[DriverError]) -> str:
+def _suggest_download_fix(errors: list[DriverError], system: str) -> str:
     statuses = {it.status for it in errors if isinstance(it, HttpError)}
-    update = "run `apt-get update` in the guest, and try again"
+    update = "run `apt-get update` there, and try again"
     if any(isinstance(it, Corrupt) for it in errors):
-        return f"the file does not match the guest's package lists: {update}"
+        return f"the file does not match {system}'s package lists: {update}"
     if statuses & {*NOT_FOUND}:
-        return f"the guest's package lists are out of date: {update}"
+        return f"{system}'s package lists are out of date: {update}"
     if statuses & {*LOGIN_WANTED}:
         return (
-            "the guest's credentials are not used: put the login into ~/.netrc on this computer "
+            f"{system}'s credentials are not used: put the login into ~/.netrc on this computer "
             "(mode 600; it is sent only over https)"
         )
     return remedy_for_connection(errors[-1])

@@ -141,12 +141,15 @@ class Upgrading:
         self.lines += [("saved", f"{host}: {text}") for host, text in kept.items() if text]
         self._report_upgrade_order(hosts)
 
-    def decided(self, verdict: Verdict) -> None:
-        """Withhold the commands that upgrade and reboot a node, unless the decision is GO."""
+    def decided(self, verdict: Verdict, options: Iterable[str] = ()) -> None:
+        """Withhold the commands that upgrade and reboot a node, unless the decision is GO.
+
+        ``options`` are those of ``verify`` that the next run must repeat.
+        """
         if verdict is Verdict.PASS or not self._step_lines:
             return
         self.lines = [line for line in self.lines if line not in self._step_lines]
-        again = self.command("--before upgrade")
+        again = self.command(shlex.join(["--before", "upgrade", *options]))
         self.lines.append(
             ("", f"  do not upgrade yet; the steps are shown once this says GO: {again}")
         )

@@ -54,7 +54,7 @@ def findings_of(*losses, logged_in=True, kernel=None):
         name="nas",
         losses=losses,
         compared={*CLAIMS},
-        last=Outcome(logged_in=logged_in),
+        logged_in=logged_in,
         screenshot=Path("nas.png"),
         boots=["power cut"],
         seconds=61,

@@ -377,7 +377,7 @@ class Shop:
 @pytest.fixture
 def shop(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> Shop:
     monkeypatch.setattr(
-        due_upgrade, "_read_package_upgrade", lambda _, guest, __: Upgrade(guest=guest)
+        due_upgrade, "read_package_upgrade", lambda _, guest, __: Upgrade(guest=guest)
     )
     tool(machine.tools, "systemctl", ":")
     tool(machine.tools, "docker", DOCKER.format(machine.root))

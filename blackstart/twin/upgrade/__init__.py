@@ -1,0 +1,11 @@
+"""Upgrade a twin, reboot it, and report what the upgrade breaks (``--twin --before upgrade``).
+
+The entry point is ``trial.UpgradeTrial``. Every command here runs in the twin; this computer
+downloads the files, as it does for ``rehearse --upgrade``.
+
+- ``session``: run scripts and background jobs in the twin, and transfer files to it.
+- ``release``: point the twin's apt sources to another release, and fetch its package lists.
+- ``install``: plan, download and install the packages.
+- ``attribution``: separate the failures that the upgrade caused from the twin's own.
+- ``findings``: the output.
+"""

@@ -1,0 +1,65 @@
+"""Separate the failures that an upgrade caused from those that the twin had or causes itself."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import replace
+
+from blackstart.rehearsal import upgrade_model
+from blackstart.twin.causes import NO_NETWORK
+from blackstart.twin.loss import (
+    BOOTS,
+    LOGIN,
+    REBOOTS,
+    RESEMBLES,
+    UPGRADE_BOOTS,
+    UPGRADE_KEEPS,
+    Lack,
+    Loss,
+)
+
+ALREADY_LOST = Lack("the twin also had this loss before the upgrade, perhaps for another reason")
+_DISK_NAME = re.compile(r"/dev/disk/by-(?:id|path)/[\w:.@+-]*\w")
+
+
+def new_losses(after: Iterable[Loss], before: Iterable[Loss]) -> Iterator[Loss]:
+    """Yield the losses of the upgraded twin that its earlier boots have not reported.
+
+    A loss that was unproven and now looks like a failure stays unproven, but is yielded.
+    """
+    earlier = {loss.key: loss for loss in before if not loss.power_cut_only}
+    for loss in after:
+        if (was := earlier.get(loss.key)) is None:
+            yield loss
+        elif was.lack is not None and not was.lack.minor and loss.lack is None:
+            yield replace(loss, lack=ALREADY_LOST)
+
+
+def as_upgrade_loss(loss: Loss, *, logged_in: bool) -> Loss:
+    """Move a loss of the upgraded twin to the check of the upgrade that it belongs to."""
+    check = UPGRADE_KEEPS
+    if loss.lack is not None and loss.lack.minor:
+        check = RESEMBLES
+    elif loss.subject == "hold":
+        pass  # the twin has booted, but its services did not settle
+    elif not logged_in or loss.check in (BOOTS, LOGIN, REBOOTS):
+        check = UPGRADE_BOOTS
+    return replace(loss, check=check, text=f"after the upgrade, {loss.text}")
+
+
+def lack_of_script(output: str, before: Iterable[Loss], devices: Collection[str]) -> Lack | None:
+    """Return why a package's script may fail only in the twin, given the end of its output.
+
+    ``before`` are the twin's losses before the upgrade, and ``devices`` the host's block devices.
+    """
+    if upgrade_model.NO_NETWORK.search(output):
+        return NO_NETWORK
+    if any(name in devices for name in _DISK_NAME.findall(output)):
+        return Lack("this disk may have another name in the twin")
+    for loss in before:
+        unit = re.escape(loss.unit)
+        named = rf"(?<![\w@.-]){unit}\b|initscript {unit.removesuffix(re.escape('.service'))},"
+        if loss.unit and not loss.power_cut_only and re.search(named, output):
+            return Lack(f"{loss.unit} did not run in the twin before the upgrade either")
+    return None

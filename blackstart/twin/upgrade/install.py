@@ -1,0 +1,79 @@
+"""Plan a twin's upgrade with its own apt, download the packages here, and install them there."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from dataclasses import dataclass
+
+from blackstart.drivers.sections import ShellFile
+from blackstart.errors import Unproven
+from blackstart.rehearsal.copy_shell import Parcel
+from blackstart.rehearsal.upgrade import DAMAGED, PLACES, SHELL
+from blackstart.rehearsal.upgrade_model import (
+    Installed,
+    Log,
+    deviations_from_plan,
+    removed_manual_packages,
+)
+from blackstart.twin.upgrade.session import Session
+from blackstart.upgrades.collect_guest import read_package_upgrade
+from blackstart.upgrades.downloads import fetch_package
+from blackstart.upgrades.model import Upgrade
+from blackstart.upgrades.system_state import join_first_names
+
+SH = ShellFile(__file__)
+DIRECTORY = PLACES["packages"]
+
+
+@dataclass(frozen=True, slots=True)
+class Installation:
+    """The result of apt's run.
+
+    Attributes:
+        failed: Whether dpkg failed in ``log.package``.
+        kernel_errors: The errors in the twin's kernel log, after a failure.
+        removed_manual: The manually installed packages that were removed without a replacement.
+    """
+
+    log: Log
+    failed: bool = False
+    kernel_errors: str = ""
+    removed_manual: tuple[str, ...] = ()
+
+
+def plan(session: Session) -> Upgrade:
+    """Return the twin's pending upgrade. Raises ``Unproven`` and ``DriverError``."""
+    session.report("planning the upgrade")
+    try:
+        return read_package_upgrade(session.runner, session.name, session.address, session.slowness)
+    except (ValueError, LookupError) as error:
+        reason = str(error).partition("\n")[0]
+        raise Unproven(
+            f"could not parse apt's plan ({reason})", fix="please report this with apt's version"
+        ) from None
+
+
+def install(session: Session, upgrade: Upgrade, timeout_s: float) -> Installation:
+    """Install the planned packages. Raises ``Unproven`` unless they install or dpkg fails."""
+    before = Installed.read(session.run(SHELL("packages")))
+    with closing(Parcel()) as parcel:
+        for number, package in enumerate(upgrade.packages, 1):
+            session.report(f"downloading package {number} of {len(upgrade.packages)}")
+            with fetch_package(package, session.name) as file:
+                parcel.add(package.file, file)
+        verify = SHELL("verify", DAMAGED=DAMAGED) if upgrade.packages else ""
+        parcel.add_job_and_digests(SHELL("prologue") + verify + SH("upgrade"))
+        session.transfer(parcel, DIRECTORY, "packages")
+    session.report("installing the upgrade")
+    code, log = session.run_job("packages", DIRECTORY, timeout_s)
+    if code == DAMAGED:
+        raise Unproven(f"files were corrupted in transfer to the twin: {log.words}")
+    if code and log.package is None:
+        raise Unproven(f"apt failed before upgrading any package: {log.words}")
+    if code:
+        return Installation(log, failed=True, kernel_errors=session.run(SH("kernel_errors")))
+    session.run(SHELL("clean"), DIRECTORY)
+    after = Installed.read(session.run(SHELL("packages")))
+    if deviations := join_first_names(deviations_from_plan(before, after, upgrade)):
+        raise Unproven(f"the twin was not upgraded as planned: {deviations}")
+    return Installation(log, removed_manual=tuple(removed_manual_packages(before, after)))

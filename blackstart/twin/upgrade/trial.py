@@ -1,0 +1,155 @@
+"""Try a host's upgrade: after the twin's usual boots, upgrade it, reboot it, and compare again."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import replace
+
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.errors import DriverError, Unproven
+from blackstart.pace import paced
+from blackstart.twin import snapshot
+from blackstart.twin.boot import Outcome, twin_target
+from blackstart.twin.causes import OTHER_KERNEL, Examiner, clean
+from blackstart.twin.loss import (
+    RESEMBLES,
+    UPGRADE_BOOTS,
+    UPGRADE_INSTALLS,
+    UPGRADE_KEEPS,
+    Lack,
+    Loss,
+)
+from blackstart.twin.trial import EMULATION_FACTOR, Settings, Trial, confirm
+from blackstart.twin.upgrade import attribution, install
+from blackstart.twin.upgrade.release import codename, switch_release
+from blackstart.twin.upgrade.session import Session
+from blackstart.upgrades.model import Upgrade
+from blackstart.upgrades.pending import DEB_KERNEL, IN_PLACE_KERNEL
+from blackstart.upgrades.system_state import compare
+
+PACKAGE_S = 5.0
+"""The time that each package adds to the inventory's ``upgrade_budget``."""
+
+
+class UpgradeTrial(Trial):
+    """The twin of one host, which is also upgraded.
+
+    Attributes:
+        release: The codename of the release to upgrade to; empty for the pending packages.
+        upgrade: What apt planned in the twin.
+        prompts: The questions that a person would have had to answer.
+        booted_kernel: The kernel of the upgraded twin.
+    """
+
+    def __init__(
+        self, name: str, target: SshTarget, runner: SshRunner, settings: Settings, release: str = ""
+    ) -> None:
+        super().__init__(name, target, runner, settings)
+        self.release = release
+        self.upgrade: Upgrade | None = None
+        self.prompts: tuple[str, ...] = ()
+        self.booted_kernel = ""
+        self._rebooting = False
+
+    def follow(self, kind: str) -> Outcome:
+        """Follow the boot that has just begun."""
+        return super().follow("upgrade" if self._rebooting and kind == "reboot" else kind)
+
+    def _try_change(self) -> None:
+        if not self.logged_in:
+            return
+        before = (*self.losses,)
+        try:
+            if self._install(before):
+                self._reboot_and_compare(before)
+        except (Unproven, DriverError, OSError) as error:
+            check = UPGRADE_BOOTS if self._rebooting else UPGRADE_INSTALLS
+            lack = Lack(str(error).removeprefix(f"{self.name}: "))
+            self.losses.append(Loss(check, "trial", "the upgrade's test did not finish", lack=lack))
+
+    @contextmanager
+    def _session(self) -> Iterator[Session]:
+        """Log in to the twin. The runner of the real host is never used in this package."""
+        machine = self.machine
+        with closing(SshRunner({self.name: twin_target(machine, self.expected)})) as runner:
+            yield Session(
+                runner,
+                self.name,
+                self._target.address,
+                report=lambda stage: setattr(self, "stage", stage),
+                has_stopped=machine.has_stopped,
+                slowness=1 if machine.plan.emulator.kvm else EMULATION_FACTOR,
+            )
+
+    def _install(self, before: Sequence[Loss]) -> bool:
+        """Upgrade the twin, and report whether it should reboot."""
+        budget_s = self._settings.inventory.rehearse.upgrade_budget
+        with self._session() as session:
+            if self.release:
+                switch_release(session, self.release, paced(budget_s) * session.slowness)
+            upgrade = self.upgrade = install.plan(session)
+            if not upgrade.is_empty:
+                timeout_s = paced(budget_s + PACKAGE_S * len(upgrade.packages)) * session.slowness
+                result = install.install(session, upgrade, timeout_s)
+                self.prompts = tuple(map(clean, result.log.asked))
+                if result.failed:
+                    self.losses.append(self._failed_package(result, before))
+                    return False
+                for name in result.removed_manual:
+                    text = f"{name} was installed manually, and the upgrade removes it"
+                    fix = f"if you do not need it: apt-mark auto {name}"
+                    self.losses.append(Loss(UPGRADE_KEEPS, name, text, fix=fix))
+            if self.release and (reached := codename(session)) != self.release:
+                raise Unproven(
+                    f"the twin still runs {reached}, not {self.release}",
+                    fix=f"check that the apt sources of {self.name} name {reached} as their "
+                    "suite, and that no pin or hold keeps base-files back",
+                )
+        self.compared.add(UPGRADE_INSTALLS)
+        return not upgrade.is_empty
+
+    def _failed_package(self, result: install.Installation, before: Sequence[Loss]) -> Loss:
+        package, output = str(result.log.package), result.log.words
+        examiner = Examiner(self.machine, self.expected.snapshot)
+        lack = attribution.lack_of_script(output, before, self.machine.plan.host.block_devices)
+        return Loss(
+            UPGRADE_INSTALLS,
+            package,
+            f"the upgrade fails in {package}",
+            cause="; ".join(lines := [clean(line) for line in output.split(" | ")]),
+            evidence=tuple(f"dpkg: {line}" for line in lines),
+            lack=lack or examiner.lack_of_machine(f"{output}\n{result.kernel_errors}"),
+        )
+
+    def _reboot_and_compare(self, before: Sequence[Loss]) -> None:
+        def reboot() -> Outcome:
+            outcome = self.reboot()
+            return replace(outcome, losses=(*attribution.new_losses(outcome.losses, before),))
+
+        self._rebooting = True
+        losses, logged_in = confirm(reboot), self.last.logged_in
+        self.losses += (attribution.as_upgrade_loss(it, logged_in=logged_in) for it in losses)
+        if logged_in:
+            self.compared |= {UPGRADE_BOOTS, UPGRADE_KEEPS}
+            self.losses += self._untested_kernel()
+        elif not losses:
+            raise Unproven("the upgraded twin accepts no login, as in a boot before the upgrade")
+
+    def _untested_kernel(self) -> Iterator[Loss]:
+        """Yield a loss if the twin did not boot the kernel that the upgrade installed."""
+        if self.kernel is not None:
+            for package in self.upgrade.packages if self.upgrade else ():
+                if DEB_KERNEL.fullmatch(package.name) or IN_PLACE_KERNEL.fullmatch(package.name):
+                    text = f"the kernel of {package.name} was not booted"
+                    yield Loss(UPGRADE_BOOTS, package.name, text, lack=OTHER_KERNEL)
+            return
+        with self._session() as session:
+            now = snapshot.take(session.runner, self.name, self.expected.snapshot).state
+        if now.system.value is None:
+            raise Unproven(f"the upgraded twin's kernel could not be read: {now.system.error}")
+        self.booted_kernel = clean(now.system.value.kernel)
+        if waiting := clean(compare(self.expected.snapshot.state, now).waiting_kernel):
+            lack = Lack(f"the boot loader still starts {self.booted_kernel}", minor=True)
+            yield Loss(RESEMBLES, waiting, f"the new kernel {waiting} was not booted", lack=lack)

@@ -1,0 +1,17 @@
+import shutil
+
+import pytest
+
+from blackstart.twin.upgrade import session
+from tests.unit.twin.upgrade.system import System
+from tests.unit.upgrades.repositories import isolate, web
+
+
+@pytest.fixture
+def system(tmp_path, monkeypatch):
+    if shutil.which("apt-get") is None:
+        pytest.skip("needs apt")
+    isolate(monkeypatch, tmp_path)
+    monkeypatch.setattr(session, "POLL_S", 0.1)
+    with web() as server:
+        yield System(tmp_path, server)

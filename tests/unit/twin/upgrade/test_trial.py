@@ -1,0 +1,238 @@
+"""The decision about an upgrade, given apt's result and what the twin's boots lose."""
+
+from contextlib import nullcontext
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.cli.verify_twin import take_twin_options
+from blackstart.errors import Unproven, UsageError
+from blackstart.model.inventory import Inventory
+from blackstart.model.verdict import Verdict
+from blackstart.rehearsal.upgrade_model import Log
+from blackstart.twin import findings as usual
+from blackstart.twin.boot import Outcome
+from blackstart.twin.causes import NO_HARDWARE, NO_NETWORK
+from blackstart.twin.loss import (
+    BOOTS,
+    COMPLETE,
+    RESEMBLES,
+    UNITS,
+    UPGRADE_BOOTS,
+    UPGRADE_CLAIMS,
+    UPGRADE_INSTALLS,
+    UPGRADE_KEEPS,
+    Loss,
+)
+from blackstart.twin.upgrade import findings
+from blackstart.twin.upgrade import trial as module
+from blackstart.twin.upgrade.install import Installation
+from blackstart.upgrades.model import Package, Upgrade
+from tests.unit.twin import parts, states
+from tests.unit.twin.test_verdict import SITE, decision
+
+NGINX = Loss(UNITS, "nginx.service", "nginx.service has failed", unit="nginx.service")
+OFFLINE = replace(NGINX, lack=NO_NETWORK)
+STUCK = Loss(BOOTS, "no login", "the initrd stops in its shell", cause="ALERT! no root")
+DISK = "/dev/disk/by-id/ata-1"
+KERNEL = Package(
+    name="linux-image-6.2.0-1-amd64",
+    version="2",
+    architecture="amd64",
+    file="linux.deb",
+    size=1,
+    digest=f"sha256:{'0' * 64}",
+    urls=("http://example.org/token/linux.deb",),
+)
+PENDING = Upgrade(guest="nas", packages=(KERNEL,))
+INSTALLED = Installation(Log(None, "", ()))
+
+
+def failed(output, kernel_errors=""):
+    return Installation(Log("app", output, ()), failed=True, kernel_errors=kernel_errors)
+
+
+@pytest.fixture
+def run(monkeypatch):
+    """Return a function that upgrades a twin whose boots and installation are given."""
+
+    def run(*boots, before=(), result=INSTALLED, upgrade=PENDING, kernels=(), **attributes):
+        settings = SimpleNamespace(inventory=Inventory.model_validate(SITE))
+        trial = module.UpgradeTrial("nas", None, None, settings)
+        outcomes = [Outcome(tuple(it), STUCK not in it) for it in boots]
+
+        def install(*_):
+            if isinstance(result, Exception):
+                raise result
+            return result
+
+        def reboot():
+            trial.last = outcomes.pop(0)
+            return trial.last
+
+        now = states.snapshot()
+        system = now.state.system.value.model_copy(update={"kernels": kernels})
+        seen = now.state.system.model_copy(update={"value": system})
+        now = replace(now, state=now.state.model_copy(update={"system": seen}))
+        monkeypatch.setattr(module.snapshot, "take", lambda *_: now)
+        monkeypatch.setattr(module.install, "plan", lambda _: upgrade)
+        monkeypatch.setattr(module.install, "install", install)
+        monkeypatch.setattr(module, "switch_release", lambda *_: None)
+        monkeypatch.setattr(module, "codename", lambda _: "bookworm")
+        plan = SimpleNamespace(host=parts.host(block_devices=frozenset({DISK})), memory_mib=64)
+        vars(trial).update(
+            {
+                "losses": [*before],
+                "compared": {BOOTS, UNITS},
+                "logged_in": True,
+                "last": Outcome(),
+                "machine": SimpleNamespace(plan=plan, cache=SimpleNamespace(changed=lambda: 1)),
+                "expected": SimpleNamespace(snapshot=states.snapshot()),
+                "reboot": reboot,
+                "_session": lambda: nullcontext(SimpleNamespace(slowness=1, runner=None)),
+                **attributes,
+            }
+        )
+        trial._try_change()
+        assert not outcomes
+        return trial
+
+    return run
+
+
+def all_findings(trial):
+    return [*usual.findings(trial, "verify"), *findings.findings(trial, "verify")]
+
+
+def verdicts(trial):
+    return {it.check: it.verdict for it in findings.findings(trial, "verify")}
+
+
+def problems(trial):
+    return "\n".join(it.problem for it in all_findings(trial))
+
+
+def test_a_good_upgrade_passes_and_is_described(run):
+    trial = run([], result=Installation(Log(None, "", ("replace /etc/app.conf?",))))
+    assert verdicts(trial) == dict.fromkeys(UPGRADE_CLAIMS, Verdict.PASS)
+    assert [*findings.summary(trial)] == [
+        "the twin of nas was upgraded (1 package); it booted kernel 6.1.0",
+        "the upgrade of nas will ask: replace /etc/app.conf?",
+    ]
+    document = findings.document(trial)
+    assert document["packages"] == [{"name": KERNEL.name, "old": None, "new": "2"}]
+    assert "token" not in str(document)
+
+
+def test_a_twin_that_no_longer_boots_forbids_only_the_upgrade(run):
+    trial = run([STUCK], [STUCK], before=[OFFLINE])
+    assert verdicts(trial) == {UPGRADE_INSTALLS: Verdict.PASS, UPGRADE_BOOTS: Verdict.FAIL}
+    assert "after the upgrade, the initrd stops in its shell (ALERT! no root)" in problems(trial)
+    found = all_findings(trial)
+    accept = [{"check": COMPLETE, "target": "nas", "reason": "no NAS", "until": "2031-01-01"}]
+    assert decision(found, "upgrade", accept=accept) == "no-go"
+    assert decision(found, "reboot:nas", accept=accept) == "go"
+
+
+@pytest.mark.parametrize(
+    ("before", "boots", "verdict"),
+    [
+        ([], [[NGINX], [NGINX]], Verdict.FAIL),
+        ([], [[NGINX], []], Verdict.UNPROVEN),
+        ([], [[OFFLINE]], Verdict.UNPROVEN),
+        ([], [[replace(NGINX, lack=replace(NO_HARDWARE, minor=True))]], Verdict.PASS),
+        ([NGINX], [[NGINX]], Verdict.PASS),
+        ([OFFLINE], [[OFFLINE]], Verdict.PASS),
+        ([OFFLINE], [[NGINX]], Verdict.UNPROVEN),
+        ([replace(NGINX, power_cut_only=True)], [[NGINX], [NGINX]], Verdict.FAIL),
+        ([NGINX], [[NGINX, replace(NGINX, subject="cron.service")]] * 2, Verdict.FAIL),
+    ],
+)
+def test_only_a_new_loss_is_blamed_on_the_upgrade(run, before, boots, verdict):
+    trial = run(*boots, before=before)
+    assert verdicts(trial) == dict.fromkeys(UPGRADE_CLAIMS, Verdict.PASS) | {UPGRADE_KEEPS: verdict}
+    assert trial.losses[: len(before)] == before
+
+
+@pytest.mark.parametrize(
+    ("result", "before", "verdict"),
+    [
+        (failed("E: hook failed"), [NGINX], Verdict.FAIL),
+        (failed("gzip: No space left on device"), [], Verdict.FAIL),
+        (failed("Job for nginx.service failed"), [], Verdict.FAIL),
+        (failed("Job for my-nginx.service failed"), [NGINX], Verdict.FAIL),
+        (failed("Job for nginx.service failed"), [OFFLINE], Verdict.UNPROVEN),
+        (failed('initscript nginx, action "start" failed'), [NGINX], Verdict.UNPROVEN),
+        (failed("curl: Could not resolve host: example.org"), [], Verdict.UNPROVEN),
+        (failed(f"{DISK} does not exist"), [], Verdict.UNPROVEN),
+        (failed(f"{DISK}0 does not exist"), [], Verdict.FAIL),
+        (failed("cannot read file", "EXT4-fs error (device vda1)"), [], Verdict.UNPROVEN),
+    ],
+)
+def test_a_failed_script_is_a_failure_unless_the_twin_may_have_caused_it(
+    run, result, before, verdict
+):
+    trial = run(result=result, before=before)
+    assert verdicts(trial) == {UPGRADE_INSTALLS: verdict}
+    assert f"the upgrade fails in app ({result.log.words})" in problems(trial)
+
+
+@pytest.mark.parametrize(
+    ("boots", "changes", "reason"),
+    [
+        ([], {"result": Unproven("app 2 cannot be fetched")}, "app 2 cannot be fetched"),
+        ([], {"logged_in": False}, "was not tried"),
+        ([], {"release": "trixie"}, "still runs bookworm, not trixie"),
+        ([], {"release": "trixie", "upgrade": Upgrade(guest="nas")}, "still runs bookworm"),
+        ([[]], {"kernel": object()}, "generic kernel"),
+        ([[STUCK]], {"before": [replace(STUCK, lack=NO_NETWORK)]}, "also had this loss"),
+        ([[STUCK]], {"before": [STUCK]}, "accepts no login"),
+    ],
+)
+def test_what_was_not_observed_is_unproven(run, boots, changes, reason):
+    trial = run(*boots, **changes)
+    assert decision([*findings.findings(trial, "verify")], "upgrade") == "unproven"
+    assert reason in problems(trial)
+
+
+def test_the_removal_of_a_manually_installed_package_fails(run):
+    trial = run([], result=replace(INSTALLED, removed_manual=("proxmox-ve",)))
+    assert verdicts(trial)[UPGRADE_KEEPS] is Verdict.FAIL
+
+
+def test_a_new_kernel_that_the_boot_loader_ignores_is_a_warning(run):
+    found = all_findings(run([], kernels=("6.2.0",)))
+    assert [(it.check, it.problem[:35]) for it in found if it.problem] == [
+        (RESEMBLES, "the new kernel 6.2.0 was not booted")
+    ]
+    assert decision(found, "upgrade") == "go"
+
+
+def test_without_pending_packages_the_twin_is_not_rebooted(run):
+    (finding,) = findings.findings(run(upgrade=Upgrade(guest="nas")), "verify")
+    assert finding.not_applicable == "no package is pending"
+
+
+def options(*, upgrade, **given):
+    defaults = dict.fromkeys(["twin", "shell", "twin_limit", "twin_cache"])
+    return take_twin_options(defaults | given, upgrade=upgrade)
+
+
+@pytest.mark.parametrize(
+    ("twin", "upgrade", "release", "message"),
+    [
+        (False, True, "trixie", "needs --twin --before upgrade"),
+        (True, False, "trixie", "needs --twin --before upgrade"),
+        (True, True, "13", "codename"),
+        (True, True, "a,b", "codename"),
+    ],
+)
+def test_a_wrong_release_is_refused(twin, upgrade, release, message):
+    with pytest.raises(UsageError, match=message):
+        options(twin=twin, upgrade=upgrade, release=release)
+
+
+def test_the_next_run_repeats_the_release():
+    given = options(twin=True, upgrade=True, release="trixie")
+    assert given.arguments == ("--twin", "--release", "trixie")
