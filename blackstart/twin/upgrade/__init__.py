@@ -6,6 +6,7 @@ downloads the files, as it does for ``rehearse --upgrade``.
 - ``session``: run scripts and background jobs in the twin, and transfer files to it.
 - ``release``: point the twin's apt sources to another release, and fetch its package lists.
 - ``install``: plan, download and install the packages.
+- ``devices``: ask the twin's kernel for the drivers of the host's devices.
 - ``attribution``: separate the failures that the upgrade caused from the twin's own.
 - ``findings``: the output.
 """

@@ -22,7 +22,7 @@ from blackstart.twin.loss import (
     Loss,
 )
 from blackstart.twin.trial import EMULATION_FACTOR, Settings, Trial, confirm
-from blackstart.twin.upgrade import attribution, install
+from blackstart.twin.upgrade import attribution, devices, install
 from blackstart.twin.upgrade.release import codename, switch_release
 from blackstart.twin.upgrade.session import Session
 from blackstart.upgrades.model import Upgrade
@@ -52,6 +52,7 @@ class UpgradeTrial(Trial):
         self.prompts: tuple[str, ...] = ()
         self.booted_kernel = ""
         self._rebooting = False
+        self._supported: dict[str, str] = {}
 
     def follow(self, kind: str) -> Outcome:
         """Follow the boot that has just begun."""
@@ -91,6 +92,8 @@ class UpgradeTrial(Trial):
                 switch_release(session, self.release, paced(budget_s) * session.slowness)
             upgrade = self.upgrade = install.plan(session)
             if not upgrade.is_empty:
+                modules = self.expected.snapshot.state.modules.value
+                self._supported = devices.supported(session, modules.devices if modules else {})
                 timeout_s = paced(budget_s + PACKAGE_S * len(upgrade.packages)) * session.slowness
                 result = install.install(session, upgrade, timeout_s)
                 self.prompts = tuple(map(clean, result.log.asked))
@@ -132,13 +135,13 @@ class UpgradeTrial(Trial):
         losses, logged_in = confirm(reboot), self.last.logged_in
         self.losses += (attribution.as_upgrade_loss(it, logged_in=logged_in) for it in losses)
         if logged_in:
+            self.losses += [*self._examine_kernel()]
             self.compared |= {UPGRADE_BOOTS, UPGRADE_KEEPS}
-            self.losses += self._untested_kernel()
         elif not losses:
             raise Unproven("the upgraded twin accepts no login, as in a boot before the upgrade")
 
-    def _untested_kernel(self) -> Iterator[Loss]:
-        """Yield a loss if the twin did not boot the kernel that the upgrade installed."""
+    def _examine_kernel(self) -> Iterator[Loss]:
+        """Yield a loss if the new kernel was not booted, or lacks a driver that the host uses."""
         if self.kernel is not None:
             for package in self.upgrade.packages if self.upgrade else ():
                 if DEB_KERNEL.fullmatch(package.name) or IN_PLACE_KERNEL.fullmatch(package.name):
@@ -147,9 +150,14 @@ class UpgradeTrial(Trial):
             return
         with self._session() as session:
             now = snapshot.take(session.runner, self.name, self.expected.snapshot).state
+            supported = devices.supported(session, self._supported)
         if now.system.value is None:
             raise Unproven(f"the upgraded twin's kernel could not be read: {now.system.error}")
         self.booted_kernel = clean(now.system.value.kernel)
+        for alias, driver in self._supported.items():
+            if alias not in supported:
+                text = f"the kernel has no driver for the host's {driver} device ({alias[:22]})"
+                yield Loss(UPGRADE_KEEPS, alias, f"after the upgrade, {text}")
         if waiting := clean(compare(self.expected.snapshot.state, now).waiting_kernel):
             lack = Lack(f"the boot loader still starts {self.booted_kernel}", minor=True)
             yield Loss(RESEMBLES, waiting, f"the new kernel {waiting} was not booted", lack=lack)

@@ -163,6 +163,31 @@ def test_a_go_says_that_a_twin_was_booted(home: Home) -> None:
     assert "--twin" not in "".join(rest)
 
 
+@pytest.mark.parametrize(
+    ("arguments", "upgrade"),
+    [
+        ("--before upgrade --twin --release trixie", True),
+        ("--after upgrade --twin", False),
+    ],
+)
+def test_a_twin_is_upgraded_only_before_an_upgrade(
+    home: Home, arguments: str, upgrade: bool
+) -> None:
+    home.site()
+    failure = Finding(
+        check="twin_upgrade_boots",
+        target="a1",
+        verdict=Verdict.FAIL,
+        severity=Severity.CRITICAL,
+        breaks=Breaks.BOOT,
+        claim="The upgraded twin boots.",
+    )
+    with patch("blackstart.cli.verify.boot_twins", return_value=Twins((failure,))) as boot:
+        output = " ".join(home.verify(*arguments.split()).stdout.split())
+    assert boot.call_args.args[0].upgrade is upgrade
+    assert (arguments in output) is upgrade  # a run without the twin could say GO
+
+
 CHANGED = """
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_services import ChangedService

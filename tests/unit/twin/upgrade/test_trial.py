@@ -209,6 +209,16 @@ def test_a_new_kernel_that_the_boot_loader_ignores_is_a_warning(run):
     assert decision(found, "upgrade") == "go"
 
 
+def test_a_kernel_without_the_driver_of_a_host_device_fails(run, monkeypatch):
+    raid, nic = {"pci:v1000bc01sc04": "megaraid_sas"}, {"pci:v8086bc02sc00": "igb"}
+    replies = iter([raid | nic, nic])
+    monkeypatch.setattr(module.devices, "supported", lambda *_: next(replies))
+    trial = run([])
+    assert verdicts(trial)[UPGRADE_KEEPS] is Verdict.FAIL
+    assert "no driver for the host's megaraid_sas device" in problems(trial)
+    assert "igb" not in problems(trial)
+
+
 def test_without_pending_packages_the_twin_is_not_rebooted(run):
     (finding,) = findings.findings(run(upgrade=Upgrade(guest="nas")), "verify")
     assert finding.not_applicable == "no package is pending"
