@@ -31,6 +31,11 @@ class Location:
         return None
 
     @property
+    def boot_files(self) -> tuple[Path, Path] | None:
+        """Return the kernel and initrd from which the machines boot, if not from their disks."""
+        return None
+
+    @property
     def made_at(self) -> float:
         """Return the Unix time at which the machines were created; no open fault is older."""
         return 0.0

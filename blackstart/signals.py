@@ -103,7 +103,7 @@ def _handling_signals(handler: Handler) -> Iterator[None]:
 
 
 def run_forwarding_signals(
-    words: Sequence[str], environment: Mapping[str, str] | None = None
+    words: Sequence[str], environment: Mapping[str, str] | None = None, pass_fds: Sequence[int] = ()
 ) -> int:
     """Run a command without a timeout and return its exit code.
 
@@ -120,7 +120,7 @@ def run_forwarding_signals(
             child.send_signal(number)
 
     with _handling_signals(forward):
-        child = subprocess.Popen(words, env=child_environment(environment))
+        child = subprocess.Popen(words, env=child_environment(environment), pass_fds=pass_fds)
         for number in tuple(received):  # signals from before the child existed
             child.send_signal(number)
         code = child.wait()

@@ -7,16 +7,16 @@ import re
 import shlex
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Literal
+from typing import Any, Literal
 
 import click
 
 from blackstart.cli.options import INVENTORY, prompt_before_pytest
 from blackstart.cli.site import announce_site, is_given
-from blackstart.directories import RACK_INVENTORY
+from blackstart.directories import RACK_INVENTORY, TWIN_DRILLS
 from blackstart.errors import BlackstartError, Refusal, UsageError
 from blackstart.invocation import command_line, module_command, program_command, pytest_command
 from blackstart.loader.inventory import load
@@ -40,6 +40,10 @@ LOG = Path("reports/drill.log")
 SIMULATED_HOME = Path(DRILLS).parent
 """The directory of simulated drills, which are stored apart so that they never count as real."""
 SIMULATED_LOG = SIMULATED_HOME / "drill.log"
+TWIN_LOG = Path(TWIN_DRILLS).parent / "drill.log"
+TWIN_JOB = "scenarios/test_cold_start.py"
+"""What ``--twin`` runs by default: the drill that few owners dare to run for real."""
+PATH_OPTIONS = frozenset({"--drills", "--alluredir", "--junitxml", "--junit-xml", "--rootdir"})
 QUIETLY = ("-qq", "--no-header", "--tb=line", "-rN", "-oconsole_output_style=classic")
 """The pytest options that leave all output to blackstart's plugin."""
 FIRST_CONSENT = timedelta(days=30)
@@ -74,6 +78,27 @@ Extent = Literal["each", "all"] | None
 @click.option(
     "--world", metavar="FILE", help="With --simulated: a YAML file of failures to simulate."
 )
+@click.option(
+    "--twin",
+    is_flag=True,
+    help="Run the drills on copies of the machines in QEMU (twins). The real site is only read.",
+)
+@click.option(
+    "--twin-of",
+    metavar="NAME",
+    multiple=True,
+    help="With --twin: copy only this node or guest, and the machines that it needs. Repeatable.",
+)
+@click.option(
+    "--twin-limit",
+    metavar="SIZE",
+    help="With --twin: stop a twin that reads or writes more than this. Default: 4G.",
+)
+@click.option(
+    "--twin-cache",
+    metavar="DIR",
+    help="With --twin: keep disk blocks here for the next run. They include keys and user data.",
+)
 @click.argument("pytest_args", nargs=-1, type=click.UNPROCESSED)
 def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     inventory_file: str,
@@ -83,6 +108,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     simulated: bool,
     world: str | None,
     pytest_args: tuple[str, ...],
+    **twin_options: Any,
 ) -> None:
     """Inject a fault and measure the recovery.
 
@@ -91,6 +117,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
 
     \b
       blackstart drill --simulated       try it in seconds, without any machine
+      blackstart drill --twin            break copies of your machines instead
       blackstart drill --plan            show the impact and run the guards only
       blackstart drill --arm home        run the drills on the site "home"
       blackstart drill --arm home -k dns run only the scenarios that match "dns"
@@ -102,12 +129,20 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     --simulated needs neither root nor consent, and proves nothing about the real site. Use --world
     FILE to see drills fail (docs/simulated.md).
 
+    --twin boots copies of the machines from their real disks on a private network. It needs no
+    --arm, no consent and no BMC, and by default runs a cold start (docs/twin-drills.md).
+
     Exit code 0: all drills passed; 1: one failed; 2: usage, inventory or scenario error; 3: a drill
     was refused or is unproven, or none ran.
     """
     announce_site(short_path(inventory_file))
     inventory = load(Path(inventory_file))
-    pytest_args = tuple(map(resolve_test_argument, pytest_args))
+    pytest_args = tuple(map(resolve_test_argument, _join_option_values(pytest_args)))
+    if twin_words := _twin_words(**twin_options):
+        conflicts = ["--simulated"] * simulated + [f"--arm={arm}"] * bool(arm)
+        conflicts += [f"--world={world}"] * bool(world)
+        words = [*select_scenarios(extent, pytest_args, TWIN_JOB), *twin_words, *conflicts]
+        sys.exit(_drill_twins(inventory, inventory_file, words, pytest_args, keep=keep))
     if simulated:
         sys.exit(
             simulate(inventory_file, select_scenarios(extent, pytest_args), pytest_args, world)
@@ -155,10 +190,54 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     sys.exit(code)
 
 
+def _join_option_values(words: Sequence[str]) -> Iterator[str]:
+    """Write ``--drills DIR`` as one word, so that DIR is not taken for a directory of scenarios."""
+    remaining = iter(words)
+    for word in remaining:
+        value = next(remaining, None) if word in PATH_OPTIONS else None
+        yield word if value is None else f"{word}={value}"
+
+
+def _twin_words(
+    *, twin: bool, twin_of: Sequence[str], twin_limit: str | None, twin_cache: str | None
+) -> list[str]:
+    """Return pytest's form of ``--twin`` and its options; pytest validates them."""
+    values = [("limit", twin_limit), ("cache", twin_cache), *(("of", name) for name in twin_of)]
+    return ["--twin"] * twin + [f"--twin-{key}={value}" for key, value in values if value]
+
+
+def _drill_twins(
+    inventory: Inventory,
+    inventory_file: str,
+    words: Sequence[str],
+    pytest_args: Sequence[str],
+    *,
+    keep: bool,
+) -> int:
+    """Run drills on twins, write their report, and return their exit code.
+
+    Nothing is published, because that would contact the real site's broker and notification
+    services.
+    """
+    prompt_before_pytest(inventory)
+    given = drills_directory(pytest_args)
+    drills = Path(TWIN_DRILLS) if given == REAL_DRILLS else given
+    began, earlier = time.time(), set(drills.glob("*"))
+    own = [f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}", "-pno:cacheprovider"]
+    command = pytest_command(*words, *own, *_output_options(TWIN_LOG, pytest_args), *pytest_args)
+    code = location_of(inventory).run(command, keep=keep)
+    if set(drills.glob("*")) != earlier:
+        _write_short_report(drills, began, TWIN_LOG.parent)
+        print_overdue_findings(inventory, pytest_args)
+    _print_log_path(TWIN_LOG, pytest_args)
+    return code
+
+
 def _default_site_not_armed(site: str) -> Refusal:
     """Return the error for a bare ``drill``, which must not contact a real default site."""
     choices = (
         (command_line("drill --simulated"), "no machine is contacted"),
+        (command_line("drill --twin"), "breaks copies of the machines"),
         (command_line("drill --plan"), "read-only"),
         (command_line(f"drill --arm {shlex.quote(site)}"), "causes a real outage"),
         (f"{program_command()} drill --inventory {RACK_INVENTORY}", "the practice cluster"),
@@ -250,14 +329,16 @@ def _print_log_path(log: Path, pytest_args: Sequence[str]) -> None:
         _print_labelled("log", str(log))
 
 
-def select_scenarios(extent: Extent, pytest_args: Sequence[str]) -> list[str]:
+def select_scenarios(
+    extent: Extent, pytest_args: Sequence[str], default: str = MAIN_JOB
+) -> list[str]:
     """Return the pytest arguments that select the scenarios to run."""
     tour = ["--tour"] if extent == "each" else []
     if _names_files(pytest_args):
         return tour
     if extent or _selects_by_keyword(pytest_args):
         return [resolve_test_argument("scenarios"), BOTH, *tour]
-    return [resolve_test_argument(MAIN_JOB), "--tour"]
+    return [resolve_test_argument(default), "--tour"]
 
 
 def _selects_by_keyword(pytest_args: Sequence[str]) -> bool:
@@ -289,21 +370,21 @@ def simulate(
     code = HERE.run([*command, *_output_options(SIMULATED_LOG, pytest_args), *pytest_args])
     ran = set(drills.glob("*")) != earlier
     if code != UsageError.exit_code and "--plan" not in pytest_args and ran:
-        _write_simulated_report(drills, began)
+        _write_short_report(drills, began, SIMULATED_HOME)
     _print_log_path(SIMULATED_LOG, pytest_args)
     if code != UsageError.exit_code and not wants_pytest_output(pytest_args):
         echo(NOTHING_PROVEN)
     return code
 
 
-def _write_simulated_report(drills: Path, since: float) -> None:
-    """Write the report's summary page only; Allure would take longer than the drills did."""
+def _write_short_report(drills: Path, since: float, home: Path) -> None:
+    """Write the report's summary page below ``home``, with a hint on how to add Allure's pages."""
     from blackstart.reports.drill.allure import render_without_allure
 
-    with_allure = f"{program_command()} report --results {SIMULATED_HOME}/results"
+    with_allure = f"{program_command()} report --results {home}/results"
     try:
         with private_umask():
-            page = render_without_allure(drills, since, SIMULATED_HOME / "html", with_allure)
+            page = render_without_allure(drills, since, home / "html", with_allure)
         give_to_caller(page.parent)
     except (BlackstartError, OSError) as error:
         echo(f"the report could not be written: {error}", err=True)

@@ -9,11 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import CommandRunner, Site
 from blackstart.errors import Rejected
 from blackstart.model.guest_ids import hypervisor_of
 from blackstart.model.guest_network import nic_macs
 from blackstart.model.guest_tools import TOOLS, GuestId, Tool
+from blackstart.model.inventory import Inventory
 from blackstart.model.undo import StartGuest
 from blackstart.pace import paced
 
@@ -48,8 +49,15 @@ class RunningGuest:
 
 def running_guests(site: Site, node: str) -> tuple[RunningGuest, ...]:
     """Return every guest that is running on a node. Raises ``DriverError``."""
-    script = hypervisor_of(site.inventory, node).running
-    result = site.runner.run(node, script, timeout_s=LOOK_TIMEOUT_S)
+    return list_running_guests(site.inventory, site.runner, node)
+
+
+def list_running_guests(
+    inventory: Inventory, runner: CommandRunner, node: str
+) -> tuple[RunningGuest, ...]:
+    """Return a node's running guests, given only a connection to it. Raises ``DriverError``."""
+    script = hypervisor_of(inventory, node).running
+    result = runner.run(node, script, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
         raise Rejected(f"the guests on {node} could not be listed: {result.stderr.strip()}")
     found: list[tuple[Tool, GuestId, dict[str, str]]] = []

@@ -13,6 +13,7 @@ import os
 import sys
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import ExitStack
+from dataclasses import replace
 from datetime import UTC, datetime
 from inspect import isfunction
 from pathlib import Path
@@ -20,11 +21,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from blackstart.directories import TWIN_DRILLS
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.invocation import command_line, repeating_options
 from blackstart.model.cause import Cause
 from blackstart.model.printable import printable
 from blackstart.pace import SLOWNESS, paced
+from blackstart.plugin import twin
 from blackstart.plugin.census import checked_inventory, prepare_checks, session_site
 from blackstart.plugin.looking import (
     boot_graph,
@@ -66,6 +69,7 @@ if TYPE_CHECKING:
     from blackstart.drill import Drill
     from blackstart.drivers.base import Site
     from blackstart.model.inventory import Inventory
+    from blackstart.plugin.twin_session import TwinSession
 
 __all__ = [
     "boot_graph",
@@ -92,6 +96,8 @@ WAIVED = pytest.StashKey[Mapping[str, str]]()
 UNASKED = pytest.StashKey[bool]()
 SIMULATED = pytest.StashKey[Simulated]()
 """The stash key of the simulated site; it is set only with ``--simulated``."""
+TWINS: pytest.StashKey[TwinSession] = pytest.StashKey()
+"""The stash key of the site's twins; it is set only with ``--twin``."""
 DRILLS = "reports/drills"
 PYTEST_SEQUENCES = r"^(\x1b\[[\d;]*m)*\r|\x1b\[[\d;]*m|\x1b\]9;4;[\d;]*\x1b\\"
 """Matches the control sequences that pytest itself sends: redraws, colours and tab progress."""
@@ -195,6 +201,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="the directory in which drills store their evidence (default: %(default)s)",
     )
     add_options(group)
+    twin.add_options(group)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
@@ -214,6 +221,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
     try:
         early_config.stash[WAIVED] = _parse_waivers(given.waive)
         check_options(given)
+        twin.check_options(given)
         if given.inventory is not None:
             # Imported here, because pytest would treat this name as a hook at module level.
             from blackstart.invocation import pytest_command
@@ -224,6 +232,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
             from blackstart.safety.private import private_umask
             from blackstart.shipped import resolve_shipped
 
+            twins = twin.drill_process_session() if given.twin else None
             inventory = early_config.stash[INVENTORY] = load(resolve_shipped(given.inventory))
             unread = ExitStack()
             unread.enter_context(private_umask())
@@ -231,10 +240,15 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
             early_config.add_cleanup(unread.close)
             if given.simulated:
                 early_config.stash[SIMULATED] = Simulated.of(given, inventory)
+            words = [str(word) for word in early_config.invocation_params.args]
+            if given.twin and twins is None:
+                twins = twin.become_reader_process(given, inventory, pytest_command(*words))
+            if twins is not None:
+                early_config.stash[TWINS] = twins
+                inventory = early_config.stash[INVENTORY] = twins.inventory
             location = HERE if given.simulated else location_of(inventory)
             early_config.stash[UNASKED] = given.plan and not location.is_up
             if not early_config.stash[UNASKED]:
-                words = [str(word) for word in early_config.invocation_params.args]
                 location.enter(pytest_command(*words))
                 if inventory.rack is not None and not given.simulated:
                     early_config.stash[INVENTORY] = scale_for_slow_hosts(inventory, SLOWNESS)
@@ -264,6 +278,10 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(config.stash[SIMULATED], "blackstart-simulated")
         if config.option.drills == DRILLS:
             config.option.drills = SIMULATED_DRILLS
+    if TWINS in config.stash:
+        config.pluginmanager.register(config.stash[TWINS], "blackstart-twins")
+        if config.option.drills == DRILLS:
+            config.option.drills = str(TWIN_DRILLS)
     config.pluginmanager.register(Outcomes(), "blackstart-outcomes")
     planned = _inventory_of(config) if config.stash.get(UNASKED, False) else None
     config.pluginmanager.register(Scenarios(planned), "blackstart-scenarios")
@@ -289,7 +307,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
         display = config.stash[DISPLAY] = Display(config)
         config.pluginmanager.register(display, "blackstart-display")
-        site_to_arm = None if inventory.rack is not None else inventory.site
+        site_to_arm = (
+            None if inventory.rack is not None or TWINS in config.stash else inventory.site
+        )
         tally = Tally(config, display, site_to_arm, offline=planned is not None)
         config.pluginmanager.register(tally, "blackstart-tally")
 
@@ -348,7 +368,8 @@ def pytest_pycollect_makeitem(
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Generate a drill for each consenting target, and a check for each guest or server."""
     check, stash = metafunc.definition.get_closest_marker("check"), metafunc.config.stash
-    if check and INVENTORY in stash and SIMULATED not in stash and not stash.get(UNASKED, False):
+    is_real = SIMULATED not in stash and TWINS not in stash
+    if check and INVENTORY in stash and is_real and not stash.get(UNASKED, False):
         prepare_checks(metafunc, stash[INVENTORY])
     if check and "guest" in metafunc.fixturenames and not is_provided_by_user(metafunc, "guest"):
         running = guests_checked(_checked_inventory(metafunc.config), metafunc.fixturenames)
@@ -420,7 +441,8 @@ def site(
     if SIMULATED in pytestconfig.stash:
         yield pytestconfig.stash[SIMULATED].site
         return
-    with session_site(request.session, inventory) as connected:
+    twins = pytestconfig.stash.get(TWINS, None)
+    with twins.connected() if twins else session_site(request.session, inventory) as connected:
         yield connected
 
 
@@ -462,6 +484,9 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
         test=request.node.nodeid,
         environment=location_of(site.inventory).describe() if simulated is None else {},
     )
+    if (twins := config.stash.get(TWINS, None)) is not None:
+        terms = replace(terms, leases=twins.leases, environment=twins.environment)
+        terms = replace(terms, armed=site.inventory.site, attended=True)
     observers = drill_observers(config, site.clock, simulated=simulated is not None)
     forecaster = DrillForecaster.of(config, site)
     made = request.node.stash[DRILL] = Drill(site, terms, observers, _forecaster=forecaster)

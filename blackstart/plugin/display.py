@@ -88,15 +88,15 @@ class Display:
         capture = self._config.pluginmanager.getplugin("capturemanager")
         return capture.global_and_fixture_disabled() if capture else nullcontext()
 
-    def set_status(self, text: str) -> None:
+    def set_status(self, text: str, *, numbered: bool = True) -> None:
         """Replace the text of the live progress line, if there is one."""
         if self._status is not None:
-            self._status.update(f"drill {self._started} of {self._total}: {text}")
+            self._status.update(f"drill {self._started} of {self._total}: " * numbered + text)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection(self) -> Generator[None, object, object]:
         """Show progress while the scenarios are imported."""
-        with self._showing_status("loading scenarios"):
+        with self.showing_status("loading scenarios"):
             return (yield)
 
     @pytest.hookimpl(tryfirst=True)
@@ -116,11 +116,12 @@ class Display:
         if self._started > 1:
             self.print("", "")
         self.print("plan" if self._config.getoption("plan") else "drill", item.name + position)
-        with self._showing_status("connecting to the site"):
+        with self.showing_status("connecting to the site"):
             return (yield)
 
     @contextmanager
-    def _showing_status(self, text: str) -> Iterator[None]:
+    def showing_status(self, text: str) -> Iterator[None]:
+        """Show the live progress line during the block, if the terminal allows one."""
         if self._status is None:
             yield
             return

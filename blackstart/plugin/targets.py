@@ -196,7 +196,7 @@ def _has_consent(inventory: Inventory, target: str, fault: str | None, *, whole:
     return all(fault in inventory.may_break(member) for member in members)
 
 
-def _missing_power_control(inventory: Inventory, fault: str) -> str | None:
+def _missing_power_control(inventory: Inventory, fault: str, *, twins: bool) -> str | None:
     """Return the reason to skip a fault that needs power control if no node has it."""
     from blackstart.model.fault_table import faults
 
@@ -204,6 +204,8 @@ def _missing_power_control(inventory: Inventory, fault: str) -> str | None:
     if row is None or row.needs is None or row.needs not in NO_POWER_CONTROL:
         return None
     switch_counts = row.needs == "power-control"
+    if twins:
+        return None if switch_counts else f"{fault} needs a BMC or a UPS, which twins do not have"
     if any(
         it.controllers or (switch_counts and it.power_switch) for it in inventory.nodes.values()
     ):
@@ -246,14 +248,14 @@ def _targets_or_skip_reason(
 ) -> list[str] | str:
     """Return the targets of a scenario, or the reason to skip it."""
     fault, serving = marker.kwargs.get("fault"), marker.kwargs.get("serving")
-    found = FIXTURES[fixture][0](site)
+    found, twins = FIXTURES[fixture][0](site), metafunc.config.getoption("twin")
     if serving is not None:
         if serving not in SERVING:
             raise pytest.UsageError(f"unknown serving={serving!r}; use one of {', '.join(SERVING)}")
         found = [name for name in found if name in SERVING[serving](site)]
         if not found:
             return _not_applicable(serving)
-    if fault is not None and (missing := _missing_power_control(site, fault)):
+    if fault is not None and (missing := _missing_power_control(site, fault, twins=twins)):
         return missing
     if _is_fault_overridden(metafunc, fault):
         return (
@@ -262,8 +264,9 @@ def _targets_or_skip_reason(
         )
     whole = fixture == "whole_site"
     targets = [name for name in found if _has_consent(site, name, fault, whole=whole)]
-    if consent_assumed and fault is not None and not targets:
-        able = _simulatable_targets(site, fault, found, whole=whole, serving=serving)
+    if (twins or consent_assumed) and fault is not None and not targets:
+        # A twin already consents to every fault that fits it.
+        able = not twins and _simulatable_targets(site, fault, found, whole=whole, serving=serving)
         return able or NO_POSSIBLE_TARGET.format(fault=fault)
     if not targets and marker.kwargs.get("optional"):
         return _missing_consent_message(fixture, str(fault))

@@ -33,6 +33,17 @@ class RackLocation(Location):
         return None if home is None else home / "secrets"
 
     @property
+    def boot_files(self) -> tuple[Path, Path] | None:
+        """The kernel and initramfs of the rack's image, which has no boot loader."""
+        from blackstart.rack import image
+        from blackstart.rack.home import cache
+        from blackstart.rack.topology import TOPOLOGIES
+
+        name = image.content_hash(TOPOLOGIES[self._topology].packages)
+        built = image.Image(cache() / "images" / name)
+        return built.kernel, built.initramfs
+
+    @property
     def made_at(self) -> float:
         """When the machines were created or reset; infinity without a rack, so that no fault is
         open.

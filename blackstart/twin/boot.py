@@ -170,6 +170,18 @@ class Boot:
         finally:
             self._runner.close()
 
+    def wait_until_started(self) -> Loss | None:
+        """Wait for the login and for systemd, without comparing; return why there is no login."""
+        try:
+            self.wait_for_login()
+            self._wait_for_systemd()
+        except Stuck as stuck:
+            self._machine.has_stopped()
+            return stuck.loss
+        finally:
+            self._runner.close()
+        return None
+
     def reboot(self) -> Outcome | None:
         """Shut the twin down cleanly and start it again; the outcome if it does not get there."""
         self._report("shutting down")

@@ -30,7 +30,7 @@ _KERNEL_TROUBLE = (
     "EXT4-fs error|XFS .*([Cc]orrupt|Metadata)|BTRFS.*(error|critical)|JBD2: .*(Invalid|error)"
     "|Out of memory: Killed"
 )
-_DAMAGED_FILE_SYSTEM = re.compile(
+DAMAGED_FILE_SYSTEM = re.compile(
     r"EXT4-fs error|XFS .*(corrupt|Metadata)|BTRFS.*(error|critical)|JBD2: .*(Invalid|error)"
     r"|UNEXPECTED INCONSISTENCY|manual fsck|fsck failed|Structure needs cleaning|open_ctree failed"
     r"|cannot import .*(I/O error|corrupt)|checksum verification failed",
@@ -128,7 +128,7 @@ class Examiner:
 
     def lack_of_machine(self, text: str) -> Lack | None:
         """Return a lack that affects the whole twin, given its kernel log or console."""
-        if _DAMAGED_FILE_SYSTEM.search(text) and self.machine.cache.changed():
+        if DAMAGED_FILE_SYSTEM.search(text) and self.machine.cache.changed():
             return TORN
         plan = self.machine.plan
         if _NEEDS_MEMORY.search(text) and plan.memory_mib < plan.host.memory_mib:

@@ -54,8 +54,8 @@ def escape(value: str) -> str:
     return re.sub(r"[^ -~]", "_", value).replace(",", ",,")
 
 
-def board(host: Host, emulator: Emulator, cpus: int) -> list[str]:
-    """Return the arguments for the chipset and the processor. The twin's guests get no KVM."""
+def board(host: Host, emulator: Emulator, cpus: int, *, nested: bool = False) -> list[str]:
+    """Return the arguments for the chipset and the processor; ``nested`` gives the twin KVM."""
     if host.architecture == ARM:
         machine = "virt,dump-guest-core=off"
         return ["-machine", machine, "-accel", "tcg,tb-size=256", "-cpu", "cortex-a72", "-smp", "1"]
@@ -66,7 +66,7 @@ def board(host: Host, emulator: Emulator, cpus: int) -> list[str]:
             "-accel",
             "kvm",
             "-cpu",
-            "host,-vmx,-svm",
+            "host" if nested else "host,-vmx,-svm",
             "-smp",
             str(min(host.cpus, cpus)),
         ]

@@ -26,6 +26,7 @@ from blackstart.twin import generic_kernel, hardware, nbd, nvram, overlay
 from blackstart.twin.blocks import BlockCache, anonymous_file
 from blackstart.twin.emulator import Emulator
 from blackstart.twin.host import Host
+from blackstart.twin.link import Link
 from blackstart.twin.network import Network
 
 MONITOR_TIMEOUT_S = paced(120.0)
@@ -45,6 +46,8 @@ class Plan:
     Attributes:
         firmware: OVMF's code and variable template, for a UEFI host.
         kernel: What boots in place of the host's firmware and kernel, for an arm64 host.
+        nested: Whether the twin may use KVM for virtual machines of its own.
+        boot_files: The kernel and initrd of a virtual machine that has no boot loader.
     """
 
     host: Host
@@ -54,17 +57,20 @@ class Plan:
     cpus: int = 1
     firmware: tuple[Path, Path] | None = None
     kernel: generic_kernel.GenericKernel | None = None
+    nested: bool = False
+    boot_files: tuple[Path, Path] | None = None
 
 
 class Machine:
     """A running twin with fresh overlays; a context manager.
 
     QEMU is killed when the thread that entered the context ends. Methods raise ``Unproven`` once
-    QEMU has ended.
+    QEMU has ended. Without a ``link``, the twin is alone on a ``Network`` of its own.
     """
 
-    def __init__(self, plan: Plan, cache: BlockCache) -> None:
-        self.plan, self.cache = plan, cache
+    def __init__(self, plan: Plan, cache: BlockCache, link: Link | None = None) -> None:
+        self.plan, self.cache, self._link = plan, cache, link
+        self._monitor_lock = threading.RLock()
         self._stack = ExitStack()
         self._inherited: list[int] = []
         self._serial_output = bytearray()
@@ -83,7 +89,7 @@ class Machine:
 
     def _start(self) -> None:
         enter = self._stack.enter_context
-        self.network = Network(self.plan.host)
+        self.network: Link = self._link or Network(self.plan.host)
         self._stack.callback(self.network.close)
         self.overlays = [enter(overlay.create(disk.size)) for disk in self.plan.host.disks]
         self._screen = enter(anonymous_file())
@@ -128,7 +134,7 @@ class Machine:
             *plan.emulator.command,
             *("-name", "blackstart-twin", "-nodefaults", "-no-user-config", "-display", "none"),
             *("-sandbox", _SANDBOX, "-S", "-no-reboot", "-no-shutdown", "-rtc", "base=utc"),
-            *hardware.board(plan.host, plan.emulator, plan.cpus),
+            *hardware.board(plan.host, plan.emulator, plan.cpus, nested=plan.nested),
             *("-m", str(plan.memory_mib)),
             *("-chardev", f"socket,id=monitor,fd={self._inherit(monitor)}"),
             *("-mon", "chardev=monitor,mode=control"),
@@ -164,11 +170,14 @@ class Machine:
             arguments += ["-kernel", str(plan.kernel.image)]
             arguments += ["-initrd", _path(self._inherit(initramfs))]
             arguments += ["-append", generic_kernel.command_line(plan.host)]
+        elif plan.boot_files is not None:
+            arguments += ["-kernel", str(plan.boot_files[0]), "-initrd", str(plan.boot_files[1])]
+            arguments += ["-append", " ".join(plan.host.kernel_parameters)]
         return [*arguments, *plan.devices.arguments]
 
     def execute(self, command: str, **arguments: Any) -> Any:
         """Run a QMP command and return its result."""
-        with suppress(OSError, ValueError):
+        with self._monitor_lock, suppress(OSError, ValueError):
             self._monitor.sendall(json.dumps({"execute": command, "arguments": arguments}).encode())
             for message in map(json.loads, self._replies):
                 if message.get("event") == "SHUTDOWN":

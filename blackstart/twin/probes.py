@@ -23,8 +23,8 @@ from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, Service
 from blackstart.pace import paced
 from blackstart.twin.causes import NO_NETWORK, clean
+from blackstart.twin.link import Link
 from blackstart.twin.loss import PORTS, SERVICES, Loss
-from blackstart.twin.network import Network
 from blackstart.twin.snapshot import Snapshot
 from blackstart.upgrades.system_state import RANDOM_PORTS
 
@@ -48,10 +48,10 @@ class Probe:
     check: str
     subject: str
     port: str
-    ask: Callable[[Network], None]
+    ask: Callable[[Link], None]
 
 
-def failures(probes: Sequence[Probe], network: Network, before: Snapshot) -> list[Loss]:
+def failures(probes: Sequence[Probe], network: Link, before: Snapshot) -> list[Loss]:
     """Run the probes, and return a loss for each that fails."""
     listeners = before.state.ports.value.listeners if before.state.ports.value else {}
 
@@ -147,11 +147,11 @@ def _lookup(host: str) -> list[str]:
         return []
 
 
-def _connect(address: str, port: int, network: Network) -> None:
+def _connect(address: str, port: int, network: Link) -> None:
     network.connect(address, port, TWIN_TIMEOUT_S).close()
 
 
-def _get(address: str, port: int, service: Service, ca: Path | None, network: Network) -> None:
+def _get(address: str, port: int, service: Service, ca: Path | None, network: Link) -> None:
     url = urlsplit(service.http or "")
     with closing(http.client.HTTPConnection(url.netloc.rpartition("@")[2])) as connection:
         connection.auto_open = 0  # it must never connect to the real host
@@ -167,7 +167,7 @@ def _get(address: str, port: int, service: Service, ca: Path | None, network: Ne
                 raise WrongAnswer(message, upstream=response.status >= 500)
 
 
-def _resolve(server: str, name: str, expected: set[str], network: Network) -> None:
+def _resolve(server: str, name: str, expected: set[str], network: Link) -> None:
     for version in sorted({ip_address(address).version for address in expected}):
         query = dns.message.make_query(name, "A" if version == 4 else "AAAA")
         reply = dns.message.from_wire(network.exchange(server, 53, query.to_wire(), TWIN_TIMEOUT_S))

@@ -27,8 +27,8 @@ DIGEST_SIZE = 16
 SILENCE_S = paced(90.0)
 """Long enough for a sleeping disk to spin up."""
 RECONNECT_DELAYS_S = (0.0, 2.0, 5.0, 10.0, 20.0)
-_GREETING = b"\nblackstart-reader "
-_REQUEST, _REPLY = struct.Struct(">cBIQ"), struct.Struct(">cI")
+GREETING = b"\nblackstart-reader "
+REQUEST, REPLY = struct.Struct(">cBIQ"), struct.Struct(">cI")
 _BROKEN = (OSError, EOFError, SSHException, DriverError)
 
 
@@ -71,11 +71,14 @@ class Reader:
     """The client of the remote reader. Thread-safe.
 
     Requests are sent at once and answered in order. A future fails with ``Unproven`` when the
-    disk cannot be read or the connection cannot be restored.
+    disk cannot be read or the connection cannot be restored; without ``reconnect``, when it breaks.
     """
 
-    def __init__(self, open_stream: OpenStream, paths: Sequence[str]) -> None:
+    def __init__(
+        self, open_stream: OpenStream, paths: Sequence[str], *, reconnect: bool = True
+    ) -> None:
         self._open_stream, self._paths = open_stream, paths
+        self._most_attempts = len(RECONNECT_DELAYS_S) if reconnect else 0
         self._lock = threading.Lock()
         self._pending: deque[tuple[bytes, Future[bytes]]] = deque()
         self._stream: Stream | None = None
@@ -89,11 +92,11 @@ class Reader:
 
     def read(self, disk: int, offset: int, length: int) -> Future[bytes]:
         """Request the data of an aligned range of at most ``LARGEST_READ`` bytes."""
-        return self._submit(_REQUEST.pack(b"R", disk, length, offset))
+        return self._submit(REQUEST.pack(b"R", disk, length, offset))
 
     def digests(self, disk: int, offset: int, length: int) -> Future[bytes]:
         """Request the concatenated digests of the chunks in such a range."""
-        return self._submit(_REQUEST.pack(b"H", disk, length, offset))
+        return self._submit(REQUEST.pack(b"H", disk, length, offset))
 
     def close(self) -> None:
         """Fail what is pending, and end the remote reader."""
@@ -129,7 +132,7 @@ class Reader:
             except _BROKEN as error:
                 with self._lock:
                     self._stream = None
-                if self._boot_id is None or self._attempt == len(RECONNECT_DELAYS_S):
+                if self._boot_id is None or self._attempt == self._most_attempts:
                     return self._fail(Unproven(f"could not read the host's disks: {error}"))
                 self._closed.wait(RECONNECT_DELAYS_S[self._attempt])
                 self._attempt += 1
@@ -140,9 +143,9 @@ class Reader:
         stream.settimeout(1.0)
         _tune(stream, socket.TCP_NODELAY)
         self._received.clear()
-        while _GREETING not in self._received:  # a login script may print something first
+        while GREETING not in self._received:  # a login script may print something first
             self._receive(stream)
-        self._take(stream, self._received.index(_GREETING) + len(_GREETING))
+        self._take(stream, self._received.index(GREETING) + len(GREETING))
         boot_id = self._take(stream, 37)
         if self._boot_id not in (None, boot_id):
             raise Unproven("the host rebooted while its disks were being read")
@@ -151,7 +154,7 @@ class Reader:
             self._stream = stream
             stream.sendall(b"".join(request for request, _ in self._pending))
         while True:
-            kind, length = _REPLY.unpack(self._take(stream, _REPLY.size))
+            kind, length = REPLY.unpack(self._take(stream, REPLY.size))
             if length > LARGEST_READ:
                 raise Unproven("the disk reader on the host sent a malformed reply")
             self._deliver(kind, self._take(stream, length))
@@ -162,7 +165,7 @@ class Reader:
             if not self._pending:
                 raise Unproven("the disk reader on the host sent a reply without a request")
             request, future = self._pending.popleft()
-        operation, disk, _, offset = _REQUEST.unpack(request)
+        operation, disk, _, offset = REQUEST.unpack(request)
         if kind == b"E":
             reason = payload.decode(errors="replace")
             future.set_exception(Unproven(f"{self._paths[disk]}, byte {offset}: {reason}"))

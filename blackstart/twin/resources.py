@@ -9,13 +9,21 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from blackstart.errors import Unproven
+from blackstart.errors import Unproven, UsageError
 from blackstart.twin.host import Host
 
 LEAST_MIB = 512
 USUAL_MIB = 2048
 OVERHEAD_MIB = 512
 """Of QEMU itself and of this process."""
+
+
+def parse_limit(text: str | None) -> int:
+    """Return the bytes of ``--twin-limit``. Raises ``UsageError``."""
+    size = re.fullmatch(r"([1-9]\d{0,6}) ?([MG])(i?B)?", text or "4G", re.IGNORECASE)
+    if size is None:
+        raise UsageError(f"--twin-limit {text!r}: write a size such as 800M or 8G")
+    return int(size[1]) << (20 if size[2] in "Mm" else 30)
 
 
 def available_mib() -> int:

@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
@@ -77,14 +77,26 @@ class Snapshot:
     mounts: Mapping[str, Mount] | None = None
     podman: Mapping[str, str] | None = None
 
+    def __reduce__(self) -> tuple[object, ...]:
+        """Pickle the state as JSON, because pickle cannot name pydantic's generic classes."""
+        parts = (self.addresses, self.routes, self.mounts, self.podman)
+        return _unpickle, (self.state.model_dump_json(), *parts)
 
-def take(runner: CommandRunner, host: str, earlier: Snapshot | None = None) -> Snapshot:
+
+def _unpickle(state: str, *parts: Any) -> Snapshot:
+    return Snapshot(SystemState.model_validate_json(state), *parts)
+
+
+def take(
+    runner: CommandRunner, host: str, earlier: Snapshot | None = None, *, with_modules: bool = True
+) -> Snapshot:
     """Read a snapshot in one round trip. Raises ``DriverError``.
 
     The kernel's modules are costly to list, so those of an ``earlier`` snapshot are kept.
     """
     modules = earlier.state.modules if earlier and earlier.state.modules.known else None
-    wanted = [section for section in SECTIONS if not (modules and section.name == "modules")]
+    skipped = "modules" if modules or not with_modules else None
+    wanted = [section for section in SECTIONS if section.name != skipped]
     script = sections.build_script(wanted, system_state.TOKEN)
     timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
     now = parse(runner.run(host, "exec sh -s", stdin=script, timeout_s=timeout_s).stdout)

@@ -8,6 +8,7 @@ import struct
 from contextlib import suppress
 from pathlib import Path
 
+from blackstart.errors import UsageError
 from blackstart.safety.private import private_directory, write_private
 from blackstart.twin.blocks import BlockCache, Key
 from blackstart.twin.reader import CHUNK, digest
@@ -19,6 +20,14 @@ Each .blocks file here has the parts of a host's disks that its boot reads. That
 host keys, password hashes, VPN keys and some user data, unencrypted unless the disk is encrypted.
 Protect this directory like the host itself. It is safe to delete.
 """
+
+
+def cache_directory(text: str | None) -> Path | None:
+    """Return the directory of ``--twin-cache``. Raises ``UsageError`` if it is a file."""
+    kept = Path(text).expanduser() if text else None
+    if kept is not None and kept.exists() and not kept.is_dir():
+        raise UsageError(f"--twin-cache {kept}: this is a file; name a directory")
+    return kept
 
 
 def _header(cache: BlockCache) -> bytes:

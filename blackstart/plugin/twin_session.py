@@ -1,0 +1,177 @@
+"""The pytest plugin of the drill process: boots the twins before the first drill, and reports."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+
+import pytest
+
+from blackstart.access import ssh_targets
+from blackstart.drivers.base import Site
+from blackstart.errors import BlackstartError, Unproven
+from blackstart.model.pacing import scale_for_slow_hosts
+from blackstart.pace import SLOWNESS
+from blackstart.plugin.display import DISPLAY
+from blackstart.safety.halt import halt
+from blackstart.twin.loss import Loss
+from blackstart.twin.site.first_boot import CatchUp, is_accepted, wait_for_logins
+from blackstart.twin.site.plan import SitePlan
+from blackstart.twin.site.running import Twins, running_twins
+from blackstart.twin.site.sandbox import SCRATCH
+from blackstart.wiring import Purpose, connect
+
+NO_CHECK = "checks read the real hosts; to boot a twin for them, use blackstart verify --twin"
+PLANNED = "this is only a plan, so no twin was booted"
+
+
+class TwinSession:
+    """A pytest plugin that holds a site's twins. With ``descriptors=None`` it only plans.
+
+    Attributes:
+        inventory: The twins' inventory, with budgets that fit their speed.
+        leases: The directory for locks and halts, which only this process sees.
+    """
+
+    def __init__(self, plan: SitePlan, descriptors: Mapping[str, int] | None) -> None:
+        self.plan, self._descriptors = plan, descriptors
+        self.inventory = scale_for_slow_hosts(plan.inventory, SLOWNESS)
+        self.leases = SCRATCH / "twins"
+        self._stack = ExitStack()
+        self._twins: Twins | None = None
+        self._site: Site | None = None
+        self._failed = False
+        self._unproven: list[str] = []
+        self._left_out = list(plan.left_out())
+
+    @property
+    def environment(self) -> dict[str, str]:
+        """How the twins differ from the site, for each drill's journal."""
+        parts = {
+            "machines": {f"twins in {it.emulator}" for it in self.plan.machines.values()},
+            "stand-ins": self.plan.substitutes(),
+            "left out": self._left_out,
+        }
+        return {key: text for key, lines in parts.items() if (text := "; ".join(lines))}
+
+    @contextmanager
+    def connected(self, purpose: Purpose | None = "drills") -> Iterator[Site]:
+        """Yield the drivers of the running twins."""
+        assert self._twins is not None
+        secrets = self.plan.options.secrets
+        with connect(self.inventory, rack_secrets=secrets, purpose=purpose) as site:
+            self._site = replace(site, power=self._twins.power, twin=True)
+            yield self._site
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        """Skip all checks, which are about the real hosts."""
+        for item in items:
+            if item.get_closest_marker("check") is not None:
+                item.add_marker(pytest.mark.skip(reason=NO_CHECK))
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtestloop(self, session: pytest.Session) -> bool | None:
+        """Boot the twins if a test needs them. Run no test if they do not match the real site."""
+        display = session.config.stash[DISPLAY]
+        due = [it for it in session.items if it.get_closest_marker("skip") is None]
+        if session.testsfailed or session.config.option.collectonly:
+            return None
+        if self._descriptors is None:
+            for item in due:
+                display.print("drill", item.name)
+            display.print("result", PLANNED)
+            return True
+        if not due:
+            return None
+        try:
+            with display.showing_status("fetching the disk blocks of the last run"):
+                is_ready = self._boot(session.config, self._descriptors)
+        except BlackstartError as error:
+            self._unproven.append(f"no drill ran, because the twins did not start: {error}")
+            return True
+        return None if is_ready else True
+
+    def _boot(self, config: pytest.Config, descriptors: Mapping[str, int]) -> bool:
+        display = config.stash[DISPLAY]
+        twins = self._twins = self._stack.enter_context(running_twins(self.plan, descriptors))
+        display.print("boot", f"{', '.join(twins.machines)}: as after a power cut")
+        display.set_status("booting the twins", numbered=False)
+        stuck = wait_for_logins(twins, ssh_targets(self.inventory, self.plan.options.secrets))
+        if stuck:
+            self._unproven += (_describe(name, it) for name, it in stuck if it.lack)
+            return self._fail(config, [(name, it) for name, it in stuck if not it.lack])
+        twins.power.allow_reboots()
+        display.print("boot", "every twin accepts the login; comparing them with the real site")
+        with self.connected(None) as site:
+            result = CatchUp(twins, site, lambda it: display.set_status(it, numbered=False)).run()
+        if twins.broken:
+            return False
+        for name, loss in result.started:
+            display.print("warning", f"{_describe(name, loss)}; it was started by hand in the twin")
+        for name, loss in result.lacking:
+            self._left_out.append(_describe(name, loss))
+            if loss.lack is None or loss.lack.minor or is_accepted(twins, name):
+                display.print("left out", self._left_out[-1])
+            else:
+                self._unproven.append(self._left_out[-1])
+        self._unproven += (
+            f"{name} has no twin, so no drill covers it: {reason}"
+            for name, reason in self.plan.survey.missing.items()
+            if not is_accepted(twins, name)
+        )
+        if result.failures:
+            return self._fail(config, result.failures)
+        self._stack.enter_context(
+            twins.watched(lambda why: halt(self.leases, self.inventory.site, why))
+        )
+        return True
+
+    def _fail(self, config: pytest.Config, failures: list[tuple[str, Loss]]) -> bool:
+        display = config.stash[DISPLAY]
+        for name, loss in failures:
+            display.print("FAIL", f"after a cold start of the twins, {_describe(name, loss)}")
+            if loss.fix:
+                display.print("fix", loss.fix)
+        display.print("result", "no drill ran, because the twins do not come up as the site runs")
+        self._failed = bool(failures)
+        return False
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_teardown(self, item: pytest.Item) -> None:
+        """Look for damage that the twins' disks may have from the hosts' own writes."""
+        if self._twins and self._site and item.get_closest_marker("skip") is None:
+            self._twins.check_file_systems(self._site.runner)
+
+    @pytest.hookimpl(wrapper=True, trylast=True)
+    def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None]:
+        """Stop the twins, and let what they could not show decide the exit code."""
+        yield
+        display, broken = session.config.stash[DISPLAY], {}
+        with self._stack:
+            if self._twins is not None and session.exitstatus != pytest.ExitCode.INTERRUPTED:
+                self._twins.check_machines()
+                broken = self._twins.broken
+                for line in self._twins.describe_disks():
+                    display.print("disks", line)
+        self._unproven += (
+            f"the results above prove nothing, because the twin of {name} broke: {reason}"
+            for name, reason in broken.items()
+        )
+        for line in self._unproven:
+            display.print("UNPROVEN", line)
+        if self._failed and not broken:
+            session.exitstatus = BlackstartError.exit_code
+        elif broken or (self._unproven and session.exitstatus == pytest.ExitCode.OK):
+            session.exitstatus = Unproven.exit_code
+
+    def pytest_unconfigure(self) -> None:
+        """Stop the twins, if the session did not get to its end."""
+        self._stack.close()
+
+
+def _describe(machine: str, loss: Loss) -> str:
+    cause = f" ({loss.cause})" if loss.cause else ""
+    lack = f"; {loss.lack.reason}" if loss.lack else ""
+    return f"{machine}: {loss.text}{cause}{lack}"

@@ -1,0 +1,35 @@
+"""The interface between a twin's NICs and the network that it is plugged into."""
+
+from __future__ import annotations
+
+import socket
+from typing import Protocol
+
+
+class Link(Protocol):
+    """The network as one twin sees it: a ``Network`` of its own, or its ports on a site's switch.
+
+    Attributes:
+        nic_sockets: QEMU's end of each NIC, by the NIC's name.
+        frames: How many frames the twin has sent since its boot began.
+        unanswered: Addresses of other machines that the twin tried in vain to reach.
+    """
+
+    nic_sockets: dict[str, socket.socket]
+    frames: int
+    unanswered: set[str]
+
+    def resolve(self, address: str, timeout_s: float) -> bool:
+        """Report whether the twin answers ARP or neighbour discovery for an address."""
+
+    def connect(self, address: str, port: int, timeout_s: float) -> socket.socket:
+        """Open a TCP connection to the twin. Raises ``OSError``."""
+
+    def exchange(self, address: str, port: int, data: bytes, timeout_s: float) -> bytes:
+        """Send a UDP datagram to the twin and return the reply. Raises ``OSError`` without one."""
+
+    def reset(self) -> None:
+        """Forget the twin's addresses, because it reboots."""
+
+    def close(self) -> None:
+        """Close the sockets."""

@@ -1,0 +1,145 @@
+"""Run a site's twins in the drill process, and watch that they remain trustworthy copies."""
+
+from __future__ import annotations
+
+import socket
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager, suppress
+from dataclasses import dataclass, field, replace
+
+from blackstart.drivers.base import CommandRunner
+from blackstart.errors import DriverError, Unproven
+from blackstart.pace import paced
+from blackstart.twin import hardware, overlay, stored
+from blackstart.twin.blocks import BlockCache
+from blackstart.twin.causes import DAMAGED_FILE_SYSTEM, clean
+from blackstart.twin.machine import Machine
+from blackstart.twin.reader import CHUNK
+from blackstart.twin.site import substitutes, uplink
+from blackstart.twin.site.disk_relay import relayed_reader
+from blackstart.twin.site.plan import SitePlan
+from blackstart.twin.site.power import TwinPower
+from blackstart.twin.site.switch import Switch
+from blackstart.twin.trial import boot_order
+
+WATCH_S = 2.0
+COMMAND_S = paced(30.0)
+
+
+@dataclass(frozen=True, slots=True)
+class Twins:
+    """The running twins. ``broken`` says why a twin's behaviour no longer proves anything."""
+
+    plan: SitePlan
+    machines: Mapping[str, Machine]
+    power: TwinPower
+    broken: dict[str, str] = field(default_factory=dict)
+
+    def check_machines(self) -> None:
+        """Add each twin to ``broken`` whose QEMU has ended, or whose disks have failed."""
+        for name, machine in self.machines.items():
+            cache = machine.cache
+            if cache.error is not None:
+                self.broken.setdefault(name, str(cache.error))
+            elif machine.process.poll() is not None:
+                self.broken.setdefault(name, "QEMU has ended")
+            elif sum(map(overlay.allocated, machine.overlays)) > cache.limit:
+                reason = (
+                    f"it wrote more than {cache.limit >> 20} MiB; --twin-limit raises the limit"
+                )
+                self.broken.setdefault(name, reason)
+                with suppress(DriverError):
+                    self.power.off(name)
+
+    def check_file_systems(self, runner: CommandRunner) -> None:
+        """Add each twin to ``broken`` that met damage which its host's writes may have caused."""
+        for name, machine in self.machines.items():
+            with suppress(DriverError, Unproven):
+                log = runner.run(name, "dmesg -l err,crit,alert,emerg", timeout_s=COMMAND_S).stdout
+                damage = next(filter(DAMAGED_FILE_SYSTEM.search, log.splitlines()), None)
+                if damage is not None and machine.cache.changed():
+                    self.broken.setdefault(
+                        name,
+                        "the host changed disk blocks while the twin read them, and the twin's "
+                        f"file system is damaged ({clean(damage)}); run the drill again, which "
+                        "prefetches these blocks, or allow a snapshot",
+                    )
+
+    def describe_disks(self) -> Iterator[str]:
+        """Say for each twin how much it read, and how much of that has changed on its host."""
+        for name, machine in self.machines.items():
+            with suppress(Unproven):  # it is in `broken`
+                cache = machine.cache
+                changed = sum(key in cache.used for key in cache.changed())
+                yield (
+                    f"{name}: the twin read {len(cache.used) * CHUNK >> 20} MiB; {changed} of "
+                    f"those {len(cache.used)} blocks have changed on the host since"
+                )
+
+    @contextmanager
+    def watched(self, on_broken: Callable[[str], None]) -> Iterator[None]:
+        """Check the machines in the background, and report the first one that breaks."""
+        stopped = threading.Event()
+
+        def watch() -> None:
+            while not self.broken and not stopped.wait(WATCH_S):
+                self.check_machines()
+            for name, reason in list(self.broken.items())[:1]:
+                on_broken(f"the twin of {name} broke: {reason}")
+
+        thread = threading.Thread(target=watch, name="twin-watch", daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            stopped.set()
+            thread.join()
+
+
+@contextmanager
+def running_twins(plan: SitePlan, descriptors: Mapping[str, int]) -> Iterator[Twins]:
+    """Fetch the blocks that the last run needed, and power all twins on. Raises ``Unproven``.
+
+    ``descriptors`` has the socket through which each host's disks are read.
+    """
+    with ExitStack() as stack:
+        enter, caches = stack.enter_context, {}
+        for name, host in plan.survey.hosts.items():
+            reader = relayed_reader(enter(socket.socket(fileno=descriptors[name])), host.disks)
+            caches[name] = enter(closing(BlockCache(reader, host.disks, plan.options.limit)))
+        with ThreadPoolExecutor(len(caches)) as pool:
+            orders = list(pool.map(lambda name: _prefetch(plan, name, caches[name]), caches))
+        taps = enter(uplink.attached(plan.layout))
+        enter(substitutes.serving(plan.real, plan.layout))
+        switch = enter(closing(Switch(plan.survey.hosts, plan.layout.lans, taps)))
+        machines = {}
+        for (name, cache), order in zip(caches.items(), orders, strict=True):
+            stack.callback(_store, plan, name, cache)
+            planned = plan.machines[name]
+            planned = replace(planned, devices=hardware.devices(planned.host, order))
+            machines[name] = enter(Machine(planned, cache, switch.links[name]))
+        yield Twins(plan, machines, TwinPower(machines, switch.links))
+
+
+def _prefetch(plan: SitePlan, name: str, cache: BlockCache) -> list[int]:
+    """Fetch the known blocks as they are at one moment, and return the disks' boot order."""
+    options = plan.options
+    if options.keep_blocks is not None:
+        stored.load_blocks(cache, options.keep_blocks / f"{name}.blocks")
+    before = cache.fetched
+    cache.prefetch(stored.load_order(cache, options.records / f"{name}.chunks"))
+    if cache.fetched > before:
+        cache.refresh()
+    return boot_order(cache)
+
+
+def _store(plan: SitePlan, name: str, cache: BlockCache) -> None:
+    """Keep the list of blocks for the next run, including those that only earlier drills read."""
+    file = plan.options.records / f"{name}.chunks"
+    cache.used.update(dict.fromkeys(filter(cache.exists, stored.load_order(cache, file))))
+    stored.save_order(cache, file)
+    if plan.options.keep_blocks is not None:
+        with suppress(OSError):  # the next run is then only slower
+            stored.save_blocks(cache, plan.options.keep_blocks / f"{name}.blocks")

@@ -1,0 +1,185 @@
+"""What happens when the twins' first boot differs from the real site, up to the exit code."""
+
+from contextlib import nullcontext, suppress
+from dataclasses import replace
+from datetime import date
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.drivers.base import CommandResult
+from blackstart.errors import Unproven, Unreachable
+from blackstart.model.inventory import Acceptance
+from blackstart.model.observed import Observed
+from blackstart.plugin import twin_session
+from blackstart.plugin.display import DISPLAY
+from blackstart.twin import snapshot
+from blackstart.twin.site import first_boot
+from blackstart.twin.site.running import Twins
+from blackstart.upgrades.system_state import Container
+from tests.unit.twin import states
+from tests.unit.twin.site import home
+
+APP = Container(name="app", image="app", image_id="1", status="running", age_s=500)
+SMARTD = {**states.UNITS, "smartd.service": states.RUNNING}
+
+
+class Booted:
+    """Twins that run what the real site does, except for ``broken``, until a command ``fixes``."""
+
+    def __init__(self, monkeypatch):
+        self.monkeypatch = monkeypatch
+        self.broken, self.fixes, self.commands, self.lines = {}, {}, [], []
+        self.addresses = {name: str(it.address) for name, it in home.HOME.guests.items()}
+        self.kernel_log, self.changed_blocks = "", []
+
+    def run(self, host, command, **_):
+        self.commands.append((host, command))
+        for fix in [it for it in self.fixes if it in command]:
+            self.broken.pop(self.fixes[fix], None)
+        return CommandResult(0, self.kernel_log * command.startswith("dmesg"), "")
+
+    def forget(self, _host):
+        pass
+
+    def take(self, _runner, name, **_):
+        state = self.broken.get(name, self.plan.survey.originals[name].snapshot)
+        if isinstance(state, Exception):
+            raise state
+        return state
+
+    def observe(self):
+        def facts(name):
+            value = {home.HOME.guests[name].mac: (self.addresses[name],)}
+            return SimpleNamespace(interfaces=Observed(source="test", value=value))
+
+        return {name: facts(name) for name in self.plan.inventory.guests}
+
+    def running_guests(self, _site, node):
+        guests = self.plan.survey.originals[node].guests
+        return [it for name, it in guests.items() if f"guest {name}" not in self.broken]
+
+    def print(self, label, text):
+        self.lines.append(f"{label} {text}")
+
+    def drill(self, plan):
+        """Run one passing drill as pytest would; return whether it ran, and the exit code."""
+        self.plan = plan
+        cache = SimpleNamespace(error=None, limit=1, used={}, changed=lambda: self.changed_blocks)
+        process = SimpleNamespace(poll=lambda: None)
+        machines = {
+            name: SimpleNamespace(plan=it, cache=cache, process=process, overlays=[])
+            for name, it in plan.machines.items()
+        }
+        twins = Twins(plan, machines, SimpleNamespace(allow_reboots=lambda: None))
+        site = SimpleNamespace(inventory=plan.inventory, runner=self, guests=self)
+        session = twin_session.TwinSession(plan, {})
+        session._site = site
+        for module, name, value in (
+            (snapshot, "take", self.take),
+            (first_boot, "running_guests", self.running_guests),
+            *((first_boot, it, 0) for it in ("POLL_S", "PATIENCE_S")),
+            (first_boot, "GIVE_UP_S", 0.05),
+            (twin_session, "running_twins", lambda *_: nullcontext(twins)),
+            (twin_session, "wait_for_logins", lambda *_: []),
+            (twin_session, "ssh_targets", lambda *_: {}),
+            (twin_session, "halt", lambda *_: None),
+            (session, "connected", lambda _: nullcontext(site)),
+        ):
+            self.monkeypatch.setattr(module, name, value)
+        display = SimpleNamespace(
+            print=self.print, set_status=lambda *_, **__: None, showing_status=nullcontext
+        )
+        config = SimpleNamespace(
+            stash={DISPLAY: display}, option=SimpleNamespace(collectonly=False)
+        )
+        item = SimpleNamespace(get_closest_marker=lambda _: None)
+        run = SimpleNamespace(config=config, items=[item], testsfailed=0, exitstatus=0)
+        if drilled := session.pytest_runtestloop(run) is None:
+            session.pytest_runtest_teardown(item)
+        with suppress(StopIteration):
+            next(finishing := session.pytest_sessionfinish(run))
+            next(finishing)
+        self.output = "\n".join(self.lines)
+        return drilled, run.exitstatus
+
+
+@pytest.fixture
+def booted(monkeypatch):
+    return Booted(monkeypatch)
+
+
+def with_hv(state, **options):
+    return home.plan(hv=replace(home.originals()["hv"], snapshot=state), **options)
+
+
+def accepting(check, target):
+    entry = Acceptance(check=check, target=target, reason="known", until=date.max)
+    return home.HOME.model_copy(update={"accept": (entry,)})
+
+
+def test_twins_that_match_the_site_are_drilled(booted):
+    assert booted.drill(home.plan()) == (True, 0)
+    assert "warning" not in booted.output
+    assert not [it for _, it in booted.commands if "start" in it]
+
+
+@pytest.mark.parametrize(
+    ("broken", "state", "command", "text"),
+    [
+        ("hv", states.snapshot(containers={"app": APP}), "-- mnt-media.mount", "/mnt/media"),
+        ("hv", states.snapshot(mounts=home.MEDIA), "docker start -- app", "container app"),
+        ("guest web", None, "blackstart-start-web", "guest web does not run"),
+    ],
+)
+def test_what_the_first_boot_loses_is_started_and_reported(booted, broken, state, command, text):
+    booted.broken[broken], booted.fixes[command] = state, broken
+    real = states.snapshot(mounts=home.MEDIA, containers={"app": APP})
+    assert booted.drill(with_hv(real)) == (True, 0)
+    (warning,) = [it for it in booted.lines if it.startswith("warning")]
+    assert text in warning
+
+
+def test_a_mount_from_a_twin_that_cannot_be_started_fails(booted):
+    booted.broken["hv"] = states.snapshot()
+    assert booted.drill(home.plan()) == (False, 1)
+    assert "FAIL after a cold start of the twins, hv: /mnt/media" in booted.output
+    assert sum("start" in it for _, it in booted.commands) == first_boot.MOST_ATTEMPTS
+
+
+def test_an_accepted_loss_does_not_stop_the_drills(booted):
+    booted.broken["hv"] = states.snapshot()
+    assert booted.drill(home.plan(accepting("twin_has_mounts", "hv"))) == (True, 0)
+    assert "left out hv: /mnt/media" in booted.output
+
+
+def test_a_guest_that_moved_fails_with_both_addresses_and_no_ssh_error(booted):
+    booted.addresses["web"], booted.broken["web"] = "192.0.2.150", Unreachable("no route")
+    assert booted.drill(home.plan()) == (False, 1)
+    assert "guest web has 192.0.2.150 instead of 192.0.2.80" in booted.output
+    assert "no route" not in booted.output
+
+
+def test_a_unit_that_needs_hardware_is_masked_and_left_out(booted):
+    booted.broken["hv"] = states.snapshot(
+        SMARTD | {"smartd.service": states.FAILED}, mounts=home.MEDIA
+    )
+    assert booted.drill(with_hv(states.snapshot(SMARTD, mounts=home.MEDIA))) == (True, 0)
+    assert "left out hv: smartd.service" in booted.output
+    assert [
+        host for host, it in booted.commands if "/dev/null /etc/systemd/system/smartd" in it
+    ] == ["hv"]
+
+
+def test_a_nas_without_a_twin_is_substituted_and_unproven_unless_accepted(booted):
+    assert booted.drill(home.plan(missing=["nas"])) == (True, Unproven.exit_code)
+    assert "UNPROVEN nas has no twin" in booted.output
+    assert [host for host, it in booted.commands if "What=tmpfs" in it] == ["hv"]
+    assert booted.drill(home.plan(accepting("twin_lacks_nothing", "nas"), ["nas"])) == (True, 0)
+
+
+@pytest.mark.parametrize(("changed", "code"), [([(0, 7)], Unproven.exit_code), ([], 0)])
+def test_damage_after_the_host_changed_blocks_makes_the_run_unproven(booted, changed, code):
+    booted.kernel_log, booted.changed_blocks = "EXT4-fs error (device vda1): bad inode", changed
+    assert booted.drill(home.plan()) == (True, code)
+    assert ("the results above prove nothing" in booted.output) is bool(changed)

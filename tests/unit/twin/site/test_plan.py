@@ -1,0 +1,194 @@
+"""Which machines get a twin, how they are wired, and what their inventory can reach."""
+
+from dataclasses import replace
+from ipaddress import ip_address, ip_interface, ip_network
+
+import pytest
+
+from blackstart.errors import Unproven, UsageError
+from blackstart.loader.inventory import parse
+from blackstart.twin.site import plan as planning
+from blackstart.twin.site import survey
+from blackstart.twin.site.lans import find_lans
+from blackstart.twin.site.layout import GUEST_VLANS
+from blackstart.twin.site.selection import select_nodes
+from blackstart.twin.site.survey import Original
+from blackstart.twin.snapshot import Interface
+from tests.unit.twin import states
+from tests.unit.twin.site import home
+from tests.unit.twin.site.home import HOME, host, segment
+
+
+def changed(old, new):
+    assert old in home.TEXT
+    return parse(home.TEXT.replace(old, new), "home.yaml")
+
+
+@pytest.mark.parametrize(
+    ("named", "nodes"),
+    [([], ("hv", "nas", "pi")), (["web"], ("hv", "nas")), (["pi"], ("hv", "nas", "pi"))],
+)
+def test_named_machines_bring_their_storage_dns_and_dhcp(named, nodes):
+    assert select_nodes(HOME, named) == nodes
+
+
+def test_an_unknown_name_gets_a_suggestion():
+    with pytest.raises(UsageError, match=r"--twin-of nsa.*nas"):
+        select_nodes(HOME, ["nsa"])
+
+
+def test_a_tagged_vlan_meets_an_access_port_in_the_same_subnet():
+    trunk = host(segment("192.0.2.10/24"), segment("198.51.100.10/24", vlan=20))
+    lans = find_lans({"hv": trunk, "nas": host(segment("198.51.100.20/24"))})
+    assert [sorted(lan.ports) for lan in lans] == [
+        [("hv", "eth0", 0)],
+        [("hv", "eth0", 20), ("nas", "eth0", 0)],
+    ]
+
+
+def test_a_host_with_two_subnets_on_one_wire_joins_their_networks():
+    first, second = segment("192.0.2.1/24"), segment("198.51.100.1/24")
+    both = replace(first, addresses=(*first.addresses, *second.addresses))
+    assert len(find_lans({"a": host(first), "b": host(second)})) == 2
+    assert len(find_lans({"a": host(first), "b": host(second), "c": host(both)})) == 1
+
+
+def test_the_twins_inventory_names_no_real_device_or_service():
+    twins = home.plan().inventory
+    text = twins.model_dump_json()
+    for real in ("192.0.2.110", "192.0.2.120", "198.51.100.9", "env:", ".prom", "192.0.2.99"):
+        assert real in HOME.model_dump_json()
+        assert real not in text
+    assert not twins.supplies
+
+
+def test_only_what_has_a_twin_is_probed():
+    twins = home.plan().inventory
+    assert [*twins.nodes, *twins.dns.servers, *twins.services] == [
+        "hv",
+        "nas",
+        "infra",
+        "web",
+        "files",
+    ]
+    assert twins.dhcp["infra"].interface == "twin0"
+    assert twins.never_down == {}
+
+
+def test_twins_consent_to_the_faults_that_fit_them():
+    twins = home.plan().inventory
+    assert {"reboot", "power-cut", "cold-start", "memory"} <= twins.may_break("hv").keys()
+    assert not {"nas-stop", "ups-shutdown", "rehearsal", "twin-snapshot"} & {*twins.may_break("hv")}
+    assert "nas-stop" in twins.may_break("nas")
+    assert "lease-renewal" in twins.may_break("web")
+    assert "lease-renewal" not in twins.may_break("infra")
+    assert HOME.may_break("hv") == {}
+
+
+def test_this_computer_keeps_its_address_and_stands_in_for_the_router():
+    layout = home.plan().layout
+    assert layout.sources == {ip_network("192.0.2.0/24"): ("twin0", ip_address("192.0.2.77"))}
+    assert list(layout.addresses) == [ip_interface("192.0.2.77/24"), ip_interface("192.0.2.1/24")]
+    assert layout.name_servers == (ip_address("192.0.2.1"),), "never a public one"
+    assert layout.leases == {}, "the site's own DHCP server has a twin"
+
+
+@pytest.mark.parametrize(
+    ("client", "router", "source"),
+    [
+        ("198.51.100.7", "192.0.2.1", "198.51.100.7"),
+        ("198.51.100.7", "192.0.2.53", "192.0.2.254"),
+        ("192.0.2.53", "192.0.2.1", "192.0.2.254"),
+    ],
+)
+def test_this_computer_never_takes_the_address_of_a_twin(client, router, source):
+    described = host(segment("192.0.2.10/24", router=router), client=client)
+    layout = home.plan(nas=None, hv=Original(states.snapshot(), host=described)).layout
+    assert [str(it) for _, it in layout.sources.values()] == [source]
+    assert not layout.twin_addresses & {it.ip for it in layout.addresses}
+
+
+def test_a_dhcp_and_dns_server_without_a_twin_is_substituted_and_named():
+    plan = home.plan(missing=["infra"])
+    offered = {str(it.address) for it in plan.layout.leases["twin0"].values()}
+    assert offered == {"192.0.2.10/24", "192.0.2.20/24", "192.0.2.80/24"}
+    text = "\n".join(f"{label} {text}" for label, text in plan.lines())
+    for expected in (
+        "stand-in DHCP server of 192.0.2.0/24",
+        "stand-in name server 192.0.2.53",
+        "left out infra: it was not read",
+        "left out pi: not needed by hv",
+        "left out dns/infra, dns/router, dhcp/infra, service/printer: not probed",
+        "memory 1152 MiB needed",
+    ):
+        assert expected in text
+
+
+def test_the_mounts_of_a_nas_without_a_twin_become_empty_directories():
+    assert home.plan().substituted_mounts("hv") == []
+    plan = home.plan(missing=["nas"])
+    assert plan.substituted_mounts("hv") == ["/mnt/media"]
+    assert plan.inventory.mounts == {}
+
+
+def test_a_guest_outside_the_hosts_subnets_is_routed_or_gets_a_guessed_network():
+    inventory = changed(
+        "web: {node: hv, address: 192.0.2.80", "web: {node: hv, address: 203.0.113.80"
+    )
+    layout = home.plan(inventory).layout
+    assert layout.interface_to(ip_address("203.0.113.80")) == GUEST_VLANS
+    bridged = states.snapshot(addresses={"203.0.113.1/24": Interface("virbr0", "bridge")})
+    layout = home.plan(inventory, hv=replace(home.originals()["hv"], snapshot=bridged)).layout
+    assert layout.routes == {ip_address("203.0.113.80"): ip_address("192.0.2.10")}
+    assert layout.assumed == ()
+
+
+def test_a_node_behind_nat_is_reached_at_its_own_address_with_its_known_key():
+    inventory = changed("address: 192.0.2.10\n", "address: 203.0.113.5\n    ssh: {port: 2222}\n")
+    node = home.plan(inventory).inventory.nodes["hv"]
+    assert (str(node.address), node.ssh.port) == ("192.0.2.10", 22)
+    assert node.ssh.host_key_alias == "[203.0.113.5]:2222"
+
+
+@pytest.mark.parametrize(("available", "size"), [(40000, 16384), (9500, 4000), (2000, 2500)])
+def test_twins_get_their_hosts_memory_if_it_fits(available, size):
+    big = host(segment("192.0.2.10/24"), memory_mib=16200, used_mib=2000)
+    assert planning.share_memory({"a": big, "b": big}, available) == {"a": size, "b": size}
+
+
+def test_twins_that_do_not_fit_are_refused(monkeypatch):
+    monkeypatch.setattr(planning, "available_mib", lambda: 1000)
+    with pytest.raises(Unproven, match=r"need 1152 MiB.*--twin-of"):
+        home.plan().require_memory()
+
+
+@pytest.mark.parametrize(
+    ("host_has_kvm", "nested", "left_out"),
+    [(True, False, True), (True, True, False), (False, False, False)],
+)
+def test_a_virtual_machine_runs_in_a_twin_unless_it_would_lose_kvm(
+    monkeypatch, host_has_kvm, nested, left_out
+):
+    known = home.originals()
+    guests = {**known["hv"].guests, "web": replace(known["hv"].guests["web"], tool="virsh")}
+    known["hv"] = replace(known["hv"], guests=guests, has_kvm=host_has_kvm)
+    monkeypatch.setattr(survey, "_read_node", lambda _inventory, _runner, name: known[name])
+    monkeypatch.setattr(survey, "_read_system", lambda _runner, name: known[name])
+    found = survey.survey_site(HOME, None, ["hv"], lambda _host: nested)
+    assert found.missing == ({"web": survey.NO_NESTED_KVM} if left_out else {})
+    assert ("web" in found.originals["hv"].guests) is not left_out
+    assert "infra" in found.originals
+
+
+def test_a_site_without_any_login_has_no_twin():
+    inventory = parse("site: a\ndomain: b\nssh: none\nnodes: {n: {address: 192.0.2.1}}", "a.yaml")
+    with pytest.raises(Unproven, match="n: the inventory has no ssh login"):
+        survey.survey_site(inventory, None, ["n"], lambda _host: False)
+
+
+@pytest.mark.parametrize(("setting", "enabled"), [("Y\n", True), ("1\n", True), ("N\n", False)])
+def test_nested_kvm_is_read_from_the_modules_parameter(tmp_path, setting, enabled):
+    assert not survey.nested_kvm_enabled(tmp_path)
+    (tmp_path / "kvm_amd/parameters").mkdir(parents=True)
+    (tmp_path / "kvm_amd/parameters/nested").write_text(setting)
+    assert survey.nested_kvm_enabled(tmp_path) is enabled
