@@ -105,7 +105,7 @@ class TwinSession:
         twins.power.allow_reboots()
         display.print("boot", "every twin accepts the login; comparing them with the real site")
         with self.connected(None) as site:
-            result = CatchUp(twins, site, lambda it: display.set_status(it, numbered=False)).run()
+            result = CatchUp(twins, site, lambda text: display.print("boot", text)).run()
         if twins.broken:
             return False
         for name, loss in result.started:

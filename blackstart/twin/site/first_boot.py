@@ -118,7 +118,10 @@ class CatchUp:
         changed_at, earlier = time.monotonic(), None
         while (losses := self._compare()) and not self._twins.broken:
             now = time.monotonic()
-            self._report(f"{len(losses)} missing, such as {next(iter(losses.values())).text}")
+            if earlier != losses.keys():
+                (name, _, _), loss = next(iter(losses.items()))
+                more = f" (and {len(losses) - 1} more)" * (len(losses) > 1)
+                self._report(f"waiting for {name}: {loss.text}{more}")
             self._missing_since = {key: self._missing_since.get(key, now) for key in losses}
             busy = self._start_missing(losses) or any(it.pending for it in losses.values())
             if busy or earlier != losses.keys():
