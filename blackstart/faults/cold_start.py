@@ -1,7 +1,7 @@
 """Cold start of a whole site: every machine loses its power and gets it back, storage last.
 
 No target can undo this fault, because all of them are off. Instead, each machine's BMC or power
-switch cuts the power and reservers it with its own timer, in one command. If a device has no timer,
+switch cuts the power and restores it with its own timer, in one command. If a device has no timer,
 a person must attend, and blackstart sends the second command. Storage comes back last because that
 is the worst order: every hypervisor boots and needs its mounts while the storage is still off.
 """

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from blackstart.drivers.base import PowerControl, PowerState, Site
 from blackstart.drivers.switches.base import Switch, switch_of
-from blackstart.errors import DriverError, Refusal
+from blackstart.errors import DriverError, Refusal, TimedOut, Unreachable
 from blackstart.faults.base import Plan, Reversibility
 from blackstart.faults.boot_state import try_read_boot
 from blackstart.model.power_switch import PowerSwitch
@@ -37,6 +37,13 @@ def add_switches(site: Site, plan: Plan, off_s: Mapping[str, float]) -> Plan:
         switch = switch_of(site.power, name)
         try:
             identities[name], back_on_by[name] = switch.identify(), switch.back_on_by(name)
+        except (Unreachable, TimedOut) as error:
+            raise Refusal(
+                [
+                    f"power-switch: {error}; nothing was switched off. Check that the switch has "
+                    f"power and network, or correct nodes.{name}.power_switch"
+                ]
+            ) from error
         except DriverError as error:
             raise Refusal(
                 [f"power-switch: {error}; nothing was switched off (nodes.{name}.power_switch)"]

@@ -230,7 +230,7 @@ def test_power_cut_passes_by_hand_in_a_terminal(bench):
     def follow_requests(screen):
         shown, requests = (
             b"",
-            [(b"Pull the power plug of pve2", False), (b"pve2 back in now", True)],
+            [(f"plug of {NODE} now".encode(), False), (f"{NODE} back in now".encode(), True)],
         )
         with suppress(OSError):  # The terminal has closed.
             while text := os.read(screen, 4096):

@@ -149,7 +149,8 @@ def test_a_cut_without_effect_is_unproven(tmp_path, switch, lies, message):
 @pytest.mark.parametrize("fault", [power_cut("a2"), cold_start("lab")], ids=["cut", "cold"])
 def test_an_unreachable_switch_refuses_before_anything_is_cut(tmp_path, fault):
     lab = Lab(tmp_path, unreachable_switches={"a2"})
-    with pytest.raises(Refusal, match=r"switch of a2: no route.*nodes.a2.power_switch"):
+    remedy = "has power and network, or correct nodes.a2.power_switch"
+    with pytest.raises(Refusal, match=f"switch of a2: no route.*{remedy}"):
         lab.run(fault)
     assert lab.sent("power off") == []
 
