@@ -1,7 +1,4 @@
-"""blackstart: if it all went off, would it all come back?
-
-By itself, in time, at the same addresses.
-"""
+"""blackstart: test whether servers come back after a reboot or a power cut."""
 
 from importlib import import_module
 

@@ -39,7 +39,7 @@ class Fallback(Enum):
     DEFAULT_SITE = auto()
     RACK = auto()
     RACK_IF_NO_DEFAULT = auto()
-    """The rack, but a default site other than a rack makes the option required."""
+    """Use the rack, unless a real site is the default; ``--inventory`` is then required."""
     LAST_RESULT = auto()
     """The command finds the site in its stored results, and names it itself."""
 

@@ -37,7 +37,10 @@ KEPT_S = paced(10.0)
 """The part of the total time that is reserved for each snapshot that has not started."""
 GRACE_S = paced(4.0)
 AT_ONCE_BESIDE_SOMEBODY_AWAY = 2
-"""The minimum of parallel snapshots while an endpoint is down; with one, time runs out."""
+"""The minimum number of parallel snapshots while an endpoint is down.
+
+Taken one at a time, they would not finish within the total time.
+"""
 LOOK_S = paced(100.0)
 """A safety timeout that is longer than any snapshot's own."""
 

@@ -1,4 +1,4 @@
-"""Hold the inputs of a forecast, and estimate each part's own startup time from them."""
+"""Hold the inputs of a forecast, and estimate each part's startup time from them."""
 
 from __future__ import annotations
 
@@ -46,11 +46,15 @@ RELATED = 0.8
 between operations that boot a node and those that do not.
 """
 MIXED = 0.35
-"""That correlation for past boots that vary: they may mix a first boot, cold starts and reboots."""
+"""Like ``RELATED``, for past boots that vary widely, as first boots and cold starts do."""
 
 OTHER_ACT, OTHER_WAY, WAITED, JOURNAL = 0.15, 0.45, 0.3, 0.1
-"""Extra log standard deviations for a sample that comes from: another operation; a start with its
-node instead of alone, or the reverse; a part that waited; a journal instead of a probe.
+"""Extra log standard deviations for samples that fit the forecast less well.
+
+- ``OTHER_ACT``: from another operation.
+- ``OTHER_WAY``: from a start together with the node instead of alone, or the reverse.
+- ``WAITED``: from a part that had to wait for a dependency.
+- ``JOURNAL``: from a journal instead of a probe.
 """
 
 CROWD, TOGETHER = log(2.5), log(1.5)

@@ -1,4 +1,4 @@
-"""Extract the own startup time of each boot graph part from the journals of hosts and guests."""
+"""Extract each boot graph part's startup time from the journals of hosts and guests."""
 
 from __future__ import annotations
 
