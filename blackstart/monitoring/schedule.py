@@ -122,7 +122,10 @@ TimeoutStopSec={STOP_TIMEOUT_S}
 
 
 def format_timer(schedule: Schedule) -> str:
-    """Return the text of the timer file. A missed run is started late, only to report the miss."""
+    """Return the text of the schedule's systemd timer file.
+
+    If a run was missed, systemd starts the service late; it then only reports the miss.
+    """
     description = f"Timer for the scheduled drill {schedule.name} on {schedule.site}"
     return systemd.format_timer(description, schedule.calendar, schedule.jitter_s)
 

@@ -137,9 +137,9 @@ def _parse_utc_timestamp(text: str) -> datetime:
 
 
 def last_trigger_time(timer: str) -> datetime | None:
-    """Return when a timer last started its service.
+    """Return when a systemd timer last started its service, or ``None`` if that is unknown.
 
-    After a reboot, a timer that never fired reports the time at which it was first started.
+    For a timer that has never fired, systemd reports after a reboot when it was first started.
     """
     command = [*systemctl_prefix(), "show", "--property=LastTriggerUSec", "--value", timer]
     try:

@@ -29,7 +29,7 @@ def call(method: str, path: str) -> dict[str, Any]:
 
 
 def switch(name: str, words: Sequence[str], ask: Callable[[str, str], dict[str, Any]]) -> str:
-    """Carry out the emulator's request to read or set the power, and return the reply for it."""
+    """Carry out the IPMI emulator's request to read or set a machine's power; return the reply."""
     if tuple(words[-2:]) == ("get", "power"):
         return f"power:{int(ask('GET', '/')['machines'][name]['power'] == 'On')}"
     if words[-3:-2] == ["set"] and (act := ACTS.get((words[-2], words[-1]))):

@@ -95,10 +95,10 @@ def _create_machine_disks(home: Home, topology: Topology, machine: Machine, base
 
 
 def pack(tree: Path, archive: Path) -> None:
-    """Write a tree as a tar that is unpacked over an existing root file system.
+    """Pack a directory tree into a tar file that will be unpacked over an existing root.
 
-    A directory is included only when it is empty or has its own mode: otherwise it must not change
-    the mode that it has in the image.
+    A directory gets its own entry only if it is empty or has a special mode. An entry for any other
+    directory would overwrite the mode that it has in the base image.
     """
     with tarfile.open(archive, "w", format=tarfile.PAX_FORMAT) as tar:
         for directory, names, files in os.walk(tree):
@@ -113,8 +113,6 @@ def pack(tree: Path, archive: Path) -> None:
 
 
 def seed_hash(archive: Path) -> str:
-    """Return the shortened SHA-256 of a seed archive, by which the initramfs knows if it is
-    unpacked.
-    """
+    """Return a short SHA-256 of a seed archive, which tells the initramfs whether to unpack it."""
     with archive.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()[:16]

@@ -38,9 +38,9 @@ def rack_home() -> Path | None:
 
 
 def made_at() -> float:
-    """Return when the rack's machines were created or last reset, in seconds since the epoch.
+    """Return the Unix time at which the rack's machines were created or last reset.
 
-    Faults from before that time cannot be open. Without a rack, the result is infinity.
+    No fault from before that time can still be active. The result is infinity if no rack runs.
     """
     running = record.read()
     return running.made_at if running is not None and running.alive else math.inf
@@ -54,10 +54,10 @@ def environment() -> dict[str, str]:
 
 
 def execute(argv: Sequence[str]) -> NoReturn:
-    """Replace this process by a command inside the rack's network.
+    """Replace this process with a command that runs in the rack's network namespace.
 
-    Directory and environment are kept; after sudo the command runs as the calling user again.
-    Raises `HostError` when no rack is up or the command does not exist.
+    The working directory and environment are kept. Under sudo, the command runs as the calling
+    user. Raises ``HostError`` if no rack is up or the command does not exist.
     """
     if rack_home() is None:
         raise HostError("no rack is up", command_line("rack up"))
@@ -73,10 +73,10 @@ def execute(argv: Sequence[str]) -> NoReturn:
 
 
 def ensure_inside(argv: Sequence[str]) -> None:
-    """Run the present command again inside the rack's network, unless it is inside already.
+    """Restart the current command in the rack's network namespace, unless it is already there.
 
-    ``argv`` is the whole command line, interpreter included. Raises `HostError`
-    when no rack is up, or when the command comes back from there and is still outside.
+    ``argv`` is the whole command line, including the interpreter. Raises ``HostError`` if no rack
+    is up, or if an earlier restart failed to enter the namespace.
     """
     if is_inside_rack():
         return

@@ -55,10 +55,10 @@ class FailedUnits:
     _rounds: Counter[str] = field(default_factory=Counter)
 
     def restart(self, statuses: Mapping[str, str]) -> bool:
-        """Restart the units of each degraded machine, and return whether there was one.
+        """Restart the failed units of each degraded machine; return whether there was any.
 
-        ``statuses`` has what each machine that is not ready reports. The NAS goes first, and
-        nothing is restarted while it boots. Raises `MachineError` if a unit does not start.
+        ``statuses`` has the status that each unready machine reports. The NAS is handled first, and
+        nothing is restarted while it is booting. Raises ``MachineError`` if a unit does not start.
         """
         machines = sorted(self.topology.machines, key=lambda it: it.role != "nas")
         if any(

@@ -54,10 +54,10 @@ def missing_packages() -> list[str]:
 
 
 def ensure_packages(say: Say) -> None:
-    """Install what is missing on Debian and Ubuntu (needs root).
+    """Install the missing packages, on Debian and Ubuntu. This needs root.
 
-    Waits up to 15 min while another program installs packages. Raises `HostError` elsewhere, with
-    the exact list, and when apt-get fails.
+    Waits up to 15 minutes if another program is installing packages. Raises ``HostError`` if
+    apt-get fails, and on other systems, where the error lists the packages to install.
     """
     lacking = missing_packages()
     if not lacking:
@@ -84,7 +84,7 @@ def ensure_packages(say: Say) -> None:
 
 
 def _run_apt_get(words: Sequence[str], log: Path, environment: Mapping[str, str], say: Say) -> None:
-    """Run apt-get, again while another program has its lock; raises `RackError` when it fails."""
+    """Run apt-get, retrying while another program holds its lock. Raises ``RackError``."""
     deadline = time.monotonic() + LOCK_LIMIT_S
     while True:
         try:
@@ -124,10 +124,10 @@ def find_obstacle() -> str | None:
 
 
 def require_root() -> None:
-    """Return when root; otherwise run this command again through sudo.
+    """Restart the current command through sudo, unless it already runs as root.
 
     The caller's environment is passed in a file that only the caller can read, never on the command
-    line. Raises `HostError` when there is no sudo.
+    line. Raises ``HostError`` if sudo is not installed.
     """
     if os.geteuid() == 0:
         adopt_caller_environment()
@@ -151,16 +151,16 @@ def require_root() -> None:
 
 
 def drop_root() -> None:
-    """After ``require_root``, run this command again as the user who called sudo, if any."""
+    """Restart the current command as the user who ran sudo; do nothing without sudo."""
     if prefix := caller_prefix():
         sys.stdout.flush()
         os.execvpe(prefix[0], [*prefix, sys.executable, *sys.orig_argv[1:]], caller_environment())  # noqa: S606
 
 
 def ask_for_root() -> None:
-    """Have sudo ask for its password now: a later background process cannot.
+    """Have sudo prompt for its password now, because a later background process cannot.
 
-    Raises `HostError` when there is no sudo, or it refuses.
+    Raises ``HostError`` if sudo is not installed or refuses.
     """
     if os.geteuid() != 0:
         _authenticated_sudo()

@@ -100,7 +100,7 @@ async def _stop_emulator(serial: asyncio.Server, emulator: asyncio.subprocess.Pr
 
 
 async def _stream_log(log: Path, _: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Send what is written to a log from now on, until the connection closes."""
+    """Stream new output of a log file to a client, until the connection closes."""
     # CPython 3.11's server logs a cancelled handler as an error.
     quiet = suppress(OSError, asyncio.CancelledError)
     with closing(writer), quiet, log.open("rb") as console:

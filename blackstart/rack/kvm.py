@@ -52,9 +52,10 @@ def _boot_id() -> str:
 
 
 def time_test_boot(image: Image, processor: Sequence[str], limit_s: float) -> float | None:
-    """Boot the image's kernel into user space; returns the processor seconds used.
+    """Boot the image's kernel in QEMU as a speed test, and return the CPU seconds that it took.
 
-    ``processor`` are QEMU's options for it. ``None`` when it takes longer than ``limit_s``.
+    ``processor`` has QEMU's CPU and accelerator options. Returns ``None`` if the boot does not
+    reach user space within ``limit_s`` seconds.
     """
     words = [
         "timeout",

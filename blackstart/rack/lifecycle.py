@@ -145,12 +145,14 @@ def build(topology: Topology, phases: Phases) -> image.Image:
 
 
 def up(topology: Topology, phases: Phases, *, take_over: bool, fresh: bool) -> str:
-    """Bring the rack up, from its saved state when there is one; returns what was done.
+    """Start the rack, from its saved state if there is one, and return a message about it.
 
-    ``fresh`` deletes disks and saved state and boots cold. ``take_over`` ends a rack of another
-    clone or topology. Raises `HostError` when such a rack runs and may not be ended, `MachineError`
-    when a machine does not become ready (the rack then stays up for inspection). Ctrl-C ends what
-    this call started, but no rack of another call.
+    ``fresh`` deletes the disks and the saved state, and boots from scratch. ``take_over`` stops a
+    running rack of another clone or topology.
+
+    Raises ``HostError`` if such a rack is running and ``take_over`` is not set. Raises
+    ``MachineError`` if a machine does not become ready; the rack then stays up for inspection.
+    Ctrl-C stops only a rack that this call started.
     """
     prepare(phases)
     with lifecycle_lock():
@@ -212,10 +214,9 @@ def _describe_size(topology: Topology) -> str:
 
 
 def _saved_build(home: Home) -> str | None:
-    """Return the id of the image build that the saved state belongs to, or ``None`` without a
-    state.
+    """Return the id of the image build that the saved state belongs to; ``None`` without a state.
 
-    A state older than six days does not count: its newest backups would be too old for a drill.
+    A state older than six days is ignored, because its backups would be too old for a drill.
     """
     if not home.saved.exists() or time.time() - home.saved.stat().st_mtime > SAVED_FOR_S:
         return None
@@ -223,10 +224,10 @@ def _saved_build(home: Home) -> str | None:
 
 
 def _is_current(running: Record, topology: Topology, home: Home) -> bool:
-    """Return whether the running rack belongs to this clone and its code, and every machine is on.
+    """Return whether the running rack can be reused instead of being restarted.
 
-    A rack that is not ready yet also counts if there is no saved state to restore: it may only be
-    slow.
+    It must belong to this clone and its current code, and every machine must be on. It must also be
+    ready, unless there is no saved state to restore instead: then it may just be slow.
     """
     mine = (str(CLONE), topology.name, str(home.directory))
     if (running.clone, running.topology, running.home) != mine:
@@ -263,7 +264,7 @@ def _delete_stale_caches(home: Home, topology: Topology) -> None:
 def _wait_until_ready(
     entry: Record, topology: Topology, phases: Phases, *, loaded: bool = False
 ) -> None:
-    """Set the clocks of a restored rack; wait for a cold one to boot, then save it."""
+    """Wait for the rack to boot and save its state; if it was ``loaded``, only set its clocks."""
     home = entry.files()
     try:
         if loaded:
@@ -283,9 +284,9 @@ def _wait_until_ready(
 
 
 def reset(topology: Topology, phases: Phases) -> None:
-    """Restore the saved state of every machine, also one that is off.
+    """Restore the saved state of every machine, including those that are switched off.
 
-    Raises `HostError` when no rack of this clone is up or it has no saved state.
+    Raises ``HostError`` if no rack of this clone is up, or if it has no saved state.
     """
     with lifecycle_lock():
         entry = record.read()
@@ -303,7 +304,7 @@ def reset(topology: Topology, phases: Phases) -> None:
 
 
 def down() -> bool:
-    """End any rack on this host and remove everything it left; returns whether there was one."""
+    """Stop any rack on this computer and clean up after it; return whether there was one."""
     with lifecycle_lock():
         return _stop_and_clean_up()
 

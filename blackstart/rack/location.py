@@ -45,9 +45,7 @@ class RackLocation(Location):
 
     @property
     def made_at(self) -> float:
-        """When the machines were created or reset; infinity without a rack, so that no fault is
-        open.
-        """
+        """The Unix time of the machines' creation or last reset; infinity if no rack runs."""
         return enter.made_at()
 
     def describe(self) -> Mapping[str, str]:
@@ -78,9 +76,10 @@ class RackLocation(Location):
         enter.ensure_inside(words)
 
     def run(self, words: Sequence[str], *, keep: bool = False) -> int:
-        """Run with the rack up; a rack that was started here is stopped again unless kept.
+        """Run a command in the rack's network, starting the rack first if necessary.
 
-        This holds for every end, also by a signal. A rack that another call started stays up.
+        A rack that this call started is stopped afterwards, even after a signal, unless ``keep`` is
+        set. A rack that was already running stays up.
         """
         from blackstart.rack import lifecycle
         from blackstart.rack.phases import Phases

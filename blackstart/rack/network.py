@@ -36,9 +36,9 @@ def exists() -> bool:
 
 
 def create(topology: Topology) -> None:
-    """Make the namespace with its bridge, addresses and taps.
+    """Create the rack's network namespace with its bridge, addresses and tap devices.
 
-    Raises `RackError` with ip(8)'s own message on failure.
+    Raises ``RackError`` with the message of ip(8) on failure.
     """
     run(["ip", "netns", "add", NAMESPACE], timeout=TIMEOUT_S)
     prefix = topology.network.prefixlen

@@ -85,7 +85,7 @@ def _write(path: Path, content: str | bytes, mode: int = 0o600) -> None:
 
 
 def _create_ssh_key(path: Path, comment: str) -> str:
-    """Write an ed25519 key pair; returns the public key without its comment."""
+    """Write an ed25519 key pair, and return the public key without its comment."""
     key = ed25519.Ed25519PrivateKey.generate()
     private = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
     public = key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()

@@ -21,9 +21,11 @@ log = logging.getLogger(__name__)
 
 
 class MachinePower:
-    """The power control of one machine, which lives in the rack's controller process. Calls are
-    serialised. The power state is that of the QEMU process, so a machine that powered itself off is
-    off. If QEMU crashes, it is restarted up to three times, which looks like a short power loss.
+    """The power control of one rack machine; it runs in the rack's controller process.
+
+    Calls are serialised. A machine is on exactly while its QEMU process runs, so one that shuts
+    itself down is off. If QEMU crashes, it is restarted up to three times, which looks like a short
+    power loss.
     """
 
     def __init__(self, machine: Machine, boot: Boot) -> None:

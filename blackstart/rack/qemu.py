@@ -45,9 +45,9 @@ class Qemu:
 
     @classmethod
     async def start(cls, machine: Machine, boot: Boot, *, load: bool = False) -> Qemu:
-        """Spawn QEMU; with ``load`` from the saved state, halted, instead of a cold boot.
+        """Start QEMU with a cold boot or, with ``load``, paused in the machine's saved state.
 
-        Raises `MachineError` with QEMU's own message when it does not start within 20 s (cold) or
+        Raises ``MachineError`` with QEMU's message if it does not start within 20 s (cold boot) or
         120 s (saved state).
         """
         name = machine.name
@@ -95,7 +95,7 @@ class Qemu:
 
     @property
     def pid(self) -> int:
-        """Process id of QEMU (setpriv execs, so it is the child's own)."""
+        """The process id of QEMU, which setpriv keeps because it execs QEMU."""
         return self.process.pid
 
     @property

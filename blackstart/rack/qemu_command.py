@@ -54,8 +54,8 @@ def kernel_arguments(seed_hash: str) -> str:
 def command_line(machine: Machine, boot: Boot) -> list[str]:
     """Return QEMU's arguments for a machine, with its disks in the order root, base, data, seed.
 
-    With ``no-flush`` a guest's flush reaches only the host's page cache. That survives a drill's
-    power cut, which kills QEMU, but not a power cut of the host.
+    The disks use ``no-flush``, so a flush in the machine reaches only the host's page cache. That
+    is enough to survive a drill's power cut, which kills QEMU, but not a power cut of the host.
     """
     files = boot.home.machine(machine.name)
     words = [

@@ -45,7 +45,7 @@ STATES = {
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """Why one machine or guest does not answer, and the command that shows more."""
+    """Why one machine or guest does not answer, with a command to investigate further."""
 
     name: str
     machine: str
@@ -186,11 +186,14 @@ missed since the state was saved does not run during a drill.
 
 
 def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
-    """Wait until every machine and guest answers, and every machine says that it is ready.
+    """Wait until every machine and guest answers, and every machine reports that it is ready.
 
-    Raises `MachineError` that names who is missing, and why, when a machine makes no progress, when
-    a guest is off and nothing will start it, when there was no new answer for 15 min (times
-    ``slowness``), and at once for a kernel panic or a failed unit that a restart does not fix.
+    Raises ``MachineError``, naming what is missing and why, if:
+
+    - a machine makes no progress;
+    - a guest is off and nothing will start it;
+    - no further host has answered for 15 minutes (times ``slowness``);
+    - a kernel panics, or a unit fails and a restart does not fix it. These end the wait at once.
     """
     watch, failed = _StartProgress(home, topology, slowness), FailedUnits(home, topology, say)
     waiting = list(readiness_ports(topology))
@@ -278,7 +281,7 @@ class _StartProgress:
     _restarted: bool = False
 
     def saw(self, lacking: Collection[str] | Mapping[str, str]) -> None:
-        """Record what is still missing; raises `MachineError` for a panic."""
+        """Record which hosts are not ready yet. Raises ``MachineError`` on a kernel panic."""
         now = time.monotonic()
         if lacking != self._lacking:
             self._lacking, self._news_at = lacking, now
@@ -291,7 +294,7 @@ class _StartProgress:
                 raise MachineError(f"{machine.name}: its kernel panicked", f"read the end of {log}")
 
     def restart_failed(self, silent: Collection[str], failed: FailedUnits) -> None:
-        """Restart failed units on the machines of silent guests, once every machine answers."""
+        """Restart failed units on the hosts of unresponsive guests, once every machine answers."""
         machines = self.topology.machines
         if not silent or any(machine.name in silent for machine in machines):
             return
@@ -307,9 +310,9 @@ class _StartProgress:
         self._polled_at = time.monotonic()
 
     def ask_why(self, silent: Sequence[str]) -> None:
-        """Diagnose the silent hosts if no new host has answered for a while.
+        """Diagnose the hosts that do not answer, if there has been no progress for a while.
 
-        A guest that is off in two diagnoses, while every machine answers, will never start.
+        If a guest is off in two diagnoses in a row although every machine answers, it is given up.
         """
         since = time.monotonic() - max(self._news_at, self._asked_at)
         # A guest whose storage was missing at its turn stays off, and needs no long wait.
@@ -329,10 +332,10 @@ class _StartProgress:
         return f"; {first}" if first else ""
 
     def demand(self) -> float:
-        """Return how many CPUs the busiest machine has demanded since the last call.
+        """Return the CPU demand of the busiest machine since the last call, in CPUs.
 
-        Time spent waiting for a CPU counts (proc_pid_schedstat(5)), because other programs may take
-        the machine's share.
+        Time spent waiting for a CPU is included (proc_pid_schedstat(5)), because other programs may
+        be taking the machine's share.
         """
         now, wanted = (
             time.monotonic(),
@@ -356,9 +359,7 @@ class _StartProgress:
         return f", about {left / 60:.0f} min left" if left > 30 else ""
 
     def error(self, silent: Collection[str]) -> MachineError:
-        """Build the error that names the silent hosts, why they are silent, and how to inspect the
-        first.
-        """
+        """Build the error for hosts that do not answer, with the reasons and a command to debug."""
         found = self._reasons or self._diagnose(silent)
         said = "".join(f"\n  {reason}" for reason in found)
         return MachineError(f"{', '.join(silent)} did not answer{said}", found[0].look)
@@ -390,10 +391,10 @@ def _demanded_cpu_seconds(pid: int) -> float:
 
 
 def set_clocks(home: Home, topology: Topology, slowness: float) -> None:
-    """Set every machine's clock from its hardware clock, and check it.
+    """Set every machine's system clock from its hardware clock, and verify it.
 
-    A restored machine's clock is behind by the age of the saved state; its emulated hardware clock
-    is right (hwclock(8)). Raises `MachineError` when a clock is still wrong after a minute (times
+    After a restore, the system clock is behind by the age of the saved state, but the emulated
+    hardware clock is right. Raises ``MachineError`` if a clock is still wrong after a minute (times
     ``slowness``).
     """
     with ThreadPoolExecutor(max_workers=len(topology.machines)) as pool:

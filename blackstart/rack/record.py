@@ -19,7 +19,7 @@ POLL_S = 0.05
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A process by id and start time (clock ticks since boot), because ids are reused."""
+    """Identifies a process by its id and its start time in clock ticks, since ids are reused."""
 
     pid: int
     started: int
@@ -42,9 +42,9 @@ class Process:
         return Process.of(self.pid) == self
 
     def end(self, grace: float) -> None:
-        """SIGTERM, then SIGKILL after ``grace`` seconds; returns when it has ended.
+        """Send SIGTERM, then SIGKILL after ``grace`` seconds, and wait until the process ends.
 
-        Raises `RackError` when it is still running 10 s after SIGKILL.
+        Raises ``RackError`` if it is still running 10 s after SIGKILL.
         """
         for sign, limit in ((signal.SIGTERM, grace), (signal.SIGKILL, 10.0)):
             if not self.alive:
@@ -63,11 +63,12 @@ class Process:
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """One rack on this host. ``phase`` is ``starting`` until all machines are ready.
+    """The stored description of the rack that runs on this computer.
 
-    ``slowness``: how many times longer than usual its machines take (`blackstart.rack.speed`).
-    ``made_at``: when its machines got their present disks and memory, in seconds since the epoch.
-    ``kvm``: whether they run with hardware virtualisation.
+    - ``phase``: ``starting`` until all machines are ready.
+    - ``slowness``: how many times longer than usual its machines take (``blackstart.rack.speed``).
+    - ``made_at``: the Unix time at which its machines were created or last reset.
+    - ``kvm``: whether they run with hardware virtualisation.
     """
 
     topology: str

@@ -160,7 +160,7 @@ UNAUTHORIZED = 401
 
 
 class RedfishError(Exception):
-    """A refused request: HTTP status and a message key of the Base registry (or our own)."""
+    """A refused Redfish request, with its HTTP status and its message registry key."""
 
     def __init__(self, status: int, key: str, message: str, *, resolution: str = "None.") -> None:
         super().__init__(message)

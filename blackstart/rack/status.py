@@ -26,11 +26,13 @@ REPEATED = "cat /run/blackstart-rack/guests/*/repeated 2>/dev/null; true"
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """The state of the rack; ``machines`` is empty when the controller does not answer.
+    """The state of the rack, for ``blackstart rack status``.
 
-    ``drift`` is the applied drift of an incident, ``drift_unread`` why that is unknown.
-    ``repeated``: how often a guest was started again because it had ended before it ran, by name.
-    ``silent`` are the machines and guests that do not answer yet, while the rack is not ready.
+    - ``machines``: empty if the controller does not answer.
+    - ``drift``: the misconfiguration that an incident replay has applied, if any.
+    - ``drift_unread``: why that could not be determined.
+    - ``repeated``: for each guest, how often its start had to be retried.
+    - ``silent``: the machines and guests that do not answer yet, while the rack is not ready.
     """
 
     record: Record | None
@@ -133,10 +135,10 @@ def add_machine_details(now: Status) -> Status:
 
 
 def add_applied_drift(now: Status) -> Status:
-    """Add whether an incident's drift is applied, within 15 s.
+    """Add to a status which misconfiguration an incident replay has applied, if any.
 
-    A faulty rack raises nothing. The marker is on the last machine, which is read only when the
-    rack is ready and that machine on.
+    The marker file is on the last machine, and is read only if the rack is ready and that machine
+    is on. Takes at most 15 s, and does not raise for a broken rack.
     """
     entry = now.record
     if entry is None:
@@ -156,9 +158,10 @@ def add_applied_drift(now: Status) -> Status:
 
 
 def add_retried_starts(now: Status) -> Status:
-    """Add the guests whose start was retried or, for a rack that is not ready, the silent hosts.
+    """Add to a status how often each guest's start was retried.
 
-    Takes at most 15 s, and does not raise for a broken rack.
+    If the rack is not ready, add the hosts that do not answer instead. Takes at most 15 s, and does
+    not raise for a broken rack.
     """
     entry = now.record
     if entry is None or not now.machines:

@@ -37,12 +37,14 @@ class Machine:
 
 @dataclass(frozen=True, slots=True)
 class Guest:
-    """A systemd container inside a hypervisor, shown by its API as QEMU or LXC, or a domain of
-    libvirt.
+    """A guest of the rack.
 
-    ``order`` and ``up_delay_s`` (seconds) are those of the vendor's ``startup`` property.
-    ``static`` guests have their address in their own configuration; all others get it by DHCP.
-    ``store``: where its disk is, on its own machine or on the NAS.
+    It is really a systemd container, which the Proxmox VE stand-in presents as a QEMU or LXC guest,
+    or else a libvirt domain.
+
+    - ``order``, ``up_delay_s``: as in Proxmox VE's ``startup`` property.
+    - ``static``: its address is in its own configuration rather than from DHCP.
+    - ``store``: whether its disk is on its own machine or on the NAS.
     """
 
     vmid: int
@@ -66,17 +68,17 @@ class Guest:
 
 @dataclass(frozen=True, slots=True)
 class Topology:
-    """A named set of machines and guests on one network.
+    """A named set of rack machines and guests on one network.
 
-    ``lease_s`` is the duration of DHCP leases in seconds; MAAS' default is 600. A client renews
-    after half of it, so at least half is always left. That must be longer than the DHCP server is
-    down while its hypervisor reboots, or the other hypervisor's guests lose their addresses,
-    including the second name server. An outage longer than a lease must also fit into a drill.
-
-    ``bridge_mac`` is fixed, because machines from a saved state remember it and would accept a new
-    one only after about ten seconds (arp(7)). ``shared`` is the routers' virtual address (VRRP),
-    ``packages`` are the Debian packages that only this topology needs, and ``ups`` is the NUT
-    primary of a UPS that feeds every machine.
+    - ``lease_s``: the DHCP lease time in seconds (MAAS's default is 600). Clients renew at half
+      time, so half of it must outlast a reboot of the DHCP server's hypervisor. Otherwise the other
+      hypervisor's guests, including the second DNS server, lose their addresses. It must also be
+      short enough for a drill to outlast a whole lease.
+    - ``bridge_mac``: fixed, because restored machines have it in their ARP caches and would take
+      about ten seconds to accept another (arp(7)).
+    - ``shared``: the routers' virtual address (VRRP).
+    - ``packages``: the Debian packages that only this topology needs.
+    - ``ups``: the NUT primary of a UPS that feeds every machine.
     """
 
     name: str
@@ -100,9 +102,7 @@ class Topology:
         raise KeyError(name)
 
     def paced(self, slowness: float) -> Topology:
-        """Return a copy whose DHCP leases are lengthened for a computer that is ``slowness`` times
-        slower.
-        """
+        """Return a copy whose DHCP leases last ``slowness`` times as long."""
         return replace(self, lease_s=self.lease_s * math.ceil(slowness))
 
     def guests_of(self, node: str) -> tuple[Guest, ...]:

@@ -38,7 +38,7 @@ log = logging.getLogger(__name__)
 
 
 class _Console:
-    """Reads the new lines on a serial console that are addressed to the UPS."""
+    """Reads the messages for the emulated UPS that a machine prints on its serial console."""
 
     def __init__(self, file: Path) -> None:
         self._file = file
@@ -116,9 +116,7 @@ class Outage:
             self._record_change(name, state)
 
     def since(self, who: str | None = None) -> float:
-        """Return the seconds since the named machine or supply last changed state, or since any
-        did.
-        """
+        """Return the seconds since the last state change of ``who``, or of any machine or UPS."""
         times = (it.at_s for it in self.changes if who in (None, it.who))
         return self._now - max(times, default=0.0)
 

@@ -44,7 +44,7 @@ class Cable:
         return int(self._server.sockets[0].getsockname()[1])
 
     def hang_up(self) -> None:
-        """Close all connections, so that a restored machine does not continue an old one."""
+        """Drop all connections, so that a machine restored from a saved state reconnects."""
         for writer in self._open:
             writer.transport.abort()
 

@@ -48,10 +48,11 @@ FindingOrGroup = Finding | CauseGroup
 
 
 def findings_by_cause(findings: Iterable[Finding]) -> Mapping[str, CauseGroup]:
-    """Group findings by cause, for each cause that leaves a check unproven or fails several.
+    """Group findings by their root cause, keyed by the cause's name.
 
-    If findings describe a cause differently, the description from the host's own unproven findings
-    wins, and otherwise the most frequent one.
+    A cause gets a group if it affects several checks, or leaves one unproven. If its findings word
+    it differently, the wording in the host's own unproven findings wins, and otherwise the most
+    frequent one.
     """
     members: dict[str, list[Finding]] = {}
     for item in findings:
@@ -173,16 +174,21 @@ def _finding_to_json(number: int, finding: Finding) -> dict[str, Any]:
 class Report:
     """Everything that the terminal output of ``verify`` shows.
 
-    ``new`` has the keys of findings that the last run did not have; it is ``None`` on a first run.
-    ``own_checks`` is the user's checks directory if only those checks ran; ``beside`` describes
-    them if they ran with the shipped ones. ``down`` names what the operation takes down.
-    ``overdue`` describes the findings that are past their due date. ``upgrade`` has labelled lines
-    about an upgrade, and ``after`` is true once it is done. ``twins`` has a line for each twin.
+    - ``new``: the keys of findings that the last run did not have; ``None`` on a first run.
+    - ``own_checks``: the user's checks directory, if only those checks ran.
+    - ``beside``: a description of the user's checks, if they ran with the built-in ones.
+    - ``down``: what the operation takes down.
+    - ``overdue``: descriptions of the findings that are past their due date.
+    - ``upgrade``: labelled lines about an upgrade; ``after`` is true once it is done.
+    - ``twins``: a line for each twin.
 
-    The other fields build the next command. ``inventory`` is the inventory file, ``hosts`` the host
-    arguments of a run without one, and ``save`` a free file name for their inventory. ``possible``
-    is a single reboot that would be a GO, ``then`` the command to run after a GO, and ``with_twin``
-    the command that boots twins.
+    The other fields are used to suggest the next command:
+
+    - ``inventory``: the inventory file.
+    - ``hosts``, ``save``: without one, the host arguments and a free file name to save them to.
+    - ``possible``: a reboot of a single node that would be a GO.
+    - ``then``: the command to run after a GO.
+    - ``with_twin``: the command that boots twins.
     """
 
     decision: Decision
@@ -252,7 +258,10 @@ def lines(report: Report, *, everything: bool = False) -> tuple[Line, ...]:
 
 
 def _fit_to_screen(report: Report, *, everything: bool) -> tuple[Line, ...]:
-    """Return as many lines as fit; details of the forecast get the rows that findings leave."""
+    """Return the report's lines, shortened to fit one screen.
+
+    Findings take priority; details of the forecast are added only if rows are left.
+    """
     blocks = (
         forecast.detail_blocks(report.expected, everything=everything) if report.expected else []
     )
@@ -326,7 +335,7 @@ def _build_lines(
 
 
 def _meaning_of_go(report: Report) -> str:
-    """Return the end of a GO line, which limits the verdict to what was done."""
+    """Return the caveat that ends a GO line, which says what was and was not tested."""
     if report.decision.verdict is not Verdict.PASS:
         return ""
     besides = " besides the accepted findings" * bool(report.decision.accepted)
@@ -403,7 +412,10 @@ class _FindingLines:
         yield from _omitted_line(label, len(entries), most, remark)
 
     def _fix_line(self, fix: str, number: int) -> str:
-        """Return the whole fix or a pointer to it; half a command could do something else."""
+        """Return the line with a fix, or with a pointer to ``explain`` if the fix is too long.
+
+        A fix is never truncated, because half a command could do something else.
+        """
         text = f"  fix: {fix}"
         if self.limits.rows is None or count_screen_rows(text) <= self.limits.rows:
             return text
@@ -484,7 +496,7 @@ def _downtime_lines(
 
 
 def _describe_new_findings(report: Report, limits: LineLimits) -> str:
-    """Name the findings that the last run did not have; a cause stands for all of its findings."""
+    """Name the findings that are new since the last run; those with one cause are named by it."""
     if report.new is None:
         return "first run: no earlier result to compare with"
     decision = report.decision

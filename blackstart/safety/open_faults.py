@@ -140,9 +140,9 @@ def unregister_closed_drills(leases: Path, site: str, since: float = 0.0) -> Non
 def _open_faults_in_journal(
     path: Path, site: str, *, begun: bool, since: float = 0.0
 ) -> Iterator[OpenFault]:
-    """Yield the open faults of a site in one journal.
+    """Yield the faults of a site that one journal leaves open.
 
-    With ``begun``, the drill is known to have started, so an empty journal is an error.
+    ``begun`` means that the drill is known to have started; an empty journal is then an error.
     """
     reading = read(path)
     begins = reading.of("drill.begin")

@@ -75,11 +75,13 @@ class DrillObserver(Protocol):
 class Terms:
     """The options and paths of one drill run.
 
-    ``budget_s`` is the time from injection within which every target must recover. ``directory``
-    holds this drill's files, and ``drills`` is its parent. ``test`` is pytest's node id, and
-    ``environment`` describes the machines for reports. ``waive`` maps each overridden guard to the
-    reason. ``attended`` means that a person is next to the machines, and ``unattended`` that nobody
-    is watching.
+    - ``budget_s``: the seconds after the injection within which every target must recover.
+    - ``directory``: where this drill's files go; ``drills`` is its parent.
+    - ``test``: pytest's node id.
+    - ``environment``: a description of the machines, for reports.
+    - ``waive``: the user's reason for overriding each waived guard.
+    - ``attended``: a person is next to the machines.
+    - ``unattended``: nobody is watching.
     """
 
     scenario: str

@@ -58,9 +58,10 @@ def compare_findings(
     accept: Sequence[Acceptance],
     today: date,
 ) -> Comparison:
-    """Classify each finding as new, fixed or unchanged since it was ``reported``.
+    """Classify each finding as new, fixed or unchanged, compared with those already ``reported``.
 
-    A failure that cannot be checked in this run is neither fixed now nor new when it reappears.
+    A failure that this run could not check stays on record. It is not reported as fixed now, nor as
+    new when it is seen again.
     """
     current = [it for it in findings if _is_reportable(it) and not it.accepted_by(accept, today)]
     before, now = set(map(_signature, reported)), set(map(_signature, current))
@@ -110,10 +111,10 @@ def _signature(finding: Finding) -> tuple[str, ...]:
 
 
 def _is_hidden(old: Finding, same_key: Sequence[Finding], findings: Sequence[Finding]) -> bool:
-    """Return whether this run could not check an earlier finding.
+    """Return whether the earlier finding ``old`` is missing only because it could not be checked.
 
-    If a host is down, the checks of the guests and services that were discovered on it are absent
-    rather than unproven.
+    That is so if its check is now unproven. It is also so if the check did not run at all because a
+    host is down: the guests and services on that host are then not discovered.
     """
     if same_key:
         return any(it.verdict is Verdict.UNPROVEN for it in same_key)

@@ -115,10 +115,10 @@ def affects_host(finding: Finding, host: str, inventory: Inventory) -> bool:
 def describe_host_changes(
     inventory: Inventory, before: WatchState, now: Mapping[str, Fingerprint], compared: Comparison
 ) -> list[str]:
-    """Describe what changed on the hosts that have a new or a fixed finding.
+    """Describe the configuration changes on each host that has a new or a fixed finding.
 
-    A host with a new finding is compared with its last good run. A host that has only fixes, or
-    has never had a good run, is compared with the previous run.
+    A host with a new finding is compared with its state in its last good run. A host that has only
+    fixed findings, or has never had a good run, is compared with the previous run.
     """
     worse = (*compared.new, *compared.changed, *compared.unproven)
     better = (*compared.fixed, *compared.gone)

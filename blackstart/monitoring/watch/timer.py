@@ -20,10 +20,11 @@ def watch_unit(site: str) -> str:
 
 
 def format_watch_service(site: str, directory: Path, command: Sequence[str]) -> str:
-    """Return the text of the service file. Raises ``UsageError`` for a path with a line break.
+    """Return the text of the watch's systemd service file.
 
-    NO-GO and UNPROVEN do not fail the service. Otherwise a watch that covers its own machine would
-    report its own failed unit the next night.
+    The exit codes for NO-GO and UNPROVEN count as success. Otherwise a watch that checks its own
+    machine would report its own failed unit the next night. Raises ``UsageError`` for a path with a
+    line break.
     """
     variables = [f"{it}={os.environ[it]}" for it in _INHERITED_VARIABLES if os.environ.get(it)]
     for text in (str(directory), *command, *variables):

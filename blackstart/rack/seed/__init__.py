@@ -59,10 +59,11 @@ ROLES: dict[Role, Callable[[Topology, Machine, Path, Path], None]] = {
 
 
 def compose(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> None:
-    """Write ``dest/root/`` (laid over ``/``) and ``dest/data/`` (the data disk).
+    """Write the files that make one rack machine differ from the shared base image.
 
-    ``secrets`` is the directory made by `blackstart.rack.pki.fill`. Owners and modes are taken from
-    the disk.
+    ``dest/root/`` is later copied over the machine's ``/``, and ``dest/data/`` becomes its data
+    disk, with owners and modes as they are on disk. ``secrets`` is the directory that
+    ``blackstart.rack.pki.fill`` created.
     """
     (dest / "root").mkdir(parents=True)
     (dest / "data").mkdir()

@@ -1,7 +1,7 @@
-"""Makes the first backups of a new site, on the host.
+"""Create the rack's first backups on the host.
 
-The machines make the later ones themselves, in the same form (``backup-guests`` and
-``backup-etc-pve``); on emulated processors the first ones would take most of a minute on each.
+The machines make later ones themselves, in the same format (``backup-guests`` and
+``backup-etc-pve``). Under emulation, the first ones would take most of a minute on each machine.
 """
 
 from __future__ import annotations
@@ -23,9 +23,10 @@ PRIVATE = 0o077
 
 
 def compose(topology: Topology, secrets: Path, store: Path, now: datetime) -> None:
-    """Fill the store for backups: ``dump/`` of every guest, ``etc-pve/NODE/DATE/`` of every node.
+    """Fill the rack's backup storage with a backup of every guest and of each node's /etc/pve.
 
-    Raises ``subprocess.SubprocessError`` when tar or zstd fails.
+    They go to ``dump/`` and ``etc-pve/NODE/DATE/``. Raises ``subprocess.SubprocessError`` if tar or
+    zstd fails.
     """
     for guest in topology.guests:
         archive(topology, guest, secrets, store / "dump", now)

@@ -31,7 +31,7 @@ def machine_id(topology: Topology, name: str) -> str:
 
 
 def write(path: Path, content: str, mode: int = 0o644) -> None:
-    """Write a file of the seed, its directories included."""
+    """Write a text file, creating its parent directories."""
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(content, encoding="utf-8")
     path.chmod(mode)
@@ -81,8 +81,10 @@ _JOURNAL = "[Journal]\nStorage=persistent\nSystemMaxUse=48M\nRateLimitBurst=0\n"
 
 
 def patience(root: Path) -> None:
-    """Raise systemd's start timeout of 90 s, which a slow computer exceeds: killing and restarting
-    a service would take the processor from all others."""
+    """Raise systemd's default start timeout of 90 s on a rack machine.
+
+    A slow computer exceeds it, and restarting the killed service would slow all others further.
+    """
     write(root / "etc/systemd/system.conf.d/rack.conf", "[Manager]\nDefaultTimeoutStartSec=1h\n")
 
 

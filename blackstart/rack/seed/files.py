@@ -13,10 +13,10 @@ TREES = Path(__file__).resolve().parents[1] / "files"
 
 
 def lay(tree: str, root: Path) -> None:
-    """Copy the static tree of that name over ``root``.
+    """Copy the packaged directory tree named ``tree`` over ``root``.
 
-    Files that begin with ``#!`` become executable, whatever mode a package manager gave them.
-    Raises ``FileNotFoundError`` for an unknown tree.
+    Files that begin with ``#!`` are made executable, since installing the package may have changed
+    their mode. Raises ``FileNotFoundError`` for an unknown tree.
     """
     source = TREES / tree
     if not source.is_dir():
@@ -40,7 +40,7 @@ def copy(source: Path, target: Path) -> None:
 
 
 def place(shipped: Shipped, root: Path) -> None:
-    """Write a file of a stand-in below ``root``, with its directories."""
+    """Write a ``Shipped`` file below ``root``, creating its parent directories."""
     target = root / str(shipped.path).lstrip("/")
     target.parent.mkdir(parents=True, exist_ok=True)
     target.write_bytes(shipped.content)

@@ -1,4 +1,4 @@
-"""Makes a guest's disk: the files of its role over the image."""
+"""Create a rack guest's disk, with the files of its role layered over the base image."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ HIDDEN = ("etc/systemd/system", "usr/lib/systemd/system-generators", "etc/init.d
 
 
 def compose(topology: Topology, guest: Guest, secrets: Path, images: Path) -> None:
-    """Make the volumes of a guest below ``images``."""
+    """Create a guest's disk images, with its initial files, below ``images``."""
     with tempfile.TemporaryDirectory(dir=images) as scratch:
         disk = Path(scratch)
         fill(topology, guest, secrets, disk)
@@ -64,7 +64,7 @@ def compose(topology: Topology, guest: Guest, secrets: Path, images: Path) -> No
 
 
 def fill(topology: Topology, guest: Guest, secrets: Path, disk: Path) -> None:
-    """Write a new guest's files below ``disk``: the upper layer of its root."""
+    """Write a new guest's files below ``disk``, as the upper layer of its overlayfs root."""
     (disk / "work").mkdir()
     _compose_root(topology, guest, secrets, disk / "upper")
     if guest.role == "docker":
@@ -72,9 +72,7 @@ def fill(topology: Topology, guest: Guest, secrets: Path, disk: Path) -> None:
 
 
 def _keep_outside_overlay(disk: Path, *paths: str) -> None:
-    """Keep these paths outside the guest's overlay root, because Docker cannot stack an overlay on
-    it.
-    """
+    """Put these guest paths on plain storage, since Docker cannot stack overlayfs on overlayfs."""
     for path in paths:
         (disk / "plain" / path.lstrip("/")).mkdir(parents=True)
     base.write(disk / "binds", "".join(f"{path}\n" for path in paths))

@@ -30,7 +30,7 @@ COMMAND_S = paced(120.0)
 
 @dataclass(frozen=True, slots=True)
 class DemoHost:
-    """The running host."""
+    """The running virtual machine that the twin demo uses as its host."""
 
     target: SshTarget
     runner: SshRunner

@@ -53,7 +53,10 @@ class Box:
 
 @dataclass(frozen=True, slots=True)
 class Lane:
-    """A machine's horizontal band of the picture; the ``cycles`` that begin in it head the band."""
+    """The horizontal band that one machine occupies in the picture.
+
+    ``cycles`` are the dependency cycles that begin on this machine; they are listed at its top.
+    """
 
     name: str
     top: float
@@ -298,7 +301,7 @@ def _route_forward(routes: _Routes, one: Box, other: Box) -> tuple[Point, ...]:
 
 
 def _assign_routes(found: Layout) -> _Routes:
-    """Assign each box its own route between columns, so that crossing lines stay distinct."""
+    """Give each box its own offset in the gap between columns, so that lines do not overlap."""
     columns: dict[int, list[float]] = {}
     for box in found.boxes.values():
         columns.setdefault(box.column, []).append(box.middle)

@@ -149,17 +149,18 @@ def render(  # noqa: PLR0913 - a keyword each
     say: Callable[[str], object] = lambda _: None,
     after_drill: bool = False,
 ) -> Path:
-    """Write the report, and return the path of its ``index.html``.
+    """Write the HTML report, and return the path of its ``index.html``.
 
     ``drills`` and ``out`` default to folders beside ``results``, where ``history.jsonl`` holds the
-    trends. A drill that has no Allure result, because its pytest process died, gets a generated
-    one. With ``single_file``, the Allure page opens from disk; otherwise it needs a web server.
+    trends. With ``single_file``, the Allure page opens from disk; otherwise it needs a web server.
+    If a drill's pytest process died without writing an Allure result, one is generated.
 
-    The overview is written first, because installing Allure needs the network, which may be what is
-    broken. If the Allure page is missing, the overview says why, and so does a line passed to
-    ``say``. With ``after_drill`` that line is omitted, and a recently failed installation is not
-    retried. Raises ``NoReport`` if there is nothing to show, and ``UsageError`` if ``out`` contains
-    other files.
+    The overview is written before the Allure page, because installing Allure needs the network,
+    which may be what is broken. If the Allure page cannot be made, the overview says why, and so
+    does a line passed to ``say``. ``after_drill`` omits that line, and does not retry an
+    installation that failed recently.
+
+    Raises ``NoReport`` if there is nothing to show, and ``UsageError`` if ``out`` has other files.
     """
     home = results.resolve().parent
     drills, out = drills or home / "drills", (out or home / "html").resolve()

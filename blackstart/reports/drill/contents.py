@@ -70,10 +70,12 @@ class Test:
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """The drills and tests in a report, oldest first; ``earlier`` drills have been repeated since.
+    """The drills and tests that a report shows, oldest first.
 
-    ``results`` are pytest's Allure results, ``older`` counts the drills that are left out, and
-    ``forecasts`` are the files with each site's latest power forecast.
+    - ``earlier``: drills that have been repeated since.
+    - ``results``: pytest's Allure results.
+    - ``older``: how many drills were left out.
+    - ``forecasts``: the files with each site's latest power forecast.
     """
 
     results: Sequence[Mapping[str, Any]]
@@ -93,9 +95,9 @@ class Contents:
 def contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
     """Read the Allure results and the drills, and select those that the report shows.
 
-    If there are results, drills that are at least as new belong to the same run, even if their
-    pytest process died. Otherwise the report has the last ``MOST_DRILLS`` drills that began at the
-    Unix time ``since`` or later.
+    If there are results, the report covers their pytest run. That includes drills that began during
+    it but have no result, because pytest died. Without results, it has the last ``MOST_DRILLS``
+    drills that began at the Unix time ``since`` or later.
     """
     given = results_in(results)
     ended = {name: result for result in given if (name := drill_of(result)) is not None}
@@ -185,9 +187,9 @@ def _parse_test_result(result: Mapping[str, Any]) -> Test | None:
 
 
 def _split_latest_and_superseded(drills: Iterable[Drill]) -> tuple[list[Drill], list[Drill]]:
-    """Split drills into the latest run of each scenario and the runs that it supersedes.
+    """Split drills into the latest run of each scenario, and the earlier runs.
 
-    An unproven drill supersedes only other unproven ones.
+    An unproven drill does not displace an earlier pass or failure: both count as latest.
     """
     current: list[Drill] = []
     earlier: list[Drill] = []

@@ -55,7 +55,8 @@ class Recorded:
     def own(self) -> tuple[Entry, ...]:
         """The journal entries that the drill itself wrote.
 
-        A later ``recover`` or notification is written by another process, which has its own clock.
+        Entries that ``recover`` or a notification added later are left out, because their times are
+        on another process's clock.
         """
         entries = self.journal.entries
         later = [number for number, entry in enumerate(entries) if entry.step in {PUT_BACK, TOLD}]

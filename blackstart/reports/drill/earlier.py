@@ -79,7 +79,7 @@ def recovery_times_of(summary: Summary, directory: Path) -> Comeback | None:
 
 
 def hold_note(recorded: Recorded, summary: Summary) -> str:
-    """Explain why the recovery time is shorter than the outages; empty if nothing is excluded."""
+    """Return a note on which deliberate downtime the recovery time excludes, or ""."""
     if summary.twin or not fault_took_effect(summary) or summary.marks.recovered_at is None:
         return ""
     held_s = recorded.first("fault.held").get("withheld_s", 0.0)
@@ -220,9 +220,10 @@ def _read_guest_configuration(directory: Path) -> tuple[dict[str, str], dict[str
 
 
 def measured_stops(site_name: str, drills_dir: Path) -> Mapping[str, Observed[float]]:
-    """Return each drilled node's shutdown time: the longest of its last three real shutdowns.
+    """Return each node's shutdown time: the longest in its last three real shutdown drills.
 
-    It is unknown if one of them did not finish, because an earlier, shorter time would mislead.
+    If one of those shutdowns did not finish, the time is unknown: reporting a shorter one from
+    another drill would be misleading.
     """
     stops: dict[str, list[Observed[float]]] = {}
     for file in _summary_files_newest_first(drills_dir):

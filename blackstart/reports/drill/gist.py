@@ -67,7 +67,10 @@ def recovery_s(recorded: Recorded, summary: Summary) -> float | None:
 
 
 def explain_verdict(recorded: Recorded, summary: Summary) -> str:
-    """Explain a drill's verdict in one phrase, naming the root causes of an outage that lasts."""
+    """Explain a drill's verdict in one phrase.
+
+    If several things did not recover, it names only those that the others run on.
+    """
     if summary.open_faults:
         return f"NOT REVERTED: {', '.join(summary.open_faults)}"
     if summary.verdict is Verdict.PASS:

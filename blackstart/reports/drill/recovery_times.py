@@ -74,10 +74,10 @@ class GuestRecovery(BaseModel):
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """The time for which a fault was deliberately held, which recovery times exclude.
+    """The seconds for which a fault was deliberately held, which recovery times do not count.
 
-    This applies only to the fault's blast radius; any other guest is measured by its longest
-    outage.
+    They are subtracted only within the fault's blast radius. The recovery time of any other guest
+    is its longest outage.
     """
 
     seconds: float = 0.0

@@ -266,7 +266,7 @@ def write_summary(directory: Path, summary: Summary | None = None) -> None:
 
 
 def _probes_stopped_at(recorded: Recorded) -> float:
-    """Return when the probes stopped: when judging began, or at an interrupted drill's end."""
+    """Return when the probes stopped: at the start of the ``judge`` phase, or the drill's end."""
     judged = [span.began_at for span in _read_phases(recorded) if span.phase == "judge"]
     return judged[0] if judged else recorded.last.at
 

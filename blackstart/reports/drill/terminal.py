@@ -243,7 +243,7 @@ def _next_step_after_copy(summary: Summary) -> str:
 
 
 def step_after_plan(site_to_arm: str | None) -> str:
-    """Return the instruction for running planned drills; the rack needs no ``--arm``."""
+    """Return the hint on how to run planned drills for real; the rack needs no ``--arm``."""
     armed = f"with --arm {site_to_arm} instead of" if site_to_arm else "without"
     return f"to inject the faults, run the same command {armed} --plan"
 
@@ -324,11 +324,12 @@ _ALWAYS_SHOWN = (NoteKind.WAITING, NoteKind.REVERT_PENDING, NoteKind.SCENARIO, N
 
 @dataclass
 class Headlines:
-    """A drill observer that writes one line for each phase, and a short result.
+    """A drill observer that prints one line for each phase, and a short result.
 
-    ``now`` is a monotonic clock. ``finish`` is called after each drill and waits until all output
-    is shown. ``status`` receives the text for a live progress line. ``reported`` holds the causes
-    that earlier drills of the run have printed.
+    - ``now``: a monotonic clock.
+    - ``finish``: called after each drill; waits until all output is shown.
+    - ``status``: receives the text for a live progress line.
+    - ``reported``: the causes that earlier drills of this run have already printed.
     """
 
     now: Callable[[], float]
@@ -445,7 +446,7 @@ class PlanLines:
 
 
 def _describe_impact(note: Note) -> str:
-    """Describe the blast radius in a note; most faults take no machine down."""
+    """Describe what a planned fault will take down or affect, from the plan's note."""
     name, target, radius = (note.data[key] for key in ("fault", "target", "radius"))
     kind = kind_of(name)
     if kind.reboots or kind.stops_guest:

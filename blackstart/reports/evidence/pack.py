@@ -46,10 +46,12 @@ _DATE = (1980, 1, 1, 0, 0, 0)
 
 
 class Place(Record):
-    """One drill in a site's hash chain; a drill that did not finish is ``unproven``.
+    """One drill in the hash chain that links all drills of a site.
 
-    ``head`` is the last hash of its journal, and ``then`` the last hash at the time when the next
-    drill began. ``after`` is the hash that this drill recorded for the previous one.
+    - ``verdict``: ``unproven`` if the drill did not finish.
+    - ``head``: the last hash of its journal.
+    - ``then``: what that hash was when the next drill began.
+    - ``after``: the hash that this drill recorded for the previous one.
     """
 
     number: int
@@ -122,10 +124,10 @@ def _serialise_summary(summary: Summary) -> bytes:
 
 
 def _summary_matches(stored: bytes | None, summary: Summary) -> bool:
-    """Return whether a pack's ``summary.json`` has the same results as its journal.
+    """Return whether a pack's stored ``summary.json`` agrees with one rebuilt from its journal.
 
-    The sentences that blackstart generates depend on its version. Like ``report.html``, they are
-    protected only by the checksums and the signature.
+    Generated sentences are not compared, because they differ between versions of blackstart. Like
+    ``report.html``, they are protected only by the checksums and the signature.
     """
     try:
         return _summary_without_wording(stored or b"") == _summary_without_wording(

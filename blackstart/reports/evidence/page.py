@@ -40,10 +40,11 @@ def page(
     findings: Iterable[Deficiency] = (),
     missed: Iterable[Missed] = (),
 ) -> str:
-    """Render a drill's page; ``standing`` is its position among the site's drills, if known.
+    """Render the HTML page of one drill.
 
-    ``findings`` are the site's open findings and those that this drill closed. ``missed`` are
-    scheduled runs that never began.
+    - ``standing``: its position among the site's drills, if known.
+    - ``findings``: the site's open findings, and those that this drill closed.
+    - ``missed``: the scheduled runs that never began.
     """
     root, body = new_page(f"{summary.kind.prefix}{summary.scenario} on {summary.site}", track.STYLE)
     _add_verdict_section(body, recorded, summary)

@@ -30,7 +30,11 @@ WAIT_S, LOOK_S = paced(10.0), 0.05
 
 
 class Book(Record):
-    """A site's tracked findings, the ``drills`` already counted, and when verify last ran."""
+    """The stored findings of one site.
+
+    ``drills`` are the drills whose results are already included, and ``verified`` is when
+    ``verify`` last ran.
+    """
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
     site: str

@@ -97,7 +97,7 @@ class Deficiency(Record):
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """One run's result for a check or invariant; ``unproven`` leaves a finding unchanged."""
+    """The result that one run gave a check or invariant; ``unproven`` changes no finding."""
 
     verdict: Verdict
     problem: str = ""
@@ -108,7 +108,8 @@ class Said:
 class Run:
     """A drill or a ``verify`` run, with its result for each check and target.
 
-    If the run is complete (``whole``), any check in ``TOLD_WHEN_WRONG`` that it omits has passed.
+    The checks in ``TOLD_WHEN_WRONG`` report only failures. If the run is complete (``whole``), such
+    a check has passed when it has no result.
     """
 
     source: str
@@ -179,8 +180,8 @@ RENUMBERED = frozenset({"boot-order-as-predicted"})
 def run_of_verify(findings: Iterable[Finding], at: datetime, *, whole: bool = True) -> Run:
     """Convert the findings of ``verify`` to a ``Run``; ``whole`` means that all checks ran.
 
-    A check that only the inventory declares not applicable counts as unproven. Of several findings
-    with the same check and target, the worst counts.
+    A check that passes only because the inventory declares it not applicable counts as unproven. If
+    a check has several findings for one target, the worst counts.
     """
     said: dict[tuple[str, str], Said] = {}
     for item in findings:
@@ -195,10 +196,11 @@ def run_of_verify(findings: Iterable[Finding], at: datetime, *, whole: bool = Tr
 def runs_of_drills(
     drills: Path, site: str, known: Collection[str]
 ) -> Iterator[tuple[str, Run | None]]:
-    """Yield the name and ``Run`` of each of a site's drills that is not ``known``.
+    """Yield the name and ``Run`` of each of a site's drills, except those in ``known``.
 
-    The run is ``None`` for a mere plan. An unfinished drill gets an empty name and an unreadable
-    one is skipped, so that both are read again next time.
+    The run is ``None`` for a drill that was only planned. An unfinished drill is yielded with an
+    empty name, and an unreadable one is skipped, so that neither becomes known and both are read
+    again next time.
     """
     for directory in (journal.parent for journal in journals(drills)):
         if directory.name in known:
@@ -228,7 +230,10 @@ def finding_target(summary: Summary, item: Judgement) -> str:
 
 
 def _run_from_drill_summary(summary: Summary) -> Run:
-    """Convert a drill to a ``Run``; a pass counts only if the fault took effect and it finished."""
+    """Convert a drill's summary to a ``Run``.
+
+    A pass counts only if the drill finished and its fault took effect; otherwise it is unproven.
+    """
     heard: dict[tuple[str, str], list[tuple[Verdict, str]]] = {}
     for item in summary.invariants:
         heard.setdefault((item.name, finding_target(summary, item)), []).append(

@@ -103,7 +103,7 @@ def show(
 
 
 def _worst_state(book: Book, inventory: Inventory, today: date) -> tuple[str, Verdict]:
-    """Return the word of the headline, and the verdict whose colour it takes."""
+    """Return the headline word for a site's findings, and the verdict that sets its colour."""
     if critical(book, inventory, today):
         return "CRITICAL", Verdict.FAIL
     found = verdict(book, inventory, today)
@@ -147,7 +147,7 @@ def _build_findings_table(shown: Iterable[Deficiency], inventory: Inventory, tod
 
 
 def _describe_finding(item: Deficiency, inventory: Inventory, today: date) -> str:
-    """Return the problem, or else when it was closed or why it is accepted."""
+    """Return a finding's problem; if it is closed or accepted, say when or why instead."""
     if item.closed is not None:
         return f"closed {item.closed:%Y-%m-%d} by {item.closed_by}"
     return item.set_aside(inventory, today) or item.problem

@@ -18,7 +18,7 @@ WORST_FIRST = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
 
 
 class Method(StrEnum):
-    """A source of evidence; the weakest comes first."""
+    """How a host was tested: by checks, a twin or a drill, from weakest to strongest."""
 
     CHECKS = "checks"
     TWIN = "twin"
@@ -34,10 +34,10 @@ class Host:
 
     @property
     def method(self) -> Method | None:
-        """The method that decides the host's state; ``None`` without any evidence.
+        """The test method whose result is shown as the host's state; ``None`` if it is untested.
 
-        A failure stands until the same method passes. Otherwise the strongest pass counts, unless
-        the latest attempt by any method was unproven.
+        A failure counts until the same method passes. Without a failure, the strongest method that
+        passed counts, unless the most recent attempt by any method was unproven.
         """
         results = self.results
         strongest_first = [it for it in reversed(Method) if it in results]

@@ -148,12 +148,14 @@ PERIODS, IN_A_PERIOD = 4, 5
 
 
 class Attempt(Record):
-    """One drill. ``back_s`` has the seconds until each affected subject had recovered.
+    """One past drill in a site's history.
 
-    ``recovery_s`` is the longest of them; ``None`` if one did not recover or nothing was measured.
-    ``budget_s`` is the recovery time objective (RTO). ``hosts`` are the nodes that the fault was
-    injected into, ``went_down`` those of them with a measured outage, and ``open_faults`` the
-    faults that are not proven reverted.
+    - ``back_s``: the seconds until each affected subject had recovered.
+    - ``recovery_s``: the longest of those; ``None`` if one did not recover or none was measured.
+    - ``budget_s``: the recovery time objective (RTO).
+    - ``hosts``: the nodes that the fault was injected into.
+    - ``went_down``: those of them that had a measured outage.
+    - ``open_faults``: the faults whose revert is not confirmed.
     """
 
     drill: str
@@ -201,7 +203,7 @@ class Line(Record):
 
     @property
     def verdict(self) -> Verdict:
-        """The verdict of the newest drill; a slower or flaky recovery fails."""
+        """The verdict of the newest drill, or fail if recovery has become slower or flaky."""
         return Verdict.FAIL if self.slower or self.flaky else self.last.verdict
 
 
@@ -273,7 +275,7 @@ class History(Record):
 
     @property
     def verdict(self) -> Verdict:
-        """The worst verdict of any line; unproven without drills or with an unreadable one."""
+        """The worst verdict of any scenario; unproven if no drill exists or one is unreadable."""
         verdicts = {line.verdict for line in self.lines}
         if Verdict.FAIL in verdicts:
             return Verdict.FAIL
@@ -349,7 +351,10 @@ def _attempt_from_summary(summary: Summary, directory: Path, inventory: Inventor
 
 
 def _was_injected_into(node: str, summary: Summary) -> bool:
-    """Return whether a fault hit the node; one added after a site-wide drill was not probed."""
+    """Return whether a drill's fault was injected into this node.
+
+    A site-wide fault counts only if the node was probed, since it may have been added later.
+    """
     if summary.marks.injected_at is None:
         return False
     if node in summary.targets:

@@ -78,7 +78,10 @@ class Status:
 
     @property
     def headline(self) -> Headline:
-        """The worst problem; without one, what the weakest evidence of any host allows."""
+        """The site's worst problem or, if there is none, a summary of how its hosts were tested.
+
+        That summary claims no more than the least thoroughly tested host justifies.
+        """
         if self.problems:
             return self.problems[0]
         methods = [host.method for host in self.hosts]

@@ -69,7 +69,7 @@ def _line_as_json(line: Line) -> Mapping[str, Any]:
 
 
 def show_status(console: Console, status: Status) -> None:
-    """Print the site's worst problem, if the verdict of the drills would understate it."""
+    """Print the site's worst problem, unless the verdict of the drills already reflects it."""
     drills = WORST_FIRST.index(status.history.verdict)
     for problem in status.problems:
         failed_elsewhere = problem.verdict is Verdict.FAIL and not problem.of_drills

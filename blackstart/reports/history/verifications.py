@@ -28,7 +28,10 @@ VERDICTS = {"go": Verdict.PASS, "no-go": Verdict.FAIL, "unproven": Verdict.UNPRO
 
 
 class HostResult(Record):
-    """The result of one method for one host. ``power_cut_only``: a clean reboot is not affected."""
+    """The result of testing one host by one method, such as checks or a twin.
+
+    ``power_cut_only`` means that the failure would affect a power cut but not a clean reboot.
+    """
 
     verdict: Verdict
     at: AwareDatetime
@@ -160,9 +163,9 @@ def _describe_problem(finding: Finding) -> str:
 def _decide_host_result(
     host: str, findings: Sequence[Finding], inventory: Inventory, at: datetime, required: str = ""
 ) -> HostResult:
-    """Decide on a reboot of the host; what would fail in a power cut also fails it.
+    """Return a host's result from the findings: whether it would survive a reboot or power cut.
 
-    A pass needs a passed check of the host itself: the ``required`` one, or else any.
+    To pass, the host itself must have a passed check: the ``required`` one if given, else any.
     """
     act = Act(kind=REBOOT, node=host)
     reboot = decide(findings, act, inventory, at.date())
@@ -196,7 +199,7 @@ def _checks_passed_on(host: str, findings: Sequence[Finding]) -> Iterator[str]:
 def _updated_fixes(
     before: Mapping[str, Mapping[str, str]], findings: Sequence[Finding]
 ) -> dict[str, dict[str, str]]:
-    """Keep each fix until its check passes, as long as the finding stays open."""
+    """Return the stored fixes, adding those of failed checks and dropping those that pass now."""
     fixes = {check: dict(targets) for check, targets in before.items()}
     for item in reversed(findings):  # the most urgent one of a check and target comes first
         if item.verdict is Verdict.PASS:

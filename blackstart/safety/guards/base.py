@@ -46,7 +46,10 @@ class Request:
 
     @property
     def by_clients(self) -> tuple[str, ...]:
-        """Each unaffected NAS without a login, whose health its clients' mounts show."""
+        """The NAS nodes without a login that the fault does not affect.
+
+        Their health can only be judged from their clients' mounts.
+        """
         nodes, touched = self.site.inventory.nodes, self.touched
         closed = (name for name in nodes if is_nas_without_login(self.site.inventory, name))
         return tuple(name for name in closed if name not in touched)
@@ -65,7 +68,10 @@ class Pass:
 
 
 class AsksOwner(str):
-    """A refusal that only the user's permission lifts; a simulated drill only reports it."""
+    """A refusal that only the user can lift, by giving permission.
+
+    A simulated drill reports such a refusal, but runs anyway.
+    """
 
     __slots__ = ()
 

@@ -141,10 +141,10 @@ class NotFenced:
         return self._check_fencing_risk(ha.value, hit, plan.fault)
 
     def _check_clean_shutdown(self, request: Request, ha: HighAvailability) -> GuardResult:
-        """Refuse a clean shutdown if the other nodes would lose quorum and fence themselves.
+        """Refuse a clean shutdown if the remaining nodes would lose quorum and reset themselves.
 
-        Idle nodes do not fence themselves, and the node that shuts down has closed its watchdog by
-        then.
+        Nodes whose high availability is idle do not reset, and neither does the node that shuts
+        down, which has closed its watchdog by then.
         """
         left = check_quorum_after_loss(request)
         if not isinstance(left, str):

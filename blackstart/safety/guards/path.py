@@ -196,7 +196,10 @@ def _check_switch_paths(request: Request, here: Here, falling: dict[Ip, str]) ->
 def _lost_hops(
     inventory: Inventory, here: Here, falling: dict[Ip, str], host: str
 ) -> Iterator[str]:
-    """Yield what goes down among the things that a connection to an address or name needs."""
+    """Yield the machines that a connection to ``host`` depends on and that the fault takes down.
+
+    ``falling`` maps the address of each machine that goes down to its name.
+    """
     literal, name = _parse_address(host), host.lower().rstrip(".")
     addresses = [literal] if literal else list(_declared_addresses(inventory, name))
     for address in addresses:
@@ -244,7 +247,10 @@ def _describe_lost_jump_host(name: str, relation: str, jump: str, behind: str) -
 
 
 def _first_hops(inventory: Inventory) -> Iterator[tuple[str, Ip]]:
-    """Yield the endpoints that this machine itself connects to: a jump host replaces its hosts."""
+    """Yield the name and address of everything that this machine connects to directly.
+
+    For a host behind a jump host, that is the jump host.
+    """
     behind = behind_jump_hosts(inventory)
     for name, address in _endpoints(inventory):
         if str(address) not in behind:

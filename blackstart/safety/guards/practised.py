@@ -15,7 +15,10 @@ NEEDED = 3
 
 
 class Practised:
-    """Requires three watched passes of an unattended drill, and one attended use of a switch."""
+    """Requires that a drill has passed three times while watched before it runs unattended.
+
+    It also requires that a power switch has been used once while someone attended.
+    """
 
     name = "practised"
 

@@ -55,11 +55,12 @@ def require_proven_switches(request: Request) -> str | None:
 
 
 def is_switch_proven(drills: Path, site: str, node: str, identity: str) -> bool:
-    """Return whether a power cut of the node through this switch passed, and none failed since.
+    """Return whether this switch is known to cut the power of exactly this node.
 
-    The first such drill was attended, because this guard refuses any other. A cold start proves
-    nothing about one switch, because all nodes go down, but its failure withdraws the proof. So
-    does a cut through a different switch. A damaged journal is skipped.
+    It is if a power cut of the node through it has passed; this guard ensures that the first one is
+    attended. A cold start is no proof, because all nodes go down in it. The proof is withdrawn by a
+    later cut or cold start that casts doubt on it, or that used another switch. Damaged journals
+    are skipped.
     """
     for journal in reversed(tuple(journals(drills))):
         try:

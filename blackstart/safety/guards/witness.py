@@ -44,7 +44,10 @@ class Witnessed:
         )
 
     def _require_attendance(self, request: Request) -> GuardResult:
-        """Require a person for a shutdown: a BMC timer would cut power, and alarms can fail."""
+        """Refuse a UPS shutdown drill unless a person is present to switch the node on.
+
+        Nothing else is dependable: a BMC's timer would cut the power, and wake alarms can fail.
+        """
         nodes = ", ".join(request.plan.nodes_down)
         if request.terms.attended:
             return Pass(f"someone is attending and can switch on {nodes}")

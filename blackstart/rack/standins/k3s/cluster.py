@@ -55,8 +55,10 @@ class Configuration(NamedTuple):
 
     @classmethod
     def read(cls, path: Path) -> Configuration:
-        """Read it from JSON. Optional keys are named as in k3s, its kubelet or its controller
-        manager; times in seconds.
+        """Load the configuration from a JSON file.
+
+        Optional keys have the same names as in k3s, the kubelet or the controller manager. Times
+        are in seconds.
         """
         told = json.loads(path.read_text("utf-8"))
         server = Path(told["server"])
@@ -97,10 +99,10 @@ def holds(address: str) -> bool:
 
 
 def await_address(configuration: Configuration) -> None:
-    """Return once this machine has its address from the member list.
+    """Wait until this machine has the address that the member list gives for it.
 
-    Raises ``NotStarted`` at once when it has another, and after ``ADDRESS_WAIT_S`` seconds when it
-    has none. Waiting here costs less than a new interpreter every few seconds.
+    Raises ``NotStarted`` at once if it has a different address, and after ``ADDRESS_WAIT_S``
+    seconds if it has none. Waiting is cheaper than having systemd restart Python every few seconds.
     """
     until = time.monotonic() + ADDRESS_WAIT_S
     while not holds(configuration.address):
@@ -113,7 +115,7 @@ def await_address(configuration: Configuration) -> None:
 
 
 def _local_address_towards(addresses: list[str]) -> str | None:
-    """Return the local address for connections to one of these; nothing is sent."""
+    """Return the local address that would be used to reach one of these, without connecting."""
     for address in addresses:
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
             try:

@@ -17,9 +17,10 @@ from .cluster import Configuration, holds
 
 
 class View(NamedTuple):
-    """One node as this server sees it. Times in seconds since the epoch.
+    """One k3s node's status, as this server sees it.
 
-    ``heard`` is the last heartbeat, ``since`` when ``ready`` last changed.
+    ``heard`` is the Unix time of its last heartbeat, and ``since`` that of the last change of
+    ``ready``.
     """
 
     name: str
@@ -30,7 +31,7 @@ class View(NamedTuple):
 
 
 class Peer:
-    """The state of one other member. Only its own thread writes it."""
+    """The state of another k3s server, updated only by the thread that polls it."""
 
     def __init__(self, name: str, address: str, grace_s: float) -> None:
         self.name, self.address = name, address
@@ -40,8 +41,11 @@ class Peer:
         self._heard = self._ready_since = time.time()  # never heard: not ready since then
 
     def note(self, answers: bool) -> None:
-        """Record the result of a check. Clocks of machines from a saved state jump, so the grace
-        period is measured on the monotonic one."""
+        """Record whether the peer answered a check.
+
+        The grace period uses the monotonic clock, because the wall clock jumps when a machine is
+        restored from a saved state.
+        """
         if answers:
             now = time.time()
             if not self._within_grace():
@@ -79,8 +83,10 @@ class Members:
             threading.Thread(target=self._poll_forever, args=(peer,), daemon=True).start()
 
     def quorate(self) -> bool:
-        """Return whether a majority answers. A server without its own address has no quorum: its
-        peers accept nothing from an address that is not in its certificate.
+        """Return whether a majority of the servers answers.
+
+        A server that has lost its address never has quorum: its peers reject connections from an
+        address that is not in its certificate.
         """
         if not holds(self._configuration.address):
             return False
@@ -118,5 +124,5 @@ class Members:
 
 
 def _seconds_until(until: float) -> float:
-    """Seconds until a monotonic time; never 0, which would mean a non-blocking socket."""
+    """Return a socket timeout that ends at a monotonic time; never 0, which means non-blocking."""
     return max(until - time.monotonic(), 0.1)

@@ -59,9 +59,7 @@ _SILENT = ("Unknown", "NodeStatusUnknown", "Kubelet stopped posting node status.
 
 
 def status(code: int, message: str, reason: str = "", **details: str) -> dict[str, Any]:
-    """Build a Kubernetes Status error. One from the datastore has no ``reason`` and no
-    ``details``.
-    """
+    """Build a Kubernetes ``Status`` error. Leave ``reason`` empty for an error of the datastore."""
     whole: dict[str, Any] = {
         "kind": "Status",
         "apiVersion": "v1",
@@ -146,9 +144,7 @@ def _node_object(view: View) -> dict[str, Any]:
 
 
 def _conditions(view: View) -> list[dict[str, str]]:
-    """Return a node's conditions: etcd's, and the kubelet's four, which are unknown once it is
-    silent.
-    """
+    """Return a node's Kubernetes conditions; the kubelet's are ``Unknown`` if it is not ready."""
     voter = (
         "EtcdIsVoter",
         "True",

@@ -15,7 +15,7 @@ ALLOC_TYPES = {0: "Auto", 1: "Static", 4: "User reserved", 5: "DHCP", 6: "Discov
 
 @dataclass(frozen=True, slots=True)
 class Stretch:
-    """Addresses from ``first`` to ``last``, both included, and their purposes."""
+    """An inclusive range of IP addresses, and what MAAS uses it for."""
 
     first: IPv4Address
     last: IPv4Address
@@ -45,7 +45,7 @@ def subnet_of(state: State, address: IPv4Address) -> Record | None:
 
 
 def holder_of(state: State, ip: str) -> Record | None:
-    """Return the record of an address that is linked or reserved by a user."""
+    """Return the record of an assigned or reserved IP address; ``None`` if it is free."""
     return next(iter(select(state, "addresses", ip=ip)), None)
 
 
@@ -64,10 +64,10 @@ def dynamic_range(state: State, subnet: Record, address: IPv4Address) -> Stretch
 
 
 def taken(state: State, subnet: Record) -> list[Stretch]:
-    """Return a subnet's used ranges as ``op=reserved_ip_ranges`` does, without reserved IPs.
+    """Return the used address ranges of a subnet, as MAAS's ``op=reserved_ip_ranges`` does.
 
-    Overlapping ranges are merged with the purposes of both, and so are adjacent ranges of one
-    purpose.
+    Reserved IPs are not included. Overlapping ranges are merged and get the purposes of both;
+    adjacent ranges are merged if they have the same purposes.
     """
     whole: list[Stretch] = []
     for each in sorted(_used_ranges(state, subnet), key=lambda item: (item.first, -int(item.last))):

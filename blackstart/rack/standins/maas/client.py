@@ -20,7 +20,7 @@ CALL_LIMIT_S = 90.0
 
 
 class Refusal(Exception):
-    """MAAS or dhcpd refused; the message is its own."""
+    """MAAS or dhcpd refused a request; the message is the server's own."""
 
 
 @dataclass(frozen=True, slots=True)

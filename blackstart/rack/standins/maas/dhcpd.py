@@ -150,10 +150,9 @@ class DhcpServer:
         self._lock = threading.Lock()
 
     def follow(self, store: Store) -> None:
-        """Write the configuration and restart dhcpd, if that changes anything.
+        """Regenerate dhcpd's configuration from the state, and restart dhcpd if it changed.
 
-        A failed restart is only logged: as with MAAS, the answer to the client that made the change
-        is the same.
+        As in MAAS, a failed restart is only logged, and the API call that caused it still succeeds.
         """
         with self._lock:
             text = configuration(store.snapshot())

@@ -14,7 +14,7 @@ ADMIN_ONLY = "This method is reserved for admin users."
 
 
 class Refused(Exception):
-    """An answer other than 2xx."""
+    """An HTTP error response of the MAAS API."""
 
     def __init__(self, status: int, text: str, kind: str = TEXT) -> None:
         super().__init__(text)
@@ -24,7 +24,7 @@ class Refused(Exception):
 
 
 class Invalid(Refused):
-    """400: ``errors`` has the texts for each field, ``__all__`` for the whole."""
+    """The API error 400. ``errors`` has the messages by field, or under ``__all__`` if general."""
 
     def __init__(self, errors: dict[str, list[str]], kind: str = JSON) -> None:
         super().__init__(HTTPStatus.BAD_REQUEST, json.dumps(errors), kind)

@@ -50,11 +50,14 @@ _HARDWARE = (
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """Settings that follow neither from the topology nor from MAAS.
+    """The initial settings of the MAAS stand-in that are not given by the rack's topology.
 
-    ``pool`` are the first and last host of the dynamic range, ``lease_s`` the time of a lease in
-    seconds, ``names`` the zone's addresses by name, ``aliases`` names by alias. The keys are
-    ``CONSUMER:TOKEN:SECRET``.
+    - ``pool``: the host numbers of the first and last address of the dynamic range.
+    - ``lease_s``: the DHCP lease time in seconds.
+    - ``names``: the address of each name in the DNS zone.
+    - ``aliases``: the name that each alias points to.
+
+    The API keys have the form ``CONSUMER:TOKEN:SECRET``.
     """
 
     pool: tuple[int, int]
@@ -257,6 +260,6 @@ def _image_file_record(number: int, filetype: str) -> Record:
 
 
 def image_content(name: str) -> bytes:
-    """Return the content of an image's file before the first import: its name, repeated."""
+    """Return the placeholder content of an image file, which is its name repeated."""
     text = f"{name}\n".encode()
     return (text * IMAGE_BYTES)[:IMAGE_BYTES]

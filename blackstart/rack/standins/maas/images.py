@@ -48,7 +48,7 @@ class ImageSync:
         return self._reader is not None and self._reader.is_alive()
 
     def start(self) -> None:
-        """Begin an import, unless one is running. Errors become events."""
+        """Start an image import unless one is running; errors are logged as MAAS events."""
         with self._lock:
             if self.running:
                 return
@@ -79,7 +79,7 @@ class ImageSync:
         return bool(files) and all(self.has(file) for file in files)
 
     def has(self, file: Record) -> bool:
-        """Return whether a file of a set exists with the right size."""
+        """Return whether a file of an image set exists and has the right size."""
         path = self._layout.images / file["on_disk"]
         return bool(file["complete"]) and path.is_file() and path.stat().st_size == file["size"]
 
@@ -119,7 +119,10 @@ class ImageSync:
                 stdin.write(job.text())
 
     def _follow_importer(self, process: subprocess.Popen[str], version: str) -> None:
-        """Process the reports until the process ends, which has its own time limit."""
+        """Follow the importer process until it exits, and record its success or failure.
+
+        There is no timeout here, because the process enforces its own.
+        """
         done = self._read_reports(process.stdout, version) if process.stdout is not None else False
         code = process.wait()
         if done and code == 0:

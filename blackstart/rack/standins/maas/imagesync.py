@@ -31,10 +31,14 @@ MOST_S = 600.0
 
 @dataclass(frozen=True, slots=True)
 class Parameters:
-    """``image-sync.json``: how many files, how many of them at once, how big (MiB).
+    """The settings of a simulated image import, from ``image-sync.json``.
 
-    ``memory_share`` is the share of the guest's own memory limit to which the whole guest grows, in
-    the first three quarters of ``sync_s`` (seconds); it is held for ``hold_s`` after the last file.
+    - ``resources``, ``concurrency``, ``mib_each``: how many files, how many at once, and their
+      size.
+    - ``sync_s``: how many seconds the import takes.
+    - ``memory_share``: the share of its memory limit that the whole guest comes to use, during the
+      first three quarters of that time.
+    - ``hold_s``: for how many seconds that memory stays in use after the last file.
     """
 
     resources: int = 24
@@ -45,7 +49,7 @@ class Parameters:
     hold_s: float = 10.0
 
     def __post_init__(self) -> None:
-        """Raise ``ValueError`` for a job that would not end, or not fit."""
+        """Raise ``ValueError`` if a setting is outside its allowed range."""
         wrong = [
             name
             for name, good in (

@@ -36,15 +36,15 @@ PRIVATE = mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS
 
 
 class GuestMemory:
-    """The guest's own control group, which is the root of the hierarchy that it sees."""
+    """Reads the memory limit and usage of the guest that this process runs in, from its cgroup."""
 
     def __init__(self, cgroup: Path = CGROUP) -> None:
         self._cgroup = cgroup
 
     def limit(self) -> int:
-        """Return the guest's memory limit in bytes: its configuration's ``memory:``.
+        """Return the guest's memory limit in bytes, or 0 if there is none.
 
-        0 without a limit: then this is no guest, and no memory may be taken.
+        Without a limit this process is not in a guest, and must not use up any memory.
         """
         try:
             text = (self._cgroup / "memory.max").read_text().strip()
@@ -53,7 +53,7 @@ class GuestMemory:
         return int(text) if text != "max" else 0
 
     def held(self) -> int:
-        """Return the bytes that the host could not reclaim: all but the pages of files."""
+        """Return the guest's memory use in bytes, without the file cache that can be reclaimed."""
         try:
             current = int((self._cgroup / "memory.current").read_text())
             lines = (self._cgroup / "memory.stat").read_text().splitlines()
@@ -71,10 +71,10 @@ class Ballast:
         self._parts: list[mmap.mmap] = []
 
     def grow(self, size: int) -> None:
-        """Take ``size`` bytes more, in steps, with real-time priority.
+        """Allocate ``size`` more bytes, in steps and with real-time priority.
 
-        Otherwise, near the end of the host's memory, other processes read back pages that were just
-        dropped; the kernel then sees progress and kills no process for minutes.
+        Without that priority, other processes keep reading back the pages that the kernel has just
+        evicted. The kernel takes that for progress, and does not kill a process for minutes.
         """
         # Without permission for that, as in tests, it only takes longer.
         with suppress(OSError):
@@ -123,7 +123,7 @@ class Progress:
 
 
 def main(_arguments: list[str]) -> int:
-    """Do one job; 1 when a file could not be written."""
+    """Run one import job, which is read from standard input."""
     job = Job.parse(sys.stdin.readline())
     signal.alarm(int(job.parameters.sync_s + job.parameters.hold_s) + OVERTIME_S)
     run(job, GuestMemory(), Ballast())
@@ -131,7 +131,7 @@ def main(_arguments: list[str]) -> int:
 
 
 def run(job: Job, memory: GuestMemory, ballast: Ballast) -> None:
-    """Do the job. Raises ``OSError`` when a file cannot be written."""
+    """Write the job's image files while using up memory. Raises ``OSError`` if a write fails."""
     progress = Progress(len(job.files) * job.size)
     base = memory.held()
     room = max(0, int(job.parameters.memory_share * memory.limit()) - base)
@@ -148,15 +148,15 @@ def run(job: Job, memory: GuestMemory, ballast: Ballast) -> None:
 
 
 def _grow_memory_to(ballast: Ballast, memory: GuestMemory, base: int, wanted: int) -> None:
-    """Grow until the guest holds ``wanted`` bytes more than at the beginning.
+    """Grow the ballast until the guest's memory use is ``wanted`` bytes above ``base``.
 
-    The memory of the downloads counts too, so that the guest stays within its share.
+    Memory that the downloads use counts too, so that the guest stays within its share.
     """
     ballast.grow(wanted - max(ballast.size, memory.held() - base))
 
 
 def _download(job: Job, name: str, progress: Progress) -> None:
-    """Write one image file of random bytes, spread over its share of the sync's time."""
+    """Simulate a download by slowly writing one image file of random bytes."""
     rounds = -(-len(job.files) // job.parameters.concurrency)
     lasts_s = job.parameters.sync_s / rounds
     begun, digest, written = time.monotonic(), hashlib.sha256(), 0

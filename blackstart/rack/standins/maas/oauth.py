@@ -46,9 +46,9 @@ class Gatekeeper:
         self._seen: dict[tuple[str, str, str], float] = {}
 
     def identify(self, header: str | None, state: State) -> User | None:
-        """Return the user who signed a request; ``None`` without a readable login.
+        """Return the user who signed a request, or ``None`` if it has no parsable credentials.
 
-        Raises ``Refused`` (401) for a login that is wrong.
+        Raises ``Refused`` (401) for wrong credentials.
         """
         given = _parse_oauth_header(header or "")
         if any(name not in given for name in NEEDED) or not given["oauth_timestamp"].isdigit():

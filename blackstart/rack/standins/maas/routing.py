@@ -1,4 +1,4 @@
-"""Endpoints: path, operation, permission, and handler."""
+"""Route requests to the MAAS stand-in's endpoints, and check their permissions."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from .units import UnitControl
 
 @dataclass(frozen=True, slots=True)
 class Maas:
-    """The context of handlers: the state, the services, the image sync."""
+    """What the request handlers work on: the state, the services and the image import."""
 
     store: Store
     units: UnitControl
@@ -64,11 +64,12 @@ Handler = Callable[[Call], Any]
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """One operation of one path, in which an id is written ``{id}``.
+    """One operation on one API path; ``{id}`` in the path stands for an object's id.
 
-    ``admin`` is only for administrators, ``open_to_all`` needs no login. On a path that is
-    ``for_anonymous`` MAAS has other operations for clients without a login
-    (``AnonMachinesHandler``), none of which exist here.
+    - ``admin``: only administrators may call it.
+    - ``open_to_all``: it needs no login.
+    - ``for_anonymous``: real MAAS offers other operations on this path to clients without a login
+      (``AnonMachinesHandler``), which the stand-in lacks.
     """
 
     method: str
@@ -80,7 +81,7 @@ class Endpoint:
     for_anonymous: bool = False
 
     def require_leave(self, user: User | None) -> None:
-        """Raise ``Refused`` when the user may not call it."""
+        """Raise ``Refused`` if the user is not allowed to call this endpoint."""
         if self.admin and not (user and user.is_superuser):
             raise forbidden()
 

@@ -26,7 +26,7 @@ FORM = "application/x-www-form-urlencoded"
 
 
 class Api:
-    """Answers requests, independent of sockets."""
+    """Answers MAAS API requests, without any network I/O of its own."""
 
     def __init__(self, maas: Maas, gatekeeper: Gatekeeper) -> None:
         self._maas = maas
@@ -70,7 +70,7 @@ class Api:
 
 
 class _Handler(BaseHTTPRequestHandler):
-    """One connection, kept open between requests."""
+    """Handles the HTTP requests of one keep-alive connection."""
 
     server: Server
     protocol_version = "HTTP/1.1"

@@ -18,10 +18,10 @@ State = dict[str, Any]
 
 
 class Store:
-    """The state, held in memory and written at each change. Thread-safe.
+    """The database of the MAAS stand-in: kept in memory, and saved on each change. Thread-safe.
 
-    Tables are lists of records in order of their ids; ``next_id`` has the next one by table.
-    Raises ``OSError`` or ``ValueError`` when the file cannot be read.
+    Each table is a list of records ordered by id, and ``next_id`` has each table's next id.
+    Creating it raises ``OSError`` or ``ValueError`` if the file cannot be read.
     """
 
     def __init__(self, path: Path) -> None:
@@ -30,12 +30,12 @@ class Store:
         self._state: State = json.loads(path.read_text("utf-8"))
 
     def snapshot(self) -> State:
-        """Return the present state; it is never modified, because a change makes a new one."""
+        """Return the current state. It never changes afterwards, because a change makes a copy."""
         return self._state
 
     @contextmanager
     def changing(self) -> Iterator[State]:
-        """Change the state: written to disk at the end, unchanged after an exception."""
+        """Yield a copy of the state to modify, and save it unless the block raises."""
         with self._lock:
             changed = copy.deepcopy(self._state)
             yield changed

@@ -57,8 +57,9 @@ class Accounts:
     roles: Mapping[str, frozenset[str]] = field(default_factory=lambda: dict(ROLES))
 
     def privileges(self, subject: str, path: str) -> frozenset[str]:
-        """Return a user's or token's privileges on a path; a separated token never exceeds its
-        user.
+        """Return a user's or token's privileges on a path.
+
+        A token with privilege separation gets only those that its user has too.
         """
         user, bang, _ = subject.partition("!")
         own = ROLES["Administrator"] if user == ROOT else self._granted_privileges(user, path)
@@ -111,7 +112,7 @@ def parse_accounts(text: str) -> Accounts:
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """A token (``root@pam!name``), with its privileges."""
+    """An authenticated API token, such as ``root@pam!name``, with its privileges."""
 
     subject: str
     accounts: Accounts
@@ -145,7 +146,10 @@ def identify(etc_pve: Path, header: str | None) -> Identity:
 
 
 def peer_ticket(etc_pve: Path) -> str:
-    """Return the ``Authorization`` header of root, from secrets that only the nodes can read."""
+    """Return the ``Authorization`` header with which one node calls another as root.
+
+    It is derived from the nodes' private keys, which only the nodes can read.
+    """
     keys = (path.read_bytes() for path in sorted(etc_pve.glob("nodes/*/pve-ssl.key")))
     return f"PVEPeer={hashlib.sha256(b''.join(keys)).hexdigest()}"
 

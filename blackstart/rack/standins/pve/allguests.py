@@ -29,7 +29,7 @@ QUORUM_POLL_S = 1
 
 
 def main(arguments: list[str]) -> int:
-    """Start or stop all guests of this node, as a task of its own."""
+    """Start or stop all guests of this node, as a Proxmox VE task."""
     parser = argparse.ArgumentParser(prog="pve guests")
     parser.add_argument("verb", choices=("start", "stop"))
     verb = parser.parse_args(arguments).verb
@@ -40,9 +40,10 @@ def main(arguments: list[str]) -> int:
 
 
 def start_all(node: Node) -> Work:
-    """Start every guest with ``onboot``, in order; waits for quorum without a limit.
+    """Wait indefinitely for quorum, then start every guest that has ``onboot``, in order.
 
-    A guest that fails neither stops the others nor fails this task: its own task has the result.
+    A guest that fails to start does not stop the others or fail this task. The failure is in that
+    guest's own task.
     """
 
     def work(task: Task) -> None:

@@ -22,8 +22,9 @@ TASKS_TOLD = 25
 
 
 class Broadcast:
-    """The latest values that each node has published, by key; they expire on the
-    monotonic clock.
+    """Status values that the cluster's nodes publish to each other, such as their task lists.
+
+    The latest value is kept for each node and key, and expires if it is not refreshed.
     """
 
     def __init__(self, layout: Layout) -> None:
@@ -31,11 +32,11 @@ class Broadcast:
         self._node = layout.node
 
     def tell(self, key: str, value: Any) -> None:
-        """Publish a value of this node."""
+        """Publish one of this node's status values to the cluster."""
         self.receive(self._node, key, value)
 
     def receive(self, node: str, key: str, value: Any) -> None:
-        """Store a node's value with its time of arrival."""
+        """Store a status value that a node has published, with its time of arrival."""
         path = self._value_path(node, key)
         path.parent.mkdir(parents=True, exist_ok=True)
         temporary = path.with_name(f".{path.name}.{time.monotonic_ns()}")
@@ -43,7 +44,7 @@ class Broadcast:
         temporary.replace(path)
 
     def heard(self, node: str, key: str) -> Any | None:
-        """Return a node's value, or None when it is missing or has expired."""
+        """Return a status value that a node has published; ``None`` if it is missing or expired."""
         try:
             record = json.loads(self._value_path(node, key).read_text())
         except FileNotFoundError:
@@ -51,7 +52,7 @@ class Broadcast:
         return record["value"] if time.monotonic() - record["at"] < EXPIRES_S else None
 
     def own(self) -> dict[str, tuple[float, Any]]:
-        """Return all values of this node with their times, for the others."""
+        """Return this node's status values as ``{key: (time, value)}``, to send to other nodes."""
         values = {}
         for path in (self._directory / self._node).glob("[!.]*"):
             record = json.loads(path.read_text())

@@ -24,7 +24,10 @@ _AT_ONCE: Mapping[GuestKind, str] = {
 def change_config(
     node: Node, guest: Guest, values: Mapping[str, str], delete: frozenset[str]
 ) -> None:
-    """Write new values, and remove others; raises ``Died`` for a lock or a missing volume."""
+    """Set ``values`` and remove the keys in ``delete`` in a guest's configuration.
+
+    Raises ``Died`` if the guest is locked or a volume does not exist.
+    """
     require_valid_values(guest.kind, values)
     with node.guests.locked(guest):
         config = node.guests.config(guest)
@@ -38,13 +41,13 @@ def change_config(
 
 
 def unlock(node: Node, guest: Guest) -> None:
-    """Remove the lock, whatever set it."""
+    """Remove the lock from a guest's configuration, whichever operation set it."""
     with node.guests.locked(guest):
         node.guests.write(guest, _with_changes(node.guests.config(guest), {}, frozenset({"lock"})))
 
 
 def require_valid_values(kind: GuestKind, values: Mapping[str, str]) -> None:
-    """Raise ``BadParameters`` with a text for each value that a configuration may not get."""
+    """Raise ``BadParameters``, with a message for each invalid guest configuration value."""
     errors = {}
     for key, text in values.items():
         try:
@@ -58,7 +61,7 @@ def require_valid_values(kind: GuestKind, values: Mapping[str, str]) -> None:
 def _apply_or_defer(
     config: GuestConfig, values: Mapping[str, str], delete: frozenset[str]
 ) -> GuestConfig:
-    """Apply what a running guest adopts at once, and record the rest as pending."""
+    """Apply the changes that a running guest takes at once, and mark the others as pending."""
     at_once = set(_AT_ONCE[config.kind].split())
     now = {key: text for key, text in values.items() if key in at_once}
     later = {key: text for key, text in values.items() if key not in at_once}

@@ -59,7 +59,7 @@ def convert(kind: GuestKind, key: str, text: str) -> str | int | float:
 
 
 def require_valid(kind: GuestKind, key: str, text: str) -> None:
-    """Raise ``Died`` for a value that a guest's configuration may not get."""
+    """Raise ``Died`` if a value is invalid for a guest's configuration."""
     convert(kind, key, text)
     if key == "startup":
         parse_startup(text)

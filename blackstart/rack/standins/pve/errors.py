@@ -33,7 +33,7 @@ class Refused(Died):
 
 
 class BadParameters(Refused):
-    """400: ``errors`` has one text for each parameter."""
+    """The API error 400; ``errors`` has a message for each invalid parameter."""
 
     status = int(HTTPStatus.BAD_REQUEST)
 
@@ -43,7 +43,7 @@ class BadParameters(Refused):
 
 
 class Forbidden(Refused):
-    """403: authenticated, but not allowed."""
+    """The API error 403: the caller is authenticated but lacks a privilege."""
 
     status = int(HTTPStatus.FORBIDDEN)
 
@@ -59,13 +59,13 @@ class Unauthorized(Refused):
 
 
 class NotImplementedHere(Refused):
-    """501: no such path, or not with this verb."""
+    """The API error 501: there is no such path, or it does not support the HTTP method."""
 
     status = int(HTTPStatus.NOT_IMPLEMENTED)
 
 
 class PeerUnreachable(Refused):
-    """595 (no connection) or 596 (TLS) instead of another node's answer."""
+    """The API error 595 (no connection) or 596 (TLS) for a request forwarded to another node."""
 
     has_body = False
 

@@ -22,7 +22,7 @@ _FORCED = "!"  # a pending deletion that also destroys an unused volume
 
 @dataclass(frozen=True, slots=True)
 class Drive:
-    """A volume in a configuration, and its key."""
+    """A volume that a guest's configuration refers to, with its key, such as ``scsi0``."""
 
     key: str
     volume: str

@@ -41,7 +41,7 @@ class Guest:
 
 
 class Guests:
-    """Configurations of guests; those of other nodes are read-only."""
+    """Reads and writes the configuration files of guests; those of other nodes are read-only."""
 
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
@@ -82,9 +82,10 @@ class Guests:
                 continue
 
     def write(self, guest: Guest, config: GuestConfig) -> None:
-        """Replace a configuration; raises ``Died`` when ``/etc/pve`` may not be written.
+        """Replace a guest's configuration. Raises ``Died`` if ``/etc/pve`` is not writable.
 
-        Quorum is checked too: its loss is known a moment before the file system becomes read-only.
+        Quorum is checked separately, because the file system becomes read-only only a moment after
+        quorum is lost.
         """
         write_atomically(self._writable_config_path(guest), format_config(config))
 

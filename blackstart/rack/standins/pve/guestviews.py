@@ -64,7 +64,7 @@ def current(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]
 
 
 def resource(guest: Guest, stats: dict[str, Any] | None) -> dict[str, Any]:
-    """Return an entry of ``/cluster/resources``: the node's last values, however old."""
+    """Return a guest's entry in ``/cluster/resources``, from its node's last published values."""
     view: dict[str, Any] = {
         "id": f"{guest.kind}/{guest.vmid}",
         "type": guest.kind,

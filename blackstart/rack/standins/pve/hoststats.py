@@ -26,9 +26,7 @@ class CpuUsage:
 
 
 def brief() -> dict[str, Any]:
-    """Return the figures of a node in ``/nodes`` and ``/cluster/resources``, without
-    its cpu share.
-    """
+    """Return this node's memory, disk and uptime for ``/nodes`` and ``/cluster/resources``."""
     memory = _memory_usage()
     root = _root_disk_usage()
     return {
@@ -42,7 +40,7 @@ def brief() -> dict[str, Any]:
 
 
 def full() -> dict[str, Any]:
-    """Return the figures in ``/nodes/NODE/status``, without the cpu share."""
+    """Return this node's figures for ``/nodes/NODE/status``, except the CPU usage."""
     kernel = os.uname()
     return {
         "boot-info": {"mode": "efi" if Path("/sys/firmware/efi").exists() else "legacy-bios"},

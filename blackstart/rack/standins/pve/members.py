@@ -18,7 +18,7 @@ from .errors import Died
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One node; ``node_id`` is corosync's, 0 without a cluster."""
+    """A cluster node; ``node_id`` is its corosync id, or 0 if there is no cluster."""
 
     name: str
     node_id: int

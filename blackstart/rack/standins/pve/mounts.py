@@ -74,7 +74,7 @@ def space(path: Path, networked: bool) -> Space | None:
 
 @dataclass(frozen=True, slots=True)
 class FoundFile:
-    """A file below a storage: path relative to it, sizes in bytes, change time in seconds."""
+    """A file in a storage, with its relative path, sizes in bytes and change time in seconds."""
 
     path: str
     size: int

@@ -35,7 +35,7 @@ class Node:
 
 
 def make_node(layout: Layout, runtime: GuestRuntime) -> Node:
-    """Put the parts of a node together."""
+    """Create a ``Node`` with all of its components."""
     broadcast = Broadcast(layout)
     return Node(
         layout=layout,

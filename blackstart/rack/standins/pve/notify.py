@@ -7,7 +7,7 @@ import socket
 
 
 def ready() -> None:
-    """Report readiness; without systemd nothing happens."""
+    """Notify systemd that this service is ready; do nothing without systemd."""
     address = os.environ.get("NOTIFY_SOCKET")
     if not address:
         return

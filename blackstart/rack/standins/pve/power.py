@@ -87,7 +87,7 @@ def shutdown(
 
 
 def reboot(node: Node, guest: Guest, *, timeout_s: int | None = None) -> Work:
-    """Shut a guest down and start it again; a VM's start is a task of its own."""
+    """Return the work of a reboot task. As in Proxmox VE, a VM is started by a separate task."""
 
     def work(task: Task) -> None:
         shutdown(node, guest, timeout_s=timeout_s)(task)

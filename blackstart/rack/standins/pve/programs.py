@@ -11,7 +11,7 @@ from importlib import import_module
 
 
 def run(package: str, programs: Mapping[str, str]) -> int:
-    """Run the program named first, a module of the package; 2 when there is none of that name."""
+    """Run the stand-in program that the first argument names; return 2 if there is none."""
     if len(sys.argv) < 2 or sys.argv[1] not in programs:
         print(f"usage: python3 -m {package} {{{'|'.join(programs)}}} ...", file=sys.stderr)
         return 2

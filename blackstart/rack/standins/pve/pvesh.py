@@ -36,7 +36,7 @@ PROXY_FAILED = "proxy handler failed: command 'ssh' failed: exit code 255"
 
 
 class Pvesh:
-    """pvesh on one node. ``port`` is that of the other nodes' API."""
+    """Emulates the pvesh command on one node; ``port`` is the API port of the other nodes."""
 
     def __init__(self, node: Node, port: int) -> None:
         self._node = node
@@ -77,7 +77,10 @@ class Pvesh:
         return data.data if isinstance(data, Page) else data
 
     def _wait_for(self, node: str, upid: str) -> str:
-        """Wait for a task. A failed one prints its error, and the command still exits with 0."""
+        """Wait for a task, and return its error text, or "" if it succeeded.
+
+        As with the real pvesh, a failed task does not change the command's exit status.
+        """
         while True:
             task = self._call(node, "GET", f"nodes/{node}/tasks/{upid}/status", {})
             if task["status"] == "stopped":
@@ -85,7 +88,7 @@ class Pvesh:
             time.sleep(TASK_POLL_S)
 
     def _on_peer(self, node: str, method: str, path: str, values: Mapping[str, str]) -> Any:
-        """Call another node's API, where Proxmox VE runs pvesh there over ssh."""
+        """Call another node's API, failing with the errors of the real pvesh, which uses ssh."""
         layout, address = self._node.layout, self._node.membership().address(node)
         context = ssl.create_default_context(cafile=layout.authority)
         url = f"/api2/json/{quote(path)}?{urlencode(values)}"

@@ -1,8 +1,8 @@
-"""Restores a guest from a backup of the rack, and destroys one.
+"""Restore a guest from one of the rack's backups, or destroy a guest.
 
-In the order of the vendor, which shows when it is broken off: the configuration says nothing while
-the disks are written, and a restore that failed leaves that one behind (PVE::QemuServer,
-restore_vma_archive). Texts as Proxmox VE 9.1 has them.
+The steps are in the same order as in Proxmox VE, so that an interrupted restore looks the same: the
+configuration is a placeholder while the disks are written, and a failed restore leaves that
+placeholder behind (PVE::QemuServer, restore_vma_archive). Messages are those of version 9.1.
 """
 
 from __future__ import annotations
@@ -26,9 +26,10 @@ _NOT_KEPT = ("lock", "parent", "unused")
 
 
 def restore(node: Node, guest: Guest, archive: str, store: str, changed: Mapping[str, str]) -> Work:
-    """Restore a backup under an id that no guest has; ``changed`` replaces what it says.
+    """Return the work of a task that restores a backup as a new guest.
 
-    Raises ``Died`` before anything is done, if the id is taken or there is no such backup.
+    ``changed`` overrides values of the backed-up configuration. Raises ``Died``, before changing
+    anything, if the guest's id is taken or the backup does not exist.
     """
     node.membership().require_quorum()
     node.storage.require_volume(archive)
@@ -59,7 +60,7 @@ def restore(node: Node, guest: Guest, archive: str, store: str, changed: Mapping
 
 
 def _restore_disks(node: Node, guest: Guest, archive: str, store: str, task: Task) -> GuestConfig:
-    """Write every disk; returns the configuration in the backup, with the new disks."""
+    """Restore a backup's disks, and return its configuration, updated to use the new disks."""
     text = node.storage.archived_configuration(archive)
     config = parse_config(guest.kind, text.encode())
     node.guests.write(guest, GuestConfig(guest.kind, _EMPTY[guest.kind]))
@@ -96,9 +97,10 @@ def _restore_disks(node: Node, guest: Guest, archive: str, store: str, task: Tas
 
 
 def destroy(node: Node, guest: Guest, *, unreferenced: bool) -> Work:
-    """Delete a stopped guest with its disks; ``unreferenced``: also those it does not name.
+    """Return the work of a task that deletes a stopped guest and its disks.
 
-    Raises ``Died`` before anything is done, if it runs or is protected.
+    With ``unreferenced``, disks that carry its id but are not in its configuration are deleted too.
+    Raises ``Died``, before changing anything, if the guest is running or protected.
     """
 
     def require_stopped() -> GuestConfig:

@@ -1,4 +1,4 @@
-"""Endpoints: path, parameters, privileges, and handler."""
+"""Route requests to the Proxmox VE stand-in's endpoints."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ class Page:
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """One method of one path.
+    """One HTTP method on one API path.
 
-    ``needs`` is a path of the access lists, whose placeholders are those of the endpoint's, and
-    privileges of which the caller needs one there.
+    ``needs`` is an ACL path followed by privileges, any one of which the caller must have there.
+    The ACL path may use the placeholders of the API path.
     """
 
     method: str

@@ -40,7 +40,7 @@ STOPPED = Vitals(running=False)
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """A command that was run inside a guest; bytes that are not UTF-8 are kept as surrogates."""
+    """The result of a command in a guest; output that is not UTF-8 is kept as surrogates."""
 
     exit_code: int
     output: str = ""
@@ -49,7 +49,7 @@ class Ended:
 
 @dataclass(frozen=True, slots=True)
 class StillRunning:
-    """A command inside a guest that has outlasted the wait for it."""
+    """A command in a guest that had not finished when the wait for it ended."""
 
     pid: int
 
@@ -58,7 +58,7 @@ class GuestRuntime(Protocol):
     """Starts, stops and observes guests; every call has a timeout."""
 
     def vitals(self) -> Mapping[int, Vitals]:
-        """Return all guests known to this node; a missing one is stopped."""
+        """Return the state of each guest on this node; a guest that is not listed is stopped."""
 
     def start(self, vmid: int) -> None:
         """Start the guest's process; raises ``Died`` with the reason when that fails."""

@@ -87,9 +87,7 @@ class Forwarder:
 
 
 def unreachable(error: aiohttp.ClientError | TimeoutError) -> PeerUnreachable:
-    """Return the answer for a failed connection to the other node, with the operating system's
-    text.
-    """
+    """Convert a failed connection to another node into the API error that Proxmox VE gives."""
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
         return PeerUnreachable(CERTIFICATE_VERIFY_FAILED, PEER_TLS)
     if isinstance(error, aiohttp.ClientConnectorSSLError):

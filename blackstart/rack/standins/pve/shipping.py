@@ -34,7 +34,7 @@ _HOST_ONLY = {"shipping.py"}
 
 @dataclass(frozen=True, slots=True)
 class Shipped:
-    """A file of a machine, owned by root."""
+    """A file to install on a rack machine, owned by root: its path, content and mode."""
 
     path: PurePosixPath
     content: bytes
@@ -62,15 +62,15 @@ def aliases() -> tuple[tuple[str, str], ...]:
 
 
 def blind_token_value(secrets: Path) -> str:
-    """Return the value of the token without privileges, derived from the other one's."""
+    """Return the secret of the API token that has no privileges, derived from the main token."""
     full = uuid.UUID((secrets / "pve-token").read_text().strip())
     return str(uuid.uuid5(full, "blind"))
 
 
 def cluster_files(secrets: Path, topology: Topology) -> tuple[Shipped, ...]:
-    """Return the initial content of ``/etc/pve`` that depends on the secrets; paths relative to it.
+    """Return the initial files of ``/etc/pve`` that depend on the rack's secrets.
 
-    Identical on every hypervisor.
+    Their paths are relative to ``/etc/pve``. They are the same on every hypervisor.
     """
     full = hashed_token((secrets / "pve-token").read_text().strip())
     blind = hashed_token(blind_token_value(secrets))
@@ -108,13 +108,13 @@ def _package_files() -> Iterator[Shipped]:
 
 
 def shipped_units(package: Path) -> Iterator[Shipped]:
-    """Return the units beside a stand-in's code."""
+    """Return the systemd unit files that are packaged with a stand-in."""
     for source in sorted((package / "units").glob("*.service")):
         yield Shipped(UNIT_DIRECTORY / source.name, source.read_bytes(), 0o644)
 
 
 def wanted_units(package: Path) -> tuple[str, ...]:
-    """Return the names of the units beside a stand-in's code."""
+    """Return the names of the systemd units that are packaged with a stand-in."""
     return tuple(sorted(unit.name for unit in (package / "units").glob("*.service")))
 
 

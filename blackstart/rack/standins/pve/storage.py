@@ -45,7 +45,7 @@ _QCOW2_MAGIC = b"QFI\xfb"
 
 @dataclass(frozen=True, slots=True)
 class Volume:
-    """An item in a storage; sizes in bytes, ``ctime`` in seconds since 1970."""
+    """A volume in a storage; sizes are in bytes, and ``ctime`` is a Unix time."""
 
     volid: str
     content: str
@@ -57,7 +57,7 @@ class Volume:
 
 
 class Storage:
-    """All storages, seen from one node."""
+    """Gives access to all storages of the cluster, as one node sees them."""
 
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
@@ -72,9 +72,7 @@ class Storage:
         return [section for section in sections if _is_available_on(section, node)]
 
     def definitions(self) -> list[dict[str, Any]]:
-        """Return every section of ``storage.cfg``, of all nodes; switches as numbers, lists as
-        text.
-        """
+        """Return all storage definitions in ``storage.cfg``, as the API shows them."""
         path = self._layout.etc_pve / "storage.cfg"
         return [
             {
@@ -150,7 +148,7 @@ class Storage:
         return _storage_directory(section) / _SUBDIRECTORY[kind] / rest
 
     def allocate(self, volid: str, size: int, content: str) -> Path:
-        """Make an empty disk of this many bytes; raises ``Died`` when its storage takes none."""
+        """Create an empty disk of the given size. Raises ``Died`` if the storage holds no disks."""
         path, name = self.volume_path(volid), volid.partition(":")[0]
         if content not in self.declaration(name).words("content"):
             raise Died(f"Content type '{content}' is not available on storage '{name}'")
@@ -160,7 +158,7 @@ class Storage:
         return path
 
     def remove(self, volid: str) -> None:
-        """Delete a guest's disk, and its directory after the last one."""
+        """Delete a guest's disk, and the guest's directory if that was its last disk."""
         path = self.volume_path(volid)
         path.unlink(missing_ok=True)
         if not any(path.parent.iterdir()):
@@ -172,9 +170,9 @@ class Storage:
             raise Died(f"volume '{volid}' does not exist")
 
     def archived_configuration(self, volid: str) -> str:
-        """Return the configuration in a backup, with the disks that it has, as vzdump notes them.
+        """Return the guest configuration in a backup, with vzdump's comments about its disks.
 
-        Raises ``Died`` when there is no such archive, or it cannot be read.
+        Raises ``Died`` if the archive does not exist or cannot be read.
         """
         match = _BACKUP.fullmatch(volid.partition("/")[2])
         if not match:

@@ -36,7 +36,7 @@ _UPID = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Upid:
-    """A parsed UPID."""
+    """A parsed UPID, the unique id of a Proxmox VE task."""
 
     node: str
     pid: int
@@ -51,9 +51,7 @@ class Upid:
         return f"UPID:{self.node}:{numbers}:{self.kind}:{self.subject}:{self.user}:"
 
     def fields(self) -> dict[str, str | int]:
-        """Return the fields that every view of a task shows; a token's user is shown without the
-        token.
-        """
+        """Return the API fields that all task listings share, with user and token id separated."""
         user, _, token = self.user.partition("!")
         fields: dict[str, str | int] = {
             "upid": str(self),
@@ -77,7 +75,7 @@ def parse_upid(text: str) -> Upid:
 
 @dataclass(frozen=True, slots=True)
 class Finished:
-    """A line of the index; ``ended`` in seconds since 1970."""
+    """A finished task, as listed in the task index; ``ended`` is a Unix time."""
 
     upid: Upid
     ended: int
@@ -189,7 +187,7 @@ class Tasks:
         return sorted(self._active(), key=lambda upid: upid.starttime, reverse=True)
 
     def settle(self) -> None:
-        """Add tasks whose process is gone to the index, as lost."""
+        """Move tasks whose process has died from the active list to the index of finished tasks."""
         for entry in (self._directory / "active").iterdir():
             upid = parse_upid(entry.name)
             if not self.running(upid):

@@ -43,7 +43,7 @@ def main(arguments: list[str]) -> int:
 
 
 def table(units: UnitControl, now: float) -> Iterator[str]:
-    """Return the lines of the table at a time (seconds since 1970)."""
+    """Yield the lines of the ``maas status`` table; ``now`` is the current Unix time."""
     states = units.states(PEBBLE, NAMED, DHCPD)
     rows = [
         HEAD,

@@ -42,7 +42,7 @@ def main(arguments: list[str]) -> int:
 
 
 def _make_dynamic(client: Client, mac: str, dhcp: dict[str, Any]) -> None:
-    """Delete the reservation, so that dhcpd restarts without it; then make the entry."""
+    """Replace a MAC address's reservation with a dynamic dhcpd entry, which a restart loses."""
     held = [each for each in client.call("GET", "reservedips/") if each["mac_address"] == mac]
     if not held:
         raise Refusal(f"{mac} has no reserved IP")

@@ -43,9 +43,10 @@ def _list_ip_addresses(call: Call) -> Any:
 
 
 def _list_dns_resources(call: Call) -> Any:
-    """List DNS resources as with ``all=true``: the served records, then users' own names.
+    """List DNS resources as MAAS does with ``all=true``.
 
-    Users other than administrators see only names without another user's address.
+    The records that are served come first, then the names that users created. A user who is not an
+    administrator does not see names that point to another user's address.
     """
     state, user = call.maas.store.snapshot(), call.user
     own = [

@@ -36,7 +36,7 @@ _PROGRAMS = {PEBBLE: "maas", NAMED: "named", DHCPD: "dhcpd"}
 
 
 def may_see(node: Record, user: User) -> bool:
-    """Return whether MAAS shows a node to a user: hidden nodes are left out, not refused."""
+    """Return whether a user may see a node; MAAS silently omits the others from its lists."""
     return user.is_superuser or (node["owner"] == user.username and node["owner"] is not None)
 
 
@@ -90,7 +90,7 @@ def _node_json(state: State, node: Record) -> dict[str, Any]:
 
 
 def _service_set(units: UnitControl) -> list[dict[str, str]]:
-    """Return the present state of the services; the real MAAS reports it 30 s late."""
+    """Return the current state of the controller's services, which real MAAS reports 30 s late."""
     states = units.states(PEBBLE, NAMED, DHCPD)
     return [_service_json(name, unit, states.get(unit or "")) for name, unit in SERVICES.items()]
 

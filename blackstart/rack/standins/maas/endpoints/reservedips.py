@@ -58,10 +58,9 @@ def _parse_address_and_mac(call: Call) -> tuple[IPv4Address, str]:
 
 
 def _require_free(state: State, subnet: Record, address: IPv4Address, mac: str) -> None:
-    """Raise ``Refused`` for an address or MAC that is taken.
+    """Raise ``Refused`` if the IP or MAC address cannot be reserved because it is in use.
 
-    An address without an interface does not belong to another machine: a reserved IP is compatible
-    with a user's reservation of the address alone, such as DNS records make.
+    An address that a user has reserved without an interface, as for a DNS record, is not in use.
     """
     ip = str(address)
     if find(state, "reservedips", ip=ip) is not None:

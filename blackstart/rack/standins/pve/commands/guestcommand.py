@@ -65,7 +65,7 @@ def _add_arguments(parser: argparse.ArgumentParser, command: str) -> None:
 
 
 def as_task(node: Node, guest: Guest, verb: str, work: Work) -> None:
-    """Run the work as a task; raises ``Died`` with its exit status when it failed."""
+    """Run ``work`` as a Proxmox VE task. Raises ``Died`` with its exit status if it fails."""
     kind = task_kind(guest, verb)
     status = node.tasks.run(kind, str(guest.vmid), ROOT, work, _print)
     if status.startswith("WARNINGS: "):

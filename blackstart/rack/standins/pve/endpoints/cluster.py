@@ -213,7 +213,7 @@ def _quorum_device(call: Call) -> dict[str, str]:
 
 
 def quorum_device(path: Path) -> dict[str, str]:
-    """Return the report of the device's daemon; empty without one (corosync-qdevice-tool(8))."""
+    """Return the status that corosync's quorum device daemon reports; empty if there is none."""
     if not path.is_socket():
         return {}
     with socket.socket(socket.AF_UNIX) as daemon:

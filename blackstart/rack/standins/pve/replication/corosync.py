@@ -104,7 +104,7 @@ def parse_quorum(text: str) -> QuorumState:
 
 
 def membership(node: str, configuration: Configuration, state: QuorumState) -> Membership:
-    """Return the content of ``.members``; a node always sees itself."""
+    """Return the cluster membership for ``.members``, in which this node is always online."""
     return Membership(
         node=node,
         members={

@@ -52,10 +52,10 @@ def prepare(node: str, configuration: Configuration, state: Path, mount: BindMou
 
 
 def await_address(node: str, poll_s: float = 1.0) -> None:
-    """Wait until the node's name resolves to an address that others can reach.
+    """Wait until the node's name resolves to an address that other nodes can reach.
 
-    Proxmox VE's cluster file system does not start earlier either, and blocks the boot: Debian's
-    ``127.0.1.1 NAME`` line in ``/etc/hosts`` is enough to cause that.
+    Proxmox VE's cluster file system waits for this too, and blocks the boot meanwhile. Debian's
+    ``127.0.1.1 NAME`` line in ``/etc/hosts`` is enough to trigger that.
     """
     said = False
     while not _has_address(node):

@@ -26,7 +26,7 @@ class BindMount:
             print(f"{self._target} could not be made read-only yet", flush=True)
 
     def set_writable(self, writable: bool) -> bool:
-        """Allow or forbid changes; False when it must be tried again."""
+        """Make the mount writable or read-only; return ``False`` if that must be retried."""
         # Read-only fails as long as a process has a file open for writing.
         options = f"remount,bind,{'rw' if writable else 'ro'}"
         try:

@@ -48,8 +48,9 @@ class Credentials:
 
 
 class Peers:
-    """This node's side of all connections. ``heard`` is called with each node that was up to date
-    a moment ago.
+    """The connections over which this node replicates ``/etc/pve`` with the other nodes.
+
+    ``heard`` is called with the name of each node that has just been synchronised.
     """
 
     def __init__(
@@ -66,12 +67,12 @@ class Peers:
         self._changed: list[asyncio.Event] = []
 
     def wake(self) -> None:
-        """Tell the other nodes now, because something has changed."""
+        """Send this node's changes to the other nodes now, without waiting for the next round."""
         for changed in self._changed:
             changed.set()
 
     async def listen(self, address: str, port: int) -> None:
-        """Begin to listen; raises ``OSError`` (a TLS file that cannot be used is one)."""
+        """Start listening for other nodes. Raises ``OSError``, also for unusable TLS files."""
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         context.load_cert_chain(self._credentials.certificate, self._credentials.key)
         await asyncio.start_server(

@@ -1,8 +1,8 @@
-"""One node's copy of the configuration: its directory, and the version of each file.
+"""One node's copy of ``/etc/pve``, with a version number for each file.
 
-A change here is a new version, higher than any seen so far. Of two versions of a file the higher
-one is valid on every node; the writer decides a tie. Both are in one file that is replaced as a
-whole, so that a power cut leaves nothing half written.
+A local change gets a version higher than any seen so far. The higher of two versions wins on every
+node, and the writing node breaks a tie. Contents and versions are saved in one file that is
+replaced atomically, so that a power cut leaves nothing half written.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ Versions = dict[str, tuple[int, int]]
 
 
 class Entry(NamedTuple):
-    """A file's content in one version; no text means that it was deleted."""
+    """One version of a replicated file; its text is ``None`` if the file was deleted."""
 
     version: int
     writer: int
@@ -40,8 +40,9 @@ class Replica:
         self._members_version = 0
 
     def begin(self) -> None:
-        """Restore the directory from the saved versions; at the first start, record its content
-        instead.
+        """Load the saved file versions, and bring the directory in line with them.
+
+        On the first start there are none, and the directory's content becomes the first version.
         """
         self._tree.prepare()
         present = self._tree.scan()
@@ -55,10 +56,10 @@ class Replica:
                 self._tree.write(path, self._current_text(path))
 
     def notice_changes(self, *, settled: bool = True) -> bool:
-        """Make changes in the directory new versions; returns whether there were any.
+        """Record local file changes as new versions, and return whether there were any.
 
-        A change counts once two scans in a row saw the same, so that no half-written file is
-        passed on; ``settled=False`` takes it at once, for the end.
+        A change counts only when two scans in a row agree, so that a half-written file is never
+        replicated. With ``settled=False``, as at shutdown, it counts at once.
         """
         present = self._tree.scan()
         changes = {
@@ -76,7 +77,7 @@ class Replica:
         return {path: entry[:2] for path, entry in self._entries.items()}
 
     def missing(self, theirs: Mapping[str, tuple[int, int]]) -> list[str]:
-        """Return the files of which another node has a higher version."""
+        """Return the paths for which another node's version (``theirs``) is newer than ours."""
         ours = self.versions()
         return [path for path, it in theirs.items() if tuple(it) > ours.get(path, (0, 0))]
 

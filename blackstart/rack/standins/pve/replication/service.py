@@ -46,7 +46,7 @@ for its quorum device, and a new monitor begins with the current state.
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """The external dependencies of a cluster file system; tests use their own."""
+    """What the cluster file system service depends on; tests substitute their own."""
 
     configuration: Configuration
     credentials: Credentials
@@ -119,9 +119,7 @@ class Service:
         await asyncio.Event().wait()  # the end of a task counts as a failure
 
     def _update_writability(self) -> None:
-        """Make the mount writable if there is quorum and all present nodes have sent their
-        versions.
-        """
+        """Make the mount writable only with quorum, once all online nodes have synchronised."""
         configuration, present = self._setting.configuration, self._quorum.present
         # First, because ``.members`` explains why the mount is read-only.
         self._replica.publish_members(membership(self._node, configuration, self._quorum))
@@ -137,11 +135,11 @@ async def watch_quorum(
     command: tuple[str, ...] = MONITOR,
     ask_again_s: float = ASK_AGAIN_S,
 ) -> None:
-    """Report each state from corosync, until cancelled.
+    """Call back with each quorum state that corosync reports, until cancelled.
 
-    One process keeps running and prints a table at each change: polling would take a tenth of an
-    emulated processor. When it ends, there is no quorum. After ``ask_again_s`` seconds a new one
-    replaces it.
+    One long-running process prints a table at each change, since polling would take a tenth of an
+    emulated CPU. If it exits, quorum counts as lost, and it is restarted after ``ask_again_s``
+    seconds.
     """
     while True:
         try:

@@ -16,10 +16,11 @@ _TEMPORARY = re.compile(r"\.tmp\.\d+$")
 
 
 class Tree:
-    """Regular files below a directory; links and dot files at the top stay on this node.
+    """The directory that holds this node's copy of the replicated ``/etc/pve`` files.
 
-    Contents are text in which each character is a byte. As with Proxmox VE, the mode of a file
-    depends on its path alone.
+    Only regular files are replicated; links and top-level dot files stay local. Contents are
+    strings with one character for each byte. As in Proxmox VE, a file's mode depends only on its
+    path.
     """
 
     def __init__(self, root: Path, node: str, nodes: tuple[str, ...]) -> None:
