@@ -163,6 +163,9 @@ def pytest_xdist_setupnodes(config: pytest.Config, specs: Sequence[XSpec]) -> No
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """Three for each processor: many tests wait for a program or a time-out."""
-    most = 3 * (os.cpu_count() or 1)
+    """Start more workers than processors, because many tests wait for a program or a timeout.
+
+    The fast tests wait less, and each further worker collects all of them again.
+    """
+    most = (2 if config.option.suite == "fast" else 3) * (os.cpu_count() or 1)
     return min(most, len(config.args) // 2) if config.option.changed else most

@@ -58,7 +58,8 @@ PRODUCT = (
 IMPORTED = (
     *("allure_pytest.plugin", "anyio.pytest_plugin", "testinfra.plugin"),
     *("pytest_timeout", "xdist.plugin", "xdist.looponfail"),
-    *(*PRODUCT, "tests.untimed", "tests.fast_disk"),
+    *("platformdirs", "tomllib"),  # pytest imports these while it starts
+    *(*PRODUCT, "tests.untimed", "tests.fast_disk", "tests.simulation.site"),
 )
 SHARED = "BLACKSTART_TESTS_PYTHON"
 """Where the workers of one run find the stand-in that they share."""

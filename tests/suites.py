@@ -1,6 +1,7 @@
 """The split between the fast tests (``tox -e test``) and ``tox -e integration``.
 
-An integration test starts a real server, systemd, QEMU, a browser, Allure or a package installer.
+An integration test starts a real server, systemd, QEMU, a browser, Allure or a package installer,
+or needs the whole program in a new Python process.
 Every test that is not listed here is a fast one, so none can be left out of both suites.
 """
 
@@ -50,6 +51,12 @@ INTEGRATION = (
     "tests/unit/drivers/test_mqtt.py",
     "tests/unit/twin/test_machine.py",
     "tests/unit/faults/test_fill_memory.py",
+    # New Python processes: real signals, a real terminal, and imports that start from nothing
+    "tests/unit/cli/test_stopped_terminal.py",
+    "tests/unit/cli/test_verify_isolation.py::test_files_in_the_working_directory_shadow_no_module",
+    "tests/unit/replay/test_broken_off.py",
+    "tests/unit/test_children.py",
+    "tests/unit/test_extras.py",
 )
 """Directories, files, and single functions or classes, relative to the repository's root."""
 

@@ -43,7 +43,7 @@ def run(directory: Path, step: str) -> int:
     return subprocess.run(
         [*words, str(directory / "test_harness.py")],
         cwd=ROOT,
-        env={**os.environ, VARIABLE: step},
+        env={**os.environ, VARIABLE: step, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
         start_new_session=True,
         capture_output=True,
         timeout=240,
