@@ -25,6 +25,8 @@ INTEGRATION = (
     "tests/unit/test_wheel.py",
     "tests/unit/test_installation.py::test_the_printed_command_installs_with_pip_and_without",
     "tests/unit/cli/test_verify.py::test_an_installed_package_has_its_checks_with_it",
+    "tests/unit/twin/upgrade/test_install.py",
+    "tests/unit/twin/upgrade/test_release.py",
     "tests/unit/upgrades/test_collect_guest.py",
     "tests/unit/upgrades/test_pending.py::TestRealApt",
     # sshd
@@ -46,10 +48,11 @@ INTEGRATION = (
     "tests/contract/test_ipmi_driver.py",
     "tests/contract/test_ipmi_rack.py",
     "tests/unit/drivers/test_ipmi.py",
-    # A Dask cluster, an MQTT broker, QEMU, and a tmpfs that really fills
+    # A Dask cluster, an MQTT broker, QEMU, and real file systems
     "tests/unit/plugin/test_engine.py",
     "tests/unit/drivers/test_mqtt.py",
     "tests/unit/twin/test_machine.py",
+    "tests/unit/twin/frozen/test_btrfs.py",
     "tests/unit/faults/test_fill_memory.py",
     # New Python processes: real signals, a real terminal, and imports that start from nothing
     "tests/unit/cli/test_stopped_terminal.py",
