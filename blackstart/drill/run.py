@@ -371,6 +371,8 @@ class Run:
         plan, clock = self._plan, self._clock
         counted_from = self._began_at + (self._withheld_s or 0.0)
         left = self._terms.budget_s - (clock.monotonic() - counted_from)
+        if self._site.twin:  # a twin may boot slowly, so each subject's budget begins only now
+            counted_from = clock.monotonic()
 
         def progress(text: str) -> None:
             self._log.write("recover.progress", text=str(text))
@@ -389,7 +391,6 @@ class Run:
                     + item.budget_s
                     + self._site.inventory.hold
                     for item in subjects_of(self._site.inventory)
-                    if not self._site.twin  # only the scenario's budget limits the wait for twins
                 },
                 Reminder(clock, self._log.note),
             )
