@@ -52,6 +52,7 @@ INTEGRATION = (
     "tests/unit/plugin/test_engine.py",
     "tests/unit/drivers/test_mqtt.py",
     "tests/unit/twin/test_machine.py",
+    "tests/unit/twin/site/test_sandbox.py",
     "tests/unit/twin/frozen/test_btrfs.py",
     "tests/unit/faults/test_fill_memory.py",
     # New Python processes: real signals, a real terminal, and imports that start from nothing

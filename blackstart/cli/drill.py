@@ -43,7 +43,19 @@ SIMULATED_LOG = SIMULATED_HOME / "drill.log"
 TWIN_LOG = Path(TWIN_DRILLS).parent / "drill.log"
 TWIN_JOB = "scenarios/test_cold_start.py"
 """What ``--twin`` runs by default: the drill that few owners dare to run for real."""
-PATH_OPTIONS = frozenset({"--drills", "--alluredir", "--junitxml", "--junit-xml", "--rootdir"})
+VALUE_OPTIONS = frozenset(
+    {
+        "-k",
+        "-m",
+        "--drills",
+        "--ignore",
+        "--deselect",
+        "--alluredir",
+        "--junitxml",
+        "--junit-xml",
+        "--rootdir",
+    }
+)
 QUIETLY = ("-qq", "--no-header", "--tb=line", "-rN", "-oconsole_output_style=classic")
 """The pytest options that leave all output to blackstart's plugin."""
 FIRST_CONSENT = timedelta(days=30)
@@ -191,11 +203,14 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
 
 
 def _join_option_values(words: Sequence[str]) -> Iterator[str]:
-    """Write ``--drills DIR`` as one word, so that DIR is not taken for a directory of scenarios."""
+    """Join ``--drills DIR`` and ``-k checks`` into one word, which is not a test path."""
     remaining = iter(words)
     for word in remaining:
-        value = next(remaining, None) if word in PATH_OPTIONS else None
-        yield word if value is None else f"{word}={value}"
+        if word in VALUE_OPTIONS and (value := next(remaining, None)) is not None:
+            separator = "=" if word.startswith("--") or not value else ""
+            yield f"{word}{separator}{value}"
+        else:
+            yield word
 
 
 def _twin_words(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -13,16 +14,18 @@ from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.model.pacing import scale_for_slow_hosts
 from blackstart.pace import SLOWNESS
-from blackstart.plugin.display import DISPLAY
+from blackstart.plugin.display import DISPLAY, Display
 from blackstart.safety.halt import halt
 from blackstart.twin.loss import Loss
-from blackstart.twin.site.first_boot import CatchUp, is_accepted, wait_for_logins
+from blackstart.twin.site.catch_up import is_accepted
+from blackstart.twin.site.first_boot import boot_site
 from blackstart.twin.site.plan import SitePlan
 from blackstart.twin.site.running import Twins, running_twins
 from blackstart.twin.site.sandbox import SCRATCH
 from blackstart.wiring import Purpose, connect
 
 NO_CHECK = "checks read the real hosts; to boot a twin for them, use blackstart verify --twin"
+NOT_UP = "no drill ran, because the twins do not come up as the site runs"
 PLANNED = "this is only a plan, so no twin was booted"
 
 
@@ -87,25 +90,20 @@ class TwinSession:
             return None
         try:
             with display.showing_status("fetching the disk blocks of the last run"):
-                is_ready = self._boot(session.config, self._descriptors)
+                is_ready = self._boot(display, self._descriptors)
         except BlackstartError as error:
             self._unproven.append(f"no drill ran, because the twins did not start: {error}")
             return True
         return None if is_ready else True
 
-    def _boot(self, config: pytest.Config, descriptors: Mapping[str, int]) -> bool:
-        display = config.stash[DISPLAY]
+    def _boot(self, display: Display, descriptors: Mapping[str, int]) -> bool:
+        """Boot the twins, report how they differ from the site, and return whether to drill."""
         twins = self._twins = self._stack.enter_context(running_twins(self.plan, descriptors))
-        display.print("boot", f"{', '.join(twins.machines)}: as after a power cut")
         display.set_status("booting the twins", numbered=False)
-        stuck = wait_for_logins(twins, ssh_targets(self.inventory, self.plan.options.secrets))
-        if stuck:
-            self._unproven += (_describe(name, it) for name, it in stuck if it.lack)
-            return self._fail(config, [(name, it) for name, it in stuck if not it.lack])
-        twins.power.allow_reboots()
-        display.print("boot", "every twin accepts the login; comparing them with the real site")
-        with self.connected(None) as site:
-            result = CatchUp(twins, site, lambda text: display.print("boot", text)).run()
+        targets = ssh_targets(self.inventory, self.plan.options.secrets)
+        result = boot_site(
+            twins, targets, lambda: self.connected(None), lambda text: display.print("boot", text)
+        )
         if twins.broken:
             return False
         for name, loss in result.started:
@@ -121,22 +119,18 @@ class TwinSession:
             for name, reason in self.plan.survey.missing.items()
             if not is_accepted(twins, name)
         )
-        if result.failures:
-            return self._fail(config, result.failures)
-        self._stack.enter_context(
-            twins.watched(lambda why: halt(self.leases, self.inventory.site, why))
-        )
-        return True
-
-    def _fail(self, config: pytest.Config, failures: list[tuple[str, Loss]]) -> bool:
-        display = config.stash[DISPLAY]
-        for name, loss in failures:
+        for name, loss in result.failures:
             display.print("FAIL", f"after a cold start of the twins, {_describe(name, loss)}")
             if loss.fix:
                 display.print("fix", loss.fix)
-        display.print("result", "no drill ran, because the twins do not come up as the site runs")
-        self._failed = bool(failures)
-        return False
+        self._failed = bool(result.failures)
+        if self._failed or not result.is_usable:
+            display.print("result", NOT_UP)
+            self._unproven += [NOT_UP] * (not self._failed and not self._unproven)
+            return False
+        stop = partial(halt, self.leases, self.inventory.site)
+        self._stack.enter_context(twins.watched(stop))
+        return True
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_teardown(self, item: pytest.Item) -> None:

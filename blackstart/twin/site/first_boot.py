@@ -1,62 +1,64 @@
-"""Boot a site's twins, and bring them to the state in which the real site runs.
-
-A drill needs a healthy site to begin with, and a first boot loses whatever would not survive a cold
-start. So whatever runs on the real site and not on its twin is started by hand, as the owner once
-did; the drills then show whether it returns. What cannot be started is reported with its cause.
-"""
+"""Boot a site's twins, and confirm with a second boot whatever fails in the first."""
 
 from __future__ import annotations
 
-import shlex
-import time
-from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
-from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
-from functools import partial
+from contextlib import AbstractContextManager
+from dataclasses import replace
 
 from blackstart.drivers.base import Site
 from blackstart.drivers.ssh.connection import SshTarget
-from blackstart.errors import DriverError
-from blackstart.faults.running_guests import running_guests
 from blackstart.pace import paced
-from blackstart.twin import comparison, snapshot
 from blackstart.twin.boot import Boot, Expected
-from blackstart.twin.causes import NO_NETWORK, SLOW, Examiner
-from blackstart.twin.loss import COMPLETE, CONTAINERS, LOGIN, MOUNTS, NETWORK, PORTS, UNITS, Loss
+from blackstart.twin.loss import (
+    Lack,
+    Loss,
+)
+from blackstart.twin.site.catch_up import LEAST_BOOT_S, CatchUp, FirstBoot
 from blackstart.twin.site.running import Twins
-from blackstart.twin.site.selection import node_of
 
-GUESTS = "twin_runs_guests"
-LEAST_BOOT_S = paced(300.0)
-COMMAND_S = paced(60.0)
-POLL_S = 5.0
-PATIENCE_S = paced(5.0)
-"""How long something must be missing before it is started by hand, and between two attempts."""
-GIVE_UP_S = paced(20.0)
-"""How long nothing may change before what is still missing is reported."""
-MOST_ATTEMPTS = 3
-_CHECKS = (UNITS, PORTS, CONTAINERS, MOUNTS)
-"""What is compared on every machine. A node's addresses and routes are compared, too."""
-Key = tuple[str, str, str]
-"""A machine, a check and its subject."""
+ONCE = Lack("this happened in only one of two boots", transient=True)
 
 
-@dataclass(slots=True)
-class FirstBoot:
-    """How the twins' first boot differed from the real site; each loss is paired with its machine.
+def boot_site(
+    twins: Twins,
+    targets: Mapping[str, SshTarget],
+    connect: Callable[[], AbstractContextManager[Site]],
+    report: Callable[[str], None],
+) -> FirstBoot:
+    """Follow the twins' boot, and start what is missing. Raises ``Unproven`` if QEMU fails.
 
-    Attributes:
-        started: What ran only after it was started by hand.
-        failures: What could not be started, although the twin lacks nothing that it needs.
-        lacking: What could not be started, perhaps because of the twin. Its units are masked.
+    A slow computer can spoil a boot. So after a failure the twins lose their power once more, and
+    only what fails again is a failure.
     """
 
-    started: list[tuple[str, Loss]] = field(default_factory=list)
-    failures: list[tuple[str, Loss]] = field(default_factory=list)
-    lacking: list[tuple[str, Loss]] = field(default_factory=list)
+    def boot() -> FirstBoot:
+        if stuck := wait_for_logins(twins, targets):
+            failures = [it for it in stuck if it[1].lack is None]
+            return FirstBoot([], failures, [it for it in stuck if it[1].lack], is_usable=False)
+        twins.power.allow_reboots()
+        report("every twin accepts the login; comparing them with the real site")
+        with connect() as site:
+            return CatchUp(twins, site, report).run()
+
+    report(f"{', '.join(twins.machines)}: as after a power cut")
+    first = boot()
+    if not first.failures or twins.broken:
+        return first
+    name, loss = first.failures[0]
+    report(f"{name}: {loss.text}; cutting the power of all twins to confirm that")
+    for name in twins.machines:
+        twins.power.power_cycle(name)
+    second = boot()
+    before, after = ({(name, it.key): it for name, it in run.failures} for run in (first, second))
+    once = {key: it for key, it in (before | after).items() if key not in before.keys() & after}
+    return replace(
+        second,
+        failures=[(key[0], it) for key, it in after.items() if key in before],
+        lacking=[*second.lacking, *((key[0], replace(it, lack=ONCE)) for key, it in once.items())],
+        is_usable=second.is_usable and not after,
+    )
 
 
 def wait_for_logins(twins: Twins, targets: Mapping[str, SshTarget]) -> list[tuple[str, Loss]]:
@@ -87,189 +89,3 @@ def wait_for_logins(twins: Twins, targets: Mapping[str, SshTarget]) -> list[tupl
     finally:
         pool.shutdown(wait=False)  # after an interrupt, the threads end when QEMU does
     return [(name, loss) for name, loss in losses.items() if loss is not None]
-
-
-def is_accepted(twins: Twins, machine: str, check: str = COMPLETE) -> bool:
-    """Report whether the inventory's ``accept:`` covers a check on a machine today."""
-    today, accepted = datetime.now(UTC).date(), twins.plan.real.accept
-    return any((it.check, it.target) == (check, machine) and today <= it.until for it in accepted)
-
-
-class CatchUp:
-    """Compares the booted twins with the real site, and starts what is missing.
-
-    Args:
-        site: The drivers of the twins.
-        report: Takes a line about the progress.
-    """
-
-    def __init__(self, twins: Twins, site: Site, report: Callable[[str], None]) -> None:
-        self._twins, self._site, self._report = twins, site, report
-        self._plan, self._originals = twins.plan, twins.plan.survey.originals
-        self._substituted: set[str] = set()
-        self._missing_since: dict[Key, float] = {}
-        self._attempts: Counter[Key] = Counter()
-        self._started: dict[Key, Loss] = {}
-
-    def run(self) -> FirstBoot:
-        """Return once the twins run everything, or nothing more can be started."""
-        budgets = [it.budget for it in self._site.inventory.guests.values()]
-        deadline = time.monotonic() + max(LEAST_BOOT_S, *budgets, 0)
-        changed_at, earlier = time.monotonic(), None
-        while (losses := self._compare()) and not self._twins.broken:
-            now = time.monotonic()
-            if earlier != losses.keys():
-                (name, _, _), loss = next(iter(losses.items()))
-                more = f" (and {len(losses) - 1} more)" * (len(losses) > 1)
-                self._report(f"waiting for {name}: {loss.text}{more}")
-            self._missing_since = {key: self._missing_since.get(key, now) for key in losses}
-            busy = self._start_missing(losses) or any(it.pending for it in losses.values())
-            if busy or earlier != losses.keys():
-                changed_at, earlier = time.monotonic(), losses.keys()
-            if now > deadline or now - changed_at > GIVE_UP_S:
-                break
-            time.sleep(POLL_S)
-            self._twins.check_machines()
-        result = FirstBoot([(key[0], it) for key, it in self._started.items() if key not in losses])
-        for name in dict.fromkeys(key[0] for key in losses):
-            for loss in self._explain(name, [it for key, it in losses.items() if key[0] == name]):
-                if loss.lack is None and not is_accepted(self._twins, name, loss.check):
-                    result.failures.append((name, loss))
-                else:
-                    result.lacking.append((name, loss))
-                    self._mask(name, loss)
-        for name, original in self._originals.items():
-            if comparison.has_systemd(original.snapshot):
-                self._run(name, "systemctl reset-failed")
-        return result
-
-    # --- Comparing.
-
-    def _compare(self) -> dict[Key, Loss]:
-        tasks = [(name, partial(self._compare_system, name)) for name in self._originals]
-        tasks += [(name, partial(self._missing_guests, name)) for name in self._plan.machines]
-        with ThreadPoolExecutor(len(tasks)) as pool:
-            found = list(pool.map(lambda task: (task[0], task[1]()), tasks))
-        losses = {(name, *loss.key): loss for name, own in found for loss in own}
-        stopped = {key[2] for key in losses if key[1] == GUESTS}
-        moved = dict(self._moved_guests(stopped))
-        losses = {key: it for key, it in losses.items() if key[0] not in {*stopped, *moved}}
-        return losses | {(name, *loss.key): loss for name, loss in moved.items()}
-
-    def _compare_system(self, name: str) -> list[Loss]:
-        original, runner = self._originals[name], self._site.runner
-        substituted = self._plan.substituted_mounts(name)
-        try:
-            if name not in self._substituted:
-                for path in substituted:
-                    runner.run(name, _empty_directory(path), timeout_s=COMMAND_S)
-                self._substituted.add(name)
-            for path in original.mount_servers.keys() - substituted:  # to trigger automounts
-                runner.run(name, f"timeout -k 1 10 stat {shlex.quote(path)}/.", timeout_s=COMMAND_S)
-            now = snapshot.take(runner, name, with_modules=False)
-        except DriverError as error:
-            runner.forget(name)
-            return [Loss(LOGIN, "no login", f"ssh fails: {str(error).removeprefix(f'{name}: ')}")]
-        host = self._plan.survey.hosts[node_of(self._plan.inventory, name)]
-        return [
-            self._without_false_lack(name, loss)
-            for loss in comparison.losses(host, original.snapshot, now)
-            if (loss.check in _CHECKS or (loss.check == NETWORK and original.host is not None))
-            and not (loss.check == MOUNTS and loss.subject in substituted)
-        ]
-
-    def _missing_guests(self, node: str) -> list[Loss]:
-        wanted = self._originals[node].guests
-        running: set[object] = set()
-        with suppress(DriverError):
-            running = {it.id for it in running_guests(self._site, node)} if wanted else set()
-        stopped = (name for name, guest in wanted.items() if guest.id not in running)
-        return [Loss(GUESTS, name, f"guest {name} does not run") for name in stopped]
-
-    def _moved_guests(self, stopped: set[str]) -> Iterator[tuple[str, Loss]]:
-        """Yield each running guest that lacks its declared address."""
-        guests = self._site.inventory.guests
-        for name, facts in self._site.guests.observe().items() if guests else ():
-            declared = guests.get(name)
-            if declared is None or not declared.running or name in stopped:
-                continue
-            reported = (facts.interfaces.value or {}).get(declared.mac, ())
-            has = [it.partition("/")[0] for it in reported]
-            if facts.interfaces.known and str(declared.address) not in has:
-                same_family = [it for it in has if (":" in it) == (declared.address.version == 6)]
-                found = ", ".join(same_family) or "no address"
-                text = f"guest {name} has {found} instead of {declared.address}"
-                fix = f"reserve {declared.address} for {declared.mac} in the DHCP server's files"
-                yield name, Loss(NETWORK, str(declared.address), text, fix=fix * bool(same_family))
-
-    def _without_false_lack(self, name: str, loss: Loss) -> Loss:
-        """Clear the excuses of a twin that is alone, because here the file server has one too."""
-        if loss.check == MOUNTS and loss.subject in self._originals[name].mount_servers:
-            unit = loss.unit or comparison.mount_unit(loss.subject)
-            return replace(loss, unit=unit, lack=None)
-        mounted = self._originals[name].mount_servers and not self._plan.substituted_mounts(name)
-        if loss.lack is comparison.NO_NAS and mounted:
-            return replace(loss, lack=None)
-        if loss.lack is NO_NETWORK and loss.unit.endswith(".mount") and mounted:
-            return replace(loss, lack=None)
-        return loss
-
-    def _explain(self, name: str, losses: list[Loss]) -> list[Loss]:
-        """Add the cause from the twin's logs to each loss."""
-        if name not in self._originals or any(it.check == LOGIN for it in losses):
-            return losses
-        machine = self._twins.machines[node_of(self._plan.inventory, name)]
-        examiner = Examiner(machine, self._originals[name].snapshot)
-        explained = examiner.explain(losses, self._site.runner, name)
-        found = (self._without_false_lack(name, loss) for loss in explained)
-        return [replace(it, lack=it.lack or SLOW) if it.pending else it for it in found]
-
-    # --- Starting.
-
-    def _start_missing(self, losses: Mapping[Key, Loss]) -> bool:
-        """Start what has been missing for a while, and report whether anything was tried."""
-        tried = False
-        for key, loss in losses.items():
-            name, command = key[0], self._start_command(key[0], loss)
-            due = time.monotonic() - self._missing_since[key] > PATIENCE_S
-            if command and due and not loss.pending and self._attempts[key] < MOST_ATTEMPTS:
-                if key not in self._started:
-                    (self._started[key],) = self._explain(name, [loss])
-                self._run(name, command)
-                self._attempts[key] += 1
-                self._missing_since[key], tried = time.monotonic(), True
-        return tried
-
-    def _start_command(self, name: str, loss: Loss) -> str:
-        if loss.check == GUESTS:
-            return self._originals[name].guests[loss.subject].start.command()
-        if loss.check == CONTAINERS and not loss.unit:
-            docker = (self._originals[name].snapshot.state.containers.value or {}).get(loss.subject)
-            engine, container = ("docker", docker.name) if docker else ("podman", loss.subject)
-            return shlex.join([engine, "start", "--", container])
-        if loss.unit:
-            unit = shlex.quote(loss.unit)
-            return f"systemctl reset-failed -- {unit}; systemctl start --no-block -- {unit}"
-        return shlex.join(["mount", "--", loss.subject]) if loss.check == MOUNTS else ""
-
-    def _mask(self, name: str, loss: Loss) -> None:
-        """Keep a unit that cannot run in a twin from failing again in every drill."""
-        if loss.check == UNITS and loss.unit and not (loss.lack and loss.lack.transient):
-            unit = shlex.quote(loss.unit)
-            link = f"ln -sf /dev/null /etc/systemd/system/{unit}"
-            self._run(name, f"systemctl stop -- {unit}; {link}; systemctl daemon-reload; sync")
-
-    def _run(self, name: str, command: str) -> None:
-        with suppress(DriverError):  # the next comparison, or the drill's guards, show the result
-            self._site.runner.run(name, command, timeout_s=COMMAND_S)
-
-
-def _empty_directory(path: str) -> str:
-    """Return the command that replaces a network mount with a tmpfs, also for later boots."""
-    unit = comparison.mount_unit(path)
-    text = f"[Mount]\nWhat=tmpfs\nWhere={path.replace('%', '%%')}\nType=tmpfs\n"
-    file, name = shlex.quote(f"/etc/systemd/system/{unit}"), shlex.quote(unit)
-    return (
-        f"printf %s {shlex.quote(text)} >{file}; sync; systemctl stop -- {name}; "
-        f"systemctl daemon-reload; systemctl reset-failed -- {name}; systemctl start -- {name}"
-    )

@@ -14,7 +14,9 @@ from blackstart.model.observed import Observed
 from blackstart.plugin import twin_session
 from blackstart.plugin.display import DISPLAY
 from blackstart.twin import snapshot
-from blackstart.twin.site import first_boot
+from blackstart.twin.causes import SLOW
+from blackstart.twin.loss import BOOTS, Loss
+from blackstart.twin.site import catch_up, first_boot
 from blackstart.twin.site.running import Twins
 from blackstart.upgrades.system_state import Container
 from tests.unit.twin import states
@@ -31,7 +33,7 @@ class Booted:
         self.monkeypatch = monkeypatch
         self.broken, self.fixes, self.commands, self.lines = {}, {}, [], []
         self.addresses = {name: str(it.address) for name, it in home.HOME.guests.items()}
-        self.kernel_log, self.changed_blocks = "", []
+        self.kernel_log, self.changed_blocks, self.stuck = "", [], []
 
     def run(self, host, command, **_):
         self.commands.append((host, command))
@@ -71,17 +73,18 @@ class Booted:
             name: SimpleNamespace(plan=it, cache=cache, process=process, overlays=[])
             for name, it in plan.machines.items()
         }
-        twins = Twins(plan, machines, SimpleNamespace(allow_reboots=lambda: None))
+        power = SimpleNamespace(allow_reboots=list, power_cycle=lambda it: self.run(it, "cycle"))
+        twins = Twins(plan, machines, power)
         site = SimpleNamespace(inventory=plan.inventory, runner=self, guests=self)
         session = twin_session.TwinSession(plan, {})
         session._site = site
         for module, name, value in (
             (snapshot, "take", self.take),
-            (first_boot, "running_guests", self.running_guests),
-            *((first_boot, it, 0) for it in ("POLL_S", "PATIENCE_S")),
-            (first_boot, "GIVE_UP_S", 0.05),
+            (catch_up, "running_guests", self.running_guests),
+            *((catch_up, it, 0) for it in ("POLL_S", "PATIENCE_S")),
+            (catch_up, "GIVE_UP_S", 0.05),
             (twin_session, "running_twins", lambda *_: nullcontext(twins)),
-            (twin_session, "wait_for_logins", lambda *_: []),
+            (first_boot, "wait_for_logins", lambda *_: self.stuck),
             (twin_session, "ssh_targets", lambda *_: {}),
             (twin_session, "halt", lambda *_: None),
             (session, "connected", lambda _: nullcontext(site)),
@@ -144,7 +147,20 @@ def test_a_mount_from_a_twin_that_cannot_be_started_fails(booted):
     booted.broken["hv"] = states.snapshot()
     assert booted.drill(home.plan()) == (False, 1)
     assert "FAIL after a cold start of the twins, hv: /mnt/media" in booted.output
-    assert sum("start" in it for _, it in booted.commands) == first_boot.MOST_ATTEMPTS
+    assert sum("start" in it for _, it in booted.commands) == 2 * catch_up.MOST_ATTEMPTS
+
+
+def test_a_failure_that_a_second_boot_does_not_repeat_is_unproven(booted):
+    booted.broken["hv"], booted.fixes["cycle"] = states.snapshot(), "hv"
+    assert booted.drill(home.plan()) == (True, Unproven.exit_code)
+    assert "only one of two boots" in booted.output
+
+
+@pytest.mark.parametrize(("lack", "code"), [(None, 1), (SLOW, Unproven.exit_code)])
+def test_a_twin_without_a_login_stops_the_drills(booted, lack, code):
+    booted.stuck = [("nas", Loss(BOOTS, "no login", "the kernel panics", lack=lack))]
+    assert booted.drill(home.plan()) == (False, code)
+    assert "nas: the kernel panics" in booted.output
 
 
 def test_an_accepted_loss_does_not_stop_the_drills(booted):
@@ -156,7 +172,7 @@ def test_an_accepted_loss_does_not_stop_the_drills(booted):
 def test_a_guest_that_moved_fails_with_both_addresses_and_no_ssh_error(booted):
     booted.addresses["web"], booted.broken["web"] = "192.0.2.150", Unreachable("no route")
     assert booted.drill(home.plan()) == (False, 1)
-    assert "guest web has 192.0.2.150 instead of 192.0.2.80" in booted.output
+    assert "guest web has 192.0.2.150 instead of its address 192.0.2.80" in booted.output
     assert "no route" not in booted.output
 
 

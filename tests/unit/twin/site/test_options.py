@@ -36,8 +36,8 @@ def test_twins_need_no_arming_and_get_a_cold_start_by_default(pytest_words):
 
 def test_an_existing_drills_directory_is_not_taken_for_scenarios(pytest_words, tmp_path):
     (tmp_path / "kept").mkdir()
-    words = pytest_words("--twin", "-k", "nas", "--drills", "kept")
-    assert {"--drills=kept", "--shipped=all"} <= {*words}
+    words = pytest_words("--twin", "-k", "kept", "--drills", "kept")
+    assert {"-kkept", "--drills=kept", "--shipped=all"} <= {*words}
 
 
 @pytest.mark.parametrize(
