@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from blackstart.rehearsal import upgrade_model
-from blackstart.twin.causes import NO_NETWORK
+from blackstart.twin.causes import NO_NETWORK, SLOW
 from blackstart.twin.loss import (
     BOOTS,
     LOGIN,
@@ -18,6 +18,7 @@ from blackstart.twin.loss import (
     Lack,
     Loss,
 )
+from blackstart.twin.machine import Plan
 
 ALREADY_LOST = Lack("the twin also had this loss before the upgrade, perhaps for another reason")
 _DISK_NAME = re.compile(r"/dev/disk/by-(?:id|path)/[\w:.@+-]*\w")
@@ -48,15 +49,17 @@ def as_upgrade_loss(loss: Loss, *, logged_in: bool) -> Loss:
     return replace(loss, check=check, text=f"after the upgrade, {loss.text}")
 
 
-def lack_of_script(output: str, before: Iterable[Loss], devices: Collection[str]) -> Lack | None:
+def lack_of_script(output: str, before: Iterable[Loss], plan: Plan) -> Lack | None:
     """Return why a package's script may fail only in the twin, given the end of its output.
 
-    ``before`` are the twin's losses before the upgrade, and ``devices`` the host's block devices.
+    ``before`` are the twin's losses before the upgrade.
     """
     if upgrade_model.NO_NETWORK.search(output):
         return NO_NETWORK
-    if any(name in devices for name in _DISK_NAME.findall(output)):
+    if any(name in plan.host.block_devices for name in _DISK_NAME.findall(output)):
         return Lack("this disk may have another name in the twin")
+    if not plan.emulator.kvm and re.search(r"timed out|timeout was exceeded", output, re.I):
+        return SLOW
     for loss in before:
         unit = re.escape(loss.unit)
         named = rf"(?<![\w@.-]){unit}\b|initscript {unit.removesuffix(re.escape('.service'))},"

@@ -73,7 +73,8 @@ class Session:
         script = f"exec 2>&1\n{SHELL('receive')}echo {_RECEIVED.decode()}"
         sent = 0
         for places, data in parcel.pieces(PIECE_BYTES):
-            self.report(f"transferring {what} ({sent >> 20} of {parcel.size >> 20} MiB)")
+            progress = f" ({sent >> 20} of {parcel.size >> 20} MiB)" * (parcel.size > PIECE_BYTES)
+            self.report(f"transferring {what}{progress}")
             self._retry(partial(self._send, _command(script, directory, *places), data))
             sent += len(data)
 

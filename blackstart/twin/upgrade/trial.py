@@ -116,7 +116,7 @@ class UpgradeTrial(Trial):
     def _failed_package(self, result: install.Installation, before: Sequence[Loss]) -> Loss:
         package, output = str(result.log.package), result.log.words
         examiner = Examiner(self.machine, self.expected.snapshot)
-        lack = attribution.lack_of_script(output, before, self.machine.plan.host.block_devices)
+        lack = attribution.lack_of_script(output, before, self.machine.plan)
         return Loss(
             UPGRADE_INSTALLS,
             package,

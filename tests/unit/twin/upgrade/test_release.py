@@ -1,5 +1,7 @@
 """Switching a twin's sources to another release, with a real apt."""
 
+import hashlib
+
 import pytest
 
 from blackstart.errors import Unproven
@@ -41,6 +43,22 @@ def test_the_new_release_is_installed_without_a_request_by_apt(system):
         pass
     # apt's own http transport could not get past this proxy.
     system.write("etc/apt/apt.conf.d/proxy", f'Acquire::http::Proxy "{closed.url}";')
+    release.switch_release(system.session(), "new", 600)
+    install(system.session(), plan(system.session()), 600)
+    assert system.versions == ["app=2"]
+
+
+def test_lists_are_fetched_by_hash_from_a_mirror_as_in_debians_cloud_images(system):
+    system.install(system.package("app", "1"))
+    suite = system.publish("new", system.package("app", "2"))
+    (suite / "Release").write_text(f"Acquire-By-Hash: yes\n{(suite / 'Release').read_text()}")
+    index = suite / "main/binary-amd64/Packages.xz"
+    (by_hash := index.parent / "by-hash/SHA256").mkdir(parents=True)
+    index.rename(by_hash / hashlib.sha256(index.read_bytes()).hexdigest())
+    system.write("mirrors", f"{system.server.url}/debian\n")
+    source = f"URIs: mirror+file:{system.root}/mirrors\nSuites: old\nComponents: main\n"
+    system.write("etc/apt/sources.list", "")
+    system.write("etc/apt/sources.list.d/debian.sources", f"Types: deb\n{source}Trusted: yes\n")
     release.switch_release(system.session(), "new", 600)
     install(system.session(), plan(system.session()), 600)
     assert system.versions == ["app=2"]

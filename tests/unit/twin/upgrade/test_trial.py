@@ -1,5 +1,6 @@
 """The decision about an upgrade, given apt's result and what the twin's boots lose."""
 
+import socket
 from contextlib import nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
@@ -7,13 +8,15 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.cli.verify_twin import take_twin_options
-from blackstart.errors import Unproven, UsageError
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.errors import DriverError, Unproven, UsageError
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.rehearsal.upgrade_model import Log
 from blackstart.twin import findings as usual
 from blackstart.twin.boot import Outcome
 from blackstart.twin.causes import NO_HARDWARE, NO_NETWORK
+from blackstart.twin.emulator import OLDEST, Emulator
 from blackstart.twin.loss import (
     BOOTS,
     COMPLETE,
@@ -46,6 +49,7 @@ KERNEL = Package(
     urls=("http://example.org/token/linux.deb",),
 )
 PENDING = Upgrade(guest="nas", packages=(KERNEL,))
+EMULATED = Emulator(("qemu",), OLDEST)
 INSTALLED = Installation(Log(None, "", ()))
 
 
@@ -80,7 +84,7 @@ def run(monkeypatch):
         monkeypatch.setattr(module.install, "install", install)
         monkeypatch.setattr(module, "switch_release", lambda *_: None)
         monkeypatch.setattr(module, "codename", lambda _: "bookworm")
-        plan = SimpleNamespace(host=parts.host(block_devices=frozenset({DISK})), memory_mib=64)
+        plan = parts.plan(EMULATED, parts.host(block_devices=frozenset({DISK})))
         vars(trial).update(
             {
                 "losses": [*before],
@@ -164,6 +168,7 @@ def test_only_a_new_loss_is_blamed_on_the_upgrade(run, before, boots, verdict):
         (failed("Job for my-nginx.service failed"), [NGINX], Verdict.FAIL),
         (failed("Job for nginx.service failed"), [OFFLINE], Verdict.UNPROVEN),
         (failed('initscript nginx, action "start" failed'), [NGINX], Verdict.UNPROVEN),
+        (failed("Job failed because a timeout was exceeded."), [], Verdict.UNPROVEN),
         (failed("curl: Could not resolve host: example.org"), [], Verdict.UNPROVEN),
         (failed(f"{DISK} does not exist"), [], Verdict.UNPROVEN),
         (failed(f"{DISK}0 does not exist"), [], Verdict.FAIL),
@@ -222,6 +227,30 @@ def test_a_kernel_without_the_driver_of_a_host_device_fails(run, monkeypatch):
 def test_without_pending_packages_the_twin_is_not_rebooted(run):
     (finding,) = findings.findings(run(upgrade=Upgrade(guest="nas")), "verify")
     assert finding.not_applicable == "no package is pending"
+
+
+def test_the_upgrade_logs_in_to_the_twin_and_never_to_the_host(tmp_path):
+    def connect(address, port, _timeout_s):
+        attempts.append((address, port))
+        raise ConnectionRefusedError
+
+    attempts, known_hosts = [], tmp_path / "known_hosts"
+    known_hosts.touch()
+    with socket.create_server(("127.0.0.1", 0)) as host:
+        host.setblocking(False)
+        target = SshTarget("127.0.0.1", host.getsockname()[1], "root", None, known_hosts)
+        trial = module.UpgradeTrial("nas", target, None, None)
+        trial.expected = SimpleNamespace(target=target, address=parts.ADDRESS, port=22)
+        trial.machine = SimpleNamespace(
+            network=SimpleNamespace(connect=connect),
+            plan=parts.plan(EMULATED, parts.host()),
+            has_stopped=bool,
+        )
+        with trial._session() as session, pytest.raises(DriverError):
+            session.runner.run("nas", "true", timeout_s=30)
+        with pytest.raises(BlockingIOError):
+            host.accept()
+    assert {*attempts} == {(parts.ADDRESS, 22)}
 
 
 def options(*, upgrade, **given):
