@@ -147,7 +147,7 @@ class Boot:
         self._examiner = Examiner(machine, expected.snapshot)
         self._runner = self._new_runner()
         self._deadline = time.monotonic() + expected.timeout_s
-        self._served = machine.cache.served
+        self._read_before = machine.bytes_read()
         self._refusal: DriverError | None = None
         self._prompts: dict[str, Loss] = {}
         self._latest: Snapshot | None = None
@@ -236,7 +236,7 @@ class Boot:
                     return
                 time.sleep(POLL_S)
             else:
-                loading = machine.cache.served - self._served < LOADER_BYTES
+                loading = machine.bytes_read() - self._read_before < LOADER_BYTES
                 self._report("firmware and boot loader" if loading else "kernel and early boot")
             self._answer_prompt()
             self._raise_if_stuck()
@@ -292,7 +292,7 @@ class Boot:
             raise self._stuck(
                 BOOTS, dead_end.text, lack if dead_end.finds_no_disk and disks else None
             )
-        if self._machine.cache.served - self._served < LOADER_BYTES:
+        if self._machine.bytes_read() - self._read_before < LOADER_BYTES:
             plan = self._machine.plan
             # OVMF is silent until it starts a boot entry.
             started = plan.firmware is None or b"BdsDxe" in self._machine.serial_output()

@@ -70,7 +70,7 @@ class Console:
         self._read_at = 0.0
         self._changed_at = self._busy_at = self._sampled_at = time.monotonic()
         self._busy_s = machine.busy_seconds()
-        self._served = machine.cache.served
+        self._bytes_read = machine.bytes_read()
         self._searched = b""
 
     def update(self) -> None:
@@ -78,12 +78,12 @@ class Console:
         now = time.monotonic()
         if now - self._read_at < SCREEN_INTERVAL_S:
             return
-        busy_s, cache = self._machine.busy_seconds(), self._machine.cache
+        busy_s, bytes_read = self._machine.busy_seconds(), self._machine.bytes_read()
         if busy_s - self._busy_s > BUSY_SHARE * (now - self._sampled_at):
             self._busy_at = now
-        if cache.served != self._served or cache.is_waiting:
+        if bytes_read != self._bytes_read or self._machine.cache.is_waiting:
             self._changed_at = now
-        self._busy_s, self._served, self._sampled_at = busy_s, cache.served, now
+        self._busy_s, self._bytes_read, self._sampled_at = busy_s, bytes_read, now
         self.read()
 
     def read(self, *, thoroughly: bool = False) -> None:

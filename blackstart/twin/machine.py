@@ -226,6 +226,10 @@ class Machine:
         self.execute("set-action", reboot="shutdown")
         self.execute("cont")
 
+    def bytes_read(self) -> int:
+        """Return how much the twin has read from its disks, including what it wrote itself."""
+        return sum(it["stats"]["rd_bytes"] for it in self.execute("query-blockstats"))
+
     def busy_seconds(self) -> float:
         """Return how long QEMU has run or waited for a processor, which tells busy from idle."""
         total = 0

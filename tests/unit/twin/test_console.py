@@ -36,7 +36,7 @@ def test_text_off_the_grid_is_found_by_a_search():
 def console_with(output):
     machine = SimpleNamespace(
         busy_seconds=time.monotonic,
-        cache=SimpleNamespace(served=0),
+        bytes_read=int,
         screen=bytes,
         serial_output=output.encode,
     )

@@ -48,6 +48,22 @@ def test_a_write_goes_to_the_overlay_and_not_to_the_host(booted, image):
     assert nodes["nbd"] is True
 
 
+def test_a_read_from_the_overlay_counts_as_progress(qemu, image):
+    """After an upgrade, the kernel and the initrd are in the overlay and not on the host."""
+
+    def has_read_again():
+        if machine.has_stopped():  # SeaBIOS resets once more after a reset
+            machine.restart()
+        return machine.bytes_read() > before
+
+    with cache_of(image) as cache, Machine(parts.plan(qemu, parts.host()), cache) as machine:
+        wait_for_prompt(machine)
+        before, from_host = machine.bytes_read(), cache.served
+        machine.restart()
+        wait_until(has_read_again)
+        assert cache.served == from_host
+
+
 def test_the_console_is_read_from_the_screen(booted):
     console = Console(booted)
     console.read()
