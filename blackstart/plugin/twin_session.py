@@ -13,11 +13,13 @@ from blackstart.access import ssh_targets
 from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.model.pacing import scale_for_slow_hosts
+from blackstart.model.subjects import hosts_with_login
 from blackstart.pace import SLOWNESS
 from blackstart.plugin.display import DISPLAY, Display
+from blackstart.plugin.outcome import REFUSED
 from blackstart.safety.halt import halt
 from blackstart.twin.loss import Loss
-from blackstart.twin.site.catch_up import is_accepted
+from blackstart.twin.site.catch_up import FirstBoot, is_accepted
 from blackstart.twin.site.first_boot import boot_site
 from blackstart.twin.site.plan import SitePlan
 from blackstart.twin.site.running import Twins, running_twins
@@ -41,10 +43,10 @@ class TwinSession:
         self.plan, self._descriptors = plan, descriptors
         self.inventory = scale_for_slow_hosts(plan.inventory, SLOWNESS)
         self.leases = SCRATCH / "twins"
-        self._stack = ExitStack()
+        self._stack, self._watching = ExitStack(), ExitStack()
         self._twins: Twins | None = None
         self._site: Site | None = None
-        self._failed = False
+        self._failed = self._is_spoilt = False
         self._unproven: list[str] = []
         self._left_out = list(plan.left_out())
 
@@ -59,13 +61,17 @@ class TwinSession:
         return {key: text for key, lines in parts.items() if (text := "; ".join(lines))}
 
     @contextmanager
-    def connected(self, purpose: Purpose | None = "drills") -> Iterator[Site]:
-        """Yield the drivers of the running twins."""
+    def connected(self) -> Iterator[Site]:
+        """Yield the drivers with which the drills reach the running twins."""
+        with self._connect("drills") as self._site:
+            yield self._site
+
+    @contextmanager
+    def _connect(self, purpose: Purpose | None) -> Iterator[Site]:
         assert self._twins is not None
         secrets = self.plan.options.secrets
         with connect(self.inventory, rack_secrets=secrets, purpose=purpose) as site:
-            self._site = replace(site, power=self._twins.power, twin=True)
-            yield self._site
+            yield replace(site, power=self._twins.power, twin=True)
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
@@ -99,11 +105,8 @@ class TwinSession:
     def _boot(self, display: Display, descriptors: Mapping[str, int]) -> bool:
         """Boot the twins, report how they differ from the site, and return whether to drill."""
         twins = self._twins = self._stack.enter_context(running_twins(self.plan, descriptors))
-        display.set_status("booting the twins", numbered=False)
-        targets = ssh_targets(self.inventory, self.plan.options.secrets)
-        result = boot_site(
-            twins, targets, lambda: self.connected(None), lambda text: display.print("boot", text)
-        )
+        self._stack.enter_context(self._watching)
+        result = self._follow_boot(display, twins)
         if twins.broken:
             return False
         for name, loss in result.started:
@@ -128,9 +131,35 @@ class TwinSession:
             display.print("result", NOT_UP)
             self._unproven += [NOT_UP] * (not self._failed and not self._unproven)
             return False
-        stop = partial(halt, self.leases, self.inventory.site)
-        self._stack.enter_context(twins.watched(stop))
         return True
+
+    def _follow_boot(self, display: Display, twins: Twins) -> FirstBoot:
+        display.set_status("booting the twins", numbered=False)
+        targets = ssh_targets(self.inventory, self.plan.options.secrets)
+        result = boot_site(
+            twins, targets, partial(self._connect, None), partial(display.print, "boot")
+        )
+        self._watching.enter_context(twins.watched(partial(halt, self.leases, self.inventory.site)))
+        return result
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        """Note that a drill has left the twins in an unknown state."""
+        self._is_spoilt |= report.failed and not getattr(report, REFUSED, False)
+
+    def pytest_runtest_setup(self, item: pytest.Item) -> None:
+        """Replace the twins after a drill that did not pass, so that the next one is unaffected."""
+        twins = self._twins
+        if twins is None or twins.broken or not self._is_spoilt:
+            return
+        self._watching.close()
+        twins.start()
+        result = self._follow_boot(item.config.stash[DISPLAY], twins)
+        if self._site is not None:
+            for host in hosts_with_login(self.inventory):
+                self._site.runner.forget(host)
+        if not result.is_usable:
+            raise Unproven("the new twins for this drill do not come up as the site runs")
+        self._is_spoilt = False
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_teardown(self, item: pytest.Item) -> None:

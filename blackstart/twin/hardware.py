@@ -171,7 +171,7 @@ class _Layout:
                 self._add_unplaced_nic(nic, index)
 
     def _add_bridges(self, buses: Sequence[int]) -> None:
-        """Firmware numbers buses in order, so a bridge without devices fills each gap."""
+        """Add a PCI bridge for each bus. Empty bridges fill the gaps in the numbering."""
         last = 0
         for bus in buses:
             if gap := bus - last - 1:

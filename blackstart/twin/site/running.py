@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unproven
@@ -21,21 +21,43 @@ from blackstart.twin.site import substitutes, uplink
 from blackstart.twin.site.disk_relay import relayed_reader
 from blackstart.twin.site.plan import SitePlan
 from blackstart.twin.site.power import TwinPower
-from blackstart.twin.site.switch import Switch
+from blackstart.twin.site.switch import Switch, SwitchLink
 from blackstart.twin.trial import boot_order
 
 WATCH_S = 2.0
 COMMAND_S = paced(30.0)
 
 
-@dataclass(frozen=True, slots=True)
 class Twins:
-    """The running twins. ``broken`` says why a twin's behaviour no longer proves anything."""
+    """A site's twins in QEMU, and their switch. Only the thread that stays alive may start them.
 
-    plan: SitePlan
-    machines: Mapping[str, Machine]
-    power: TwinPower
-    broken: dict[str, str] = field(default_factory=dict)
+    Attributes:
+        broken: For some twins, why their behaviour no longer proves anything.
+    """
+
+    def __init__(
+        self, plan: SitePlan, caches: Mapping[str, BlockCache], taps: Mapping[str, int]
+    ) -> None:
+        self.plan, self._caches, self._taps = plan, caches, taps
+        self.machines: dict[str, Machine] = {}
+        self._links: dict[str, SwitchLink] = {}
+        self.power = TwinPower(self.machines, self._links)
+        self.broken: dict[str, str] = {}
+        self._running = ExitStack()
+
+    def start(self) -> None:
+        """Power new twins on, and discard any earlier ones. Raises ``Unproven``."""
+        self.close()
+        enter, plan = self._running.enter_context, self.plan
+        self._links |= enter(closing(Switch(plan.survey.hosts, plan.layout.lans, self._taps))).links
+        for name, cache in self._caches.items():
+            devices = hardware.devices(plan.machines[name].host, boot_order(cache))
+            planned = replace(plan.machines[name], devices=devices)
+            self.machines[name] = enter(Machine(planned, cache, self._links[name]))
+
+    def close(self) -> None:
+        """Discard the twins with all that they have written."""
+        self._running.close()
 
     def check_machines(self) -> None:
         """Add each twin to ``broken`` whose QEMU has ended, or whose disks have failed."""
@@ -110,21 +132,18 @@ def running_twins(plan: SitePlan, descriptors: Mapping[str, int]) -> Iterator[Tw
             reader = relayed_reader(enter(socket.socket(fileno=descriptors[name])), host.disks)
             caches[name] = enter(closing(BlockCache(reader, host.disks, plan.options.limit)))
         with ThreadPoolExecutor(len(caches)) as pool:
-            orders = list(pool.map(lambda name: _prefetch(plan, name, caches[name]), caches))
+            list(pool.map(lambda name: _prefetch(plan, name, caches[name]), caches))
+        for name, cache in caches.items():
+            stack.callback(_store, plan, name, cache)
         taps = enter(uplink.attached(plan.layout))
         enter(substitutes.serving(plan.real, plan.layout))
-        switch = enter(closing(Switch(plan.survey.hosts, plan.layout.lans, taps)))
-        machines = {}
-        for (name, cache), order in zip(caches.items(), orders, strict=True):
-            stack.callback(_store, plan, name, cache)
-            planned = plan.machines[name]
-            planned = replace(planned, devices=hardware.devices(planned.host, order))
-            machines[name] = enter(Machine(planned, cache, switch.links[name]))
-        yield Twins(plan, machines, TwinPower(machines, switch.links))
+        twins = enter(closing(Twins(plan, caches, taps)))
+        twins.start()
+        yield twins
 
 
-def _prefetch(plan: SitePlan, name: str, cache: BlockCache) -> list[int]:
-    """Fetch the known blocks as they are at one moment, and return the disks' boot order."""
+def _prefetch(plan: SitePlan, name: str, cache: BlockCache) -> None:
+    """Fetch the blocks that earlier runs needed, as they are at one moment."""
     options = plan.options
     if options.keep_blocks is not None:
         stored.load_blocks(cache, options.keep_blocks / f"{name}.blocks")
@@ -132,7 +151,6 @@ def _prefetch(plan: SitePlan, name: str, cache: BlockCache) -> list[int]:
     cache.prefetch(stored.load_order(cache, options.records / f"{name}.chunks"))
     if cache.fetched > before:
         cache.refresh()
-    return boot_order(cache)
 
 
 def _store(plan: SitePlan, name: str, cache: BlockCache) -> None:

@@ -59,6 +59,9 @@ def power(handover):
         twins.power.off_for("hv", 0.1)
         wait_until(lambda: boots() == 2)
         seen["on"] = twins.power.state("hv")
+        twins.start()
+        wait_until(lambda: shows("hv"))
+        seen["new"] = boots()
         twins.machines["nas"].process.kill()
         reasons = []
         with twins.watched(reasons.append):

@@ -64,8 +64,8 @@ class Booted:
     def print(self, label, text):
         self.lines.append(f"{label} {text}")
 
-    def drill(self, plan):
-        """Run one passing drill as pytest would; return whether it ran, and the exit code."""
+    def drill(self, plan, reports=()):
+        """Run a drill for each report, as pytest would; return whether they ran, and the status."""
         self.plan = plan
         cache = SimpleNamespace(error=None, limit=1, used={}, changed=lambda: self.changed_blocks)
         process = SimpleNamespace(poll=lambda: None)
@@ -74,7 +74,8 @@ class Booted:
             for name, it in plan.machines.items()
         }
         power = SimpleNamespace(allow_reboots=list, power_cycle=lambda it: self.run(it, "cycle"))
-        twins = Twins(plan, machines, power)
+        twins = Twins(plan, {}, {})
+        twins.machines, twins.power, twins.start = machines, power, lambda: self.run("all", "new")
         site = SimpleNamespace(inventory=plan.inventory, runner=self, guests=self)
         session = twin_session.TwinSession(plan, {})
         session._site = site
@@ -87,7 +88,7 @@ class Booted:
             (first_boot, "wait_for_logins", lambda *_: self.stuck),
             (twin_session, "ssh_targets", lambda *_: {}),
             (twin_session, "halt", lambda *_: None),
-            (session, "connected", lambda _: nullcontext(site)),
+            (session, "_connect", lambda _: nullcontext(site)),
         ):
             self.monkeypatch.setattr(module, name, value)
         display = SimpleNamespace(
@@ -96,10 +97,14 @@ class Booted:
         config = SimpleNamespace(
             stash={DISPLAY: display}, option=SimpleNamespace(collectonly=False)
         )
-        item = SimpleNamespace(get_closest_marker=lambda _: None)
+        item = SimpleNamespace(get_closest_marker=lambda _: None, config=config)
         run = SimpleNamespace(config=config, items=[item], testsfailed=0, exitstatus=0)
         if drilled := session.pytest_runtestloop(run) is None:
-            session.pytest_runtest_teardown(item)
+            for report in reports or [SimpleNamespace(failed=False)]:
+                session.pytest_runtest_setup(item)
+                session.pytest_runtest_logreport(report)
+                self.run("all", "drill")
+                session.pytest_runtest_teardown(item)
         with suppress(StopIteration):
             next(finishing := session.pytest_sessionfinish(run))
             next(finishing)
@@ -161,6 +166,15 @@ def test_a_twin_without_a_login_stops_the_drills(booted, lack, code):
     booted.stuck = [("nas", Loss(BOOTS, "no login", "the kernel panics", lack=lack))]
     assert booted.drill(home.plan()) == (False, code)
     assert "nas: the kernel panics" in booted.output
+
+
+def test_only_a_drill_that_ran_and_did_not_pass_is_followed_by_new_twins(booted):
+    refused = SimpleNamespace(failed=True, blackstart_refused=True)
+    passed, failed = SimpleNamespace(failed=False), SimpleNamespace(failed=True)
+    booted.drill(home.plan(), [passed, refused, failed, passed, passed])
+    assert " ".join(it for host, it in booted.commands if host == "all") == (
+        "drill drill drill new drill drill"
+    )
 
 
 def test_an_accepted_loss_does_not_stop_the_drills(booted):

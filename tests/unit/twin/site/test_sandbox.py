@@ -92,7 +92,7 @@ def test_substitutes_answer_for_the_router_and_there_is_no_way_out(capfd):
 def test_twins_lose_and_regain_power_and_a_dead_one_is_noticed(qemu, tmp_path, capfd):
     assert boot_two(qemu, tmp_path) == 0, capfd.readouterr().err
     seen = json.loads(capfd.readouterr().out)
-    assert (seen["off"], seen["on"]) == (["off", "on"], "on")
+    assert (seen["off"], seen["on"], seen["new"]) == (["off", "on"], "on", 1)
     assert seen["broken"] == ["the twin of nas broke: QEMU has ended"]
     assert "0 of those 1 blocks have changed" in seen["disks"][0]
     assert (tmp_path / "hv").read_bytes()[512:1024] == bytes(512), "the twin wrote to its overlay"
