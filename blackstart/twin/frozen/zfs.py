@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import hashlib
 import struct
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from blackstart.errors import Unproven
 from blackstart.twin.frozen.disks import Region, Saved
@@ -25,6 +26,12 @@ LABEL, RING = 256 << 10, 128 << 10
 _SLOT_SIZES = (1024, 2048, 4096, 8192)
 _UBERBLOCK_MAGIC = struct.pack("<Q", 0x00BAB10C)
 _TXG, _CHECKPOINT_TXG = 16, 200
+
+
+class _Uberblock(NamedTuple):
+    txg: int
+    at: int
+    size: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,10 +77,10 @@ class Pool:
         txg = query(script("zfs_txg", pool=self.change.pool)).strip()
         if not txg.isdecimal():
             raise Unproven(f"the history of {self.title} does not list the checkpoint")
-        rewound = [(place, at, *rewind(label, at, int(txg))) for place, at, label in labels]
-        if not any(found for *_, found in rewound):
+        last = last_written([(at, label) for _, at, label in labels], int(txg))
+        if last is None:
             raise Unproven(f"{self.title} overwrote the uberblock of its checkpoint too quickly")
-        return [Saved(place.disk, place.start + at, label) for place, at, label, _ in rewound]
+        return [Saved(it.disk, it.start + at, rewind(label, at, last)) for it, at, label in labels]
 
 
 def label_offsets(size: int) -> tuple[int, ...]:
@@ -82,24 +89,43 @@ def label_offsets(size: int) -> tuple[int, ...]:
     return 0, LABEL, end - 2 * LABEL, end - LABEL
 
 
-def rewind(label: bytes, offset: int, txg: int) -> tuple[bytes, bool]:
-    """Return a label with no uberblock but that of ``txg``, and whether it has that one.
+def last_written(labels: Iterable[tuple[int, bytes]], txg: int) -> int | None:
+    """Return the transaction whose uberblock shows the pool as it was after ``txg``.
+
+    A transaction without changes writes no uberblock, so that may be an earlier one. The result is
+    ``None`` if a ring has wrapped around since, which may have overwritten the right one.
+    """
+    found = [it for offset, label in labels for it in _uberblocks(label, offset)]
+    last = max((it.txg for it in found if it.txg <= txg), default=None)
+    # With multihost, one slot of the ring has another use.
+    if last is None or any(it.txg - last >= RING // it.size - 1 for it in found):
+        return None
+    return last
+
+
+def rewind(label: bytes, offset: int, txg: int) -> bytes:
+    """Return a label with no uberblock but that of ``txg``.
 
     The uberblock is marked as a checkpoint, as by ``zpool import --rewind-to-checkpoint``, so that
     ZFS ignores the intent log, whose blocks a checkpoint does not keep.
     """
-    for at in range(LABEL - RING, LABEL, _SLOT_SIZES[0]):
-        if label[at : at + 8] != _UBERBLOCK_MAGIC:
-            continue
-        if struct.unpack_from("<Q", label, at + _TXG)[0] != txg:
-            continue
-        for size in _SLOT_SIZES:
+    rewound = bytearray(label[: LABEL - RING].ljust(LABEL, b"\0"))
+    for found, at, size in _uberblocks(label, offset):
+        if found == txg:
             slot = bytearray(label[at : at + size])
-            if with_checksum(slot, offset + at) == slot:
-                struct.pack_into("<Q", slot, _CHECKPOINT_TXG, txg)
-                before = label[: LABEL - RING].ljust(at, b"\0")
-                return (before + with_checksum(slot, offset + at)).ljust(LABEL, b"\0"), True
-    return label[: LABEL - RING].ljust(LABEL, b"\0"), False
+            struct.pack_into("<Q", slot, _CHECKPOINT_TXG, txg)
+            rewound[at : at + size] = with_checksum(slot, offset + at)
+    return bytes(rewound)
+
+
+def _uberblocks(label: bytes, offset: int) -> Iterator[_Uberblock]:
+    """Yield the intact uberblocks of the label at this offset of its device."""
+    for at in range(LABEL - RING, LABEL, _SLOT_SIZES[0]):
+        if label[at : at + 8] == _UBERBLOCK_MAGIC:
+            for size in _SLOT_SIZES:
+                if with_checksum(slot := label[at : at + size], offset + at) == slot:
+                    yield _Uberblock(struct.unpack_from("<Q", slot, _TXG)[0], at, size)
+                    break
 
 
 def with_checksum(slot: bytes | bytearray, offset: int) -> bytes:

@@ -79,16 +79,23 @@ def label_with(txgs, offset, slot_size):
 @pytest.mark.parametrize("slot_size", [1024, 4096, 8192])
 def test_a_zfs_label_keeps_only_the_uberblock_of_the_checkpoint(slot_size):
     label = label_with([40, 41, 42], zfs.LABEL, slot_size)
-    rewound, found = zfs.rewind(label, zfs.LABEL, 41)
+    rewound = zfs.rewind(label, zfs.LABEL, 41)
     at = zfs.LABEL - zfs.RING + slot_size
     slot = rewound[at : at + slot_size]
-    assert found
     assert rewound == (label[: at - slot_size] + bytes(slot_size) + slot).ljust(zfs.LABEL, b"\0")
     assert struct.unpack_from("<16xQ176xQ", slot) == (41, 41)
     assert slot == zfs.with_checksum(slot, zfs.LABEL + at)
 
 
-def test_a_torn_or_overwritten_uberblock_is_not_used():
-    label = label_with([41], 0, 4096)
-    assert not zfs.rewind(label, 0, 40)[1]
-    assert not zfs.rewind(label.replace(struct.pack("<Q", 5000), bytes(8)), 0, 41)[1]
+@pytest.mark.parametrize(
+    ("txgs", "expected"),
+    [([27, 30, 31], 30), ([27, 28, 31], 28), ([31, 32], None), ([28, 31, 61], None)],
+    ids=["written", "without changes", "overwritten", "the ring has wrapped"],
+)
+def test_the_uberblock_of_a_checkpoint_is_the_last_one_written_until_then(txgs, expected):
+    assert zfs.last_written([(0, label_with(txgs, 0, 4096))], 30) == expected
+
+
+def test_a_torn_uberblock_is_not_used():
+    torn = label_with([30], 0, 4096).replace(struct.pack("<Q", 5000), bytes(8))
+    assert zfs.last_written([(0, torn)], 30) is None
