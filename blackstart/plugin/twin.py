@@ -100,14 +100,15 @@ def become_reader_process(
     from blackstart.signals import signals_as_interrupts
     from blackstart.twin import stored
     from blackstart.twin.resources import parse_limit
+    from blackstart.twin.site import reader_process
     from blackstart.twin.site.plan import Options, plan_site
-    from blackstart.twin.site.reader_process import describe_snapshots, run_drill_process
     from blackstart.ui.console import Console
     from blackstart.ui.terminal import print_line
 
     limit, kept = parse_limit(given.twin_limit), stored.cache_directory(given.twin_cache)
     location, console = location_of(inventory), Console(highlight=False)
     location.enter(command)
+    reader_process.die_with_parent()
     records = Path.cwd() / VERIFIED / "twin"
     options = Options(given.twin_of, limit, records, kept, location.secrets, location.boot_files)
 
@@ -121,12 +122,12 @@ def become_reader_process(
             for label, text in plan.lines():
                 report(label, text)
             if given.plan or given.collectonly:
-                for label, text in describe_snapshots(plan, runner):
+                for label, text in reader_process.describe_snapshots(plan, runner):
                     report(label, text)
                 plan.require_memory()
                 return TwinSession(plan, None)
             targets = ssh_targets(inventory, location.secrets)
-            code = run_drill_process(command, plan, runner, targets, report)
+            code = reader_process.run_drill_process(command, plan, runner, targets, report)
     except KeyboardInterrupt:
         sys.exit(pytest.ExitCode.INTERRUPTED)
     sys.exit(code if code >= 0 else 128 - code)

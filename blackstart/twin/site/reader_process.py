@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
+import signal
 import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
@@ -12,7 +14,9 @@ from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.pace import VARIABLE as SLOWNESS
 from blackstart.pace import paced
+from blackstart.signals import PARENT, end_with_parent
 from blackstart.twin import frozen
+from blackstart.twin.launcher import PR_SET_PDEATHSIG
 from blackstart.twin.site import disk_relay, sandbox
 from blackstart.twin.site.plan import SitePlan
 
@@ -20,6 +24,16 @@ SYNC_S = paced(120.0)
 CONNECT_S = paced(60.0)
 SLOWNESS_WITH_KVM, SLOWNESS_EMULATED = 2, 6
 """The factors for timeouts and budgets. Even with KVM, a twin's disks are behind ssh."""
+
+
+def die_with_parent() -> None:
+    """Have the kernel kill this process, and so the twins, if ``blackstart drill`` is killed.
+
+    Unlike a real drill, this has no fault to revert first. The dead-man timer removes snapshots.
+    """
+    if os.environ.get(PARENT) == str(os.getppid()):
+        ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL))
+    end_with_parent()  # in case it has ended already, or started this process through sudo
 
 
 def describe_snapshots(plan: SitePlan, runner: SshRunner) -> Iterator[tuple[str, str]]:

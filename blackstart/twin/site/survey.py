@@ -95,7 +95,8 @@ def survey_site(
             missing[name] = f"its node {guest.node} has no twin"
         elif inventory.ssh_of(name) is not None:
             readers[name] = partial(_read_system, runner, name)
-    return Survey(originals | _read_all(readers, missing), missing)
+    # A guest that cannot be read still runs in its node's twin, where the drills' guards find it.
+    return Survey(originals | _read_all(readers, {}), missing)
 
 
 def _read_all(

@@ -16,6 +16,7 @@ import pytest
 from blackstart.errors import Refusal, Unproven
 from blackstart.twin.reader import Reader
 from blackstart.twin.site import disk_relay, sandbox
+from blackstart.twin.site.reader_process import die_with_parent
 from tests.unit.twin.parts import LocalStreams, boot_sector, wait_until
 from tests.unit.twin.site import home
 
@@ -43,6 +44,8 @@ def run_inside(capfd, function, content, **options):
 
 def boot_two(qemu, directory, *arguments):
     """Act as the reader process of two hosts whose disks have only a boot sector."""
+    if arguments:
+        die_with_parent()
     plan, sockets = home.plan(qemu=qemu, records=directory / "records"), {}
     with ExitStack() as stack:
         for name, host in plan.survey.hosts.items():
@@ -99,7 +102,7 @@ def test_twins_lose_and_regain_power_and_a_dead_one_is_noticed(qemu, tmp_path, c
     assert {it.name for it in (tmp_path / "records").iterdir()} == {"hv.chunks", "nas.chunks"}
 
 
-def test_nothing_outlives_a_killed_reader_process(qemu, tmp_path):
+def test_nothing_outlives_a_killed_command(qemu, tmp_path):
     scratch = tmp_path / "scratch"
     scratch.mkdir()
     code = (
@@ -107,9 +110,8 @@ def test_nothing_outlives_a_killed_reader_process(qemu, tmp_path):
         f"it.boot_two({qemu!r}, pathlib.Path({str(tmp_path)!r}), 'wait')"
     )
     environment = os.environ | {"TMPDIR": str(scratch)}
-    with subprocess.Popen(
-        [sys.executable, "-c", code], stdout=subprocess.PIPE, env=environment
-    ) as it:
+    command = ["sh", "-c", 'BLACKSTART_PARENT=$$ "$0" -c "$1"; exit', sys.executable, code]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, env=environment) as it:
         processes = [Path("/proc", pid.decode()) for pid in it.stdout.readline().split()]
         it.send_signal(signal.SIGKILL)
     assert len(processes) == 3
