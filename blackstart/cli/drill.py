@@ -22,6 +22,7 @@ from blackstart.invocation import command_line, module_command, program_command,
 from blackstart.loader.inventory import load
 from blackstart.locate import MAIN_RACK, location_of
 from blackstart.location import HERE, Location, give_to_caller
+from blackstart.model.fault_table import kind_of
 from blackstart.model.inventory import Inventory
 from blackstart.monitoring import notify as telling
 from blackstart.monitoring import publish as monitoring
@@ -301,7 +302,8 @@ def print_overdue_findings(inventory: Inventory, pytest_args: Sequence[str]) -> 
 
 def require_consent(inventory: Inventory, file: str) -> None:
     """Raise ``Refusal``, with an entry to add, if no host of the site consents to any fault."""
-    if any(inventory.may_break(name) for name in (*inventory.nodes, *inventory.guests)):
+    consents = (inventory.may_break(name) for name in (*inventory.nodes, *inventory.guests))
+    if any(kind_of(fault).has_drill for given in consents for fault in given):
         return
     reachable = [name for name in inventory.nodes if inventory.ssh_of(name) is not None]
     if not reachable:

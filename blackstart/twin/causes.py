@@ -71,7 +71,8 @@ _HARDWARE_HELPERS = re.compile(
 )
 _ERROR = re.compile(
     r"error|fail|fatal|emerg|cannot|can't|could not|couldn't|unable|denied|invalid|no such"
-    r"|not found|bad |unknown|refus|in use|no space|cycle|exception|missing|timed out|not exist",
+    r"|not found|bad |unknown|refus|in use|no space|cycle|exception|missing|timed out|not exist"
+    r"|unavailable",
     re.IGNORECASE,
 )
 _SYSTEM_ERROR = re.compile(

@@ -388,5 +388,6 @@ def _find_undrilled_consents(
     for target in (*inventory.nodes, *inventory.guests):
         for fault, consent in inventory.may_break(target).items():
             scope = inventory.site if kind_of(fault).takes_all_down else target
-            if consent.until >= today and (scope, fault) not in done:
+            is_due = consent.until >= today and kind_of(fault).has_drill
+            if is_due and (scope, fault) not in done:
                 yield Undrilled(target=target, fault=fault)

@@ -7,6 +7,7 @@ did; the drills then show whether it returns. What cannot be started is reported
 
 from __future__ import annotations
 
+import re
 import shlex
 import time
 from collections import Counter
@@ -20,9 +21,11 @@ from functools import partial
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
 from blackstart.faults.running_guests import running_guests
+from blackstart.model.deadman import UNIT_PREFIX, DeadMan
 from blackstart.pace import paced
 from blackstart.twin import comparison, snapshot
 from blackstart.twin.causes import NO_NETWORK, SLOW, Examiner
+from blackstart.twin.frozen import CONSENT as SNAPSHOTS
 from blackstart.twin.loss import COMPLETE, CONTAINERS, LOGIN, MOUNTS, NETWORK, PORTS, UNITS, Loss
 from blackstart.twin.site.running import Twins
 from blackstart.twin.site.selection import node_of
@@ -83,6 +86,7 @@ class CatchUp:
 
     def run(self) -> FirstBoot:
         """Return once the twins run everything, or nothing more can be started."""
+        self._disarm_copied_timers()
         budgets = [it.budget for it in self._site.inventory.guests.values()]
         deadline = time.monotonic() + max(LEAST_BOOT_S, *budgets, 0)
         changed_at, earlier = time.monotonic(), None
@@ -112,6 +116,15 @@ class CatchUp:
             if comparison.has_systemd(original.snapshot):
                 self._run(name, "systemctl reset-failed")
         return result
+
+    def _disarm_copied_timers(self) -> None:
+        """Remove the dead-man timers of snapshots, which were armed when those were taken."""
+        for name in self._plan.machines:
+            if SNAPSHOTS in self._plan.real.may_break(name):
+                with suppress(DriverError):  # the guard against leftovers then refuses
+                    traces = " ".join(self._site.deadmen.traces(name))
+                    for found in set(re.findall(rf"{UNIT_PREFIX}(twin-\w+)", traces)):
+                        self._site.deadmen.disarm(DeadMan(found, name, 60))
 
     # --- Comparing.
 
@@ -192,7 +205,22 @@ class CatchUp:
         examiner = Examiner(machine, self._originals[name].snapshot)
         explained = examiner.explain(losses, self._site.runner, name)
         found = (self._without_false_lack(name, loss) for loss in explained)
+        found = (self._with_name_dependency(name, loss) for loss in found)
         return [replace(it, lack=it.lack or SLOW) if it.pending else it for it in found]
+
+    def _with_name_dependency(self, name: str, loss: Loss) -> Loss:
+        """Add to the cause of a lost mount that it needs DNS, which its log rarely says."""
+        original = self._originals[name]
+        for path, address in original.mount_servers.items():
+            mount = (original.snapshot.mounts or {}).get(path)
+            if (
+                mount
+                and loss.unit == comparison.mount_unit(path)
+                and str(address) not in mount.source
+            ):
+                needs = f"{mount.source} names its server, so the name must resolve during the boot"
+                return replace(loss, cause="; ".join(filter(None, (loss.cause, needs))))
+        return loss
 
     # --- Starting.
 
@@ -217,7 +245,7 @@ class CatchUp:
             docker = (self._originals[name].snapshot.state.containers.value or {}).get(loss.subject)
             engine, container = ("docker", docker.name) if docker else ("podman", loss.subject)
             return shlex.join([engine, "start", "--", container])
-        if loss.unit:
+        if loss.unit and not loss.unit.endswith(".scope"):  # a scope cannot be started
             unit = shlex.quote(loss.unit)
             return f"systemctl reset-failed -- {unit}; systemctl start --no-block -- {unit}"
         return shlex.join(["mount", "--", loss.subject]) if loss.check == MOUNTS else ""

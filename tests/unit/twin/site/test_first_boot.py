@@ -9,10 +9,12 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unproven, Unreachable
+from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Acceptance
 from blackstart.model.observed import Observed
 from blackstart.plugin import twin_session
 from blackstart.plugin.display import DISPLAY
+from blackstart.safety.deadman import DeadMen
 from blackstart.twin import snapshot
 from blackstart.twin.causes import SLOW
 from blackstart.twin.loss import BOOTS, Loss
@@ -39,7 +41,8 @@ class Booted:
         self.commands.append((host, command))
         for fix in [it for it in self.fixes if it in command]:
             self.broken.pop(self.fixes[fix], None)
-        return CommandResult(0, self.kernel_log * command.startswith("dmesg"), "")
+        answers = {"dmesg": self.kernel_log, "ls": "blackstart-deadman-twin-0a1b.timer"}
+        return CommandResult(0, answers.get(command.split()[0], ""), "")
 
     def forget(self, _host):
         pass
@@ -76,7 +79,9 @@ class Booted:
         power = SimpleNamespace(allow_reboots=list, power_cycle=lambda it: self.run(it, "cycle"))
         twins = Twins(plan, {}, {})
         twins.machines, twins.power, twins.start = machines, power, lambda: self.run("all", "new")
-        site = SimpleNamespace(inventory=plan.inventory, runner=self, guests=self)
+        site = SimpleNamespace(
+            inventory=plan.inventory, runner=self, guests=self, deadmen=DeadMen(self)
+        )
         session = twin_session.TwinSession(plan, {})
         session._site = site
         for module, name, value in (
@@ -175,6 +180,21 @@ def test_only_a_drill_that_ran_and_did_not_pass_is_followed_by_new_twins(booted)
     assert " ".join(it for host, it in booted.commands if host == "all") == (
         "drill drill drill new drill drill"
     )
+
+
+def test_a_lost_mount_whose_server_has_a_name_points_to_dns(booted):
+    booted.broken["hv"] = states.snapshot()
+    named = {**states.MOUNTS, "/mnt/media": states.Mount("files:/media", "nfs4")}
+    booted.drill(with_hv(states.snapshot(mounts=named)))
+    assert "files:/media names its server" in booted.output
+
+
+def test_the_timer_that_a_snapshot_has_copied_is_removed_from_the_twin(booted):
+    consent = "role: nas\n    may_break: {twin-snapshot: {until: 2099-01-01}}"
+    booted.drill(home.plan(parse(home.TEXT.replace("role: nas", consent), "home.yaml")))
+    removals = [(host, it) for host, it in booted.commands if "rm -rf" in it]
+    assert [host for host, _ in removals] == ["nas"]
+    assert "blackstart-deadman-twin-0a1b.timer" in removals[0][1]
 
 
 def test_an_accepted_loss_does_not_stop_the_drills(booted):
