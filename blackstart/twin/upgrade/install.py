@@ -31,12 +31,14 @@ class Installation:
 
     Attributes:
         failed: Whether dpkg failed in ``log.package``.
+        output: The last lines of that package's output.
         kernel_errors: The errors in the twin's kernel log, after a failure.
         removed_manual: The manually installed packages that were removed without a replacement.
     """
 
     log: Log
     failed: bool = False
+    output: tuple[str, ...] = ()
     kernel_errors: str = ""
     removed_manual: tuple[str, ...] = ()
 
@@ -71,7 +73,8 @@ def install(session: Session, upgrade: Upgrade, timeout_s: float) -> Installatio
     if code and log.package is None:
         raise Unproven(f"apt failed before upgrading any package: {log.words}")
     if code:
-        return Installation(log, failed=True, kernel_errors=session.run(SH("kernel_errors")))
+        output = tuple(session.run(SH("failed_output")).splitlines())
+        return Installation(log, True, output, kernel_errors=session.run(SH("kernel_errors")))
     session.run(SHELL("clean"), DIRECTORY)
     after = Installed.read(session.run(SHELL("packages")))
     if deviations := join_first_names(deviations_from_plan(before, after, upgrade)):

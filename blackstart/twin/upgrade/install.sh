@@ -11,5 +11,13 @@ apt-get -q -y --no-download --allow-downgrades --allow-remove-essential \
     -o Dir::Cache::archives="$PWD" -o APT::Sandbox::User=root -o DPkg::Lock::Timeout=600 \
     -o Dpkg::Use-Pty=false -o Dpkg::Options::=--force-confold dist-upgrade
 
+#: failed_output
+# Prints the end of what the first package that failed has printed.
+# shellcheck disable=SC2154 # the prologue sets jobs
+awk '/^dpkg: error/ { exit }
+    /^(Preparing to unpack|Unpacking|Setting up|Removing|Processing triggers for) / { n = 0; next }
+    NF && !/^(debconf \(developer\): |sudo: unable to resolve)/ { line[++n] = substr($0, 1, 1000) }
+    END { for (i = n > 20 ? n - 19 : 1; i <= n; i++) print line[i] }' "$jobs/packages/log"
+
 #: kernel_errors
 dmesg -l emerg,alert,crit,err 2>/dev/null | tail -n 50

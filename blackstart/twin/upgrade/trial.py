@@ -114,15 +114,16 @@ class UpgradeTrial(Trial):
         return not upgrade.is_empty
 
     def _failed_package(self, result: install.Installation, before: Sequence[Loss]) -> Loss:
-        package, output = str(result.log.package), result.log.words
+        package, last = str(result.log.package), result.log.words.split(" | ")
+        output = "\n".join([*result.output, *last])
         examiner = Examiner(self.machine, self.expected.snapshot)
         lack = attribution.lack_of_script(output, before, self.machine.plan)
         return Loss(
             UPGRADE_INSTALLS,
             package,
             f"the upgrade fails in {package}",
-            cause="; ".join(lines := [clean(line) for line in output.split(" | ")]),
-            evidence=tuple(f"dpkg: {line}" for line in lines),
+            cause="; ".join(map(clean, last)),
+            evidence=tuple(f"dpkg: {clean(line)}" for line in result.output or last),
             lack=lack or examiner.lack_of_machine(f"{output}\n{result.kernel_errors}"),
         )
 

@@ -34,11 +34,12 @@ def test_packages_are_installed_and_removed_and_changed_configuration_is_kept(sy
 
 def test_a_failed_script_names_its_package_and_cause(system):
     system.install(system.package("app", "1"), system.package("zoo", "1"))
-    script = "echo 'E: hook failed' >&2; exit 1"
+    script = "echo building; echo sudo: unable to resolve host; echo E: hook failed >&2; exit 1"
     system.offer(system.package("app", "2", postinst=script), system.package("zoo", "2"))
     result = upgrade(system)
     assert (result.failed, result.log.package) == (True, "app")
-    assert result.log.words.startswith("E: hook failed | ")
+    assert result.output == ("building", "E: hook failed")
+    assert "E: hook failed | " in result.log.words
 
 
 def test_a_download_with_another_digest_is_not_installed(system):

@@ -169,6 +169,7 @@ def test_only_a_new_loss_is_blamed_on_the_upgrade(run, before, boots, verdict):
         (failed("Job for nginx.service failed"), [OFFLINE], Verdict.UNPROVEN),
         (failed('initscript nginx, action "start" failed'), [NGINX], Verdict.UNPROVEN),
         (failed("Job failed because a timeout was exceeded."), [], Verdict.UNPROVEN),
+        (replace(failed("aborted"), output=("Network is unreachable",)), [], Verdict.UNPROVEN),
         (failed("curl: Could not resolve host: example.org"), [], Verdict.UNPROVEN),
         (failed(f"{DISK} does not exist"), [], Verdict.UNPROVEN),
         (failed(f"{DISK}0 does not exist"), [], Verdict.FAIL),
