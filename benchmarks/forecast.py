@@ -39,7 +39,7 @@ from one_host import one_host
 from blackstart.forecast.collect import calculate_expectation
 from blackstart.forecast.model import Basis, Forecast, Interval, PastDrill, Return, Score
 from blackstart.forecast.report import format_score
-from blackstart.forecast.scoring import calibration, score
+from blackstart.forecast.scoring import score, summarise_accuracy
 from blackstart.loader.inventory import load
 from blackstart.model.pacing import scale_for_slow_hosts
 from blackstart.pace import SLOWNESS
@@ -122,12 +122,12 @@ class Bench:
 @contextmanager
 def rack(processors: float | None) -> Iterator[Bench]:
     running = record.read()
-    if running is None or running.controller is None or not running.alive:
+    if running is None or running.controller is None or not running.is_controller_running:
         sys.exit("no rack is up; run: blackstart rack up (or give --one-host)")
     with ExitStack() as stack:
         if processors is not None:
             processes = [running.controller, *record.recorded_machine_processes()]
-            stack.enter_context(limited([it.pid for it in processes if it.alive], processors))
+            stack.enter_context(limited([it.pid for it in processes if it.is_running], processors))
         inventory = ROOT / "inventory" / INVENTORIES[running.topology]
         yield Bench(load(inventory).site, inventory, running.slowness)
 
@@ -249,8 +249,11 @@ def as_last_time(drill: PastDrill, last: PastDrill | None) -> Score:
     if last is not None:
         held_s = last.measured.held_s
         for subject, seen in last.measured.seen.items():
-            margin_s = GIVE_OR_TAKE * abs(seen.back_s - max(seen.gone_s, held_s))
-            intervals[subject] = (seen.back_s - held_s - margin_s, seen.back_s - held_s + margin_s)
+            margin_s = GIVE_OR_TAKE * abs(seen.recovery_midpoint_s - max(seen.gone_s, held_s))
+            intervals[subject] = (
+                seen.recovery_midpoint_s - held_s - margin_s,
+                seen.recovery_midpoint_s - held_s + margin_s,
+            )
     return _scored(drill, intervals)
 
 
@@ -262,7 +265,10 @@ def in_hindsight(drills: Sequence[PastDrill]) -> int:
         held_s = each.measured.held_s
         for subject, seen in each.measured.seen.items():
             if seen.upper_s is not None:
-                one = (seen.back_s - held_s, abs(seen.upper_s - max(seen.gone_s, held_s)))
+                one = (
+                    seen.recovery_midpoint_s - held_s,
+                    abs(seen.upper_s - max(seen.gone_s, held_s)),
+                )
                 returns.setdefault((each.occasion.scenario, subject), []).append(one)
     hits = 0
     for of_one in returns.values():
@@ -274,7 +280,7 @@ def in_hindsight(drills: Sequence[PastDrill]) -> int:
 
 def figures(scores: Sequence[Score]) -> dict[str, Any]:
     """``counted`` returns had an interval; ``width`` is the median share of the outage."""
-    whole = calibration(scores)
+    whole = summarise_accuracy(scores)
     return {
         "hits": whole.hits,
         "counted": whole.counted,

@@ -123,7 +123,10 @@ def main() -> None:
 
     image, emulator = prepare(Phases())
     runs: dict[str, list[dict[str, float]]] = defaultdict(list)
-    with demo.started(image, emulator) as live, TemporaryDirectory(dir="/var/tmp") as scratch:
+    with (
+        demo.running_demo_host(image, emulator) as live,
+        TemporaryDirectory(dir="/var/tmp") as scratch,
+    ):
         live.wait_until_booted()
         host, state = describe(live.runner, demo.NAME), snapshot.take(live.runner, demo.NAME)
         live.process.kill()

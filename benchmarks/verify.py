@@ -120,7 +120,7 @@ def main() -> None:
     """Print a line for each site, and keep all."""
     result: dict[str, Any] = {"goal_s": GOAL_S}
     running = record.read()
-    if running is not None and running.alive:
+    if running is not None and running.is_controller_running:
         inventory = ROOT / INVENTORIES[running.topology]
         result["rack"] = summed_up(inventory, [ran(VERIFY, inventory) for _ in range(ROUNDS)])
     result["guests"], result["ten times"] = (of_guests(*size) for size in SIZES.items())

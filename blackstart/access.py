@@ -109,7 +109,7 @@ def tunnels_of(inventory: Inventory, runner: SshRunner) -> Mapping[str, Tunnel]:
 
 def _login_key(target: SshTarget) -> str:
     """Return the key under which the typed password of a login is passed to pytest."""
-    return f"{target.user}@{target.place}"
+    return f"{target.user}@{target.known_hosts_name}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -194,7 +194,7 @@ def _sudo_settings(access: SshAccess, key: str, secrets: Path | None) -> Sudo | 
 
 
 def _build_target(login: SshLogin, address: str, secrets: Path | None) -> SshTarget:
-    def key(reference: str) -> Path:
+    def key_path(reference: str) -> Path:
         # A public key selects a key in the agent.
         return resolve_path(reference, secrets, private=not reference.endswith(".pub"))
 
@@ -203,10 +203,10 @@ def _build_target(login: SshLogin, address: str, secrets: Path | None) -> SshTar
         address=address,
         port=login.port,
         user=login.user,
-        key=key(login.key) if login.key else None,
+        key=key_path(login.key) if login.key else None,
         known_hosts=_resolve_known_hosts(login.known_hosts, secrets),
         alias=login.host_key_alias,
-        more_keys=tuple(map(key, login.more_keys)),
+        more_keys=tuple(map(key_path, login.more_keys)),
         any_key=login.agent_keys,
         agent=Path(agent.removeprefix("file:")).expanduser() if agent else None,
     )

@@ -45,7 +45,7 @@ class Location:
         return {}
 
     @property
-    def obstacle(self) -> str | None:
+    def why_cannot_run(self) -> str | None:
         """Return why the site's machines cannot run on this computer, or ``None`` if they can."""
         return None
 
@@ -68,7 +68,7 @@ class Location:
         return run_forwarding_signals([*caller_prefix(), *words], caller_environment())
 
     @contextmanager
-    def changing(self) -> Iterator[None]:
+    def holding_reset_privileges(self) -> Iterator[None]:
         """Hold the privileges needed to reset the site's machines during the block."""
         yield
 

@@ -115,7 +115,7 @@ def connect(
             names=names,
             certificates=certificates,
             authorities={
-                name: references.public(declared.ca)
+                name: references.public_file_path(declared.ca)
                 for name, declared in inventory.certificates.items()
             },
             offers=DhcpOffers(),
@@ -169,7 +169,7 @@ def _discover_undeclared(
     down = find_silent_endpoints(greetings)
     if down and purpose == "drills":  # a host may just be busy
         down = find_silent_endpoints({name: greetings[name] for name in down})
-    with wires.reachability.skipping(down):
+    with wires.reachability.marked_down(down):
         census = take_census(wires, containers=purpose == "drills")
     failing = {name: partial(_raise, error) for name, error in down.items()}
     return census, failing if purpose == "checks" else {}
@@ -204,7 +204,7 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
             hypervisors={
                 name: question
                 for driver in DRIVERS.values()
-                for name, question in driver.questions(wires).items()
+                for name, question in driver.doctor_tests(wires).items()
             },
             maas=maas,
             k3s=_connect_k3s(inventory, references, stack),
@@ -222,17 +222,17 @@ class _References:
         """Return a secret in plain text. Only drivers may receive it."""
         return resolve(reference, self._rack_secrets).get_secret_value()
 
-    def private(self, reference: str | None) -> Path | None:
+    def private_file_path(self, reference: str | None) -> Path | None:
         """Return the path of a file that other users must not be able to read."""
         return resolve_path(reference, self._rack_secrets) if reference else None
 
-    def public(self, reference: str) -> Path:
+    def public_file_path(self, reference: str) -> Path:
         """Return the path of a file that all users may read."""
         return resolve_path(reference, self._rack_secrets, private=False)
 
-    def authority(self, reference: str | None) -> Path | None:
+    def ca_file(self, reference: str | None) -> Path | None:
         """Return the path of a CA file, or ``None`` for the system's trust store."""
-        return self.public(reference) if reference else None
+        return self.public_file_path(reference) if reference else None
 
 
 def _ssh_connection_tests(
@@ -251,7 +251,7 @@ def _connect_k3s(inventory: Inventory, references: _References, stack: ExitStack
     if declared is None:
         return None
     servers = {name: _k3s_endpoint(inventory, name) for name in declared.servers}
-    kubeconfig = references.private(declared.kubeconfig)
+    kubeconfig = references.private_file_path(declared.kubeconfig)
     if kubeconfig is not None:
         login = read_login(
             kubeconfig,
@@ -265,7 +265,7 @@ def _connect_k3s(inventory: Inventory, references: _References, stack: ExitStack
         )
     else:
         token = references.text(declared.token or "")
-        api = K3sServers(servers, token=token, ca=references.public(declared.ca or ""))
+        api = K3sServers(servers, token=token, ca=references.public_file_path(declared.ca or ""))
     stack.callback(api.close)
     return api
 
@@ -289,7 +289,7 @@ def _create_maas_api(
     if declared is None:
         return None
     key = parse_key(references.text(declared.key))
-    ca = references.authority(declared.ca)
+    ca = references.ca_file(declared.ca)
     api = MaasApi(declared.url, key=key, ca=ca, fingerprint=declared.fingerprint)
     closing.callback(api.close)
     return api
@@ -335,7 +335,7 @@ def _redfish_controllers(inventory: Inventory, references: _References) -> Mappi
             system=node.out_of_band.system,
             user=node.out_of_band.user,
             password=references.text(node.out_of_band.password),
-            ca=references.authority(node.out_of_band.ca),
+            ca=references.ca_file(node.out_of_band.ca),
         )
         for name, node in inventory.nodes.items()
         if node.out_of_band is not None
@@ -352,5 +352,5 @@ def _create_probe_session(
     from blackstart.probes.plan import probes_for
     from blackstart.probes.runner import ProbeRunner
 
-    probes = probes_for(inventory, references.public, runner, tunnels)
+    probes = probes_for(inventory, references.public_file_path, runner, tunnels)
     return ProbeRunner(probes, clock, inventory.probing.rate_hz)

@@ -47,7 +47,7 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_docker import EngineContainer
 from blackstart.model.host_network import Card
 from blackstart.model.host_storage import Mounted
-from blackstart.model.host_units import ONLINE, TUNNELS, Unit, started_with_target
+from blackstart.model.host_units import ONLINE, TUNNELS, Unit, activated_around_target_time
 from blackstart.model.inventory import Inventory
 from blackstart.model.virtual_addresses import virtual_addresses_of
 
@@ -250,7 +250,7 @@ def _is_address_up_before_docker(
 def _has_docker_run_since_boot(facts: HostBootFacts) -> bool:
     """Return whether Docker has been running since the last boot without a restart."""
     online = next((unit for unit in value_of(facts.units) if unit.name == ONLINE), None)
-    return started_with_target(docker_unit(facts), online)
+    return activated_around_target_time(docker_unit(facts), online)
 
 
 def _was_address_up_at_last_boot(address: str, card: Card | None, facts: HostBootFacts) -> bool:

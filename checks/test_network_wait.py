@@ -30,9 +30,9 @@ from blackstart.model.host_units import (
     ONLINE,
     OWNERS,
     TUNNELS,
+    activated_around_target_time,
     missed_target_at_boot,
     services_awaited_by_network_online,
-    started_with_target,
     units_ordered_before,
 )
 from blackstart.model.inventory import Inventory
@@ -187,7 +187,7 @@ def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
         )
     # A NIC other than a tunnel may get its address in time, as it did at the last boot.
     beside = all(card.kind not in TUNNELS for card in late.values())
-    if beside and started_with_target(units[SSH], units.get(NETWORK)):
+    if beside and activated_around_target_time(units[SSH], units.get(NETWORK)):
         return
     quick = [
         card.name
@@ -299,7 +299,7 @@ def _expect_addresses_up_before_servers(
         elif not is_interface_up_before_unit(card, facts, line.unit):
             # The last boot shows whether the address is up in time. For a tunnel it shows only that
             # it was up in time once.
-            in_time = started_with_target(unit, units.get(NETWORK)) and not line.lasts
+            in_time = activated_around_target_time(unit, units.get(NETWORK)) and not line.lasts
             if made and not in_time:
                 late.append(line)
             elif made or (unit.after and not in_time and not _is_loopback(line.address)):

@@ -191,7 +191,7 @@ def _prepare_simulation() -> None:
     """Compile the patterns by which simulated hosts understand their commands."""
     with suppress(Exception):  # left to the fork, as an import is
         lines = import_module("blackstart.simulation.lines")
-        lines.patterns()
+        lines.builtin_command_patterns()
         lines.example_patterns()
 
 

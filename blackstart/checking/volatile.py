@@ -17,8 +17,8 @@ from blackstart.model.host_docker import EngineContainer
 from blackstart.model.host_units import (
     OWNERS,
     Unit,
+    activated_around_target_time,
     expand_unit_specifiers,
-    started_with_target,
     units_ordered_before,
 )
 
@@ -131,7 +131,7 @@ def _services_started_at_boot(facts: HostBootFacts) -> list[Unit]:
 def _came_up_at_boot(unit: Unit, facts: HostBootFacts) -> bool:
     target = next((it for it in value_of(facts.units) if it.name == "multi-user.target"), None)
     return target is not None and (
-        0 < unit.since_s <= target.since_s or started_with_target(unit, target)
+        0 < unit.since_s <= target.since_s or activated_around_target_time(unit, target)
     )
 
 

@@ -13,7 +13,7 @@ from blackstart.loader.inventory import load
 from blackstart.locate import enter_location
 from blackstart.model.address_findings import evaluate_address_book
 from blackstart.model.address_rows import address_book
-from blackstart.reports.addresses import WIDE, document, show
+from blackstart.reports.addresses import WIDE, address_book_as_json, print_address_book
 from blackstart.ui.output import console, write_atomically
 from blackstart.wiring import connect
 
@@ -37,8 +37,10 @@ def addresses(inventory_file: str, output: Path | None) -> None:
     judged = evaluate_address_book(book)
     # FORCE_COLOR makes rich treat every output as a terminal, but a pipe has no width.
     width = None if sys.stdout.isatty() else WIDE
-    show(console(output, width), book, judged)
+    print_address_book(console(output, width), book, judged)
     if output is not None:
-        text = json.dumps({"taken_at": facts.taken_at, **document(book, judged)}, indent=2)
+        text = json.dumps(
+            {"taken_at": facts.taken_at, **address_book_as_json(book, judged)}, indent=2
+        )
         write_atomically(f"{text}\n", output)
     sys.exit(judged.verdict.exit_code)

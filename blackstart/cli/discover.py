@@ -23,10 +23,10 @@ from blackstart.discover.compare import Entries, find_missing_entries, render_co
 from blackstart.discover.document import (
     NO_HOSTS,
     MaasFound,
-    cluster_text,
-    hosts_text,
-    inventory_text,
-    machines_text,
+    render_cluster_inventory,
+    render_hosts_inventory,
+    render_maas_inventory,
+    render_proxmox_inventory,
 )
 from blackstart.discover.entrance import Entrance, maas_url, parse_proxmox_url
 from blackstart.discover.hosts import Hosts
@@ -72,7 +72,7 @@ class _ApiOptions:
     fingerprint: str | None
 
     @property
-    def authority(self) -> str | None:
+    def ca_file_reference(self) -> str | None:
         """Return the CA file as a ``file:`` reference for the inventory."""
         return f"file:{self.ca}" if self.ca is not None else None
 
@@ -225,12 +225,16 @@ def _generate_inventory(
     if proxmox is not None and entrance is not None:
         seen = _survey_proxmox(proxmox, entrance)
         hosts = _add_cluster_nodes(hosts, seen, entrance, login)
-        access = Access(entrance, proxmox.secret, proxmox.authority, proxmox.fingerprint)
-        return inventory_text(seen, access, _survey_maas(maas) if maas else None, taken_at, hosts)
+        access = Access(entrance, proxmox.secret, proxmox.ca_file_reference, proxmox.fingerprint)
+        return render_proxmox_inventory(
+            seen, access, _survey_maas(maas) if maas else None, taken_at, hosts
+        )
     if maas is not None:
         found = _survey_maas(maas, alone=not hosts)
-        return cluster_text(hosts, found, taken_at) or machines_text(found, taken_at, hosts)
-    return hosts_text(hosts, taken_at)
+        return render_cluster_inventory(hosts, found, taken_at) or render_maas_inventory(
+            found, taken_at, hosts
+        )
+    return render_hosts_inventory(hosts, taken_at)
 
 
 def _add_cluster_nodes(
@@ -277,7 +281,7 @@ def _survey_proxmox(server: _ApiOptions, entrance: Entrance) -> Survey:
         port=entrance.port,
         fingerprints=pins,
     )
-    api.declared({entrance.host: "--{}"})
+    api.set_inventory_keys({entrance.host: "--{}"})
     try:
         with _explaining_api_errors(entrance.host, entrance.port, api.who):
             return survey(api)
@@ -321,7 +325,7 @@ def _survey_maas(server: _ApiOptions, *, alone: bool = False) -> MaasFound:
     finally:
         api.close()
     section = {"url": url, "key": server.secret}
-    section |= {"ca": server.authority} if server.authority else {}
+    section |= {"ca": server.ca_file_reference} if server.ca_file_reference else {}
     section |= {"fingerprint": server.fingerprint} if server.fingerprint else {}
     remarks = ["http:// exposes the API key to the whole network"] * (parts.scheme == "http")
     nodes = facts.nodes

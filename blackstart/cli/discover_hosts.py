@@ -120,7 +120,9 @@ def hosts_to_read(
     found: dict[object, HostToRead] = {}
     left_out: list[str] = []
 
-    def add(called: str, host: str, given: Mapping[str, object], *, libvirt: bool = False) -> None:
+    def add_host(
+        called: str, host: str, given: Mapping[str, object], *, libvirt: bool = False
+    ) -> None:
         login = login_for(host, plain, given)
         way = (login.host.lower(), login.access.port, login.access.jump)
         plainly = own and not login.redirected and not given["port"]
@@ -131,7 +133,7 @@ def hosts_to_read(
 
     for text in hosts:
         who, host, port = parse_ssh_destination(text, "HOST" if own else "--host")
-        add(host, host, {"user": who, "port": port})
+        add_host(host, host, {"user": who, "port": port})
     for file in inventories:
         for item in read_ansible(Path(file)):
             if item.apart:
@@ -140,13 +142,13 @@ def hosts_to_read(
             line = f"{file}:{item.line}"
             _, host, port = parse_ssh_destination(item.address, line)
             login: dict[str, object] = {"user": item.user, "port": item.port or port}
-            add(item.name, host, login | {"key": item.key and key_reference(item.key, line)})
+            add_host(item.name, host, login | {"key": item.key and key_reference(item.key, line)})
     for url in hypervisors:
         to = parse_libvirt_url(url)
         login = {"user": to.user, "port": to.port}
         login["key"] = to.key and key_reference(to.key, "--libvirt: keyfile")
         login["known_hosts"] = to.known_hosts and file_reference(to.known_hosts)
-        add(to.host, to.host, login, libvirt=True)
+        add_host(to.host, to.host, login, libvirt=True)
     if len(found) > MOST_HOSTS:
         raise UsageError(f"too many hosts ({len(found)}); give at most {MOST_HOSTS} at a time")
     return tuple(found.values()), tuple(left_out)
@@ -244,12 +246,12 @@ def _survey_hosts(
     local = local_sudo(items[min(here)].access) if here else None
     runner = LocalRunner(here, over_ssh, local)
 
-    def survey(keys: Iterable[str]) -> dict[str, HostSurvey | DriverError]:
+    def survey_in_parallel(keys: Iterable[str]) -> dict[str, HostSurvey | DriverError]:
         calls = {key: partial(survey_host, runner, key, timeout_s=HOST_S) for key in keys}
         return gather(calls, workers=WORKERS, timeout_s=ALL_S)
 
     try:
-        answers = survey(items)
+        answers = survey_in_parallel(items)
         with_sudo = []
         for key in (key for key, it in answers.items() if isinstance(it, HostSurvey)):
             target = targets[key]
@@ -258,7 +260,7 @@ def _survey_hosts(
                 with_sudo.append(SudoLogin(LOCAL, user, key, local, privilege))
             elif key not in here and target.sudo is not None:
                 with_sudo.append(sudo_login(over_ssh, key, target))
-        answers |= survey(prompt_for_passwords(with_sudo))
+        answers |= survey_in_parallel(prompt_for_passwords(with_sudo))
         for login in logins_with_privilege(Privilege.WRONG_PASSWORD, with_sudo):
             click.echo(f"{login.host}: sudo rejected the password of {login.user}", err=True)
         answers = {
@@ -294,7 +296,7 @@ def _list_guests(
         if isinstance(answer, HostSurvey) and (rows := ssh_hypervisors(answer))
     }
     surveys = gather(
-        {key: partial(driver.survey, runner, key) for key, driver in drivers.items()},
+        {key: partial(driver.discover_guests, runner, key) for key, driver in drivers.items()},
         workers=WORKERS,
         timeout_s=ALL_S,
     )
@@ -325,7 +327,7 @@ def try_logins(hosts: Iterable[str], plain: SshAccess) -> tuple[tuple[HostFound,
     host key is not contacted.
     """
 
-    def attempt(item: HostToRead) -> Hosts | str:
+    def try_login(item: HostToRead) -> Hosts | str:
         address = _resolve_addresses([item])[item]
         unknown = isinstance(address, str) and _unknown_host_key_hint(
             item, _build_ssh_target(address, item)
@@ -337,7 +339,7 @@ def try_logins(hosts: Iterable[str], plain: SshAccess) -> tuple[tuple[HostFound,
         except BlackstartError as error:
             return str(error)
 
-    results = [attempt(item) for item in hosts_to_read(hosts, (), (), plain)[0]]
+    results = [try_login(item) for item in hosts_to_read(hosts, (), (), plain)[0]]
     found = tuple(host for it in results if isinstance(it, Hosts) for host in it.found)
     return found, [why for it in results for why in ([it] if isinstance(it, str) else it.left_out)]
 
@@ -387,7 +389,7 @@ def _resolve_address(host: str) -> str:
             words = getattr(error, "strerror", None) or str(error)
             raise Unreachable(f"the name {host} could not be resolved ({words})") from None
         found = sorted((str(it[4][0]) for it in told), key=lambda it: family(it) or 0)
-    lasting = Entrance(found[0], 0).lasting
+    lasting = Entrance(found[0], 0).stable_ip
     if lasting is None:
         raise Unreachable(f"{found[0]} is a link-local address; give another address of the host")
     return lasting
@@ -444,8 +446,8 @@ def _has_host_key(target: SshTarget) -> bool:
 
 def _with_dns_answers(hosts: Hosts) -> Hosts:
     """Add to each host that is a DNS server its answers for the names of all hosts."""
-    domain, lookup = hosts.domain.value, DnsLookup()
-    servers = [host for host in hosts.found if host.listens(DNS_PORT)]
+    domain, lookup = hosts.most_common_domain.value, DnsLookup()
+    servers = [host for host in hosts.found if host.listens_on(DNS_PORT)]
     if domain is None or not servers:
         return hosts
     names = {f"{host.name}.{domain}": family(host.address) for host in hosts.found}

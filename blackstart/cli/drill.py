@@ -29,7 +29,7 @@ from blackstart.monitoring import publish as monitoring
 from blackstart.monitoring.notify import DRILLS as REAL_DRILLS
 from blackstart.monitoring.notify import drills_directory
 from blackstart.plugin.simulated import DRILLS, NOTHING_PROVEN, WORLD_ALONE
-from blackstart.reports.findings.table import shortened
+from blackstart.reports.findings.table import truncate_lines
 from blackstart.reports.findings.update import save_findings
 from blackstart.safety.private import private_umask
 from blackstart.shipped import PACKAGE, resolve_test_argument, shipped_module_name, short_path
@@ -151,7 +151,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     announce_site(short_path(inventory_file))
     inventory = load(Path(inventory_file))
     pytest_args = tuple(map(resolve_test_argument, _join_option_values(pytest_args)))
-    if twin_words := _twin_words(**twin_options):
+    if twin_words := _twin_pytest_options(**twin_options):
         conflicts = ["--simulated"] * simulated + [f"--arm={arm}"] * bool(arm)
         conflicts += [f"--world={world}"] * bool(world)
         words = [*select_scenarios(extent, pytest_args, TWIN_JOB), *twin_words, *conflicts]
@@ -184,7 +184,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     with telling.notifying_about_drills(inventory, pytest_args):
         if (
             inventory.rack is None
-            and not _names_files(pytest_args)
+            and not _has_path_arguments(pytest_args)
             and not _selects_by_keyword(pytest_args)
         ):
             require_consent(inventory, short_path(inventory_file))
@@ -214,7 +214,7 @@ def _join_option_values(words: Sequence[str]) -> Iterator[str]:
             yield word
 
 
-def _twin_words(
+def _twin_pytest_options(
     *, twin: bool, twin_of: Sequence[str], twin_limit: str | None, twin_cache: str | None
 ) -> list[str]:
     """Return pytest's form of ``--twin`` and its options; pytest validates them."""
@@ -278,8 +278,8 @@ def _simulate_if_no_machines(
 
     If they cannot run on this computer at all, exit as unproven after the simulated drills.
     """
-    if location.obstacle is not None:
-        echo(f"the practice cluster cannot run on this computer: {location.obstacle}")
+    if location.why_cannot_run is not None:
+        echo(f"the practice cluster cannot run on this computer: {location.why_cannot_run}")
         echo("running simulated drills instead")
         simulate(inventory_file, select_scenarios(extent, pytest_args), pytest_args)
         sys.exit(Refusal.exit_code)
@@ -294,7 +294,7 @@ def _simulate_if_no_machines(
 def print_overdue_findings(inventory: Inventory, pytest_args: Sequence[str]) -> None:
     """Print a line for each finding that is past its due date."""
     late, trouble = save_findings(inventory, drills_directory(pytest_args))
-    for line in shortened(late):
+    for line in truncate_lines(late):
         echo(f"overdue: {line}")
     if trouble:
         echo(trouble, err=True)
@@ -351,7 +351,7 @@ def select_scenarios(
 ) -> list[str]:
     """Return the pytest arguments that select the scenarios to run."""
     tour = ["--tour"] if extent == "each" else []
-    if _names_files(pytest_args):
+    if _has_path_arguments(pytest_args):
         return tour
     if extent or _selects_by_keyword(pytest_args):
         return [resolve_test_argument("scenarios"), BOTH, *tour]
@@ -362,7 +362,7 @@ def _selects_by_keyword(pytest_args: Sequence[str]) -> bool:
     return any(word.startswith("-k") for word in pytest_args)
 
 
-def _names_files(pytest_args: Sequence[str]) -> bool:
+def _has_path_arguments(pytest_args: Sequence[str]) -> bool:
     """Return whether the arguments name scenario files or directories."""
     return any(Path(word.split("::")[0]).exists() for word in pytest_args)
 

@@ -16,14 +16,14 @@ from blackstart.reports.evidence.pack import (
     MANIFEST,
     SIGNATURE,
     as_zip,
-    check,
     is_of_twin_drill,
     pack,
     sign,
-    signer,
     unzip,
+    verify_pack,
+    verify_signature,
 )
-from blackstart.reports.findings.book import current
+from blackstart.reports.findings.book import load_current_findings
 from blackstart.safety.place import user_at_host
 from blackstart.safety.private import write_private
 
@@ -80,7 +80,7 @@ def make(drill: str, drills: Path, output: Path, key: Path | None) -> None:
         )
     now = datetime.now(UTC).isoformat(timespec="seconds")
     directory = directory.absolute()
-    found = current(directory.parent, read_directory(directory).site).findings
+    found = load_current_findings(directory.parent, read_directory(directory).site).findings
     files = dict(pack(directory, made_at=now, made_by=user_at_host(), findings=found))
     if key is not None:
         files[SIGNATURE] = sign(files[MANIFEST], key)
@@ -103,7 +103,7 @@ def verify(pack_file: Path, signers: Path | None) -> None:
     missing or invalid.
     """
     files = unzip(pack_file)
-    manifest = check(files)
+    manifest = verify_pack(files)
     if signers is not None:
         if SIGNATURE not in files:
             raise Unproven(f"{pack_file} is not signed")
@@ -133,10 +133,10 @@ def _show_signer(manifest: bytes, signature: bytes, signers: Path, made_at: str)
         made = min(datetime.fromisoformat(made_at).astimezone(UTC), datetime.now(UTC))
     except (ValueError, OverflowError):
         raise Unproven(f"{MANIFEST}: made_at is not a valid time") from None
-    click.echo(f"signed by {signer(manifest, signature, signers, made)}")
+    click.echo(f"signed by {verify_signature(manifest, signature, signers, made)}")
     click.echo(f"the key's validity was checked as of {made.isoformat(timespec='seconds')}")
     try:
-        signer(manifest, signature, signers)
+        verify_signature(manifest, signature, signers)
     except Unproven:
         click.echo(
             "THE SIGNING KEY HAS EXPIRED since the date of the pack, and that date is "

@@ -15,8 +15,14 @@ from blackstart.cli.options import INVENTORY, JSON_AS_WELL, drills_option
 from blackstart.errors import UsageError
 from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
-from blackstart.reports.findings.book import Book, change, current, file_of, with_new_runs
-from blackstart.reports.findings.table import document, show
+from blackstart.reports.findings.book import (
+    Book,
+    findings_file,
+    load_current_findings,
+    update_under_lock,
+    with_new_runs,
+)
+from blackstart.reports.findings.table import findings_as_json, print_findings
 from blackstart.ui.output import console, write_atomically
 
 DRILLS = drills_option("The directory of stored drills; findings are stored beside it.")
@@ -48,10 +54,10 @@ def list_findings(inventory_file: str, drills: Path, output: Path | None, everyt
     """
     inventory = load(Path(inventory_file))
     today = datetime.now(UTC).date()
-    book = current(drills, inventory.site)
+    book = load_current_findings(drills, inventory.site)
     width = None if sys.stdout.isatty() else WIDE
-    show(console(output, width), book, inventory, today, everything=everything)
-    told = document(book, inventory, today)
+    print_findings(console(output, width), book, inventory, today, everything=everything)
+    told = findings_as_json(book, inventory, today)
     if output is not None:
         write_atomically(json.dumps(told, indent=2) + "\n", output)
     sys.exit({"pass": 0, "fail": 1}.get(told["verdict"], 3))
@@ -91,7 +97,7 @@ def set_due(day: datetime, ids: tuple[str, ...], inventory_file: str, drills: Pa
 def _update_findings(inventory_file: str, drills: Path, ids: Sequence[str], **changes: Any) -> None:
     site = load(Path(inventory_file)).site
 
-    def updated(before: Book) -> Book:
+    def apply_update(before: Book) -> Book:
         book = with_new_runs(before, drills)
         chosen = {_resolve_finding_id(book, given) for given in ids}
         kept = (
@@ -99,8 +105,8 @@ def _update_findings(inventory_file: str, drills: Path, ids: Sequence[str], **ch
         )
         return book.model_copy(update={"findings": tuple(kept)})
 
-    book = change(file_of(drills, site), updated)
-    for item in book.open:
+    book = update_under_lock(findings_file(drills, site), apply_update)
+    for item in book.open_findings:
         if any(item.id.startswith(given) for given in ids):
             due: date | str = item.due or "no date"
             click.echo(f"{item.id} {item.name}: {item.owner or 'no owner'}, {due}")
@@ -108,7 +114,7 @@ def _update_findings(inventory_file: str, drills: Path, ids: Sequence[str], **ch
 
 def _resolve_finding_id(book: Book, given: str) -> str:
     """Return the id of the only open finding with this prefix. Raises ``UsageError``."""
-    found = [item.id for item in book.open if given and item.id.startswith(given)]
+    found = [item.id for item in book.open_findings if given and item.id.startswith(given)]
     if len(found) != 1:
         several = (
             f"{len(found)} open findings begin with" if found else "no open finding has the id"

@@ -18,7 +18,7 @@ from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.loader.inventory import load
 from blackstart.locate import enter_location
 from blackstart.model.act import COLD_START
-from blackstart.reports.boot_graph.outlook import document, show
+from blackstart.reports.boot_graph.outlook import outlook_as_json, print_outlook
 from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
 from blackstart.shipped import short_path
 from blackstart.ui.output import console, write_atomically
@@ -66,13 +66,13 @@ def graph(
     measured = [(item.drill, item.back_s) for item in boot_recovery_history(inventory.site, drills)]
     told = analyse_boot_graph(boot_graph(given), inventory, measured)
     file = short_path(inventory_file)
-    show(console(output), told, everything=everything, inventory=file, expected=expected)
+    print_outlook(console(output), told, everything=everything, inventory=file, expected=expected)
     if svg is not None:
         from blackstart.reports.boot_graph.picture import draw
 
         draw(told, svg)
     if output is not None:
-        whole = {"taken_at": given.facts.taken_at, **document(told)}
+        whole = {"taken_at": given.facts.taken_at, **outlook_as_json(told)}
         whole["outage"] = expected.model_dump(mode="json")
         write_atomically(json.dumps(whole, indent=2) + "\n", output)
     sys.exit(told.verdict.exit_code)

@@ -14,7 +14,7 @@ from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.monitoring import publish as monitoring
 from blackstart.reports.history.record import history as read_history
-from blackstart.reports.history.table import document, show, show_status
+from blackstart.reports.history.table import history_as_json, print_history, show_status
 from blackstart.shipped import resolve_shipped
 from blackstart.ui.output import console, write_atomically
 
@@ -93,7 +93,7 @@ def history(  # noqa: PLR0913, PLR0917 - a parameter each
     finally:
         terminal = console(output, None if sys.stdout.isatty() else WIDE)
         show_status(terminal, monitoring.read_status(inventory, found, drills))
-        show(terminal, found, now, everything=everything)
+        print_history(terminal, found, now, everything=everything)
     if output is not None:
-        write_atomically(json.dumps(document(found), indent=2) + "\n", output)
+        write_atomically(json.dumps(history_as_json(found), indent=2) + "\n", output)
     sys.exit(found.verdict.exit_code)

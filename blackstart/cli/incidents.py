@@ -22,7 +22,7 @@ from blackstart.locate import MAIN_RACK, location_of
 from blackstart.model.inventory import Inventory
 from blackstart.replay import report as told
 from blackstart.replay.bench import RackBench
-from blackstart.replay.judging import Outcome, outcome
+from blackstart.replay.judging import Outcome, evaluate_replay
 from blackstart.replay.known import Known
 from blackstart.replay.loading import Case, cases, load_all, select_cases
 from blackstart.replay.records import Records, digest
@@ -65,7 +65,7 @@ class Replays:
     records: Records
 
     @classmethod
-    def of(cls, inventory_file: str, results: Path) -> Replays:
+    def from_inventory_file(cls, inventory_file: str, results: Path) -> Replays:
         """Load a rack's inventory and incidents. Raises ``UsageError`` for any other site."""
         file = Path(inventory_file).resolve()
         inventory = load(file)
@@ -75,21 +75,22 @@ class Replays:
                 "cluster); incidents change files and "
                 "stop guests, so they are replayed only on the built-in rack (inventory/rack.yaml)"
             )
-        known = Known.of(PACKAGE / "checks", PACKAGE / "scenarios", inventory)
+        known = Known.collect_names(PACKAGE / "checks", PACKAGE / "scenarios", inventory)
         code = digest(file, *CODE)
         found = cases(load_all(PACKAGE / "incidents", known))
         own = results if inventory.rack == MAIN_RACK else results / inventory.rack
         return cls(file, inventory, found, Records(own.resolve(), code))
 
     @contextmanager
-    def replaying(self) -> Iterator[Replay]:
+    def locked_replay(self) -> Iterator[Replay]:
         """Lock the rack, reset it to its saved healthy state, and yield a ``Replay`` for it.
 
         A signal acts like Ctrl-C: the drill rolls back, the replayed misconfiguration is undone,
         and the rack is reset.
 
         Raises ``Refusal`` if another replay or a drill is running, or if an earlier
-        misconfiguration is still applied. Raises ``Unproven`` if ``Replay.begin`` does.
+        misconfiguration is still applied. Raises ``Unproven`` if
+        ``Replay.reset_and_record_baseline`` does.
         """
         site, clock, drills = self.inventory.site, SystemClock(), lease_directory()
         log = self.records.directory / "log.txt"
@@ -101,25 +102,31 @@ class Replays:
             "practice cluster",
         )
         only_one = hold_site_lock(site, why, clock, drills / "incidents", stop=stop)
-        with location_of(self.inventory).changing(), signals_as_interrupts(), only_one:
+        with (
+            location_of(self.inventory).holding_reset_privileges(),
+            signals_as_interrupts(),
+            only_one,
+        ):
             with hold_site_lock(site, f"{why}: a reset", clock, drills):
-                replay.begin()
+                replay.reset_and_record_baseline()
             yield replay
 
-    def outcomes(self, wanted: tuple[Case, ...]) -> tuple[tuple[Outcome, ...], tuple[str, ...]]:
+    def load_outcomes(
+        self, wanted: tuple[Case, ...]
+    ) -> tuple[tuple[Outcome, ...], tuple[str, ...]]:
         """Return the outcomes of drifts replayed with the current code, and the ids of the rest."""
-        healthy = self.records.healthy()
-        found = {case.id: self.records.of(case) for case in wanted}
+        healthy = self.records.load_baseline()
+        found = {case.id: self.records.load_current_record(case) for case in wanted}
         judged = tuple(
-            outcome(case, record, healthy, self.inventory)
+            evaluate_replay(case, record, healthy, self.inventory)
             for case in wanted
             if (record := found[case.id]) is not None
         )
         return judged, tuple(name for name, record in found.items() if record is None)
 
-    def score(self, wanted: tuple[Case, ...]) -> Score:
+    def compute_and_save_score(self, wanted: tuple[Case, ...]) -> Score:
         """Compute the score of these drifts, and save it beside their results."""
-        return combine_scores([self.outcomes(wanted)], self.records)
+        return combine_scores([self.load_outcomes(wanted)], self.records)
 
 
 def combine_scores(
@@ -137,7 +144,7 @@ def _load_racks(inventory_file: str, results: Path) -> tuple[Replays, ...]:
     files = (
         [inventory_file] if is_given("inventory_file") else map(str, map(resolve_shipped, RACKS))
     )
-    return tuple(Replays.of(file, results) for file in files)
+    return tuple(Replays.from_inventory_file(file, results) for file in files)
 
 
 def _console() -> Console:
@@ -194,16 +201,16 @@ def run(inventory_file: str, results: Path, name: str, drift: str | None) -> Non
     wanted = select_cases(tuple(case for rack in racks for case in rack.cases), name, drift)
     (replays,) = (rack for rack in racks if wanted[0] in rack.cases)
     try:
-        with replays.replaying() as replay:
+        with replays.locked_replay() as replay:
             for case in wanted:
-                replay.one(case)
+                replay.replay_case(case)
     except KeyboardInterrupt as error:
-        left = replays.records.applied()
+        left = replays.records.applied_drift()
         may = f"{left} may still be applied; run: {command_line('rack reset')}"
         still = may if left else "no drift is applied"
         raise Unproven(f"interrupted ({str(error) or 'Ctrl-C'}); {still}") from None
-    found = score(*replays.outcomes(wanted))
-    told.show(_console(), found)
+    found = score(*replays.load_outcomes(wanted))
+    told.print_score(_console(), found)
     sys.exit(found.verdict.exit_code)
 
 
@@ -217,6 +224,6 @@ def show_score(inventory_file: str, results: Path) -> None:
     to the drift's steps or to blackstart's code invalidates its stored result.
     """
     racks = _load_racks(inventory_file, results)
-    found = combine_scores([rack.outcomes(rack.cases) for rack in racks], racks[0].records)
-    told.show(_console(), found)
+    found = combine_scores([rack.load_outcomes(rack.cases) for rack in racks], racks[0].records)
+    told.print_score(_console(), found)
     sys.exit(found.verdict.exit_code)

@@ -68,7 +68,7 @@ def look(host: str, inventory_file: str, check: str, right: str, file: Path | No
         if DUES in fixtures:
             answers |= run(site.runner, host, due.SECTIONS, timeout_s=due.LONGEST_S)
         if driver is not None:
-            of_guests = driver.ask(site.runner, inventory, host)
+            of_guests = driver.query_raw_output(site.runner, inventory, host)
             answers |= {f"{driver.api}.{name}": answer for name, answer in of_guests.items()}
     declared = (inventory.site, *inventory.nodes, *inventory.guests)
     text = HEAD.format(check=check, right=right)

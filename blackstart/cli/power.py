@@ -55,7 +55,7 @@ def power(
     """
     inventory = load(Path(inventory_file))
     forecast = _predict_power_failure(inventory, drills) if inventory.supplies else None
-    trouble = page.save(drills, inventory.site, forecast)
+    trouble = page.save_forecast(drills, inventory.site, forecast)
     stamp = {"taken_at": datetime.now(UTC).timestamp()}
     if forecast is None:
         line = f"{inventory.site}: {NO_UPS}; for a plain power cut, run: {command_line('graph')}"

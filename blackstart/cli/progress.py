@@ -33,7 +33,7 @@ def showing_progress(file: Path) -> Iterator[None]:
     console, began, done = Console(stderr=True, highlight=False), time.monotonic(), Event()
     status = console.status(last_step(file)) if _can_redraw(console) else None
 
-    def show() -> None:
+    def redraw_until_done() -> None:
         while not done.wait(LINE_S if status is None else REDRAW_S):
             line = f"{last_step(file)} ({time.monotonic() - began:.0f} s)"
             if status is not None:
@@ -42,7 +42,7 @@ def showing_progress(file: Path) -> Iterator[None]:
                 with suppress(OSError):
                     console.out(f"blackstart: {line}")
 
-    thread = Thread(target=show, name="progress", daemon=True)
+    thread = Thread(target=redraw_until_done, name="progress", daemon=True)
     with status or nullcontext():
         thread.start()
         try:

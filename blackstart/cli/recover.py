@@ -63,16 +63,16 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
     good = not found.unread and not elsewhere
     with BackgroundPrinter() as aside:
         for line in elsewhere:
-            aside.say(line)
+            aside.queue_line(line)
         if found.open:
-            aside.say(f"{inventory.site}: {count(len(found.open), 'open fault')}")
+            aside.queue_line(f"{inventory.site}: {count(len(found.open), 'open fault')}")
         elif good:
             nowhere = "" if drills.is_dir() else f" ({drills} does not exist)"
-            aside.say(f"{inventory.site} has no open faults{nowhere}")
+            aside.queue_line(f"{inventory.site} has no open faults{nowhere}")
         for fault in found.open:
-            aside.say(f"  {fault}")
+            aside.queue_line(f"  {fault}")
         for error in found.unread:
-            aside.say(
+            aside.queue_line(
                 f"UNREADABLE DRILL JOURNAL, which may hide an unreverted fault: {error}", err=True
             )
         if list_only:
@@ -118,28 +118,28 @@ def _revert_open_faults(
         ) as site,
     ):
         recovering = Recovering(
-            site, drills, lease_directory(), lambda text: aside.say(f"  {text}"), owner
+            site, drills, lease_directory(), lambda text: aside.queue_line(f"  {text}"), owner
         )
         done = recovering.run()
-        strays = recovering.strays()
+        strays = recovering.leftover_deadman_files()
     for item in done:
         _print_if_not_reverted(item, aside)
     for host, left in strays.items():
-        aside.say(f"LEFTOVER on {host}: {', '.join(left)}", err=True)
+        aside.queue_line(f"LEFTOVER on {host}: {', '.join(left)}", err=True)
     unwritten = [
         f"{item.fault.journal.parent}: {why}" for item in done if (why := _rewrite_summary(item))
     ]
     for line in unwritten:
-        aside.say(f"NOT RECORDED (fix this, then run recover again): {line}", err=True)
+        aside.queue_line(f"NOT RECORDED (fix this, then run recover again): {line}", err=True)
     return not strays and not unwritten and all(item.proof.holds for item in done)
 
 
 def _print_if_not_reverted(item: Recovered, aside: BackgroundPrinter) -> None:
     if item.proof.holds:
         return
-    aside.say(f"NOT REVERTED: {item.fault}: {item.proof.detail}", err=True)
+    aside.queue_line(f"NOT REVERTED: {item.fault}: {item.proof.detail}", err=True)
     for command in item.fault.plan.rescue:
-        aside.say(f"  to revert it manually: {command}", err=True)
+        aside.queue_line(f"  to revert it manually: {command}", err=True)
 
 
 def _rewrite_summary(item: Recovered) -> str:

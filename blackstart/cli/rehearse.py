@@ -48,9 +48,9 @@ from blackstart.rehearsal.planner import (
     possible_dependencies,
 )
 from blackstart.rehearsal.report import (
-    document,
+    plan_as_json,
+    print_plan,
     restores_document,
-    show,
     show_nothing_changed,
     show_outcomes,
     show_restores,
@@ -140,8 +140,8 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
         chosen = _select_guests(inventory, guests, everything, lost)
         made = _plan_rehearsal(inventory, chosen, lost)
         whole = made.plan
-        show(console(output), whole, inventory, made.taken_at, made.expected)
-        told |= document(whole, inventory, made.taken_at, made.expected)
+        print_plan(console(output), whole, inventory, made.taken_at, made.expected)
+        told |= plan_as_json(whole, inventory, made.taken_at, made.expected)
     show_restores(console(output), inventory, own)
     if only_plan:
         show_nothing_changed(console(output))
@@ -180,7 +180,7 @@ def _rehearse_upgrades(
     verdict = Verdict.PASS
     if whole.turns or whole.refused:
         verdict = whole.verdict
-        show(console(output), whole, inventory, made.taken_at, made.expected)
+        print_plan(console(output), whole, inventory, made.taken_at, made.expected)
     show_up_to_date_guests(console(output), upgrades)
     done, ended = 0, {}
     if arm is None:
@@ -195,7 +195,7 @@ def _rehearse_upgrades(
         show_outcomes(console(output), ended)
         verdict = worst([verdict, _verdict_of(done), *(it.verdict for it in ended.values())])
     if output is not None:
-        plain = document(whole, inventory, made.taken_at, made.expected)
+        plain = plan_as_json(whole, inventory, made.taken_at, made.expected)
         told = {**plain, **upgrades_document(upgrades, ended), "plan_only": arm is None}
         write_atomically(json.dumps(told | {"verdict": verdict.value}, indent=2) + "\n", output)
     return _worst_exit_code(done, verdict.exit_code)
@@ -220,7 +220,7 @@ def _read_site_drills(journals: Iterable[Path], site: str) -> Iterator[Recorded]
     for journal in sorted(journals):
         with suppress(JournalError):
             recorded = read_directory(journal.parent)
-            if recorded.begin.data["site"] == site:
+            if recorded.begin_entry.data["site"] == site:
                 yield recorded
 
 

@@ -85,7 +85,7 @@ def read_named(
         read_hosts,
     )
     from blackstart.cli.logins import default_ssh_access
-    from blackstart.discover.document import hosts_text
+    from blackstart.discover.document import render_hosts_inventory
 
     for text in hosts:
         if "/" in text or text.endswith(FILES):
@@ -100,7 +100,7 @@ def read_named(
         raise Unproven(str(error)) from None
     if not read:
         raise Unproven("\n".join(read.left_out))
-    text = hosts_text(read, datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"))
+    text = render_hosts_inventory(read, datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"))
     inventory = parse_discovered_inventory(text)
     nodes = {str(node.address): name for name, node in inventory.nodes.items()}
     found = {nodes[host.address]: host for host in read.found if host.address in nodes}

@@ -132,7 +132,9 @@ def _undeclared_domains(wires: Wires, node: str, tried: HostCensus, *, is_own: b
         changes = {"api": tried.api, "libvirt_uri": tried.libvirt_uri}
         nodes = {node: inventory.nodes[node].model_copy(update=changes)}
         inventory = inventory.model_copy(update={"nodes": nodes, "guests": {}})
-    return OVER_SSH[hypervisor_of(inventory, node).api].undeclared(wires.runner, inventory, node)
+    return OVER_SSH[hypervisor_of(inventory, node).api].read_undeclared_guests(
+        wires.runner, inventory, node
+    )
 
 
 def _with_proxmox_guests(wires: Wires, census: Census) -> Census:

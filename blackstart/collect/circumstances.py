@@ -39,17 +39,17 @@ class HostCircumstances:
 
     runner: CommandRunner
 
-    def here(self) -> Observed[Here]:
+    def describe_local_machine(self) -> Observed[Here]:
         """Describe the machine that the harness runs on."""
         return describe_local_machine()
 
-    def work(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
+    def running_maintenance(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
         """Describe the backups, scrubs, resyncs and upgrades that are running on each host."""
         return _run_in_parallel(
             {host: partial(collect_running_maintenance, self.runner, host) for host in hosts}
         )
 
-    def storage(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
+    def storage_health(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
         """Return the health of the RAID arrays and storage pools of each host."""
         return _run_in_parallel(
             {host: partial(collect_storage_health, self.runner, host) for host in hosts}
@@ -75,7 +75,7 @@ class HostCircumstances:
 
         return observe(f"ssh {host}: files below {directory}", read)
 
-    def ups(self, host: str, name: str) -> Observed[str]:
+    def ups_status(self, host: str, name: str) -> Observed[str]:
         """Return a UPS's status, from NUT's ``ups.status`` or else from apcupsd's ``STATUS``.
 
         ``name`` may include a remote server, as in ``ups@192.0.2.20``. Some models always report
@@ -104,7 +104,7 @@ class HostCircumstances:
         """Return the address that each host sees our login come from."""
         return _observe_each_host(hosts, partial(jump_hosts.login_source, self.runner))
 
-    def carried(
+    def hosted_addresses(
         self, hosts: Iterable[str], addresses: Sequence[str]
     ) -> Mapping[str, Observed[tuple[str, ...]]]:
         """Return, for each host, the addresses that belong to it or to a guest on it."""
@@ -112,7 +112,7 @@ class HostCircumstances:
             hosts, lambda host: jump_hosts.addresses_hosted_on(self.runner, host, addresses)
         )
 
-    def by_hand(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
+    def rescue_notes(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
         """Return, for each host, the files and command output needed to restore it manually."""
         calls = {
             host: partial(rescue.collect_rescue_notes, self.runner, host, guests)

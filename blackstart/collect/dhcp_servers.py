@@ -193,7 +193,9 @@ def _read_server_facts(
             return read_kea(kea_file, files, _kea_data_directory(server))
         lines = arguments_as_config(server.words[1:])
         if server.program == PIHOLE:
-            lines = f"conf-file={_PIHOLE if files.at(_PIHOLE) else _DEFAULT_DNSMASQ_CONF}"
+            lines = (
+                f"conf-file={_PIHOLE if files.files_at_path(_PIHOLE) else _DEFAULT_DNSMASQ_CONF}"
+            )
         return read_dnsmasq(lines, files)
 
     source = f"ssh {host}: {kea_file if server.program == KEA else server.program}"
@@ -243,7 +245,7 @@ def _fetch_leases(
         return unknown_fact(f"ssh {host}", conf.without_lease_file)
 
     def parse_files(files: Files) -> tuple[Lease, ...]:
-        texts = [text for path in paths for _, text in files.at(path)]
+        texts = [text for path in paths for _, text in files.files_at_path(path)]
         if not texts and not files.wanted and conf.without_lease_file:
             raise Rejected(conf.without_lease_file)
         readers = {KEA: read_kea_leases, ADGUARD: adguard.read_adguard_leases}

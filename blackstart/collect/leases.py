@@ -15,7 +15,7 @@ def try_leases(inventory: Inventory, client: LeaseAttempt) -> dict[str, Observed
     network would confuse each other's transactions.
     """
     return {
-        name: client.attempt(server.interface, server.address)
+        name: client.test_lease_cycle(server.interface, server.address)
         for name, server in inventory.dhcp.items()
         if server.lease
     }

@@ -69,7 +69,7 @@ def take_snapshots(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]
         return gather(looks, workers=at_once, timeout_s=LOOK_S * times * len(looks) / at_once)
     # Waiting for an unreachable endpoint takes no processor time: another snapshot runs meanwhile.
     at_once = min(max(at_once, AT_ONCE_BESIDE_SOMEBODY_AWAY), len(looks))
-    with site.reachability.skipping(away):
+    with site.reachability.marked_down(away):
         turns = _TimeBudget(site, end, at_once, len(looks))
         return gather(
             {name: partial(turns.take_snapshot, look) for name, look in looks.items()},

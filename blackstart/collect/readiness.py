@@ -55,7 +55,7 @@ class ReadinessCollector:
         ]
         for driver, host, key in hypervisors:
             calls[key] = partial(driver.read, self.runner, self.inventory, host)
-        bound_s = self.reachability.bound(GATHER_S) + GRACE_S
+        bound_s = self.reachability.cap_timeout(GATHER_S) + GRACE_S
         found: dict[str, Any] = dict(gather(calls, workers=WORKERS, timeout_s=bound_s))
         late = {key: answer for key, answer in found.items() if isinstance(answer, DriverError)}
         proxmox = found.get("proxmox")
@@ -125,7 +125,7 @@ class ReadinessCollector:
                 for host, paths in wanted.items()
             },
             workers=WORKERS,
-            timeout_s=self.reachability.bound(FILES_S),
+            timeout_s=self.reachability.cap_timeout(FILES_S),
         )
         return {
             host: unknown_fact(f"ssh {host}", answer) if isinstance(answer, DriverError) else answer

@@ -119,7 +119,7 @@ class SiteCollector:
         )
 
     def _seconds_left(self) -> float:
-        return self.reachability.bound(self.deadline_s)
+        return self.reachability.cap_timeout(self.deadline_s)
 
     def _host_parts(self) -> Iterator[tuple[str, str, Part]]:
         """Yield the kind and name of each per-host part, with its reader and its fallback."""
@@ -232,7 +232,7 @@ def _dhcp_fallback(host: str) -> Callable[[str | DriverError], DhcpFacts]:
 
 
 def _read_membership(cluster: ClusterView) -> tuple[Observed[Any], ...]:
-    return cluster.quorate(), cluster.online(), cluster.standalone()
+    return cluster.quorate(), cluster.online(), cluster.is_standalone()
 
 
 def _unreadable_membership(error: DriverError) -> tuple[Observed[Any], ...]:

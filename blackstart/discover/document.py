@@ -91,7 +91,7 @@ def _external_storage_servers(survey: Survey) -> dict[str, str]:
         inside |= {address.partition("/")[0] for cards in shown for address in cards}
     found: dict[str, str] = {}
     for store in survey.stores.value or ():
-        server = Entrance(store.place.partition(":")[0], 0).lasting
+        server = Entrance(store.place.partition(":")[0], 0).stable_ip
         if store.enabled and server is not None and server not in inside:
             found.setdefault(server, f"nas{len(found) + 1}")
     return found
@@ -185,7 +185,7 @@ class MaasFound:
     machines: tuple[MaasNode, ...] = ()
 
 
-def inventory_text(
+def render_proxmox_inventory(
     survey: Survey,
     access: Access,
     maas: MaasFound | None,
@@ -193,7 +193,7 @@ def inventory_text(
     hosts: Hosts = NO_HOSTS,
 ) -> str:
     """Render the inventory of a Proxmox VE cluster. Raises ``Unproven`` if no node is usable."""
-    found = nodes.members(survey.nodes, access)
+    found = nodes.choose_node_addresses(survey.nodes, access)
     if not found.addresses:
         gone = "; ".join(found.left_out) or "the API lists none"
         raise Unproven(f"no usable node was found, so no inventory was written: {gone}")
@@ -201,20 +201,24 @@ def inventory_text(
     homes = {item.known.address: item.name for item in placement.placed}
     guests_at = {name: address for address, name in homes.items()}
     whole = not placement.left_out and survey.hidden.value == {}
-    read = _SshDiscovery.of(
+    read = _SshDiscovery.match_to_api_listing(
         hosts, found.addresses, guests_at, maas.reserved if maas else {}, whole=whole
     )
     source = f"the API of Proxmox VE {survey.version}"
     # A site that was discovered through its hosts is named after their domain.
-    site = survey.name if access.token else hosts.domain.value or survey.name
+    site = survey.name if access.token else hosts.most_common_domain.value or survey.name
     lines = [
-        *_render_header(f"{source}{read.beside}", taken_at, site, survey.domain, hosts),
+        *_render_header(
+            f"{source}{read.format_extra_host_count}", taken_at, site, survey.domain, hosts
+        ),
         "",
         *(_render_proxmox_section(access) if access.token else ()),
         *nodes.render_nodes_section(survey.nodes, found, access, read.placement),
         *read.nodes(),
         "",
-        *guests.render_guests_section(placement, survey.templates, read.placement, read.guests()),
+        *guests.render_guests_section(
+            placement, survey.templates, read.placement, read.render_guest_lines()
+        ),
         *guests.render_hidden_path_comments(survey.hidden),
         "",
         *(_render_maas_section(maas, read, guests_at) if maas else ()),
@@ -226,22 +230,26 @@ def inventory_text(
     return "\n".join(lines) + "\n"
 
 
-def machines_text(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOSTS) -> str:
+def render_maas_inventory(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOSTS) -> str:
     """Render an inventory from MAAS's machines. Raises ``Unproven`` if none is usable."""
     found = machines.classify_maas_machines(maas.machines)
     if not found.nodes and not hosts:
         gone = "; ".join(found.left_out) or "it lists no machines"
         raise Unproven(f"MAAS lists no usable node, so no inventory was written: {gone}")
-    domain = machines.domain_of(maas.machines)
+    domain = machines.most_common_domain(maas.machines)
     homes = {item.address: item.name for item in found.guests}
     known = {item.name: item.address for item in found.nodes}
     guests_at = {name: address for address, name in homes.items()}
-    read = _SshDiscovery.of(hosts, known, guests_at, maas.reserved, whole=not found.left_out)
-    source = f"MAAS {maas.version}{read.beside}"
+    read = _SshDiscovery.match_to_api_listing(
+        hosts, known, guests_at, maas.reserved, whole=not found.left_out
+    )
+    source = f"MAAS {maas.version}{read.format_extra_host_count}"
     lines = [
         *_render_header(source, taken_at, domain.value or "site", domain, hosts),
         "",
-        *machines.render_maas_machines(found, read.placement, read.nodes(), read.guests()),
+        *machines.render_maas_machines(
+            found, read.placement, read.nodes(), read.render_guest_lines()
+        ),
         "",
         *_render_maas_section(maas, read, guests_at),
         *read.served(),
@@ -250,20 +258,23 @@ def machines_text(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOSTS) -> st
     return "\n".join(lines) + "\n"
 
 
-def cluster_text(hosts: Hosts, maas: MaasFound | None, taken_at: str) -> str | None:
+def render_cluster_inventory(hosts: Hosts, maas: MaasFound | None, taken_at: str) -> str | None:
     """Render the inventory of the cluster that pvesh found on these hosts; ``None`` if none."""
     if hosts.cluster is None:
         return None
-    reached = {host.name: host.address for host in hosts.found if host.runs("proxmox")}
+    reached = {host.name: host.address for host in hosts.found if host.runs_any_of("proxmox")}
     access = Access(Entrance(next(iter(reached.values())), PROXMOX_PORT), None, reached=reached)
-    return inventory_text(hosts.cluster, access, maas, taken_at, hosts)
+    return render_proxmox_inventory(hosts.cluster, access, maas, taken_at, hosts)
 
 
-def hosts_text(hosts: Hosts, taken_at: str) -> str:
+def render_hosts_inventory(hosts: Hosts, taken_at: str) -> str:
     """Render an inventory from one or more hosts that were read over ssh, with their guests."""
-    if text := cluster_text(hosts, None, taken_at):
+    if text := render_cluster_inventory(hosts, None, taken_at):
         return text
-    read, domain = _SshDiscovery.of(hosts, {}, {}, {}, whole=True), hosts.domain
+    read, domain = (
+        _SshDiscovery.match_to_api_listing(hosts, {}, {}, {}, whole=True),
+        hosts.most_common_domain,
+    )
     lines = [
         *_render_header(_format_host_count(hosts), taken_at, domain.value or "site", domain, hosts),
         "",
@@ -271,7 +282,7 @@ def hosts_text(hosts: Hosts, taken_at: str) -> str:
         "nodes:",
         *read.nodes(),
         "",
-        *read.guests_alone(),
+        *read.render_guests_section(),
         *read.served(),
         *(f"# {line}" for line in manual_additions_comment()),
     ]
@@ -289,7 +300,7 @@ class _SshDiscovery:
     """Every node with its address."""
 
     @classmethod
-    def of(
+    def match_to_api_listing(
         cls,
         hosts: Hosts,
         nodes: Mapping[str, str],
@@ -302,16 +313,16 @@ class _SshDiscovery:
 
         ``whole`` is true if no guest was left out of the API's list.
         """
-        placement = hosts.place(nodes, guests)
+        placement = hosts.assign_inventory_names(nodes, guests)
         inside = domains.select_ssh_guests(placement, {**nodes, **guests}, reserved)
         if inside.placed:  # some of the hosts may be guests of another
             guests = {**guests, **inside.addresses}
-            placement = hosts.place(nodes, guests)
+            placement = hosts.assign_inventory_names(nodes, guests)
         new = {it.name: it.host.address for it in placement.placed if not it.section}
         known = {**nodes, **new}
         whole = whole and not inside.left_out
         whole = whole and not any(
-            it.host.runs("proxmox") if not it.section else ssh_hypervisors(it.host.seen)
+            it.host.runs_any_of("proxmox") if not it.section else ssh_hypervisors(it.host.seen)
             for it in placement.placed
         )
         mounts = served.mounts_of(placement, known, guests, whole=whole)
@@ -319,22 +330,22 @@ class _SshDiscovery:
 
     def nodes(self) -> Iterator[str]:
         """Yield the lines below ``nodes:`` for the machines that no API lists."""
-        yield from self.placement.written()
+        yield from self.placement.render_unlisted_nodes()
         yield from served.render_nas_nodes(self.mounts)
 
     @property
-    def beside(self) -> str:
+    def format_extra_host_count(self) -> str:
         hosts = self.placement.hosts
         return f" and {_format_host_count(hosts)}" if hosts else ""
 
-    def guests(self) -> tuple[str, ...]:
+    def render_guest_lines(self) -> tuple[str, ...]:
         """Return the lines below ``guests:`` for the guests that were read over ssh."""
         return tuple(domains.render_ssh_guests(self.domains, self.placement))
 
-    def guests_alone(self) -> Iterator[str]:
+    def render_guests_section(self) -> Iterator[str]:
         """Yield a whole ``guests:`` section, for a site whose guests were all read over ssh."""
         if self.domains != NO_DOMAINS:
-            yield from guests.render_guests_section(NO_GUESTS, (), more=self.guests())
+            yield from guests.render_guests_section(NO_GUESTS, (), more=self.render_guest_lines())
             yield ""
 
     def served(self) -> Iterator[str]:
@@ -363,7 +374,7 @@ def _render_header(
         yield dump_yaml({"domain": HOME_DOMAIN})
     yield ""
     if hosts:
-        yield dump_yaml({"ssh": ssh_section(hosts.access)})
+        yield dump_yaml({"ssh": ssh_section(hosts.most_common_ssh_access)})
         return
     yield "# decide: set `ssh:` to a user and a key, so that blackstart can read mounts, units,"
     yield "# kernels and quorum votes on the hosts. Until then, those checks are unproven."
@@ -376,7 +387,7 @@ def _render_proxmox_section(access: Access) -> Iterator[str]:
         section["ca"] = access.ca
     if access.entrance.port != PROXMOX_PORT:
         section["port"] = access.entrance.port
-    if access.pinned:
+    if access.needs_pinned_certificates:
         yield "# decide: a pinned certificate is rejected once renewed. To avoid that, replace"
         yield "# every `fingerprint:` with `ca:` here, a copy of /etc/pve/pve-root-ca.pem."
     yield dump_yaml({"proxmox": section})
@@ -404,3 +415,9 @@ def _render_maas_section(
         yield "# No machine above has the URL's address; `--host` adds another machine."
     yield dump_yaml({"maas": section})
     yield ""
+
+
+# Earlier names, which released versions exported.
+machines_text = render_maas_inventory
+hosts_text = render_hosts_inventory
+inventory_text = render_proxmox_inventory

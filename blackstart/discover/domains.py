@@ -91,7 +91,9 @@ def render_ssh_guests(found: DomainPlacement, hosts: HostPlacement) -> Iterator[
         body: dict[str, Any] = {} if seen.id == item.name else {item.hypervisor.id_key: seen.id}
         body |= {"kind": seen.kind} if len(item.hypervisor.tools) > 1 else {}
         body |= {"node": item.node, "address": item.known.address, "mac": item.known.mac}
-        yield from render_guest_entry(item.name, seen.facts, body, hosts.body(item.name))
+        yield from render_guest_entry(
+            item.name, seen.facts, body, hosts.ssh_override_entry(item.name)
+        )
     for why in found.left_out:
         yield f"  # left out: {one_line(why)}"
 

@@ -33,7 +33,7 @@ class Entrance:
         return None
 
     @property
-    def lasting(self) -> str | None:
+    def stable_ip(self) -> str | None:
         """The host's IP address, or ``None`` if it is a name or a link-local IPv6 address.
 
         An inventory can use neither of those as an address.

@@ -66,7 +66,7 @@ def render_guests_section(
     yield "# allowed from the fault until the guest is healthy again (default: 5 minutes)."
     yield "guests:" if found.placed or has_entries(more) else "guests: {}"
     for item in found.placed:
-        yield from _render_guest(item, hosts.body(item.name))
+        yield from _render_guest(item, hosts.ssh_override_entry(item.name))
     yield from more
     for why in found.left_out:
         yield f"  # left out: {one_line(why)}"

@@ -56,11 +56,11 @@ class HostFound:
         found = to_host_label(own.name if own else "", asked)
         return asked if found == "localhost" else found
 
-    def runs(self, *kinds: Kind) -> bool:
+    def runs_any_of(self, *kinds: Kind) -> bool:
         """Return whether the host runs any of these kinds of system, such as ``proxmox``."""
         return not {*kinds}.isdisjoint(self.seen.kinds.value or ())
 
-    def listens(self, port: int) -> bool:
+    def listens_on(self, port: int) -> bool:
         """Return whether the host listens on a port at the address where it was reached."""
         listeners = self.seen.listeners.value or ()
         return any(it.port == port and it.address in ("", self.address) for it in listeners)
@@ -95,7 +95,7 @@ class Hosts:
         return bool(self.found)
 
     @cached_property
-    def access(self) -> SshAccess:
+    def most_common_ssh_access(self) -> SshAccess:
         """The most common ssh settings, which become the site's default; host key aliases are
         omitted.
         """
@@ -107,11 +107,11 @@ class Hosts:
         """The Proxmox VE cluster that pvesh reported, unless some host belongs to another one."""
         seen = next((it.cluster.value for it in self.found if it.cluster is not None), None)
         members = {node.name for node in seen.nodes} if seen is not None else set()
-        named = {host.name for host in self.found if host.runs("proxmox")}
+        named = {host.name for host in self.found if host.runs_any_of("proxmox")}
         return seen if named <= members else None
 
     @property
-    def domain(self) -> Observed[str]:
+    def most_common_domain(self) -> Observed[str]:
         """The most common DNS domain of the hosts, from their search domains or their own names."""
         found: Counter[str] = Counter()
         for host in self.found:
@@ -122,7 +122,9 @@ class Hosts:
             return Observed(source="ssh", error="no host has a search domain")
         return Observed(source="ssh", value=found.most_common(1)[0][0])
 
-    def place(self, nodes: Mapping[str, str], guests: Mapping[str, str]) -> HostPlacement:
+    def assign_inventory_names(
+        self, nodes: Mapping[str, str], guests: Mapping[str, str]
+    ) -> HostPlacement:
         """Assign each host its inventory name, dropping hosts that are the same machine.
 
         ``nodes`` and ``guests`` map the names that an API lists to their addresses. A host with the
@@ -160,7 +162,7 @@ class HostPlacement:
     left_out: tuple[str, ...] = ()
     hosts: Hosts = field(default_factory=Hosts)
 
-    def body(self, name: str) -> dict[str, Any]:
+    def ssh_override_entry(self, name: str) -> dict[str, Any]:
         """Return the ``ssh:`` entry for a node or guest that an API lists; empty if not needed."""
         if not self.hosts:
             return {}
@@ -170,12 +172,12 @@ class HostPlacement:
                 return ({} if own else {"ssh": True}) if item.section == "guests" else own
         return {}
 
-    def closed(self, name: str) -> dict[str, Any]:
+    def ssh_entry_or_disabled(self, name: str) -> dict[str, Any]:
         """Return a node's ``ssh:`` entry, which is ``ssh: none`` if the node was not read."""
         asked = not self.hosts or any(item.name == name for item in self.placed)
-        return self.body(name) if asked else {"ssh": "none"}
+        return self.ssh_override_entry(name) if asked else {"ssh": "none"}
 
-    def written(self) -> Iterator[str]:
+    def render_unlisted_nodes(self) -> Iterator[str]:
         """Yield the lines below ``nodes:`` for hosts that no API lists, and for omitted ones."""
         for item in self.placed:
             host = item.host
@@ -196,7 +198,7 @@ class HostPlacement:
                 body["api"] = rows[0].api
                 for row in rows[1:]:
                     yield f"  # decide: {item.name} also runs {row.title}; `api:` takes only one."
-            elif host.seen.kinds.known and not host.runs("proxmox"):
+            elif host.seen.kinds.known and not host.runs_any_of("proxmox"):
                 body["role"] = "host"
             yield dump_yaml({item.name: {**body, **_ssh_override(host, self.hosts)}}, 2)
         for why in self.left_out:
@@ -209,8 +211,8 @@ NO_HOSTS = HostPlacement()
 def is_nas(host: HostFound) -> bool:
     """Return whether a host is mainly a NAS: it exports shares and runs no guests or containers."""
     docker = host.seen.docker.value
-    carries = host.runs(*_CARRIERS) or (docker is not None and bool(docker.containers))
-    return host.runs("nas") or (bool(host.seen.exports.value) and not carries)
+    carries = host.runs_any_of(*_CARRIERS) or (docker is not None and bool(docker.containers))
+    return host.runs_any_of("nas") or (bool(host.seen.exports.value) and not carries)
 
 
 def ssh_hypervisors(seen: HostSurvey) -> list[Hypervisor]:
@@ -232,7 +234,7 @@ def ssh_section(access: SshAccess) -> dict[str, Any]:
 
 
 def _ssh_override(host: HostFound, hosts: Hosts) -> dict[str, Any]:
-    return {} if host.access == hosts.access else {"ssh": ssh_section(host.access)}
+    return {} if host.access == hosts.most_common_ssh_access else {"ssh": ssh_section(host.access)}
 
 
 def _is_same_machine(one: HostFound, other: HostFound) -> bool:

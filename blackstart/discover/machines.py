@@ -80,7 +80,7 @@ def classify_maas_machines(machines: Iterable[MaasNode]) -> Found:
     return Found(tuple(nodes.values()), tuple(guests.values()), tuple(left_out))
 
 
-def domain_of(machines: Iterable[MaasNode]) -> Observed[str]:
+def most_common_domain(machines: Iterable[MaasNode]) -> Observed[str]:
     """Return the DNS domain that most MAAS machines are in."""
     domains = Counter(item.fqdn.partition(".")[2] for item in machines)
     domain = next((name for name, _ in domains.most_common(1)), "")
@@ -101,7 +101,9 @@ def render_maas_machines(
     yield "nodes:"
     for node in found.nodes:
         yield from _address_question_comment(node)
-        yield dump_yaml({node.name: {"address": node.address, **hosts.closed(node.name)}}, 2)
+        yield dump_yaml(
+            {node.name: {"address": node.address, **hosts.ssh_entry_or_disabled(node.name)}}, 2
+        )
     yield from more
     yield ""
     yield "# `vmid` is the guest's id in Proxmox VE; otherwise any unique number from 100 up."
@@ -109,7 +111,7 @@ def render_maas_machines(
     for vmid, guest in enumerate(found.guests, LOWEST_VMID):
         yield from _address_question_comment(guest)
         body: dict[str, Any] = {"vmid": vmid, "kind": "qemu", "node": guest.node}
-        body |= {"address": guest.address, "mac": guest.mac, **hosts.body(guest.name)}
+        body |= {"address": guest.address, "mac": guest.mac, **hosts.ssh_override_entry(guest.name)}
         yield dump_yaml({guest.name: body}, 2)
     yield from more_guests
     for why in found.left_out:
@@ -148,3 +150,7 @@ def _choose_address(item: MaasNode) -> tuple[str | None, str | None, str]:
     address, mac = held[0]
     others = [other for other, _ in held[1:] if family(other) == family(address)]
     return address, mac, ", ".join(others)
+
+
+# Earlier names, which released versions exported.
+domain_of = most_common_domain

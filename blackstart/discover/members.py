@@ -31,7 +31,7 @@ class Access:
     reached: Mapping[str, str] = field(default_factory=dict)
 
     @property
-    def pinned(self) -> bool:
+    def needs_pinned_certificates(self) -> bool:
         """Whether the inventory must pin each node's certificate by its fingerprint.
 
         It must if the user pinned one, or if the certificate was verified by host name: the
@@ -49,7 +49,7 @@ class Members:
     left_out: tuple[str, ...]
 
 
-def members(nodes: Iterable[NodeSeen], access: Access) -> Members:
+def choose_node_addresses(nodes: Iterable[NodeSeen], access: Access) -> Members:
     """Choose the inventory address of each cluster node.
 
     In order of preference: the IPv4 address at which it answered, the address that the cluster
@@ -58,8 +58,8 @@ def members(nodes: Iterable[NodeSeen], access: Access) -> Members:
     addresses: dict[str, str] = {}
     left_out: list[str] = []
     for node in nodes:
-        reached = access.entrance.lasting if node.local else None
-        own = Entrance(node.address or "", 0).lasting
+        reached = access.entrance.stable_ip if node.local else None
+        own = Entrance(node.address or "", 0).stable_ip
         address = reached if family(reached) == 4 else own or reached
         address = access.reached.get(node.name, address)
         why = ""
@@ -98,10 +98,14 @@ def _render_node(
         other = one_line(str(node.address))
         yield f"  # decide: this node was reached at {address}, but the cluster uses {other}."
     body: dict[str, Any] = {"address": address, "api": "proxmox"}
-    if access.pinned:
+    if access.needs_pinned_certificates:
         presented = (access.fingerprint if node.local else None) or node.fingerprint
         if presented is None:
             yield "  # decide: the API lists no certificate for this node; add `fingerprint:`."
         else:
             body["fingerprint"] = format_fingerprint(presented)
-    yield dump_yaml({node.name: {**body, **hosts.closed(node.name)}}, 2)
+    yield dump_yaml({node.name: {**body, **hosts.ssh_entry_or_disabled(node.name)}}, 2)
+
+
+# Earlier names, which released versions exported.
+members = choose_node_addresses

@@ -74,7 +74,7 @@ def mounts_of(
     servers: dict[str, str] = {}
     left_out: list[str] = []
     for item in found.placed:
-        if item.section == "guests" and "ssh" not in found.body(item.name):
+        if item.section == "guests" and "ssh" not in found.ssh_override_entry(item.name):
             continue
         for mount in _network_mounts(item.host):
             where = f"{item.name} mounts {mount.source} at {mount.target}"
@@ -86,7 +86,7 @@ def mounts_of(
             elif not (_is_valid_as(_PATH, mount.target) and _is_valid_as(_PATH, f"/{export}")):
                 why = f"{where}; `mounts:` does not support this path"
             elif node is None:
-                address = Entrance(server.strip("[]"), 0).lasting
+                address = Entrance(server.strip("[]"), 0).stable_ip
                 if address is None or address in guests.values():
                     why = f"{where}; declare its server as a node (role: nas)"
                 else:
@@ -231,7 +231,7 @@ def _render_service_suggestions(found: HostPlacement) -> Iterator[str]:
         host = item.host
         known = _OWN_PORTS | {host.access.port}
         ports = sorted({it.port for it in host.seen.listeners.value or ()} - known)
-        ports = [port for port in ports if port < _EPHEMERAL and host.listens(port)]
+        ports = [port for port in ports if port < _EPHEMERAL and host.listens_on(port)]
         for port in ports[:MOST_PORTS]:
             behind = {"guest": item.name} if item.section == "guests" else {}
             endpoint = {"tcp": f"{bracket_ipv6(host.address)}:{port}", **behind}
@@ -247,7 +247,7 @@ def _render_service_suggestions(found: HostPlacement) -> Iterator[str]:
 def _decision_comments(item: HostPlaced) -> Iterator[str]:
     host, name = item.host, item.name
     seen, address = host.seen, bracket_ipv6(host.address)
-    if host.runs("proxmox") and item.section != "nodes":
+    if host.runs_any_of("proxmox") and item.section != "nodes":
         error = host.cluster.error if host.cluster is not None else None
         why = (
             error
@@ -256,7 +256,7 @@ def _decision_comments(item: HostPlaced) -> Iterator[str]:
         yield f"{name} runs Proxmox VE, but its guests are left out: {why}"
     for row in ssh_hypervisors(seen) if item.section else ():
         yield f"add the guests of {name} that must recover to `guests:` (see {row.list_all})."
-    if host.runs("k3s-server"):
+    if host.runs_any_of("k3s-server"):
         entry = f"servers: ['{address}:{K3S_PORT}'], token: env:K3S_TOKEN, ca: file:/PATH"
         yield f"{name} is a k3s server; add `k3s: {{{entry}}}`."
     if seen.exports.value and not is_nas(host):

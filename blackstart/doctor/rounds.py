@@ -69,7 +69,7 @@ def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
             ),
         )
     try:
-        switch.identify()
+        switch.outlet_identity()
         state = switch.state(node)
         has_timer = state == "on" and switch.back_on_by(node) == "timer"
     except DriverError as error:
@@ -216,7 +216,7 @@ def _check_hypervisor(contacts: Contacts, host: str, user: str) -> Iterator[Reac
         return
     thing = f"api {host}"
     try:
-        greeting = driver.greet(contacts.runner, contacts.inventory, host)
+        greeting = driver.check_connection(contacts.runner, contacts.inventory, host)
     except Rejected as error:
         fix = next(it for sign, it in driver.fixes.items() if sign in str(error))
         yield misconfigured_result(

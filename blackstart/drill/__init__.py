@@ -100,7 +100,7 @@ class Drill:
         Raises ``ScenarioError`` if an argument is not an invariant.
         """
         with self._recording_errors():
-            if self.blocks.ended:
+            if self.blocks.have_all_ended:
                 raise scenario_error(LATE.format("recovers"))
             wrong = list(invariant_argument_errors(invariants, self.inventory))
             if wrong:
@@ -108,8 +108,8 @@ class Drill:
         for item in invariants:
             if not any(_is_same_invariant(item, other) for other in self._invariants):
                 self._invariants.append(item)
-        if self.blocks.open is not None:
-            self.blocks.open.reached.append(sys._getframe(1).f_lineno)
+        if self.blocks.running_block is not None:
+            self.blocks.running_block.reached.append(sys._getframe(1).f_lineno)
 
     def hold(self, seconds: float) -> None:
         """Keep the fault active for ``seconds``. Call this inside the ``fault`` block.
@@ -132,7 +132,7 @@ class Drill:
                 "hold_until", condition_error(over) or seconds_error(seconds)
             )
             if run is not None:
-                run.wait(over, seconds)
+                run.hold_until(over, seconds)
 
     def note(self, text: str, /, **data: object) -> None:
         """Write a message to the drill's log and journal, with plain values as keywords:
@@ -158,8 +158,8 @@ class Drill:
         Returns ``None`` if the drill is only being planned. Raises ``ScenarioError`` outside the
         block, or if ``wrong``, the error message about the call's arguments, is not empty.
         """
-        if self.blocks.open is None:
-            raise scenario_error((LATE if self.blocks.ended else EARLY).format(method))
+        if self.blocks.running_block is None:
+            raise scenario_error((LATE if self.blocks.have_all_ended else EARLY).format(method))
         if wrong:
             raise scenario_error(f"drill.{method}: {wrong}")
         return self._run
@@ -181,7 +181,7 @@ class Drill:
         ``DrillUnproven`` after the rollback.
         """
         with self._recording_errors():
-            if self.blocks.open is not None:
+            if self.blocks.running_block is not None:
                 raise scenario_error(NESTED)
         caller = sys._getframe(1)
         place = Place(caller.f_code, caller.f_lineno, {**caller.f_globals, **caller.f_locals})
@@ -253,7 +253,7 @@ class Drill:
             if self.terms.plan_only:
                 plan, self._before = admission.plan()
                 yield plan
-                self.blocks.check()
+                self.blocks.reraise_swallowed_error()
                 self._require_targets(block, self._invariants, faults[0])
                 return
             admitted = admission.admit(own)
@@ -265,16 +265,16 @@ class Drill:
             try:
                 run.inject()
                 yield plan
-                self.blocks.check()
-                block.check()
-                run.check()
+                self.blocks.reraise_swallowed_error()
+                block.require_recovers_reached()
+                run.check_fault_still_active()
             except BaseException as error:  # Ctrl-C too
                 stopped = error
             stopped = self._roll_back(run, log, stopped)
             try:
                 if stopped is not None and not isinstance(stopped, Exception):
                     raise stopped
-                run.prove(tuple(self._invariants))
+                run.await_recovery_and_judge(tuple(self._invariants))
             # the fault is closed, but the journal needs its last entry
             except BaseException as error:
                 if error is not stopped:
@@ -306,7 +306,7 @@ class Drill:
                 run.roll_back()
             except BaseException as error:
                 if answered:
-                    run.leave()
+                    run.report_forced_exit()
                     run.close()
                     raise
                 run.record_error(error)

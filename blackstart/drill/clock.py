@@ -79,10 +79,10 @@ class InterruptibleClock:
         while (left := until - self.inner.monotonic()) > 0:
             self.mark_progress()
             self.inner.sleep(min(left, SLICE_S))
-            self.check()
+            self.raise_if_aborted()
         self.mark_progress()
 
-    def check(self) -> None:
+    def raise_if_aborted(self) -> None:
         """Raise ``DrillAborted`` if a watched abort condition is met."""
         for condition in self._conditions:
             cut = condition()
@@ -90,7 +90,7 @@ class InterruptibleClock:
                 raise cut
 
     @contextmanager
-    def watching(self, *conditions: Condition) -> Iterator[None]:
+    def watching_abort_conditions(self, *conditions: Condition) -> Iterator[None]:
         """Watch these abort conditions, instead of the current ones, while the block runs."""
         before, self._conditions = self._conditions, conditions
         try:
@@ -152,7 +152,7 @@ class NeverDownCondition:
         unseen = [
             member
             for member in self.declared.any_of
-            if not self.probes.seen_down(member, self._down_since)
+            if not self.probes.was_down_since(member, self._down_since)
         ]
         doubt = f" (not probed for the whole time: {', '.join(unseen)})" if unseen else ""
         return DrillAborted(

@@ -63,7 +63,7 @@ class Consoles:
     _began_at: float = 0.0
     _polled_at: float = 0.0
 
-    def record(self, hosts: Iterable[str]) -> None:
+    def start_recording(self, hosts: Iterable[str]) -> None:
         """Start recording the console of each of these hosts that has one."""
         for host in dict.fromkeys(hosts):
             recording = self.site.record_console(host)
@@ -80,7 +80,7 @@ class Consoles:
             )
         return None
 
-    def restart(self) -> None:
+    def power_cycle_stuck_machines(self) -> None:
         """Power-cycle each machine whose boot is stuck, at most once.
 
         This is called during the rollback, when whatever the boot was missing may be available
@@ -89,7 +89,9 @@ class Consoles:
         for host, machine in self._find_stuck_boots():
             machine.restarted = True
             if not machine.told:
-                self.log.failed(Reason.BOOT_STOPPED, host, _stuck_boot_message(host, machine))
+                self.log.record_failure(
+                    Reason.BOOT_STOPPED, host, _stuck_boot_message(host, machine)
+                )
             said = "its boot was stuck, so it was power-cycled"
             try:
                 self.site.power.power_cycle(host)
@@ -148,7 +150,7 @@ class Consoles:
         except DriverError:
             return False
 
-    def save(self) -> None:
+    def stop_and_save_logs(self) -> None:
         """Stop recording, and save each console log in the drill's directory."""
         while self._machines:
             host, machine = self._machines.popitem()

@@ -51,14 +51,14 @@ class Block:
     certain: list[range] = field(default_factory=list)
     reached: list[int] = field(default_factory=list)
 
-    def check(self) -> None:
+    def require_recovers_reached(self) -> None:
         """Raise ``ScenarioError`` if the block ended before an unconditional ``drill.recovers``."""
         for lines in self.certain:
             if not any(line in lines for line in self.reached):
                 at = f"{self.at.rpartition(':')[0]}:{lines[0]}"
                 raise scenario_error(TOO_EARLY, at=at)
 
-    def leave(self) -> BaseException:
+    def force_exit(self) -> BaseException:
         """Exit a block that the scenario left open, reverting its fault, and return the error."""
         left = scenario_error(NEVER_LEFT, at=self.at)
         try:
@@ -68,7 +68,7 @@ class Block:
             return error
         return left
 
-    def caught(self) -> BaseException:
+    def swallowed_error(self) -> BaseException:
         """Return the error to report if the scenario caught or ignored this block's outcome."""
         if self.ended_by is None or isinstance(self.ended_by, ScenarioError):
             return self.ended_by or scenario_error(NO_WITH, at=self.at)
@@ -88,34 +88,34 @@ class Blocks:
     wrong: BaseException | None = None
 
     @property
-    def open(self) -> Block | None:
+    def running_block(self) -> Block | None:
         """The block that is running, if any."""
         return next((block for block in self.all if block.state == "open"), None)
 
     @property
-    def ended(self) -> bool:
+    def have_all_ended(self) -> bool:
         """Whether a block has finished and no other is running."""
-        return self.open is None and any(block.state == "over" for block in self.all)
+        return self.running_block is None and any(block.state == "over" for block in self.all)
 
-    def check(self) -> None:
+    def reraise_swallowed_error(self) -> None:
         """Re-raise the error that the scenario caught in the current block, if any."""
         if self.wrong is not None:
             raise self.wrong
 
-    def heard(self) -> None:
+    def clear_reported(self) -> None:
         """Forget the finished blocks and their errors, because pytest has reported them."""
         self.wrong = None
         self.all = [block for block in self.all if block.state == "open"]
 
-    def unheard(self, *, over: bool) -> BaseException | None:
+    def unreported_error(self, *, over: bool) -> BaseException | None:
         """Return an error that the scenario caught or ignored, so that the test cannot pass.
 
         ``over`` means that the test has ended; a fault that is still active is then reverted. A
         caught ``Refusal`` is tolerated if another drill of the same test passed.
         """
-        if over and self.open is not None:
-            return self.open.leave()
-        if self.wrong is not None and self.open is None:
+        if over and self.running_block is not None:
+            return self.running_block.force_exit()
+        if self.wrong is not None and self.running_block is None:
             return self.wrong
         passed = any(block.state == "over" and block.ended_by is None for block in self.all)
         for block in self.all:
@@ -123,7 +123,7 @@ class Blocks:
             if block.state == "written" or (
                 block.ended_by is not None and not (passed and refused)
             ):
-                return block.caught()
+                return block.swallowed_error()
         return None
 
 

@@ -58,7 +58,7 @@ class FollowUpFaults:
         return tuple(name for _, plan in self.planned for name in plan.blast_radius)
 
     @property
-    def rebooted(self) -> frozenset[str]:
+    def rebooted_nodes(self) -> frozenset[str]:
         """The nodes that the injected follow-up faults have rebooted."""
         plans = (plan for _, plan in self.planned if plan.target in self._injected)
         return frozenset(
@@ -76,7 +76,7 @@ class FollowUpFaults:
         if any(plan.needs for _, plan in self.planned):
             self.site.clock.sleep(NOTICED_S)
         for fault, plan in self.planned:
-            missing = waiting.missing(plan.needs)
+            missing = waiting.format_unrecovered(plan.needs)
             if missing:
                 self._skipped[plan.target] = (
                     f"the follow-up fault {fault.name} was not injected, because {missing} did "
@@ -93,7 +93,7 @@ class FollowUpFaults:
             self.log.note(proof.detail)
             if not proof.holds:
                 reason = f"the fault had no effect: {proof.detail}"
-                self.log.unproven(Reason.NO_EFFECT, plan.target, reason)
+                self.log.record_unproven(Reason.NO_EFFECT, plan.target, reason)
 
     def _inject_one(self, fault: Fault, plan: Plan) -> None:
         named = {"fault": plan.fault, "target": plan.target}
@@ -120,7 +120,7 @@ class FollowUpFaults:
                     "the revert could not be confirmed, so the fault stays open in the "
                     f"drill journal: {proof.detail}"
                 )
-                self.log.failed(Reason.NOT_REVERTED, plan.target, reason)
+                self.log.record_failure(Reason.NOT_REVERTED, plan.target, reason)
             self._begun.pop()
 
     def _close_fault(self, rollback: Rollback, fault: Fault, plan: Plan) -> Proof:
@@ -131,7 +131,7 @@ class FollowUpFaults:
     def judge_skipped_faults(self) -> None:
         """Record an unproven judgement for each follow-up fault that was skipped."""
         for target, reason in self._skipped.items():
-            self.log.unproven(Reason.NO_EFFECT, target, reason)
+            self.log.record_unproven(Reason.NO_EFFECT, target, reason)
 
 
 @dataclass
@@ -145,7 +145,7 @@ class RequiredServices:
     probes: ProbeSession
     _known: dict[str, bool] = field(default_factory=dict)
 
-    def missing(self, needs: Sequence[str]) -> str:
+    def format_unrecovered(self, needs: Sequence[str]) -> str:
         """Return the comma-separated names that did not recover, or an empty string."""
         return ", ".join(name for name in needs if not self._has_recovered(name))
 
@@ -164,8 +164,8 @@ def wait_until_steady(clock: Clock, probes: ProbeSession, name: str, bound_s: fl
     if name not in probes.subjects():
         return False
 
-    def steady() -> bool | None:
+    def poll_is_steady() -> bool | None:
         held = probes.held(name)
         return True if held is not None and held >= STEADY_S else None
 
-    return wait_for(clock, steady, bound_s=bound_s) is not None
+    return wait_for(clock, poll_is_steady, bound_s=bound_s) is not None

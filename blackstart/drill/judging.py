@@ -37,7 +37,7 @@ class _WaitReporter:
     log: DrillLog
     _reported_at: float | None = None
 
-    def tell(self, what: str) -> None:
+    def report_waiting_for(self, what: str) -> None:
         now = self.site.clock.monotonic()
         if self._reported_at is None or now - self._reported_at >= TELL_S:
             self._reported_at = now
@@ -58,7 +58,7 @@ class InvariantEvaluator:
         guests, which have no probe.
         """
         waiting = _WaitReporter(self.site, self.log)
-        wait_for_undeclared(self.site, before, waiting.tell)
+        wait_for_undeclared(self.site, before, waiting.report_waiting_for)
         clock, settle = self.site.clock, self.site.inventory.settle
         deadline = clock.monotonic() + settle
         own = partial(without_virtual, self.site.inventory)
@@ -70,7 +70,7 @@ class InvariantEvaluator:
                 return after
             more = f" and {len(moving) - MOST_TOLD} more" if len(moving) > MOST_TOLD else ""
             left = format_duration(deadline - clock.monotonic())
-            waiting.tell(
+            waiting.report_waiting_for(
                 f"{', '.join(moving[:MOST_TOLD])}{more} to return to the state before the fault "
                 f"(at most {left})"
             )
@@ -79,7 +79,7 @@ class InvariantEvaluator:
     def judge(self, invariants: Sequence[Invariant], evidence: Evidence) -> None:
         """Evaluate the invariants, the ``never_down`` groups, and any unexpected changes."""
         if not invariants:
-            self.log.unproven(
+            self.log.record_unproven(
                 Reason.NO_INVARIANTS, evidence.target, "the scenario declares no invariant"
             )
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
@@ -98,7 +98,7 @@ class InvariantEvaluator:
                 "did not respond for "
                 f"{format_duration(seconds)} during {evidence.fault} on {evidence.target}"
             )
-            self.log.unproven(Reason.OUTSIDE_RADIUS, name, reason)
+            self.log.record_unproven(Reason.OUTSIDE_RADIUS, name, reason)
 
     def _evaluate_invariant(
         self, invariant: Invariant, evidence: Evidence
@@ -130,7 +130,7 @@ class InvariantEvaluator:
                     self._report_judgement(judgement)
 
     def _report_judgement(self, judgement: Judgement) -> None:
-        self.log.judged(judgement)
+        self.log.record_judgement(judgement)
         self.log.note(
             f"{judgement.verdict} {judgement.name} [{judgement.target}] {judgement.reason}"
         )

@@ -53,13 +53,13 @@ class DrillLog:
         """
         path = self.directory / name
 
-        def save() -> None:
+        def write_file() -> None:
             try:
                 write_private(path, text)
             except OSError as error:
                 raise JournalError(f"cannot write {path}: {error.strerror}") from error
 
-        self._attempt_write(save)
+        self._attempt_write(write_file)
 
     def _attempt_write(self, act: Callable[[], object]) -> None:
         try:
@@ -102,20 +102,24 @@ class DrillLog:
             lambda: self.observer.note(Note(mask(str(note)), note.kind, **note.data))
         )
 
-    def judged(self, judgement: Judgement) -> None:
+    def record_judgement(self, judgement: Judgement) -> None:
         """Record a judgement; the drill's verdict is the worst of them."""
         self.verdicts.append(judgement)
         if judgement.name == Reason.NOT_RECORDED:
             self._reported_losses = len(self.lost)
         self.write("judgement", **judgement.model_dump(mode="json"))
 
-    def unproven(self, name: Reason, target: str, reason: str) -> None:
+    def record_unproven(self, name: Reason, target: str, reason: str) -> None:
         """Record an unproven judgement."""
-        self.judged(Judgement(name=name, target=target, verdict=Verdict.UNPROVEN, reason=reason))
+        self.record_judgement(
+            Judgement(name=name, target=target, verdict=Verdict.UNPROVEN, reason=reason)
+        )
 
-    def failed(self, name: Reason, target: str, reason: str) -> None:
+    def record_failure(self, name: Reason, target: str, reason: str) -> None:
         """Record a failed judgement."""
-        self.judged(Judgement(name=name, target=target, verdict=Verdict.FAIL, reason=reason))
+        self.record_judgement(
+            Judgement(name=name, target=target, verdict=Verdict.FAIL, reason=reason)
+        )
 
     def describe_lost_output(self) -> str | None:
         """Describe the output errors that no judgement reports yet, or return ``None``."""
@@ -149,4 +153,4 @@ class DrillLog:
     def _judge_lost_output(self) -> None:
         reason = self.describe_lost_output()
         if reason is not None:
-            self.unproven(Reason.NOT_RECORDED, self.directory.name, reason)
+            self.record_unproven(Reason.NOT_RECORDED, self.directory.name, reason)

@@ -168,15 +168,15 @@ def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition,
     """Return the abort conditions of every drill: ``blackstart halt``, and lost output."""
     name = site.qualified_name
 
-    def stopped() -> DrillAborted | None:
+    def abort_if_halted() -> DrillAborted | None:
         reason = halt_reason(terms.leases, name)
         return DrillAborted(Reason.HALTED, name, reason) if reason else None
 
-    def unrecorded() -> DrillAborted | None:
+    def abort_if_output_lost() -> DrillAborted | None:
         reason = log.describe_lost_output()
         return DrillAborted(Reason.NOT_RECORDED, name, reason) if reason else None
 
-    return stopped, unrecorded
+    return abort_if_halted, abort_if_output_lost
 
 
 def _unresponsive_subjects(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
@@ -226,10 +226,12 @@ class Admission:
             watch = ProbeRecording(self.site.probes(), self.log)
             watch.session.start()
             try:
-                with clock.watching(*stop_conditions(self.site, self.terms, self.log)):
-                    self.baseline(watch.session)
+                with clock.watching_abort_conditions(
+                    *stop_conditions(self.site, self.terms, self.log)
+                ):
+                    self.wait_for_steady_baseline(watch.session)
                     end_forecast()
-                    clock.check()
+                    clock.raise_if_aborted()
             except BaseException:
                 # a write error must not replace the error being raised
                 self.log.rolling_back = True
@@ -248,7 +250,7 @@ class Admission:
     @contextmanager
     def _journalling_refusal(self) -> Iterator[None]:
         """Write the journal's first entry, and a final one if the block refuses the drill."""
-        self.begin()
+        self.write_first_journal_entry()
         try:
             yield
         except BaseException as error:
@@ -257,7 +259,7 @@ class Admission:
             self.log.write("drill.end", verdict=Verdict.UNPROVEN, refused=reasons)
             raise
 
-    def begin(self) -> None:
+    def write_first_journal_entry(self) -> None:
         """Write the first journal entry, with everything that reports need from the inventory."""
         inventory, terms = self.site.inventory, self.terms
         numbered: dict[str, Any] = {}
@@ -361,24 +363,24 @@ class Admission:
                 waived=answer.waived,
                 because=answer.because,
             )
-            kind = NoteKind.GUARD_REFUSED if answer.stands else NoteKind.DETAIL
+            kind = NoteKind.GUARD_REFUSED if answer.blocks_drill else NoteKind.DETAIL
             if answer.refusal is None:
                 kind = NoteKind.GUARD_PASSED
-            self.log.note(Note(f"{answer.guard}: {answer.wording}", kind, guard=answer.guard))
-            if answer.stands:
+            self.log.note(Note(f"{answer.guard}: {answer.display_text}", kind, guard=answer.guard))
+            if answer.blocks_drill:
                 yield f"{answer.guard}: {answer.refusal}"
 
     def _save_rescue_files(self, requests: Sequence[Request]) -> None:
         """Save each affected host's configuration for manual recovery, or raise ``Refusal``."""
         inventory = self.site.inventory
         wanted: dict[str, tuple[str, ...]] = {}
-        hosts = (host for it in requests for host in (*it.touched, it.plan.undo_host))
+        hosts = (host for it in requests for host in (*it.affected_nodes, it.plan.undo_host))
         for host in dict.fromkeys(hosts):
             node = inventory.nodes.get(host or "")
             guests = inventory.guests_of(host or "") if node and node.api else {}
             if host is not None:
                 wanted[host] = tuple(str(identity(inventory, name).id) for name in guests)
-        saved = self.site.circumstances.by_hand(wanted)
+        saved = self.site.circumstances.rescue_notes(wanted)
         lost = [f"{host} ({seen.error})" for host, seen in saved.items() if not seen.known]
         if lost:
             raise Refusal(
@@ -424,7 +426,7 @@ class Admission:
         for command in plan.rescue:
             self.log.note(f"rescue: {command}")
 
-    def baseline(self, probes: ProbeSession) -> None:
+    def wait_for_steady_baseline(self, probes: ProbeSession) -> None:
         """Wait until all probes succeed steadily. Raises ``Refusal`` if they do not."""
         with self.log.phase("baseline", "steady state before the fault"):
             wait = RecoveryWait(self.site, probes, STEADY_S, self.log.note)

@@ -64,13 +64,13 @@ class MarkedGuests:
         """Return a guest's status from the wrapped driver."""
         return self.inner.status(guest)
 
-    def vitals(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> Vitals:
         """Return a guest's uptime and memory use from the wrapped driver."""
-        return self.inner.vitals(guest)
+        return self.inner.uptime_and_memory(guest)
 
-    def starts_finished(self, node: str, since_wall: float) -> bool:
+    def has_finished_autostart(self, node: str, since_wall: float) -> bool:
         """Return whether a node has finished starting its guests, from the wrapped driver."""
-        return self.inner.starts_finished(node, since_wall)
+        return self.inner.has_finished_autostart(node, since_wall)
 
 
 def with_progress_marks(site: Site, clock: InterruptibleClock) -> Site:

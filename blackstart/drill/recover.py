@@ -149,7 +149,7 @@ class Recovering:
         except Exception as error:  # the next fault must still be reverted
             return Proof(False, f"{type(error).__name__}: {error}")
 
-    def strays(self) -> dict[str, tuple[str, ...]]:
+    def leftover_deadman_files(self) -> dict[str, tuple[str, ...]]:
         """Return the dead-man timer files and units that are left on each host.
 
         This looks at the hosts themselves, not at journals. A host that cannot be read maps to its

@@ -39,14 +39,14 @@ class Rollback:
 
     def revert(self, plan: Plan, reverter: Reverter) -> Proof:
         """Send the undo, confirm that it worked, and close the fault."""
-        return self.prove(plan, reverter, self.send(plan, reverter))
+        return self.confirm_and_close(plan, reverter, self.send(plan, reverter))
 
     def send(self, plan: Plan, reverter: Reverter) -> str:
         """Run the plan's undo; return the last error message, or "" on success.
 
         A failed undo is tried up to three times in quick succession, because every second prolongs
-        the outage. An unreachable host is not retried here: ``prove`` waits for it, and its
-        dead-man timer may have reverted the fault already.
+        the outage. An unreachable host is not retried here: ``confirm_and_close`` waits for it,
+        and its dead-man timer may have reverted the fault already.
         """
         wrong = ""
         for attempt in range(1, REVERT_ATTEMPTS + 1):
@@ -63,7 +63,7 @@ class Rollback:
                 return ""
         return wrong
 
-    def prove(self, plan: Plan, reverter: Reverter, wrong: str) -> Proof:
+    def confirm_and_close(self, plan: Plan, reverter: Reverter, wrong: str) -> Proof:
         """Confirm that the undo worked, repeating it at most twice, and close the fault.
 
         ``wrong`` is the error message that ``send`` returned. Raises ``JournalError`` if the fault

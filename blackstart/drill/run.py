@@ -92,11 +92,13 @@ class Run:
         with self._log.phase("arm", "recording the undo steps before injecting the fault"):
             self._planned = True
             self._log.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
-            self._fault_context.enter_context(self._clock.watching(*self._abort_conditions(plan)))
-            self._clock.check()
+            self._fault_context.enter_context(
+                self._clock.watching_abort_conditions(*self._abort_conditions(plan))
+            )
+            self._clock.raise_if_aborted()
         with self._log.phase("inject", f"{fault.name} {fault.target}"):
             after = (down for _, later in self._follow_ups.planned for down in later.nodes_down)
-            self._consoles.record((*plan.nodes_down, *after))
+            self._consoles.start_recording((*plan.nodes_down, *after))
             self._began_at = self._clock.monotonic()
             self._began_wall = self._clock.wall()
             self._log.write("fault.injecting", **named)
@@ -112,13 +114,13 @@ class Run:
                 self._off_s = proof.off_s
             if isinstance(proof, PowerLoss) and proof.reason is not None:
                 is_failure = proof.reason.verdict == Verdict.FAIL
-                record = self._log.failed if is_failure else self._log.unproven
+                record = self._log.record_failure if is_failure else self._log.record_unproven
                 record(proof.reason, plan.target, proof.detail)
             elif not proof.holds:
                 reason = f"the fault had no effect: {proof.detail}"
-                self._log.unproven(Reason.NO_EFFECT, self._fault.target, reason)
+                self._log.record_unproven(Reason.NO_EFFECT, self._fault.target, reason)
             elif isinstance(proof, Stop) and proof.stop_s is None:
-                self._log.failed(Reason.NOT_OFF, plan.target, proof.detail)
+                self._log.record_failure(Reason.NOT_OFF, plan.target, proof.detail)
             elif isinstance(proof, Stop):
                 self._log.write("fault.stopped", **named, stop_s=proof.stop_s)
 
@@ -151,24 +153,24 @@ class Run:
         renewal = Renewal(self._site.deadmen, deadman, clock.inner, clock.is_hung)
         self._fault_context.enter_context(self._site.every(renewal.period_s, renewal.renew))
 
-        def fired() -> DrillAborted | None:
+        def abort_if_fired() -> DrillAborted | None:
             trouble = renewal.trouble()
             return DrillAborted(Reason.DEAD_MAN, deadman.host, trouble) if trouble else None
 
-        return fired
+        return abort_if_fired
 
     def hold(self, seconds: float) -> None:
         """Keep the fault active for this many seconds. Raises ``DrillAborted``."""
         with self._log.phase("hold", f"{seconds:.0f} s"):
             self._clock.sleep(seconds)
 
-    def check(self) -> None:
+    def check_fault_still_active(self) -> None:
         """At the end of the ``fault`` block, check that the fault was still active.
 
         For a fault from which the site must recover by itself, check that it has. Raises
         ``DrillAborted`` if an abort condition is met.
         """
-        self._clock.check()
+        self._clock.raise_if_aborted()
         if self._log.verdicts:
             return
         if isinstance(self._fault, Healing):
@@ -179,16 +181,17 @@ class Run:
         self._log.write("fault.lasted", holds=proof.holds, proof=proof.detail)
         if not proof.holds:
             reason = f"the fault ended earlier than planned: {proof.detail}"
-            self._log.unproven(Reason.DID_NOT_LAST, self._fault.target, reason)
+            self._log.record_unproven(Reason.DID_NOT_LAST, self._fault.target, reason)
 
     def _judge_healing(self, fault: Healing) -> None:
         proof = fault.prove_healed(self._site, self._plan)
-        self._clock.check()  # a dead-man timer that fired meanwhile would look like a recovery
+        # A dead-man timer that fired meanwhile would look like a recovery.
+        self._clock.raise_if_aborted()
         self._log.write("fault.healed", holds=proof.holds, proof=proof.detail)
         self._log.note(proof.detail)
         if not proof.holds:
             reason = f"the target did not recover by itself: {proof.detail}"
-            self._log.failed(Reason.NOT_HEALED, self._fault.target, reason)
+            self._log.record_failure(Reason.NOT_HEALED, self._fault.target, reason)
 
     def _check_still_active(self, plan: Plan) -> Proof | None:
         """Check that the fault is still active; return ``None`` for one that ends by itself."""
@@ -208,7 +211,7 @@ class Run:
         while self._errors:
             judgement = self._judgement_for_error(self._errors[0])
             self._log.note(f"{judgement.name}: {judgement.reason}")
-            self._log.judged(judgement)
+            self._log.record_judgement(judgement)
             del self._errors[0]
 
     def _judgement_for_error(self, error: BaseException) -> Judgement:
@@ -231,7 +234,7 @@ class Run:
         log.rolling_back = True
         rollback = Rollback(self._site, log, log.note)
         # The dead-man timer is renewed until the end, but nothing may abort a revert.
-        with self._clock.watching():
+        with self._clock.watching_abort_conditions():
             held_s = self._deliberate_downtime_s(plan)
             wrong = rollback.send(plan, self._fault) if self._injecting else ""
             if self._withheld_s is None:
@@ -239,13 +242,13 @@ class Run:
                 log.write("fault.held", withheld_s=round(held_s, 3))
             self._report_errors()
             # Restart stuck boots only now, when what they were missing may be back.
-            with self._clock.watching(self._restart_stuck_boots):
+            with self._clock.watching_abort_conditions(self._restart_stuck_boots):
                 self._follow_ups.roll_back(rollback)
                 if not self._injecting:
                     proof = rollback.disarm_and_close(plan, "untouched")
                 else:
                     with log.phase("revert", f"undo {plan.fault} on {plan.target}"):
-                        proof = rollback.prove(plan, self._fault, wrong)
+                        proof = rollback.confirm_and_close(plan, self._fault, wrong)
         self._fault_context.close()
         self._planned = False
         if not proof.holds:
@@ -253,14 +256,14 @@ class Run:
                 "the revert could not be confirmed, so the fault stays open in the drill "
                 f"journal: {proof.detail}"
             )
-            log.failed(Reason.NOT_REVERTED, plan.target, reason)
+            log.record_failure(Reason.NOT_REVERTED, plan.target, reason)
 
     def _restart_stuck_boots(self) -> None:
         """Power-cycle the machines that are stuck in boot.
 
         It is registered as an abort condition only so that it is polled; it never aborts.
         """
-        self._consoles.restart()
+        self._consoles.power_cycle_stuck_machines()
 
     def _deliberate_downtime_s(self, plan: Plan) -> float:
         """Return the seconds of deliberate downtime, which budgets do not count."""
@@ -268,7 +271,7 @@ class Run:
             return self._clock.monotonic() - self._began_at
         return self._off_s
 
-    def wait(self, over: Callable[[], object], seconds: float) -> None:
+    def hold_until(self, over: Callable[[], object], seconds: float) -> None:
         """Keep the fault active until ``over()`` is true, for at most ``seconds``.
 
         Raises ``DrillAborted`` if an abort condition is met.
@@ -290,7 +293,7 @@ class Run:
         self._log.write(NOTE, **data, text=text)
         self._log.note(Note(text, NoteKind.SCENARIO))
 
-    def leave(self) -> None:
+    def report_forced_exit(self) -> None:
         """Report the unreverted fault and its rescue commands on a forced exit."""
         plan, self._planned = self._plan, False
         self._log.write("fault.abandoned", fault=plan.fault, target=plan.target)
@@ -319,12 +322,12 @@ class Run:
 
     # -- afterwards -----------------------------------------------------------------
 
-    def prove(self, invariants: tuple[Invariant, ...]) -> tuple[Judgement, ...]:
+    def await_recovery_and_judge(self, invariants: tuple[Invariant, ...]) -> tuple[Judgement, ...]:
         """Wait for recovery, evaluate the invariants, close the journal and return the results."""
         bit = not self._log.verdicts
         try:
             if bit:
-                with self._clock.watching(self._halted):
+                with self._clock.watching_abort_conditions(self._halted):
                     self._wait_for_recovery()
         except DrillAborted as error:
             self.record_error(error)
@@ -351,7 +354,7 @@ class Run:
         """Mark the drill as unproven if all invariants passed but a target did not recover."""
         if worst(item.verdict for item in self._log.verdicts) is Verdict.PASS:
             for name in self._missing:
-                self._log.unproven(
+                self._log.record_unproven(
                     Reason.NOT_RECOVERED,
                     name,
                     f"{name} had not been healthy for the required time when the drill stopped "
@@ -363,7 +366,7 @@ class Run:
         """Stop the timer renewals, probes and consoles, and write the final journal entry."""
         self._fault_context.close()
         self._stop_probes()
-        self._consoles.save()
+        self._consoles.stop_and_save_logs()
         self._report_errors()
         self._log.close()
 
@@ -374,7 +377,7 @@ class Run:
         if self._site.twin:  # a twin may boot slowly, so each subject's budget begins only now
             counted_from = clock.monotonic()
 
-        def progress(text: str) -> None:
+        def report_progress(text: str) -> None:
             self._log.write("recover.progress", text=str(text))
             self._log.note(text)
 
@@ -383,7 +386,7 @@ class Run:
                 self._site,
                 self._watch.session,
                 self._site.inventory.hold,
-                progress,
+                report_progress,
                 lambda: find_guests_left_stopped(self._site, plan.nodes_down, self._began_wall),
                 {
                     item.name: counted_from
@@ -420,6 +423,6 @@ class Run:
             hold_s=self._site.inventory.hold,
             withheld_s=self._withheld_s or 0.0,
             later_s=plan.later_s,
-            rebooted=self._follow_ups.rebooted,
+            rebooted=self._follow_ups.rebooted_nodes,
             twin=self._site.twin,
         )

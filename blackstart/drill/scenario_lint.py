@@ -199,7 +199,7 @@ def find_fault_blocks(function: Function) -> Iterator[BlockSource]:
 
 def find_fault_block_at(place: Place) -> BlockSource | None:
     """Return the block whose ``fault`` call is at ``place``, or ``None`` if not in a ``with``."""
-    function = place.function()
+    function = place.function_syntax_tree()
     for written in find_fault_blocks(function) if function is not None else ():
         for item in filter(_is_fault_call, written.block.items):
             if place.line in _line_range(item.context_expr):
@@ -255,7 +255,7 @@ class BlockLinter:
         self._values = Values(self.place, self.drill, self.inventory, bound)
         for item in self.written.block.items:
             if item.optional_vars is not None:
-                self._values.forget(item.optional_vars)
+                self._values.mark_names_unknown(item.optional_vars)
 
     def mistakes(self, *, promised: bool) -> tuple[str, ...]:
         """Return the block's mistakes as ``FILE:LINE: problem; fix``.
@@ -279,7 +279,7 @@ class BlockLinter:
             dict.fromkeys(f"{format_location(file, it)}: {said}" for it, said in sorted(found))
         )
 
-    def wrong_faults(self) -> Iterator[str]:
+    def fault_argument_errors(self) -> Iterator[str]:
         """Yield the mistakes in the arguments of a ``drill.fault`` call that has not run."""
         for item in filter(_is_fault_call, self.written.block.items):
             if isinstance(item.context_expr, ast.Call):
@@ -290,7 +290,7 @@ class BlockLinter:
 
     def _is_drill(self, node: ast.expr) -> bool:
         try:
-            return self._values.of(node) is self.drill
+            return self._values.evaluate(node) is self.drill
         except (Unknown, Mistake):
             return False
 
@@ -358,10 +358,10 @@ class BlockLinter:
             if called is not None:
                 yield from self._lint_call(*called, sure=sure)
             elif isinstance(statement, ast.Assign) and sure:
-                self._values.assign(statement)
+                self._values.record_assignment(statement)
             elif not isinstance(statement, ast.Pass):
                 self._values.ran = True
-                self._values.forget(statement)
+                self._values.mark_names_unknown(statement)
                 if not isinstance(statement, Function | ast.ClassDef):
                     for suite in _nested_bodies(statement):
                         yield from self._lint_statements(suite, sure=False)
@@ -379,7 +379,7 @@ class BlockLinter:
         if not isinstance(value, ast.Call):
             return ours and isinstance(value, ast.GeneratorExp | ast.Lambda | ast.Attribute)
         try:
-            called = self._values.of(value.func)
+            called = self._values.evaluate(value.func)
         except (Unknown, Mistake):
             return False
         if isinstance(called, FunctionType):
@@ -391,7 +391,7 @@ class BlockLinter:
         for part in ast.walk(statement):
             if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Load):
                 try:
-                    self._values.of(part)
+                    self._values.evaluate(part)
                 except Unknown:
                     continue
                 except Mistake as error:
@@ -438,7 +438,7 @@ class BlockLinter:
         whole = True
         for node in nodes:
             try:
-                values += list(self._values.all_of([node]))
+                values += list(self._values.evaluate_all([node]))
             except Unknown:
                 whole = False
             except Mistake as error:
@@ -462,7 +462,7 @@ def lint_scenario(
     drill, code = object(), function.__code__
     names = {**function.__globals__, **params, "drill": drill}
     place = Place(code, code.co_firstlineno, names)
-    source = place.function()
+    source = place.function_syntax_tree()
     if source is None or not place.is_local("drill"):
         return ()
     found: list[str] = []
@@ -471,5 +471,5 @@ def lint_scenario(
     for written in find_fault_blocks(source):
         foresight = BlockLinter(place, written, drill, kind, inventory)
         before = promised or any(it.lineno < written.block.lineno for it in calls)
-        found += [*foresight.wrong_faults(), *foresight.mistakes(promised=before)]
+        found += [*foresight.fault_argument_errors(), *foresight.mistakes(promised=before)]
     return tuple(found)

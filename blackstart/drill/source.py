@@ -74,7 +74,7 @@ class Place:
         code = self.code
         return name in {*code.co_varnames, *code.co_cellvars, *code.co_freevars}
 
-    def function(self) -> Function | None:
+    def function_syntax_tree(self) -> Function | None:
         """Return the function's syntax tree, or ``None`` if its source cannot be read."""
         file = self.code.co_filename
         tree = _parsed_files[file] if file in _parsed_files else parse_source_file(file)
@@ -132,7 +132,7 @@ class Values:
     known: dict[str, object] = field(default_factory=dict)
     ran: bool = False
 
-    def of(self, node: ast.expr) -> object:  # noqa: PLR0911 - one per kind of node
+    def evaluate(self, node: ast.expr) -> object:  # noqa: PLR0911 - one per kind of node
         """Return the value of an expression. Raises ``Unknown`` or ``Mistake``."""
         match node:
             case ast.Constant():
@@ -140,13 +140,13 @@ class Values:
             case ast.Name():
                 return self._evaluate_name(node.id)
             case ast.Attribute():
-                return self._evaluate_attribute(self.of(node.value), node.attr)
+                return self._evaluate_attribute(self.evaluate(node.value), node.attr)
             case ast.Call():
                 return self._evaluate_call(node)
             case ast.Tuple():
-                return tuple(self.all_of(node.elts))
+                return tuple(self.evaluate_all(node.elts))
             case ast.List():
-                return list(self.all_of(node.elts))
+                return list(self.evaluate_all(node.elts))
             case ast.UnaryOp(op=ast.USub(), operand=ast.Constant(value=int() | float() as number)):
                 return -number
             case ast.JoinedStr():
@@ -155,16 +155,16 @@ class Values:
                 return lambda: None
         raise Unknown
 
-    def all_of(self, nodes: Iterable[ast.expr]) -> Iterator[object]:
+    def evaluate_all(self, nodes: Iterable[ast.expr]) -> Iterator[object]:
         """Yield the values of arguments or elements, expanding starred ones."""
         for node in nodes:
             if isinstance(node, COMPREHENSIONS):
                 yield []  # the contents do not matter
                 continue
             if not isinstance(node, ast.Starred):
-                yield self.of(node)
+                yield self.evaluate(node)
                 continue
-            several = self.of(node.value)
+            several = self.evaluate(node.value)
             if isinstance(several, tuple | list | str):
                 yield from several
             elif isinstance(several, Iterable):
@@ -173,17 +173,17 @@ class Values:
                 shown = getattr(several, "__name__", None) or type(several).__name__
                 raise Mistake(f"{shown} cannot be unpacked with *; call it first: *{shown}(...)")
 
-    def assign(self, statement: ast.Assign) -> None:
+    def record_assignment(self, statement: ast.Assign) -> None:
         """Record the names that an assignment binds, with their value if it can be evaluated."""
         names = [it.id for it in statement.targets if isinstance(it, ast.Name)]
         try:
-            known = dict.fromkeys(names, self.of(statement.value))
+            known = dict.fromkeys(names, self.evaluate(statement.value))
         except (Unknown, Mistake):
             known, self.ran = {}, True
-        self.forget(statement)
+        self.mark_names_unknown(statement)
         self.known |= known
 
-    def forget(self, node: ast.AST) -> None:
+    def mark_names_unknown(self, node: ast.AST) -> None:
         """Mark every name that a syntax tree binds as having an unknown value."""
         names = names_bound_in(node)
         self.meanwhile |= names
@@ -221,15 +221,15 @@ class Values:
         raise Unknown
 
     def _evaluate_call(self, node: ast.Call) -> object:
-        makes = self.of(node.func)
+        makes = self.evaluate(node.func)
         if not isinstance(makes, FunctionType) or not makes.__module__.startswith(MAKERS):
             raise Unknown
         if "site" in inspect.signature(makes).parameters:
             raise Unknown
-        words = {it.arg: self.of(it.value) for it in node.keywords if it.arg is not None}
+        words = {it.arg: self.evaluate(it.value) for it in node.keywords if it.arg is not None}
         if len(words) < len(node.keywords):
             raise Unknown
-        given = tuple(self.all_of(node.args))
+        given = tuple(self.evaluate_all(node.args))
         try:
             return makes(*given, **words)
         except Exception as error:

@@ -117,16 +117,16 @@ def make_ha_start_predicate(site: Site) -> Callable[[str, str], bool]:
     """
 
     @cache
-    def waiting() -> frozenset[str] | None:
+    def ha_managed_vmids() -> frozenset[str] | None:
         ha = site.cluster.high_availability().value
         if ha is None:
             return None
-        return frozenset(str(item.vmid) for item in ha.managed if not item.stays_off)
+        return frozenset(str(item.vmid) for item in ha.managed if not item.blocking_ha_state)
 
     def may_start(node: str, guest: str) -> bool:
         if not hypervisor_of(site.inventory, node).clustered:
             return False
-        found = waiting()
+        found = ha_managed_vmids()
         return found is None or guest in found
 
     return may_start
@@ -144,7 +144,7 @@ def find_guests_left_stopped(
     comes_later = make_ha_start_predicate(site)
     for node in filter(site.inventory.guests_of, nodes):
         try:
-            if not site.guests.starts_finished(node, since_wall):
+            if not site.guests.has_finished_autostart(node, since_wall):
                 continue
             for name, guest in site.inventory.guests_of(node).items():
                 stopped = guest.running and site.guests.status(name) == "stopped"

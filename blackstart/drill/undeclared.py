@@ -94,7 +94,7 @@ def wait_for_undeclared(
     if not before.undeclared:
         return
 
-    def look() -> bool | None:
+    def poll_guests_running() -> bool | None:
         down = [
             key
             for key, it in _read_guest_states(site, before.undeclared).items()
@@ -108,17 +108,17 @@ def wait_for_undeclared(
         comes_later = make_ha_start_predicate(site)
         return None if any(comes_later(*_split_guest_key(key)) for key in down) else True
 
-    def booted() -> bool | None:
+    def poll_guests_booted() -> bool | None:
         late = _still_booting(before, site.facts())
         if late:
             tell(f"undeclared guests to boot: {', '.join(late)}")
         return None if late else True
 
     deadline = site.clock.monotonic() + BOUND_S
-    wait_for(site.clock, look, bound_s=BOUND_S, poll_s=POLL_S)
+    wait_for(site.clock, poll_guests_running, bound_s=BOUND_S, poll_s=POLL_S)
     if before.undeclared_guests:
         left_s = max(deadline - site.clock.monotonic(), 0.0)
-        wait_for(site.clock, booted, bound_s=left_s, poll_s=POLL_S)
+        wait_for(site.clock, poll_guests_booted, bound_s=left_s, poll_s=POLL_S)
 
 
 def _still_booting(before: SiteFacts, now: SiteFacts) -> list[str]:
@@ -134,7 +134,7 @@ def _still_booting(before: SiteFacts, now: SiteFacts) -> list[str]:
 def _is_starting_guests(site: Site, node: str, since_wall: float) -> bool:
     """Return whether a node is still starting its guests; assume so if its API is down."""
     try:
-        return not site.guests.starts_finished(node, since_wall)
+        return not site.guests.has_finished_autostart(node, since_wall)
     except DriverError:
         return True
 
@@ -152,7 +152,7 @@ def _read_guest_states(site: Site, keys: Iterable[str]) -> Mapping[str, Observed
             site.runner.forget(node)
             silent.setdefault(where, []).append(str(error))
 
-    def state(key: str) -> Observed[str]:
+    def guest_state(key: str) -> Observed[str]:
         (node, guest), source = _split_guest_key(key), _guest_list_source(inventory, key)
         where = guest_id_scope(inventory, node)
         if (where, guest) in running:
@@ -161,7 +161,7 @@ def _read_guest_states(site: Site, keys: Iterable[str]) -> Mapping[str, Observed
             return Observed[str](source=source, error="; ".join(silent[where]))
         return Observed[str](value=DOWN, source=source)
 
-    return {key: state(key) for key in keys}
+    return {key: guest_state(key) for key in keys}
 
 
 def _split_guest_key(key: str) -> tuple[str, str]:

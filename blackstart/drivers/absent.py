@@ -27,7 +27,7 @@ class NoGuestControl:
         """Raise ``Rejected``, because no API can report the guest's status."""
         raise Rejected(f"{guest}: {WHY}")
 
-    def vitals(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> Vitals:
         """Raise ``Rejected``, because no API can report the guest's uptime and memory."""
         raise Rejected(f"{guest}: {WHY}")
 
@@ -35,7 +35,7 @@ class NoGuestControl:
         """Raise ``Rejected``, because no API can reboot the guest."""
         raise Rejected(f"{guest} cannot be rebooted within {timeout_s:.0f} s: {WHY}")
 
-    def starts_finished(self, node: str, since_wall: float) -> bool:
+    def has_finished_autostart(self, node: str, since_wall: float) -> bool:
         """Raise ``Rejected``, because no API can report whether the node has started its guests."""
         raise Rejected(
             f"cannot tell whether {node} has started its guests since {since_wall:.0f}: {WHY}"
@@ -53,11 +53,11 @@ class NoClusterView:
         """Report the list of online nodes as unknown."""
         return Observed(source=SOURCE, error=WHY)
 
-    def standalone(self) -> Observed[bool]:
+    def is_standalone(self) -> Observed[bool]:
         """Report as unknown whether the node is standalone."""
         return Observed(source=SOURCE, error=WHY)
 
-    def tasks(self) -> Observed[tuple[RunningTask, ...]]:
+    def running_tasks(self) -> Observed[tuple[RunningTask, ...]]:
         """Report no running tasks, since there is no API that could run any."""
         return Observed(source=SOURCE, value=())
 

@@ -84,17 +84,17 @@ class WithAgentless:
         """Return the guest's status from the wrapped driver. Raises ``DriverError``."""
         return self.control.status(guest)
 
-    def vitals(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> Vitals:
         """Return the guest's uptime and memory from the wrapped driver. Raises ``DriverError``."""
-        return self.control.vitals(guest)
+        return self.control.uptime_and_memory(guest)
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
         """Reboot the guest through the wrapped driver. Raises ``DriverError``."""
         return self.control.reboot(guest, timeout_s=timeout_s)
 
-    def starts_finished(self, node: str, since_wall: float) -> bool:
+    def has_finished_autostart(self, node: str, since_wall: float) -> bool:
         """Return whether the node has finished starting its guests. Raises ``DriverError``."""
-        return self.control.starts_finished(node, since_wall)
+        return self.control.has_finished_autostart(node, since_wall)
 
     def _ping_from_node(self, facts: GuestFacts, guest: Guest) -> list[str]:
         if guest.address == NO_ADDRESS:

@@ -157,13 +157,13 @@ class PowerControl(Protocol):
 class PracticeUps(Protocol):
     """The rack's emulated UPS, which plays scripted outages. Methods raise ``DriverError``."""
 
-    def course(self) -> Course:
+    def outage_progress(self) -> Course:
         """Return the progress of the latest simulated outage."""
 
-    def play(self, order: Order) -> None:
+    def start_outage(self, order: Order) -> None:
         """Start a simulated outage, which continues even if the harness disappears."""
 
-    def restore(self) -> None:
+    def end_outage(self) -> None:
         """End the simulated outage, if there is one, and start powering every machine on."""
 
 
@@ -214,7 +214,7 @@ class GuestControl(Protocol):
     def status(self, guest: str) -> str:
         """Return the guest's status, ``running`` or ``stopped``. Raises ``DriverError``."""
 
-    def vitals(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> Vitals:
         """Return the guest's current uptime and memory use. Raises ``DriverError``."""
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
@@ -223,7 +223,7 @@ class GuestControl(Protocol):
         Raises ``DriverError`` if that fails or takes longer than ``timeout_s`` seconds.
         """
 
-    def starts_finished(self, node: str, since_wall: float) -> bool:
+    def has_finished_autostart(self, node: str, since_wall: float) -> bool:
         """Return whether the node has finished autostarting guests since a wall-clock time.
 
         After that, a stopped guest will not start by itself, unless high availability starts it.
@@ -240,10 +240,10 @@ class ClusterView(Protocol):
     def online(self) -> Observed[tuple[str, ...]]:
         """Return the names of the nodes that are online."""
 
-    def standalone(self) -> Observed[bool]:
+    def is_standalone(self) -> Observed[bool]:
         """Return whether this is a single node without a cluster, and so without votes."""
 
-    def tasks(self) -> Observed[tuple[RunningTask, ...]]:
+    def running_tasks(self) -> Observed[tuple[RunningTask, ...]]:
         """Return the unfinished tasks of all nodes. Never raises or hangs.
 
         The result is unknown while a node is offline.
@@ -265,13 +265,13 @@ class ClusterView(Protocol):
 class Circumstances(Protocol):
     """The facts about hosts that safety guards need. No method raises or hangs."""
 
-    def here(self) -> Observed[Here]:
+    def describe_local_machine(self) -> Observed[Here]:
         """Describe the machine that the harness runs on."""
 
-    def work(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
+    def running_maintenance(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
         """Describe the backups, scrubs, resyncs and upgrades that are running on each host."""
 
-    def storage(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
+    def storage_health(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
         """Return the health of the RAID arrays and storage pools of each host."""
 
     def mounts(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[Mount, ...]]]:
@@ -280,18 +280,18 @@ class Circumstances(Protocol):
     def newest_file(self, host: str, directory: str) -> Observed[NewestFile]:
         """Find the newest non-empty file below a directory; the fact is an error without one."""
 
-    def ups(self, host: str, name: str) -> Observed[str]:
+    def ups_status(self, host: str, name: str) -> Observed[str]:
         """Return ``ups.status``, such as ``OL CHRG``, of a UPS that a host's NUT server knows."""
 
     def login_sources(self, hosts: Iterable[str]) -> Mapping[str, Observed[str]]:
         """Return the address that each host sees our login come from."""
 
-    def carried(
+    def hosted_addresses(
         self, hosts: Iterable[str], addresses: Sequence[str]
     ) -> Mapping[str, Observed[tuple[str, ...]]]:
         """Return, for each host, the addresses that belong to it or to a guest on it."""
 
-    def by_hand(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
+    def rescue_notes(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
         """Return notes for each host on how to restore it manually; they contain no secrets.
 
         ``hosts`` maps each host to the ids of the guests whose configurations to include.
@@ -332,7 +332,7 @@ class OfferLook(Protocol):
 class LeaseAttempt(Protocol):
     """An interface that tests a DHCP server by taking, renewing and releasing a lease."""
 
-    def attempt(self, interface: str, server: IPv4Address) -> Observed[LeaseTrial]:
+    def test_lease_cycle(self, interface: str, server: IPv4Address) -> Observed[LeaseTrial]:
         """Take, renew and release a lease at one server. Never raises or hangs."""
 
 
@@ -373,16 +373,16 @@ class ImageSync(Protocol):
     def stop_import(self) -> None:
         """Stop the running image import, if there is one. Raises ``DriverError``."""
 
-    def importing(self) -> bool:
+    def is_importing(self) -> bool:
         """Return whether an import is reported as running. Raises ``DriverError``.
 
         ``False`` does not prove that none is running; see ``docs/maas.md``.
         """
 
-    def last_import(self) -> int:
+    def last_import_id(self) -> int:
         """Return a number that grows with every import that starts. Raises ``DriverError``."""
 
-    def incomplete(self) -> tuple[str, ...]:
+    def incomplete_images(self) -> tuple[str, ...]:
         """Name the images whose newest version is incomplete. Raises ``DriverError``."""
 
 
@@ -405,7 +405,7 @@ class ProbeSession(Protocol):
         Returns ``None`` while one of the probes fails or has no sample yet.
         """
 
-    def seen_down(self, subject: str, since: float) -> bool:
+    def was_down_since(self, subject: str, since: float) -> bool:
         """Return whether ``subject`` was observed to be down for the whole time since ``since``.
 
         ``since`` is in seconds on the drill's clock. One of its probes must have been sent and have

@@ -220,7 +220,7 @@ class JsonApi:
         self._trust = trust
         self._pool = SizeLimitedAdapter(trust.fingerprint, trust.identity)
 
-    def ask(
+    def request(
         self,
         method: Literal["GET", "POST"],
         path: str,

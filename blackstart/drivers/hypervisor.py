@@ -36,7 +36,7 @@ class Secrets(Protocol):
     def text(self, reference: str) -> str:
         """Return the secret that a reference points to."""
 
-    def authority(self, reference: str | None) -> Path | None:
+    def ca_file(self, reference: str | None) -> Path | None:
         """Return the CA file that a reference points to; ``None`` means the system's CA store."""
 
 
@@ -82,7 +82,7 @@ class HypervisorDriver(ABC):
     def connect(self, wires: Wires) -> Connected | None:
         """Build the drivers without connecting; ``None`` if the site lacks this hypervisor."""
 
-    def questions(self, wires: Wires) -> Mapping[str, Question]:  # noqa: ARG002
+    def doctor_tests(self, wires: Wires) -> Mapping[str, Question]:  # noqa: ARG002
         """Return the tests that ``blackstart doctor`` runs on this hypervisor's endpoints."""
         return {}
 
@@ -106,14 +106,16 @@ class SshHypervisor(HypervisorDriver, Generic[F_co]):
         """Build the guest control, if any node is declared with this hypervisor."""
         if not nodes_with_api(wires.inventory, self.api):
             return None
-        return Connected(self.control(wires.runner, wires.inventory))
+        return Connected(self.build_guest_control(wires.runner, wires.inventory))
 
     @abstractmethod
-    def control(self, runner: CommandRunner, inventory: Inventory) -> GuestControl:
+    def build_guest_control(self, runner: CommandRunner, inventory: Inventory) -> GuestControl:
         """Build the control of the declared guests on all nodes with this hypervisor."""
 
     @abstractmethod
-    def ask(self, runner: CommandRunner, inventory: Inventory, host: str) -> Mapping[str, Answer]:
+    def query_raw_output(
+        self, runner: CommandRunner, inventory: Inventory, host: str
+    ) -> Mapping[str, Answer]:
         """Return a host's raw output without secrets, as ``blackstart look`` saves it.
 
         Raises ``DriverError``.
@@ -131,13 +133,15 @@ class SshHypervisor(HypervisorDriver, Generic[F_co]):
         """
 
     @abstractmethod
-    def greet(self, runner: CommandRunner, inventory: Inventory, host: str) -> str:
+    def check_connection(self, runner: CommandRunner, inventory: Inventory, host: str) -> str:
         """Test that a host's hypervisor responds, and summarise it. Raises ``DriverError``."""
 
     @abstractmethod
-    def survey(self, runner: CommandRunner, host: str) -> Domains:
+    def discover_guests(self, runner: CommandRunner, host: str) -> Domains:
         """Read every guest of a host, for discovery. Never raises ``DriverError``."""
 
     @abstractmethod
-    def undeclared(self, runner: CommandRunner, inventory: Inventory, host: str) -> Domains:
+    def read_undeclared_guests(
+        self, runner: CommandRunner, inventory: Inventory, host: str
+    ) -> Domains:
         """Read the guests of a host that the inventory omits; never raises ``DriverError``."""

@@ -74,17 +74,17 @@ class GuestsByNode:
         """Return the guest's status from its hypervisor. Raises ``DriverError``."""
         return self._control_for_guest(guest).status(guest)
 
-    def vitals(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> Vitals:
         """Return the guest's uptime and memory from its hypervisor. Raises ``DriverError``."""
-        return self._control_for_guest(guest).vitals(guest)
+        return self._control_for_guest(guest).uptime_and_memory(guest)
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
         """Reboot the guest through its hypervisor. Raises ``DriverError``."""
         return self._control_for_guest(guest).reboot(guest, timeout_s=timeout_s)
 
-    def starts_finished(self, node: str, since_wall: float) -> bool:
+    def has_finished_autostart(self, node: str, since_wall: float) -> bool:
         """Ask the node's hypervisor whether it has started its guests. Raises ``DriverError``."""
-        return self._control_for_node(node).starts_finished(node, since_wall)
+        return self._control_for_node(node).has_finished_autostart(node, since_wall)
 
     def _control_for_guest(self, guest: str) -> GuestControl:
         declared = self._inventory.guests.get(guest)

@@ -177,7 +177,7 @@ class K3sServers:
         """
         bounds = Bounds(CONNECT_S, READ_S, CONNECT_S + READ_S)
         try:
-            answer = self._apis[server].ask("GET", path, bounds)
+            answer = self._apis[server].request("GET", path, bounds)
             if answer.status in _MAY_BE_TEMPORARY:
                 raise _TryAgain(self._http_error(server, answer))
             if answer.status != HTTPStatus.OK and not (

@@ -18,7 +18,7 @@ class RackUps:
     controllers: RedfishPower
     host: str
 
-    def course(self) -> Course:
+    def outage_progress(self) -> Course:
         """Return the progress of the latest simulated outage."""
         try:
             return Course.model_validate(self.controllers.read(self.host, PATH).get("Course"))
@@ -27,10 +27,10 @@ class RackUps:
                 f"{self.host}: its BMC does not provide the simulated UPS that this version expects"
             ) from error
 
-    def play(self, order: Order) -> None:
+    def start_outage(self, order: Order) -> None:
         """Start a simulated outage with a single command, which is never repeated."""
         self.controllers.post(self.host, f"{PATH}/Play", order.model_dump(mode="json"))
 
-    def restore(self) -> None:
+    def end_outage(self) -> None:
         """End the simulated outage and start powering every machine on."""
         self.controllers.post(self.host, f"{PATH}/Restore", {})

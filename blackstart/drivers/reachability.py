@@ -17,7 +17,7 @@ LEAST_S = 0.1
 class Reachability:
     """The endpoints that are known to be down, shared by a site's drivers and collectors.
 
-    Every endpoint counts as up outside ``skipping``. Thread-safe, as drivers only read it.
+    Every endpoint counts as up outside ``marked_down``. Thread-safe, as drivers only read it.
     """
 
     def __init__(self) -> None:
@@ -25,7 +25,7 @@ class Reachability:
         self._until: float | None = None
 
     @contextmanager
-    def skipping(self, down: Mapping[str, DriverError]) -> Iterator[None]:
+    def marked_down(self, down: Mapping[str, DriverError]) -> Iterator[None]:
         """Mark these endpoints as down within the block, each with the error that it first gave."""
         self._down = dict(down)
         try:
@@ -46,7 +46,7 @@ class Reachability:
         """Return whether this endpoint failed its first request."""
         return name in self._down
 
-    def bound(self, seconds: float) -> float:
+    def cap_timeout(self, seconds: float) -> float:
         """Return ``seconds``, or the time left until the deadline if that is shorter."""
         if self._until is None:
             return seconds

@@ -104,7 +104,7 @@ class RedfishPower:
 
     def state(self, host: str) -> PowerState:
         """Return ``on`` or ``off``. Raises ``Rejected`` for a transitional state."""
-        text = self._operate(host, lambda system: system.read_property("PowerState"))
+        text = self._run_system_action(host, lambda system: system.read_property("PowerState"))
         match text:
             case "On":
                 return "on"
@@ -117,40 +117,40 @@ class RedfishPower:
         ``NotOffered`` if the BMC has no such command, ``Rejected`` if it refuses, and
         ``Unreachable`` without a response, in which case the power may have been cut.
         """
-        self._operate(host, lambda system: system.cycle())
+        self._run_system_action(host, lambda system: system.power_cycle())
 
     def back_on_by(self, host: str) -> BackOn:
         """Return what would restore the power. Raises ``NotOffered`` if no listed action can."""
-        return self._operate(host, lambda system: system.back_on_by())
+        return self._run_system_action(host, lambda system: system.back_on_by())
 
     def off_for(self, host: str, seconds: float) -> None:
         """Cut the power with one command, and have the BMC restore it after ``seconds``. Raises the
         same errors as ``power_cycle``.
         """
-        self._operate(host, lambda system: system.off_for(seconds))
+        self._run_system_action(host, lambda system: system.off_for(seconds))
 
     def off(self, host: str) -> None:
         """Cut the power until ``power_on`` is called. Raises the same errors as ``power_cycle``."""
-        self._operate(host, lambda system: system.off())
+        self._run_system_action(host, lambda system: system.off())
 
     def power_on(self, host: str) -> None:
         """Switch the machine on. Does nothing if it is already on."""
         if self.state(host) == "off":
-            self._operate(host, lambda system: system.reset(ON))
+            self._run_system_action(host, lambda system: system.reset(ON))
 
     def restore_policy(self, host: str) -> str:
         """Return ``AlwaysOn``, ``AlwaysOff`` or ``LastState``. Raises ``NotOffered`` if unknown."""
-        return self._operate(host, lambda system: system.restore_policy())
+        return self._run_system_action(host, lambda system: system.restore_policy())
 
     def read(self, host: str, path: str) -> Mapping[str, Any]:
         """Fetch the resource at ``path`` from a host's BMC."""
-        return self._operate(host, lambda system: system.read(path))
+        return self._run_system_action(host, lambda system: system.read(path))
 
     def post(self, host: str, path: str, body: Mapping[str, object]) -> None:
         """Invoke the action at ``path`` on a host's BMC. The request is sent only once."""
-        self._operate(host, lambda system: system.command(path, body))
+        self._run_system_action(host, lambda system: system.command(path, body))
 
-    def _operate(self, host: str, act: Callable[[_System], T]) -> T:
+    def _run_system_action(self, host: str, act: Callable[[_System], T]) -> T:
         controller = self._controllers.get(host)
         if controller is None:
             raise Rejected(f"{host}: the inventory declares no Redfish BMC")
@@ -208,7 +208,7 @@ class _System:
                 return OF_ILO[of_ilo]
         return self.read_property("PowerRestorePolicy")
 
-    def cycle(self) -> None:
+    def power_cycle(self) -> None:
         """Send ``PowerCycle``, even if the BMC lists no reset types: it rejects unknown ones."""
         offered = self._list_reset_types()
         if offered and CYCLE not in offered:
@@ -305,7 +305,7 @@ class _System:
         path, who = _link_path(link), f"{self._host}: its BMC"
         for _ in range(MAX_REDIRECTS + 1):
             bounds = Bounds(CONNECT_S, READ_S, max(until - time.monotonic(), 0.0))
-            answer = self._api.ask(method, path, bounds, body=body)
+            answer = self._api.request(method, path, bounds, body=body)
             if answer.status not in _FOLLOWED[method]:
                 return answer
             target = _same_origin_path(self._controller.url, path, answer.location)

@@ -140,12 +140,12 @@ class Sudo:
             )
             raise
         if STARTED not in result.stdout:
-            raise self.refused(host, result.stderr)
+            raise self.refusal_error(host, result.stderr)
         return CommandResult(
             result.exit_code, _strip_sudo_output(result.stdout), _strip_sudo_output(result.stderr)
         )
 
-    def refused(self, host: str, stderr: str) -> SudoRefused:
+    def refusal_error(self, host: str, stderr: str) -> SudoRefused:
         """Return the error for a command that sudo did not start, and test sudo again next time."""
         self._privilege = None
         reason = "; ".join(stderr.strip().splitlines()) or "no reason given"

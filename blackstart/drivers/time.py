@@ -65,12 +65,12 @@ def wait_for(
     """
     deadline = clock.monotonic() + bound_s
 
-    def expired(_: RetryCallState) -> bool:
+    def is_past_deadline(_: RetryCallState) -> bool:
         return clock.monotonic() >= deadline
 
     attempts = Retrying(
         retry=retry_if_result(lambda seen: seen is None),
-        stop=expired,
+        stop=is_past_deadline,
         wait=wait_fixed(poll_s),
         sleep=clock.sleep,
     )

@@ -116,7 +116,7 @@ def poll_until_proven(
     """
     last = ""
 
-    def once() -> Proof | None:
+    def poll_once() -> Proof | None:
         nonlocal last
         try:
             proof = ask()
@@ -127,7 +127,7 @@ def poll_until_proven(
         last = proof.detail
         return Proof(proof.holds, last) if proof.holds or isinstance(proof, Final) else None
 
-    proof = wait_for(site.clock, once, bound_s=bound_s)
+    proof = wait_for(site.clock, poll_once, bound_s=bound_s)
     return proof or Proof(False, f"{otherwise}: {last}" if otherwise else last)
 
 

@@ -22,7 +22,7 @@ class Sighting:
     state: str
 
     @property
-    def settled(self) -> bool:
+    def has_finished_booting(self) -> bool:
         """Whether the boot has finished. The state ``degraded`` counts as finished."""
         return self.state in {"running", "degraded"}
 

@@ -84,14 +84,14 @@ class ClockStep(HostFault):
     def changes(self, site: Site) -> tuple[Change, ...]:
         """Return the steps that stop time synchronisation and then shift the clock."""
         stops = (StopUnit(unit=unit) for unit in KEEPERS)
-        paused = (stop for stop in stops if self.succeeds(site, stop.possible()))
+        paused = (stop for stop in stops if self.command_succeeds(site, stop.possible()))
         return (*paused, ShiftClock(by_s=self.by_s))
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
         """Return only the target. Nothing goes down, but timers that become due will run."""
         return (self.target,)
 
-    def prior(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Record the host's boot time according to its clock before the fault."""
         return {"booted_at": self._read_boot_time(site)}
 

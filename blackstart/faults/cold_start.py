@@ -45,7 +45,7 @@ class PowerLossWatch:
     _power_restored: set[str] = field(default_factory=set)
     _confirmed: dict[str, str] = field(default_factory=dict)
 
-    def proof(self) -> Proof:
+    def wait_for_reboots(self) -> Proof:
         """Wait until every machine has rebooted or one has definitely failed to; return the result.
 
         Raises ``DriverError`` if blackstart cannot switch on a machine that has no timer.
@@ -80,7 +80,7 @@ class PowerLossWatch:
             return None
         if seen.boot_id != before:
             off = "seen off" if host in self._was_off else "not seen off"
-            by = self._name_restorer(host)
+            by = self._describe_power_on_source(host)
             self._confirmed[host] = (
                 f"{host}: {off}, switched on by {by}, boot ID {before} became {seen.boot_id}"
             )
@@ -119,7 +119,7 @@ class PowerLossWatch:
             f"{self._planned_off_s(host):.0f} s: its BMC did not switch it on again"
         )
 
-    def _name_restorer(self, host: str) -> str:
+    def _describe_power_on_source(self, host: str) -> str:
         if host in self.switched_on:
             return "blackstart"
         timed = self.plan.parameters["back_on_by"][host] == "timer"
@@ -223,7 +223,7 @@ class ColdStart:
         """Wait until every machine has a new boot ID, within its off time plus its boot budget."""
         if uses_switches(plan):
             return self._switched.prove_active()
-        return PowerLossWatch(site, plan, self.switched_on).proof()
+        return PowerLossWatch(site, plan, self.switched_on).wait_for_reboots()
 
     def revert(self, site: Site, plan: Plan) -> None:
         """Switch on every machine that is still off, storage first.
@@ -262,7 +262,7 @@ class ColdStart:
                     waits[host] = str(error)
                     continue
                 waits[host] = f"{host}: power {power}, systemd reports {seen.state}"
-                if power == "on" and seen.settled:
+                if power == "on" and seen.has_finished_booting:
                     booted[host] = seen
             return () if len(booted) == len(plan.nodes_down) else None
 

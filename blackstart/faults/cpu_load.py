@@ -81,7 +81,7 @@ class CpuLoad(HostFault):
         """Confirm within 30 s that enough processors are busy and that the load unit uses CPU."""
         count = int(plan.parameters["changes"][0]["count"])
 
-        def loaded() -> Proof:
+        def check_cpus_busy() -> Proof:
             try:
                 total, first, ours_first, second, ours = self.read(site, USAGE).splitlines()
                 busy, grew = int(total) * _busy_share(first, second), int(ours) > int(ours_first)
@@ -96,7 +96,9 @@ class CpuLoad(HostFault):
             return Proof(busy >= LEAST_BUSY * count, detail)
 
         late = f"{self.target}: the requested CPU load was not reached within {EFFECT_S:.0f} s"
-        return poll_until_proven(site, loaded, bound_s=EFFECT_S, host=self.target, otherwise=late)
+        return poll_until_proven(
+            site, check_cpus_busy, bound_s=EFFECT_S, host=self.target, otherwise=late
+        )
 
 
 def _busy_share(first: str, second: str) -> float:

@@ -100,7 +100,7 @@ class DiskFill(HostFault):
         """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
-    def prior(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Record the free space before the fault."""
         return {"free_mib": self._read_space_mib(site)[1]}
 

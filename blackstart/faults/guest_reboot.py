@@ -30,7 +30,7 @@ class GuestReboot:
     def plan(self, site: Site) -> Plan:
         """Record the guest's start time in a plan. Raises ``Rejected`` if it is not running."""
         guest = site.inventory.guests[self.target]
-        vitals = site.guests.vitals(self.target)
+        vitals = site.guests.uptime_and_memory(self.target)
         if not vitals.running:
             raise Rejected(f"{self.target} is not running, so it cannot be rebooted")
         own = identity(site.inventory, self.target)
@@ -61,10 +61,10 @@ class GuestReboot:
         bound_s = float(plan.parameters["budget_s"])
         off = False
 
-        def started() -> Proof:
+        def check_restarted() -> Proof:
             nonlocal off
             off = False  # if the query fails, the guest is not known to be off
-            vitals = site.guests.vitals(self.target)
+            vitals = site.guests.uptime_and_memory(self.target)
             if off := not vitals.running:
                 return Proof(False, "the guest is off")
             if site.clock.monotonic() - vitals.uptime_s - before < LATER_S:
@@ -76,7 +76,7 @@ class GuestReboot:
             return Proof(True, f"{self.target} was started {vitals.uptime_s:.0f} s ago")
 
         late = f"{self.target} did not restart within {bound_s:.0f} s"
-        proof = poll_until_proven(site, started, bound_s=bound_s, otherwise=late)
+        proof = poll_until_proven(site, check_restarted, bound_s=bound_s, otherwise=late)
         if off:
             return Proof(
                 True, f"{self.target} was shut down and is still off {bound_s:.0f} s later"
@@ -90,7 +90,7 @@ class GuestReboot:
         """Confirm within the guest's budget that it is running and has booted."""
         bound_s = float(plan.parameters["budget_s"])
 
-        def booted() -> Proof:
+        def check_booted() -> Proof:
             guest = site.guests.observe()[self.target]
             if guest.status.value == "running" and guest.booted.value is True:
                 return Proof(True, f"{self.target} is running and has booted")
@@ -100,7 +100,7 @@ class GuestReboot:
             )
 
         late = f"{self.target} did not come back within {bound_s:.0f} s"
-        return poll_until_proven(site, booted, bound_s=bound_s, otherwise=late)
+        return poll_until_proven(site, check_booted, bound_s=bound_s, otherwise=late)
 
 
 def reboot_guest(guest: str) -> GuestReboot:

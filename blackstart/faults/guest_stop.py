@@ -113,7 +113,7 @@ class GuestStop(HostFault):
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm within 30 s that the hypervisor reports the guest as stopped."""
 
-        def stopped() -> Proof:
+        def check_stopped() -> Proof:
             status = site.guests.status(self.target)
             if status == "stopped":
                 return Proof(True, f"{self.target} is stopped")
@@ -121,7 +121,7 @@ class GuestStop(HostFault):
 
         return poll_until_proven(
             site,
-            stopped,
+            check_stopped,
             bound_s=BITE_S,
             otherwise=f"{self.target} did not stop within {BITE_S:.0f} s; last status",
         )
@@ -151,10 +151,10 @@ class GuestStop(HostFault):
         return Proof(True, f"{proof.detail}{healed}")
 
     def _wait_for_redeploy(self, site: Site, plan: Plan, action: Redeploy) -> bool:
-        def running() -> Proof:
+        def check_containers_running() -> Proof:
             return Proof(self._test_succeeds(site, plan, action.proof(), action), action.kind)
 
-        return poll_until_proven(site, running, bound_s=REDEPLOY_S).holds
+        return poll_until_proven(site, check_containers_running, bound_s=REDEPLOY_S).holds
 
 
 def _redeploy_actions(plan: Plan) -> tuple[Redeploy, ...]:

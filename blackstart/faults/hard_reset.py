@@ -59,7 +59,7 @@ class HardReset(Reboot):
         if obstacle != "none":
             unknown = "blackstart could not check whether {node} supports SysRq"
             raise Refusal([f"{NAME}: {OBSTACLES.get(obstacle, unknown).format(node=node)}"])
-        plan, here = Reboot.plan(self, site), site.circumstances.here().value
+        plan, here = Reboot.plan(self, site), site.circumstances.describe_local_machine().value
         if here is not None and here.boot_id == plan.prior["boot_id"]:
             raise Refusal([f"{NAME}: blackstart itself runs on {node}; run it on another machine"])
         notice = (

@@ -48,7 +48,7 @@ class BootImageSync(PlannedUndo):
             raise Rejected(
                 f"the inventory does not declare {self.target} as the guest that runs MAAS"
             )
-        if images.importing():
+        if images.is_importing():
             raise Rejected("MAAS is already importing images; wait until that import has finished")
         node, guest = site.inventory.guests[self.target].node, site.inventory.guests[self.target]
         require_protected_sshd(site, node)
@@ -68,8 +68,8 @@ class BootImageSync(PlannedUndo):
                 "started_by": "the harness, not by themselves",
             },
             prior={
-                "last_import": images.last_import(),
-                "incomplete": images.incomplete(),
+                "last_import": images.last_import_id(),
+                "incomplete": images.incomplete_images(),
                 "boot_id": kernel.boot_id,
                 "newest": kernel.newest,
             },
@@ -93,7 +93,7 @@ class BootImageSync(PlannedUndo):
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm the import by MAAS's status, an incomplete image, or an OOM kill of its guest."""
 
-        def began() -> Proof:
+        def check_import_began() -> Proof:
             details = []
             for sign in (self._check_oom_kill, self._check_maas_reports_import):
                 try:
@@ -106,7 +106,10 @@ class BootImageSync(PlannedUndo):
             return Proof(False, "; ".join(details))
 
         return poll_until_proven(
-            site, began, bound_s=BITE_S, otherwise=f"no image import started within {BITE_S:.0f} s"
+            site,
+            check_import_began,
+            bound_s=BITE_S,
+            otherwise=f"no image import started within {BITE_S:.0f} s",
         )
 
     def _check_oom_kill(self, site: Site, plan: Plan) -> tuple[bool, str]:
@@ -116,16 +119,16 @@ class BootImageSync(PlannedUndo):
             return False, f"{node} has rebooted"
         own = identity(site.inventory, self.target).id
         new = (kill for kill in kernel.kills if kill.number > plan.prior["newest"])
-        line = next((kill.line for kill in new if kill.took(own)), None)
+        line = next((kill.line for kill in new if kill.killed_process_of(own)), None)
         if line is None:
             return False, f"the kernel of {node} killed no guest"
         return True, f"the kernel of {node} killed {self.target}: {line}"
 
     def _check_maas_reports_import(self, site: Site, plan: Plan) -> tuple[bool, str]:
         images = _require_image_driver(site)
-        if images.importing() or images.last_import() > plan.prior["last_import"]:
+        if images.is_importing() or images.last_import_id() > plan.prior["last_import"]:
             return True, "MAAS reports an image import"
-        fresh = sorted({*images.incomplete()} - {*plan.prior["incomplete"]})
+        fresh = sorted({*images.incomplete_images()} - {*plan.prior["incomplete"]})
         if fresh:
             return True, f"these MAAS images have become incomplete: {', '.join(fresh)}"
         return False, "MAAS reports no image import"
@@ -153,10 +156,10 @@ class BootImageSync(PlannedUndo):
             return proof
         quiet, bound_s = Quiet(site, self.target), float(plan.parameters["bound_s"])
 
-        def ended() -> Proof:
+        def check_import_ended() -> Proof:
             try:
                 _require_image_driver(site).stop_import()
-                if _require_image_driver(site).importing():
+                if _require_image_driver(site).is_importing():
                     return Proof(False, "MAAS is still importing images")
             except DriverError as error:
                 if not quiet():
@@ -166,7 +169,7 @@ class BootImageSync(PlannedUndo):
             return Proof(True, f"{proof.detail}; MAAS is not importing images")
 
         unknown = "could not confirm that the MAAS image import has ended"
-        return poll_until_proven(site, ended, bound_s=bound_s, otherwise=unknown)
+        return poll_until_proven(site, check_import_ended, bound_s=bound_s, otherwise=unknown)
 
 
 @dataclass
@@ -181,7 +184,7 @@ class Quiet:
     def __call__(self) -> bool:
         """Poll once. A stopped guest counts as quiet, and one that cannot be read does not."""
         try:
-            vitals = self.site.guests.vitals(self.guest)
+            vitals = self.site.guests.uptime_and_memory(self.guest)
         except DriverError:
             return False
         now = self.site.clock.monotonic()
@@ -210,10 +213,10 @@ class ImportEnd:
         """Poll once, and return ``False`` if MAAS or the hypervisor does not respond."""
         quiet, images = self._quiet(), _require_image_driver(self.site)
         try:
-            if not self.site.guests.vitals(self.plan.target).running:
+            if not self.site.guests.uptime_and_memory(self.plan.target).running:
                 return True
-            whole = {*images.incomplete()} <= {*self.plan.prior["incomplete"]}
-            return quiet and whole and not images.importing()
+            whole = {*images.incomplete_images()} <= {*self.plan.prior["incomplete"]}
+            return quiet and whole and not images.is_importing()
         except DriverError:
             return False
 

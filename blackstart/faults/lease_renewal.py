@@ -191,7 +191,7 @@ class LeaseRenewal:
         bound_s = float(plan.parameters["bound_s"])
         outside: Proof | None = None
 
-        def renewed() -> Proof:
+        def check_renewed() -> Proof:
             nonlocal outside
             outside = None
             try:
@@ -202,7 +202,7 @@ class LeaseRenewal:
                 return outside if outside and outside.holds else Proof(False, str(error))
 
         late = f"{self.target} got no new DHCP lease within {bound_s:.0f} s"
-        proof = poll_until_proven(site, renewed, bound_s=bound_s, otherwise=late)
+        proof = poll_until_proven(site, check_renewed, bound_s=bound_s, otherwise=late)
         if not proof.holds and outside is not None:
             return Proof(True, f"{outside.detail} after {bound_s:.0f} s")
         return proof

@@ -297,7 +297,7 @@ class Kill:
     task: str
     line: str
 
-    def took(self, guest: GuestId) -> bool:
+    def killed_process_of(self, guest: GuestId) -> bool:
         """Return whether the killed process belonged to this guest."""
         return self.guest is not None and matches_kernel_log_id(self.guest, guest)
 
@@ -403,20 +403,20 @@ class _MemoryFault(HostFault):
     """Base class of the memory faults, which fill a tmpfs and require a protected sshd."""
 
     @abstractmethod
-    def mib(self, site: Site) -> int:
+    def mib_to_fill(self, site: Site) -> int:
         """Return how many MiB to fill. Raises ``DriverError``."""
 
     @property
     @abstractmethod
-    def left(self) -> float:
+    def share_left_free(self) -> float:
         """The share of memory (0 to 1) that the fault leaves free."""
 
     def changes(self, site: Site) -> tuple[Change, ...]:
         """Check that filling is safe, and return the step that fills the tmpfs."""
         require_protected_sshd(site, self.target)
-        if self.left < ACTS_BELOW:
+        if self.share_left_free < ACTS_BELOW:
             require_no_userspace_oom_killer(site, self.target)
-        return (FillMemory(name=NAME, mib=self.mib(site)),)
+        return (FillMemory(name=NAME, mib=self.mib_to_fill(site)),)
 
     def plan(self, site: Site) -> Plan:
         """Plan the fault, adding a warning if the host has free swap, which fills slowly.
@@ -444,11 +444,11 @@ class MemoryUntilOom(_MemoryFault):
     name: str = "memory"
 
     @property
-    def left(self) -> float:
+    def share_left_free(self) -> float:
         """The share of memory left free, which is none."""
         return 0.0
 
-    def mib(self, site: Site) -> int:
+    def mib_to_fill(self, site: Site) -> int:
         """Return the size of memory plus swap; the kernel kills before that much is filled."""
         memory = read_memory_use(site, self.target)
         return memory.total_mib + memory.swap_mib
@@ -457,7 +457,7 @@ class MemoryUntilOom(_MemoryFault):
         """Return the node and all its guests, since the kernel may pick any of them."""
         return (self.target, *site.inventory.guests_of(self.target))
 
-    def prior(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Record the boot id, the latest kernel log record and the number of running guests."""
         kernel, guests = read_oom_kills(site, self.target), count_guests(site, self.target)
         return {"boot_id": kernel.boot_id, "newest": kernel.newest, "guests": guests}
@@ -491,7 +491,7 @@ class MemoryUntilOom(_MemoryFault):
         bound_s = _fill_timeout_s(int(fill["mib"]))
         gone = False
 
-        def killed() -> Proof:
+        def check_guest_killed() -> Proof:
             nonlocal gone
             try:
                 kernel = read_oom_kills(site, self.target)
@@ -518,12 +518,12 @@ class MemoryUntilOom(_MemoryFault):
             )
             return Proof(False, f"the kernel of {self.target} killed {what}")
 
-        return poll_until_proven(site, killed, bound_s=bound_s, host=self.target)
+        return poll_until_proven(site, check_guest_killed, bound_s=bound_s, host=self.target)
 
     def _is_killed_guest_down(self, site: Site, plan: Plan, kill: Kill) -> bool:
         """Return whether the kill stopped a guest; a container can survive losing a process."""
         for start in plan.undo:
-            if isinstance(start, StartGuest) and kill.took(start.vmid):
+            if isinstance(start, StartGuest) and kill.killed_process_of(start.vmid):
                 tool = TOOLS[start.tool]
                 status = tool.status.format(id=start.vmid)
                 result = site.runner.run(self.target, status, timeout_s=LOOK_TIMEOUT_S)
@@ -551,11 +551,11 @@ class MemoryShare(_MemoryFault):
     name: str = "memory"
 
     @property
-    def left(self) -> float:
+    def share_left_free(self) -> float:
         """The share of memory (0 to 1) that stays free."""
         return 1 - self.share
 
-    def mib(self, site: Site) -> int:
+    def mib_to_fill(self, site: Site) -> int:
         """Return the MiB needed to reach the share. Raises ``Rejected`` if already reached."""
         memory = read_memory_use(site, self.target)
         used_mib = memory.total_mib - memory.available_mib
@@ -571,7 +571,7 @@ class MemoryShare(_MemoryFault):
         """Return only the target, which becomes slow but stays up."""
         return (self.target,)
 
-    def prior(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Record the available memory before the fault."""
         return {"available_mib": read_memory_use(site, self.target).available_mib}
 
@@ -580,7 +580,7 @@ class MemoryShare(_MemoryFault):
         (fill,) = plan.parameters["changes"]
         held_mib, before_mib = int(fill["mib"]), int(plan.prior["available_mib"])
 
-        def held() -> Proof:
+        def check_memory_filled() -> Proof:
             now_mib = read_memory_use(site, self.target).available_mib
             fell_mib = before_mib - now_mib
             if fell_mib < LEAST_SEEN * held_mib:
@@ -591,7 +591,11 @@ class MemoryShare(_MemoryFault):
             return Proof(True, f"{self.target}: {available}; {self.share:.0%} in use")
 
         return poll_until_proven(
-            site, held, bound_s=_fill_timeout_s(held_mib), host=self.target, otherwise=self.target
+            site,
+            check_memory_filled,
+            bound_s=_fill_timeout_s(held_mib),
+            host=self.target,
+            otherwise=self.target,
         )
 
 

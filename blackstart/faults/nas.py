@@ -96,14 +96,14 @@ class Reexport(Undo):
     options: ExportOptions
 
     @property
-    def named(self) -> str:
+    def exportfs_argument(self) -> str:
         """The export as ``CLIENT:PATH`` for exportfs(8), with an IPv6 client in brackets."""
         address, slash, prefix = self.client.partition("/")
         client = f"[{address}]{slash}{prefix}" if ":" in address else self.client
         return f"{client}:{self.path}"
 
     def command(self) -> str:
-        return f"exportfs -i -o '{self.options}' '{self.named}'"
+        return f"exportfs -i -o '{self.options}' '{self.exportfs_argument}'"
 
     def proof(self) -> str:
         """Return a test that exactly this export is active."""
@@ -139,7 +139,7 @@ class Unexport(Change):
         return self._reexport_step.proof()
 
     def command(self) -> str:
-        return f"exportfs -u '{self._reexport_step.named}'"
+        return f"exportfs -u '{self._reexport_step.exportfs_argument}'"
 
     def undo(self) -> tuple[Undo, ...]:
         return (self._reexport_step,)
@@ -190,7 +190,7 @@ class NasFault(HostFault):
         ]
         return (*(subject("mount", name) for name in mounts), *dict.fromkeys(projects))
 
-    def prior(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Record that every mount responds. Raises ``Rejected`` if one fails before the fault."""
         ill = [
             f"{subject('mount', name)} on {mount.host} {seen.state}: {seen.detail}"
@@ -219,7 +219,9 @@ class NasFault(HostFault):
         )
         if not shown.holds or MountState.NOT_MOUNTED not in states:
             return shown
-        undone = [action.kind for action in plan.undo if self.succeeds(site, action.proof())]
+        undone = [
+            action.kind for action in plan.undo if self.command_succeeds(site, action.proof())
+        ]
         return (
             Proof(False, f"{self.target}: the fault was undone early: {', '.join(undone)}")
             if undone

@@ -77,7 +77,7 @@ class Share:
     server: tuple[str, int]
 
     @classmethod
-    def of(cls, row: dict[str, str]) -> Share:
+    def from_findmnt_row(cls, row: dict[str, str]) -> Share:
         """Parse a row of findmnt(8) output. Raises ``KeyError`` or ``ValueError``."""
         options = dict(option.partition("=")[::2] for option in row["options"].split(","))
         address = str(ip_address(options["addr"].partition("%")[0]))
@@ -116,7 +116,7 @@ class NasCutOff(NasFault):
 
         Raises ``Rejected`` if that would cut off an undeclared share, logins or the dead-man timer.
         """
-        self.prior(site)  # refuses a mount that already fails, and triggers an automount
+        self.read_prior_state(site)  # refuses a mount that already fails, and triggers an automount
         paths = {mount.path for mount in self.mounts(site).values()}
         home, shares = self._read_home_and_shares(site)
         declared = [share for share in shares if share.path in paths]
@@ -144,7 +144,7 @@ class NasCutOff(NasFault):
         """Return the login's home directory and all mounted shares. Raises ``DriverError``."""
         home, _, table = self.read(site, MOUNTED).partition("\n")
         try:
-            return home, [Share.of(row) for row in json.loads(table)["filesystems"]]
+            return home, [Share.from_findmnt_row(row) for row in json.loads(table)["filesystems"]]
         except (KeyError, TypeError, ValueError) as error:
             raise Rejected(
                 f"the mount table of {self.target} could not be parsed: {error!r}"

@@ -47,11 +47,11 @@ class HostFault(PlannedUndo, ABC):
         """Return the host on which the changes are made."""
         return self.target
 
-    def prior(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Record the state that ``prove_active`` compares with. Raises ``DriverError``."""
         return {}
 
-    def succeeds(self, site: Site, question: str) -> bool:
+    def command_succeeds(self, site: Site, question: str) -> bool:
         """Run a read-only command on the host and return whether it exits with 0.
 
         Raises ``DriverError``.
@@ -77,7 +77,7 @@ class HostFault(PlannedUndo, ABC):
         """
         host, changes = self.host(site), self.changes(site)
         for change in changes:
-            if not self.succeeds(site, change.possible()):
+            if not self.command_succeeds(site, change.possible()):
                 raise Rejected(
                     f"{self.name} cannot be injected on {host} in its current state; this test "
                     f"failed: {change.possible()}"
@@ -92,7 +92,7 @@ class HostFault(PlannedUndo, ABC):
                 manual_command(site.inventory, action.on(host), action.by_hand()) for action in undo
             ),
             parameters={"changes": [change.model_dump() for change in changes]},
-            prior=self.prior(site),
+            prior=self.read_prior_state(site),
             undo=undo,
             undo_host=host,
             needs_out_of_band=host in site.inventory.nodes

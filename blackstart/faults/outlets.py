@@ -36,7 +36,7 @@ def add_switches(site: Site, plan: Plan, off_s: Mapping[str, float]) -> Plan:
     for name in declared:
         switch = switch_of(site.power, name)
         try:
-            identities[name], back_on_by[name] = switch.identify(), switch.back_on_by(name)
+            identities[name], back_on_by[name] = switch.outlet_identity(), switch.back_on_by(name)
         except (Unreachable, TimedOut) as error:
             raise Refusal(
                 [

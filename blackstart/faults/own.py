@@ -41,14 +41,14 @@ class OwnFault(HostFault):
         """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
-    def prior(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Record nothing; the user's ``active_if`` test needs no earlier state."""
         return {}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm that the user's ``active_if`` command exits with 0 within 60 s."""
 
-        def active() -> Proof:
+        def check_active() -> Proof:
             result = site.runner.run(self.target, self.step.active(), timeout_s=LOOK_TIMEOUT_S)
             if result.ok:
                 return Proof(
@@ -57,7 +57,9 @@ class OwnFault(HostFault):
             return Proof(False, f"{self.step.active_if!r} exited with {result.exit_code}")
 
         late = f"{self.target}: the fault did not take effect within {BITE_S:.0f} s"
-        return poll_until_proven(site, active, bound_s=BITE_S, host=self.target, otherwise=late)
+        return poll_until_proven(
+            site, check_active, bound_s=BITE_S, host=self.target, otherwise=late
+        )
 
 
 def own_fault(  # noqa: PLR0913 - one argument per shell command

@@ -67,11 +67,11 @@ class DropSome(Change):
     def undo(self) -> tuple[Undo, ...]:
         return (DropTable(table=self.table),)
 
-    def counters(self) -> str:
+    def counters_command(self) -> str:
         """Return the command that prints the rule with its packet counter."""
         return f"nft list table inet {self.table}"
 
-    def affected(self, counters: str) -> int | None:
+    def parse_affected_packets(self, counters: str) -> int | None:
         """Parse the number of dropped packets, or return ``None`` if the rule is gone."""
         match = re.search(r"counter packets (\d+)", counters)
         return int(match[1]) if match else None
@@ -125,11 +125,11 @@ class AddNetem(Change):
     def undo(self) -> tuple[Undo, ...]:
         return (RemoveNetem(interface=self.interface),)
 
-    def counters(self) -> str:
+    def counters_command(self) -> str:
         """Return the command that prints the root qdisc with its counters."""
         return f"tc -statistics qdisc show dev {self.interface} root"
 
-    def affected(self, counters: str) -> int | None:
+    def parse_affected_packets(self, counters: str) -> int | None:
         """Parse the number of dropped or delayed packets; return ``None`` if the qdisc is gone."""
         match = re.search(rf" {HANDLE} .*\s+Sent \d+ bytes (\d+) pkt \(dropped (\d+)", counters)
         return int(match[2 if self.percent else 1]) if match else None
@@ -151,12 +151,12 @@ class PacketLoss(HostFault):
         Raises ``Rejected`` if the needed tool is missing or netem would replace a custom qdisc.
         """
         uplinks = self._find_uplinks(site)
-        if not self.delay_ms and self.succeeds(site, CAN_DROP):
+        if not self.delay_ms and self.command_succeeds(site, CAN_DROP):
             return tuple(
                 DropSome(table=f"blackstart_loss_{number}", interface=name, percent=self.percent)
                 for number, name in enumerate(uplinks)
             )
-        if not self.succeeds(site, HAS_NETEM):
+        if not self.command_succeeds(site, HAS_NETEM):
             lacks = (
                 "a delay needs netem, but the kernel module sch_netem or tc is missing; omit the "
                 "delay to drop packets with nftables instead"
@@ -169,7 +169,7 @@ class PacketLoss(HostFault):
             for name in uplinks
         )
         for queue in queues:
-            if not self.succeeds(site, queue.possible()):
+            if not self.command_succeeds(site, queue.possible()):
                 raise Rejected(
                     f"{self.target}: netem would replace the custom qdisc on {queue.interface}; "
                     "omit the delay to use nftables, which leaves the qdisc alone"
@@ -215,8 +215,11 @@ class PacketLoss(HostFault):
         changes = [it for it in changes_of(plan) if isinstance(it, DropSome | AddNetem)]
         verb = "dropped" if self.percent else "delayed"
 
-        def counted() -> Proof:
-            counts = {it.interface: it.affected(self.read(site, it.counters())) for it in changes}
+        def check_packets_affected() -> Proof:
+            counts = {
+                it.interface: it.parse_affected_packets(self.read(site, it.counters_command()))
+                for it in changes
+            }
             if missing := [name for name, count in counts.items() if count is None]:
                 return Proof(
                     False, f"the fault's nftables rule or qdisc is missing on {', '.join(missing)}"
@@ -225,7 +228,9 @@ class PacketLoss(HostFault):
             return Proof(any(counts.values()), f"{self.target} {verb} {figures}")
 
         late = f"no packet was {verb} within {EFFECT_S:.0f} s"
-        return poll_until_proven(site, counted, bound_s=EFFECT_S, host=self.target, otherwise=late)
+        return poll_until_proven(
+            site, check_packets_affected, bound_s=EFFECT_S, host=self.target, otherwise=late
+        )
 
 
 def _underlying_nics(link: Link, links: Mapping[str, Link]) -> Iterator[str]:
@@ -292,6 +297,6 @@ ANSWERS: Answers = {
     LINKS: _simulated_links,
     CAN_DROP: lambda _: "",
     HAS_NETEM: lambda _: "",
-    _RULE.counters().replace(_RULE.table, ANY): _simulated_rule,
-    _QDISC.counters(): _simulated_qdisc,
+    _RULE.counters_command().replace(_RULE.table, ANY): _simulated_rule,
+    _QDISC.counters_command(): _simulated_qdisc,
 }

@@ -33,7 +33,7 @@ class PlannedUndo:
         waiting = plan.undo
         end = site.clock.monotonic() + START_BOUND_S
 
-        def undone() -> Proof:
+        def check_undone() -> Proof:
             nonlocal waiting
             waiting = tuple(
                 a for a in plan.undo if not self._test_succeeds(site, plan, a.proof(), a)
@@ -42,7 +42,7 @@ class PlannedUndo:
             state = f"undo not confirmed after {SETTLE_S:.0f} s" if waiting else "undo confirmed"
             return Proof(not waiting, f"{undo_host(plan)}: {state}: {kinds}")
 
-        while not (proof := poll_until_proven(site, undone, bound_s=SETTLE_S)).holds:
+        while not (proof := poll_until_proven(site, check_undone, bound_s=SETTLE_S)).holds:
             if site.clock.monotonic() >= end or not self._is_undo_in_progress(site, plan, waiting):
                 break
         return proof

@@ -85,16 +85,16 @@ class SwitchWatch:
     def _poll(self) -> bool | None:
         # A node that is off takes a whole timeout to read, so the outlets are tended in between.
         for outlet in self.outlets:
-            self._tend_outlets()
+            self._poll_and_restore_outlets()
             self._read_target(outlet)
         for node in self._other_nodes:
-            self._tend_outlets()
+            self._poll_and_restore_outlets()
             self._read_other_node(node)
         expected = (*(outlet.node for outlet in self.outlets), *self._other_nodes)
         is_restored = all(outlet.restored_at is not None for outlet in self.outlets)
         return (is_restored and all(node in self.boot_ids for node in expected)) or None
 
-    def _tend_outlets(self) -> None:
+    def _poll_and_restore_outlets(self) -> None:
         """Note which outlets report off, and restore the power of those whose time is over."""
         for outlet in self.outlets:
             if outlet.restored_at is not None:

@@ -159,10 +159,10 @@ class Reboot:
         def check_booted() -> Proof:
             now = read_boot(site, self.target)
             if now.boot_id != plan.prior.get("boot_id"):
-                if now.settled:
+                if now.has_finished_booting:
                     return Proof(True, f"{self.target} has finished booting: {now.state}")
                 return Proof(False, f"systemd reports {now.state}")
-            if now.settled and site.clock.monotonic() - began > BITE_WINDOW_S:
+            if now.has_finished_booting and site.clock.monotonic() - began > BITE_WINDOW_S:
                 return Proof(True, f"{self.target} was not rebooted and is still up: {now.state}")
             return Proof(False, f"systemd reports {now.state}, and the boot ID has not changed")
 

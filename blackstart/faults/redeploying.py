@@ -69,7 +69,7 @@ class Container:
         return not self.running and self.exit_code == 0 and self.restarts in {"", "no"}
 
     @property
-    def anonymous(self) -> dict[str, str]:
+    def anonymous_volumes(self) -> dict[str, str]:
         """Maps the container path of each anonymous volume to its path on the host."""
         return {
             str(mount["Destination"]): str(mount["Source"])
@@ -146,7 +146,7 @@ def list_container_data_command(containers: Iterable[Container]) -> str:
             lines.append(f"layer {item.id} {item.pid}")
         elif not item.is_finished_job:
             lines.append(f"ended {item.id}")
-        lines += [f"kept {item.id} {shlex.quote(path)}" for path in item.anonymous.values()]
+        lines += [f"kept {item.id} {shlex.quote(path)}" for path in item.anonymous_volumes.values()]
     return _LIST_DATA + "\n".join([*lines, "true"])
 
 
@@ -180,7 +180,7 @@ def _paths_at_risk(item: Container, said: list[str]) -> tuple[str, ...]:
     inside = [line for line in said if not line.startswith("volume ")]
     written = _files_written_after_startup(item, inside) if item.running else _leaf_paths(inside)
     return (
-        *(target for target, source in item.anonymous.items() if source in full),
+        *(target for target, source in item.anonymous_volumes.items() if source in full),
         *(path for path in written if _is_persistent_layer_path(item, path)),
     )
 
@@ -303,7 +303,7 @@ def _redeploy_from_labels(
     first = next(item for item in containers if item.running)
     directory = first.label("project.working_dir")
 
-    def paths(label: str) -> tuple[str, ...]:
+    def paths_in_label(label: str) -> tuple[str, ...]:
         written = filter(None, first.label(label).split(","))
         return tuple(posixpath.join(directory, path) for path in written)
 
@@ -314,8 +314,8 @@ def _redeploy_from_labels(
             directory=directory,
             services=tuple(sorted(services)),
             project=first.label("project"),
-            files=paths("project.config_files"),
-            environment=paths("project.environment_file"),
+            files=paths_in_label("project.config_files"),
+            environment=paths_in_label("project.environment_file"),
         )
     except ValidationError as error:
         wrong = ", ".join(str(item["loc"][0]) for item in error.errors())
@@ -411,7 +411,7 @@ def _persistent_mounts(item: Container) -> Iterator[tuple[str, str]]:
     """Yield the target and source of a container's named volumes and writable bind mounts."""
     for mount in item.mounts:
         target = str(mount.get("Destination"))
-        if mount.get("Type") == "volume" and target not in item.anonymous:
+        if mount.get("Type") == "volume" and target not in item.anonymous_volumes:
             yield target, str(mount.get("Name"))
         elif mount.get("Type") == "bind" and mount.get("RW"):
             yield target, posixpath.normpath(str(mount.get("Source")))

@@ -63,7 +63,7 @@ class ServiceRestart(HostFault):
         """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
-    def prior(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Record the active unit and its invocation id."""
         unit = first_active_unit(site, self.target, self.units)
         return {"unit": unit, "invocation": read_invocation_id(site, self.target, unit)}
@@ -72,7 +72,7 @@ class ServiceRestart(HostFault):
         """Confirm within 90 s that the unit has a new invocation id."""
         unit, before = str(plan.prior["unit"]), str(plan.prior["invocation"])
 
-        def restarted() -> Proof:
+        def check_restarted() -> Proof:
             now = read_invocation_id(site, self.target, unit)
             if now == before:
                 return Proof(
@@ -83,7 +83,9 @@ class ServiceRestart(HostFault):
             )
 
         late = f"{self.target}: the service did not restart within {BITE_S:.0f} s"
-        return poll_until_proven(site, restarted, bound_s=BITE_S, host=self.target, otherwise=late)
+        return poll_until_proven(
+            site, check_restarted, bound_s=BITE_S, host=self.target, otherwise=late
+        )
 
 
 def first_active_unit(site: Site, host: str, units: tuple[str, ...]) -> str:

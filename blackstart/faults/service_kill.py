@@ -75,7 +75,7 @@ class ServiceKill(HostFault):
         """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
-    def prior(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Record the active unit and its invocation id."""
         unit = first_restartable_unit(site, self.target, self.units)
         return {"unit": unit, "invocation": read_invocation_id(site, self.target, unit)}
@@ -84,7 +84,7 @@ class ServiceKill(HostFault):
         """Confirm within 30 s that the unit is down or has a new invocation id."""
         unit, before = str(plan.prior["unit"]), str(plan.prior["invocation"])
 
-        def died() -> Proof:
+        def check_process_died() -> Proof:
             state = read_unit_states(site, self.target, [unit])[unit].state
             if state not in ("active", "reloading"):
                 return Proof(True, f"{self.target}: {unit} was killed, and is {state}")
@@ -93,13 +93,15 @@ class ServiceKill(HostFault):
             return Proof(False, f"{unit} is still running with the same invocation id, {before}")
 
         late = f"{self.target}: the service was not killed within {EFFECT_S:.0f} s"
-        return poll_until_proven(site, died, bound_s=EFFECT_S, host=self.target, otherwise=late)
+        return poll_until_proven(
+            site, check_process_died, bound_s=EFFECT_S, host=self.target, otherwise=late
+        )
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
         """Confirm that the unit and its dependents are active again before the undo runs."""
         units = [action.unit for action in plan.undo if isinstance(action, StartUnit)]
 
-        def back() -> Proof:
+        def check_active_again() -> Proof:
             states = read_unit_states(site, self.target, units).values()
             if down := [f"{it.name} is {it.state}" for it in states if it.state != "active"]:
                 return Proof(False, f"{', '.join(down)}; see Restart= in systemd.service(5)")
@@ -107,7 +109,9 @@ class ServiceKill(HostFault):
 
         bound_s = paced(self.within_s)
         late = f"{self.target}, {bound_s:.0f} s after the service was killed"
-        return poll_until_proven(site, back, bound_s=bound_s, host=self.target, otherwise=late)
+        return poll_until_proven(
+            site, check_active_again, bound_s=bound_s, host=self.target, otherwise=late
+        )
 
 
 def kill_service(host: str, *units: str, within_s: float = 60) -> ServiceKill:

@@ -150,7 +150,11 @@ class SwitchedCut:
         if boot.boot_id != plan.prior["boot_ids"][node]:
             if node not in plan.nodes_down:
                 self._notes.add(f"{node} has rebooted too, so check which plug feeds it")
-            return "" if boot.settled else f"{node} is still booting (systemd: {boot.state})"
+            return (
+                ""
+                if boot.has_finished_booting
+                else f"{node} is still booting (systemd: {boot.state})"
+            )
         if outlet and state is None:
             return f"{node} kept running, but its outlet may still be off: {outlet.error}"
         was_watched = self._watch is not None and node in self._watch.boot_ids
@@ -170,7 +174,7 @@ class SwitchedCut:
 def _require_same_device(outlet: Outlet, plan: Plan) -> None:
     """Raise ``DriverError`` unless the switch responds and is the one that the guards approved."""
     if isinstance(outlet.control, Switch):
-        planned, found = plan.parameters[SWITCHES][outlet.node], outlet.control.identify()
+        planned, found = plan.parameters[SWITCHES][outlet.node], outlet.control.outlet_identity()
         if found != planned:
             raise Rejected(
                 f"{outlet.label} is now {found}, but was {planned} when the drill was "
@@ -234,7 +238,7 @@ def _describe_replaced_switches(plan: Plan, outlets: dict[str, Outlet]) -> Itera
     for node, planned in plan.parameters[SWITCHES].items():
         control = outlets[node].control if node in outlets else None
         with suppress(DriverError):
-            if not isinstance(control, Switch) or control.identify() != planned:
+            if not isinstance(control, Switch) or control.outlet_identity() != planned:
                 yield (
                     f"the drill used another power switch for {node} ({planned}); check "
                     "that it is on"

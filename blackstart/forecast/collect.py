@@ -57,13 +57,13 @@ def read_boots(site: Site, facts: SiteFacts, occasion: Occasion) -> Boots:
     silent = {name for name, host in facts.hosts.items() if not host.boot_id.known}
     hosts = [host for host in hosts_that_boot(site.inventory, occasion) if host not in silent]
 
-    def read(host: str) -> Observed[PastBoots]:
+    def read_host_boots(host: str) -> Observed[PastBoots]:
         try:
             return past_boots(site, [host])[host]
         except Exception as error:
             return unknown_fact(f"ssh {host}", describe_error(error))
 
-    calls = {host: partial(read, host) for host in hosts}
+    calls = {host: partial(read_host_boots, host) for host in hosts}
     return {
         host: unknown_fact(f"ssh {host}", answer) if isinstance(answer, DriverError) else answer
         for host, answer in gather(calls, workers=AT_ONCE, timeout_s=READ_S).items()

@@ -18,7 +18,7 @@ from blackstart.forecast.drill_times import reached_shutdown_timeout
 from blackstart.forecast.journal_times import seconds_until_guests_start
 from blackstart.forecast.model import Basis, Chain, Occasion, Proposal, ProposalKind, Return, Step
 from blackstart.forecast.past_boots import Boot
-from blackstart.forecast.predict import Calculation, Sources, calculations
+from blackstart.forecast.predict import Calculation, Sources, calculations_per_reboot
 from blackstart.forecast.timing import (
     STOP,
     Settings,
@@ -52,11 +52,11 @@ def longest_chain(sources: Sources, occasion: Occasion, subject: str | None = No
     """Return the critical path of ``subject``, or of the longest outage; ``None`` if unknown."""
     away = (
         (item, calculation)
-        for calculation in calculations(sources, occasion)
+        for calculation in calculations_per_reboot(sources, occasion)
         for item in _recoveries_with_interval(calculation)
         if subject in (None, item.subject)
     )
-    longest = max(away, key=lambda pair: pair[0].away_s or 0.0, default=None)
+    longest = max(away, key=lambda pair: pair[0].likely_downtime_s or 0.0, default=None)
     return _build_critical_path(*longest) if longest else None
 
 
@@ -64,18 +64,18 @@ def _recoveries_with_interval(calculation: Calculation) -> list[Return]:
     """Return the recoveries that have an interval and a known path, longest outage first."""
     timed = (
         item
-        for item in calculation.returns
-        if item.away_s
-        and item.subject in calculation.summed
-        and calculation.summed[item.subject].basis is not Basis.BUDGET
+        for item in calculation.subject_forecasts
+        if item.likely_downtime_s
+        and item.subject in calculation.reliability_by_part
+        and calculation.reliability_by_part[item.subject].basis is not Basis.BUDGET
     )
-    return sorted(timed, key=lambda item: -(item.away_s or 0.0))
+    return sorted(timed, key=lambda item: -(item.likely_downtime_s or 0.0))
 
 
 def _wait_chain(calculation: Calculation, subject: str) -> list[str]:
     """Return the critical path to a subject: each part's slowest dependency, earliest first."""
     path = [subject]
-    while (before := calculation.likely[path[-1]].by) is not None:
+    while (before := calculation.likely_times[path[-1]].by) is not None:
         path.append(before)
     return path[::-1]
 
@@ -88,8 +88,8 @@ def _build_critical_path(item: Return, calculation: Calculation) -> Chain:
     """
     path, walk, away_s = (
         _wait_chain(calculation, item.subject),
-        calculation.likely,
-        item.away_s or 0.0,
+        calculation.likely_times,
+        item.likely_downtime_s or 0.0,
     )
     clock_s = (item.back.likely_s if item.back else 0.0) - away_s
     last_of_turns, last = {}, ""
@@ -123,7 +123,7 @@ def _build_critical_path(item: Return, calculation: Calculation) -> Chain:
 def _describe_step(calculation: Calculation, name: str) -> str:
     if name.startswith(STOP):
         return f"while {name_of(name.removeprefix(STOP))} shuts down"
-    part, by = calculation.scene.down[name], calculation.likely[name].by or ""
+    part, by = calculation.scene.down[name], calculation.likely_times[name].by or ""
     if part.kind is PartKind.GUEST and by.startswith(f"{PartKind.LEASE}/"):
         return f"until {part.label} has its DHCP lease"
     return {
@@ -163,7 +163,7 @@ def suggest_speedups(sources: Sources, occasion: Occasion) -> tuple[Proposal, ..
     another machine or has unknown dependencies, because starting it too early would fail.
     """
     best: dict[str, Proposal] = {}
-    for calculation in calculations(sources, occasion):
+    for calculation in calculations_per_reboot(sources, occasion):
         timed, advisor = _recoveries_with_interval(calculation), _Advisor(calculation)
         servers = [it for it in timed if calculation.scene.down[it.subject].kind in INFRASTRUCTURE]
         tried: set[str] = set()
@@ -183,15 +183,15 @@ def _overlay_settings(settings: Settings, changed: Settings) -> Settings:
 
 
 def _evaluate_change(calculation: Calculation, change: _Change, item: Return) -> Proposal | None:
-    settings = _overlay_settings(calculation.sources.layout.settings, change.settings)
-    after = calculation.walk("likely_s", settings, change.saved_s)
+    settings = _overlay_settings(calculation.sources.layout.guest_boot_settings, change.settings)
+    after = calculation.compute_recovery_times("likely_s", settings, change.saved_s)
     gains = {
-        it.subject: round(calculation.likely[it.subject].at_s - after[it.subject].at_s, 1)
+        it.subject: round(calculation.likely_times[it.subject].at_s - after[it.subject].at_s, 1)
         for it in _recoveries_with_interval(calculation)
     }
     gain_s = gains[item.subject]
     if (
-        gain_s < max(LEAST_GAIN_S, LEAST_SHARE * (item.away_s or 0.0))
+        gain_s < max(LEAST_GAIN_S, LEAST_SHARE * (item.likely_downtime_s or 0.0))
         or -min(gains.values()) > gain_s
     ):
         return None
@@ -215,11 +215,11 @@ class _Advisor:
     def __init__(self, calculation: Calculation) -> None:
         self._calculation, self._sources = calculation, calculation.sources
         self._layout, self._inventory = calculation.sources.layout, calculation.sources.inventory
-        self._graph, self._settings = self._layout.graph, self._layout.settings
+        self._graph, self._settings = self._layout.graph, self._layout.guest_boot_settings
         self._foreign: dict[str, frozenset[str]] = {}
 
     def changes(self, subject: str) -> Iterator[_Change]:
-        path, walk = _wait_chain(self._calculation, subject), self._calculation.likely
+        path, walk = _wait_chain(self._calculation, subject), self._calculation.likely_times
         turns = [turn for part in path if (turn := walk[part].turn)]
         changes = [
             self._suggest_shorter_delay(turn.after)
@@ -247,7 +247,7 @@ class _Advisor:
     def _may_start_sooner(self, guest: str) -> bool:
         start = self._graph.by_id[f"start/{guest}"]
         _, *stores = (link.before for link in self._graph.needs[start.id])
-        return start.id not in self._layout.unknown and not any(
+        return start.id not in self._layout.unreadable_parts and not any(
             map(self._external_dependencies, stores)
         )
 
@@ -261,7 +261,10 @@ class _Advisor:
             part = self._graph.by_id[name]
             awaited = {link.before for link in self._graph.needs.get(f"boot/{part.host}", ())}
             self._foreign[name] = frozenset()
-            if name in self._layout.unknown or part.kind not in (PartKind.STORE, PartKind.MOUNT):
+            if name in self._layout.unreadable_parts or part.kind not in (
+                PartKind.STORE,
+                PartKind.MOUNT,
+            ):
                 self._foreign[name] = frozenset({name})
             elif name not in awaited:
                 _, *needs = (link.before for link in self._graph.needs[name])
@@ -280,22 +283,26 @@ class _Advisor:
         later guests may depend on them in ways that the boot graph does not show.
         """
         calculation, node = self._calculation, self._node_of(guest)
-        order = self._layout.order(node, self._settings)
+        order = self._layout.start_order(node, self._settings)
         names = [*order]
         earlier, later = names[: names.index(guest) + 1], names[names.index(guest) + 1 :]
         parts = [part.id for name in earlier for part in self._layout.in_guest[name]]
-        summed = calculation.summed
+        summed = calculation.reliability_by_part
         if not all(map(self._may_start_sooner, later)) or any(
             part not in summed or summed[part].basis is Basis.BUDGET for part in parts
         ):
             return None
-        ready_s = max(calculation.upper[part].at_s for part in parts)
+        ready_s = max(calculation.slow_boot_times[part].at_s for part in parts)
         boot = f"{PartKind.BOOT}/{node}"
         # Without a journal, time attributed to the node's boot may belong to the guest's.
         doubt_s = (
-            0.0 if boot in self._sources.logged else calculation.estimates[boot].seconds.upper_s
+            0.0
+            if boot in self._sources.journal_durations
+            else calculation.estimates[boot].seconds.upper_s
         )
-        delay_s = 5 * ceil((ready_s - calculation.upper[f"start/{guest}"].at_s + doubt_s) / 5)
+        delay_s = 5 * ceil(
+            (ready_s - calculation.slow_boot_times[f"start/{guest}"].at_s + doubt_s) / 5
+        )
         if delay_s >= order[guest].delay_s:
             return None
         return self._settings_change(
@@ -310,7 +317,7 @@ class _Advisor:
     def _suggest_earlier_start(self, guest: str) -> _Change | None:
         """Suggest moving a guest up in the start order, ahead of guests that nothing needs."""
         node = self._node_of(guest)
-        order = self._layout.order(node, self._settings)
+        order = self._layout.start_order(node, self._settings)
         if guest not in order or not self._may_start_sooner(guest):
             return None
         names = [*order]
@@ -330,7 +337,9 @@ class _Advisor:
             settings = {
                 name: self._with_startup_values(name, order=it) for name, it in ranks.items()
             }
-            if [*self._layout.order(node, _overlay_settings(self._settings, settings))] == wanted:
+            if [
+                *self._layout.start_order(node, _overlay_settings(self._settings, settings))
+            ] == wanted:
                 return self._settings_change(
                     "start-order",
                     settings,
@@ -405,7 +414,7 @@ class _Advisor:
         """Suggest a shorter timeout for guests that were killed in the most recent shutdowns."""
         if hypervisor_of(self._inventory, node).api != "proxmox":
             return None
-        order = self._layout.order(node, self._settings)
+        order = self._layout.start_order(node, self._settings)
         evidence = [{*replay.killed} for replay in self._calculation.replays[-2:]]
         if not evidence and node in self._sources.boots:
             evidence = [
@@ -441,7 +450,7 @@ class _Advisor:
     def _suggest_shorter_network_wait(self, node: str) -> _Change | None:
         """Suggest that a node's wait-online unit wait for its address, not for all interfaces."""
         past = self._sources.boots.get(node)
-        waits = [_wait_online_delay(boot) for boot in (past.ordinary[-2:] if past else ())]
+        waits = [_wait_online_delay(boot) for boot in (past.typical_boots[-2:] if past else ())]
         if not waits or waits[-1] is None:
             return None
         unit, address = waits[-1][0], self._inventory.nodes[node].address
@@ -479,7 +488,7 @@ class _Advisor:
             PartKind.GUEST: self._inventory.guests,
         }
         for mount in mounts:
-            if mount.id in self._layout.unknown:
+            if mount.id in self._layout.unreadable_parts:
                 return False
             for server in (self._graph.by_id[it.before] for it in self._graph.needs[mount.id]):
                 if server.kind is PartKind.OUTSIDE:

@@ -49,7 +49,7 @@ class Replay:
         self._past_settings: Settings = {
             name: drill.settings.get(name, now)
             for name in (it.label for it in scene.down.values() if it.kind is PartKind.START)
-            if (now := layout.settings.get(name)) is not None
+            if (now := layout.guest_boot_settings.get(name)) is not None
             and (name in drill.placed or not drill.placed)
             and not self.guest_has_moved(f"guest/{name}")
         }
@@ -58,21 +58,24 @@ class Replay:
         self.held_up: set[str] = set()
         self._hidden: dict[str, Own] = {}
         self.killed = self._find_killed_guests()
-        self._turns = scene.turns(self._past_settings)
-        then = today = scene.walk(self._turns, self._measure_own_time)
+        self._turns = scene.start_order_positions(self._past_settings)
+        then = today = scene.compute_recovery_times(self._turns, self._measure_own_time)
         self._estimate_waiting_parts()
-        for stop in self.own.keys() & scene.stops.values():
+        for stop in self.own.keys() & scene.shutdown_step_ids.values():
             self.own[stop] = Own(self._went_down_s(stop.removeprefix(STOP)))
-        own, turns = self._hidden | self.own, scene.turns(layout.settings)
+        own, turns = (
+            self._hidden | self.own,
+            scene.start_order_positions(layout.guest_boot_settings),
+        )
         if self.killed or turns != self._turns:
-            today = scene.walk(turns, lambda part, *_: own[part])
+            today = scene.compute_recovery_times(turns, lambda part, *_: own[part])
         shift_s = {part: today[part].at_s - then[part].at_s for part in today}
         self.fixed_s = {part: reached.fixed_s for part, reached in today.items()}
         self.back: dict[str, Sample] = {}
         self.gone: dict[str, Sample] = {}
         self.changed: set[str] = set()
         for name, seen in self._seen.items():
-            period_s = 2 * (seen.back_s - seen.lower_s)
+            period_s = 2 * (seen.recovery_midpoint_s - seen.lower_s)
             self.back[name] = Sample(
                 self._recovery_s(name) + shift_s.get(name, 0.0), event, period_s
             )
@@ -80,7 +83,7 @@ class Replay:
             guest = scene.down[name].guest or "" if name in scene.down else ""
             if abs(shift_s.get(name, 0.0)) > 1 or self._past_settings.get(
                 guest
-            ) != layout.settings.get(guest):
+            ) != layout.guest_boot_settings.get(guest):
                 self.changed.add(name)
 
     def guest_has_moved(self, subject: str) -> bool:
@@ -90,11 +93,14 @@ class Replay:
 
     def came_back_by_itself(self, subject: str) -> bool:
         """Return whether the subject recovered while the fault was still active."""
-        return self.drill.occasion.held and self._seen[subject].back_s < self.drill.measured.held_s
+        return (
+            self.drill.occasion.held
+            and self._seen[subject].recovery_midpoint_s < self.drill.measured.held_s
+        )
 
     def _recovery_s(self, subject: str) -> float:
         held_s = 0.0 if self.came_back_by_itself(subject) else self.drill.measured.held_s
-        return self._seen[subject].back_s - held_s
+        return self._seen[subject].recovery_midpoint_s - held_s
 
     def _went_down_s(self, subject: str) -> float:
         """Return when the subject would have gone down with today's shutdown timeouts.
@@ -107,7 +113,7 @@ class Replay:
             if self._seen[f"guest/{guest}"].gone_s <= gone_s + 1:
                 by_place.setdefault(place, []).append(guest)
         return gone_s + sum(
-            max(stop_timeout_s(self._layout.settings[it]) for it in together)
+            max(stop_timeout_s(self._layout.guest_boot_settings[it]) for it in together)
             - max(stop_timeout_s(self._past_settings[it]) for it in together)
             for together in by_place.values()
         )
@@ -118,11 +124,13 @@ class Replay:
         Proxmox VE stops guests in reverse order, and those with the same order together.
         """
         killed = {}
-        for node in self.scene.nodes if self.scene.stops else ():
+        for node in self.scene.nodes if self.scene.shutdown_step_ids else ():
             if hypervisor_of(self._layout.inventory, node).api != "proxmox":
                 continue
             begun_s, ended_s, place = 0.0, 0.0, None
-            for guest, turn in reversed(self._layout.order(node, self._past_settings).items()):
+            for guest, turn in reversed(
+                self._layout.start_order(node, self._past_settings).items()
+            ):
                 if turn.place[0] != place:
                     begun_s, place = ended_s, turn.place[0]
                 if seen := self._seen.get(f"guest/{guest}"):
@@ -151,16 +159,18 @@ class Replay:
             # No probe shows when a node begins to start guests: use its journal, or else half.
             most_s = max(0.0, first_s - since_s)
             logged = self._logged.get(part)
-            self.own[part] = Own(min(logged.usual_s, 0.9 * most_s) if logged else most_s / 2)
+            self.own[part] = Own(
+                min(logged.recent_median_s, 0.9 * most_s) if logged else most_s / 2
+            )
         else:
             logged = self._logged.get(part) if self.scene.nodes else None
-            return self._hidden.setdefault(part, Own(logged.usual_s if logged else 0.0))
+            return self._hidden.setdefault(part, Own(logged.recent_median_s if logged else 0.0))
         return self.own[part]
 
     def _earliest_guest_recovery_s(self, node: str) -> float | None:
         """Return the earliest recovery time among a node's guests, minus start order delays."""
         waited_s: dict[str, float] = {}
-        for guest in self._layout.order(node, self._past_settings):
+        for guest in self._layout.start_order(node, self._past_settings):
             if turn := self._turns.get(f"start/{guest}"):
                 waited_s[guest] = waited_s.get(turn.after, 0.0) + turn.delay_s + turn.pause_s
         guests = (it for it in self._layout.on_host[node] if it.kind is PartKind.GUEST)

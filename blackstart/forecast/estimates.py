@@ -13,10 +13,10 @@ from blackstart.forecast.drill_times import Replay
 from blackstart.forecast.intervals import (
     Sample,
     Spread,
-    level_of,
     ordered_interval,
     pool_spread,
     prediction_interval,
+    running_mean,
 )
 from blackstart.forecast.journal_times import (
     GAP,
@@ -159,21 +159,21 @@ class Sources:
         return Layout(self.inventory, self.graph, self.facts, guest_launch_times(self.boots))
 
     @cached_property
-    def budgets(self) -> Mapping[str, float]:
+    def recovery_budgets(self) -> Mapping[str, float]:
         """Return the recovery budget of every probed subject."""
         return {subject.name: subject.budget_s for subject in subjects_of(self.inventory)}
 
     @cached_property
-    def logged(self) -> Mapping[str, Logged]:
+    def journal_durations(self) -> Mapping[str, Logged]:
         """Return each boot graph part's startup times as logged in the hosts' journals."""
         return journal_times(self.layout, self.boots)
 
     @cached_property
-    def replays(self) -> Mapping[Kind, Sequence[Replay]]:
+    def adjusted_past_drills(self) -> Mapping[Kind, Sequence[Replay]]:
         """Return the past drills, adjusted to today's settings, by operation and oldest first."""
         replays: dict[Kind, list[Replay]] = {}
         for event, drill in enumerate(self.drills):
-            replay = Replay(self.layout, self.logged, drill, event)
+            replay = Replay(self.layout, self.journal_durations, drill, event)
             replays.setdefault(operation_key(drill.occasion), []).append(replay)
         return replays
 
@@ -184,11 +184,11 @@ class Sources:
         fault and target, and no follow-up faults.
         """
         fault, target, scenario, later = kind = operation_key(occasion)
-        if scenario or kind in self.replays:
-            return self.replays.get(kind, ())
+        if scenario or kind in self.adjusted_past_drills:
+            return self.adjusted_past_drills.get(kind, ())
         plain = (
             replays
-            for other, replays in self.replays.items()
+            for other, replays in self.adjusted_past_drills.items()
             if (fault, target, later) == (*other[:2], other[3])
             and not replays[-1].drill.occasion.followed
         )
@@ -196,7 +196,7 @@ class Sources:
 
     # --- How much times vary on this site.
 
-    def variation(self, occasion: Occasion) -> Variation:
+    def recovery_time_variation(self, occasion: Occasion) -> Variation:
         """Return how much recovery times vary between drills of operations like this one.
 
         Operations that boot a node are kept apart from all others: the many steps of a boot average
@@ -208,7 +208,7 @@ class Sources:
     @cached_property
     def _variations(self) -> Mapping[bool, Variation]:
         series: dict[bool, list[list[Sample]]] = {True: [], False: []}
-        for (fault, *_), replays in self.replays.items():
+        for (fault, *_), replays in self.adjusted_past_drills.items():
             series[fault in BOOTS_NODES] += [
                 recovery_samples(replays, it) for it in replays[-1].back
             ]
@@ -225,7 +225,7 @@ class Sources:
         boots = [
             [
                 Sample(seconds, boot_time_slot(it))
-                for it in past.ordinary
+                for it in past.typical_boots
                 if (seconds := seconds_until_reachable(it))
             ]
             for host, past in self.boots.items()
@@ -235,18 +235,18 @@ class Sources:
         return related if related.variance <= prior.variance else pool_spread(boots, prior, MIXED)
 
     @cached_property
-    def departure_spread(self) -> Spread:
+    def shutdown_time_spread(self) -> Spread:
         """Return the spread of the times at which subjects go down during a shutdown."""
         series = (
             [it.gone[subject] for it in replays if subject in it.gone]
-            for replays in self.replays.values()
-            if replays[-1].scene.stops
+            for replays in self.adjusted_past_drills.values()
+            if replays[-1].scene.shutdown_step_ids
             for subject in replays[-1].gone
         )
         return pool_spread(series, DEPARTURES)
 
     @cached_property
-    def widening(self) -> Mapping[bool, float]:
+    def interval_widening_factors(self) -> Mapping[bool, float]:
         """Return the factors by which to widen intervals because past forecasts missed too often.
 
         The key ``True`` is for forecasts based on drills of the same operation, ``False`` for all
@@ -258,7 +258,7 @@ class Sources:
             if drill.forecast is None:
                 continue
             scored = score(drill.forecast, drill.measured)
-            decided = scored.of(Outcome.WITHIN, Outcome.EARLY, Outcome.LATE)
+            decided = scored.with_outcomes(Outcome.WITHIN, Outcome.EARLY, Outcome.LATE)
             for repeated, before in excess.items():
                 hits = [
                     it.outcome is Outcome.WITHIN
@@ -275,7 +275,7 @@ class Sources:
     def _drills_by_part(self) -> Mapping[str, Sequence[Replay]]:
         """Map each part to the single-fault drills that measured its startup, oldest first."""
         drilled: dict[str, list[Replay]] = {}
-        every = (replay for replays in self.replays.values() for replay in replays)
+        every = (replay for replays in self.adjusted_past_drills.values() for replay in replays)
         for replay in sorted(every, key=lambda it: it.event):
             occasion = replay.drill.occasion
             if occasion.fault in (*BOOTS_NODES, *BOOTS_A_GUEST) and not occasion.followed:
@@ -287,16 +287,18 @@ class Sources:
     def _drilled_spread(self) -> Spread:
         series = (
             [Sample(it.own[part].seconds, it.event) for it in replays if part in it.own]
-            for replays in self.replays.values()
+            for replays in self.adjusted_past_drills.values()
             for part in replays[-1].own
         )
         return pool_spread(series, OWN_TIMES)
 
     @cached_property
     def _journal_spread(self) -> Spread:
-        return pool_spread((logged.samples for logged in self.logged.values()), OWN_TIMES)
+        return pool_spread(
+            (logged.samples for logged in self.journal_durations.values()), OWN_TIMES
+        )
 
-    def estimates(self, scene: Scene) -> dict[str, Estimate]:
+    def estimate_durations(self, scene: Scene) -> dict[str, Estimate]:
         """Estimate how long each startup and each shutdown in an outage takes, by part id."""
         same = frozenset(replay.event for replay in self.drills_of_operation(scene.occasion))
         wanted = Wanted(same, len(scene.nodes))
@@ -304,21 +306,21 @@ class Sources:
             name: self._estimate_own_time(part, wanted, booting=part.host in scene.nodes)
             for name, part in scene.down.items()
         }
-        for stop in scene.stops.values():
-            measured = self._estimate_from_drills(stop, wanted) or self.from_journal(stop)
+        for stop in scene.shutdown_step_ids.values():
+            measured = self._estimate_from_drills(stop, wanted) or self.estimate_from_journal(stop)
             estimates[stop] = measured or _typical_duration("shutdown", "a typical shutdown time")
         return estimates
 
     def _estimate_own_time(self, part: Part, wanted: Wanted, *, booting: bool) -> Estimate:
         if part.kind is PartKind.START:
-            return (self.from_journal(part.id) if booting else None) or AT_ONCE
+            return (self.estimate_from_journal(part.id) if booting else None) or AT_ONCE
         if part.kind is PartKind.BOOT:
             return (
                 self._estimate_from_drills(part.id, wanted)
-                or self.from_journal(part.id)
+                or self.estimate_from_journal(part.id)
                 or UNMEASURED
             )
-        if part.id not in self.budgets:
+        if part.id not in self.recovery_budgets:
             return AT_ONCE
         measured = self._estimate_from_measurements(part, wanted, booting=booting)
         return (
@@ -334,11 +336,11 @@ class Sources:
         drilled = self._estimate_from_drills(
             part.id, wanted, (part.host, booting) if depends else None
         )
-        logged = None if drilled else self.from_journal(part.id)
+        logged = None if drilled else self.estimate_from_journal(part.id)
         if logged is None:
             return drilled
         if part.kind is PartKind.NODE:
-            gap = self.from_journal(GAP + part.id) or _typical_duration(
+            gap = self.estimate_from_journal(GAP + part.id) or _typical_duration(
                 "firmware", "a typical firmware time"
             )
             return _sum_estimates(logged, gap)
@@ -354,20 +356,20 @@ class Sources:
         ``way`` is a pair: the part's node, and whether that node boots in the operation too.
         """
 
-        def doubt(replay: Replay) -> float:
+        def uncertainty_of(replay: Replay) -> float:
             if replay.event in wanted.same:
                 return 0.0
             if way is not None and (way[0] in replay.scene.nodes) != way[1]:
                 return OTHER_WAY
             return WAITED if part in replay.waited else OTHER_ACT
 
-        doubts = [(doubt(replay), replay) for replay in self._drills_by_part.get(part, ())]
+        doubts = [(uncertainty_of(replay), replay) for replay in self._drills_by_part.get(part, ())]
         if not doubts:
             return None
         least = min(it for it, _ in doubts)
         replays = [replay for it, replay in doubts if it == least]
         held_up = least and any(part in it.held_up for it in replays)
-        if held_up and part in self.logged:
+        if held_up and part in self.journal_durations:
             return None
         samples = [
             Sample(
@@ -375,14 +377,14 @@ class Sources:
             )
             for it in replays
         ]
-        spread, widen = self._drilled_spread, self.widening[False]
+        spread, widen = self._drilled_spread, self.interval_widening_factors[False]
         shift, then = 0.0, len(replays[-1].scene.nodes)
         if way and least == OTHER_WAY:
             shift = CROWD if way[1] else -CROWD
         elif then and wanted.nodes and then != wanted.nodes:
             shift = TOGETHER if wanted.nodes > then else -TOGETHER
         seconds = prediction_interval(
-            level_of(samples, spread), spread, doubt=least, widen=widen, shift=shift
+            running_mean(samples, spread), spread, doubt=least, widen=widen, shift=shift
         )
         if held_up:
             seconds = ordered_interval(0.0, seconds.likely_s, seconds.upper_s)
@@ -390,17 +392,20 @@ class Sources:
         lag = Interval(lower_s=min(lag_s, 0), likely_s=lag_s, upper_s=lag_s + LAG.upper_s)
         source = "drills of other operations" if least else "drills of this operation"
         return Estimate(
-            seconds, Basis.OTHER_DRILLS, (source,), lag if part in self.budgets else NOTHING
+            seconds,
+            Basis.OTHER_DRILLS,
+            (source,),
+            lag if part in self.recovery_budgets else NOTHING,
         )
 
-    def from_journal(self, key: str) -> Estimate | None:
+    def estimate_from_journal(self, key: str) -> Estimate | None:
         """Estimate a part's startup time from its samples in the journals, if it has any."""
-        logged = self.logged.get(key)
+        logged = self.journal_durations.get(key)
         if logged is None:
             return None
-        spread, widen = self._journal_spread, self.widening[False]
+        spread, widen = self._journal_spread, self.interval_widening_factors[False]
         seconds = prediction_interval(
-            level_of(logged.samples, spread), spread, doubt=JOURNAL, widen=widen
+            running_mean(logged.samples, spread), spread, doubt=JOURNAL, widen=widen
         )
         if len(logged.samples) == 1:
             seconds = ordered_interval(seconds.likely_s / BUSY, seconds.likely_s, seconds.upper_s)
@@ -421,7 +426,7 @@ class Sources:
         too much from each other.
         """
         known: dict[str, list[Interval]] = {}
-        for name in self.budgets:
+        for name in self.recovery_budgets:
             part = self.graph.by_id.get(name)
             if part is None or part.kind is PartKind.NODE:
                 continue
@@ -445,7 +450,7 @@ class Sources:
         This applies only if its node's boot time is known from the journal. Any other part gets
         ``UNMEASURED``.
         """
-        if part.kind is PartKind.GUEST and f"{PartKind.BOOT}/{part.host}" in self.logged:
+        if part.kind is PartKind.GUEST and f"{PartKind.BOOT}/{part.host}" in self.journal_durations:
             return _typical_duration(
                 self._similarity_class(part), "a typical guest boot time"
             )._replace(lag=LAG)
@@ -473,7 +478,7 @@ def recovery_samples(replays: Sequence[Replay], subject: str) -> list[Sample]:
 def _compute_variation(series: Sequence[Sequence[Sample]], prior: Spread) -> Variation:
     spread, repeated = pool_spread(series, prior), [it for it in series if len(it) > 1]
     newest = max((it[-1].event for it in repeated), default=0)
-    off = [level_of(it, spread).outlier for it in repeated if it[-1].event == newest]
+    off = [running_mean(it, spread).outlier for it in repeated if it[-1].event == newest]
     return Variation(spread, newest, median(off or [0.0]))
 
 

@@ -88,7 +88,7 @@ class Level:
     errors: dict[int, Error] = field(default_factory=dict)
 
     @property
-    def inflation(self) -> float:
+    def variance_inflation(self) -> float:
         """Return how much the uncertainty of the mean multiplies a prediction's variance."""
         return 1 + self.squared_weights / self.weights**2
 
@@ -100,11 +100,13 @@ class Level:
         """
         error = _log_duration(sample.seconds, spread) - self.mean
         blur = _resolution_variance(sample, spread)
-        limit = FAR * sqrt((spread.variance * spread.variance_inflation + blur) * self.inflation)
+        limit = FAR * sqrt(
+            (spread.variance * spread.variance_inflation + blur) * self.variance_inflation
+        )
         if self.outlier * error > 0 and abs(error) > min(limit, abs(error - self.outlier)):
             self.mean, self.weights, self.squared_weights = self.mean + self.outlier, 1.0, 1.0
             error, limit = error - self.outlier, max(limit, FAR * sqrt(2 * spread.variance))
-        self.errors[sample.event] = Error(error**2 / self.inflation, blur)
+        self.errors[sample.event] = Error(error**2 / self.variance_inflation, blur)
         self.newest, self.outlier = sample, error if abs(error) > limit else 0.0
         if not self.outlier:
             self.weights = LEVEL_DECAY * self.weights + 1
@@ -124,7 +126,7 @@ def _resolution_variance(sample: Sample, spread: Spread) -> float:
     return (sample.resolution_s / (max(sample.seconds, 0.0) + spread.offset_s)) ** 2 / 12
 
 
-def level_of(samples: Sequence[Sample], spread: Spread) -> Level:
+def running_mean(samples: Sequence[Sample], spread: Spread) -> Level:
     """Return the running mean of a non-empty series of samples, given oldest first."""
     level = Level(_log_duration(samples[0].seconds, spread), samples[0])
     for sample in samples[1:]:
@@ -149,7 +151,7 @@ def pool_spread(series: Iterable[Sequence[Sample]], prior: Spread, likeness: flo
     for _ in range(ROUNDS):
         errors: dict[int, list[Error]] = {}
         for samples in repeated:
-            for event, error in level_of(samples, spread).errors.items():
+            for event, error in running_mean(samples, spread).errors.items():
                 errors.setdefault(event, []).append(error)
         spread = _posterior_spread(
             prior, [_weighted_mean_error(errors[event], spread) for event in sorted(errors)]
@@ -210,7 +212,7 @@ def prediction_interval(
     variance = _series_variance(level, spread) * spread.variance_inflation + _resolution_variance(
         level.newest, spread
     )
-    deviation = widen * sqrt(variance * level.inflation + doubt**2)
+    deviation = widen * sqrt(variance * level.variance_inflation + doubt**2)
     lower = level.mean + min(0.0, level.outlier, shift) - BELOW * deviation
     upper = level.mean + max(0.0, level.outlier, shift) + ABOVE * deviation
     return ordered_interval(*(exp(it) - spread.offset_s for it in (lower, level.mean, upper)))
@@ -224,3 +226,7 @@ def ordered_interval(lower_s: float, likely_s: float, upper_s: float) -> Interva
         likely_s=round(likely_s, 1),
         upper_s=round(max(upper_s, likely_s), 1),
     )
+
+
+# Earlier names, which released versions exported.
+level_of = running_mean

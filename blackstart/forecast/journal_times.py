@@ -49,7 +49,7 @@ class Logged:
     rough: bool = False
 
     @property
-    def usual_s(self) -> float:
+    def recent_median_s(self) -> float:
         """Return the median of the last three samples."""
         return median(sample.seconds for sample in self.samples[-3:])
 
@@ -64,7 +64,7 @@ def guest_launch_times(boots: Mapping[str, PastBoots]) -> dict[str, float]:
     """Return the median time that each guest's node takes to launch it."""
     spans: dict[str, list[float]] = {}
     for past in boots.values():
-        for boot in past.ordinary:
+        for boot in past.typical_boots:
             for guest, span in boot.guests.items():
                 spans.setdefault(guest, []).append(span.done_s - span.begun_s)
     return {guest: median(seconds) for guest, seconds in spans.items()}
@@ -83,7 +83,12 @@ def seconds_until_reachable(boot: Boot) -> float | None:
 
     ``network-online.target`` is only a fallback, because it may wait for unneeded interfaces.
     """
-    times = (boot.ready_s("network.target"), boot.ssh_s, boot.network_s, boot.finished_s)
+    times = (
+        boot.ready_s("network.target"),
+        boot.ssh_ready_s,
+        boot.network_ready_s,
+        boot.finished_s,
+    )
     return next((seconds for seconds in times if seconds is not None), None)
 
 
@@ -142,14 +147,14 @@ class _Journals:
         parts = self._layout.on_host.get(host, ())
         units = [_mount_unit(it.label) for it in parts if it.kind is PartKind.MOUNT]
 
-        def waited(boot: Boot) -> bool:
+        def waited_for_mount(boot: Boot) -> bool:
             late = (
                 _subtract_optional(boot.ready_s(unit), self._first_s[id(boot)]) for unit in units
             )
             return any(seconds is not None and seconds > LATE_MOUNT_S for seconds in late)
 
-        boots = self._boots[host].ordinary
-        return [boot for boot in boots if not waited(boot)] or boots
+        boots = self._boots[host].typical_boots
+        return [boot for boot in boots if not waited_for_mount(boot)] or boots
 
     def add_shutdown_times(self, host: str) -> None:
         """Add the shutdown times of a host and its guests, and the firmware time of its reboots."""
@@ -176,7 +181,7 @@ class _Journals:
         """
         node, guest = part.host or "", part.label
         boots = self._boots_without_nas_wait(node) if node in self._boots else ()
-        if guest not in self._layout.in_turn:
+        if guest not in self._layout.guests_in_start_order:
             started = ((it, it.guests[guest].begun_s) for it in boots if guest in it.guests)
             self._add_samples(
                 part.id,
@@ -186,7 +191,7 @@ class _Journals:
 
     def add_startup_time(self, host: str, part: Part) -> None:
         """Add the own startup time of a part from this host's journal."""
-        boots = self._boots[host].ordinary
+        boots = self._boots[host].typical_boots
         if part.kind is PartKind.NODE:
             self._add_samples(part.id, host, ((it, seconds_until_reachable(it)) for it in boots))
         elif part.kind is PartKind.GUEST:
@@ -239,7 +244,7 @@ class _Journals:
         loader_s = median(loaders) if loaders else LOADER_S["lxc" if own.container else "qemu"]
         return (
             (boot, _subtract_optional(seconds_until_reachable(boot), -loader_s))
-            for boot in own.ordinary
+            for boot in own.typical_boots
         )
 
 

@@ -43,7 +43,7 @@ class Occasion(Record):
     copies: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, act: Act) -> Occasion:
+    def from_operation(cls, act: Act) -> Occasion:
         """Build the record for a planned reboot, cold start or upgrade."""
         return cls(fault=act.kind, target=act.node or "")
 
@@ -115,7 +115,7 @@ class Return(Record):
     too_wide: bool = False
 
     @property
-    def away_s(self) -> float | None:
+    def likely_downtime_s(self) -> float | None:
         """Return the likely downtime, excluding the time for which a fault is held."""
         if self.back is None:
             return None
@@ -151,7 +151,7 @@ class Seen(Record):
     upper_s: float | None
 
     @property
-    def back_s(self) -> float:
+    def recovery_midpoint_s(self) -> float:
         """Return the midpoint of the bounds, or the lower bound if the subject did not recover."""
         return self.lower_s if self.upper_s is None else (self.lower_s + self.upper_s) / 2
 
@@ -219,45 +219,46 @@ class Score(Record):
 
     returns: tuple[Scored, ...]
 
-    def of(self, *outcomes: Outcome) -> tuple[Scored, ...]:
+    def with_outcomes(self, *outcomes: Outcome) -> tuple[Scored, ...]:
         """Return the scored recoveries with any of these outcomes."""
         return tuple(item for item in self.returns if item.outcome in outcomes)
 
     @property
-    def hits(self) -> int:
+    def hit_count(self) -> int:
         """Return how many recovery times were within their interval."""
-        return len(self.of(Outcome.WITHIN))
+        return len(self.with_outcomes(Outcome.WITHIN))
 
     @property
     def misses(self) -> tuple[Scored, ...]:
         """Return the recoveries that were outside their interval."""
-        return self.of(Outcome.EARLY, Outcome.LATE)
+        return self.with_outcomes(Outcome.EARLY, Outcome.LATE)
 
     @property
-    def counted(self) -> int:
+    def scored_count(self) -> int:
         """Return how many recoveries had an interval and were measured."""
-        return self.hits + len(self.misses)
+        return self.hit_count + len(self.misses)
 
     @property
-    def widths(self) -> tuple[float, ...]:
+    def relative_interval_widths(self) -> tuple[float, ...]:
         """Return the width of each scored interval, as a share of its outage."""
         return tuple(item.width for item in self.returns if item.width is not None)
 
     @property
-    def width(self) -> float | None:
-        """Return the median of ``widths``."""
-        return median(self.widths) if self.widths else None
+    def median_interval_width(self) -> float | None:
+        """Return the median of ``relative_interval_widths``."""
+        return median(self.relative_interval_widths) if self.relative_interval_widths else None
 
     def __str__(self) -> str:
-        if not self.counted:
+        if not self.scored_count:
             text = "no recovery time could be compared with a forecast"
-        elif self.counted == 1:
-            text = f"{self.hits} of 1 recovery time was within the forecast range"
+        elif self.scored_count == 1:
+            text = f"{self.hit_count} of 1 recovery time was within the forecast range"
         else:
-            text = f"{self.hits} of {self.counted} recovery times were within the forecast range"
+            share = f"{self.hit_count} of {self.scored_count}"
+            text = f"{share} recovery times were within the forecast range"
         left_out = (
-            (len(self.of(Outcome.NO_FORECAST)), "had no forecast"),
-            (len(self.of(Outcome.NOT_MEASURED)), "not measured"),
+            (len(self.with_outcomes(Outcome.NO_FORECAST)), "had no forecast"),
+            (len(self.with_outcomes(Outcome.NOT_MEASURED)), "not measured"),
         )
         rest = ", ".join(f"{count} {what}" for count, what in left_out if count)
         return f"{text} ({rest})" if rest else text
@@ -303,14 +304,14 @@ class Chain(Record):
     steps: tuple[Step, ...]
 
     @property
-    def longest(self) -> Step:
+    def longest_step(self) -> Step:
         """Return the step that takes the most time."""
         return max(self.steps, key=lambda step: step.seconds)
 
     def __str__(self) -> str:
-        away, most = format_duration(self.away_s), format_duration(self.longest.seconds)
+        away, most = format_duration(self.away_s), format_duration(self.longest_step.seconds)
         share = f", including {most}" if len(self.steps) > 1 else ""
-        return f"{self.subject} is down for {away}{share} {self.longest.what}"
+        return f"{self.subject} is down for {away}{share} {self.longest_step.what}"
 
 
 ProposalKind = Literal["start-delay", "start-order", "stop-timeout", "slow-unit"]

@@ -67,23 +67,23 @@ class Boot(Record):
     """The shutdown that ended this boot."""
 
     @property
-    def ordinary(self) -> bool:
+    def is_typical(self) -> bool:
         """Return whether the boot was logged and is typical enough to predict the next one."""
         return bool(self.units) and not self.unusual
 
     @property
-    def network_s(self) -> float | None:
+    def network_ready_s(self) -> float | None:
         """Return when the network was configured."""
         return self.ready_s("network-online.target", "network.target")
 
     @property
-    def ssh_s(self) -> float | None:
+    def ssh_ready_s(self) -> float | None:
         """Return when both sshd (or its socket) and the network were up."""
         listens_s = self.ready_s("ssh.socket", "sshd.socket", "ssh.service", "sshd.service")
         return None if listens_s is None else max(listens_s, self.ready_s("network.target") or 0)
 
     @property
-    def docker_s(self) -> float | None:
+    def docker_ready_s(self) -> float | None:
         """Return when Docker had started, which includes starting its containers."""
         return self.ready_s("docker.service", "snap.docker.dockerd.service")
 
@@ -111,9 +111,9 @@ class PastBoots(Record):
     persistent: bool = True
 
     @property
-    def ordinary(self) -> tuple[Boot, ...]:
+    def typical_boots(self) -> tuple[Boot, ...]:
         """Return the typical boots, which forecasts are based on."""
-        return tuple(boot for boot in self.boots if boot.ordinary)
+        return tuple(boot for boot in self.boots if boot.is_typical)
 
     @property
     def shutdowns(self) -> tuple[Shutdown, ...]:
@@ -124,7 +124,7 @@ class PastBoots(Record):
         )
 
     @property
-    def gaps_s(self) -> tuple[float, ...]:
+    def reboot_gaps_s(self) -> tuple[float, ...]:
         """Return the time between shutdown and kernel start for each reboot."""
         return tuple(boot.gap_s for boot in self.boots if boot.gap_s is not None)
 

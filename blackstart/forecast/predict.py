@@ -21,7 +21,7 @@ from blackstart.forecast.estimates import (
     recovery_samples,
     weakest_basis,
 )
-from blackstart.forecast.intervals import level_of, ordered_interval, prediction_interval
+from blackstart.forecast.intervals import ordered_interval, prediction_interval, running_mean
 from blackstart.forecast.journal_times import GONE, seconds_until_reachable
 from blackstart.forecast.model import Basis, Forecast, Interval, Occasion, Origin, Return
 from blackstart.forecast.timing import Own, Scene, Settings, Walk
@@ -52,9 +52,9 @@ def forecast(sources: Sources, occasion: Occasion) -> Forecast:
     time.
     """
     returns: dict[str, Return] = {}
-    for calculation in calculations(sources, occasion):
+    for calculation in calculations_per_reboot(sources, occasion):
         during = calculation.occasion.target if occasion.fault == UPGRADE else None
-        for item in calculation.returns:
+        for item in calculation.subject_forecasts:
             other = returns.get(item.subject)
             if other is None or _recovery_sort_key(item) > _recovery_sort_key(other):
                 returns[item.subject] = (
@@ -65,7 +65,7 @@ def forecast(sources: Sources, occasion: Occasion) -> Forecast:
     )
 
 
-def calculations(sources: Sources, occasion: Occasion) -> Iterator[Calculation]:
+def calculations_per_reboot(sources: Sources, occasion: Occasion) -> Iterator[Calculation]:
     """Yield one calculation for each reboot of an upgrade, in order, or one for anything else."""
     if occasion.fault != UPGRADE:
         yield Calculation(sources, occasion)
@@ -91,10 +91,10 @@ class Calculation:
         self.sources, self.occasion = sources, occasion
         self.scene = Scene(sources.layout, occasion)
         self.replays: Sequence[Replay] = sources.drills_of_operation(occasion)
-        self.estimates = sources.estimates(self.scene)
-        self._turns = self.scene.turns(sources.layout.settings)
+        self.estimates = sources.estimate_durations(self.scene)
+        self._turns = self.scene.start_order_positions(sources.layout.guest_boot_settings)
 
-    def walk(
+    def compute_recovery_times(
         self,
         end: End,
         settings: Settings | None = None,
@@ -106,38 +106,39 @@ class Calculation:
         change, pass other guest ``settings``, or ``saved_s``, the seconds saved by part.
         """
 
-        def own_of(part: str, *_: float | None) -> Own:
+        def own_duration_of(part: str, *_: float | None) -> Own:
             estimate = self.estimates[part]
             seconds = getattr(estimate.seconds, end) - (saved_s or {}).get(part, 0.0)
             return Own(max(0.0, seconds), getattr(estimate.lag, end))
 
-        return self.scene.walk(
-            self._turns if settings is None else self.scene.turns(settings), own_of
+        return self.scene.compute_recovery_times(
+            self._turns if settings is None else self.scene.start_order_positions(settings),
+            own_duration_of,
         )
 
     @cached_property
-    def likely(self) -> Walk:
+    def likely_times(self) -> Walk:
         """Return when each part is likely to be back."""
-        return self.walk("likely_s")
+        return self.compute_recovery_times("likely_s")
 
     @cached_property
-    def upper(self) -> Walk:
+    def slow_boot_times(self) -> Walk:
         """Return when each part is back in a slow boot."""
-        return self.walk("upper_s")
+        return self.compute_recovery_times("upper_s")
 
     @cached_property
-    def _lower(self) -> Walk:
-        return self.walk("lower_s")
+    def _fast_boot_times(self) -> Walk:
+        return self.compute_recovery_times("lower_s")
 
     @cached_property
-    def summed(self) -> Mapping[str, Estimate]:
+    def reliability_by_part(self) -> Mapping[str, Estimate]:
         """Return how reliable each part's forecast is, taking its dependencies into account.
 
         Each result has the least reliable basis among the part and all that it waits for, and the
         names of the data sources.
         """
         summed: dict[str, Estimate] = {}
-        for part, reached in self.likely.items():
+        for part, reached in self.likely_times.items():
             own = self.estimates[part]
             weakest = weakest_basis(own.basis, *(summed[it].basis for it in reached.waited))
             behind = [
@@ -148,7 +149,7 @@ class Calculation:
         return summed
 
     @cached_property
-    def returns(self) -> tuple[Return, ...]:
+    def subject_forecasts(self) -> tuple[Return, ...]:
         """Return the forecast of each subject, earliest first and unknown ones last."""
         returns = (
             self._drop_too_wide_interval(self._forecast_subject(it))
@@ -188,7 +189,7 @@ class Calculation:
         They come from the boot graph, the fault's plan, and what went down in recent drills. A
         subject that stayed up in all of those drills is left out.
         """
-        budgets, recent = self.sources.budgets, self.replays[-RECENT:]
+        budgets, recent = self.sources.recovery_budgets, self.replays[-RECENT:]
         copies = [f"copy/{guest}" for guest in self.occasion.copies]
         falls: dict[str, int] = {}
         for replay in recent:
@@ -239,7 +240,7 @@ class Calculation:
             return self._forecast_from_drills(subject, last)
         if unread := self._autostart_error(subject):
             return self._forecast_without_interval(subject, Basis.UNKNOWN, unread)
-        summed = self.summed.get(subject)
+        summed = self.reliability_by_part.get(subject)
         if summed is None or summed.basis is Basis.BUDGET or self.occasion.followed:
             return self._forecast_from_budget(subject)
         blur_s = BLUR_S.get(self.scene.down[subject].kind, 0.5)
@@ -250,26 +251,26 @@ class Calculation:
             counted_from=_time_origin(self.occasion),
             gone=self._estimate_time_down(subject),
             back=ordered_interval(
-                self._lower[subject].at_s - blur_s,
-                self.likely[subject].at_s,
-                self.upper[subject].at_s + blur_s,
+                self._fast_boot_times[subject].at_s - blur_s,
+                self.likely_times[subject].at_s,
+                self.slow_boot_times[subject].at_s + blur_s,
             ),
         )
 
     def _forecast_from_drills(self, subject: str, last: Replay) -> Return:
         sources, samples = self.sources, recovery_samples(self.replays, subject)
-        usual, surprising, shift = sources.variation(self.occasion)
+        usual, surprising, shift = sources.recovery_time_variation(self.occasion)
         changed = subject in last.changed
         varying = prediction_interval(
-            level_of(samples, usual),
+            running_mean(samples, usual),
             usual,
             doubt=CHANGED if changed else 0.0,
-            widen=sources.widening[True],
+            widen=sources.interval_widening_factors[True],
             shift=shift if last.event < surprising else 0.0,
         )
         fixed_s = last.fixed_s.get(subject, 0.0)
         departures = [it.gone[subject] for it in self.replays if subject in it.gone]
-        spread = sources.departure_spread
+        spread = sources.shutdown_time_spread
         abrupt = self.occasion.fault in ABRUPT
         corrected = ", adjusted for the current configuration" if changed else ""
         return Return(
@@ -279,7 +280,9 @@ class Calculation:
             counted_from="start"
             if last.came_back_by_itself(subject)
             else _time_origin(self.occasion),
-            gone=NOTHING if abrupt else prediction_interval(level_of(departures, spread), spread),
+            gone=NOTHING
+            if abrupt
+            else prediction_interval(running_mean(departures, spread), spread),
             back=ordered_interval(
                 varying.lower_s + fixed_s, varying.likely_s + fixed_s, varying.upper_s + fixed_s
             ),
@@ -289,13 +292,15 @@ class Calculation:
         kind, _, name = subject.partition("/")
         is_copy, sources = kind == "copy", self.sources
         budget_s = (
-            sources.inventory.restore_budget_of(name) if is_copy else sources.budgets[subject]
+            sources.inventory.restore_budget_of(name)
+            if is_copy
+            else sources.recovery_budgets[subject]
         )
         if budget_s is None:
             return self._forecast_without_interval(
                 subject, Basis.UNKNOWN, "never measured, and no budget set for its recovery time"
             )
-        earliest = None if self.occasion.followed else self._lower.get(subject)
+        earliest = None if self.occasion.followed else self._fast_boot_times.get(subject)
         return Return(
             subject=subject,
             basis=Basis.BUDGET,
@@ -320,11 +325,13 @@ class Calculation:
         """
         if self.occasion.fault in ABRUPT:
             return NOTHING
-        part, stops = self.scene.down.get(subject), [*self.scene.stops.values()]
+        part, stops = self.scene.down.get(subject), [*self.scene.shutdown_step_ids.values()]
         if part is None or not stops or self.estimates[stops[0]].basis is Basis.ESTIMATE:
             return None
         logged = (
-            self.sources.from_journal(f"{GONE}guest/{part.guest}") if self.scene.nodes else None
+            self.sources.estimate_from_journal(f"{GONE}guest/{part.guest}")
+            if self.scene.nodes
+            else None
         )
         off = (logged or self.estimates[stops[0]]).seconds
         if stops[0].endswith(f"/{subject}") or (logged and part.kind is PartKind.GUEST):
@@ -356,3 +363,7 @@ class Calculation:
                     queue.append(part.id)
         default = "it is in a dependency cycle, or depends on something that is off"
         return dict.fromkeys(stuck, default) | why
+
+
+# Earlier names, which released versions exported.
+calculations = calculations_per_reboot

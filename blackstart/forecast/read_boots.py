@@ -169,12 +169,12 @@ def read_past_boots(answers: Mapping[str, Answer], names: Mapping[str, str]) -> 
         _BootLog(sorted({*_parse_entries(lines), *index[boot]}), container, guests)
         for boot, lines in reversed(parts.items())
     ]
-    logs[-1].add_present(present, shown, answers["started"].lines)
+    logs[-1].add_current_boot_data(present, shown, answers["started"].lines)
     logs = [log for log in logs if log.entries or log is logs[-1]]
     early_s = [log.early_s for log in logs if log.early_s]
     return PastBoots(
         boots=tuple(
-            log.boot(before, median_low(early_s or [0.0]))
+            log.to_boot_record(before, median_low(early_s or [0.0]))
             for before, log in zip([None, *logs], logs, strict=False)
         ),
         restarts=_parse_restarts(answers["restarts"].lines),
@@ -359,7 +359,7 @@ class _Guests:
             self._inventory_name(match[2] or match[3]): int(match[1]) + 0.5 for match in matches
         }
 
-    def tasks(self, kind: str, offset_s: float) -> Iterator[tuple[str, Span]]:
+    def task_spans(self, kind: str, offset_s: float) -> Iterator[tuple[str, Span]]:
         """Yield the guest and time span of each Proxmox VE task of one kind.
 
         Task times are whole wall-clock seconds; ``offset_s`` converts them to the monotonic clock.
@@ -394,7 +394,9 @@ class _BootLog:
     manager: Mapping[str, str] = field(default_factory=dict)
     started: Mapping[str, float] = field(default_factory=dict)
 
-    def add_present(self, lines: Sequence[str], shown: Sequence[str], files: Sequence[str]) -> None:
+    def add_current_boot_data(
+        self, lines: Sequence[str], shown: Sequence[str], files: Sequence[str]
+    ) -> None:
         """Add the data from systemd and the hypervisor, which exists only for the current boot."""
         self.present = True
         self.manager = dict(line.partition("=")[::2] for line in lines)
@@ -421,15 +423,15 @@ class _BootLog:
                     self.entries.append(_Entry(at_s, offset_s, message, unit["Id"]))
         self.entries.sort(key=lambda it: (it.at_s, it.message != STARTING))
 
-    def boot(self, before: _BootLog | None, usual_early_s: float) -> Boot:
+    def to_boot_record(self, before: _BootLog | None, usual_early_s: float) -> Boot:
         """Build the ``Boot`` record; ``before`` is the log of the previous boot."""
-        finished, origin_s = self.finished, self.origin_s
+        finished, origin_s = self.startup_finished_entry, self.origin_s
         spans = self._unit_starts()
         firmware_s = _field_seconds(self.manager, "FirmwareTimestampMonotonic")
         return Boot(
             began_at=round(origin_s + self.settled_offset_s, 2),
-            after=before.ending if before else "unknown",
-            gap_s=self._gap_s(before) if before and before.ending == "reboot" else None,
+            after=before.shutdown_kind if before else "unknown",
+            gap_s=self._gap_s(before) if before and before.shutdown_kind == "reboot" else None,
             firmware_s=_rounded(firmware_s) if 0 < firmware_s <= LONGEST_S else None,
             finished_s=_rounded(finished.at_s - origin_s) if finished else None,
             units=_relative_to(origin_s, _without_transient_units(spans)),
@@ -439,12 +441,12 @@ class _BootLog:
         )
 
     @cached_property
-    def finished(self) -> _Entry | None:
+    def startup_finished_entry(self) -> _Entry | None:
         return next((it for it in self.entries if it.message == FINISHED), None)
 
     @property
     def early_s(self) -> float:
-        return self.finished.early_s if self.finished else 0.0
+        return self.startup_finished_entry.early_s if self.startup_finished_entry else 0.0
 
     @property
     def origin_s(self) -> float:
@@ -454,9 +456,9 @@ class _BootLog:
         """
         if not self.container:
             return 0.0
-        if self.finished is None:
+        if self.startup_finished_entry is None:
             return self.entries[0].at_s
-        return self.finished.at_s - self.finished.userspace_s
+        return self.startup_finished_entry.at_s - self.startup_finished_entry.userspace_s
 
     @property
     def settled_offset_s(self) -> float:
@@ -491,36 +493,40 @@ class _BootLog:
 
         Units that started up to ``LATE_S`` seconds after the boot finished are included.
         """
-        if self.finished is None:
+        if self.startup_finished_entry is None:
             return {}
-        last_s = min(self.finished.at_s + LATE_S, self.shutdown_at_s or float("inf"))
+        last_s = min(self.startup_finished_entry.at_s + LATE_S, self.shutdown_at_s or float("inf"))
         entries = (it for it in self.entries if self.early_s <= it.at_s <= last_s)
         return _unit_spans(entries, STARTING, (STARTED,))
 
     def _guest_starts(self, spans: Mapping[str, Span]) -> dict[str, Span]:
-        if self.finished is None:
+        if self.startup_finished_entry is None:
             return {}
         offset_s = self.settled_offset_s
         guests = {
             name: Span(begun_s=at_s, done_s=at_s)
             for name, wall_s in self.started.items()
-            if self.origin_s <= (at_s := wall_s - offset_s) <= self.finished.at_s + LATE_S
+            if self.origin_s
+            <= (at_s := wall_s - offset_s)
+            <= self.startup_finished_entry.at_s + LATE_S
         }
         guests |= (units := self.guests.spans_by_guest(spans))
-        for name, task in self.guests.tasks("start", offset_s):
+        for name, task in self.guests.task_spans("start", offset_s):
             unit = units.get(name)
             if unit and unit.begun_s - LOADER_S <= task.begun_s < unit.begun_s <= task.done_s + 1:
                 guests[name] = Span(begun_s=task.begun_s, done_s=unit.done_s)
         return guests
 
     def _atypical_reasons(self, usual_early_s: float) -> Iterator[Unusual]:
-        if self.finished is None:
+        if self.startup_finished_entry is None:
             # In any other case the start of the boot has been rotated out of the journal.
             first = self.entries[0]
             if self.present or (first.message == JOURNAL_STARTED and first.at_s < LATE_S):
                 yield "unfinished"
             return
-        entries = (it for it in self.entries if it.at_s <= self.finished.at_s + AT_ONCE_S)
+        entries = (
+            it for it in self.entries if it.at_s <= self.startup_finished_entry.at_s + AT_ONCE_S
+        )
         spans = _unit_spans(entries, STARTING, (STARTED,))
         if any(unit in spans for unit in _EMERGENCY):
             yield "emergency mode"
@@ -536,7 +542,7 @@ class _BootLog:
     @cached_property
     def _entries_after_boot(self) -> list[_Entry]:
         """Return the entries after the boot finished, which excludes the initrd's unit stops."""
-        return [it for it in self.entries if it.at_s >= (self.finished or it).at_s]
+        return [it for it in self.entries if it.at_s >= (self.startup_finished_entry or it).at_s]
 
     @cached_property
     def shutdown_at_s(self) -> float | None:
@@ -583,7 +589,7 @@ class _BootLog:
         return entries if ended or let_go else []
 
     @property
-    def ending(self) -> Ending:
+    def shutdown_kind(self) -> Ending:
         if not self._shutdown_entries:
             return "abrupt"
         words = {it.action or it.unit for it in self._shutdown_entries}
@@ -595,7 +601,7 @@ class _BootLog:
         first_s, last_s = entries[0].at_s, entries[-1].at_s
         spans = _unit_spans(entries, STOPPING, _GONE)
         guests = self.guests.spans_by_guest(spans)
-        for name, task in self.guests.tasks("shutdown", entries[0].offset_s):
+        for name, task in self.guests.task_spans("shutdown", entries[0].offset_s):
             if first_s - 1 <= task.begun_s <= last_s:
                 done_s = guests.get(name, task).done_s
                 guests[name] = Span(begun_s=min(task.begun_s, done_s), done_s=done_s)

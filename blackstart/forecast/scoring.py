@@ -48,7 +48,7 @@ def _score_subject(expected: Return, measured: Measured) -> Scored:
     outcome = _compare_with_interval(expected, seen, origin_s)
     back_s = width = None
     if seen is not None and seen.upper_s is not None:
-        back_s = round(seen.back_s - origin_s, 3)
+        back_s = round(seen.recovery_midpoint_s - origin_s, 3)
         away_s = seen.upper_s - max(seen.gone_s, origin_s)
         if expected.back is not None and outcome not in _UNSCORED and away_s > 0:
             width = round(expected.back.width_s / away_s, 3)
@@ -74,12 +74,12 @@ def _compare_with_interval(expected: Return, seen: Seen | None, origin_s: float)
         seen.upper_s >= first_s and seen.upper_s - seen.lower_s > VAGUE * expected.back.width_s
     ):
         return Outcome.NOT_MEASURED
-    if seen.back_s < first_s:
+    if seen.recovery_midpoint_s < first_s:
         return Outcome.EARLY
-    return Outcome.LATE if seen.back_s > last_s else Outcome.WITHIN
+    return Outcome.LATE if seen.recovery_midpoint_s > last_s else Outcome.WITHIN
 
 
-def calibration(scores: Iterable[Score]) -> Calibration:
+def summarise_accuracy(scores: Iterable[Score]) -> Calibration:
     """Summarise the accuracy of forecasts over several drills, given oldest first.
 
     This includes a test of whether the last 20 drills missed their intervals too often. Misses
@@ -87,16 +87,16 @@ def calibration(scores: Iterable[Score]) -> Calibration:
     misses. The test is binomial, which is conservative: of all trials with a mean of 10%,
     all-or-nothing ones vary the most.
     """
-    counted = [item for item in scores if item.counted]
-    widths = [width for item in counted for width in item.widths]
-    shares = [len(item.misses) / item.counted for item in counted[-RECENT:]]
+    counted = [item for item in scores if item.scored_count]
+    widths = [width for item in counted for width in item.relative_interval_widths]
+    shares = [len(item.misses) / item.scored_count for item in counted[-RECENT:]]
     whole, fraction = divmod(sum(shares), 1.0)
     fewer, more = (_binomial_tail(int(whole) + extra, len(shares)) for extra in (0, 1))
     chance = fewer + fraction * (more - fewer)
     return Calibration(
         drills=len(counted),
-        hits=sum(item.hits for item in counted),
-        counted=sum(item.counted for item in counted),
+        hits=sum(item.hit_count for item in counted),
+        counted=sum(item.scored_count for item in counted),
         width=median(widths) if widths else None,
         chance=round(chance, 6),
         too_narrow=chance < ALARM,
@@ -108,3 +108,7 @@ def _binomial_tail(misses: int, trials: int) -> float:
         comb(trials, count) * (1 - COVERAGE) ** count * COVERAGE ** (trials - count)
         for count in range(misses, trials + 1)
     )
+
+
+# Earlier names, which released versions exported.
+calibration = summarise_accuracy

@@ -74,7 +74,7 @@ class Layout:
                 self.needed_by.setdefault(link.before, []).append(part)
 
     @cached_property
-    def settings(self) -> Settings:
+    def guest_boot_settings(self) -> Settings:
         """Return the current boot-related settings of each guest that could be read."""
         configs = {name: facts.config.value for name, facts in self.facts.guests.items()}
         return {
@@ -84,22 +84,26 @@ class Layout:
         }
 
     @cached_property
-    def in_turn(self) -> frozenset[str]:
+    def guests_in_start_order(self) -> frozenset[str]:
         """Return the guests that are part of their node's start order."""
         links = (link for link in self.graph.links if link.kind is LinkKind.AFTER)
         return frozenset(name_of(end) for link in links for end in (link.before, link.after))
 
     @cached_property
-    def unknown(self) -> frozenset[str]:
+    def unreadable_parts(self) -> frozenset[str]:
         """Return the parts for which something could not be read."""
         return frozenset(item.part for item in self.graph.unknown)
 
-    def order(self, node: str, settings: Settings) -> dict[str, StartTurn]:
+    def start_order(self, node: str, settings: Settings) -> dict[str, StartTurn]:
         """Return a node's guests in start order, omitting those without settings."""
         hypervisor, turns = hypervisor_of(self.inventory, node), {}
         for part in self.on_host.get(node, ()):
             name = part.label
-            if part.kind is PartKind.START and name in self.in_turn and name in settings:
+            if (
+                part.kind is PartKind.START
+                and name in self.guests_in_start_order
+                and name in settings
+            ):
                 turn = hypervisor.start_turn(identity(self.inventory, name).id, settings[name])
                 if turn is not None:
                     turns[name] = turn
@@ -229,7 +233,7 @@ class Scene:
         return part.never and f"{part.label}: {part.never}"
 
     @cached_property
-    def stops(self) -> Mapping[str, str]:
+    def shutdown_step_ids(self) -> Mapping[str, str]:
         """Map each node or guest that the fault reboots to the id of its shutdown step.
 
         The result is empty unless the fault begins with an orderly shutdown.
@@ -237,27 +241,27 @@ class Scene:
         orderly = self.occasion.fault in ORDERLY
         return {part: STOP + what for part, what in self._roots.items() if orderly}
 
-    def turns(self, settings: Settings) -> dict[str, Turn]:
+    def start_order_positions(self, settings: Settings) -> dict[str, Turn]:
         """Return, for each guest but the first on its node, its place in the start order."""
         turns = {}
         for node in self.nodes:
-            order = self.layout.order(node, settings)
+            order = self.layout.start_order(node, settings)
             for one, other in pairwise(it for it in order if f"start/{it}" in self.returning):
                 pause_s = self.layout.pause_s(one, settings)
                 turns[f"start/{other}"] = Turn(one, order[one].delay_s, pause_s, order[one].written)
         return turns
 
-    def walk(self, turns: Mapping[str, Turn], own_of: OwnOf) -> Walk:
+    def compute_recovery_times(self, turns: Mapping[str, Turn], own_of: OwnOf) -> Walk:
         """Calculate when each shutdown ends and each returning part is back again."""
         there: Walk = {
             stop: Reached(own_of(stop, 0.0, None).seconds, 0.0, None, None, ())
-            for stop in self.stops.values()
+            for stop in self.shutdown_step_ids.values()
         }
         lacking = {part: self._enough[part] for part in self.down if part in self.returning}
         next_of = {f"start/{turn.after}": part for part, turn in turns.items()}
         queue: list[tuple[float, str, Reached]] = []
 
-        def consider(part: str, *, in_turn: bool = True) -> None:
+        def schedule_if_ready(part: str, *, in_turn: bool = True) -> None:
             turn = turns.get(part)
             if turn is not None and f"start/{turn.after}" not in there:
                 if in_turn:
@@ -269,17 +273,17 @@ class Scene:
                 heapq.heappush(queue, (reached.at_s, part, reached))
 
         for part in [*lacking]:
-            consider(part)
+            schedule_if_ready(part)
         while queue:
             _, part, there[part] = heapq.heappop(queue)
             for later in self._leads_to[part]:
                 if later in lacking:
                     lacking[later] -= 1
-                    consider(later)
+                    schedule_if_ready(later)
             if part in next_of:
-                consider(next_of[part])
+                schedule_if_ready(next_of[part])
             for stuck in [] if queue else [*lacking]:  # two nodes' orders wait for each other
-                consider(stuck, in_turn=False)
+                schedule_if_ready(stuck, in_turn=False)
         return there
 
     def _calculate_ready_time(
@@ -288,8 +292,8 @@ class Scene:
         met = [need for need in self._needs[part] if need in there]
         if self.down[part].at_least is not None:
             met = met if self._enough[part] > 0 else []
-        if part in self.stops:
-            met = [self.stops[part]]
+        if part in self.shutdown_step_ids:
+            met = [self.shutdown_step_ids[part]]
         carriers, others = met, []
         if self.down[part].at_least is None and met[:1] == [self._runs_on(part)]:
             carriers, others = met[:1], met[1:]

@@ -30,7 +30,7 @@ def add_services(builder: GraphBuilder) -> None:
         )
         _add_service(builder, PartKind.DHCP, name, placement)
     for part, key in dhcp_servers(builder).items():
-        if not builder.has(part):
+        if not builder.has_part(part):
             name = part.partition("/")[2]
             _add_service(builder, PartKind.DHCP, name, _find_placement(builder, key, name, ""))
     for name, project in inventory.compose.items():
@@ -77,8 +77,10 @@ def _add_service(builder: GraphBuilder, kind: PartKind, name: str, placement: _P
         host = carrier
     elif on == PartKind.GUEST:
         guest, host = carrier, node_of(builder, carrier)
-    part = builder.part(Part(id=part_id(kind, name), kind=kind, label=name, host=host, guest=guest))
-    builder.needs(part, placement.part, "runs on it", *placement.evidence)
+    part = builder.add_part(
+        Part(id=part_id(kind, name), kind=kind, label=name, host=host, guest=guest)
+    )
+    builder.add_dependency(part, placement.part, "runs on it", *placement.evidence)
 
 
 def _node_evidence(builder: GraphBuilder, guest: str) -> tuple[str, ...]:
@@ -108,4 +110,4 @@ def boot_graph(given: BootInputs) -> BootGraph:
     add_hosts(builder)
     add_guests(builder)
     add_services(builder)
-    return builder.whole()
+    return builder.build()

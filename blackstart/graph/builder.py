@@ -97,25 +97,27 @@ class GraphBuilder:
     _links: dict[tuple[str, str, LinkKind], Link] = field(default_factory=dict)
     _unknown: list[Unknown] = field(default_factory=list)
 
-    def has(self, part: str) -> bool:
+    def has_part(self, part: str) -> bool:
         """Return whether the part has been added."""
         return part in self._parts
 
-    def part(self, part: Part) -> str:
+    def add_part(self, part: Part) -> str:
         """Add a part unless it exists, and return its id."""
         self._parts.setdefault(part.id, part)
         return part.id
 
-    def link(self, link: Link) -> None:
+    def add_link(self, link: Link) -> None:
         """Add a link unless it exists."""
         self._links.setdefault((link.before, link.after, link.kind), link)
 
-    def needs(self, after: str, before: str, why: str, *evidence: str) -> None:
+    def add_dependency(self, after: str, before: str, why: str, *evidence: str) -> None:
         """Record that ``after`` cannot work without ``before``."""
         kind = LinkKind.NEEDS
-        self.link(Link(before=before, after=after, kind=kind, why=why, evidence=evidence))
+        self.add_link(Link(before=before, after=after, kind=kind, why=why, evidence=evidence))
 
-    def unknown(self, part: str, what: str, source: str, because: Cause | None = None) -> None:
+    def record_unknown(
+        self, part: str, what: str, source: str, because: Cause | None = None
+    ) -> None:
         """Record that a fact about a part could not be read."""
         self._unknown.append(Unknown(part=part, what=what, source=source, because=because))
 
@@ -127,17 +129,17 @@ class GraphBuilder:
             found.setdefault((mount.host, mount.path), name)
         return found
 
-    def outside(self, name: str) -> str:
+    def add_external_machine(self, name: str) -> str:
         """Add a part for a machine outside the inventory, assumed to be up; return its id."""
         kind = PartKind.OUTSIDE
-        return self.part(Part(id=part_id(kind, name), kind=kind, label=name))
+        return self.add_part(Part(id=part_id(kind, name), kind=kind, label=name))
 
-    def at_address(self, address: str) -> tuple[str, str | None]:
+    def find_part_at_address(self, address: str) -> tuple[str, str | None]:
         """Return the part id of the node or guest at an address, and its inventory key."""
         address = canonical(address)
         kind, name = self._machines_by_address.get(address, (None, ""))
         if kind is None:
-            return self.outside(address), None
+            return self.add_external_machine(address), None
         return part_id(kind, name), f"inventory: {kind}s.{name}.address {address}"
 
     @cached_property
@@ -152,7 +154,7 @@ class GraphBuilder:
                 found.setdefault(str(item.address), (kind, name))
         return found
 
-    def whole(self) -> BootGraph:
+    def build(self) -> BootGraph:
         """Return the finished graph.
 
         A guest that is declared as not running never starts, and neither does anything that needs
@@ -163,7 +165,7 @@ class GraphBuilder:
         for name in self.given.inventory.guests:
             guest = part_id(PartKind.GUEST, name)
             if guest in needed:
-                self.part(
+                self.add_part(
                     Part(
                         id=guest,
                         kind=PartKind.GUEST,

@@ -29,29 +29,29 @@ def add_volume_dependencies(
         evidence_line = f"{source}: {item.key}: {config.get(item.key, item.volid)}"
         if item.store is not None:
             store = _add_storage(builder, node, item.store, evidence_line)
-            builder.needs(start, store, f"has its volume {item.key} on it", evidence_line)
+            builder.add_dependency(start, store, f"has its volume {item.key} on it", evidence_line)
             continue
         mount = add_mount_holding(builder, node, item.volid)
         if mount is not None:
-            builder.needs(start, mount, f"has its volume {item.key} on it", evidence_line)
+            builder.add_dependency(start, mount, f"has its volume {item.key} on it", evidence_line)
 
 
 def _add_storage(builder: GraphBuilder, node: str, name: str, evidence_line: str) -> str:
     store = part_id(PartKind.STORE, f"{name} on {node}")
-    if builder.has(store):
+    if builder.has_part(store):
         return store
-    builder.part(
+    builder.add_part(
         Part(id=store, kind=PartKind.STORE, label=name, host=node, evidence=(evidence_line,))
     )
-    builder.needs(store, subject("node", node), f"is on {node}", evidence_line)
+    builder.add_dependency(store, subject("node", node), f"is on {node}", evidence_line)
     defined = builder.given.stores
     if defined.value is None:
         what = f"could not read the storage definition ({defined.error or 'no answer'})"
-        builder.unknown(store, what, defined.source, defined.because)
+        builder.record_unknown(store, what, defined.source, defined.because)
         return store
     found = next((item for item in defined.value if item.name == name), None)
     if found is None:
-        builder.unknown(store, f"no storage named {name} is defined", defined.source)
+        builder.record_unknown(store, f"no storage named {name} is defined", defined.source)
         return store
     _add_storage_backing(builder, store, node, found)
     return store
@@ -68,7 +68,7 @@ def _add_storage_backing(
     elif found.path is not None:
         mount = add_mount_holding(builder, node, found.path)
         if mount is not None:
-            builder.needs(
+            builder.add_dependency(
                 store, mount, f"is located at {found.path}", f"{evidence_line}, path {found.path}"
             )
 
@@ -101,13 +101,13 @@ def _add_guest(builder: GraphBuilder, name: str, guest: Guest) -> tuple[str, Sta
     if config is None or config.value is None or facts is None or facts.onboot.value is None:
         why = (config.error if config else NOT_READ) or "no answer"
         because = config.because if config else None
-        builder.unknown(
+        builder.record_unknown(
             start, f"could not read its autostart setting and disks ({why})", source, because
         )
     elif facts.node.value is None:
         why = facts.node.error or "no answer"
         away = facts.node.because
-        builder.unknown(
+        builder.record_unknown(
             start, f"could not read which node starts it ({why})", facts.node.source, away
         )
     starts_off = facts is not None and facts.onboot.value is False
@@ -116,8 +116,8 @@ def _add_guest(builder: GraphBuilder, name: str, guest: Guest) -> tuple[str, Sta
     managed, in_turn = _ha_status(builder, start, own)
     setting, off, _ = own.tool.setting
     never, why = None, f"{source}: {setting}: {off}"
-    if managed is not None and managing is not None and managed.stays_off:
-        never, why = f"its high availability state is {managed.stays_off}", managing.source
+    if managed is not None and managing is not None and managed.blocking_ha_state:
+        never, why = f"its high availability state is {managed.blocking_ha_state}", managing.source
     elif starts_off and in_turn:
         never = f"{setting} is {off}, so its node does not start it"
     begin = Part(
@@ -129,14 +129,14 @@ def _add_guest(builder: GraphBuilder, name: str, guest: Guest) -> tuple[str, Sta
         never=never,
         evidence=(why,) if never else (),
     )
-    builder.part(begin)
-    builder.part(Part(id=whole, kind=PartKind.GUEST, label=name, host=node, guest=name))
+    builder.add_part(begin)
+    builder.add_part(Part(id=whole, kind=PartKind.GUEST, label=name, host=node, guest=name))
     boot = part_id(PartKind.BOOT, node)
-    if not builder.has(boot):
-        builder.unknown(start, f"its node {node} is not declared as a hypervisor", placed)
-        boot = builder.outside(node)
-    builder.needs(start, boot, f"is started by {node}", placed)
-    builder.needs(whole, start, "boots", source)
+    if not builder.has_part(boot):
+        builder.record_unknown(start, f"its node {node} is not declared as a hypervisor", placed)
+        boot = builder.add_external_machine(node)
+    builder.add_dependency(start, boot, f"is started by {node}", placed)
+    builder.add_dependency(whole, start, "boots", source)
     if config is None or config.value is None:
         return node, None
     add_volume_dependencies(builder, start, node, config.value, source)
@@ -159,7 +159,7 @@ def _ha_status(builder: GraphBuilder, start: str, own: Identity) -> tuple[Manage
         what = (
             f"could not read whether high availability starts it ({managing.error or 'no answer'})"
         )
-        builder.unknown(start, what, managing.source, managing.because)
+        builder.record_unknown(start, what, managing.source, managing.because)
         return None, False
     sid = own.tool.managed_as.format(id=own.id)
     found = next((item for item in managing.value.managed if item.sid == sid), None)
@@ -169,7 +169,7 @@ def _ha_status(builder: GraphBuilder, start: str, own: Identity) -> tuple[Manage
 def _link_start_order(builder: GraphBuilder, turns: Mapping[str, StartTurn]) -> None:
     """Link the guests of a node in start order; each follows even if the previous one failed."""
     for one, other in pairwise(sorted(turns, key=lambda name: turns[name].place)):
-        builder.link(
+        builder.add_link(
             Link(
                 before=part_id(PartKind.START, one),
                 after=part_id(PartKind.START, other),
@@ -194,12 +194,14 @@ def _add_dhcp_leases(builder: GraphBuilder) -> None:
         if key is None:
             continue
         label = f"a DHCP lease (any of {len(servers)})" if len(servers) > 1 else "a DHCP lease"
-        builder.part(Part(id=lease, kind=PartKind.LEASE, label=label, at_least=1))
+        builder.add_part(Part(id=lease, kind=PartKind.LEASE, label=label, at_least=1))
         evidence_line = f"{facts.config.source}: {key}: {facts.config.value[key]}"
-        builder.needs(subject("guest", name), lease, "gets its address by DHCP", evidence_line)
+        builder.add_dependency(
+            subject("guest", name), lease, "gets its address by DHCP", evidence_line
+        )
     for server, evidence in servers.items():
-        if builder.has(lease):
-            builder.needs(lease, server, "comes from this DHCP server", evidence)
+        if builder.has_part(lease):
+            builder.add_dependency(lease, server, "comes from this DHCP server", evidence)
 
 
 def dhcp_servers(builder: GraphBuilder) -> dict[str, str]:

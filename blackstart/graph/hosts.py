@@ -38,10 +38,12 @@ def add_server_dependency(
     ``host`` is the machine that ``asker`` runs on, whose /etc/hosts may make DNS unnecessary.
     """
     part, known = find_machine_at(builder, server)
-    builder.needs(asker, part, f"connects to {server}", *evidence, *([known] if known else []))
+    builder.add_dependency(
+        asker, part, f"connects to {server}", *evidence, *([known] if known else [])
+    )
     if not mounting.is_address(server) and _hosts_file_entry(builder, host, server) is None:
         name = _add_name_lookup(builder, host, full_name(builder.given.inventory, server))
-        builder.needs(asker, name, f"must resolve the server name {server}", *evidence)
+        builder.add_dependency(asker, name, f"must resolve the server name {server}", *evidence)
 
 
 def full_name(inventory: Inventory, name: str) -> str:
@@ -57,21 +59,21 @@ def find_machine_at(builder: GraphBuilder, server: str) -> tuple[str, str | None
     ``outside`` part.
     """
     if mounting.is_address(server):
-        return builder.at_address(server)
+        return builder.find_part_at_address(server)
     inventory, facts = builder.given.inventory, builder.given.facts
     fqdn = full_name(inventory, server)
     declared = inventory.dns.names.get(fqdn) if inventory.dns else None
     if declared is not None:
-        part, known = builder.at_address(str(declared.addresses[0]))
+        part, known = builder.find_part_at_address(str(declared.addresses[0]))
         return part, known and f"inventory: dns.names.{fqdn}"
     for asked, answer in facts.names.items():
         if asked.partition("/")[2] == fqdn and answer.value:
-            part, known = builder.at_address(answer.value[0])
+            part, known = builder.find_part_at_address(answer.value[0])
             return part, known and f"{answer.source}: {answer.value[0]}"
     short = fqdn.removesuffix(f".{inventory.domain}")
     if short in inventory.nodes:
         return part_id(PartKind.NODE, short), f"inventory: nodes.{short}"
-    return builder.outside(server), None
+    return builder.add_external_machine(server), None
 
 
 def _hosts_file_entry(builder: GraphBuilder, host: str, server: str) -> str | None:
@@ -85,11 +87,11 @@ def _hosts_file_entry(builder: GraphBuilder, host: str, server: str) -> str | No
 def _add_name_lookup(builder: GraphBuilder, host: str, fqdn: str) -> str:
     """Add the part for resolving a name on one host, with its DNS servers; return its id."""
     name = part_id(PartKind.NAME, f"{fqdn} for {host}")
-    if builder.has(name):
+    if builder.has_part(name):
         return name
-    builder.part(Part(id=name, kind=PartKind.NAME, label=fqdn, host=host, at_least=1))
+    builder.add_part(Part(id=name, kind=PartKind.NAME, label=fqdn, host=host, at_least=1))
     for asked in _resolvers_for_name(builder, host, fqdn, name):
-        builder.needs(name, asked.part, f"resolves {fqdn} for {host}", *asked.evidence)
+        builder.add_dependency(name, asked.part, f"resolves {fqdn} for {host}", *asked.evidence)
     return name
 
 
@@ -105,7 +107,7 @@ def _resolvers_for_name(
     if names is None or not names.table.known:
         source = names.table.source if names else f"ssh {host}: {TABLE}"
         because = names.table.because if names else None
-        builder.unknown(
+        builder.record_unknown(
             name, f"could not read whether {host} resolves this name without DNS", source, because
         )
     own = names.resolvers if names else None
@@ -113,7 +115,9 @@ def _resolvers_for_name(
         source = own.source if own else f"ssh {host}: {RESOLVERS}"
         why = (own.error if own else NOT_READ) or "only a local stub resolver is listed"
         because = own.because if own else None
-        builder.unknown(name, f"the DNS servers of {host} are unknown ({why})", source, because)
+        builder.record_unknown(
+            name, f"the DNS servers of {host} are unknown ({why})", source, because
+        )
         yield from _declared_resolvers(builder, fqdn, None)
         return
     for resolver in own.value:
@@ -122,8 +126,8 @@ def _resolvers_for_name(
         yield from known
         if not known and not _is_declared_resolver(given.inventory, resolver):
             what = f"{resolver} is not a declared DNS server, so it was not queried for {fqdn}"
-            builder.unknown(name, what, own.source)
-            yield ResolverPart(builder.outside(resolver), (cited,))
+            builder.record_unknown(name, what, own.source)
+            yield ResolverPart(builder.add_external_machine(resolver), (cited,))
 
 
 def _declared_resolvers(
@@ -165,11 +169,13 @@ FSTAB = "/etc/fstab"
 def add_hosts(builder: GraphBuilder) -> None:
     """Add the power supply, every node, its boot, and its network mounts."""
     site = builder.given.inventory.site
-    power = builder.part(Part(id=part_id(PartKind.POWER, site), kind=PartKind.POWER, label="power"))
+    power = builder.add_part(
+        Part(id=part_id(PartKind.POWER, site), kind=PartKind.POWER, label="power")
+    )
     for name, node in builder.given.inventory.nodes.items():
         host = Part(id=subject("node", name), kind=PartKind.NODE, label=name, host=name)
-        builder.part(host)
-        builder.needs(host.id, power, "needs power", f"inventory: nodes.{name}")
+        builder.add_part(host)
+        builder.add_dependency(host.id, power, "needs power", f"inventory: nodes.{name}")
         if node.role != "nas":
             boot = Part(
                 id=part_id(PartKind.BOOT, name),
@@ -177,8 +183,8 @@ def add_hosts(builder: GraphBuilder) -> None:
                 label="starts guests" if node.role == "hypervisor" else "has booted",
                 host=name,
             )
-            builder.part(boot)
-            builder.needs(boot.id, host.id, "boots", f"inventory: nodes.{name}.role")
+            builder.add_part(boot)
+            builder.add_dependency(boot.id, host.id, "boots", f"inventory: nodes.{name}.role")
     for name in builder.given.inventory.nodes:
         _add_network_mounts(builder, name)
     _add_mounts_not_in_fstab(builder)
@@ -204,9 +210,11 @@ def fstab_of(builder: GraphBuilder, host: str) -> tuple[FstabLine, ...]:
         source = read.source if read else f"ssh {host}: {FSTAB}"
         why = (read.error if read else NOT_READ) or "no answer"
         boot = part_id(PartKind.BOOT, host)
-        whole = boot if builder.has(boot) else subject("node", host)
+        whole = boot if builder.has_part(boot) else subject("node", host)
         because = read.because if read else None
-        builder.unknown(whole, f"could not read what it mounts at boot ({why})", source, because)
+        builder.record_unknown(
+            whole, f"could not read what it mounts at boot ({why})", source, because
+        )
         return ()
     return tuple(line for line in read.value if is_mounted_at_boot(line))
 
@@ -223,11 +231,13 @@ def _add_mount(
     builder: GraphBuilder, host: str, line: FstabLine, entries: dict[str, FstabLine]
 ) -> str:
     mount = mount_id(builder, host, line.path)
-    if builder.has(mount):
+    if builder.has_part(mount):
         return mount
     cited = format_fstab_entry(host, line)
-    builder.part(Part(id=mount, kind=PartKind.MOUNT, label=line.path, host=host, evidence=(cited,)))
-    builder.needs(mount, subject("node", host), f"is mounted by {host}", cited)
+    builder.add_part(
+        Part(id=mount, kind=PartKind.MOUNT, label=line.path, host=host, evidence=(cited,))
+    )
+    builder.add_dependency(mount, subject("node", host), f"is mounted by {host}", cited)
     for server in mounting.servers(line)[:1] if mounting.is_from_network(line) else ():
         add_server_dependency(builder, host, mount, server, cited)
     # A mount needs the mount that holds its mount point, and the one that holds a bind source.
@@ -236,7 +246,7 @@ def _add_mount(
     tops = (mount_point_holding(path, others) for path in (*[line.spec] * is_file, line.path))
     for top in dict.fromkeys(filter(None, tops)):
         under = _add_mount(builder, host, entries[top], entries)
-        builder.needs(mount, under, f"is located below {top}", cited)
+        builder.add_dependency(mount, under, f"is located below {top}", cited)
     _link_boot_to_mount(builder, host, mount, line, cited)
     return mount
 
@@ -245,13 +255,13 @@ def _link_boot_to_mount(
     builder: GraphBuilder, host: str, mount: str, line: FstabLine, cited: str
 ) -> None:
     boot = part_id(PartKind.BOOT, host)
-    if not builder.has(boot):
+    if not builder.has_part(boot):
         return
     if mounting.is_required(line):
-        builder.needs(boot, mount, f"waits for {line.path}, which is not nofail", cited)
+        builder.add_dependency(boot, mount, f"waits for {line.path}, which is not nofail", cited)
     else:
         wants, why = LinkKind.WANTS, f"continues without {line.path}"
-        builder.link(Link(before=mount, after=boot, kind=wants, why=why, evidence=(cited,)))
+        builder.add_link(Link(before=mount, after=boot, kind=wants, why=why, evidence=(cited,)))
 
 
 def mount_id(builder: GraphBuilder, host: str, path: str) -> str:
@@ -264,13 +274,13 @@ def _add_mounts_not_in_fstab(builder: GraphBuilder) -> None:
     """Add the declared mounts that are in no known fstab, depending on their host and server."""
     for name, mount in mounts_to_probe(builder.given.inventory).items():
         declared = subject("mount", name)
-        if builder.has(declared):
+        if builder.has_part(declared):
             continue
         evidence = f"inventory: mounts.{name}"
         label = mount.path
         guest = mount.host if mount.host in builder.given.inventory.guests else None
         on = builder.given.inventory.guests[guest].node if guest else mount.host
-        builder.part(
+        builder.add_part(
             Part(
                 id=declared,
                 kind=PartKind.MOUNT,
@@ -281,8 +291,8 @@ def _add_mounts_not_in_fstab(builder: GraphBuilder) -> None:
             )
         )
         carrier = subject("guest", guest) if guest else subject("node", mount.host)
-        builder.needs(declared, carrier, f"is mounted by {mount.host}", f"{evidence}.host")
-        builder.needs(
+        builder.add_dependency(declared, carrier, f"is mounted by {mount.host}", f"{evidence}.host")
+        builder.add_dependency(
             declared, subject("node", mount.server), "is served by it", f"{evidence}.server"
         )
         if guest is None:
@@ -299,7 +309,7 @@ def _note_if_never_mounted(builder: GraphBuilder, declared: str, mount: NfsMount
     )
     if read is not None and read.known and not by_store:
         what = f"neither fstab nor a storage definition mounts {mount.path} at boot"
-        builder.unknown(declared, what, read.source)
+        builder.record_unknown(declared, what, read.source)
 
 
 def _add_quorum(builder: GraphBuilder) -> None:
@@ -313,14 +323,14 @@ def _add_quorum(builder: GraphBuilder) -> None:
         (cluster.votes, cluster.quorum, cluster.online) if cluster else (None, None, None)
     )
     if votes is None or needed is None or online is None:
-        builder.unknown(
+        builder.record_unknown(
             quorum, "the number of votes required for quorum was not read", "api GET cluster/status"
         )
         return
     for fact in (votes, needed, online):
         if fact.value is None:
             what = f"could not read the number of votes required for quorum ({fact.error})"
-            builder.unknown(quorum, what, fact.source, fact.because)
+            builder.record_unknown(quorum, what, fact.source, fact.because)
             return
     assert votes.value is not None
     assert needed.value is not None
@@ -328,9 +338,11 @@ def _add_quorum(builder: GraphBuilder) -> None:
     cited = f"{votes.source}: {votes.value} votes, {needed.value} needed, {elsewhere} elsewhere"
     enough = min(len(members), max(1, needed.value - elsewhere))
     label = f"quorum ({enough} of {len(members)} nodes)"
-    builder.part(
+    builder.add_part(
         Part(id=quorum, kind=PartKind.QUORUM, label=label, at_least=enough, evidence=(cited,))
     )
     for name in members:
-        builder.needs(quorum, subject("node", name), "counts its vote", cited)
-        builder.needs(part_id(PartKind.BOOT, name), quorum, "starts guests once quorate", cited)
+        builder.add_dependency(quorum, subject("node", name), "counts its vote", cited)
+        builder.add_dependency(
+            part_id(PartKind.BOOT, name), quorum, "starts guests once quorate", cited
+        )

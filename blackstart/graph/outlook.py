@@ -71,7 +71,7 @@ class Outlook(Record):
         return self.prediction.graph
 
     @property
-    def unread(self) -> tuple[Cause, ...]:
+    def unreadable_reasons(self) -> tuple[Cause, ...]:
         """Return the reasons why parts of the graph could not be read, one for each root cause."""
         causes: dict[str, Cause] = {}
         for gap in self.graph.unknown:

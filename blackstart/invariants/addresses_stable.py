@@ -50,7 +50,7 @@ class AddressesStable(ForEachDeclared[Guest]):
             return None
         addresses = _declared_nic_addresses(interfaces, guest)
         if str(guest.address) not in addresses:
-            findings.ill_before(
+            findings.record_preexisting_problem(
                 f"{guest.mac} had {_format_addresses(addresses)} before the fault, but the "
                 "inventory declares "
                 f"{guest.address}"
@@ -146,7 +146,7 @@ class AddressesStable(ForEachDeclared[Guest]):
         key, guest = endpoint
         seen = facts.certificates.get(key)
         read = findings.after if after else findings.before
-        wrong = findings.failed if after else findings.ill_before
+        wrong = findings.failed if after else findings.record_preexisting_problem
         carried = read(seen.addresses if seen else None, f"the addresses in certificate {key}")
         verified = read(seen.verified if seen else None, f"the validity of certificate {key}")
         when = "" if after else " before the fault"

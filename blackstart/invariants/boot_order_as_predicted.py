@@ -74,7 +74,7 @@ class BootOrderAsPredicted:
             for gap in self.prediction.graph.unknown:
                 if gap.part in near:
                     findings.unproven(f"the boot graph is incomplete for {gap}")
-            came = seen.came(item.part)
+            came = seen.recovery_time(item.part)
             if isinstance(came, str):
                 findings.unproven(came)
             elif came is None:
@@ -91,7 +91,7 @@ class BootOrderAsPredicted:
         self, findings: Findings, item: Expected, came: Came, seen: _ObservedBoot
     ) -> None:
         for link in self.prediction.graph.needs[item.part]:
-            earliest = seen.earliest(link.before)
+            earliest = seen.earliest_up_s(link.before)
             if came.upper_s + came.margin_s < earliest:
                 findings.failed(
                     f"{item.part} responded {format_duration(came.upper_s)} after power returned, "
@@ -103,7 +103,7 @@ class BootOrderAsPredicted:
     def _judge_never_starting(self, parts: Sequence[str], seen: _ObservedBoot) -> Judgement:
         findings = Findings(self.name, "never")
         for part in parts:
-            came = seen.came(part)
+            came = seen.recovery_time(part)
             if isinstance(came, str):
                 findings.unproven(came)
             elif came is not None:
@@ -148,7 +148,7 @@ class _ObservedBoot:
     evidence: Evidence
     _earliest: dict[str, float] = field(default_factory=dict)
 
-    def came(self, part: str) -> Came | str | None:
+    def recovery_time(self, part: str) -> Came | str | None:
         """Return when a part came back, ``None`` if it did not, or a reason why that is unknown."""
         asked = [series for series in self.evidence.during if series.subject == part]
         if not asked:
@@ -166,7 +166,7 @@ class _ObservedBoot:
             found.append(came)
         return max(found, key=lambda item: item.upper_s)
 
-    def earliest(self, part: str, above: frozenset[str] = frozenset()) -> float:
+    def earliest_up_s(self, part: str, above: frozenset[str] = frozenset()) -> float:
         """Return the earliest time, in seconds after power-on, at which a part can have been up.
 
         The result is 0 if nothing shows that it was down. The sampling error is subtracted, because
@@ -177,8 +177,10 @@ class _ObservedBoot:
             return 0.0
         if part not in self._earliest:
             declared = self.graph.by_id[part]
-            needed = [self.earliest(link.before, above | {part}) for link in self.graph.needs[part]]
-            own = self.came(part) if declared.kind is not PartKind.MOUNT else None
+            needed = [
+                self.earliest_up_s(link.before, above | {part}) for link in self.graph.needs[part]
+            ]
+            own = self.recovery_time(part) if declared.kind is not PartKind.MOUNT else None
             seen_s = own.lower_s - own.margin_s if isinstance(own, Came) else 0.0
             self._earliest[part] = max(
                 seen_s, min(time_dependencies_are_met(declared, needed), _END_S)

@@ -40,7 +40,7 @@ class ContainersRun(ForEachDeclared[ComposeProject]):
         if was is not None:
             _check_running_before(findings, project, was)
         if digest_was == ABSENT:
-            findings.ill_before(
+            findings.record_preexisting_problem(
                 f"{kept} did not exist before the fault; create it, so that the drill "
                 "can detect data loss"
             )
@@ -64,7 +64,7 @@ def _check_running_before(
 ) -> None:
     for service in project.services:
         if not _count_running_by_service(was)[service]:
-            findings.ill_before(f"{service} was not running before the fault")
+            findings.record_preexisting_problem(f"{service} was not running before the fault")
 
 
 def _compare_containers(

@@ -64,7 +64,7 @@ class DhcpAnswers(ForEachDeclared[DhcpServer]):
     ) -> None:
         was = findings.before(evidence.before.leases.get(name), f"the test lease from {name}")
         if was is not None and was.refused is not None:
-            findings.ill_before(
+            findings.record_preexisting_problem(
                 f"the test lease from {server.address} failed before the fault: {was.refused}"
             )
         seen = evidence.after.leases.get(name)
@@ -83,9 +83,11 @@ class DhcpAnswers(ForEachDeclared[DhcpServer]):
         if was is None:
             return
         if str(server.address) not in was:
-            findings.ill_before(f"DHCP server {server.address} offered no address before the fault")
+            findings.record_preexisting_problem(
+                f"DHCP server {server.address} offered no address before the fault"
+            )
         for stranger in sorted({*was} - declared):
-            findings.ill_before(
+            findings.record_preexisting_problem(
                 f"the undeclared DHCP server {stranger} offered addresses before the fault"
             )
 

@@ -26,8 +26,8 @@ MOST_REASONS = 3
 class Findings:
     """Collects the failures and unreadable facts of one target.
 
-    A problem that existed before the fault (``ill_before``) makes the result unproven, because
-    neither a failure nor a recovery can then be attributed to the fault.
+    A problem that existed before the fault (``record_preexisting_problem``) makes the result
+    unproven, because neither a failure nor a recovery can then be attributed to the fault.
     """
 
     name: str
@@ -45,7 +45,7 @@ class Findings:
         """Record a reason why the invariant could not be evaluated."""
         self._unproven.append(reason)
 
-    def ill_before(self, reason: str) -> None:
+    def record_preexisting_problem(self, reason: str) -> None:
         """Record a problem that already existed before the fault."""
         self._ill_before.append(reason)
 

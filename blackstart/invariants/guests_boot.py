@@ -52,9 +52,11 @@ class GuestsBoot:
         status = findings.before(facts.status if facts else None, f"the status of {name}")
         booted = findings.before(facts.booted if facts else None, f"the boot state of {name}")
         if status not in {None, "running"}:
-            findings.ill_before(f"{name} was {status} before the fault")
+            findings.record_preexisting_problem(f"{name} was {status} before the fault")
         elif booted is False:
-            findings.ill_before(f"{name} was running but had not booted before the fault")
+            findings.record_preexisting_problem(
+                f"{name} was running but had not booted before the fault"
+            )
         return findings.before(facts.node if facts else None, f"the node of {name}")
 
     def _check_state_after(

@@ -37,7 +37,7 @@ class MountsAnswer(ForEachDeclared[NfsMount]):
         now = findings.after(evidence.after.mounts.get(name), where)
         if was is not None:
             for reason in _mount_problems(evidence.inventory, mount, was):
-                findings.ill_before(f"before the fault, {reason}")
+                findings.record_preexisting_problem(f"before the fault, {reason}")
         if now is not None:
             for reason in _mount_problems(evidence.inventory, mount, now):
                 findings.failed(reason)

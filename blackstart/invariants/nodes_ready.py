@@ -49,10 +49,12 @@ class NodesReady:
 
     def _check_ready_before(self, findings: Findings, was: tuple[K3sNode, ...]) -> None:
         if not was:
-            findings.ill_before("the cluster had no node before the fault")
+            findings.record_preexisting_problem("the cluster had no node before the fault")
         for node in was:
             if not node.ready:
-                findings.ill_before(f"{node.name} was not ready before the fault: {node.why}")
+                findings.record_preexisting_problem(
+                    f"{node.name} was not ready before the fault: {node.why}"
+                )
 
     def _check_node(
         self, findings: Findings, was: K3sNode, after: tuple[K3sNode, ...], source: str
@@ -74,7 +76,9 @@ class NodesReady:
         before, after = _server_facts(evidence.before, name), _server_facts(evidence.after, name)
         failed = findings.before(before.failing if before else None, f"the readiness of {name}")
         if failed:
-            findings.ill_before(f"{name} was not ready before the fault: {_format_list(failed)}")
+            findings.record_preexisting_problem(
+                f"{name} was not ready before the fault: {_format_list(failed)}"
+            )
         fails = findings.after(after.failing if after else None, f"the readiness of {name}")
         if fails and after is not None:
             findings.failed(f"{name} is not ready: {_format_list(fails)} ({after.failing.source})")

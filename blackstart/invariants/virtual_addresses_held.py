@@ -34,7 +34,7 @@ class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
         was, _ = self._find_holders(findings, evidence.before, declared, after=False)
         now, all_seen = self._find_holders(findings, evidence.after, declared, after=True)
         if len(was) != 1:
-            findings.ill_before(
+            findings.record_preexisting_problem(
                 f"{declared.address} was held by {_format_hosts(was)} before the fault; "
                 "exactly one host must have it"
             )

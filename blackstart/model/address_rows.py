@@ -464,13 +464,13 @@ class _Sources:
         """Return an observed list; if it could not be read, record why and return an empty one."""
         if seen.value is None:
             why = f"{seen.source}: {seen.error or NOT_READ}"
-            self.missed(topic, why)
+            self.record_unreadable(topic, why)
             if seen.because is not None:
                 self.causes[why] = seen.because
             return ()
         return seen.value
 
-    def missed(self, topic: Topic, why: str) -> None:
+    def record_unreadable(self, topic: Topic, why: str) -> None:
         """Record why a topic could not be read, ignoring duplicates."""
         self.unread.setdefault(topic, {})[why] = None
 
@@ -603,14 +603,14 @@ def _dhcp_servers_by_network(sources: _Sources) -> Iterator[Served]:
         return
     states = sources.server.failover
     if partners and states.value is None:
-        sources.missed("served", f"{states.source}: {states.error or NOT_READ}")
+        sources.record_unreadable("served", f"{states.source}: {states.error or NOT_READ}")
         return
     serving, away = [guest], []
     for partner in partners:
         state = (states.value or {}).get(partner)
         if state is None or state.partner_serves is None:
             why = state or "no failover state is recorded"
-            sources.missed("served", f"{states.source}: failover with {partner}: {why}")
+            sources.record_unreadable("served", f"{states.source}: failover with {partner}: {why}")
             return
         if state.partner_serves:
             serving.append(partner)

@@ -234,12 +234,14 @@ class BootGraph(Record):
         granted = frozenset(given)
         if granted not in self._support_cache:
             enough = {
-                part.id: self._enough(part, granted) for part in self.parts if part.never is None
+                part.id: self._required_dependency_count(part, granted)
+                for part in self.parts
+                if part.never is None
             }
             self._support_cache[granted] = Support(self._dependency_ids, enough)
         return self._support_cache[granted]
 
-    def _enough(self, part: Part, granted: frozenset[PartKind]) -> int:
+    def _required_dependency_count(self, part: Part, granted: frozenset[PartKind]) -> int:
         """Return how many of a component's dependencies must be up before it starts."""
         if part.kind in granted:
             return 0

@@ -63,7 +63,7 @@ class Prediction(Record):
 
         ``late`` gives the seconds by which the power of individual components returns late.
         """
-        return _Sweep(self, late or {}).expected()
+        return _Sweep(self, late or {}).predict_up_times()
 
     def stages(self, late: Mapping[str, float] | None = None) -> tuple[Stage, ...]:
         """Group the user-visible components into stages, numbered from 1 and each in time order."""
@@ -82,7 +82,7 @@ def derive_start_durations(
 ) -> dict[str, Own]:
     """Derive each component's own start duration from the times at which a drill saw it recover."""
     sweep = _Sweep(Prediction(graph=graph), {}, fixed=back_s)
-    sweep.expected()
+    sweep.predict_up_times()
     return {
         part: Own(seconds=round(max(0.0, back_s[part] - since), 3), drill=drill)
         for part, since in sweep.since.items()
@@ -109,35 +109,35 @@ class _Sweep:
     """
 
     @cached_property
-    def starting(self) -> frozenset[str]:
+    def startable_parts(self) -> frozenset[str]:
         """The ids of the components that start at all."""
         return self.prediction.graph.starting()
 
-    def expected(self) -> tuple[Expected, ...]:
+    def predict_up_times(self) -> tuple[Expected, ...]:
         graph = self.prediction.graph
         order = {part.id: place for place, part in enumerate(graph.parts)}
-        leads_to: dict[str, list[str]] = {part: [] for part in self.starting}
-        for part in self.starting:
+        leads_to: dict[str, list[str]] = {part: [] for part in self.startable_parts}
+        for part in self.startable_parts:
             for link in self._effective_links(part):
                 leads_to[link.before].append(part)
         there: dict[str, Expected] = {}
         queue: list[tuple[float, int, Expected]] = []
         queued: set[str] = set()
 
-        def consider(part: str) -> None:
+        def queue_if_ready(part: str) -> None:
             found = self._predict_part(graph.by_id[part], there) if part not in queued else None
             if found is not None:
                 queued.add(part)
                 heapq.heappush(queue, (found.at_s, order[part], found))
 
         for self.patient in (True, False):
-            for part in sorted(self.starting - there.keys(), key=order.__getitem__):
-                consider(part)
+            for part in sorted(self.startable_parts - there.keys(), key=order.__getitem__):
+                queue_if_ready(part)
             while queue:
                 _, _, found = heapq.heappop(queue)
                 there[found.part] = found
                 for part in leads_to[found.part]:
-                    consider(part)
+                    queue_if_ready(part)
         return tuple(there.values())
 
     def _effective_links(self, part: str) -> list[Link]:
@@ -146,7 +146,7 @@ class _Sweep:
         if part not in known:
             graph = self.prediction.graph
             links = (graph.waits if self.patient else graph.needs)[part]
-            known[part] = [link for link in links if link.before in self.starting]
+            known[part] = [link for link in links if link.before in self.startable_parts]
         return known[part]
 
     @cached_property
@@ -160,12 +160,12 @@ class _Sweep:
         if len(met) < (len(links) if part.at_least is None else part.at_least):
             return None
 
-        def at(link: Link) -> float:
+        def link_ready_s(link: Link) -> float:
             return there[link.before].at_s + link.delay_s
 
-        since = time_dependencies_are_met(part, [at(link) for link in met])
+        since = time_dependencies_are_met(part, [link_ready_s(link) for link in met])
         self.since[part.id] = since
-        last = max(met, key=at, default=None)
+        last = max(met, key=link_ready_s, default=None)
         needed = [there[link.before] for link in met if link.kind is LinkKind.NEEDS]
         own = self.prediction.own.get(part.id)
         unmeasured = part.id in self.prediction.probed and own is None

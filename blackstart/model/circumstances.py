@@ -47,7 +47,7 @@ class Managed(Record):
         return int(self.sid.partition(":")[2])
 
     @property
-    def stays_off(self) -> str | None:
+    def blocking_ha_state(self) -> str | None:
         """The HA state that prevents this guest from being started, or ``None``.
 
         It is ``stopped``, ``disabled`` or ``error``; the last needs manual action.

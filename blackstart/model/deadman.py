@@ -35,7 +35,7 @@ class DeadMan:
             )
 
     @property
-    def home(self) -> str:
+    def persistent_directory(self) -> str:
         """The timer's persistent directory on the target."""
         return f"{HOME}/{self.id}"
 
@@ -49,7 +49,7 @@ class DeadMan:
         """The name of the timer's systemd units, without the suffix."""
         return f"{UNIT_PREFIX}{self.id}"
 
-    def renewal(self) -> str:
+    def renewal_command(self) -> str:
         """Return the shell command that postpones the dead-man timer by rewriting its lease file.
 
         The file holds the boot id and the uptime rather than a date: nobody can set those, and the
@@ -72,7 +72,7 @@ class DeadMan:
         """
         armed = f"[ -e {self.run}/lease ] && ! [ -e {self.run}/fired ]"
         return (
-            f"if {armed}; then {{ {self.renewal()}; }} || exit {NOT_RENEWED}; "
+            f"if {armed}; then {{ {self.renewal_command()}; }} || exit {NOT_RENEWED}; "
             f"else exit {FIRED}; fi; "
             f"{{ {command}; }} || exit $?; if {armed}; then :; else exit {FIRED}; fi"
         )

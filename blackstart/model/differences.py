@@ -171,14 +171,14 @@ def _dns_records_reading(maas: MaasFacts) -> Reading:
         return to_reading(pools, "converging", single_member)
     ranges = [AddressRange(first=pool.first, last=pool.last) for pool in pools.value or ()]
 
-    def members(records: Iterable[DnsRecord]) -> Members:
+    def records_by_name(records: Iterable[DnsRecord]) -> Members:
         return _join_values_by_name(
             (f"{record.fqdn} {record.rrtype}", record.value)
             for record in records
             if not record.leased and not any(record.value in pool for pool in ranges)
         )
 
-    return to_reading(maas.dns_records, "converging", members)
+    return to_reading(maas.dns_records, "converging", records_by_name)
 
 
 def _rack_service_members(racks: Iterable[RackController]) -> Members:
@@ -269,7 +269,7 @@ def _undeclared_readings(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
     Only something that disappears counts as a difference, not something new.
     """
 
-    def kept(seen: Observed[Any], members: Callable[[Any], Members]) -> Reading:
+    def existing_members_reading(seen: Observed[Any], members: Callable[[Any], Members]) -> Reading:
         return replace(to_reading(seen, "converging", members), only_old=True)
 
     for key, guest in facts.undeclared_guests.items():
@@ -277,10 +277,13 @@ def _undeclared_readings(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
             yield f"{key}/inside", Reading("converging", guest_boot_signs(guest), only_old=True)
             yield f"{key}/config", to_reading(guest.config, "identity", _config_members)
     for host, names in facts.undeclared_containers.items():
-        yield f"{host}/containers", kept(names, lambda found: dict.fromkeys(found, "running"))
+        yield (
+            f"{host}/containers",
+            existing_members_reading(names, lambda found: dict.fromkeys(found, "running")),
+        )
     for host, states in facts.undeclared_mounts.items():
         if host not in facts.hosts:  # all mounts of a node are compared anyway
-            yield f"{host}/mounts", kept(states, _available_mount_members)
+            yield f"{host}/mounts", existing_members_reading(states, _available_mount_members)
 
 
 def guest_boot_signs(guest: GuestFacts) -> Members:
@@ -545,13 +548,13 @@ def apply_tolerances(
     """
     in_force = [item for item in tolerate if today <= item.until]
 
-    def reason(difference: Difference) -> str | None:
+    def tolerance_reason(difference: Difference) -> str | None:
         for item in in_force:
             if not difference.unread and _tolerance_covers(item, difference.path):
                 return item.reason
         return None
 
-    return tuple(item.model_copy(update={"tolerated": reason(item)}) for item in found)
+    return tuple(item.model_copy(update={"tolerated": tolerance_reason(item)}) for item in found)
 
 
 def is_tolerated(path: str, tolerate: Iterable[Tolerance], today: date) -> bool:

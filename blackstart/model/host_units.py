@@ -165,7 +165,7 @@ def units_ordered_before(units: Iterable[Unit], name: str) -> frozenset[str]:
     return frozenset(found - {name})
 
 
-def started_with_target(unit: Unit | None, target: Unit | None) -> bool:
+def activated_around_target_time(unit: Unit | None, target: Unit | None) -> bool:
     """Return whether a unit became active about when the last boot reached the target."""
     if unit is None or target is None or not (unit.since_s and target.since_s):
         return False
@@ -174,7 +174,9 @@ def started_with_target(unit: Unit | None, target: Unit | None) -> bool:
 
 def missed_target_at_boot(unit: Unit | None, target: Unit | None) -> bool:
     """Return whether the last boot is known to have reached the target without the unit."""
-    return target is not None and target.since_s > 0 and not started_with_target(unit, target)
+    return (
+        target is not None and target.since_s > 0 and not activated_around_target_time(unit, target)
+    )
 
 
 def services_awaited_by_network_online(
@@ -215,6 +217,6 @@ def services_awaited_by_network_online(
 
 # Earlier names, which copies of released checks and scenarios import.
 before = units_ordered_before
-came_with = started_with_target
+came_with = activated_around_target_time
 came_later = missed_target_at_boot
 waits_for_network = services_awaited_by_network_online

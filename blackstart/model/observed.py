@@ -73,11 +73,11 @@ def cache_last_call(function: Callable[[*Ts], T]) -> Callable[[*Ts], T]:
     last: tuple[tuple[*Ts], T] | None = None
 
     @wraps(function)
-    def once(*given: *Ts) -> T:
+    def cached_call(*given: *Ts) -> T:
         nonlocal last
         known = last
         if known is None or not all(map(is_, given, known[0])):
             known = last = given, function(*given)
         return known[1]
 
-    return once
+    return cached_call

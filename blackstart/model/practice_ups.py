@@ -62,7 +62,7 @@ class Course(Record):
         return tuple(name for name, state in self.ended.items() if state != "running")
 
     @property
-    def hard_cut(self) -> tuple[str, ...]:
+    def machines_cut_before_halt(self) -> tuple[str, ...]:
         """The machines that lost power before they had shut down."""
         states, cut = dict.fromkeys(self.ended, "running"), []
         for change in (it for it in self.changes if it.who in states):
@@ -72,7 +72,7 @@ class Course(Record):
         return tuple(dict.fromkeys(cut))
 
     @property
-    def unwarned(self) -> tuple[str, ...]:
+    def machines_cut_without_shutdown(self) -> tuple[str, ...]:
         """The machines that lost power without ever beginning to shut down."""
         stopped = {it.who for it in self.changes if it.state == "stopping"}
-        return tuple(name for name in self.hard_cut if name not in stopped)
+        return tuple(name for name in self.machines_cut_before_halt if name not in stopped)

@@ -53,13 +53,13 @@ def duration_range_validator(least: str, most: str) -> BeforeValidator:
     """Return a validator that parses a duration between ``least`` and ``most``, inclusive."""
     shortest_s, longest_s = parse_duration(least), parse_duration(most)
 
-    def read(text: object) -> float:
+    def parse_and_check_range(text: object) -> float:
         seconds = parse_duration(text)
         if not shortest_s <= seconds <= longest_s:
             raise ValueError(f"{text!r} is out of range; write a duration from {least} to {most}")
         return seconds
 
-    return BeforeValidator(read, json_schema_input_type=Written)
+    return BeforeValidator(parse_and_check_range, json_schema_input_type=Written)
 
 
 Duration = Annotated[float, BeforeValidator(parse_duration, json_schema_input_type=Written)]

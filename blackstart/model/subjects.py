@@ -75,7 +75,7 @@ class Subject(BaseModel):
 def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
     """Return every subject to probe, nodes first, except guests that are meant to be off."""
 
-    def behind(full_name: str) -> str | None:
+    def hosting_guest_subject(full_name: str) -> str | None:
         guest = guest_hosting_subject(inventory, full_name)
         return None if guest is None else subject("guest", guest)
 
@@ -97,13 +97,17 @@ def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
     served += [("dhcp", name, server.budget) for name, server in inventory.dhcp.items()]
     served += [("service", name, service.budget) for name, service in inventory.services.items()]
     found += [
-        Subject(name=subject(kind, name), under=behind(subject(kind, name)), budget_s=budget_s)
+        Subject(
+            name=subject(kind, name),
+            under=hosting_guest_subject(subject(kind, name)),
+            budget_s=budget_s,
+        )
         for kind, name, budget_s in served
     ]
     found += [
         Subject(
             name=subject("mount", name),
-            under=behind(subject("mount", name)) or subject("node", mount.host),
+            under=hosting_guest_subject(subject("mount", name)) or subject("node", mount.host),
             budget_s=mount.budget,
         )
         for name, mount in mounts_to_probe(inventory).items()

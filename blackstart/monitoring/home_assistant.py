@@ -11,7 +11,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.monitoring.metrics import DECISIONS, Decided
 from blackstart.monitoring.watch.state import DECISION_WORDS, WatchState
 from blackstart.reports.findings.book import Book
-from blackstart.reports.findings.table import overdue
+from blackstart.reports.findings.table import overdue_findings
 from blackstart.reports.history.record import History
 
 DISCOVERY = "homeassistant"
@@ -94,11 +94,17 @@ def _state_payload(
     inventory: Inventory, history: History, book: Book, decided: Decided | None, today: date
 ) -> Payload:
     """Return the value of each entity; Home Assistant shows ``None`` as unknown."""
-    last = max((line.last for line in history.lines), key=lambda it: it.started, default=None)
-    passed = max((line.proven for line in history.lines if line.proven), default=None)
-    late = len(overdue(book, inventory, today))
+    last = max(
+        (line.newest_drill for line in history.lines), key=lambda it: it.started, default=None
+    )
+    passed = max(
+        (line.last_passed_at for line in history.lines if line.last_passed_at), default=None
+    )
+    late = len(overdue_findings(book, inventory, today))
     no_go = decided is not None and decided.decision == "no-go"
-    twin = max((line.last for line in history.twins), key=lambda it: it.started, default=None)
+    twin = max(
+        (line.newest_drill for line in history.twins), key=lambda it: it.started, default=None
+    )
     has_problem = late > 0 or no_go or history.verdict is Verdict.FAIL or history.failed_twins
     return {
         "problem": "ON" if has_problem else "OFF",

@@ -68,7 +68,7 @@ def _describe_drill(recorded: Recorded, summary: Summary) -> Iterator[str]:
     if summary.open_faults:
         yield f"  to revert the fault: {recorded.command_line('recover')}"
     if summary.verdict is not Verdict.PASS:
-        problems = summary.of_verdict(summary.verdict)
+        problems = summary.judgements_with(summary.verdict)
         for item in problems[:MOST]:
             yield f"  {item.name} [{item.target}]: {item.reason}"
         if len(problems) > MOST:

@@ -17,7 +17,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.monitoring.watch.state import DECISION_WORDS, WatchState
 from blackstart.reports.findings.book import Book
-from blackstart.reports.findings.table import overdue
+from blackstart.reports.findings.table import overdue_findings
 from blackstart.reports.history.record import History, Line
 
 DECISIONS = ("go", "no-go", "unproven")
@@ -75,14 +75,14 @@ def metrics(
 ) -> str:
     """Return a site's metrics in the Prometheus text format, omitting those without a series."""
     site = {"site": inventory.site}
-    late = overdue(book, inventory, today)
+    late = overdue_findings(book, inventory, today)
     gauges = [
         *_drill_gauges(site, history.lines),
         *_twin_drill_gauges(site, history.twins),
         Gauge(
             "blackstart_findings_open",
             "The number of open findings, whose check has not passed since.",
-            [(site, len(book.open))],
+            [(site, len(book.open_findings))],
         ),
         Gauge(
             "blackstart_findings_overdue",
@@ -162,13 +162,16 @@ def _drill_gauges(site: Labels, lines: Iterable[Line]) -> tuple[Gauge, ...]:
             "target": ",".join(line.targets),
         }
         verdict.series += [
-            ({**labels, "verdict": it.value}, float(it is line.last.verdict)) for it in Verdict
+            ({**labels, "verdict": it.value}, float(it is line.newest_drill.verdict))
+            for it in Verdict
         ]
-        if line.last.recovery_s is not None:
-            recovery.series.append((labels, line.last.recovery_s))
-        budget.series.append((labels, line.last.budget_s))
-        last.series.append((labels, line.last.started.timestamp()))
-        proven.series.append((labels, line.proven.timestamp() if line.proven else 0.0))
+        if line.newest_drill.recovery_s is not None:
+            recovery.series.append((labels, line.newest_drill.recovery_s))
+        budget.series.append((labels, line.newest_drill.budget_s))
+        last.series.append((labels, line.newest_drill.started.timestamp()))
+        proven.series.append(
+            (labels, line.last_passed_at.timestamp() if line.last_passed_at else 0.0)
+        )
     return verdict, recovery, budget, last, proven
 
 
@@ -184,8 +187,8 @@ def _next_overdue_timestamp(book: Book, inventory: Inventory, today: date) -> tu
     """Return when the next open, unaccepted finding becomes overdue; empty if none has a date."""
     days = [
         item.due
-        for item in book.open
-        if item.due is not None and not item.set_aside(inventory, today)
+        for item in book.open_findings
+        if item.due is not None and not item.acceptance_reason(inventory, today)
     ]
     ends = (datetime.combine(day, time(), UTC) + timedelta(days=1) for day in sorted(days)[:1])
     return tuple(end.timestamp() for end in ends)

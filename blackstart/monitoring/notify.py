@@ -18,7 +18,7 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.monitoring.message import Message, compose_drill_message, compose_message
 from blackstart.reports.drill.directory import Recorded, read_directory
-from blackstart.reports.findings.table import shortened
+from blackstart.reports.findings.table import truncate_lines
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.record import history
 from blackstart.safety.afterwards import TOLD, append_to_finished_journal
@@ -71,7 +71,7 @@ def _read_drills_of_site(
     for journal in sorted(journal_files):
         with suppress(JournalError):
             recorded = read_directory(journal.parent)
-            if recorded.begin.data["site"] == inventory.site:
+            if recorded.begin_entry.data["site"] == inventory.site:
                 yield recorded
 
 
@@ -110,7 +110,7 @@ def list_journal_files(drills: Path) -> frozenset[Path]:
 
 def _summarize_drills(inventory: Inventory, drills: Path, recorded: Sequence[Recorded]) -> Message:
     late, _ = save_findings(inventory, drills)
-    lines = [f"overdue: {item}" for item in shortened(late)]
+    lines = [f"overdue: {item}" for item in truncate_lines(late)]
     if not recorded:
         headline = "no drill was run; run the same command by hand to see why"
         return compose_message(Verdict.UNPROVEN, inventory.site, headline, lines)
@@ -123,7 +123,7 @@ def _describe_slow_recoveries(
     inventory: Inventory, drills: Path, drill_names: Collection[str]
 ) -> Iterator[str]:
     for line in history(inventory, drills, datetime.now(UTC).date()).lines:
-        if line.decided.drill in drill_names:
+        if line.newest_decided_drill.drill in drill_names:
             for item in line.slower:
                 took, usual = format_duration(item.took_s), format_duration(item.usual_s)
                 yield f"{line.scenario}: {item.subject} recovered in {took}, usually {usual}"

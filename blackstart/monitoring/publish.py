@@ -16,7 +16,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.monitoring.home_assistant import messages
 from blackstart.monitoring.metrics import Decided, metrics, read_last_decision, watch_metrics
 from blackstart.monitoring.watch.state import WatchState, read_state, state_file
-from blackstart.reports.findings.book import Book, current
+from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.history.record import History, history
 from blackstart.reports.history.status import Headline, Status
 from blackstart.reports.history.verifications import (
@@ -83,7 +83,7 @@ def read_status(
     """
     verified, errors = read_verifications(VERIFIED, inventory)
     try:
-        book = current(drills, inventory.site)
+        book = load_current_findings(drills, inventory.site)
     except (UsageError, OSError) as error:
         book = Book(site=inventory.site)
         errors.append(str(error))
@@ -164,7 +164,7 @@ def _load_results(
     today = datetime.now(UTC).date()
     decided = read_last_decision(VERIFIED / f"{inventory.site}.json")
     past = history(inventory, drills, today)
-    return inventory, past, current(drills, inventory.site), decided, today
+    return inventory, past, load_current_findings(drills, inventory.site), decided, today
 
 
 def _run_or_print_error(failure: str, action: Callable[[], None]) -> None:

@@ -239,7 +239,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
             unread.enter_context(repeating_options(inventory=given.inventory, drills=given.drills))
             early_config.add_cleanup(unread.close)
             if given.simulated:
-                early_config.stash[SIMULATED] = Simulated.of(given, inventory)
+                early_config.stash[SIMULATED] = Simulated.from_options(given, inventory)
             words = [str(word) for word in early_config.invocation_params.args]
             if given.twin and twins is None:
                 twins = twin.become_reader_process(given, inventory, pytest_command(*words))
@@ -476,7 +476,9 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
         armed=config.getoption("arm") if simulated is None else site.inventory.site,
         directory=directory,
         drills=drills,
-        leases=lease_directory() if simulated is None else simulated.begin(request, directory),
+        leases=lease_directory()
+        if simulated is None
+        else simulated.reset_for_drill(request, directory),
         plan_only=plan_only,
         waive=config.stash[WAIVED],
         attended=bool(config.getoption("attended")),
@@ -488,6 +490,6 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
         terms = replace(terms, leases=twins.leases, environment=twins.environment)
         terms = replace(terms, armed=site.inventory.site, attended=True)
     observers = drill_observers(config, site.clock, simulated=simulated is not None)
-    forecaster = DrillForecaster.of(config, site)
+    forecaster = DrillForecaster.for_site(config, site)
     made = request.node.stash[DRILL] = Drill(site, terms, observers, _forecaster=forecaster)
     return made

@@ -19,7 +19,7 @@ from blackstart.errors import Unproven
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict
-from blackstart.plugin.own import PREFIX, added_directories
+from blackstart.plugin.own import PREFIX, shipped_directories_to_add
 from blackstart.plugin.targets import NothingDeclared
 from blackstart.plugin.together import (
     EXPECTED_TARGETS,
@@ -58,7 +58,7 @@ class Accounting:
         call_check(pyfuncitem)
         return True
 
-    def missing(self, found: Iterable[Finding], site: str) -> Iterator[Finding]:
+    def findings_for_unrun_checks(self, found: Iterable[Finding], site: str) -> Iterator[Finding]:
         """Yield an unproven finding for each expected check and target that has no finding."""
         if not self._expects_all_checks():
             return
@@ -84,7 +84,7 @@ class Accounting:
         """
         config, given = self._config, self._config.known_args_namespace
         paths = given.file_or_dir or config.args
-        if SHIPPED in added_directories(config, given.shipped, paths):
+        if SHIPPED in shipped_directories_to_add(config, given.shipped, paths):
             return True
         named = (Path(config.invocation_params.dir, path).resolve() for path in paths)
         return given.findings is not None and SHIPPED.resolve() in named

@@ -127,7 +127,9 @@ class Findings:
         if self._ended != self._chosen or _is_distributed(session.config):
             return
         if self._inventory is not None and not session.config.getoption("collectonly"):
-            self.found += [*self._accounting.missing(self.found, self._inventory.site)]
+            self.found += [
+                *self._accounting.findings_for_unrun_checks(self.found, self._inventory.site)
+            ]
         self._suppressed = [finding for finding in self.found if finding.because == SUPPRESSED]
         if self._suppressed and session.exitstatus == pytest.ExitCode.OK:
             session.exitstatus = Unproven.exit_code

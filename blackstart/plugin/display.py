@@ -160,7 +160,7 @@ def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> 
 
     @contextmanager
     def uncaptured() -> Iterator[None]:
-        write.finish()
+        write.wait_until_written()
         with display.uncaptured():
             yield
 
@@ -172,8 +172,10 @@ def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> 
         return ObserverGroup((Progress(clock, write), *files, summary))
     logged = Progress(clock, _line_appender(Path(log)))
     if config.getoption("plan"):
-        return ObserverGroup((logged, PlanLines(write, write.finish, display.reported)))
-    brief = Headlines(clock.monotonic, write, write.finish, display.set_status, display.reported)
+        return ObserverGroup((logged, PlanLines(write, write.wait_until_written, display.reported)))
+    brief = Headlines(
+        clock.monotonic, write, write.wait_until_written, display.set_status, display.reported
+    )
     # Pictures take seconds, so print the verdict first; without them, reuse summary.json.
     return ObserverGroup((logged, brief, *files) if full else (logged, *files, brief))
 

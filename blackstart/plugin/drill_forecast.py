@@ -51,7 +51,7 @@ class DrillForecaster:
     _looks: Mapping[str, Any] | None = None
 
     @classmethod
-    def of(cls, config: pytest.Config, site: Site) -> DrillForecaster:
+    def for_site(cls, config: pytest.Config, site: Site) -> DrillForecaster:
         """Return the forecaster for this run and site; tests may use different sites."""
         if _OF_THE_RUN not in config.stash or config.stash[_OF_THE_RUN].site is not site:
             config.stash[_OF_THE_RUN] = cls(site)

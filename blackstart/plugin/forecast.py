@@ -44,7 +44,7 @@ def _forecast_operation(request: pytest.FixtureRequest) -> Expectation:
     config, fixture = request.config, request.getfixturevalue
     inventory, facts = fixture("inventory"), fixture("facts")
     given = boot_inputs(inventory, facts, fixture("host_boots"), fixture("readiness").proxmox)
-    occasion = Occasion.of(parse_act(config.getoption("forecast_of"), inventory))
+    occasion = Occasion.from_operation(parse_act(config.getoption("forecast_of"), inventory))
     report_step(config, "reading past boots for the forecast")
     # With --engine, this computer may not be able to reach the site.
     boots = {} if config.getoption("engine") else read_boots(fixture("site"), facts, occasion)

@@ -142,7 +142,7 @@ def boot_prediction(site: Site, pytestconfig: pytest.Config) -> Prediction:
 def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> Forecast:
     """Predict the effect of a power failure; skip the check if the inventory declares no UPS."""
     from blackstart.power.forecast import NO_UPS, site_forecast
-    from blackstart.power.page import save
+    from blackstart.power.page import save_forecast
     from blackstart.reports.drill.earlier import measured_stops
 
     config = request.config
@@ -153,7 +153,7 @@ def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> Fore
         forecast = site_forecast(inventory, hosts, ready, measured_stops(inventory.site, drills))
     with_allure = config.getoption("allure_report_dir", None)
     if with_allure or config.getoption("keep_forecast"):
-        save(drills, inventory.site, forecast)
+        save_forecast(drills, inventory.site, forecast)
     if forecast is None:
         pytest.skip(NO_UPS)
     if with_allure:

@@ -47,7 +47,7 @@ class Own:
     """A pytest plugin that merges the user's checks and scenarios with the shipped ones."""
 
     def __init__(self, config: pytest.Config) -> None:
-        self._added = added_directories(config, config.getoption("shipped"), config.args)
+        self._added = shipped_directories_to_add(config, config.getoption("shipped"), config.args)
         self._replaced: dict[str, list[str]] = {}
 
     def pytest_report_header(self) -> list[str]:
@@ -135,7 +135,7 @@ class Own:
         ]
 
 
-def added_directories(
+def shipped_directories_to_add(
     config: pytest.Config, shipped: str, paths: Iterable[str]
 ) -> tuple[Path, ...]:
     """Return the shipped directories that ``--shipped`` adds to the user's ``paths``."""

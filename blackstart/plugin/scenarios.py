@@ -112,7 +112,7 @@ class Scenarios:
             _mark_errors_reported(item)
             raise
         drill = item.stash.get(DRILL, None)
-        error = drill.blocks.unheard(over=over) if drill is not None else None
+        error = drill.blocks.unreported_error(over=over) if drill is not None else None
         if error is not None:
             _mark_errors_reported(item)
             raise error
@@ -135,7 +135,7 @@ def _reject_duplicate_name(item: pytest.Item) -> None:
 def _mark_errors_reported(item: pytest.Item) -> None:
     drill = item.stash.get(DRILL, None)
     if drill is not None:
-        drill.blocks.heard()
+        drill.blocks.clear_reported()
 
 
 # Parameters of restore drills: one per planned batch, and one per entry of ``restores:``.

@@ -69,7 +69,7 @@ class Simulated:
     site: Site
 
     @classmethod
-    def of(cls, given: argparse.Namespace, inventory: Inventory) -> Simulated:
+    def from_options(cls, given: argparse.Namespace, inventory: Inventory) -> Simulated:
         """Build the simulated site from the options. Raises ``UsageError`` for invalid ones."""
         for name, why in EXCLUDED.items():
             if getattr(given, name):
@@ -83,7 +83,7 @@ class Simulated:
         world = World(inventory, lies)
         return cls(world, simulated_site(world))
 
-    def begin(self, request: pytest.FixtureRequest, directory: Path) -> Path:
+    def reset_for_drill(self, request: pytest.FixtureRequest, directory: Path) -> Path:
         """Reset the simulated site for a drill, and return a temporary directory for its locks."""
         from blackstart.safety.private import private_directory
 

@@ -1,4 +1,4 @@
-"""The end of a run of drills: each reason for a skip or an error once, and a count of results."""
+"""Print the summary after a run of drills: each skip or error reason once, and result counts."""
 
 from __future__ import annotations
 

@@ -34,7 +34,7 @@ class Unblocked:
             self._start_writer().join(PATIENCE_S)
         self._raise_write_error()
 
-    def finish(self) -> None:
+    def wait_until_written(self) -> None:
         """Wait without a timeout until every line is written. Raises the first write error."""
         if self._writer is not None:
             self._writer.join()

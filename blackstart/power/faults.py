@@ -50,7 +50,7 @@ class PowerHistory:
     def plan(self, site: Site) -> Plan:
         """Read the hosts' NUT configuration and predict the outcome. Raises ``DriverError``."""
         inventory, machines = site.inventory, nodes_storage_last(site.inventory)
-        if (phase := _rack_ups(site).course().phase) != "idle":
+        if (phase := _rack_ups(site).outage_progress().phase) != "idle":
             raise Rejected(
                 f"the rack's UPS is still {phase} after an earlier drill on the "
                 "practice cluster; try again later"
@@ -102,7 +102,7 @@ class PowerHistory:
 
     def inject(self, site: Site, plan: Plan) -> None:
         """Send the whole outage sequence to the UPS."""
-        _rack_ups(site).play(Order.model_validate(plan.parameters["order"]))
+        _rack_ups(site).start_outage(Order.model_validate(plan.parameters["order"]))
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Wait until the sequence has ended, and check that every step ran and NUT reacted.
@@ -110,8 +110,8 @@ class PowerHistory:
         A machine that stays off is a valid result, even if the site never reached a steady state.
         """
 
-        def over() -> Proof:
-            course = _rack_ups(site).course()
+        def check_sequence_ended() -> Proof:
+            course = _rack_ups(site).outage_progress()
             if course.phase == "playing":
                 return Proof(False, _format_state_changes(course))
             if course.unplayed:
@@ -120,14 +120,14 @@ class PowerHistory:
             if not course.ended:
                 return Final(False, "the UPS has no record of the outage sequence")
             story = "; ".join(filter(None, [_format_state_changes(course), course.trouble]))
-            if course.unwarned and not course.lost:
-                silent = ", ".join(course.unwarned)
+            if course.machines_cut_without_shutdown and not course.lost:
+                silent = ", ".join(course.machines_cut_without_shutdown)
                 return Final(False, f"{silent} lost power before any shutdown began; {story}")
             return Final(bool(course.lost) or not course.trouble, story)
 
         bound_s = plan.parameters["order"]["bound_s"] + ANSWER_S
         late = f"the outage sequence did not finish within {bound_s:.0f} s"
-        return poll_until_proven(site, over, bound_s=bound_s, otherwise=late)
+        return poll_until_proven(site, check_sequence_ended, bound_s=bound_s, otherwise=late)
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """Always succeed, because a finished sequence cannot be reverted early."""
@@ -135,15 +135,17 @@ class PowerHistory:
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
         """Check that every machine came back by itself, and compare that with the prediction."""
-        course = _rack_ups(site).course()
+        course = _rack_ups(site).outage_progress()
         lost = course.lost
         predicted, unproven = plan.parameters["lost"], plan.parameters["unproven"]
         surprises = sorted(set(lost).symmetric_difference(predicted).difference(unproven))
         score = f"wrong prediction for {', '.join(surprises)}" if surprises else "as predicted"
         if not surprises and unproven:
             score = f"no prediction for {', '.join(unproven)}"
-        if course.hard_cut:
-            score += f"; lost power before shutting down: {', '.join(course.hard_cut)}"
+        if course.machines_cut_before_halt:
+            score += (
+                f"; lost power before shutting down: {', '.join(course.machines_cut_before_halt)}"
+            )
         if lost:
             return Proof(False, f"{', '.join(sorted(lost))} stayed off ({score})")
         return Proof(True, f"every machine came back by itself ({score})")
@@ -152,14 +154,14 @@ class PowerHistory:
         """End the sequence; the UPS clears a forced shutdown and switches on any machine that is
         off.
         """
-        _rack_ups(site).restore()
+        _rack_ups(site).end_outage()
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
         """Wait until the UPS is idle and on mains power, and every machine has finished booting."""
         booted: set[str] = set()
 
-        def restored() -> Proof:
-            course = _rack_ups(site).course()
+        def check_power_restored() -> Proof:
+            course = _rack_ups(site).outage_progress()
             if course.phase != "idle":
                 return Proof(False, f"the UPS is {course.phase}")
             for host in (it for it in plan.nodes_down if it not in booted):
@@ -167,7 +169,7 @@ class PowerHistory:
                     return seen
                 booted.add(host)
             for supply in site.inventory.supplies.values():
-                status = site.circumstances.ups(supply.host, supply.name)
+                status = site.circumstances.ups_status(supply.host, supply.name)
                 flags = (status.value or "").split()
                 if "OL" not in flags or "FSD" in flags:
                     return Proof(False, f"{status.source}: {status.value or status.error}")
@@ -177,15 +179,15 @@ class PowerHistory:
 
         bound_s = 2 * plan.parameters["boot_budget_s"]
         late = f"the machines did not recover within {bound_s:.0f} s"
-        return poll_until_proven(site, restored, bound_s=bound_s, otherwise=late)
+        return poll_until_proven(site, check_power_restored, bound_s=bound_s, otherwise=late)
 
 
 def _wait_for_boot(site: Site, host: str) -> Proof:
-    def settled() -> Proof:
+    def check_boot_finished() -> Proof:
         seen = read_boot(site, host)
-        return Proof(seen.settled, f"{host}: systemd state is {seen.state}")
+        return Proof(seen.has_finished_booting, f"{host}: systemd state is {seen.state}")
 
-    return poll_until_proven(site, settled, bound_s=ANSWER_S, host=host)
+    return poll_until_proven(site, check_boot_finished, bound_s=ANSWER_S, host=host)
 
 
 def _rack_ups(site: Site) -> PracticeUps:

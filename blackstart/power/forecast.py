@@ -159,12 +159,12 @@ def _group_remedies(*harms: Mapping[str, Loss]) -> tuple[Remedy, ...]:
 
 def _find_problems(result: PowerOutlook) -> Iterator[Problem]:
     for window in result.windows:
-        if window.alarming:
+        if window.has_unexpected_loss:
             cut = {name: loss for name, loss in window.hard_cut.items() if not loss.expected}
             machines = tuple(sorted({*window.lost, *cut}))
             yield Problem("window", str(window), machines, _group_remedies(window.lost, cut))
     for need in result.needs:
-        if need.short:
+        if need.battery_runs_out:
             fix = need.fix or f"make {need.machine} start its shutdown earlier, or shut down faster"
             yield Problem("battery", str(need), (need.machine,), (Remedy("", fix),))
     for kind, race in _races_by_kind(result):
@@ -184,10 +184,10 @@ def _find_problems(result: PowerOutlook) -> Iterator[Problem]:
 def _find_unproven(result: PowerOutlook) -> Iterator[Gap]:
     for window in result.windows:
         yield from (Gap("window", name, why) for name, why in window.unproven.items())
-        for name in () if window.alarming else window.close_calls:
+        for name in () if window.has_unexpected_loss else window.close_calls:
             why = (
-                f"if mains power returns {window.when}, the outcome depends on polling "
-                "times of the UPS monitors"
+                f"if mains power returns {window.describe_time_range}, the outcome depends on "
+                "polling times of the UPS monitors"
             )
             yield Gap("window", name, f"{why}; leave more time between the steps of the shutdown")
     yield from (Gap("battery", it.machine, it.unproven) for it in result.needs if it.unproven)

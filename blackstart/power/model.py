@@ -41,12 +41,12 @@ class Window(Record):
     close_calls: tuple[str, ...] = ()
 
     @property
-    def alarming(self) -> bool:
+    def has_unexpected_loss(self) -> bool:
         """Return whether a machine stays off, or loses power despite a UPS and a monitor."""
         return bool(self.lost) or any(not loss.expected for loss in self.hard_cut.values())
 
     @property
-    def when(self) -> str:
+    def describe_time_range(self) -> str:
         """Describe the range, as in ``between 2m10s and 3m40s after it fails``."""
         start = format_duration_compact(self.start.at_s)
         if self.end is None:
@@ -68,7 +68,7 @@ class Window(Record):
             if names
         ]
         outcome = "; ".join(parts) or "every machine comes back by itself"
-        return f"If mains power returns {self.when}: {outcome}."
+        return f"If mains power returns {self.describe_time_range}: {outcome}."
 
 
 class Need(Record):
@@ -87,7 +87,7 @@ class Need(Record):
     fix: str = ""
 
     @property
-    def short(self) -> bool:
+    def battery_runs_out(self) -> bool:
         """Return whether the battery is known to run out before the machine is off."""
         return self.needs_s is not None and self.gives_s is not None and self.needs_s > self.gives_s
 

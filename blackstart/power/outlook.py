@@ -44,16 +44,16 @@ def calculate_outlook(setup: PowerSetup) -> PowerOutlook:
     if not setup.supplies:
         return PowerOutlook()
     site = _OutlookBuilder(setup)
-    windows = tuple(site.windows())
+    windows = tuple(site.outage_length_windows())
     histories = site.sequences_to_search(windows)
     return PowerOutlook(
         windows=windows,
         course=agreed_state_changes(site.possible, site.outages[0], site.outages[1:]),
         needs=tuple(site.battery_needs()),
-        early_cuts=tuple(site.early_cuts()),
-        nas_first=tuple(site.nas_races()),
+        early_cuts=tuple(site.find_cuts_before_shutdown()),
+        nas_first=tuple(site.find_nas_shutdown_races()),
         numbers=tuple(map(_format_input, site.possible.facts)),
-        shortest=site.shortest_failing(histories),
+        shortest=site.shortest_failing_sequence(histories),
         searched=len(histories),
     )
 
@@ -62,14 +62,14 @@ def _format_input(fact: Fact) -> Number:
     value = fact.value
     if isinstance(value, bool):
         value = "yes" if value else "no"
-    elif fact.is_time and not fact.problem:
+    elif fact.is_duration and not fact.problem:
         value = format_duration_compact(value)
     return Number(
         of=fact.of,
         what=fact.kind.what,
         value=value,
         source=fact.source,
-        missing=fact.missing if fact.problem else "",
+        missing=fact.explain_why_unknown if fact.problem else "",
         field=fact.field,
         cause=fact.because.name if fact.because else "",
     )
@@ -155,9 +155,9 @@ class _OutlookBuilder:
 
     # Windows
 
-    def windows(self) -> Iterator[Window]:
-        paths = any(it.has_times for it in self.variants)
-        by_paths = [paths, *(it.has_times for it in self.variants)]
+    def outage_length_windows(self) -> Iterator[Window]:
+        paths = any(it.changes_durations for it in self.variants)
+        by_paths = [paths, *(it.changes_durations for it in self.variants)]
         usual, *others = (
             _OutcomeByLength(plan, outage, paths=wanted)
             for plan, outage, wanted in zip(self.plans, self.outages, by_paths, strict=True)
@@ -176,7 +176,9 @@ class _OutlookBuilder:
             for _, _, doubts in group:
                 for name, facts in doubts.items():
                     missing.by_machine.setdefault(name, {}).update(facts)
-            yield self._build_window(start, end, usual.run_at(start.at_s), missing.texts())
+            yield self._build_window(
+                start, end, usual.run_at(start.at_s), missing.missing_inputs_by_machine()
+            )
 
     def _build_window(
         self, start: Edge, end: Edge | None, played: Run, unproven: dict[str, str]
@@ -194,8 +196,8 @@ class _OutlookBuilder:
             start=start,
             end=end,
             example=example,
-            lost=remedies.losses(played.lost, proven, lost=True),
-            hard_cut=remedies.losses(played.hard_cut, proven, lost=False),
+            lost=remedies.causes_and_fixes(played.lost, proven, lost=True),
+            hard_cut=remedies.causes_and_fixes(played.hard_cut, proven, lost=False),
             unproven=unproven,
             close_calls=tuple(
                 name
@@ -261,7 +263,7 @@ class _OutlookBuilder:
     def _fix_for_hard_cut(self, name: str) -> str:
         for played, remedies in self._long_outage_remedies:
             if name in played.hard_cut:
-                return remedies.loss(name, played.hard_cut[name], lost=False).fix
+                return remedies.cause_and_fix(name, played.hard_cut[name], lost=False).fix
         return ""
 
     def _inputs_that_matter(self, name: str, values: Sequence[object]) -> list[str]:
@@ -272,8 +274,8 @@ class _OutlookBuilder:
         doubts = UnprovenMachines({})
         for variant, value in zip(self.variants, values[1:], strict=True):
             if value != values[0]:
-                doubts.add(name, variant)
-        return [it.missing for it in doubts.by_machine.get(name, ())]
+                doubts.record_differing_outcome(name, variant)
+        return [it.explain_why_unknown for it in doubts.by_machine.get(name, ())]
 
     def battery_needs(self) -> Iterator[Need]:
         for name, machine in self.possible.setup.machines.items():
@@ -296,12 +298,16 @@ class _OutlookBuilder:
                 gives_s=None if reasons[1] else gives_s,
             )
             battery = {(f"ups/{machine.supply}", it) for it in ("runtime_s", "low_s")}
-            wrong = [it.missing for it in self.possible.facts if it.problem and it[:2] in battery]
-            if wrong and not need.short:
+            wrong = [
+                it.explain_why_unknown
+                for it in self.possible.facts
+                if it.problem and it[:2] in battery
+            ]
+            if wrong and not need.battery_runs_out:
                 need = need.model_copy(update={"gives_s": None})
                 reasons.append(wrong)
             parts = dict.fromkeys(it for reason in reasons for it in reason)
-            fix = self._fix_for_hard_cut(name) if need.short else ""
+            fix = self._fix_for_hard_cut(name) if need.battery_runs_out else ""
             yield need.model_copy(update={"unproven": "; ".join(parts), "fix": fix})
 
     def _detect_race(
@@ -321,28 +327,28 @@ class _OutlookBuilder:
             missing = "; ".join(self._inputs_that_matter(name, [bool(it) for it in lates]))
             yield Race(machine=name, other=other, late_s=None, why=why, unproven=missing)
 
-    def early_cuts(self) -> Iterator[Race]:
+    def find_cuts_before_shutdown(self) -> Iterator[Race]:
         for name, machine in self.possible.setup.machines.items():
             if (supply := machine.supply) is None:
                 continue
 
-            def cut(plan: Plan, played: Run, supply: str = supply) -> float | None:
+            def outlets_off_time(plan: Plan, played: Run, supply: str = supply) -> float | None:
                 ordered = played.first(f"ups/{supply}", "ordered")
                 return None if ordered is None else ordered + plan.supplies[supply].off_delay_s
 
             host = self.possible.setup.supplies[supply].host
             why = CAUSES["cut-before-down"].format(name=name, other=host)
-            yield from self._detect_race(name, supply, why, cut)
+            yield from self._detect_race(name, supply, why, outlets_off_time)
 
-    def nas_races(self) -> Iterator[Race]:
+    def find_nas_shutdown_races(self) -> Iterator[Race]:
         for name in self.names:
             for nas in self.possible.usual.machines[name].mounts_from:
 
-                def gone(_: Plan, played: Run, nas: str = nas) -> float | None:
+                def nas_down_time(_: Plan, played: Run, nas: str = nas) -> float | None:
                     return played.first(nas, "stopping", "dark")
 
                 why = CAUSES["nas-goes-first"].format(name=name, other=nas)
-                yield from self._detect_race(name, nas, why, gone)
+                yield from self._detect_race(name, nas, why, nas_down_time)
 
     # The shortest outage sequence that leaves a machine off
 
@@ -376,7 +382,7 @@ class _OutlookBuilder:
             histories += [(*first, again, back), (*first, again, low, back)]
         return sorted(histories, key=lambda it: (len(it), sum(step.after_s for step in it)))
 
-    def shortest_failing(self, histories: Sequence[History]) -> Losing | None:
+    def shortest_failing_sequence(self, histories: Sequence[History]) -> Losing | None:
         """Return the shortest sequence that leaves a machine off, if any.
 
         Among equally short ones, prefer one whose outcome does not depend on polling times.

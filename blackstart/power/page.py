@@ -28,7 +28,7 @@ def forecast_path(drills: Path, site: str) -> Path:
     return drills.absolute().parent / "power" / f"{site}.json"
 
 
-def save(drills: Path, site: str, forecast: Forecast | None) -> str:
+def save_forecast(drills: Path, site: str, forecast: Forecast | None) -> str:
     """Store a site's forecast, or delete it for ``None``. Return the error, if any."""
     file = forecast_path(drills, site)
     try:
@@ -43,7 +43,7 @@ def save(drills: Path, site: str, forecast: Forecast | None) -> str:
     return ""
 
 
-def saved_files(drills: Path) -> list[Path]:
+def saved_forecast_files(drills: Path) -> list[Path]:
     """Return the forecast files of all sites."""
     return sorted(forecast_path(drills, "any").parent.glob("*.json"))
 
@@ -92,3 +92,8 @@ def _add_section(body: Element, saved: Saved) -> None:
     numbers = SubElement(body, "details")
     SubElement(numbers, "summary").text = "Inputs and their sources"
     web.bullet_list(numbers, map(format_input_with_source, forecast.outlook.numbers))
+
+
+# Earlier names, which released versions exported.
+save = save_forecast
+saved_files = saved_forecast_files

@@ -70,13 +70,13 @@ class Lane:
 def _build_lanes(forecast: Forecast) -> Iterator[Lane]:
     outlook = forecast.outlook
 
-    def shapes(who: str) -> list[tuple[float, str]]:
+    def state_changes_of(who: str) -> list[tuple[float, str]]:
         changes = {it.at_s: SHAPES[it.state] for it in outlook.course if it.who == who}
         return [*({0.0: "up"} | changes).items()]
 
     for supply in forecast.supplies:
         fed = ", ".join(name for name, its in forecast.machines.items() if its == supply)
-        yield Lane(f"UPS {supply}", fed and f"feeds {fed}", shapes(f"ups/{supply}"))
+        yield Lane(f"UPS {supply}", fed and f"feeds {fed}", state_changes_of(f"ups/{supply}"))
     notes = {name: "has no UPS" for name, its in forecast.machines.items() if its is None}
     for need in outlook.needs:
         if need.needs_s is not None and need.gives_s is not None:
@@ -85,14 +85,14 @@ def _build_lanes(forecast: Forecast) -> Iterator[Lane]:
                 format_duration_compact(need.gives_s),
             )
             times = f"shutdown {needs}, battery {gives}"
-            notes[need.machine] = times + ", TOO LONG" * need.short
+            notes[need.machine] = times + ", TOO LONG" * need.battery_runs_out
     for name in forecast.machines:
         windows = [
             ("dead" if name in it.lost else "doubt", it.start.at_s, it.end.at_s if it.end else None)
             for it in outlook.windows
             if name in (*it.lost, *it.unproven, *it.close_calls)
         ]
-        yield Lane(name, notes.get(name, ""), shapes(name), windows)
+        yield Lane(name, notes.get(name, ""), state_changes_of(name), windows)
 
 
 class Axis:
@@ -116,7 +116,7 @@ class Axis:
             if drawn[number] != length
         ]
 
-    def x(self, at_s: float | None) -> float:
+    def x_position(self, at_s: float | None) -> float:
         """Return the position of one of the axis's moments; ``None`` is the right edge."""
         return 100.0 if at_s is None else self._places[bisect_right(self.moments, at_s) - 1]
 
@@ -156,14 +156,14 @@ def _draw_lane(svg: Element, axis: Axis, lane: Lane, top: int) -> None:
         note.text = f" {shorten(lane.note, LABEL - len(lane.name), placeholder='…')}"
     middle = top + 32
     for shape, from_s, to_s in lane.windows:
-        left = axis.x(from_s)
-        _draw_shape(svg, shape, (left, max(axis.x(to_s), left + SHORTEST)), middle)
+        left = axis.x_position(from_s)
+        _draw_shape(svg, shape, (left, max(axis.x_position(to_s), left + SHORTEST)), middle)
     ends = [*(at_s for at_s, _ in lane.shapes[1:]), None]
     for (from_s, shape), to_s in zip(lane.shapes, ends, strict=True):
         if shape == "unknown":
-            _draw_text(svg, "? ? ?", f"{axis.x(from_s) + 1:.2f}%", middle + 4, "name")
+            _draw_text(svg, "? ? ?", f"{axis.x_position(from_s) + 1:.2f}%", middle + 4, "name")
         else:
-            _draw_shape(svg, shape, (axis.x(from_s), axis.x(to_s)), middle)
+            _draw_shape(svg, shape, (axis.x_position(from_s), axis.x_position(to_s)), middle)
 
 
 def _draw_shape(  # noqa: PLR0913 - a keyword each
@@ -192,7 +192,7 @@ def _draw_axis(svg: Element, axis: Axis, ends: Sequence[float], top: int) -> int
     SubElement(svg, "line", {"class": "grid"}, x1="0", x2="100%", y1=f"{top}", y2=f"{top}")
     lines: tuple[list[float], ...] = ([], [])
     for at_s in dict.fromkeys([0.0, *ends, *reversed(axis.moments)]):
-        x = axis.x(at_s)
+        x = axis.x_position(at_s)
         usable = lines if at_s in ends else lines[:1]
         free = (n for n, taken in enumerate(usable) if all(abs(x - it) >= TICK_GAP for it in taken))
         if (line := next(free, None)) is None:

@@ -56,13 +56,13 @@ def simulate_sequence(
             f"{'the outlets never go off' if step.once_dark else never} after the step before it"
         )
     names = list(possible.setup.machines)
-    unproven = find_unproven_machines(names, usual, others).texts()
+    unproven = find_unproven_machines(names, usual, others).missing_inputs_by_machine()
     proven = [it for it in names if it not in unproven]
     remedies = Remedies(possible, [history], phase)
     return Outcome(
         changes=agreed_state_changes(possible, usual, [other for _, other in others]),
-        lost=remedies.losses(usual.lost, proven, lost=True),
-        hard_cut=remedies.losses(usual.hard_cut, proven, lost=False),
+        lost=remedies.causes_and_fixes(usual.lost, proven, lost=True),
+        hard_cut=remedies.causes_and_fixes(usual.hard_cut, proven, lost=False),
         unproven=unproven,
     )
 

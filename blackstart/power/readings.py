@@ -86,7 +86,7 @@ class Readings:
             error=f"the UPS reports {text or 'nothing'}, which is not a valid reading",
         )
 
-    def runtime(self) -> Seconds:
+    def battery_runtime_s(self) -> Seconds:
         """Return the seconds from a mains failure until the battery is empty."""
         return self.positive("TIMELEFT", 60) if self.apcupsd else self.positive("battery.runtime")
 
@@ -95,7 +95,7 @@ class Readings:
 
         The result is unknown if the runtime is unknown.
         """
-        runtime = self.runtime()
+        runtime = self.battery_runtime_s()
         if runtime.value is None:
             return runtime
         low = (
@@ -145,7 +145,7 @@ class Readings:
             return Observed(source=source, error="neither setting defines a limit")
         return Observed(source=source, value=low_s)
 
-    def poll(self) -> Seconds:
+    def poll_interval_s(self) -> Seconds:
         """Return the polling interval of the UPS driver."""
         if self.apcupsd:
             return Observed(source="apcupsd is notified of changes immediately", value=0.0)

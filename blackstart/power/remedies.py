@@ -140,16 +140,16 @@ class _Advice:
         self.supply = watched or self.machine.supply or next(iter(plan.supplies))
         self.ups = plan.supplies[self.supply]
 
-    def monitor(self, name: str) -> MonitorPlan | None:
+    def monitor_plan_of(self, name: str) -> MonitorPlan | None:
         return self.plan.machines[name].monitor
 
-    def steps(self, harm: Harm) -> Iterator[_Step]:  # noqa: PLR0912
+    def candidate_fixes(self, harm: Harm) -> Iterator[_Step]:  # noqa: PLR0912
         name, host, other = self.name, self.ups.host, harm.other
         match harm.cause:
             case "no-ups" | "other-ups":
                 yield from self.plug_into_ups(name)
             case "no-monitor":
-                yield from self.install_monitor(name)
+                yield from self.suggest_installing_monitor(name)
             case "firmware-stays-off" | "firmware-remembers-off":
                 text = (
                     f'in the firmware of {name} set "restore on AC power loss" to "power on" '
@@ -157,7 +157,7 @@ class _Advice:
                 )
                 yield _make_step(text, "machine", name, "restore_policy", "AlwaysOn")
             case "timer-stops-alone":
-                yield from self.timers(other)
+                yield from self.suggest_timer_changes(other)
             case "shutdown-does-nothing":
                 yield from self.fix_shutdown_command(other)
             case "ignores-ups":
@@ -169,15 +169,17 @@ class _Advice:
                 yield from self.clear_forced_shutdown()
                 yield from self.fix_ups_server()
             case "network-not-on-ups":
-                yield from self.network()
+                yield from self.suggest_network_on_battery()
             case "server-gone" | "stops-alone":
                 yield from self.fix_ups_server()
             case "server-hangs":
-                yield from _Advice(self.plan, self.played, other).steps(self.played.lost[other])
+                yield from _Advice(self.plan, self.played, other).candidate_fixes(
+                    self.played.lost[other]
+                )
             case "nas-goes-first":
                 yield from self.keep_nas_available(other, harm.short_s)
             case "cut-before-down":
-                yield from self.timers(host, only_alone=True)
+                yield from self.suggest_timer_changes(host, only_alone=True)
                 yield from self.extend_final_delay(host, harm.short_s)
                 yield from self.extend_off_delay(self.ups.off_delay_s + harm.short_s + SPARE_S)
             case "battery-too-short":
@@ -196,8 +198,8 @@ class _Advice:
             text = f"plug {name} into a battery outlet of UPS {self.supply}"
             yield _make_step(text, "machine", name, "supply", self.supply)
 
-    def install_monitor(self, name: str) -> Iterator[_Step]:
-        if self.monitor(name) is None:
+    def suggest_installing_monitor(self, name: str) -> Iterator[_Step]:
+        if self.monitor_plan_of(name) is None:
             host = self.ups.host
             role, server = ("primary", "localhost") if name == host else ("secondary", host)
             flag = ", POWERDOWNFLAG /etc/killpower" if name == host else ""
@@ -208,8 +210,8 @@ class _Advice:
             )
             yield _make_step(text, "monitor", name, "install", self.supply)
 
-    def timers(self, name: str, *, only_alone: bool = False) -> Iterator[_Step]:
-        monitor = self.monitor(name)
+    def suggest_timer_changes(self, name: str, *, only_alone: bool = False) -> Iterator[_Step]:
+        monitor = self.monitor_plan_of(name)
         if not monitor or not monitor.timers:
             return
         if monitor.primary and any(it.action == "stop" for it in monitor.timers):
@@ -225,14 +227,14 @@ class _Advice:
             yield _make_step(text, "monitor", name, "timers", "remove")
 
     def fix_shutdown_command(self, name: str) -> Iterator[_Step]:
-        if (monitor := self.monitor(name)) and not monitor.stops:
+        if (monitor := self.monitor_plan_of(name)) and not monitor.stops:
             text = f'on {name} set SHUTDOWNCMD "/sbin/shutdown -h +0" in /etc/nut/upsmon.conf'
             if monitor.apcupsd:
                 text = f"on {name} make /etc/apcupsd/doshutdown end with exit 0, or remove it"
             yield _make_step(text, "monitor", name, "stops", True)
 
     def enable_shutdown_hook(self, name: str) -> Iterator[_Step]:
-        if (monitor := self.monitor(name)) and not monitor.runs_hook:
+        if (monitor := self.monitor_plan_of(name)) and not monitor.runs_hook:
             text = (
                 f"on {name} set POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf, and check "
                 "that /lib/systemd/system-shutdown/nutshutdown (package nut-server) exists"
@@ -253,15 +255,15 @@ class _Advice:
         """Yield the steps that enable the UPS's host to coordinate a shutdown."""
         host = self.ups.host
         yield from self.plug_into_ups(host)
-        yield from self.install_monitor(host)
+        yield from self.suggest_installing_monitor(host)
         yield from self.fix_shutdown_command(host)
-        yield from self.timers(host, only_alone=True)
-        monitor = self.monitor(host)
+        yield from self.suggest_timer_changes(host, only_alone=True)
+        monitor = self.monitor_plan_of(host)
         if monitor and monitor.supply == self.supply and not monitor.primary:
             text = f"on {host} set the role in the MONITOR line of /etc/nut/upsmon.conf to primary"
             yield _make_step(text, "monitor", host, "primary", True)
 
-    def network(self) -> Iterator[_Step]:
+    def suggest_network_on_battery(self) -> Iterator[_Step]:
         names = [name for name, supply in self.plan.network.items() if supply != self.supply]
         edits = (Edit(part="network", name=it, field="supply", value=self.supply) for it in names)
         if names:
@@ -269,10 +271,10 @@ class _Advice:
             yield _Step("network", text, tuple(edits))
 
     def keep_nas_available(self, nas: str, short_s: float) -> Iterator[_Step]:
-        monitor = self.monitor(nas)
+        monitor = self.monitor_plan_of(nas)
         if not monitor or monitor.supply == self.supply:
             yield from self.plug_into_ups(nas)
-        yield from self.timers(nas)
+        yield from self.suggest_timer_changes(nas)
         yield from self.fix_ups_server()
         mutual = self.name in self.plan.machines[nas].mounts_from
         if monitor and monitor.supply == self.supply and not mutual:
@@ -281,7 +283,7 @@ class _Advice:
         yield _make_step(text, "machine", self.name, "mounts_from", nas)._replace(key=text)
 
     def extend_final_delay(self, name: str, short_s: float) -> Iterator[_Step]:
-        if monitor := self.monitor(name):
+        if monitor := self.monitor_plan_of(name):
             seconds = _round_up(monitor.final_delay_s + short_s + SPARE_S)
             text = f"on {name} set FINALDELAY {seconds:.0f} in /etc/nut/upsmon.conf"
             if monitor.apcupsd:
@@ -304,7 +306,7 @@ class _Advice:
             f"on {host} add ignorelb and override.battery.runtime.low = {seconds:.0f} for "
             f"{self.ups.name} in /etc/nut/ups.conf"
         )
-        if (monitor := self.monitor(host)) and monitor.apcupsd:
+        if (monitor := self.monitor_plan_of(host)) and monitor.apcupsd:
             text = f"on {host} set MINUTES {seconds / 60:.0f} in /etc/apcupsd/apcupsd.conf"
         step = _make_step(text, "supply", self.supply, "low_s", seconds)
         if seconds >= self.ups.runtime_s:
@@ -347,7 +349,7 @@ class _Advice:
             for name, it in self.plan.machines.items()
             if it.monitor and it.monitor.supply == self.supply
         }
-        lacking = {name: it for name, it in monitors.items() if not it.reboots}
+        lacking = {name: it for name, it in monitors.items() if not it.hook_reboots_in_time}
         if self.name not in lacking:
             return
         outage = run(self.plan, [mains_fail()], 1.0, patient=True)
@@ -430,7 +432,7 @@ class Remedies:
             for old, new in ((before.lost, played.lost), (before.hard_cut, played.hard_cut)):
                 yield from ((played, it, harm) for it, harm in new.items() if it not in old)
 
-    def loss(self, name: str, harm: Harm, *, lost: bool) -> Loss:
+    def cause_and_fix(self, name: str, harm: Harm, *, lost: bool) -> Loss:
         """Return the cause and the fix for a machine that stays off (``lost``) or loses power."""
         steps: dict[str, _Step] = {}
         enough: list[_Step] = []
@@ -444,7 +446,7 @@ class Remedies:
                 break
             if not enough and not any(name in (it.lost if lost else it.hard_cut) for it in runs):
                 enough = list(steps.values())
-            advice = _Advice(plan, left[0], left[1]).steps(left[2])
+            advice = _Advice(plan, left[0], left[1]).candidate_fixes(left[2])
             if (step := next((it for it in advice if steps.get(it.key) != it), None)) is None:
                 break
             steps.pop(step.key, None)
@@ -459,8 +461,10 @@ class Remedies:
             edits=tuple(edit for it in enough for edit in it.edits),
         )
 
-    def losses(
+    def causes_and_fixes(
         self, harms: Mapping[str, Harm], names: Iterable[str], *, lost: bool
     ) -> dict[str, Loss]:
         """Return the cause and the fix for each of ``names`` that is in ``harms``."""
-        return {it: self.loss(it, harms[it], lost=lost) for it in sorted(names) if it in harms}
+        return {
+            it: self.cause_and_fix(it, harms[it], lost=lost) for it in sorted(names) if it in harms
+        }

@@ -70,7 +70,7 @@ def _report_lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
     yield *headline(forecast), DECISIONS[forecast.verdict][1]
     problems = iter(forecast.problems("window"))
     for window in outlook.windows:
-        if window.alarming:
+        if window.has_unexpected_loss:
             label = "dead" if window.lost else "hard cut"
             yield from _problem_lines(label, next(problems), explained)
             if window.close_calls:
@@ -81,7 +81,7 @@ def _report_lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
         else:
             yield "expected" if window.hard_cut else "safe", str(window), ""
     for need in outlook.needs:
-        if not need.short and (need.needs_s, need.gives_s) != (None, None):
+        if not need.battery_runs_out and (need.needs_s, need.gives_s) != (None, None):
             yield "battery", str(need), YELLOW * bool(need.unproven)
     labels: Mapping[Kind, str] = {
         "battery": "too short",

@@ -90,7 +90,7 @@ class MonitorPlan:
     ignores_ups: bool = False
 
     @property
-    def reboots(self) -> bool:
+    def hook_reboots_in_time(self) -> bool:
         """Return whether the shutdown hook reboots the machine before systemd kills the hook."""
         wait_s = self.reboots_after_s
         return self.runs_hook and wait_s is not None and wait_s < self.hook_timeout_s
@@ -477,7 +477,7 @@ class _Simulation:
         if life != machine.life:
             return
         assert machine.monitor
-        if not machine.monitor.plan.reboots:
+        if not machine.monitor.plan.hook_reboots_in_time:
             self.set_state(machine, "off")
         elif machine.rounds >= ROUNDS and (machine.monitor.ups.forced or not self.mains):
             machine.parked = True

@@ -250,7 +250,7 @@ def _with_cause(fact: Observed[T], cause: Cause | None) -> Observed[T]:
 
 def _build_supply(site: PowerSite, label: str) -> Supply:
     declared, readings = site.supplies[label], site.readings(label)
-    runtime, low = readings.runtime(), readings.low()
+    runtime, low = readings.battery_runtime_s(), readings.low()
     if (lasts_s := declared.low_battery_lasts) is not None:
         key = f"power.supplies.{label}.low_battery_lasts"
         low = Observed(source=f"inventory: {key}", value=lasts_s)
@@ -267,7 +267,7 @@ def _build_supply(site: PowerSite, label: str) -> Supply:
         name=declared.name,
         runtime_s=_with_cause(runtime, cause),
         low_s=_with_cause(low, cause),
-        poll_s=readings.poll(),
+        poll_s=readings.poll_interval_s(),
         off_delay_s=_with_cause(readings.real_delay("offdelay"), cause),
         on_delay_s=_with_cause(readings.real_delay("ondelay"), cause),
         cycles_on_mains=_with_cause(site.cycles_on_mains(label), cause),
@@ -407,7 +407,7 @@ def _build_monitor(host: str, facts: HostBootFacts, label: str, watched: Watched
 
 
 def _monitor_timers(software: UpsSoftware, file: str, *, primary: bool) -> dict[str, Any]:
-    def setting(key: str, default_s: float, whose: str = "NUT's") -> Seconds:
+    def setting_or_default(key: str, default_s: float, whose: str = "NUT's") -> Seconds:
         text = software.settings.get(key)
         if text is None:
             return Observed(source=f"{whose} default of {key}", value=float(default_s))
@@ -417,10 +417,10 @@ def _monitor_timers(software: UpsSoftware, file: str, *, primary: bool) -> dict[
 
     fields = ("poll_s", "alert_poll_s", "host_sync_s", "final_delay_s", "dead_time_s")
     if software.program == "nut":
-        times = (setting(*default) for default in NUT_DEFAULTS_S.items())
+        times = (setting_or_default(*default) for default in NUT_DEFAULTS_S.items())
         return dict(zip(fields, times, strict=True))
     at_once: Seconds = Observed(source="apcupsd does not wait", value=0.0)
-    poll = at_once if primary else setting("POLLTIME", APCUPSD_POLL_S, "apcupsd's")
+    poll = at_once if primary else setting_or_default("POLLTIME", APCUPSD_POLL_S, "apcupsd's")
     no_limit: Seconds = Observed(source=file, error="apcupsd has no timeout for a lost server")
     pause: Seconds = Observed(source=f"{file}: doshutdown", value=software.shutdown_delay_s)
     return dict(zip(fields, (poll, poll, at_once, pause, no_limit), strict=True))

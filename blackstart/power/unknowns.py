@@ -142,7 +142,7 @@ class Fact(NamedTuple):
     because: Cause | None = None
 
     @property
-    def missing(self) -> str:
+    def explain_why_unknown(self) -> str:
         """Explain why the input is unknown and how to supply it, or give its shared cause."""
         if self.because is not None:
             return "; fix: ".join(filter(None, (self.because.problem, self.because.fix)))
@@ -153,7 +153,7 @@ class Fact(NamedTuple):
         return f"{unknown} ({self.problem}): {self.kind.hint.format(host=self.host, key=key)}"
 
     @property
-    def is_time(self) -> bool:
+    def is_duration(self) -> bool:
         """Return whether the input is a duration in seconds."""
         return isinstance(self.kind.choices[0], float)
 
@@ -215,9 +215,9 @@ class Variant(NamedTuple):
     joint: bool = False
 
     @property
-    def has_times(self) -> bool:
+    def changes_durations(self) -> bool:
         """Return whether any of the changed inputs is a duration."""
-        return any(it.is_time for it in self.changed)
+        return any(it.is_duration for it in self.changed)
 
 
 class PossibleSetups:
@@ -321,7 +321,7 @@ class PossibleSetups:
             **{field: own.get(field, 0.0) for field in _MONITOR_INPUTS},
         )
 
-    def shared_dependencies(self) -> set[str]:
+    def ups_units_and_depended_on_machines(self) -> set[str]:
         """Return the UPS units and the machines on which other machines depend."""
         names = {f"ups/{name}" for name in self.setup.supplies}
         names |= {it.host for it in self.setup.supplies.values()}
@@ -337,7 +337,7 @@ class PossibleSetups:
         First each unknown input is varied alone, then several at once. Machines that nothing else
         depends on barely interact, so the same input is varied on all of them together.
         """
-        central = self.shared_dependencies()
+        central = self.ups_units_and_depended_on_machines()
         unknown = [it for it in self.facts if it.problem]
         groups: dict[tuple[str, str], list[Fact]] = {}
         for fact in unknown:
@@ -350,7 +350,7 @@ class PossibleSetups:
         singles = len(choices)
         for flags in (0, -1):
             for times in (0, 1, 2):
-                places = ((it, times if it.is_time else flags) for it in unknown)
+                places = ((it, times if it.is_duration else flags) for it in unknown)
                 joint = [(it, it.kind.choices[place]) for it, place in places if place]
                 if joint and joint not in choices:
                     choices.append(joint)
@@ -370,17 +370,17 @@ class UnprovenMachines:
 
     by_machine: dict[str, dict[Fact, None]]
 
-    def add(self, name: str, variant: Variant) -> None:
+    def record_differing_outcome(self, name: str, variant: Variant) -> None:
         """Record that the machine has a different outcome in this variant."""
         if variant.joint and name in self.by_machine:
             return
         own = [it for it in variant.changed if it.of == name and not variant.joint]
         self.by_machine.setdefault(name, {}).update(dict.fromkeys(own or variant.changed))
 
-    def texts(self) -> dict[str, str]:
+    def missing_inputs_by_machine(self) -> dict[str, str]:
         """Return, for each machine, which inputs are missing and how to supply them."""
         return {
-            name: "; ".join(dict.fromkeys(it.missing for it in facts))
+            name: "; ".join(dict.fromkeys(it.explain_why_unknown for it in facts))
             for name, facts in sorted(self.by_machine.items())
         }
 
@@ -391,7 +391,7 @@ def machines_with_other_outcome(
     """Return the machines whose outcome in a variant's run differs from the typical run."""
     if usual.stalled != other.stalled:
         return list(names)
-    paths, others = (usual.paths(), other.paths()) if variant.has_times else ({}, {})
+    paths, others = (usual.paths(), other.paths()) if variant.changes_durations else ({}, {})
     return [
         name
         for name in names
@@ -408,5 +408,5 @@ def find_unproven_machines(
     doubts = UnprovenMachines({})
     for variant, other in others:
         for name in machines_with_other_outcome(names, usual, variant, other):
-            doubts.add(name, variant)
+            doubts.record_differing_outcome(name, variant)
     return doubts

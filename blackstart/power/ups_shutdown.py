@@ -49,14 +49,16 @@ ALARM_LATER_S = paced(300.0)
 _SH = ShellFile(__file__)
 
 
-def script(root: str = "") -> str:
+def shutdown_script(root: str = "") -> str:
     """Return the shell script that runs on the node; ``root`` is prefixed to its file paths."""
     return _SH("script", ROOT=shlex.quote(root))
 
 
 def _run_script(site: Site, node: str, request: str) -> dict[str, str]:
     """Run the script on the node; return its lines keyed by first word. Raises ``DriverError``."""
-    result = site.runner.run(node, f"{COMMAND} {request}", stdin=script(), timeout_s=SCRIPT_S)
+    result = site.runner.run(
+        node, f"{COMMAND} {request}", stdin=shutdown_script(), timeout_s=SCRIPT_S
+    )
     if not result.ok:
         raise Rejected(f"{node}: {NAME} {request} exited {result.exit_code}: {result.stderr[:200]}")
     return dict(line.partition(" ")[::2] for line in result.stdout.splitlines())
@@ -147,7 +149,7 @@ class UpsShutdown:
         no_effect = Proof(False, f"{node} is still running after {command}")
         logged_in_at = self._ordered_at
 
-        def ended() -> Proof | None:
+        def check_powered_off() -> Proof | None:
             nonlocal logged_in_at
             with suppress(DriverError):  # also for a state between on and off
                 if site.power.state(node) == "off":
@@ -168,7 +170,7 @@ class UpsShutdown:
             return no_effect if stays else None
 
         within_s = float(plan.parameters["within_s"])
-        proof = wait_for(clock, ended, bound_s=within_s)
+        proof = wait_for(clock, check_powered_off, bound_s=within_s)
         if proof is not None:
             return proof
         if watcher.since is not None:
@@ -216,12 +218,12 @@ class UpsShutdown:
         """
         node, watcher = self.target, _ShutdownWatcher(site, plan)
 
-        def back() -> Proof:
+        def check_booted_again() -> Proof:
             with suppress(DriverError):  # a person may have switched it on
                 self.revert(site, plan)
             seen, stays = watcher.poll()
             rebooted = seen.boot_id != plan.prior["boot_id"]
-            if not stays and not (rebooted and seen.settled):
+            if not stays and not (rebooted and seen.has_finished_booting):
                 return Proof(False, f"systemd state is {seen.state}")
             wake_at = int(plan.parameters["wake_at"])
             if wake_at and _run_script(site, node, f"clear {wake_at}").get("alarm") != "cleared":
@@ -234,7 +236,7 @@ class UpsShutdown:
 
         bound = float(plan.parameters["within_s"]) + float(plan.parameters["boot_budget_s"])
         late = f"{node} did not recover within {bound:.0f} s; blackstart will not force it off"
-        return poll_until_proven(site, back, bound_s=bound, host=node, otherwise=late)
+        return poll_until_proven(site, check_booted_again, bound_s=bound, host=node, otherwise=late)
 
 
 def ups_shutdown(node: str, *, within_s: float | None = None) -> UpsShutdown:
@@ -247,3 +249,7 @@ def ups_shutdown(node: str, *, within_s: float | None = None) -> UpsShutdown:
     if within_s is not None and not (isinstance(within_s, int | float) and 60 <= within_s <= 3600):
         raise scenario_error(f"within_s={within_s!r}: expected a number of seconds from 60 to 3600")
     return UpsShutdown(node, within_s)
+
+
+# Earlier names, which released versions exported.
+script = shutdown_script

@@ -71,7 +71,7 @@ class Probe(Protocol):
     def max_rate_hz(self) -> float | None:
         """Return the maximum rate of this probe, which overrides a higher rate of the drill."""
 
-    async def ask(self) -> Answer:
+    async def probe_once(self) -> Answer:
         """Send one request and wait at most ``timeout_s`` seconds for the reply.
 
         Raises ``ProbeBroken`` if this machine is at fault rather than the target, and ``NotAsked``
@@ -87,7 +87,7 @@ class QuickProbe(Probe, Protocol):
     """A probe that delivers its result to a callback, to avoid the cost of an asyncio task."""
 
     def send(self, on_result: OnAnswer) -> None:
-        """Send one request; call ``on_result`` within the timeout. Raises like ``ask``."""
+        """Send one request; call ``on_result`` within the timeout. Raises like ``probe_once``."""
 
 
 def failure_from_error(error: BaseException) -> Answer:

@@ -40,10 +40,10 @@ class DhcpProbe:
         self.timeout_s = max(self.timeout_s, OFFER_S)
         self._client = DhcpClient(self.wire)
 
-    async def ask(self) -> Answer:
+    async def probe_once(self) -> Answer:
         """Send one DISCOVER. Raises ``ProbeBroken`` if this machine cannot send it."""
         try:
-            offers = await self._client.offers(self.timeout_s, until=self.server)
+            offers = await self._client.discover_offers(self.timeout_s, until=self.server)
         except OSError as error:
             where = self.wire.interface
             raise ProbeBroken(

@@ -73,7 +73,7 @@ class DnsProbe:
             if any(family(address) == version for address in addresses)
         )
 
-    async def ask(self) -> Answer:
+    async def probe_once(self) -> Answer:
         """Query the next name. Raises ``ProbeBroken`` if this machine cannot send the query.
 
         A correct answer may come from the server's cache. The result's ``detail`` notes that if the

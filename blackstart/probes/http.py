@@ -43,7 +43,7 @@ class HttpProbe:
     max_rate_hz: float | None = None
     _client: httpx.AsyncClient | None = field(default=None, init=False)
 
-    async def ask(self) -> Answer:
+    async def probe_once(self) -> Answer:
         """Send one GET. Raises ``ProbeBroken`` if this machine cannot send it."""
         client = self._get_client()
         try:

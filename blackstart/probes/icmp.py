@@ -48,7 +48,7 @@ class Bounds:
         self._on_timeout = late
         self._ticks: dict[int, set[int]] = {}
 
-    def after(self, seconds: float) -> set[int]:
+    def requests_expiring_after(self, seconds: float) -> set[int]:
         """Return the set of requests that expire after ``seconds``; callers add and discard."""
         loop = asyncio.get_running_loop()
         tick = int((loop.time() + seconds) / TICK_S) + 1
@@ -105,7 +105,7 @@ class Echo:
         header = _HEADER.pack(self._request, 0, 0, self.ident, 0)
         self._sum = sum(word for (word,) in iter_unpack("!H", header + PAYLOAD))
 
-    def request(self, sequence: int) -> bytes:
+    def encode_request(self, sequence: int) -> bytes:
         """Encode the echo request with this sequence number. For IPv6 the kernel sets the sum."""
         total = self._sum + sequence
         total = (total & 0xFFFF) + (total >> 16)
@@ -171,7 +171,7 @@ class EchoSocket:
         self._timeouts = Bounds(self._on_timeout)
         self._sequence = count(1)
 
-    def ask(self, address: str, timeout_s: float, on_result: OnAnswer) -> None:
+    def send_echo_request(self, address: str, timeout_s: float, on_result: OnAnswer) -> None:
         """Send one echo request, and call ``on_result`` once, within ``timeout_s`` seconds.
 
         Raises ``OSError``, ``ProbeBroken`` or ``NotAsked`` if the request was not sent.
@@ -181,10 +181,10 @@ class EchoSocket:
         if number in self._waiting:
             raise NotAsked("65536 ICMP requests are already waiting for a reply")
         try:
-            line.sock.sendto(line.echo.request(number), destination)
+            line.sock.sendto(line.echo.encode_request(number), destination)
         except BlockingIOError as error:
             raise NotAsked("the send buffer of the ICMP socket is full") from error
-        bound = self._timeouts.after(timeout_s)
+        bound = self._timeouts.requests_expiring_after(timeout_s)
         bound.add(number)
         self._waiting[number] = on_result, timeout_s, bound
 
@@ -307,11 +307,11 @@ class IcmpProbe:
     def send(self, on_result: OnAnswer) -> None:
         """Send one ping. Raises ``NotAsked``, or ``ProbeBroken`` without permission or route."""
         try:
-            self.sockets.ask(self.address, self.timeout_s, on_result)
+            self.sockets.send_echo_request(self.address, self.timeout_s, on_result)
         except OSError as error:
             on_result(failure_from_error(error))
 
-    async def ask(self) -> Answer:
+    async def probe_once(self) -> Answer:
         """Send one ping and wait for its result."""
         answer: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
 

@@ -40,7 +40,7 @@ class BlockingProbe:
     def __post_init__(self) -> None:
         self._thread = ThreadPoolExecutor(1, thread_name_prefix=self.name)
 
-    async def ask(self) -> Answer:
+    async def probe_once(self) -> Answer:
         """Send one request. Raises ``ProbeBroken`` if the jump host does not forward it."""
         try:
             async with asyncio.timeout(self.timeout_s):

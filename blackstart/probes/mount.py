@@ -51,7 +51,7 @@ class MountProbe:
         """Return the timeout of the command on the host, plus one round trip."""
         return self.bound_s + ROUND_TRIP_S
 
-    async def ask(self) -> Answer:
+    async def probe_once(self) -> Answer:
         """Test the mount once. Raises ``ProbeBroken`` if the host lacks a required program."""
         try:
             async with asyncio.timeout(self.timeout_s):

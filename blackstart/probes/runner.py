@@ -77,15 +77,15 @@ class _Track:
         else:
             self.samples.append(sample)
 
-    def settled(self) -> list[Sample]:
+    def finalised_samples(self) -> list[Sample]:
         """Return the samples that are in their final order: those before any pending request."""
         if not self.open:
             return self.samples
         return self.samples[: bisect_left(self.samples, min(self.open), key=_sample_time)]
 
-    def held(self, now: float) -> float | None:
+    def seconds_healthy(self, now: float) -> float | None:
         """Return the seconds of continuous success; ``None`` if down, silent or broken."""
-        settled = self.settled()
+        settled = self.finalised_samples()
         silence_s = longest_silence_s(self.period_s)
         since = healthy_since(settled, silence_s)
         if self.broken is not None or since is None:
@@ -97,7 +97,7 @@ class _Track:
 
     def failing(self, since: float, now: float) -> bool:
         """Return whether the probe works and has failed without a gap since ``since``."""
-        settled = self.settled()
+        settled = self.finalised_samples()
         if self.broken is not None or not settled or settled[-1].ok:
             return False
         silence_s = longest_silence_s(self.period_s)
@@ -152,7 +152,7 @@ class ProbeRunner:
         with self._lock:
             return tuple(track.series() for track in self._tracks)
 
-    def latest(self) -> dict[str, Sample]:
+    def latest_samples(self) -> dict[str, Sample]:
         """Return the newest sample of every probe that has one, by probe name."""
         with self._lock:
             return {track.probe.name: track.samples[-1] for track in self._tracks if track.samples}
@@ -169,7 +169,7 @@ class ProbeRunner:
         """
         tracks, now = self._by_subject[subject], self._clock.monotonic()
         with self._lock:
-            held = [track.held(now) for track in tracks]
+            held = [track.seconds_healthy(now) for track in tracks]
         shortest = math.inf
         for seconds in held:
             if seconds is None:
@@ -177,7 +177,7 @@ class ProbeRunner:
             shortest = min(shortest, seconds)
         return shortest
 
-    def seen_down(self, subject: str, since: float) -> bool:
+    def was_down_since(self, subject: str, since: float) -> bool:
         """Return whether a working probe of ``subject`` has failed continuously since ``since``.
 
         Raises ``KeyError`` for an unknown subject.
@@ -308,7 +308,7 @@ class ProbeRunner:
         at = self._register_request(track)
         outcome: Answer | BaseException
         try:
-            outcome = await track.probe.ask()
+            outcome = await track.probe.probe_once()
         except (Exception, asyncio.CancelledError) as error:
             outcome = error
         await self._record_outcome(track, at, self._clock.monotonic() - at, outcome)

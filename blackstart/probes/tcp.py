@@ -44,7 +44,7 @@ class TcpProbe:
                 "addresses that connect without logging in; probe another port of this service"
             )
 
-    async def ask(self) -> Answer:
+    async def probe_once(self) -> Answer:
         """Connect once. Raises ``ProbeBroken`` if the server sends an ssh banner."""
         if self._is_ssh:
             raise ProbeBroken(self._ssh_refusal_message())

@@ -14,7 +14,7 @@ ANSWER_S = 60.0
 ACTS = {("power", "0"): "off", ("power", "1"): "on", ("reset", "1"): "cycle"}
 
 
-def call(method: str, path: str) -> dict[str, Any]:
+def call_controller(method: str, path: str) -> dict[str, Any]:
     """Send a request to the rack controller's socket, whose path is the first argument."""
     with socket.socket(socket.AF_UNIX) as controller:
         controller.settimeout(ANSWER_S)
@@ -28,7 +28,9 @@ def call(method: str, path: str) -> dict[str, Any]:
     return held
 
 
-def switch(name: str, words: Sequence[str], ask: Callable[[str, str], dict[str, Any]]) -> str:
+def handle_power_request(
+    name: str, words: Sequence[str], ask: Callable[[str, str], dict[str, Any]]
+) -> str:
     """Carry out the IPMI emulator's request to read or set a machine's power; return the reply."""
     if tuple(words[-2:]) == ("get", "power"):
         return f"power:{int(ask('GET', '/')['machines'][name]['power'] == 'On')}"
@@ -38,4 +40,9 @@ def switch(name: str, words: Sequence[str], ask: Callable[[str, str], dict[str, 
 
 
 if __name__ == "__main__":
-    print(switch(sys.argv[2], sys.argv[3:], call))
+    print(handle_power_request(sys.argv[2], sys.argv[3:], call_controller))
+
+
+# Earlier names, which released versions exported.
+call = call_controller
+switch = handle_power_request

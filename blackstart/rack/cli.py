@@ -56,7 +56,7 @@ def up(take_over: bool, fresh: bool, topology: str) -> None:
     host.require_root()
     phases = Phases()
     done = lifecycle.up(TOPOLOGIES[topology], phases, take_over=take_over, fresh=fresh)
-    click.echo(f"{done} ({phases.summary()})")
+    click.echo(f"{done} ({phases.format_durations()})")
 
 
 @rack.command()
@@ -68,7 +68,7 @@ def build(topology: str) -> None:
     phases = Phases()
     lifecycle.prepare(phases)
     lifecycle.build(TOPOLOGIES[topology], phases)
-    click.echo(f"the rack is built and can be started ({phases.summary()})")
+    click.echo(f"the rack is built and can be started ({phases.format_durations()})")
 
 
 @rack.command()
@@ -117,8 +117,8 @@ def open_ssh(name: str, command: tuple[str, ...]) -> None:
     if not enter.is_inside_rack():
         host.require_root()
     command = command[1:] if command[:1] == ("--",) else command
-    words = ssh.arguments(
-        running.files(),
+    words = ssh.ssh_command_line(
+        running.home_directory(),
         machine.address,
         ssh.guest_command(guest, command) if guest else command,
         terminal=not command,
@@ -165,4 +165,4 @@ def reset() -> None:
         raise HostError("no rack is up", command_line("rack up"))
     phases = Phases()
     lifecycle.reset(TOPOLOGIES[running.topology], phases)
-    click.echo(f"the rack was restored to its saved state ({phases.summary()})")
+    click.echo(f"the rack was restored to its saved state ({phases.format_durations()})")

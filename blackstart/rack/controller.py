@@ -63,10 +63,10 @@ class Controller:
     async def stop(self) -> None:
         """Cut the power of all machines."""
         if self.ups is not None:
-            await self.ups.forget()
+            await self.ups.discard_outage()
         await asyncio.gather(*(machine.off() for machine in self.machines.values()))
         if self.cable is not None:
-            self.cable.hang_up()
+            self.cable.drop_connections()
 
     async def save(self) -> None:
         """Save the state of all machines at one moment, then resume them."""
@@ -89,7 +89,7 @@ class Controller:
 def command_app(controller: Controller, topology: Topology) -> web.Application:
     """Build the command API: ``GET /``, ``/doors``; ``POST /save``, ``/restore``, ``/machines``."""
 
-    async def show(_: web.Request) -> web.Response:
+    async def get_status(_: web.Request) -> web.Response:
         machines = {
             name: {"power": machine.state, "pid": machine.pid, "crashes": machine.crashes}
             for name, machine in controller.machines.items()
@@ -110,13 +110,13 @@ def command_app(controller: Controller, topology: Topology) -> web.Application:
             await getattr(holder, verb)()
         except MachineError as error:
             return web.json_response({"problem": error.problem}, status=409)
-        return await show(request)
+        return await get_status(request)
 
     app = web.Application()
     names = "|".join(controller.machines)
     app.add_routes(
         [
-            web.get("/", show),
+            web.get("/", get_status),
             web.get("/doors", list_open_ports),
             web.post("/{verb:save|restore}", run_command),
             web.post(f"/machines/{{name:{names}}}/{{verb:on|off|cycle}}", run_command),
@@ -132,12 +132,12 @@ async def _plug_in_ups(
     if topology.ups is None:
         return []
     names = sorted(controller.machines, key=lambda name: name != topology.ups)
-    consoles = {name: home.machine(name).serial_log for name in names}
+    consoles = {name: home.machine_files(name).serial_log for name in names}
     controller.ups = Ups(
         controller.machines, consoles, partial(ups_ports.restart_nut, home, topology)
     )
     controller.cable = ups_ports.Cable(controller.ups)
-    await controller.cable.plug(str(topology.controller))
+    await controller.cable.start_listening(str(topology.controller))
     return ups_ports.routes(controller.ups)
 
 
@@ -148,7 +148,10 @@ async def serve(settings: Settings) -> None:
     image = Image(Path(settings.image))
     machines = {
         machine.name: MachinePower(
-            machine, Boot(image, home, seed_hash(home.machine(machine.name).seed), settings.kvm)
+            machine,
+            Boot(
+                image, home, seed_hash(home.machine_files(machine.name).seed_archive), settings.kvm
+            ),
         )
         for machine in topology.machines
     }
@@ -157,7 +160,7 @@ async def serve(settings: Settings) -> None:
     for sign in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(sign, ended.set)
     of_ups = await _plug_in_ups(controller, topology, home)
-    runners = await redfish.serve(topology, controller.machines, home.secrets, of_ups)
+    runners = await redfish.serve(topology, controller.machines, home.secrets_directory, of_ups)
     ends: list[ipmi.End] = []
     try:
         await controller.start(load=settings.load)
@@ -167,7 +170,7 @@ async def serve(settings: Settings) -> None:
         CONTROLLER_SOCKET.unlink(missing_ok=True)
         await web.UnixSite(commands, str(CONTROLLER_SOCKET)).start()
         CONTROLLER_SOCKET.chmod(0o600)
-        ends = await ipmi.serve(topology, home, image.ipmi)
+        ends = await ipmi.start_emulators(topology, home, image.ipmi)
         log.info("serving %s: %s", topology.name, asdict(settings))
         await ended.wait()
     finally:
@@ -175,7 +178,7 @@ async def serve(settings: Settings) -> None:
             await end()
         await controller.stop()
         if controller.cable is not None:
-            controller.cable.unplug()
+            controller.cable.stop_listening()
         for runner in runners:
             await runner.cleanup()
         CONTROLLER_SOCKET.unlink(missing_ok=True)

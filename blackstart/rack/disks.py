@@ -24,7 +24,7 @@ DISK_TIMEOUT_S = 120.0
 PLAIN_DIRECTORY = 0o755
 
 
-def home_name(topology: Topology) -> str:
+def topology_directory_name(topology: Topology) -> str:
     """Return the name of a topology's directory: its name and a hash of everything that
     defines it.
     """
@@ -38,7 +38,7 @@ def home_name(topology: Topology) -> str:
     return f"{topology.name}-{digest.hexdigest()[:16]}"
 
 
-def prepare(home: Home, topology: Topology, base: Image, say: Say) -> None:
+def create_rack_files(home: Home, topology: Topology, base: Image, say: Say) -> None:
     """Create the secrets, seeds and disks of a rack, deleting what its directory held before.
 
     Raises `RackError` if a disk cannot be created. An incomplete directory has no saved state, so
@@ -48,7 +48,7 @@ def prepare(home: Home, topology: Topology, base: Image, say: Say) -> None:
         shutil.rmtree(home.directory)
     home.directory.mkdir(parents=True)
     say("keys and certificates")
-    pki.fill(home.secrets, topology)
+    pki.generate_secrets(home.secrets_directory, topology)
     say("seeds and disks")
     with ThreadPoolExecutor(max_workers=len(topology.machines)) as pool:
         done = [
@@ -59,12 +59,12 @@ def prepare(home: Home, topology: Topology, base: Image, say: Say) -> None:
 
 
 def _create_machine_disks(home: Home, topology: Topology, machine: Machine, base: Image) -> None:
-    files = home.machine(machine.name)
+    files = home.machine_files(machine.name)
     files.directory.mkdir()
     with TemporaryDirectory(dir=files.directory, prefix="seed-") as temporary:
         tree = Path(temporary)
-        seed.compose(topology, machine, home.secrets, tree)
-        pack(tree / "root", files.seed)
+        seed.compose(topology, machine, home.secrets_directory, tree)
+        pack_tar_archive(tree / "root", files.seed_archive)
         run(
             [
                 "mkfs.ext4",
@@ -94,7 +94,7 @@ def _create_machine_disks(home: Home, topology: Topology, machine: Machine, base
         )
 
 
-def pack(tree: Path, archive: Path) -> None:
+def pack_tar_archive(tree: Path, archive: Path) -> None:
     """Pack a directory tree into a tar file that will be unpacked over an existing root.
 
     A directory gets its own entry only if it is empty or has a special mode. An entry for any other
@@ -116,3 +116,9 @@ def seed_hash(archive: Path) -> str:
     """Return a short SHA-256 of a seed archive, which tells the initramfs whether to unpack it."""
     with archive.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()[:16]
+
+
+# Earlier names, which released versions exported.
+prepare = create_rack_files
+pack = pack_tar_archive
+home_name = topology_directory_name

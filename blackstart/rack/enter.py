@@ -34,16 +34,16 @@ def nsenter_prefix() -> list[str]:
 def rack_home() -> Path | None:
     """Return the directory with the running rack's secrets and logs, or ``None`` if none runs."""
     running = record.read()
-    return Path(running.home) if running is not None and running.alive else None
+    return Path(running.home) if running is not None and running.is_controller_running else None
 
 
-def made_at() -> float:
+def machines_creation_time() -> float:
     """Return the Unix time at which the rack's machines were created or last reset.
 
     No fault from before that time can still be active. The result is infinity if no rack runs.
     """
     running = record.read()
-    return running.made_at if running is not None and running.alive else math.inf
+    return running.made_at if running is not None and running.is_controller_running else math.inf
 
 
 def environment() -> dict[str, str]:
@@ -87,3 +87,7 @@ def ensure_inside(argv: Sequence[str]) -> None:
         )
     os.environ[ENTERED] = entered
     execute(argv)
+
+
+# Earlier names, which released versions exported.
+made_at = machines_creation_time

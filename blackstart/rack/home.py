@@ -39,7 +39,7 @@ class MachineFiles:
         return self.directory / "data.qcow2"
 
     @property
-    def seed(self) -> Path:
+    def seed_archive(self) -> Path:
         """The tar archive of the files that make this machine differ from the shared image."""
         return self.directory / "seed.tar"
 
@@ -56,12 +56,12 @@ class Home:
     directory: Path
 
     @property
-    def secrets(self) -> Path:
+    def secrets_directory(self) -> Path:
         """Keys and certificates, made by `blackstart.rack.pki`."""
         return self.directory / "secrets"
 
     @property
-    def saved(self) -> Path:
+    def saved_state_marker(self) -> Path:
         """The marker file that exists once the state of every machine has been saved."""
         return self.directory / "saved.json"
 
@@ -70,6 +70,6 @@ class Home:
         """Output of the controller process."""
         return self.directory / "controller.log"
 
-    def machine(self, name: str) -> MachineFiles:
+    def machine_files(self, name: str) -> MachineFiles:
         """Return the file paths of the machine with this name."""
         return MachineFiles(self.directory / name)

@@ -44,15 +44,15 @@ mc_enable 0x20
 End = Callable[[], Awaitable[None]]
 
 
-async def serve(topology: Topology, home: Home, program: Path) -> list[End]:
+async def start_emulators(topology: Topology, home: Home, program: Path) -> list[End]:
     """Start an emulator at each BMC's address (UDP port 623). Return functions that stop them."""
-    password = (home.secrets / "bmc-password").read_text("utf-8")
+    password = (home.secrets_directory / "bmc-password").read_text("utf-8")
     ends: list[End] = []
     for machine in topology.machines:
-        show = partial(_stream_log, home.machine(machine.name).serial_log)
+        show = partial(_stream_log, home.machine_files(machine.name).serial_log)
         serial = await asyncio.start_server(show, "127.0.0.1", 0)
         port = serial.sockets[0].getsockname()[1]
-        directory = write(RUNTIME / f"{machine.name}.ipmi", machine, password, port)
+        directory = write_emulator_files(RUNTIME / f"{machine.name}.ipmi", machine, password, port)
         with (directory / "log").open("wb") as log:
             emulator = await asyncio.create_subprocess_exec(
                 *("setpriv", "--pdeathsig", "KILL", "--", program, "-n"),
@@ -67,7 +67,7 @@ async def serve(topology: Topology, home: Home, program: Path) -> list[End]:
     return ends
 
 
-def write(directory: Path, machine: Machine, password: str, serial: int) -> Path:
+def write_emulator_files(directory: Path, machine: Machine, password: str, serial: int) -> Path:
     """Write an emulator's files. ``serial`` is the TCP port that serves the machine's console."""
     (directory / "state").mkdir(mode=0o700, parents=True, exist_ok=True)
     lan = LAN.format(
@@ -109,3 +109,8 @@ async def _stream_log(log: Path, _: asyncio.StreamReader, writer: asyncio.Stream
             writer.write(console.read())
             await writer.drain()
             await asyncio.sleep(LOOK_S)
+
+
+# Earlier names, which released versions exported.
+write = write_emulator_files
+serve = start_emulators

@@ -75,7 +75,7 @@ def start_controller(settings: Settings, home: Home, slowness: float) -> Process
     assert process.stdin is not None
     process.stdin.write(json.dumps(asdict(settings)))
     process.stdin.close()
-    started = Process.of(process.pid)
+    started = Process.from_pid(process.pid)
     if started is None:
         raise RackError("the rack's controller exited at once", f"read {home.controller_log}")
     return started
@@ -85,9 +85,9 @@ def wait_for_controller(entry: Record) -> None:
     """Wait until all machines are switched on and the command socket answers."""
     limit_s = entry.slowness * CONTROLLER_START_S
     deadline = time.monotonic() + limit_s
-    log = entry.files().controller_log
+    log = entry.home_directory().controller_log
     while time.monotonic() < deadline:
-        if not entry.alive:
+        if not entry.is_controller_running:
             said = log.read_text(errors="replace").strip().splitlines() or ["no output"]
             raise MachineError(f"the rack's controller exited: {said[-1]}", f"read {log}")
         try:
@@ -156,9 +156,9 @@ def up(topology: Topology, phases: Phases, *, take_over: bool, fresh: bool) -> s
     """
     prepare(phases)
     with lifecycle_lock():
-        home = Home(cache() / disks.home_name(topology))
+        home = Home(cache() / disks.topology_directory_name(topology))
         running = record.read()
-        if running is not None and running.alive:
+        if running is not None and running.is_controller_running:
             if not (fresh or take_over) and _is_current(running, topology, home):
                 if running.phase != "ready":
                     _wait_until_ready(running, topology, phases)
@@ -180,12 +180,12 @@ def _start_machines(home: Home, topology: Topology, phases: Phases, *, fresh: bo
         accelerated = kvm.works(base, cache())
         slowness = speed.slowness(base, cache(), accelerated=accelerated)
     if words := speed.slowness_notice(slowness):
-        phases.tell(words)
+        phases.print_message(words)
     load = not fresh and _saved_build(home) == base.build
     if not load:
         with phases.phase("disks") as say:
             _delete_stale_caches(home, topology)
-            disks.prepare(home, topology.paced(slowness), base, say)
+            disks.create_rack_files(home, topology.with_scaled_leases(slowness), base, say)
             give_to_caller(home.directory)
     entry = Record(
         topology.name,
@@ -218,9 +218,12 @@ def _saved_build(home: Home) -> str | None:
 
     A state older than six days is ignored, because its backups would be too old for a drill.
     """
-    if not home.saved.exists() or time.time() - home.saved.stat().st_mtime > SAVED_FOR_S:
+    if (
+        not home.saved_state_marker.exists()
+        or time.time() - home.saved_state_marker.stat().st_mtime > SAVED_FOR_S
+    ):
         return None
-    return str(json.loads(home.saved.read_text("utf-8"))["build"])
+    return str(json.loads(home.saved_state_marker.read_text("utf-8"))["build"])
 
 
 def _is_current(running: Record, topology: Topology, home: Home) -> bool:
@@ -234,7 +237,7 @@ def _is_current(running: Record, topology: Topology, home: Home) -> bool:
         return False
     machines = status.read_status().machines.values()
     on = bool(machines) and all(machine["power"] == "On" for machine in machines)
-    return on and (running.phase == "ready" or not home.saved.exists())
+    return on and (running.phase == "ready" or not home.saved_state_marker.exists())
 
 
 def _refuse_other_rack(running: Record, topology: Topology, *, take_over: bool) -> None:
@@ -265,21 +268,21 @@ def _wait_until_ready(
     entry: Record, topology: Topology, phases: Phases, *, loaded: bool = False
 ) -> None:
     """Wait for the rack to boot and save its state; if it was ``loaded``, only set its clocks."""
-    home = entry.files()
+    home = entry.home_directory()
     try:
         if loaded:
             with phases.phase("clocks", f"Waking up {_describe_size(topology)}"):
                 readiness.set_clocks(home, topology, entry.slowness)
         else:
             with phases.phase("boot", f"Starting {_describe_size(topology)}") as say:
-                readiness.wait(home, topology, entry.slowness, say)
+                readiness.wait_until_ready(home, topology, entry.slowness, say)
     except RackError:
         replace(entry, phase="not ready").write()
         raise
     if not loaded:
         with phases.phase("save state", "Saving the machines' state for the next start"):
             build = client.call("POST", "/save", timeout=entry.slowness * client.LONG_S)["build"]
-            home.saved.write_text(json.dumps({"build": build}), "utf-8")
+            home.saved_state_marker.write_text(json.dumps({"build": build}), "utf-8")
     replace(entry, phase="ready").write()
 
 
@@ -290,10 +293,10 @@ def reset(topology: Topology, phases: Phases) -> None:
     """
     with lifecycle_lock():
         entry = record.read()
-        if entry is None or not entry.alive:
+        if entry is None or not entry.is_controller_running:
             raise HostError("no rack is up", command_line("rack up"))
         _refuse_other_rack(entry, topology, take_over=False)
-        if not entry.files().saved.exists():
+        if not entry.home_directory().saved_state_marker.exists():
             raise HostError(
                 "this rack has no saved state to restore", command_line("rack up --fresh")
             )
@@ -313,11 +316,11 @@ def _stop_and_clean_up() -> bool:
     entry = record.read()
     found = entry is not None or network.exists() or RUNTIME.exists()
     if entry is not None and entry.controller is not None:
-        entry.controller.end(CONTROLLER_END_S)
+        entry.controller.terminate(CONTROLLER_END_S)
     for machine in record.recorded_machine_processes():
-        machine.end(0)
+        machine.terminate(0)
     for process in network.processes():
-        process.end(STRAY_END_S)
+        process.terminate(STRAY_END_S)
     network.remove()
     if RUNTIME.exists():
         shutil.rmtree(RUNTIME)

@@ -46,7 +46,7 @@ class RackLocation(Location):
     @property
     def made_at(self) -> float:
         """The Unix time of the machines' creation or last reset; infinity if no rack runs."""
-        return enter.made_at()
+        return enter.machines_creation_time()
 
     def describe(self) -> Mapping[str, str]:
         """Return a note for reports on whether the machines use KVM or are emulated."""
@@ -56,7 +56,7 @@ class RackLocation(Location):
         return {"machines": "QEMU, hardware virtualisation" if accelerated else "QEMU, emulated"}
 
     @property
-    def obstacle(self) -> str | None:
+    def why_cannot_run(self) -> str | None:
         """Why this computer cannot run a rack even as root, or ``None`` if it can."""
         return host.find_obstacle()
 
@@ -100,7 +100,7 @@ class RackLocation(Location):
                         lifecycle.down()
 
     @contextmanager
-    def changing(self) -> Iterator[None]:
+    def holding_reset_privileges(self) -> Iterator[None]:
         """Keep sudo's authorisation alive during a block that changes the rack, which may take
         hours.
 

@@ -70,7 +70,7 @@ def processes() -> list[Process]:
         return []
     listing = run(["ip", "netns", "pids", NAMESPACE], timeout=60)
     inside = {int(word) for word in listing.split()} - _own_and_ancestor_pids()
-    return [process for pid in sorted(inside) if (process := Process.of(pid)) is not None]
+    return [process for pid in sorted(inside) if (process := Process.from_pid(pid)) is not None]
 
 
 def _own_and_ancestor_pids() -> set[int]:

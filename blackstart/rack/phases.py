@@ -25,7 +25,7 @@ class Phases:
         self.console = console or Console(stderr=True, highlight=False)
         self.seconds: dict[str, float] = {}
 
-    def tell(self, text: str) -> None:
+    def print_message(self, text: str) -> None:
         """Print a message that is not part of a phase."""
         self.console.print(text, markup=False, soft_wrap=True)
 
@@ -38,27 +38,27 @@ class Phases:
         started = said_at = time.monotonic()
         began = False
 
-        def elapsed() -> str:
+        def format_elapsed() -> str:
             return f"{time.monotonic() - started:.0f} s"
 
         with self.console.status(doing) as status:
 
-            def say(detail: str) -> None:
+            def show_detail(detail: str) -> None:
                 nonlocal said_at, began
-                status.update(f"{doing}: {detail} ({elapsed()})")
+                status.update(f"{doing}: {detail} ({format_elapsed()})")
                 now = time.monotonic()
                 if self.console.is_terminal or now - said_at < DETAIL_S:
                     return
                 said_at, began = now, True
-                self.tell(f"{doing}: {detail} ({elapsed()})")
+                self.print_message(f"{doing}: {detail} ({format_elapsed()})")
 
-            yield say if doing else _ignore_detail
+            yield show_detail if doing else _ignore_detail
         took = time.monotonic() - started
         self.seconds[name] = self.seconds.get(name, 0.0) + took
         if doing and (took > SHOWN_S or began):
-            self.tell(f"{doing}: done in {took:.0f} s")
+            self.print_message(f"{doing}: done in {took:.0f} s")
 
-    def summary(self) -> str:
+    def format_durations(self) -> str:
         """Return one line with the duration of each phase and the total."""
         parts = [f"{name} {took:.1f} s" for name, took in self.seconds.items()]
         return ", ".join([*parts, f"total {sum(self.seconds.values()):.1f} s"])

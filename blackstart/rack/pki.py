@@ -41,7 +41,7 @@ class _Issuer:
     key: ec.EllipticCurvePrivateKey
 
 
-def fill(directory: Path, topology: Topology) -> None:
+def generate_secrets(directory: Path, topology: Topology) -> None:
     """Write all secrets of a topology into ``directory`` (mode 0700), replacing nothing.
 
     Layout: ``ca.crt ca.key``; ``NAME.crt NAME.key`` of every machine and guest
@@ -164,3 +164,7 @@ def _write_key_pair(
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     _write(directory / f"{name}.key", private)
     _write(directory / f"{name}.crt", certificate.public_bytes(Encoding.PEM), mode=0o644)
+
+
+# Earlier names, which released versions exported.
+fill = generate_secrets

@@ -74,7 +74,7 @@ class MachinePower:
         await self._require_running().execute("system_reset")
         log.info("%s: reset", self.name)
 
-    async def press(self) -> None:
+    async def press_power_button(self) -> None:
         """Press the power button briefly, which asks the machine to shut down through ACPI."""
         await self._require_running().execute("system_powerdown")
         log.info("%s: power button", self.name)

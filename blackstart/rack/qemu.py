@@ -54,7 +54,7 @@ class Qemu:
         words = ["setpriv", "--pdeathsig", "KILL", "--", *command_line(machine, boot)]
         if load:
             words += ["-S", "-loadvm", SNAPSHOT]
-        log = boot.home.machine(name).directory / "qemu.log"
+        log = boot.home.machine_files(name).directory / "qemu.log"
         with contextlib.suppress(FileNotFoundError):
             qmp_socket(name).unlink()
         with log.open("w") as errors:

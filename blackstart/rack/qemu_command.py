@@ -57,7 +57,7 @@ def command_line(machine: Machine, boot: Boot) -> list[str]:
     The disks use ``no-flush``, so a flush in the machine reaches only the host's page cache. That
     is enough to survive a drill's power cut, which kills QEMU, but not a power cut of the host.
     """
-    files = boot.home.machine(machine.name)
+    files = boot.home.machine_files(machine.name)
     words = [
         str(boot.image.qemu),
         "-name",
@@ -112,7 +112,7 @@ def _disk_arguments(files: MachineFiles, image: Image) -> list[str]:
         ("root", "qcow2", files.root_disk, False),
         ("base", "raw", image.disk, True),
         ("data", "qcow2", files.data_disk, False),
-        ("seed", "raw", files.seed, True),
+        ("seed", "raw", files.seed_archive, True),
     ]
     for slot, (serial, form, path, read_only) in enumerate(disks, start=4):
         flag = "on" if read_only else "off"

@@ -84,7 +84,7 @@ def diagnose_silent_hosts(
 
 def _diagnose_machine(home: Home, machine: Machine) -> Reason:
     """Diagnose a machine from its serial console, because it accepts no login."""
-    log = home.machine(machine.name).serial_log
+    log = home.machine_files(machine.name).serial_log
     text = log.read_text("utf-8", errors="replace") if log.exists() else ""
     lines = [line.strip() for line in _CONTROL.sub("", text).split("\n")]
     last = next((line for line in reversed(lines) if line), "")
@@ -185,7 +185,7 @@ missed since the state was saved does not run during a drill.
 """
 
 
-def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
+def wait_until_ready(home: Home, topology: Topology, slowness: float, say: Say) -> None:
     """Wait until every machine and guest answers, and every machine reports that it is ready.
 
     Raises ``MachineError``, naming what is missing and why, if:
@@ -202,24 +202,30 @@ def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
         query = urlencode([("name", name) for name in waiting])
         opened = client.call("GET", f"/doors?{query}", timeout=slowness * client.SHORT_S)["open"]
         waiting = [name for name in waiting if name not in opened]
-        watch.saw(waiting)
+        watch.record_unready_hosts(waiting)
         watch.restart_failed(waiting, failed)
-        watch.ask_why(waiting)
+        watch.diagnose_if_stalled(waiting)
         if waiting:
             answering = f"{count - len(waiting)} of {count} hosts answer"
-            say(f"{answering}, waiting for {_first_names(waiting)}{watch.estimate()}{watch.why()}")
-        if watch.is_over():
+            say(
+                f"{answering}, waiting for {_first_names(waiting)}"
+                f"{watch.format_remaining_time()}{watch.likeliest_reason()}"
+            )
+        if watch.should_give_up():
             raise watch.error(waiting)
         if waiting:
             time.sleep(POLL_S)
     missing = _query_readiness(home, topology.machines, slowness * ASK_S)
     while missing:
-        watch.saw(missing)
+        watch.record_unready_hosts(missing)
         first, lacking = next(iter(missing.items()))
         lacking = lacking[:LACKING_CHARACTERS]
-        say(f"all {count} hosts answer, waiting for {first} ({lacking}){watch.estimate()}")
-        if not failed.restart(missing) and watch.is_over():
-            raise watch.unready(missing)
+        say(
+            f"all {count} hosts answer, waiting for {first} ({lacking})"
+            f"{watch.format_remaining_time()}"
+        )
+        if not failed.restart(missing) and watch.should_give_up():
+            raise watch.unready_machines_error(missing)
         time.sleep(POLL_S)
         left = [machine for machine in topology.machines if machine.name in missing]
         missing = _query_readiness(home, left, slowness * ASK_S)
@@ -229,11 +235,11 @@ def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
 def _query_readiness(home: Home, machines: Sequence[Machine], bound_s: float) -> Mapping[str, str]:
     """Return what each machine that is not ready is still waiting for, by its name."""
 
-    def lacks(machine: Machine) -> str:
+    def readiness_problem_of(machine: Machine) -> str:
         return _readiness_problem(home, machine, bound_s)
 
     with ThreadPoolExecutor(max_workers=len(machines)) as pool:
-        said = dict(zip(machines, pool.map(lacks, machines), strict=True))
+        said = dict(zip(machines, pool.map(readiness_problem_of, machines), strict=True))
     return {machine.name: lacking for machine, lacking in said.items() if lacking}
 
 
@@ -257,7 +263,7 @@ def _first_names(names: Sequence[str]) -> str:
 def _wait_until_idle(watch: _StartProgress) -> None:
     """Wait until the machines' load falls, because a machine that has just booted answers late."""
     deadline = time.monotonic() + watch.slowness * REST_S
-    while watch.demand() > AT_REST and time.monotonic() < deadline:
+    while watch.peak_cpu_demand() > AT_REST and time.monotonic() < deadline:
         time.sleep(POLL_S)
 
 
@@ -280,16 +286,16 @@ class _StartProgress:
     _polled_at: float = 0.0
     _restarted: bool = False
 
-    def saw(self, lacking: Collection[str] | Mapping[str, str]) -> None:
+    def record_unready_hosts(self, lacking: Collection[str] | Mapping[str, str]) -> None:
         """Record which hosts are not ready yet. Raises ``MachineError`` on a kernel panic."""
         now = time.monotonic()
         if lacking != self._lacking:
             self._lacking, self._news_at = lacking, now
             self._reasons, self._off, self._lost = (), frozenset(), False
-        if self.demand() > AT_REST:
+        if self.peak_cpu_demand() > AT_REST:
             self._worked_at = now
         for machine in self.topology.machines:
-            log = self.home.machine(machine.name).serial_log
+            log = self.home.machine_files(machine.name).serial_log
             if log.exists() and "Kernel panic" in log.read_text("utf-8", errors="replace"):
                 raise MachineError(f"{machine.name}: its kernel panicked", f"read the end of {log}")
 
@@ -309,7 +315,7 @@ class _StartProgress:
         self._restarted |= failed.restart(_query_readiness(self.home, asked, ASK_S))
         self._polled_at = time.monotonic()
 
-    def ask_why(self, silent: Sequence[str]) -> None:
+    def diagnose_if_stalled(self, silent: Sequence[str]) -> None:
         """Diagnose the hosts that do not answer, if there has been no progress for a while.
 
         If a guest is off in two diagnoses in a row although every machine answers, it is given up.
@@ -326,12 +332,12 @@ class _StartProgress:
         self._lost = whole and bool(off & self._off)
         self._off = off
 
-    def why(self) -> str:
+    def likeliest_reason(self) -> str:
         """Return the likeliest reason for the wait, or an empty string before a diagnosis."""
         first = next((reason for reason in self._reasons if reason.said), None)
         return f"; {first}" if first else ""
 
-    def demand(self) -> float:
+    def peak_cpu_demand(self) -> float:
         """Return the CPU demand of the busiest machine since the last call, in CPUs.
 
         Time spent waiting for a CPU is included (proc_pid_schedstat(5)), because other programs may
@@ -347,13 +353,13 @@ class _StartProgress:
         grown = (new - old for new, old in zip(wanted, before[1], strict=True))
         return max(grown, default=0.0) / (now - before[0])
 
-    def is_over(self) -> bool:
+    def should_give_up(self) -> bool:
         """Return whether waiting any longer is pointless."""
         now = time.monotonic()
         is_hung = now - max(self._news_at, self._worked_at) > self.slowness * REST_S
         return self._lost or is_hung or now - self._news_at > self.slowness * NOTHING_NEW_S
 
-    def estimate(self) -> str:
+    def format_remaining_time(self) -> str:
         """Return the estimated remaining time as text for the progress line."""
         left = self.slowness * USUAL_S - (time.monotonic() - self.began)
         return f", about {left / 60:.0f} min left" if left > 30 else ""
@@ -364,7 +370,7 @@ class _StartProgress:
         said = "".join(f"\n  {reason}" for reason in found)
         return MachineError(f"{', '.join(silent)} did not answer{said}", found[0].look)
 
-    def unready(self, lacking: Mapping[str, str]) -> MachineError:
+    def unready_machines_error(self, lacking: Mapping[str, str]) -> MachineError:
         """Build the error for a rack whose hosts all answer but whose machines do not
         become ready.
         """
@@ -421,3 +427,7 @@ def _set_clock(home: Home, machine: Machine, slowness: float) -> None:
         f"{machine.name}: its clock is still wrong after {slowness * CLOCK_LIMIT_S:.0f} s ({said})",
         command_line("rack up --fresh"),
     )
+
+
+# Earlier names, which released versions exported.
+wait = wait_until_ready

@@ -25,7 +25,7 @@ class Process:
     started: int
 
     @classmethod
-    def of(cls, pid: int) -> Process | None:
+    def from_pid(cls, pid: int) -> Process | None:
         """Return the running process with this id, or ``None`` if there is none or it
         is a zombie.
         """
@@ -37,24 +37,24 @@ class Process:
         return None if fields[0] == "Z" else cls(pid, int(fields[19]))
 
     @property
-    def alive(self) -> bool:
+    def is_running(self) -> bool:
         """Whether exactly this process is still running."""
-        return Process.of(self.pid) == self
+        return Process.from_pid(self.pid) == self
 
-    def end(self, grace: float) -> None:
+    def terminate(self, grace: float) -> None:
         """Send SIGTERM, then SIGKILL after ``grace`` seconds, and wait until the process ends.
 
         Raises ``RackError`` if it is still running 10 s after SIGKILL.
         """
         for sign, limit in ((signal.SIGTERM, grace), (signal.SIGKILL, 10.0)):
-            if not self.alive:
+            if not self.is_running:
                 return
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self.pid, sign)
             deadline = time.monotonic() + limit
-            while self.alive and time.monotonic() < deadline:
+            while self.is_running and time.monotonic() < deadline:
                 time.sleep(POLL_S)
-        if self.alive:
+        if self.is_running:
             raise RackError(
                 f"process {self.pid} survived SIGKILL",
                 "find out what the process is waiting for: ps -l",
@@ -81,9 +81,9 @@ class Record:
     kvm: bool = False
 
     @property
-    def alive(self) -> bool:
+    def is_controller_running(self) -> bool:
         """Whether the rack's controller process is still running."""
-        return self.controller is not None and self.controller.alive
+        return self.controller is not None and self.controller.is_running
 
     def write(self) -> None:
         """Write the record atomically."""
@@ -92,7 +92,7 @@ class Record:
         partial.write_text(json.dumps(asdict(self), indent=1))
         partial.replace(_record_path())
 
-    def files(self) -> Home:
+    def home_directory(self) -> Home:
         """Return the directory of this rack's secrets, disks and saved state."""
         return Home(Path(self.home))
 
@@ -113,7 +113,7 @@ def read() -> Record | None:
 
 def record_machine_process(name: str, pid: int) -> None:
     """Record a machine's QEMU process, in case the controller is killed."""
-    process = Process.of(pid)
+    process = Process.from_pid(pid)
     if process is not None:
         (RUNTIME / f"{name}.pid").write_text(json.dumps(asdict(process)))
 

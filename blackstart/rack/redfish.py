@@ -50,7 +50,7 @@ class PowerSwitch(Protocol):
     async def reset(self) -> None:
         """Reset the processor."""
 
-    async def press(self) -> None:
+    async def press_power_button(self) -> None:
         """Press the power button briefly."""
 
     async def off_for(self, seconds: float) -> None:
@@ -66,7 +66,7 @@ class Resources:
         self.system_path = f"{ROOT}/Systems/{machine.name}"
         self.manager_path = f"{ROOT}/Managers/BMC"
 
-    def resources(self) -> dict[str, Resource]:
+    def by_path(self) -> dict[str, Resource]:
         """Return every resource by its path."""
         systems, managers = f"{ROOT}/Systems", f"{ROOT}/Managers"
         return {
@@ -75,7 +75,7 @@ class Resources:
             systems: _collection_resource("ComputerSystem", systems, self.system_path),
             self.system_path: self.system(),
             managers: _collection_resource("Manager", managers, self.manager_path),
-            self.manager_path: self.manager(),
+            self.manager_path: self.manager_resource(),
         }
 
     def system(self) -> Resource:
@@ -104,7 +104,7 @@ class Resources:
             },
         }
 
-    def manager(self) -> Resource:
+    def manager_resource(self) -> Resource:
         """Return the ``Manager`` resource, which describes the BMC itself."""
         return {
             "@odata.id": self.manager_path,
@@ -222,7 +222,7 @@ RESETS: dict[str, tuple[PowerState, Callable[[PowerSwitch], Awaitable[None]]]] =
     "On": ("Off", lambda machine: machine.on()),
     "ForceOff": ("On", lambda machine: machine.off()),
     "ForceRestart": ("On", lambda machine: machine.reset()),
-    "GracefulShutdown": ("On", lambda machine: machine.press()),
+    "GracefulShutdown": ("On", lambda machine: machine.press_power_button()),
     "PowerCycle": ("On", lambda machine: machine.cycle()),
 }
 
@@ -234,15 +234,15 @@ class ManagementController:
         self.machine = machine
         self.shown = Resources(machine, tuple(RESETS))
 
-    async def show(self, request: web.Request) -> web.Response:
+    async def handle_get(self, request: web.Request) -> web.Response:
         """Handle a GET of any resource."""
         path = request.path.rstrip("/")
-        resource = self.shown.resources().get(path)
+        resource = self.shown.by_path().get(path)
         if resource is None:
             raise RedfishError(404, "ResourceMissingAtURI", f"there is no resource {path}")
         return web.json_response(resource, headers={"OData-Version": "4.0"})
 
-    async def change(self, request: web.Request) -> web.Response:
+    async def handle_patch(self, request: web.Request) -> web.Response:
         """Handle a PATCH of the system. Only the power restore policy is writable."""
         body = await _read_json_body(request)
         unknown = sorted(set(body) - {"PowerRestorePolicy"})
@@ -280,7 +280,7 @@ class ManagementController:
             "TimedPowerOn", "On", lambda machine: machine.off_for(float(seconds))
         )
 
-    async def swallow_next(self, _: web.Request) -> web.Response:
+    async def ignore_next_power_command(self, _: web.Request) -> web.Response:
         """Make the BMC report success for the next power command without executing it."""
         self.machine.swallow_next = True
         return web.Response(status=204)
@@ -317,7 +317,7 @@ async def _read_json_body(request: web.Request) -> dict[str, Any]:
     return body
 
 
-def application(
+def make_bmc_app(
     machine: PowerSwitch, password: str, more: Sequence[web.RouteDef] = ()
 ) -> web.Application:
     """Build the web application of one machine's BMC, with the extra routes in ``more``."""
@@ -339,12 +339,14 @@ def application(
     app = web.Application(middlewares=[render_errors, authenticate])
     actions = f"{controller.shown.system_path}/Actions"
     faults = f"{controller.shown.manager_path}/Actions/Oem"
-    app.router.add_patch(controller.shown.system_path, controller.change)
+    app.router.add_patch(controller.shown.system_path, controller.handle_patch)
     app.router.add_post(f"{actions}/ComputerSystem.Reset", controller.reset)
     app.router.add_post(f"{actions}/Oem/Blackstart.TimedPowerOn", controller.timed_power_on)
-    app.router.add_post(f"{faults}/Blackstart.SwallowNextPowerCommand", controller.swallow_next)
+    app.router.add_post(
+        f"{faults}/Blackstart.SwallowNextPowerCommand", controller.ignore_next_power_command
+    )
     app.add_routes(more)
-    app.router.add_get("/{path:.*}", controller.show)
+    app.router.add_get("/{path:.*}", controller.handle_get)
     return app
 
 
@@ -362,8 +364,14 @@ async def serve(
         name = f"{machine.name}-bmc"
         tls.load_cert_chain(secrets / f"{name}.crt", secrets / f"{name}.key")
         more = of_ups if machine.name == topology.ups else ()
-        runner = web.AppRunner(application(machines[machine.name], password, more), access_log=None)
+        runner = web.AppRunner(
+            make_bmc_app(machines[machine.name], password, more), access_log=None
+        )
         await runner.setup()
         await web.TCPSite(runner, str(machine.bmc_address), PORT, ssl_context=tls).start()
         runners.append(runner)
     return runners
+
+
+# Earlier names, which released versions exported.
+application = make_bmc_app

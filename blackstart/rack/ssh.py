@@ -17,7 +17,7 @@ ALIVE_S = 5
 ALIVE_COUNT = 4
 
 
-def arguments(
+def ssh_command_line(
     home: Home, address: IPv4Address, command: Sequence[str], *, terminal: bool = False
 ) -> list[str]:
     """Build the ssh command line for a machine, entering the rack's network if necessary.
@@ -32,13 +32,20 @@ def arguments(
         "BatchMode=yes",
         "IdentitiesOnly=yes",
         "LogLevel=ERROR",
-        f"UserKnownHostsFile={home.secrets / 'known_hosts'}",
+        f"UserKnownHostsFile={home.secrets_directory / 'known_hosts'}",
         "GlobalKnownHostsFile=none",
         f"ConnectTimeout={math.ceil(CONNECT_TIMEOUT_S * slowness)}",
         f"ServerAliveInterval={ALIVE_S}",
         f"ServerAliveCountMax={math.ceil(ALIVE_COUNT * slowness)}",
     ]
-    words = [*enter.nsenter_prefix(), "ssh", "-F", "none", "-i", str(home.secrets / "id_ed25519")]
+    words = [
+        *enter.nsenter_prefix(),
+        "ssh",
+        "-F",
+        "none",
+        "-i",
+        str(home.secrets_directory / "id_ed25519"),
+    ]
     for option in options:
         words += ["-o", option]
     words += ["-t"] if terminal else ["-T"]
@@ -84,10 +91,14 @@ def run(
     connection failed.
     """
     return subprocess.run(
-        arguments(home, address, ["sh"]),
+        ssh_command_line(home, address, ["sh"]),
         input=script,
         capture_output=True,
         text=True,
         timeout=timeout,
         check=False,
     )
+
+
+# Earlier names, which released versions exported.
+arguments = ssh_command_line

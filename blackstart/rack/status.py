@@ -58,13 +58,13 @@ class Status:
         """Return the status as JSON data with stable keys."""
         entry = self.record
         return {
-            "up": entry is not None and entry.alive,
+            "up": entry is not None and entry.is_controller_running,
             "healthy": self.healthy,
             "phase": entry.phase if entry else "down",
             "topology": entry.topology if entry else None,
             "clone": entry.clone if entry else None,
             "home": entry.home if entry else None,
-            "saved": entry is not None and entry.files().saved.exists(),
+            "saved": entry is not None and entry.home_directory().saved_state_marker.exists(),
             "kvm": self.kvm,
             "machines": self.machines,
             "problem": self.problem or None,
@@ -149,7 +149,9 @@ def add_applied_drift(now: Status) -> Status:
         why = f"the rack is {entry.phase}, and the power state of {keeper.name} is {power}"
         return replace(now, drift_unread=why)
     try:
-        done = ssh.run(entry.files(), keeper.address, print_marker_command(MARK), timeout=DRIFT_S)
+        done = ssh.run(
+            entry.home_directory(), keeper.address, print_marker_command(MARK), timeout=DRIFT_S
+        )
     except subprocess.TimeoutExpired:
         return replace(now, drift_unread=f"{keeper.name} gave no answer within {DRIFT_S:.0f} s")
     if done.returncode != 0:
@@ -176,9 +178,9 @@ def add_retried_starts(now: Status) -> Status:
             return now
         return replace(now, silent=tuple(name for name in names if name not in opened))
 
-    def of(machine: Machine) -> list[str]:
+    def retried_units_of(machine: Machine) -> list[str]:
         try:
-            done = ssh.run(entry.files(), machine.address, REPEATED, timeout=DRIFT_S)
+            done = ssh.run(entry.home_directory(), machine.address, REPEATED, timeout=DRIFT_S)
         except subprocess.TimeoutExpired:
             return []
         return done.stdout.split()
@@ -189,7 +191,7 @@ def add_retried_starts(now: Status) -> Status:
         if topology.guests_of(machine.name) and now.machines[machine.name]["power"] == "On"
     ]
     with ThreadPoolExecutor(max_workers=len(topology.machines)) as pool:
-        return replace(now, repeated=Counter(chain(*pool.map(of, hosts))))
+        return replace(now, repeated=Counter(chain(*pool.map(retried_units_of, hosts))))
 
 
 def running_host(name: str) -> tuple[Record, Machine, Guest | None]:
@@ -198,7 +200,7 @@ def running_host(name: str) -> tuple[Record, Machine, Guest | None]:
     Raises `HostError` if no rack is up or it has no such machine or guest.
     """
     entry = record.read()
-    if entry is None or not entry.alive:
+    if entry is None or not entry.is_controller_running:
         raise HostError("no rack is up", command_line("rack up"))
     topology = TOPOLOGIES[entry.topology]
     for machine in topology.machines:

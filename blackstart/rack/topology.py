@@ -61,7 +61,7 @@ class Guest:
     store: Store = "local"
 
     @property
-    def efi(self) -> bool:
+    def uses_efi(self) -> bool:
         """Whether the guest has OVMF firmware, an EFI disk and a cloud-init drive."""
         return self.kind == "qemu"
 
@@ -101,7 +101,7 @@ class Topology:
                 return machine
         raise KeyError(name)
 
-    def paced(self, slowness: float) -> Topology:
+    def with_scaled_leases(self, slowness: float) -> Topology:
         """Return a copy whose DHCP leases last ``slowness`` times as long."""
         return replace(self, lease_s=self.lease_s * math.ceil(slowness))
 

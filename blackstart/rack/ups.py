@@ -44,7 +44,7 @@ class _Console:
         self._file = file
         self._read = file.stat().st_size if file.exists() else 0
 
-    def words(self) -> list[str]:
+    def read_new_words(self) -> list[str]:
         with suppress(FileNotFoundError), self._file.open("rb") as file:
             file.seek(self._read)
             whole = file.read().rpartition(b"\n")[0]
@@ -78,7 +78,7 @@ class Outage:
         self._was_on: dict[str, bool] = {}
 
     @property
-    def low(self) -> bool:
+    def is_battery_low(self) -> bool:
         """Whether the UPS signals a low battery."""
         return not self.mains and self.left_s <= self.order.traits.low_s
 
@@ -86,36 +86,36 @@ class Outage:
         """Advance the simulated outage to ``now``: drain the battery, play due steps, switch
         outlets.
         """
-        was_low = self.low
+        was_low = self.is_battery_low
         if not self.mains and self.lit:
             self.left_s = max(self.left_s - (now - self._now), 0.0)
-        self.watch(now)
+        self.update_machine_states(now)
         while self.steps and self._is_due(self.steps[0]):
             self._apply_step(self.steps.pop(0))
-        if self.low and not was_low:
+        if self.is_battery_low and not was_low:
             self._record_change(SUPPLY, "low")
         await self._switch_outlets()
 
-    def watch(self, now: float) -> None:
+    def update_machine_states(self, now: float) -> None:
         """Update each machine's state from its console and its power switch."""
         self._now = now
         for name, machine in self._machines.items():
-            for word in self._consoles[name].words():
+            for word in self._consoles[name].read_new_words():
                 if word == "cut":
                     self._receive_cut_command()
                 elif word in {"running", "stopping"} and self.states[name] != "dark":
-                    self.become(name, word)
+                    self.record_machine_state(name, word)
             if machine.state == "Off" and self.states[name] != "dark":
-                self.become(name, "off")
+                self.record_machine_state(name, "off")
 
-    def become(self, name: str, state: str) -> None:
+    def record_machine_state(self, name: str, state: str) -> None:
         """Record a machine's state."""
         if self.states[name] != state:
             self.states[name] = state
             self.restarted.add(name)
             self._record_change(name, state)
 
-    def since(self, who: str | None = None) -> float:
+    def seconds_since_change(self, who: str | None = None) -> float:
         """Return the seconds since the last state change of ``who``, or of any machine or UPS."""
         times = (it.at_s for it in self.changes if who in (None, it.who))
         return self._now - max(times, default=0.0)
@@ -127,8 +127,8 @@ class Outage:
             return False
         # Only a machine that has run all the time can have a delay or a timer pending.
         if self.restarted != set(self.states):
-            return self.since() >= self.order.quiet_s
-        return "running" not in self.states.values() or self.since() >= POLLS_S
+            return self.seconds_since_change() >= self.order.quiet_s
+        return "running" not in self.states.values() or self.seconds_since_change() >= POLLS_S
 
     def _is_due(self, step: PowerStep) -> bool:
         if self._counts_from is None:
@@ -136,7 +136,7 @@ class Outage:
             if runs or (step.once_dark and self.lit):
                 return False
             awaited = SUPPLY if step.once_dark else step.while_stopping
-            began_at = self._now - self.since(awaited) if awaited else 0.0
+            began_at = self._now - self.seconds_since_change(awaited) if awaited else 0.0
             self._counts_from = max(self._stepped_at, began_at)
         return self._now >= self._counts_from + step.after_s
 
@@ -150,11 +150,11 @@ class Outage:
 
     def _receive_cut_command(self) -> None:
         self._record_change(SUPPLY, "ordered")
-        if self._obeys and self._ordered_at is None:
+        if self._accepts_shutdown_command and self._ordered_at is None:
             self._ordered_at = self._now
 
     @property
-    def _obeys(self) -> bool:
+    def _accepts_shutdown_command(self) -> bool:
         return self.order.traits.cycles_on_mains or not self.mains
 
     async def _switch_outlets(self) -> None:
@@ -162,7 +162,7 @@ class Outage:
         cut = not self.mains and self.left_s == 0
         if ordered_at is not None and self._now >= ordered_at + traits.off_delay_s:
             self._ordered_at = None
-            if self._obeys:
+            if self._accepts_shutdown_command:
                 cut, self._light_at = True, ordered_at + traits.on_delay_s
         if cut and self.lit:
             self.lit = False
@@ -170,7 +170,7 @@ class Outage:
             for name, machine in self._machines.items():
                 self._was_on[name] = machine.state == "On"
                 await machine.off()
-                self.become(name, "dark")
+                self.record_machine_state(name, "dark")
         elif not self.lit and self.mains and self._now >= self._light_at:
             self.lit = True
             self._record_change(SUPPLY, "lit")
@@ -179,7 +179,7 @@ class Outage:
                 starts = policy == "AlwaysOn" or (policy == "LastState" and self._was_on[name])
                 if starts:
                     await machine.on()
-                self.become(name, "booting" if starts else "off")
+                self.record_machine_state(name, "booting" if starts else "off")
 
     def _record_change(self, who: str, state: str) -> None:
         self.changes.append(Change(at_s=round(self._now, 1), who=who, state=state))
@@ -201,18 +201,20 @@ class Ups:
         self._task: asyncio.Task[None] | None = None
 
     @property
-    def course(self) -> Course:
+    def outage_progress(self) -> Course:
         """The progress of the latest simulated outage."""
         if self._course.phase == "playing" and self._outage is not None:
             return self._course.model_copy(update={"changes": tuple(self._outage.changes)})
         return self._course
 
-    def variables(self) -> Mapping[str, object]:
+    def nut_variables(self) -> Mapping[str, object]:
         """Return the variables that NUT's driver reads from the UPS (nut-names.txt)."""
         outage = self._outage if self._course.phase == "playing" else None
         traits = outage.order.traits if outage else Traits()
         left_s = outage.left_s if outage else traits.runtime_s
-        status = "OL" if outage is None or outage.mains else "OB LB" if outage.low else "OB"
+        status = (
+            "OL" if outage is None or outage.mains else "OB LB" if outage.is_battery_low else "OB"
+        )
         return {
             "battery.charge": round(100 * left_s / max(traits.runtime_s, 1.0)),
             "battery.charge.low": round(100 * traits.low_s / max(traits.runtime_s, 1.0)),
@@ -225,7 +227,7 @@ class Ups:
             "ups.status": status,
         }
 
-    def play(self, order: Order) -> None:
+    def start_outage(self, order: Order) -> None:
         """Start a simulated outage. Raises `MachineError` until the previous one is over and
         restored.
         """
@@ -235,11 +237,11 @@ class Ups:
         self._course, self._asked = Course(phase="playing"), asyncio.Event()
         self._task = asyncio.create_task(self._run(self._outage))
 
-    def restore(self) -> None:
+    def end_outage(self) -> None:
         """End the simulated outage, if there is one, and bring every machine back."""
         self._asked.set()
 
-    async def forget(self) -> None:
+    async def discard_outage(self) -> None:
         """Cancel the simulated outage without restoring, because the machines are reset
         or stopped.
         """
@@ -280,7 +282,7 @@ class Ups:
 
     async def _restore_site(self, outage: Outage, now: Callable[[], float]) -> None:
         """Restore the site as a person would: cancel a pending shutdown, and switch machines on."""
-        outage.watch(now())
+        outage.update_machine_states(now())
         untouched = [name for name in self._machines if name not in outage.restarted]
         if untouched and not outage.mains:
             # A monitor that loses its server while it believes in the battery stops its machine.
@@ -291,23 +293,23 @@ class Ups:
             except MachineError as error:  # it has begun to stop meanwhile
                 log.warning("%s", error.problem)
         needs_s = POLLS_S if untouched else 0.0
-        while set(outage.states.values()) != {"running"} or outage.since() < needs_s:
+        while set(outage.states.values()) != {"running"} or outage.seconds_since_change() < needs_s:
             for name in self._machines:
                 await self._power_cycle_if_down(outage, name)
             await asyncio.sleep(TICK_S)
-            outage.watch(now())
+            outage.update_machine_states(now())
 
     async def _power_cycle_if_down(self, outage: Outage, name: str) -> None:
         """Power-cycle a machine that is off or hangs."""
         machine = self._machines[name]
-        hangs = outage.states[name] != "running" and outage.since(name) > STOP_S
+        hangs = outage.states[name] != "running" and outage.seconds_since_change(name) > STOP_S
         if machine.state == "On" and not hangs:
             return
         with suppress(MachineError):  # it is tried again
             await machine.off()
-            outage.become(name, "off")
+            outage.record_machine_state(name, "off")
             await machine.on()
-            outage.become(name, "booting")
+            outage.record_machine_state(name, "booting")
             self._update_progress(
                 switched_on=tuple(dict.fromkeys((*self._course.switched_on, name)))
             )

@@ -38,19 +38,19 @@ class Cable:
         self._server: asyncio.Server | None = None
         self._open: set[asyncio.StreamWriter] = set()
 
-    async def plug(self, address: str, port: int = PORT) -> int:
+    async def start_listening(self, address: str, port: int = PORT) -> int:
         """Start listening, and return the port."""
         self._server = await asyncio.start_server(self._serve_connection, address, port)
         return int(self._server.sockets[0].getsockname()[1])
 
-    def hang_up(self) -> None:
+    def drop_connections(self) -> None:
         """Drop all connections, so that a machine restored from a saved state reconnects."""
         for writer in self._open:
             writer.transport.abort()
 
-    def unplug(self) -> None:
+    def stop_listening(self) -> None:
         """Stop listening."""
-        self.hang_up()
+        self.drop_connections()
         if self._server is not None:
             self._server.close()
 
@@ -70,35 +70,37 @@ class Cable:
             return "ERR FEATURE-NOT-CONFIGURED\n"
         if words != ["LIST", "VAR", UPS]:
             return "ERR UNKNOWN-COMMAND\n"
-        rows = (f'VAR {UPS} {key} "{value}"\n' for key, value in self._ups.variables().items())
+        rows = (f'VAR {UPS} {key} "{value}"\n' for key, value in self._ups.nut_variables().items())
         return f"BEGIN LIST VAR {UPS}\n{''.join(rows)}END LIST VAR {UPS}\n"
 
 
 def routes(ups: Ups) -> list[web.RouteDef]:
     """Return the HTTP routes through which the harness controls the UPS on the NAS's BMC."""
 
-    async def show(_: web.Request) -> web.Response:
-        return web.json_response({"Id": "Ups", "Course": ups.course.model_dump(mode="json")})
+    async def get_outage_progress(_: web.Request) -> web.Response:
+        return web.json_response(
+            {"Id": "Ups", "Course": ups.outage_progress.model_dump(mode="json")}
+        )
 
-    async def play(request: web.Request) -> web.Response:
+    async def start_outage(request: web.Request) -> web.Response:
         try:
             order = Order.model_validate_json(await request.read())
             check_history(order.history)
-            ups.play(order)
+            ups.start_outage(order)
         except (ValidationError, ValueError) as error:
             raise RedfishError(400, "ActionParameterValueError", str(error)) from error
         except MachineError as error:
             raise RedfishError(409, "PowerStateConflict", error.problem) from error
         return web.Response(status=204)
 
-    async def restore(_: web.Request) -> web.Response:
-        ups.restore()
+    async def end_outage(_: web.Request) -> web.Response:
+        ups.end_outage()
         return web.Response(status=204)
 
     return [
-        web.get(PATH, show),
-        web.post(f"{PATH}/Play", play),
-        web.post(f"{PATH}/Restore", restore),
+        web.get(PATH, get_outage_progress),
+        web.post(f"{PATH}/Play", start_outage),
+        web.post(f"{PATH}/Restore", end_outage),
     ]
 
 

@@ -93,7 +93,7 @@ def _build_restore_point(
     archived = ArchivedGuest(config=seen.value.config, drives=seen.value.drives)
     # A backup server reports the size of the disks; a backup file only reports its own size.
     size = volume.size if ":backup/vm/" in volume.volid or ":backup/ct/" in volume.volid else None
-    disk = archived.disk if archived.disk is not None else size
+    disk = archived.max_disk_bytes if archived.max_disk_bytes is not None else size
     if disk is None:
         why = f"{volume.volid} does not record the disk sizes of {guest}"
         tool = "qm" if row.kind == "qemu" else "pct"
@@ -107,9 +107,9 @@ def _build_restore_point(
         archive=volume.volid,
         made_at=volume.made_at or 0.0,
         readers=readers,
-        memory=archived.memory(row.kind),
+        memory=archived.max_memory_bytes(row.kind),
         disk=disk,
-        left_out=archived.left_out,
+        left_out=archived.options_to_remove,
         cards=archived.cards,
-        agent=archived.agent,
+        agent=archived.can_run_commands,
     )

@@ -127,7 +127,7 @@ class Isolation(Record):
     capture: Capture | None
 
     @property
-    def holds(self) -> bool:
+    def is_intact(self) -> bool:
         """Return whether the network is still fully isolated."""
         if self.refused is None or self.capture is None:
             return False
@@ -171,7 +171,7 @@ class DeclaredEndpoint(Record):
     port: int
     tcp: bool = True
 
-    def is_kept(self, sockets: Iterable[Listening], own: Iterable[str]) -> bool:
+    def is_served_by(self, sockets: Iterable[Listening], own: Iterable[str]) -> bool:
         """Return whether one of a copy's listening sockets serves this endpoint.
 
         ``own`` are the guest's addresses. A socket that is bound to another of them does not count:
@@ -235,7 +235,7 @@ def find_copy_problems(inventory: Inventory, guest: str, facts: CopyFacts) -> tu
         found += [
             f"{name}: nothing listens on port {promise.port}"
             for name, promise in declared_endpoints(inventory, guest).items()
-            if not promise.is_kept(running.sockets, every)
+            if not promise.is_served_by(running.sockets, every)
         ]
         if running.read_only:
             found.append("the copy's root file system is read-only")

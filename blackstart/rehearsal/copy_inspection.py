@@ -193,14 +193,18 @@ class CopiesAsked:
 
     def settled(self) -> bool:
         """Poll the copies; return whether all are finished or the isolation has failed."""
-        return not self.is_cut_off() or self.ask_all()
+        return not self.is_cut_off() or self.poll_all()
 
     def waiting_for(self) -> str:
         """Describe what each unfinished copy lacked when it was last queried."""
-        waiting = (it.point.guest for it in self.rehearsal.turn.copies if not self.is_over(it))
-        return "; ".join(f"the copy of {guest} {self.missing(guest)}" for guest in waiting)
+        waiting = (
+            it.point.guest for it in self.rehearsal.turn.copies if not self.is_done_polling(it)
+        )
+        return "; ".join(
+            f"the copy of {guest} {self.describe_pending_step(guest)}" for guest in waiting
+        )
 
-    def missing(self, guest: str) -> str:
+    def describe_pending_step(self, guest: str) -> str:
         """Describe what a copy is still expected to do, such as "to boot" or "to stay up"."""
         facts = self.facts.get(guest)
         if facts is None:
@@ -210,24 +214,26 @@ class CopiesAsked:
         problems = find_copy_problems(self.site.inventory, guest, facts)
         return f"to be ready ({'; '.join(problems)})" if problems else "to stay up"
 
-    def ask_all(self) -> bool:
+    def poll_all(self) -> bool:
         """Poll the unfinished copies, and return whether all are finished."""
         copies = self.rehearsal.turn.copies
         for copy in copies:
-            if not self.is_over(copy):
+            if not self.is_done_polling(copy):
                 self._poll_copy(copy)
-        return all(map(self.is_over, copies))
+        return all(map(self.is_done_polling, copies))
 
-    def was_well(self, guest: str) -> bool:
+    def was_ever_healthy(self, guest: str) -> bool:
         """Return whether the guest's copy has been healthy at some point."""
         return guest in self.facts and self.facts[guest].well_at is not None
 
-    def is_holding(self) -> bool:
+    def is_any_in_hold_time(self) -> bool:
         """Return whether any copy is healthy but still in its hold time."""
-        once = (name for name, it in self.facts.items() if self.was_well(name) and not it.stayed)
+        once = (
+            name for name, it in self.facts.items() if self.was_ever_healthy(name) and not it.stayed
+        )
         return any(map(self._has_final_state, once))
 
-    def is_over(self, copy: Copy) -> bool:
+    def is_done_polling(self, copy: Copy) -> bool:
         """Return whether there is no need to keep polling a copy.
 
         That is so if it never ran, has stayed healthy, or cannot work because a guest that it needs
@@ -248,7 +254,7 @@ class CopiesAsked:
         again = well_at is not None and self._has_final_state(guest)
         if well_at is not None and again and now < well_at + self.site.inventory.hold:
             return
-        self.facts[guest] = found = self.ask(copy)
+        self.facts[guest] = found = self.read_copy_facts(copy)
         if found.interfaces.known:
             self._up_at.setdefault(guest, self.site.clock.monotonic())
         well = self._has_final_state(guest) and found.interfaces.known
@@ -272,7 +278,7 @@ class CopiesAsked:
             return True
         seen = parse_isolation(result.stdout, (copy.vmid for copy in self.rehearsal.turn.copies))
         self.network[host] = Observed(source=source, value=seen)
-        return seen.holds
+        return seen.is_intact
 
     def _has_final_state(self, guest: str) -> bool:
         facts = self.facts.get(guest)
@@ -285,7 +291,7 @@ class CopiesAsked:
         known = facts.interfaces.known and facts.running.known
         return known and not find_copy_problems(self.site.inventory, guest, facts)
 
-    def ask(self, copy: Copy) -> CopyFacts:
+    def read_copy_facts(self, copy: Copy) -> CopyFacts:
         """Read the current facts of a copy."""
         kind = copy.point.kind
         found: Observed[dict[str, tuple[str, ...]]] = self._read_fact(

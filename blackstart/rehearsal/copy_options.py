@@ -33,7 +33,7 @@ class Allowed:
     value: str = "[^,=]*"
 
     @property
-    def item(self) -> str:
+    def item_pattern(self) -> str:
         """Return the pattern for one item of the option's list."""
         free = " ".join(part for part in self.parts.split() if "=" not in part)
         limited = [part for part in self.parts.split() if "=" in part]
@@ -42,7 +42,7 @@ class Allowed:
     @property
     def line(self) -> str:
         """Return the pattern for a whole configuration line."""
-        value = f"({self.item}(,|$))*" if self.parts else f"({self.value})"
+        value = f"({self.item_pattern}(,|$))*" if self.parts else f"({self.value})"
         return f"{_names_pattern(self.names)}: {value}"
 
 
@@ -153,7 +153,7 @@ def disallowed_parts(tool: CopyTool, key: str, value: str) -> tuple[str, ...]:
         return () if re.fullmatch(option.value, value) else (key,)
     names = []
     for item in value.split(","):
-        if re.fullmatch(option.item, item):
+        if re.fullmatch(option.item_pattern, item):
             continue
         named = re.match("([A-Za-z0-9_-]+)=", item)
         if named is None or f" {named[0]}" in option.parts:

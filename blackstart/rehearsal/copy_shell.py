@@ -133,7 +133,7 @@ class InsideCopy:
         command = f"{shlex.join(['set', '--', *arguments])}\n{script}"
         return inside.run(f"copy {self.copy.vmid}", command, timeout_s=timeout_s, data=data)
 
-    def reboot(self, within_s: int) -> None:
+    def start_reboot(self, within_s: int) -> None:
         """Begin to reboot the copy in the background, logging errors to its claim file.
 
         The reboot runs in a unit with the same name as the restore's, so the undo stops it too.
@@ -153,7 +153,7 @@ class InsideCopy:
         if not result.ok:
             raise Rejected(result.stderr.strip() or f"exit {result.exit_code}")
 
-    def rebooted(self) -> list[str] | None:
+    def poll_reboot_output(self) -> list[str] | None:
         """Return the reboot's output, or ``None`` until it ends. Raises ``DriverError``."""
         line = (
             f"! systemctl is-active --quiet {self._restore_unit} && tail -n 20 "
@@ -168,7 +168,7 @@ class InsideCopy:
 
     @property
     def _restore_unit(self) -> str:
-        return DestroyCopy(vmid=self.copy.vmid, mark=self.mark).restoring
+        return DestroyCopy(vmid=self.copy.vmid, mark=self.mark).restore_unit_name
 
     @property
     def _guarded_runner(self) -> CommandRunner:

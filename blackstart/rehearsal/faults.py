@@ -94,7 +94,7 @@ class Rehearsal(HostFault):
         """Return nothing, because a rehearsal must not affect the running site."""
         return ()
 
-    def prior(self, site: Site) -> Mapping[str, Any]:
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Return no prior state, because each copy is identified by its own mark."""
         return {}
 
@@ -121,7 +121,7 @@ class Rehearsal(HostFault):
         """Wait until all restores have ended. Raises ``TimedOut`` after 12 hours."""
         waiting = [step for step in steps if isinstance(step, RestoreCopy)]
 
-        def ended() -> bool | None:
+        def all_restores_ended() -> bool | None:
             while waiting:
                 if site.runner.run(
                     self.target, waiting[0].under_way(), timeout_s=LOOK_TIMEOUT_S
@@ -130,7 +130,10 @@ class Rehearsal(HostFault):
                 del waiting[0]
             return True
 
-        if wait_for(site.clock, ended, bound_s=RESTORE_BOUND_S, poll_s=RESTORE_POLL_S) is None:
+        if (
+            wait_for(site.clock, all_restores_ended, bound_s=RESTORE_BOUND_S, poll_s=RESTORE_POLL_S)
+            is None
+        ):
             raise TimedOut(f"{self.target}: timed out while restoring the copy {waiting[0].vmid}")
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:

@@ -72,7 +72,9 @@ class FileRestore(HostFault):
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Check that the restore command is running or has finished."""
-        seen = site.runner.run(self.target, self.step.ended(), timeout_s=LOOK_TIMEOUT_S)
+        seen = site.runner.run(
+            self.target, self.step.exit_status_command(), timeout_s=LOOK_TIMEOUT_S
+        )
         state = seen.stdout.strip()
         detail = f"{self.target}: status of the restore command: {state or 'not found'}"
         return Proof(state not in ("", "lost"), detail)
@@ -105,7 +107,7 @@ class FilesAsked:
         """Return whether the command has finished; if it succeeded, inspect the restored files."""
         now = self.site.clock.monotonic()
         self._began = now if self._began is None else self._began
-        ended = self._read_output(self.restore.step.ended())
+        ended = self._read_output(self.restore.step.exit_status_command())
         found = RestoredFiles(ended=ended, took_s=now - self._began)
         self.found[self.restore.declared_as] = found
         if ended.value is None or ended.value == "running":

@@ -128,7 +128,7 @@ class RestoreFiles(Change):
             f'--setenv=INTO={self.files} --setenv=HOME="$HOME" {given} sh -c {quoted}'
         )
 
-    def ended(self) -> str:
+    def exit_status_command(self) -> str:
         """Return a command that prints the exit status, or ``full``, ``running`` or ``lost``."""
         return (
             f"cat {self.directory}/ended 2>/dev/null || {{ [ -d {self.directory} ] && "

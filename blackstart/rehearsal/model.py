@@ -49,7 +49,7 @@ class ArchivedGuest(ArchivedConfig):
         return {key: it for key, it in mounts.items() if not it.get("volume", "").startswith("/")}
 
     @property
-    def volumes(self) -> tuple[str, ...]:
+    def backed_up_disk_keys(self) -> tuple[str, ...]:
         """Return the keys of the disks whose data is in the backup.
 
         A container's mount point is included only with ``backup=1``, which is off by default.
@@ -62,7 +62,7 @@ class ArchivedGuest(ArchivedConfig):
         return (*self.drives, *saved)
 
     @property
-    def disk(self) -> int | None:
+    def max_disk_bytes(self) -> int | None:
         """Return the bytes that a restore needs if every disk is full; ``None`` if a size is
         missing.
 
@@ -77,7 +77,7 @@ class ArchivedGuest(ArchivedConfig):
     @property
     def cards(self) -> dict[str, str]:
         """Return each NIC's settings without its network; for a VM, these are its model and MAC."""
-        allowed = re.compile(f"(?!bridge=){CARDS[self._tool].item}")
+        allowed = re.compile(f"(?!bridge=){CARDS[self._tool].item_pattern}")
         return {
             key: ",".join(filter(allowed.fullmatch, text.split(",")))
             for key, text in sorted(self.config.items())
@@ -85,17 +85,17 @@ class ArchivedGuest(ArchivedConfig):
         }
 
     @property
-    def agent(self) -> bool:
+    def can_run_commands(self) -> bool:
         """Return whether commands can be run inside a copy; always true for a container."""
         enabled = properties(self.config.get("agent", ""), "enabled").get("enabled", "")
         return self._tool == "pct" or enabled.lower() in _TRUE
 
-    def memory(self, kind: str) -> int:
+    def max_memory_bytes(self, kind: str) -> int:
         """Return the guest's maximum memory in bytes."""
         return memory_mib(kind, self.config)[1] * MIB
 
     @property
-    def left_out(self) -> tuple[str, ...]:
+    def options_to_remove(self) -> tuple[str, ...]:
         """Return the options to remove from a copy: disallowed ones, and disks not in the backup.
 
         A sub-option is named ``key.name``.
@@ -106,7 +106,7 @@ class ArchivedGuest(ArchivedConfig):
     def _options_to_remove(self, key: str) -> tuple[str, ...]:
         text = self.config[key]
         if re.fullmatch(DISKS[self._tool], key) and not re.fullmatch(READ_ONLY_MEDIUM, text):
-            if key not in self.volumes and not _CLOUD_INIT.fullmatch(text):
+            if key not in self.backed_up_disk_keys and not _CLOUD_INIT.fullmatch(text):
                 return (key,)
             # The restore replaces the disk with a new volume, even if it was a host disk.
             parts = properties(text, "volume") | {"volume": "store:new"}
@@ -125,7 +125,8 @@ class Point(Record):
     - ``vmid``, ``node``: those of the running guest.
     - ``readers``: the hosts that can read the backup.
     - ``made_at``: the backup's Unix time.
-    - ``cards``, ``left_out``, ``agent``: as in ``ArchivedGuest``.
+    - ``cards``, ``left_out``, ``agent``: the ``cards``, ``options_to_remove`` and
+      ``can_run_commands`` of ``ArchivedGuest``.
 
     Sizes are in bytes.
     """

@@ -81,7 +81,9 @@ def free_ids(proxmox: ProxmoxFacts, start: int) -> Iterator[int]:
 def possible_dependencies(graph: BootGraph, guests: Collection[str]) -> frozenset[str]:
     """Return all other guests that these guests depend on, including every alternative."""
     needs = _Dependencies(graph)
-    return frozenset(other for guest in guests for other in needs.of(guest)) - {*guests}
+    return frozenset(
+        other for guest in guests for other in needs.transitive_dependencies(guest)
+    ) - {*guests}
 
 
 def points_surviving_host_loss(
@@ -128,7 +130,7 @@ def plan(  # noqa: PLR0913 - the last two are optional
     whole = {it.guest: it for it in points if it.guest in left or it.guest in along}
     turns: list[Turn] = []
     # First place each guest together with its dependencies, then the remaining ones alone.
-    for group_of in (needs.of, _no_dependencies):
+    for group_of in (needs.transitive_dependencies, _no_dependencies):
         while left:
             fillings = [_fill_host(room, left, whole, group_of) for room in rooms]
             best = max(fillings, key=lambda it: it.sort_key(left), default=None)
@@ -167,7 +169,7 @@ class _Dependencies:
         outside = [it.id for it in servers if it.guest is None]
         self._unreachable = outside if len(outside) < len(servers) else []
 
-    def of(self, guest: str) -> frozenset[str]:
+    def transitive_dependencies(self, guest: str) -> frozenset[str]:
         """Return all guests that this guest depends on, directly or indirectly."""
         if guest not in self._known:
             part = f"guest/{guest}"
@@ -183,7 +185,7 @@ class _Dependencies:
 
         The result is empty if it would work without them.
         """
-        absent = self.of(guest) - {*there}
+        absent = self.transitive_dependencies(guest) - {*there}
         part = f"guest/{guest}"
         if not absent or part not in self._ready_without(frozenset()):
             return ()
@@ -196,7 +198,9 @@ class _Dependencies:
 
         Among alternatives, those that come earlier in ``usable`` are preferred.
         """
-        others = {other for guest in guests for other in self.of(guest)} - {*guests}
+        others = {other for guest in guests for other in self.transitive_dependencies(guest)} - {
+            *guests
+        }
         for name in (*sorted(others - {*usable}), *reversed(usable)):
             there = {*guests, *others} - {name}
             if not any(self.missing_dependencies(guest, there) for guest in guests):
@@ -230,7 +234,7 @@ class _CandidateBatch:
         own = sum(point.node == self.room.host for point in done)
         return bool(done) and self.room.willing, len(done), own
 
-    def add(self, group: Sequence[Point]) -> None:
+    def add_group_if_it_fits(self, group: Sequence[Point]) -> None:
         """Add all guests of the group, or none if they do not all fit."""
         memory, free, stores = self.memory, dict(self.free), dict(self.stores)
         for point in group:
@@ -267,7 +271,7 @@ def _fill_host(
     filling = _CandidateBatch(room=room, memory=room.memory, free=free)
     for guest in left:
         group = ({*group_of(guest), guest} & whole.keys()) - filling.stores.keys()
-        filling.add([whole[name] for name in sorted(group)])
+        filling.add_group_if_it_fits([whole[name] for name in sorted(group)])
     return filling
 
 
@@ -285,7 +289,9 @@ def _build_batch(
             vmid=next(ids),
             store=filling.stores[name],
             without=needs.missing_dependencies(name, filling.stores),
-            needed_by=tuple(it for it in asked if name in along and name in needs.of(it)),
+            needed_by=tuple(
+                it for it in asked if name in along and name in needs.transitive_dependencies(it)
+            ),
         )
         for name, point in whole.items()
         if name in filling.stores

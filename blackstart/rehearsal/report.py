@@ -26,7 +26,7 @@ LONGEST_LINE = 400
 _STYLES = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 
 
-def document(
+def plan_as_json(
     plan: RehearsalPlan, inventory: Inventory, now: float, expected: Sequence[Expectation] = ()
 ) -> Mapping[str, Any]:
     """Return the plan as JSON-compatible data, with sizes in bytes and Unix times."""
@@ -53,7 +53,7 @@ def document(
     }
 
 
-def show(
+def print_plan(
     console: Console,
     plan: RehearsalPlan,
     inventory: Inventory,
@@ -61,7 +61,7 @@ def show(
     expected: Sequence[Expectation] = (),
 ) -> None:
     """Print the plan: each batch, then each refused guest with its remedy."""
-    print_lines(console, lines(plan, inventory, now, expected))
+    print_lines(console, plan_lines(plan, inventory, now, expected))
 
 
 def show_nothing_changed(console: Console) -> None:
@@ -83,7 +83,7 @@ def show_restores(console: Console, inventory: Inventory, names: Iterable[str]) 
         print_line(console, "restore", where, "bold")
 
 
-def lines(
+def plan_lines(
     plan: RehearsalPlan, inventory: Inventory, now: float, expected: Sequence[Expectation] = ()
 ) -> Iterator[tuple[str, str, str]]:
     """Yield the plan as (label, text, style). ``expected`` has the forecast of each batch."""
@@ -192,9 +192,9 @@ def upgrade_outcomes(
     untried = Outcome(Verdict.UNPROVEN, "the rehearsal ended before the upgrade finished", Trial())
     found = {guest: untried for guest, it in upgrades.items() if not it.is_empty}
     for drill in drills:
-        began, ended = drill.at("fault.injecting"), drill.at("fault.injected")
+        began, ended = drill.time_of_step("fault.injecting"), drill.time_of_step("fault.injected")
         restore = {} if began is None or ended is None else {"restore": round(ended - began, 1)}
-        notes = (entry.data for entry in drill.own if "trial" in entry.data)
+        notes = (entry.data for entry in drill.drill_entries if "trial" in entry.data)
         trials = {it["guest"]: Trial.model_validate(it["trial"]) for it in notes}
         for judged in drill.judgements:
             if judged.name == JUDGEMENT and judged.target in found:
@@ -237,3 +237,9 @@ def upgrades_document(
             entry["notes"] = [*upgrade.notes, *outcome.trial.notes]
         guests[guest] = entry
     return {"upgrades": guests}
+
+
+# Earlier names, which released versions exported.
+document = plan_as_json
+show = print_plan
+lines = plan_lines

@@ -161,14 +161,14 @@ class RestoreCopy(Change):
         )
         return (
             f"mkdir -p {CLAIMS} && : >{log} && sync {log} {CLAIMS} && systemd-run --quiet "
-            f"--collect --unit={self._undo_step.restoring} "
+            f"--collect --unit={self._undo_step.restore_unit_name} "
             f"--property=RuntimeMaxSec={RESTORE_BOUND_S} "
             f"sh -c '{restore} >>{log} 2>&1 || echo {NOT_RESTORED} >>{log}'"
         )
 
     def under_way(self) -> str:
         """Return a shell test that succeeds while the restore is running."""
-        return f"systemctl is-active --quiet {self._undo_step.restoring}"
+        return f"systemctl is-active --quiet {self._undo_step.restore_unit_name}"
 
     def undo(self) -> tuple[DestroyCopy, ...]:
         return (self._undo_step,)

@@ -63,7 +63,7 @@ class DestroyCopy(Undo):
     tool: CopyTool = "qm"
 
     @property
-    def restoring(self) -> str:
+    def restore_unit_name(self) -> str:
         """Return the name of the transient unit that restores the copy."""
         return f"{self.mark}.service"
 
@@ -88,7 +88,7 @@ class DestroyCopy(Undo):
 
     def by_hand(self) -> str:
         return (
-            f"if {self._copy_exists_test()}; then systemctl --quiet stop {self.restoring}; "
+            f"if {self._copy_exists_test()}; then systemctl --quiet stop {self.restore_unit_name}; "
             f"if {is_our_copy_test(self.vmid, self.mark, self.tool)}; then "
             f"{self.tool} unlock {self.vmid}; {self.tool} stop {self.vmid}; "
             f"{self.tool} destroy {self.vmid} --purge 1 --destroy-unreferenced-disks 1; fi; fi; "
@@ -107,7 +107,7 @@ class DestroyCopy(Undo):
 
     def _copy_exists_test(self) -> str:
         """Return a shell test that succeeds while the copy exists or is being restored."""
-        restoring = f"systemctl is-active --quiet {self.restoring}"
+        restoring = f"systemctl is-active --quiet {self.restore_unit_name}"
         return f"{{ {is_our_copy_test(self.vmid, self.mark, self.tool)} || {restoring}; }}"
 
     def _remove_claim_command(self) -> str:

@@ -159,11 +159,11 @@ class _CopyUpgrade:
         self._awaited = ""
 
     @property
-    def _inside(self) -> InsideCopy:
+    def _copy_shell(self) -> InsideCopy:
         rehearsal, copy = self._batch.rehearsal, self._copy
         return InsideCopy(self._batch.site.runner, rehearsal.target, copy, rehearsal.mark_of(copy))
 
-    def fetch(self) -> None:
+    def download_files(self) -> None:
         """Download and verify the upgrade's files. Raises ``BlackstartError`` and ``OSError``."""
         upgrade = self._upgrade
         with self._timed_step("fetch"):
@@ -178,9 +178,9 @@ class _CopyUpgrade:
                     with fetch_image(image) as file:
                         parcel.add(f"image-{number}.tar", file)
 
-    def missing(self) -> str:
+    def describe_pending_step(self) -> str:
         """Describe what the copy has yet to do in its current step, as an infinitive."""
-        return self._awaited or self._batch.before.missing(self._guest)
+        return self._awaited or self._batch.before.describe_pending_step(self._guest)
 
     def run(self) -> Waiting[Trial]:
         """Run all steps of the upgrade, and return the result."""
@@ -188,7 +188,7 @@ class _CopyUpgrade:
         try:
             yield from self._wait_until_healthy()
             self._awaited = "to be upgraded once the copies that depend on it are up"
-            yield from self._wait_until(lambda: self._batch.may_change(self._copy))
+            yield from self._wait_until(lambda: self._batch.may_upgrade(self._copy))
             if "packages" in self.parcels:
                 yield from self._install_packages()
             if "images" in self.parcels:
@@ -208,7 +208,7 @@ class _CopyUpgrade:
             unproven=unproven,
             came_back=self._came_back,
             took=self._took,
-            changed=self._changes.lines(most=None) if self._changes is not None else (),
+            changed=self._changes.summary_lines(most=None) if self._changes is not None else (),
             asked=tuple(dict.fromkeys(self._asked)),
             notes=tuple(self._notes),
         )
@@ -221,10 +221,10 @@ class _CopyUpgrade:
         not_tried = "upgrade not attempted, because the restored copy was already unhealthy"
 
         def is_over() -> bool:
-            return asked.is_over(self._copy) or not self._batch.is_booting
+            return asked.is_done_polling(self._copy) or not self._batch.is_booting
 
-        yield from self._wait_until(lambda: is_over() or asked.was_well(guest))
-        if asked.was_well(guest):
+        yield from self._wait_until(lambda: is_over() or asked.was_ever_healthy(guest))
+        if asked.was_ever_healthy(guest):
             self._took["boot"] = round(self._now() - self._batch.started_at, 1)
             self._before = inspection = yield from self._inspect_until_stable(self._inspect)
             if inspection.problems:
@@ -246,7 +246,7 @@ class _CopyUpgrade:
         """Install and remove the planned packages."""
         upgrade = self._upgrade
         before = Installed.read((yield from self._run_script_part("packages")))
-        differing = before.differing(upgrade.installed)
+        differing = before.differing_packages(upgrade.installed)
         if matter := packages_in_upgrade(differing, upgrade):
             raise self._outdated_backup_error(
                 f"different packages than {self._guest} has now ({join_first_names(matter)})"
@@ -327,11 +327,11 @@ class _CopyUpgrade:
         self._report_progress("is rebooting")
         with self._timed_step("reboot"):
             try:
-                self._inside.reboot(math.ceil(budget_s))
+                self._copy_shell.start_reboot(math.ceil(budget_s))
             except DriverError as error:
                 raise _UpgradeEnded(f"could not reboot the copy: {error}", proven=False) from error
             output = yield from self._retry_until_result(
-                self._inside.rebooted, 2 * budget_s + SILENCE_S
+                self._copy_shell.poll_reboot_output, 2 * budget_s + SILENCE_S
             )
         if output[-1:] == [NOT_SHUT_DOWN] and "can't lock file" in "".join(output):
             raise _UpgradeEnded(
@@ -494,7 +494,7 @@ class _CopyUpgrade:
 
     def _inspect_after_reboot(self) -> _Inspection:
         """Inspect the rebooted copy for everything that is declared or that worked before."""
-        facts = self._batch.before.ask(self._copy)
+        facts = self._batch.before.read_copy_facts(self._copy)
         if not facts.interfaces.known:
             error = facts.interfaces.error or ""
             if "not running" in error:
@@ -512,7 +512,7 @@ class _CopyUpgrade:
             elif was.known and now.value != was.value:
                 inspection.problems.append(f"sentinel {file} changed during the upgrade")
         if inspection.changes is not None and inspection.state is not None:
-            inspection.problems += inspection.changes.losses
+            inspection.problems += inspection.changes.describe_regressions
             inspection.final |= any(map(is_permanent_loss, inspection.changes.lost))
             # Anything that is still starting when the budget runs out has not recovered.
             waiting = inspection.unseen if self._before.booting else inspection.problems
@@ -530,7 +530,7 @@ class _CopyUpgrade:
         for name, project in self._projects.items():
             script = SHELL("prologue") + compose_inspect_script('"$1"', CONTAINER_FIELDS)
             try:
-                text = _stdout_or_raise(self._inside.run(script, project.directory))
+                text = _stdout_or_raise(self._copy_shell.run(script, project.directory))
                 containers = inspection.projects[name] = read_containers(text, project.directory)
             except NotOurs:
                 raise
@@ -548,7 +548,7 @@ class _CopyUpgrade:
                 if not own and service in project.services:
                     inspection.problems.append(f"compose/{name}: {service} has no container")
                 for container in own:
-                    if trouble := container.trouble(self._containers):
+                    if trouble := container.health_problem(self._containers):
                         inspection.problems.append(f"compose/{name}: {service} {trouble}")
                         inspection.logs[inspection.problems[-1]] = ("logs", container.id)
                         inspection.final |= container.status in ("exited", "dead")
@@ -557,7 +557,9 @@ class _CopyUpgrade:
 
     def _read_state(self, inspection: _Inspection) -> None:
         try:
-            inspection.state = read_state(self._inside.run(STATE_SCRIPT, timeout_s=STATE_S).stdout)
+            inspection.state = read_state(
+                self._copy_shell.run(STATE_SCRIPT, timeout_s=STATE_S).stdout
+            )
         except NotOurs:
             raise
         except DriverError as error:
@@ -574,7 +576,7 @@ class _CopyUpgrade:
         for problem, (part, name) in list(inspection.logs.items())[:MOST_LOGS]:
             try:
                 words = join_last_lines(
-                    self._inside.run(_script_with_prologue(part), name).stdout.splitlines()
+                    self._copy_shell.run(_script_with_prologue(part), name).stdout.splitlines()
                 )
             except DriverError:
                 words = ""
@@ -592,7 +594,7 @@ class _CopyUpgrade:
         unreachable.
         """
         result = yield from self._retry_until_result(
-            lambda: self._inside.run(_script_with_prologue(part), *arguments, data=data),
+            lambda: self._copy_shell.run(_script_with_prologue(part), *arguments, data=data),
             max(within_s, SILENCE_S),
         )
         if result.ok:
@@ -696,7 +698,7 @@ class CopiesUpgraded:
         """Download the upgrades of all copies. Raises ``Unproven`` if every download fails."""
         for guest, course in self._courses.items():
             try:
-                course.fetch()
+                course.download_files()
             except (BlackstartError, OSError) as error:
                 room = "; set TMPDIR to a directory with more space" * isinstance(error, OSError)
                 why = f"could not download the upgrade: {error}{room}"
@@ -731,7 +733,7 @@ class CopiesUpgraded:
         self.started_at = min(self.started_at, self.site.clock.monotonic())
         if not self.before.is_cut_off():
             return True
-        asked = not self.is_booting or self.before.ask_all()
+        asked = not self.is_booting or self.before.poll_all()
         for guest, course in list(self._running.items()):
             try:
                 next(course)
@@ -745,16 +747,18 @@ class CopiesUpgraded:
 
     def waiting_for(self) -> str:
         """Describe what each unfinished copy has yet to do."""
-        steps = (f"the copy of {it} {self._courses[it].missing()}" for it in self._running)
+        steps = (
+            f"the copy of {it} {self._courses[it].describe_pending_step()}" for it in self._running
+        )
         return "; ".join(steps) or self.before.waiting_for()
 
     @property
     def is_booting(self) -> bool:
         """Return whether the restored copies are still within their boot budget or hold time."""
         ends_at = self.started_at + self.site.inventory.rehearse.boot_budget
-        return self.site.clock.monotonic() < ends_at or self.before.is_holding()
+        return self.site.clock.monotonic() < ends_at or self.before.is_any_in_hold_time()
 
-    def may_change(self, copy: Copy) -> bool:
+    def may_upgrade(self, copy: Copy) -> bool:
         """Return whether this copy may be upgraded now.
 
         It may once the pre-upgrade state of every copy that depends on it has been recorded.
@@ -766,7 +770,7 @@ class CopiesUpgraded:
     def _is_baseline_read(self, copy: Copy) -> bool:
         if copy.point.guest in self._running:
             return self._courses[copy.point.guest].was_read
-        return self.before.is_over(copy) or not self.is_booting
+        return self.before.is_done_polling(copy) or not self.is_booting
 
     def may_reboot(self, copy: Copy) -> bool:
         """Return whether the copies that this one needs have finished their own upgrades."""

@@ -133,7 +133,7 @@ class Installed:
                 libraries.add(_package_name(key))
         return cls(versions, frozenset(manual - libraries), others)
 
-    def differing(self, original: Mapping[str, str]) -> list[str]:
+    def differing_packages(self, original: Mapping[str, str]) -> list[str]:
         """Return the packages that are missing from one side or have different versions."""
         keys = sorted({*self.versions, *original})
         return [key for key in keys if self.versions.get(key) != original.get(key)]
@@ -231,7 +231,7 @@ class Container:
     restarts: int
     options: tuple[str, ...]
 
-    def trouble(self, earlier: Mapping[str, Container]) -> str | None:
+    def health_problem(self, earlier: Mapping[str, Container]) -> str | None:
         """Describe why the container is not healthy, or return ``None`` if it is.
 
         ``earlier`` has the containers of the previous poll by id, to detect restarts.

@@ -48,12 +48,12 @@ def compare_prediction(act: str, seen: Verified, drill: Drilled, inventory: Inve
     scope = parse_act(act, inventory).touches(inventory)
     blockers = [
         item
-        for item in seen.of(Verdict.FAIL).values()
+        for item in seen.findings_with(Verdict.FAIL).values()
         if item.severity is Severity.CRITICAL and item.is_touched_by(scope)
     ]
     lost = {
         key: dependencies_of(inventory, key[1])
-        for key in drill.of(Verdict.FAIL)
+        for key in drill.judgements_with(Verdict.FAIL)
         if key[0] not in SEES_EVERYTHING
     }
     named = [{item.target, *item.touches} for item in blockers]
@@ -66,7 +66,9 @@ def compare_prediction(act: str, seen: Verified, drill: Drilled, inventory: Inve
         did_not=tuple(word for word, it in zip(words, true, strict=True) if not it),
         foreseen=tuple(word for word, it in zip(losses, known, strict=True) if it),
         surprised=tuple(word for word, it in zip(losses, known, strict=True) if not it),
-        unknown=tuple(f"{name} [{target}]" for name, target in drill.of(Verdict.UNPROVEN)),
+        unknown=tuple(
+            f"{name} [{target}]" for name, target in drill.judgements_with(Verdict.UNPROVEN)
+        ),
     )
 
 
@@ -139,12 +141,12 @@ class Outcome(Record):
     took_s: float
 
 
-def outcome(
+def evaluate_replay(
     case: Case, record: Replayed, healthy: Verified | None, inventory: Inventory
 ) -> Outcome:
     """Evaluate a recorded replay against the drift's current expectations, without any I/O."""
     judging = _Judging(case.drift, healthy, inventory)
-    judging.replayed(record)
+    judging.check_record(record)
     before, drill = record.before, record.drill
     told = None
     if before is not None and drill is not None and not drill.refused:
@@ -177,7 +179,7 @@ class _Judging:
         if healthy is None:
             self.gaps.append("the healthy site was not verified")
 
-    def replayed(self, record: Replayed) -> None:
+    def check_record(self, record: Replayed) -> None:
         self.gaps += record.trouble
         self._check_findings(record.before)
         if self.drift.drill is not None:
@@ -194,7 +196,7 @@ class _Judging:
             )
             self.findings = Findings(unread=_labels(_keys(drift.red)))
             return
-        red, unread = before.of(Verdict.FAIL), before.of(Verdict.UNPROVEN)
+        red, unread = before.findings_with(Verdict.FAIL), before.findings_with(Verdict.UNPROVEN)
         named, also, hidden = _keys(drift.red), _keys(drift.follows), _keys(drift.unseen)
         self.findings = Findings(
             found=_labels(red.keys() & named),
@@ -233,7 +235,10 @@ class _Judging:
         if drill.refused:
             self.gaps.append(f"the drill was refused: {'; '.join(drill.refused)}")
             return
-        failed, unknown = drill.of(Verdict.FAIL), drill.of(Verdict.UNPROVEN)
+        failed, unknown = (
+            drill.judgements_with(Verdict.FAIL),
+            drill.judgements_with(Verdict.UNPROVEN),
+        )
         named = {item.key for item in expected.red}
         also = {item.key for item in expected.follows}
         for key in sorted(named - failed.keys()):
@@ -258,7 +263,7 @@ class _Judging:
             self.gaps.append("the site was not verified after the fix")
             return
         stays = _keys(self.drift.stays)
-        left, unread = after.of(Verdict.FAIL), after.of(Verdict.UNPROVEN)
+        left, unread = after.findings_with(Verdict.FAIL), after.findings_with(Verdict.UNPROVEN)
         for key in sorted(left.keys() - stays):
             self.reasons.append(
                 f"after the fix, check {label(key)} still fails: {left[key].problem}"
@@ -267,7 +272,7 @@ class _Judging:
             self.gaps.append(
                 f"after the fix, check {label(key)} is unproven: {unread[key].problem}"
             )
-        were = _keys(self.drift.red) | ({*before.of(Verdict.FAIL)} if before else set())
+        were = _keys(self.drift.red) | ({*before.findings_with(Verdict.FAIL)} if before else set())
         for key in sorted(were - {*after.good} - left.keys() - unread.keys()):
             self._report_missing_pass(key, after)
         if after.decision != GO:
@@ -296,3 +301,7 @@ def _labels(keys: Iterable[Key]) -> tuple[str, ...]:
 
 def _keys(claims: Iterable[Claim]) -> set[Key]:
     return {claim.key for claim in claims}
+
+
+# Earlier names, which released versions exported.
+outcome = evaluate_replay

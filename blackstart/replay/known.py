@@ -32,7 +32,7 @@ class Known:
     inventory: Inventory
 
     @classmethod
-    def of(cls, checks: Path, scenarios: Path, inventory: Inventory) -> Known:
+    def collect_names(cls, checks: Path, scenarios: Path, inventory: Inventory) -> Known:
         """Collect the names from the directories of checks and scenarios, and from an inventory."""
         promised = (*everything_well(inventory), nobody_killed(), others_resolve())
         return cls(
@@ -47,7 +47,7 @@ class Known:
             inventory=inventory,
         )
 
-    def act(self, text: str) -> str | None:
+    def operation_error(self, text: str) -> str | None:
         """Return why a text is not a valid operation on the site, or ``None`` if it is valid."""
         try:
             parse_act(text, self.inventory)

@@ -39,7 +39,7 @@ class Verified(Record):
     good: tuple[Key, ...]
     not_applicable: tuple[Key, ...]
 
-    def of(self, verdict: Verdict) -> dict[Key, Finding]:
+    def findings_with(self, verdict: Verdict) -> dict[Key, Finding]:
         """Return the findings with this verdict, by check and target."""
         return {item.key: item for item in self.wrong if item.verdict is verdict}
 
@@ -52,7 +52,7 @@ class Drilled(Record):
     refused: tuple[str, ...]
     judged: tuple[Judgement, ...]
 
-    def of(self, verdict: Verdict) -> dict[Key, Judgement]:
+    def judgements_with(self, verdict: Verdict) -> dict[Key, Judgement]:
         """Return the judgements with this verdict, by invariant and target."""
         return {(it.name, it.target): it for it in self.judged if it.verdict is verdict}
 
@@ -123,7 +123,7 @@ class Records:
         """Save the record of a replay atomically."""
         self.write(self.path(f"{record.incident}@{record.drift}"), record.model_dump_json(indent=1))
 
-    def of(self, case: Case) -> Replayed | None:
+    def load_current_record(self, case: Case) -> Replayed | None:
         """Load a drift's record if the current code and commands produced it, else return ``None``.
 
         Raises ``UsageError`` for an invalid file.
@@ -131,19 +131,19 @@ class Records:
         found = self._read(self.path(case.id), Replayed)
         return found if found is not None and found.done == replay_digest(self.code, case) else None
 
-    def keep_healthy(self, seen: Verified) -> None:
+    def save_baseline(self, seen: Verified) -> None:
         """Write the findings of the site before any change."""
         kept = _Healthy(code=self.code, seen=seen)
         self.write(self.path(HEALTHY), kept.model_dump_json(indent=1))
 
-    def healthy(self) -> Verified | None:
+    def load_baseline(self) -> Verified | None:
         """Load the unchanged site's findings if the current code produced them. Raises
         ``UsageError``.
         """
         kept = self._read(self.path(HEALTHY), _Healthy)
         return kept.seen if kept is not None and kept.code == self.code else None
 
-    def applied(self) -> str | None:
+    def applied_drift(self) -> str | None:
         """Return the drift that is being replayed, or was when its process was killed.
 
         Raises ``UsageError`` for an invalid file.
@@ -151,11 +151,11 @@ class Records:
         kept = self._read(self.directory / self._applied, _Applied)
         return kept.case if kept is not None else None
 
-    def begin(self, case: Case) -> None:
+    def mark_drift_applied(self, case: Case) -> None:
         """Record the drift on disk, before anything is changed."""
         self.write(self.directory / self._applied, _Applied(case=case.id).model_dump_json())
 
-    def forget(self) -> None:
+    def clear_applied_drift(self) -> None:
         """Record that no drift is applied any more, after a reset of the rack."""
         (self.directory / self._applied).unlink(missing_ok=True)
 

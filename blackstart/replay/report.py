@@ -54,16 +54,16 @@ def show_list(console: Console, cases: Iterable[Case]) -> None:
         console.print(Text(told), soft_wrap=True)
 
 
-def show(console: Console, score: Score) -> None:
+def print_score(console: Console, score: Score) -> None:
     """Print the table, then unexpected results, then precision and recall."""
-    console.print(table(score.outcomes))
-    for label, text, style in lines(score):
+    console.print(results_table(score.outcomes))
+    for label, text, style in score_lines(score):
         console.print(
             Text.assemble(Text(f"{label:<{LABEL_WIDTH}}", style=style), text), soft_wrap=True
         )
 
 
-def table(outcomes: Iterable[Outcome]) -> Table:
+def results_table(outcomes: Iterable[Outcome]) -> Table:
     """Build the table of results, with one row for each drift."""
     found = Table(box=None, pad_edge=False)
     for name in COLUMNS:
@@ -93,7 +93,7 @@ def _format_predicted(told: Foresight | None) -> str:
     return f"{len(told.foreseen)}/{lost}"
 
 
-def lines(score: Score) -> Iterator[tuple[str, str, str]]:
+def score_lines(score: Score) -> Iterator[tuple[str, str, str]]:
     """Yield the label, text and style of each line below the table of results."""
     for item in score.outcomes:
         for reason in item.reasons:
@@ -121,3 +121,9 @@ def lines(score: Score) -> Iterator[tuple[str, str, str]]:
         "counting resets",
         "",
     )
+
+
+# Earlier names, which released versions exported.
+show = print_score
+table = results_table
+lines = score_lines

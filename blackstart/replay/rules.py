@@ -17,7 +17,7 @@ def problems(incident: Incident, known: Known) -> Iterator[Problem]:
         yield from _check_findings(drift, here, known)
         yield from _check_drill(drift, here, known)
         yield from _check_step_hosts(drift, here, known)
-        wrong = known.act(drift.before)
+        wrong = known.operation_error(drift.before)
         if wrong is not None:
             what, _, remedy = wrong.partition("; ")
             yield Problem(

@@ -44,7 +44,7 @@ class Bench(Protocol):
     def run(self, step: Step) -> None:
         """Run a step to its end."""
 
-    def ill(self, bound_s: float) -> str:
+    def wait_for_health_problems(self, bound_s: float) -> str:
         """Wait up to ``bound_s`` seconds for a healthy site, and return the problems
         that remain.
         """
@@ -74,7 +74,7 @@ class Replay:
     records: Records
     say: Callable[[str], None]
 
-    def begin(self) -> None:
+    def reset_and_record_baseline(self) -> None:
         """Reset the rack, and record the findings of the unchanged site as the baseline.
 
         Raises ``Refusal`` if an earlier process may have left a misconfiguration applied. Raises
@@ -83,16 +83,16 @@ class Replay:
         """
         self._refuse_if_drift_applied()
         self.bench.reset()
-        if self.records.healthy() is None:
+        if self.records.load_baseline() is None:
             self.say("healthy: verify")
-            ill = self.bench.ill(WELL_S)
+            ill = self.bench.wait_for_health_problems(WELL_S)
             if ill:
                 raise Unproven(f"the rack is unhealthy, so no drift was applied: {ill}")
             seen = self._verify_with_retry(None, {})
-            _refuse_findings(seen)
-            self.records.keep_healthy(seen)
+            _require_clean_baseline(seen)
+            self.records.save_baseline(seen)
 
-    def one(self, case: Case) -> Replayed:
+    def replay_case(self, case: Case) -> Replayed:
         """Replay one misconfiguration, save the record, and reset the rack.
 
         Raises ``Refusal`` if an earlier misconfiguration may still be applied. Raises
@@ -101,7 +101,7 @@ class Replay:
         self._refuse_if_drift_applied()
         began = time.monotonic()
         taken = _PartialResult()
-        self.records.begin(case)
+        self.records.mark_drift_applied(case)
         try:
             self._run_with_fix(case, taken)
         finally:
@@ -111,7 +111,7 @@ class Replay:
                 self.say(f"{case.id}: reset")
             finally:  # a full disk or a closed terminal must not leave a drift
                 self.bench.reset()
-                self.records.forget()
+                self.records.clear_applied_drift()
         return record
 
     def _save_record(self, case: Case, taken: _PartialResult, took_s: float) -> Replayed:
@@ -190,12 +190,12 @@ class Replay:
                 taken.trouble.append(f"fix: {error}")
 
     def _record_health(self, taken: _PartialResult, when: str) -> None:
-        ill = self.bench.ill(WELL_S)
+        ill = self.bench.wait_for_health_problems(WELL_S)
         if ill:
             taken.trouble.append(f"the site is unhealthy {when}: {ill}")
 
     def _refuse_if_drift_applied(self) -> None:
-        left = self.records.applied()
+        left = self.records.applied_drift()
         if left is None:
             return
         try:
@@ -210,10 +210,10 @@ class Replay:
                     f"run: {command_line('rack reset')}"
                 ]
             )
-        self.records.forget()
+        self.records.clear_applied_drift()
 
 
-def _refuse_findings(seen: Verified) -> None:
+def _require_clean_baseline(seen: Verified) -> None:
     """Raise ``Unproven`` if the unchanged rack has any failing or unproven finding.
 
     Warnings count too: an existing one would hide that a drift causes it.

@@ -27,7 +27,7 @@ _STYLES = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVE
 _NAMED = ("reserved", "host entry")
 
 
-def document(book: Book, judged: Judged) -> Mapping[str, Any]:
+def address_book_as_json(book: Book, judged: Judged) -> Mapping[str, Any]:
     """Return the address book and its findings as plain data, for JSON output."""
     return {
         "site": book.site,
@@ -39,7 +39,7 @@ def document(book: Book, judged: Judged) -> Mapping[str, Any]:
     }
 
 
-def show(console: Console, book: Book, judged: Judged) -> None:
+def print_address_book(console: Console, book: Book, judged: Judged) -> None:
     """Print the verdict, the address table and the findings."""
     counted = f"{count(len(judged.findings), 'problem')}, {len(judged.gaps)} unproven"
     counted += f", {len(judged.waived)} accepted" if judged.waived else ""
@@ -86,3 +86,8 @@ def _format_cell(cell: Cell) -> str:
     if cell.agrees is None:
         return f"{says} {cell.note}".strip()
     return f"{SAME}{note}"
+
+
+# Earlier names, which released versions exported.
+document = address_book_as_json
+show = print_address_book

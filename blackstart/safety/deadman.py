@@ -96,7 +96,7 @@ class DeadMen:
         if not here:
             raise ValueError("a dead-man timer needs at least one undo action for its host")
         timer = f"{deadman.unit}.timer"
-        lines = ["set -eu", "umask 077", f"mkdir -p {deadman.home} {deadman.run}"]
+        lines = ["set -eu", "umask 077", f"mkdir -p {deadman.persistent_directory} {deadman.run}"]
         for path, content in deadman_files(deadman, here).items():
             lines.append(f"printf %s {shlex.quote(content)} >{path}")
         lines += [
@@ -104,8 +104,8 @@ class DeadMen:
             f"mkdir -p -m 0755 {WANTS}",
             f"ln -sf ../{timer} {WANTS}/{timer}",
             # The timer must start by itself after a power cut, so the link must be on disk too.
-            f"sync -f {deadman.home} {UNITS}",
-            deadman.renewal(),
+            f"sync -f {deadman.persistent_directory} {UNITS}",
+            deadman.renewal_command(),
             # systemd finds a new unit without a reload. A reload takes a busy hypervisor many
             # seconds, and applies unit files that its owner has edited and not yet loaded.
             f"systemctl start {timer} || {{ systemctl daemon-reload; systemctl start {timer}; }}",
@@ -165,7 +165,7 @@ class DeadMen:
 def deadman_files(deadman: DeadMan, actions: Sequence[Undo]) -> dict[str, str]:
     """Return the scripts and unit files of a dead-man timer, keyed by their path on the host."""
     check = CHECK.format(
-        home=deadman.home,
+        home=deadman.persistent_directory,
         run=deadman.run,
         lease=deadman.lease_s,
         id=deadman.id,
@@ -173,10 +173,10 @@ def deadman_files(deadman: DeadMan, actions: Sequence[Undo]) -> dict[str, str]:
         remove=_removal_command(deadman),
     )
     return {
-        f"{deadman.home}/undo.sh": undo_script(actions),
-        f"{deadman.home}/check.sh": check,
+        f"{deadman.persistent_directory}/undo.sh": undo_script(actions),
+        f"{deadman.persistent_directory}/check.sh": check,
         f"{UNITS}/{deadman.unit}.service": SERVICE.format(
-            id=deadman.id, home=deadman.home, timeout=SERVICE_TIMEOUT_S
+            id=deadman.id, home=deadman.persistent_directory, timeout=SERVICE_TIMEOUT_S
         ),
         f"{UNITS}/{deadman.unit}.timer": TIMER.format(id=deadman.id, tick=TICK_S),
     }
@@ -203,7 +203,8 @@ def _removal_command(deadman: DeadMan) -> str:
     gone = f"{deadman.run}.gone"
     return (
         f"systemctl --quiet stop {deadman.unit}.timer 2>/dev/null; "
-        f"rm -rf {WANTS}/{deadman.unit}.timer {paths} {deadman.home} {deadman.home}.gone; "
+        f"rm -rf {WANTS}/{deadman.unit}.timer {paths} "
+        f"{deadman.persistent_directory} {deadman.persistent_directory}.gone; "
         f"mv {deadman.run} {gone} 2>/dev/null; rm -rf {gone}; "
         f"rmdir {HOME} {RUN} 2>/dev/null; "
         f"systemctl --quiet reset-failed {units} 2>/dev/null; true"

@@ -46,7 +46,7 @@ class Listed:
     made_at: float
 
     @property
-    def trouble(self) -> JournalError | None:
+    def journal_error(self) -> JournalError | None:
         """The error, with a fix, if the drill's journal cannot be opened; otherwise ``None``."""
         try:
             os.close(os.open(self.journal, os.O_RDONLY | os.O_NONBLOCK))

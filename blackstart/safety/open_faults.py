@@ -89,10 +89,10 @@ def find_open_faults(
         unread.append(error)
     for whole in on_list.keys() - set(map(os.path.realpath, looked)):
         entry = on_list[whole]
-        if entry.trouble is None:
+        if entry.journal_error is None:
             looked[entry.journal] = entry.owner
         else:
-            unread.append(entry.trouble)
+            unread.append(entry.journal_error)
     for path in sorted(looked, key=lambda path: path.parent.name, reverse=True):
         try:
             begun = os.path.realpath(path) in on_list
@@ -131,7 +131,7 @@ def unregister_closed_drills(leases: Path, site: str, since: float = 0.0) -> Non
     for entry in read_open_drills(leases, site)[0]:
         with suppress(JournalError):
             if entry.made_at < since or (
-                entry.trouble is None
+                entry.journal_error is None
                 and not tuple(_open_faults_in_journal(entry.journal, site, begun=True))
             ):
                 unregister_open_drill(entry)

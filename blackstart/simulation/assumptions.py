@@ -13,7 +13,7 @@ def assumptions(world: World) -> Iterator[str]:
     if inventory.rack is not None:  # the rack is built as the simulation assumes
         return
     votes = sum(world.votes_by_node().values())
-    if votes and lies.votes is None and world.votes > votes:
+    if votes and lies.votes is None and world.total_votes > votes:
         yield (
             f"the cluster has a quorum device in addition to the nodes' {votes} votes; if it has "
             f"no quorum device, write `votes: {votes}` in --world FILE"

@@ -78,7 +78,7 @@ class SimulatedPower:
     def state(self, host: str) -> PowerState:
         if self.world.lies.controller_state != "on":
             return "off"
-        return "on" if self.world.powered(host) else "off"
+        return "on" if self.world.is_powered_on(host) else "off"
 
     def power_cycle(self, host: str) -> None:
         if not self.world.lies.power_swallowed:
@@ -107,8 +107,8 @@ class SimulatedPower:
 
     def power_on(self, host: str) -> None:
         self.world.commands.append((host, "power on"))
-        if not self.world.powered(host):
-            self.world.boots_at(host, self.world.clock.now)
+        if not self.world.is_powered_on(host):
+            self.world.schedule_boot(host, self.world.clock.now)
 
     def restore_policy(self, host: str) -> str:
         return self.world.restore_policy(host)
@@ -129,7 +129,7 @@ class SimulatedGuests:
         self._require_api_up(self.world.guests[guest].node)
         return "running" if self.world.guests[guest].up_at is not None else "stopped"
 
-    def vitals(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> Vitals:
         world, up_at = self.world, self.world.guests[guest].up_at
         self._require_api_up(world.guests[guest].node)
         if up_at is None:
@@ -149,13 +149,13 @@ class SimulatedGuests:
             self.world.reboot_guest(guest)
         return "OK"
 
-    def starts_finished(self, node: str, since_wall: float) -> bool:
+    def has_finished_autostart(self, node: str, since_wall: float) -> bool:
         self._require_api_up(node)
         starts_at, clock = self.world.nodes[node].starts_at, self.world.clock
         return clock.now >= starts_at and clock.epoch + starts_at >= since_wall
 
     def _require_api_up(self, node: str) -> None:
-        if not self.world.pings(node):
+        if not self.world.answers_ping(node):
             raise Rejected("595")
 
 
@@ -168,11 +168,11 @@ class SimulatedCluster(QuietCluster):
     def quorate(self) -> Observed[bool]:
         return Observed(value=self.world.lies.quorate, source="simulation")
 
-    def standalone(self) -> Observed[bool]:
+    def is_standalone(self) -> Observed[bool]:
         return Observed(value=len(self.world.votes_by_node()) == 1, source="simulation")
 
     def online(self) -> Observed[tuple[str, ...]]:
-        up = tuple(name for name in self.world.votes_by_node() if self.world.pings(name))
+        up = tuple(name for name in self.world.votes_by_node() if self.world.answers_ping(name))
         return Observed(value=up, source="simulation")
 
 
@@ -194,7 +194,7 @@ class SimulatedProbes:
     def _sample_all(self) -> None:
         now = self.world.clock.monotonic()
         for name, samples in self._samples.items():
-            samples.append(Sample(at=now, ok=self.world.answers(name)))
+            samples.append(Sample(at=now, ok=self.world.probe_succeeds(name)))
             since = self._held_since.get(name)
             self._held_since[name] = (now if since is None else since) if samples[-1].ok else None
 
@@ -209,7 +209,7 @@ class SimulatedProbes:
         since = self._held_since.get(subject)
         return None if since is None else self.world.clock.monotonic() - since
 
-    def seen_down(self, subject: str, since: float) -> bool:
+    def was_down_since(self, subject: str, since: float) -> bool:
         samples = self._samples[subject]
         down = certain_downtime_periods(samples, longest_silence_s(TICK_S))
         return bool(samples) and not samples[-1].ok and down[-1][0] <= since
@@ -249,24 +249,24 @@ class SimulatedImages:
         self._require_api_up()
         self.world.image_import.began_at = None
 
-    def importing(self) -> bool:
+    def is_importing(self) -> bool:
         self._require_api_up()
         return False  # real MAAS may never report a running import either
 
-    def last_import(self) -> int:
+    def last_import_id(self) -> int:
         self._require_api_up()
         return self.world.image_import.begun
 
-    def incomplete(self) -> tuple[str, ...]:
+    def incomplete_images(self) -> tuple[str, ...]:
         self._require_api_up()
         return () if self.world.image_import.whole else ("ubuntu/noble amd64",)
 
     def _require_api_up(self) -> None:
         world, guest = self.world, self.world.image_import.guest
         for reason, (begins, ends) in world.lies.maas_refuses.items():
-            if begins <= world.elapsed < ends:
+            if begins <= world.elapsed_s < ends:
                 raise Rejected(reason)
-        if guest is not None and not world.pings(guest):
+        if guest is not None and not world.answers_ping(guest):
             raise Unreachable("MAAS: Connection refused")
 
 
@@ -308,7 +308,7 @@ class SimulatedDeadMen:
             deadman.lease_s,
             tuple(actions),
             renewed_at=self.world.clock.now,
-            boot=self.world.boot_of(deadman.host),
+            boot=self.world.boot_counter(deadman.host),
         )
         self.world.halfway("arming")
         armed.ticking = True
@@ -394,7 +394,7 @@ def simulated_site(world: World, *, blind: frozenset[str] = frozenset()) -> Site
         probes=lambda: SimulatedProbes(world, blind),
         leases=lambda: simulated_lease_trials(world),
         deadmen=SimulatedDeadMen(world),
-        circumstances=SimulatedCircumstances.of(inventory),
+        circumstances=SimulatedCircumstances.for_healthy_site(inventory),
         every=partial(repeat_on_simulated_clock, world.clock),
         images=SimulatedImages(world) if inventory.maas else None,
         host_boots=lambda: host_boot_facts(world),

@@ -88,7 +88,7 @@ class SimulatedHost:
         """Return whether any of these units is active."""
         return any(unit.active for name in names if (unit := self.units.get(name)) is not None)
 
-    def name_unit(self, name: str) -> None:
+    def ensure_unit_exists(self, name: str) -> None:
         """Create an active unit with this name if there is none, so that scenarios can use any."""
         if name not in self.units:
             self.units[name] = Unit(named=True)
@@ -114,11 +114,11 @@ class SimulatedHost:
         if unit is None:
             return False
         unit.active, unit.returns_at = False, None
-        for part in self.parts(name):
+        for part in self.part_of_units(name):
             self.stop(part)
         return True
 
-    def parts(self, name: str) -> tuple[str, ...]:
+    def part_of_units(self, name: str) -> tuple[str, ...]:
         """Return the units that are ``PartOf`` this unit and stop with it."""
         return tuple(part for part, unit in self.units.items() if unit.part_of == name)
 
@@ -133,7 +133,7 @@ class SimulatedHost:
 
     def restart(self, name: str) -> None:
         """Stop a unit and its parts, and schedule their start unless it is in ``stays_down``."""
-        for unit in (name, *self.parts(name)):
+        for unit in (name, *self.part_of_units(name)):
             self.units[unit].active = False
             if name not in self.clock.lies.stays_down:
                 self.units[unit].returns_at = self.clock.now + RETURNS_S
@@ -146,12 +146,12 @@ class SimulatedHost:
         return max(self.memory_mib * 3 // 4 - held_mib, 64)
 
     @property
-    def failed(self) -> tuple[str, ...]:
+    def failed_units(self) -> tuple[str, ...]:
         """The units that should be active but are not, as in ``systemctl --failed``."""
         return tuple(name for name, unit in self.units.items() if not unit.active)
 
     @property
-    def ours(self) -> tuple[str, ...]:
+    def fault_leftovers(self) -> tuple[str, ...]:
         """Descriptions of everything that faults have left on this host."""
         return (
             *(f"{change.kind} without its {undo.kind}" for undo, change in self.pending.items()),

@@ -21,7 +21,7 @@ class Leases:
     asking: set[str] = field(default_factory=set)
 
     @classmethod
-    def of(cls, inventory: Inventory, now: float) -> Leases:
+    def from_inventory(cls, inventory: Inventory, now: float) -> Leases:
         named = {it.guest for it in inventory.dns.servers.values()} if inventory.dns else set()
         serving = {it.guest for it in inventory.dhcp.values() if it.guest is not None}
         static = named | serving | ({inventory.maas.guest} if inventory.maas else set())
@@ -32,18 +32,18 @@ class Leases:
         ]
         return cls(dict.fromkeys(clients, now + LEASE_S), tuple(sorted(serving)))
 
-    def begins(self, name: str, at: float) -> None:
+    def start_lease(self, name: str, at: float) -> None:
         """Give a client a fresh lease that starts at the time ``at``."""
         if name in self.ends:
             self.ends[name] = at + LEASE_S
             self.asking.discard(name)
 
-    def renews(self, name: str) -> None:
+    def request_renewal(self, name: str) -> None:
         """Make a client request a renewal now; it keeps its address until its lease expires."""
         if name in self.ends:
             self.asking.add(name)
 
-    def due(self, now: float) -> list[str]:
+    def clients_due_for_renewal(self, now: float) -> list[str]:
         """Return the clients that were told to renew, or whose lease is half over."""
         return [
             name

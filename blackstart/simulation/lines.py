@@ -65,7 +65,7 @@ def patterns_of(steps: Iterable[Step], samples: Samples = SAMPLES) -> Patterns:
 
 
 @cache
-def patterns() -> Patterns:
+def builtin_command_patterns() -> Patterns:
     """Return regexes for the commands that start, stop or restart a unit, or test a mount."""
     steps = (StartUnit(unit=UNIT), StopUnit(unit=UNIT), RestartUnit(unit=UNIT))
     return (*patterns_of(steps), ("mount", command_pattern(mount_probe_command(PATH, VMID))))
@@ -74,7 +74,7 @@ def patterns() -> Patterns:
 @cache
 def recognise_shared_command(line: str) -> Meaning | None:
     """Recognise a unit step or a mount test, or return ``None`` for any other command."""
-    return match_first_pattern(line, patterns())
+    return match_first_pattern(line, builtin_command_patterns())
 
 
 def match_first_pattern(line: str, known: Patterns) -> Meaning | None:
@@ -155,7 +155,7 @@ def _restore_commands(restore: FileRestore) -> Mapping[str, str]:
         **{line: f"ask-restore {name}" for name, line in verification_commands(restore).items()},
         step.possible(): "restore-files possible",
         step.command(): "restore-files command",
-        step.ended(): "ask-restore ended",
+        step.exit_status_command(): "ask-restore ended",
         step.said(): "ask-restore said",
         back.proof(): "remove-files proof",
         back.command(): "remove-files command",
@@ -242,3 +242,7 @@ def find_simulated_answer(line: str) -> Callable[[Simulated], str] | None:
         if re.fullmatch(r"\S+".join(map(re.escape, asked.split(ANY))), line):
             return answer
     return None
+
+
+# Earlier names, which released versions exported.
+patterns = builtin_command_patterns

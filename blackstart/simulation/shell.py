@@ -176,7 +176,7 @@ class Shell:
         """Return a simulated host, first creating the unit if it may be the scenario's own."""
         machine = self.world.hosts[host]
         if unit not in ALTERNATIVES and not unit.startswith("blackstart-"):
-            machine.name_unit(unit)
+            machine.ensure_unit_exists(unit)
         return machine
 
     # -- queries ---------------------------------------------------------------------------
@@ -185,11 +185,11 @@ class Shell:
         return OK
 
     def _print_boot_state(self, host: str) -> CommandResult:
-        state = "running" if self.world.settled(host) else "starting"
+        state = "running" if self.world.has_finished_booting(host) else "starting"
         return _stdout_result(f"{self.world.nodes[host].boot_id}\n{state}\n")
 
     def _print_boot_finished(self, host: str) -> CommandResult:
-        return _stdout_result("active\n" if self.world.settled(host) else "inactive\n")
+        return _stdout_result("active\n" if self.world.has_finished_booting(host) else "inactive\n")
 
     def _reboot(self, host: str) -> CommandResult:
         if self.world.lies.reboot_refused:
@@ -218,7 +218,7 @@ class Shell:
     def _format_unit_properties(self, host: str, name: str) -> str:
         machine = self._host_with_unit(host, name)
         state = "active" if machine.active(name) else "inactive"
-        return f"Id={name}\nActiveState={state}\nConsistsOf={' '.join(machine.parts(name))}"
+        return f"Id={name}\nActiveState={state}\nConsistsOf={' '.join(machine.part_of_units(name))}"
 
     def _print_meminfo(self, host: str) -> CommandResult:
         machine = self.world.hosts[host]
@@ -234,7 +234,9 @@ class Shell:
         records = self.world.hosts[host].kernel_log
         kills = [record for record in records if " oom-kill:" in record]
         newest = records[-1] if records else "100 booted"
-        return _stdout_result("\n".join([f"boot-{self.world.boot_of(host)}", *kills, newest, ""]))
+        return _stdout_result(
+            "\n".join([f"boot-{self.world.boot_counter(host)}", *kills, newest, ""])
+        )
 
     def _print_running_guests(self, node: str) -> CommandResult:
         return _stdout_result("".join(self._running_guest_entries(node)))
@@ -245,7 +247,7 @@ class Shell:
     def _running_guest_entries(self, node: str) -> list[str]:
         return [
             f"{identity(self.world.inventory, name)}\n"
-            f"name: {name}\nnet0: virtio={self.world.card(name).upper()},bridge=vmbr0\n"
+            f"name: {name}\nnet0: virtio={self.world.current_mac_of(name).upper()},bridge=vmbr0\n"
             for name in self.world.inventory.guests
             if self.world.guests[name].node == node and self.world.guests[name].up_at is not None
         ]
@@ -268,7 +270,7 @@ class Shell:
 
     def _renew_lease(self, guest: str) -> CommandResult:
         self.world.bitten.append(f"renew-lease {guest}")
-        self.world.leases.renews(guest)
+        self.world.leases.request_renewal(guest)
         return _exit_status(self.world.hosts[guest].active(CLIENT))
 
     def _print_votes(self, host: str) -> CommandResult:
@@ -278,7 +280,7 @@ class Shell:
             f"{number:10} {votes[name]:10}    A,V,NMW {name}{' (local)' if name == host else ''}"
             for number, name in enumerate(members, start=1)
         ]
-        left = self.world.votes - sum(votes.values())
+        left = self.world.total_votes - sum(votes.values())
         device = self.world.lies.quorum_device
         rows += [f"{0:10} {left:10}            Qdevice", f"device {device}"] if left > 0 else []
         return _stdout_result(
@@ -297,7 +299,7 @@ class Shell:
             return _stdout_result(f"{tool.running if running else tool.stopped}\n")
         step, role = kind.split()
         return self._run_with_injected_failures(
-            host, step, role, lambda: self.do(host, step, role, values)
+            host, step, role, lambda: self.simulate_builtin_step(host, step, role, values)
         )
 
     def _run_with_injected_failures(
@@ -328,7 +330,9 @@ class Shell:
         undo = step.undo() if isinstance(step, Change) else (step,)
         return _exit_status(all(action.simulate_proof(machine) for action in undo))
 
-    def do(self, host: str, step: str, role: str, values: Values) -> CommandResult:
+    def simulate_builtin_step(
+        self, host: str, step: str, role: str, values: Values
+    ) -> CommandResult:
         """Simulate one command of a built-in step, by dispatching to the method ``_STEP_ROLE``."""
         answer: CommandResult = getattr(self, f"_{step.replace('-', '_')}_{role}")(host, values)
         return answer
@@ -374,7 +378,7 @@ class Shell:
         return _stdout_result("restored\n")
 
     def _ask_restore_sentinel(self, host: str, values: Values) -> CommandResult:
-        return _stdout_result(f"{self.world.data}\n")
+        return _stdout_result(f"{self.world.sentinel_content}\n")
 
     _ask_restore_running = _ask_restore_sentinel
 
@@ -425,7 +429,7 @@ class Shell:
 
     def _has_expected_mac(self, host: str, values: Values) -> bool:
         """Return whether the guest id still belongs to the guest with the given MAC address."""
-        card = self.world.card(self._guest_by_id(host, values))
+        card = self.world.current_mac_of(self._guest_by_id(host, values))
         return values.get("mac", card) == card
 
     def _start_guest_command(self, host: str, values: Values) -> CommandResult:

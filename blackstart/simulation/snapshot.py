@@ -80,7 +80,7 @@ class QuietCluster:
 
     world: World
 
-    def tasks(self) -> Observed[tuple[RunningTask, ...]]:
+    def running_tasks(self) -> Observed[tuple[RunningTask, ...]]:
         return observed(())
 
     def stores(self) -> Observed[tuple[Store, ...]]:
@@ -114,7 +114,7 @@ class SimulatedCircumstances:
     carrying: Mapping[str, Observed[tuple[str, ...]]] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, inventory: Inventory) -> SimulatedCircumstances:
+    def for_healthy_site(cls, inventory: Inventory) -> SimulatedCircumstances:
         """Return the answers of a healthy site, in which nodes without a login are unreadable."""
         closed = [name for name in inventory.nodes if inventory.ssh_of(name) is None]
         declared = inventory.backups.etc_pve
@@ -126,23 +126,23 @@ class SimulatedCircumstances:
             backup=observed(NewestFile(path="./etc-pve.tar", age_s=age_s)),
         )
 
-    def here(self) -> Observed[Here]:
+    def describe_local_machine(self) -> Observed[Here]:
         return self.machine
 
     def login_sources(self, hosts: Iterable[str]) -> Mapping[str, Observed[str]]:
         return {host: self.sources.get(host, observed("127.0.0.1")) for host in hosts}
 
-    def carried(
+    def hosted_addresses(
         self,
         hosts: Iterable[str],
         addresses: Sequence[str],
     ) -> Mapping[str, Observed[tuple[str, ...]]]:
         return {host: self.carrying.get(host, observed(())) for host in hosts}
 
-    def work(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
+    def running_maintenance(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
         return {host: self.at_work.get(host, observed(())) for host in hosts}
 
-    def storage(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
+    def storage_health(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
         return {host: self.arrays.get(host, observed(SOUND)) for host in hosts}
 
     def mounts(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[Mount, ...]]]:
@@ -151,10 +151,10 @@ class SimulatedCircumstances:
     def newest_file(self, host: str, directory: str) -> Observed[NewestFile]:
         return self.backup
 
-    def ups(self, host: str, name: str) -> Observed[str]:
+    def ups_status(self, host: str, name: str) -> Observed[str]:
         return self.supply
 
-    def by_hand(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
+    def rescue_notes(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
         return {host: self.notes.get(host, observed(f"# {host}\n")) for host in hosts}
 
 
@@ -204,10 +204,10 @@ def _host_facts(world: World, name: str) -> HostFacts:
         boot_id=_observed(node.boot_id),
         uptime_s=_observed(world.clock.now - node.up_at),
         kernel=_observed("simulated"),
-        system_state=_observed("running" if world.settled(name) else "starting"),
-        failed_units=_observed(tuple(world.hosts[name].failed)),
+        system_state=_observed("running" if world.has_finished_booting(name) else "starting"),
+        failed_units=_observed(tuple(world.hosts[name].failed_units)),
         mounts=_observed(()),
-        addresses=_observed({"vmbr0": (node.address, *world.holds(name))}),
+        addresses=_observed({"vmbr0": (node.address, *world.virtual_addresses_of(name))}),
         memory_available_kib=_observed(1_000_000),
         oom_lines=_observed(kills),
         oom_kills=_observed(len(kills)),
@@ -218,10 +218,10 @@ def _guest_facts(world: World, name: str) -> GuestFacts:
     guest = world.guests[name]
     if not has_queryable_hypervisor(world.inventory, name):
         return unknown_record(GuestFacts, "simulation", WHY)
-    if not world.pings(guest.node):
+    if not world.answers_ping(guest.node):
         return unknown_record(GuestFacts, "simulation", "no response")
     up, unreadable = world.guest_up(name), name in world.lies.unreadable
-    addresses = (guest.address, *world.holds(name)) if guest.address else ()
+    addresses = (guest.address, *world.virtual_addresses_of(name)) if guest.address else ()
     return GuestFacts(
         node=_observed(guest.node),
         status=_observed("stopped" if guest.up_at is None else "running"),
@@ -229,10 +229,14 @@ def _guest_facts(world: World, name: str) -> GuestFacts:
         config=_unavailable()
         if unreadable
         else _observed(
-            {"name": name, "net0": _format_nic_config(world.card(name)), **world.lies.config}
+            {
+                "name": name,
+                "net0": _format_nic_config(world.current_mac_of(name)),
+                **world.lies.config,
+            }
         ),
         booted=_observed(up),
-        interfaces=_observed({world.card(name): addresses}) if up else _unavailable(),
+        interfaces=_observed({world.current_mac_of(name): addresses}) if up else _unavailable(),
     )
 
 
@@ -245,7 +249,7 @@ def _dns_answers(world: World) -> dict[str, Observed[tuple[str, ...]]]:
     dns = world.inventory.dns
     found: dict[str, Observed[tuple[str, ...]]] = {}
     for server in dns.servers if dns is not None else ():
-        answers = world.answers(f"dns/{server}")
+        answers = world.probe_succeeds(f"dns/{server}")
         for name, declared in dns.names.items() if dns is not None else ():
             addresses = tuple(sorted(str(address) for address in declared.addresses))
             found[f"{server}/{name}"] = _observed(addresses) if answers else _unavailable()
@@ -262,7 +266,9 @@ def _compose_facts(world: World, name: str) -> ComposeFacts:
         Container(service=service, state="running", image="web", restart_policy="unless-stopped")
         for service in (project.services if runs else ())
     )
-    return ComposeFacts(containers=_observed(containers), sentinel_sha256=_observed(world.data))
+    return ComposeFacts(
+        containers=_observed(containers), sentinel_sha256=_observed(world.sentinel_content)
+    )
 
 
 def _certificate_facts(world: World, name: str) -> CertificateFacts:
@@ -298,8 +304,8 @@ def _cluster_facts(world: World) -> ClusterFacts | None:
         return None
     return ClusterFacts(
         quorate=_observed(world.lies.quorate),
-        online=_observed(tuple(name for name in members if world.pings(name))),
-        votes=_observed(world.votes),
+        online=_observed(tuple(name for name in members if world.answers_ping(name))),
+        votes=_observed(world.total_votes),
         quorum=_observed((sum(members.values()) + (len(members) % 2 == 0)) // 2 + 1),
     )
 
@@ -325,7 +331,7 @@ def _maas_facts(world: World) -> MaasFacts | None:
     if world.inventory.maas is None:
         return None
     for reason, (begins, ends) in world.lies.maas_refuses.items():
-        if begins <= world.elapsed < ends:
+        if begins <= world.elapsed_s < ends:
             return unknown_record(MaasFacts, "simulation", reason)
     return QUIET_MAAS
 
@@ -359,8 +365,8 @@ def _dhcp_offers_by_interface(world: World) -> dict[str, Observed[tuple[str, ...
     found: dict[str, list[str]] = {}
     for name, server in world.inventory.dhcp.items():
         offering = found.setdefault(server.interface, [])
-        host = world.host_behind(f"dhcp/{name}")
-        if host is None or (world.pings(host) and world.serves(host, "dhcp")):
+        host = world.host_of_subject(f"dhcp/{name}")
+        if host is None or (world.answers_ping(host) and world.is_serving(host, "dhcp")):
             offering.append(str(server.address))
     return {interface: _observed(tuple(sorted(servers))) for interface, servers in found.items()}
 
@@ -375,7 +381,7 @@ def simulated_lease_trials(world: World) -> dict[str, Observed[LeaseTrial]]:
         begins = world.lies.gives_no_lease.get(name)
         if str(server.address) not in (offers[server.interface].value or ()):
             trial = LeaseTrial(refused="made no offer")
-        elif begins is not None and world.elapsed >= begins:
+        elif begins is not None and world.elapsed_s >= begins:
             trial = LeaseTrial(
                 address="10.0.0.200", refused="offered an address but granted no lease"
             )

@@ -22,7 +22,7 @@ class SimulatedSwitch(Switch):
         super().__init__(node, f"the simulated power switch of {node}")
         self._world = world
 
-    def identify(self) -> str:
+    def outlet_identity(self) -> str:
         self._require_reachable()
         return f"simulated {self.node}"
 
@@ -50,7 +50,7 @@ class SimulatedSwitch(Switch):
         if was_off:
             world.outlet_on_at[host] = world.clock.now
             for node in filter(self._starts_with_power, self._fed_nodes()):
-                world.boots_at(node, world.clock.now)
+                world.schedule_boot(node, world.clock.now)
 
     def _cut(self, seconds: float) -> None:
         world = self._world

@@ -13,10 +13,10 @@ def suitable_targets(
     inventory: Inventory, fault: str, names: Sequence[str], serving: str | None = None
 ) -> list[str]:
     """Return those of the named nodes and guests to which the fault could be applied."""
-    return [name for name in names if _fits(inventory, fault, name, serving)]
+    return [name for name in names if _is_suitable_target(inventory, fault, name, serving)]
 
 
-def _fits(inventory: Inventory, fault: str, name: str, serving: str | None) -> bool:
+def _is_suitable_target(inventory: Inventory, fault: str, name: str, serving: str | None) -> bool:
     if not could_consent(inventory, name, fault):
         return False
     if name not in inventory.nodes:

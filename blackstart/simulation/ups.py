@@ -42,7 +42,7 @@ class Outage:
             down = tuple(name for name, node in world.nodes.items() if node.power_at == math.inf)
             for name in down:
                 world.nodes[name].off_at = now
-                world.boots_at(name, now)
+                world.schedule_boot(name, now)
             self._update_course(phase="restoring", switched_on=down)
         if self.course.phase == "restoring" and all(map(world.node_up, world.nodes)):
             self._update_course(phase="idle")
@@ -62,7 +62,7 @@ class Outage:
             world.restart(change.who, math.inf)
         node.off_at = math.inf if change.state in ("stopping", "waiting") else world.clock.now
         if change.state == "booting":
-            world.boots_at(change.who, world.clock.now)
+            world.schedule_boot(change.who, world.clock.now)
 
     def _update_course(self, **fields: object) -> None:
         self.course = self.course.model_copy(update=fields)
@@ -74,13 +74,13 @@ class SimulatedUps:
 
     world: World
 
-    def course(self) -> Course:
+    def outage_progress(self) -> Course:
         self.world.clock.sleep(TICK_S)
         outage = self.world.outage
         return Course() if outage is None else outage.course
 
-    def play(self, order: Order) -> None:
-        if (phase := self.course().phase) != "idle":
+    def start_outage(self, order: Order) -> None:
+        if (phase := self.outage_progress().phase) != "idle":
             raise Rejected(f"the UPS is still {phase}")
         if self.world.lies.history_swallowed:
             return
@@ -97,7 +97,7 @@ class SimulatedUps:
         restores_at = over_at + order.restore_after_s
         self.world.outage = Outage([*changes], now, over_at, restores_at, Course(phase="playing"))
 
-    def restore(self) -> None:
+    def end_outage(self) -> None:
         if self.world.outage is not None:
             self.world.outage.end(self.world)
 

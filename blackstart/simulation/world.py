@@ -146,7 +146,7 @@ class World:
             for name, guest in inventory.guests.items()
         }
         self.hosts = {name: self._create_host(name) for name in (*self.nodes, *self.guests)}
-        self.leases = Leases.of(inventory, BEGAN_AT)
+        self.leases = Leases.from_inventory(inventory, BEGAN_AT)
         self.image_import = Import(inventory.maas.guest if inventory.maas else None)
         self.outage: PowerOutage | None = None
         """The latest outage that the simulated UPS was told to play."""
@@ -191,17 +191,17 @@ class World:
     # -- the true state -------------------------------------------------------------
 
     @property
-    def elapsed(self) -> float:
+    def elapsed_s(self) -> float:
         """The simulated seconds since the world was created or reset."""
         return self.clock.now - BEGAN_AT
 
     @property
-    def data(self) -> str:
+    def sentinel_content(self) -> str:
         """The content of every sentinel file."""
-        lost = self.lies.loses_data is not None and self.elapsed >= self.lies.loses_data
+        lost = self.lies.loses_data is not None and self.elapsed_s >= self.lies.loses_data
         return "empty now" if lost else INTACT
 
-    def powered(self, name: str) -> bool:
+    def is_powered_on(self, name: str) -> bool:
         """Return whether a node is switched on, whether or not it has booted."""
         node = self.nodes[name]
         return not node.off_at <= self.clock.now < node.power_at
@@ -214,13 +214,13 @@ class World:
     def node_up(self, name: str) -> bool:
         return self.clock.now >= self.nodes[name].up_at
 
-    def card(self, name: str) -> str:
+    def current_mac_of(self, name: str) -> str:
         """Return the MAC address of whichever guest now has this guest's id."""
         begins = self.lies.replaced.get(name)
-        replaced = begins is not None and self.elapsed >= begins
+        replaced = begins is not None and self.elapsed_s >= begins
         return OTHERS_CARD if replaced else self.inventory.guests[name].mac
 
-    def settled(self, name: str) -> bool:
+    def has_finished_booting(self, name: str) -> bool:
         return self.node_up(name) and self.clock.now >= self.nodes[name].settles_at
 
     def guest_up(self, name: str) -> bool:
@@ -233,20 +233,22 @@ class World:
         """Return whether a node or guest is up, even if it is unreachable."""
         return self.node_up(name) if name in self.nodes else self.guest_up(name)
 
-    def boot_of(self, name: str) -> int:
+    def boot_counter(self, name: str) -> int:
         """Return a number that changes whenever the host, or a guest's node, boots."""
         if name in self.nodes:
             return self.nodes[name].boot
         guest = self.guests[name]
         return 1000 * self.nodes[guest.node].boot + guest.boot
 
-    def restarted(self, name: str) -> bool:
+    def was_rebooted(self, name: str) -> bool:
         """Return whether a node, or a guest's node, has been rebooted."""
         return self.nodes[name if name in self.nodes else self.guests[name].node].boot > 1
 
-    def left_behind(self) -> tuple[str, ...]:
+    def drill_leftovers(self) -> tuple[str, ...]:
         """List the changes and dead-man timers that drills have left on any host."""
-        found = [f"{name}: {it}" for name, host in self.hosts.items() for it in host.ours]
+        found = [
+            f"{name}: {it}" for name, host in self.hosts.items() for it in host.fault_leftovers
+        ]
         return (*found, *(f"{armed.host}: dead-man {it}" for it, armed in self.deadmen.items()))
 
     def differences_from_initial_state(self) -> tuple[str, ...]:
@@ -263,15 +265,15 @@ class World:
             if guest.address != str(self.inventory.guests[name].address):
                 found.append(f"{name} has the address {guest.address}")
         for name, host in self.hosts.items():
-            found += [f"{name}: {unit} does not run" for unit in host.failed]
+            found += [f"{name}: {unit} does not run" for unit in host.failed_units]
             found += [f"{name}: {directory} was wiped" for directory in host.wiped]
             if host.exported != host.declared_exports:
                 found.append(f"{name} exports {sorted(host.exported)}")
         if self.outage is not None and self.outage.course.phase != "idle":
             found.append(f"the UPS is {self.outage.course.phase}")
-        if self.data != INTACT:
+        if self.sentinel_content != INTACT:
             found.append("the sentinel has changed")
-        return (*found, *self.left_behind())
+        return (*found, *self.drill_leftovers())
 
     def _should_run(self, name: str) -> bool:
         """Return whether a host should be running; a guest may be declared as off."""
@@ -279,10 +281,10 @@ class World:
 
     # -- what blackstart can observe --------------------------------------------------
 
-    def pings(self, name: str) -> bool:
+    def answers_ping(self, name: str) -> bool:
         """Return whether a host answers pings at its declared address."""
         cut = self.lies.partitions.get(name)
-        if cut is not None and cut[0] <= self.elapsed < cut[1]:
+        if cut is not None and cut[0] <= self.elapsed_s < cut[1]:
             return False
         return self.host_up(name) and self.address_of(name) == self.declared_address(name)
 
@@ -291,9 +293,9 @@ class World:
         if self.inventory.ssh_of(name) is None and name in self.nodes:
             return False
         mute = self.lies.mute_ssh.get(name)
-        return self.pings(name) and not (mute and mute[0] <= self.elapsed < mute[1])
+        return self.answers_ping(name) and not (mute and mute[0] <= self.elapsed_s < mute[1])
 
-    def serves(self, name: str, kind: str) -> bool:
+    def is_serving(self, name: str, kind: str) -> bool:
         """Return whether a host's units for one ``kind`` of probe (DNS, DHCP, service) are running.
 
         If a unit that only the scenario names is down, nothing on the host responds, because that
@@ -308,20 +310,22 @@ class World:
         lost = any(project.directory in host.wiped for project in projects)
         return not lost and (not projects or host.active(*SERVING["compose"]))
 
-    def answers(self, subject: str) -> bool:
+    def probe_succeeds(self, subject: str) -> bool:
         """Return whether a probe of this subject would succeed now."""
         kind, _, name = subject.partition("/")
         if kind == "mount":
             mount = self.inventory.mounts[name]
-            return self.pings(mount.host) and self.mount_state(mount) is MountState.ANSWERS
-        host = name if kind in ("node", "guest") else self.host_behind(subject)
+            return self.answers_ping(mount.host) and self.mount_state(mount) is MountState.ANSWERS
+        host = name if kind in ("node", "guest") else self.host_of_subject(subject)
         if host is None:
             return True
-        if subject in self.lies.never_answers and self.restarted(host):
+        if subject in self.lies.never_answers and self.was_rebooted(host):
             return False
-        return self.pings(host) and (kind in ("node", "guest") or self.serves(host, kind))
+        return self.answers_ping(host) and (
+            kind in ("node", "guest") or self.is_serving(host, kind)
+        )
 
-    def host_behind(self, subject: str) -> str | None:
+    def host_of_subject(self, subject: str) -> str | None:
         """Return the host of a service, DNS server or DHCP server, or ``None`` if external."""
         if subject not in self._behind:
             guest = guest_hosting_subject(self.inventory, subject)
@@ -339,7 +343,7 @@ class World:
         return {name: self.lies.weights.get(name, 1) for name in cluster_members(self.inventory)}
 
     @property
-    def votes(self) -> int:
+    def total_votes(self) -> int:
         """The cluster's total votes. A quorum device adds one if the nodes have an even number."""
         own = sum(self.votes_by_node().values())
         return own + (own % 2 == 0) if self.lies.votes is None else self.lies.votes
@@ -352,7 +356,7 @@ class World:
         """Return the address that the inventory declares for a host."""
         return self._declared[name]
 
-    def holds(self, name: str) -> tuple[str, ...]:
+    def virtual_addresses_of(self, name: str) -> tuple[str, ...]:
         """Return a host's current virtual addresses; each is on its first holder that is up."""
         return tuple(
             str(declared.address)
@@ -387,7 +391,7 @@ class World:
         node.off_at = 0.0
         node.address = self.lies.node_moves.get(name, node.address)
         self.hosts[name].boot()
-        self.boots_at(name, self.clock.now + off_s)
+        self.schedule_boot(name, self.clock.now + off_s)
 
     def shut_down(self, name: str) -> None:
         """Shut a node down: it stops responding now, and only its wake alarm switches it on."""
@@ -397,7 +401,7 @@ class World:
         self.restart(name, node.wake_at - now if wakes else math.inf)
         node.off_at = off_at
 
-    def boots_at(self, name: str, begins_at: float) -> None:
+    def schedule_boot(self, name: str, begins_at: float) -> None:
         """Schedule the boot of a node that is down, and of its guests, at ``begins_at``."""
         node, boot_s = self.nodes[name], self.boot_s(name)
         node.power_at = begins_at
@@ -427,7 +431,7 @@ class World:
         kept = guest.address or str(self.inventory.guests[name].address)
         guest.address = self.lies.moves.get(name, kept)
         if guest.up_at is not None:
-            self.leases.begins(name, guest.up_at)
+            self.leases.start_lease(name, guest.up_at)
 
     def reboot_guest(self, name: str) -> None:
         """Stop a guest and start it again, unless it is listed in ``never_returns``."""
@@ -476,7 +480,7 @@ class World:
             if host.returning:
                 host.tick(self.clock.now)
         for guest, at in tuple(self.lies.guests_die.items()):
-            if self.elapsed >= at:
+            if self.elapsed_s >= at:
                 del self.lies.guests_die[guest]
                 self.bitten.append(f"death of {guest}")
                 self.stop_guest(guest)
@@ -491,7 +495,7 @@ class World:
 
     def _renew_leases(self) -> None:
         """Renew every lease that is due; a client whose lease has expired loses its address."""
-        for name in self.leases.due(self.clock.now):
+        for name in self.leases.clients_due_for_renewal(self.clock.now):
             if not self.guest_up(name) or not self.hosts[name].active(CLIENT):
                 continue
             if name not in self.lies.no_lease and self._is_dhcp_served():
@@ -512,7 +516,7 @@ class World:
         if max(starts, default=1) > 1:
             address = self.lies.purged.get(guest, address)
         self.guests[guest].address = address
-        self.leases.begins(guest, self.clock.now)
+        self.leases.start_lease(guest, self.clock.now)
 
     def _advance_image_import(self) -> None:
         """End a running MAAS image import if it is complete, or its guest is down or killed."""
@@ -534,10 +538,10 @@ class World:
         now = self.clock.now
         if not self.host_up(armed.host) or now < armed.looks_at:
             return False
-        if not armed.ticking and self.boot_of(armed.host) == armed.boot:
+        if not armed.ticking and self.boot_counter(armed.host) == armed.boot:
             return False
         armed.looks_at = now + LOOKS_EVERY_S
-        rebooted = self.boot_of(armed.host) != armed.boot
+        rebooted = self.boot_counter(armed.host) != armed.boot
         return rebooted or armed.fired or now - armed.renewed_at > armed.lease_s
 
     def _run_deadman_undo(self, armed: ArmedUndo) -> bool:

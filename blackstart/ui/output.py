@@ -111,7 +111,7 @@ class BackgroundPrinter:
         if self._thread is not None:
             self._thread.join()
 
-    def say(self, text: str, *, err: bool = False) -> None:
+    def queue_line(self, text: str, *, err: bool = False) -> None:
         """Queue a line for standard output, or with ``err`` for standard error."""
         self._lines.put((text, err))
 

@@ -186,11 +186,11 @@ def summarise_pending_upgrades(
 ) -> dict[str, str]:
     """Return a one-line summary of the pending upgrades of each host."""
 
-    def running(host: str) -> Iterable[str]:
+    def running_units(host: str) -> Iterable[str]:
         return (it.name for it in boots[host].units.value or () if it.sub == "running")
 
     return {
-        host: due.plan.value.summary(running(host))
+        host: due.plan.value.summary(running_units(host))
         if due.plan.value is not None
         else f"pending upgrades unknown: {due.plan.error}"
         for host, due in dues.items()

@@ -205,7 +205,7 @@ def _parse_downloads(
     for file, (uri, size, digest) in sorted(files.items()):
         name, version, architecture = map(unquote, file.rpartition(".")[0].split("_"))
         hold = f"or run `apt-mark hold {shlex.quote(name)}` on {sources.guest}"
-        urls = sources.urls(uri)
+        urls = sources.download_urls(uri)
         if not urls:
             raise Unproven(
                 f"package {name} {version} comes from a {uri.partition(':')[0]}: source of "
@@ -245,7 +245,7 @@ class AptSources:
         return [row[1:] for row in rows if row[0] == word and len(row) == fields + 1]
 
     @cached_property
-    def _targets(self) -> list[list[str]]:
+    def _package_list_targets(self) -> list[list[str]]:
         """Return (repository, suite, path in the suite, local file) for each package list."""
         return self._tagged_rows("source", 4)
 
@@ -254,14 +254,14 @@ class AptSources:
 
         apt does not keep empty lists, so a source's Release file also counts.
         """
-        if not self._targets:
+        if not self._package_list_targets:
             raise Unproven(
                 f"{self.guest} has no package sources", fix="add a package source in /etc/apt"
             )
         changed = {path: int(time) for time, path in self._tagged_rows("list", 2)}
         lists = {it.partition("_Packages")[0] for it in changed if "_Packages" in it}
         has_lists: dict[str, bool] = {}
-        for uri, suite, key, file in self._targets:
+        for uri, suite, key, file in self._package_list_targets:
             releases = {
                 f"{file.removesuffix(key.replace('/', '_'))}{it}Release" for it in ("In", "")
             }
@@ -279,16 +279,16 @@ class AptSources:
     def index_url(self, uri: str) -> str | None:
         """Return the URL of a file that ``apt-get update`` requests, if a source contains it."""
         url = _rewrite_loopback_url(uri, self.address)
-        repositories = {row[0].rstrip("/") + "/" for row in self._targets}
-        roots = tuple(root for it in repositories for root in self.urls(it))
+        repositories = {row[0].rstrip("/") + "/" for row in self._package_list_targets}
+        roots = tuple(root for it in repositories for root in self.download_urls(it))
         escapes = re.search(r"(^|/)\.\.(/|$)|[?#\\]", unquote(url))
         return url if url.startswith(roots) and not escapes else None
 
-    def urls(self, uri: str) -> tuple[str, ...]:
+    def download_urls(self, uri: str) -> tuple[str, ...]:
         """Return the URLs from which this computer can download apt's ``uri``."""
         urls = [uri]
         if uri.startswith("mirror"):
-            roots = (row[0].rstrip("/") for row in self._targets)
+            roots = (row[0].rstrip("/") for row in self._package_list_targets)
             root = max((it for it in roots if uri.startswith(f"{it}/")), key=len)
             if root not in self._mirrors:
                 self._mirrors[root] = _package_mirrors(self._mirror_list(root))
@@ -367,11 +367,11 @@ class _Project:
 
     @classmethod
     def read(cls, label: str, address: str, lines: Lines) -> _Project:
-        def rows(word: str) -> list[str]:
+        def lines_with_tag(word: str) -> list[str]:
             return [it.removeprefix(f"{word} ") for it in lines if it.startswith(f"{word} ")]
 
-        server, config, machine = json.loads(rows("engine")[0])
-        indexes, platform = config["IndexConfigs"], rows("platform")[0]
+        server, config, machine = json.loads(lines_with_tag("engine")[0])
+        indexes, platform = config["IndexConfigs"], lines_with_tag("platform")[0]
         if platform.endswith("/arm") and (arm := re.match(r"arm(v\d)", machine)):
             platform += f"/{arm[1]}"
         default_host = urlsplit(server).netloc
@@ -384,9 +384,9 @@ class _Project:
         )
         pulled_as = {
             image_id: [it.partition("@")[2] for it in digests or ()]
-            for image_id, digests in map(json.loads, rows("image"))
+            for image_id, digests in map(json.loads, lines_with_tag("image"))
         }
-        containers = [_Container(*json.loads(it)) for it in rows("container")]
+        containers = [_Container(*json.loads(it)) for it in lines_with_tag("container")]
         return cls(
             label, address, engine, platform, _parse_compose_services(lines), containers, pulled_as
         )
@@ -445,7 +445,7 @@ class _Project:
             url=url,
             manifest=manifest.digest,
             config=manifest.config.digest,
-            size=sum(manifest.blobs.values()),
+            size=sum(manifest.blob_sizes.values()),
         )
 
     def _query_registries(

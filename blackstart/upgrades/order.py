@@ -27,7 +27,7 @@ def upgrade_order(inventory: Inventory, here: Collection[str] = ()) -> tuple[Tur
     that runs blackstart (``here``) is last.
     """
 
-    def weight(node: str) -> tuple[bool, int, int, int, str]:
+    def risk_sort_key(node: str) -> tuple[bool, int, int, int, str]:
         shared = len([*_site_services(inventory, node)])
         return (
             node in here,
@@ -39,7 +39,7 @@ def upgrade_order(inventory: Inventory, here: Collection[str] = ()) -> tuple[Tur
 
     return tuple(
         Turn(node, tuple(_describe_reboot_impact(inventory, node)))
-        for node in sorted(inventory.nodes, key=weight)
+        for node in sorted(inventory.nodes, key=risk_sort_key)
     )
 
 

@@ -126,17 +126,17 @@ def read_state(text: str) -> SystemState:
     answers = sections.split_output(SECTIONS, TOKEN, text, "")
     sources = {section.name: section.source for section in SECTIONS}
 
-    def part(name: str, parse: Callable[[Lines], T]) -> Observed[T]:
+    def parse_part(name: str, parse: Callable[[Lines], T]) -> Observed[T]:
         return _parse_section(sources[name], answers[name], parse)
 
     return SystemState(
-        system=part("system", _parse_system),
-        packages=part("packages", _parse_packages),
-        modules=part("modules", _parse_modules),
-        units=part("units", _parse_units),
-        ports=part("ports", _parse_ports),
-        containers=part("containers", _parse_containers),
-        files=part("files", _parse_file_digests),
+        system=parse_part("system", _parse_system),
+        packages=parse_part("packages", _parse_packages),
+        modules=parse_part("modules", _parse_modules),
+        units=parse_part("units", _parse_units),
+        ports=parse_part("ports", _parse_ports),
+        containers=parse_part("containers", _parse_containers),
+        files=parse_part("files", _parse_file_digests),
     )
 
 

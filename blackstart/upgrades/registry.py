@@ -155,7 +155,7 @@ class Manifest(NamedTuple):
     layers: list[_Descriptor]
 
     @property
-    def blobs(self) -> dict[str, int]:
+    def blob_sizes(self) -> dict[str, int]:
         """Return the size of each distinct blob by digest; an image may repeat a layer."""
         return {it.digest: it.size for it in (self.config, *self.layers)}
 
@@ -201,11 +201,11 @@ class Repository:
         if parsed.manifests is None:
             manifest = self._build_manifest(_digest_of(body), body, parsed)
         else:
-            manifest = self.manifest(_select_for_platform(parsed.manifests, platform).digest)
+            manifest = self.fetch_manifest(_select_for_platform(parsed.manifests, platform).digest)
         digests |= {manifest.digest, manifest.config.digest}
         return manifest if digests.isdisjoint(known) else None
 
-    def manifest(self, digest: str) -> Manifest:
+    def fetch_manifest(self, digest: str) -> Manifest:
         """Download and verify the manifest with this digest."""
         return self._build_manifest(digest, *self._fetch_document(digest))
 
@@ -271,13 +271,13 @@ class Repository:
         query = {"scope": given.get("scope") or f"repository:{self.url.partition('/v2/')[2]}:pull"}
         query |= {"service": given["service"]} if "service" in given else {}
 
-        def ask() -> bytes:
+        def fetch_token() -> bytes:
             url = f"{realm}{'&' if '?' in realm else '?'}{urlencode(query)}"
             with request(url, login) as response:
                 return read_small_body(response)
 
         try:
-            answer = _Token.model_validate_json(with_retries(ask))
+            answer = _Token.model_validate_json(with_retries(fetch_token))
         except ValidationError:
             raise Rejected(f"{server_of(realm)} sent no valid token") from None
         token = answer.token or answer.access_token
@@ -340,10 +340,10 @@ def fetch_image(image: Image) -> BinaryIO:
     repository = Repository(image.url)
     try:
         with unnamed_temporary_file(image.reference, image.size) as file:
-            manifest = repository.manifest(image.manifest)
+            manifest = repository.fetch_manifest(image.manifest)
             for name, body in _oci_layout_files(image, manifest).items():
                 _write_tar_member(file, name, len(body), partial(file.write, body))
-            for digest, size in manifest.blobs.items():
+            for digest, size in manifest.blob_sizes.items():
                 _write_tar_member(
                     file,
                     _blob_path(digest),

@@ -248,7 +248,8 @@ class Upgrading:
             text = self._why_keep_old_state(file, old, state, changes) if old else ""
             if old is None or not text:
                 if old is not None and (
-                    changes.upgraded or _incomplete_parts(state) - _incomplete_parts(old.state)
+                    changes.has_version_changes
+                    or _incomplete_parts(state) - _incomplete_parts(old.state)
                 ):
                     text = self._archive_old_state(file, old)
                 old = KeptState(format=FORMAT, taken_at=self.now, state=state)
@@ -276,7 +277,7 @@ class Upgrading:
         passed = old.passed_at is not None and self.now - old.passed_at > SAME_EVENING
         if passed or self.now - old.taken_at > STALE:
             return ""
-        if changes.upgraded:
+        if changes.has_version_changes:
             why = "the host has been upgraded since that state was saved"
         elif _incomplete_parts(state) - _incomplete_parts(old.state):
             why = "this run could read less of the host than the run that saved that state"
@@ -377,7 +378,7 @@ class Upgrading:
         self._add_comparison_findings(
             host, changes, (f"compared with {file}", *(f"rollback: {it}" for it in back))
         )
-        if changes.upgraded:
+        if changes.has_version_changes:
             title = f"upgraded since {_format_time(kept.taken_at)}"
         elif any(item.part == "packages" for item in changes.unread):
             title = "could not determine whether the host was upgraded"
@@ -385,16 +386,16 @@ class Upgrading:
             title = f"nothing has been upgraded since {_format_time(kept.taken_at)}"
         rebooted = "rebooted" if changes.rebooted else "not rebooted"
         self.lines.append(("changed", f"{host}: {title}; {rebooted}"))
-        lines = changes.lines(None) if self.everything else changes.lines(4)
+        lines = changes.summary_lines(None) if self.everything else changes.summary_lines(4)
         self.lines += [("", f"  {text}") for text in (*lines, *(f"rollback: {it}" for it in back))]
         self.document["hosts"][host] = {
             "taken_at": kept.taken_at.isoformat(),
-            "upgraded": changes.upgraded,
+            "upgraded": changes.has_version_changes,
             **changes.model_dump(mode="json"),
             "way_back": back,
         }
-        unproven = changes.lost or changes.unknown or changes.waiting_kernel
-        if changes.upgraded and not unproven and kept.passed_at is None:
+        unproven = changes.lost or changes.describe_unknowns or changes.waiting_kernel
+        if changes.has_version_changes and not unproven and kept.passed_at is None:
             with suppress(OSError):  # the state then stays until it is stale
                 _save_state(file, kept.model_copy(update={"passed_at": self.now}))
 

@@ -230,21 +230,21 @@ class StateChanges(Record):
     pending: tuple[Problem, ...] = ()
 
     @property
-    def losses(self) -> tuple[str, ...]:
+    def describe_regressions(self) -> tuple[str, ...]:
         """Return a sentence for each thing that worked before and does not now."""
         return tuple(item.text for item in self.lost)
 
     @property
-    def unknown(self) -> tuple[str, ...]:
+    def describe_unknowns(self) -> tuple[str, ...]:
         """Return a sentence for each thing that could not be compared or is still starting."""
         return tuple(item.text for item in (*self.unread, *self.pending))
 
     @property
-    def upgraded(self) -> bool:
+    def has_version_changes(self) -> bool:
         """Return whether any package, the kernel or an image has changed."""
         return bool(self.added or self.removed or self.changed or self.kernel or self.images)
 
-    def lines(self, most: int | None = NAMED) -> tuple[str, ...]:
+    def summary_lines(self, most: int | None = NAMED) -> tuple[str, ...]:
         """Summarise the changes, except losses and unknowns, with up to ``most`` names a line."""
         listed = {
             "packages upgraded": [f"{name} {a} → {b}" for name, (a, b) in self.changed.items()],
@@ -459,14 +459,15 @@ def _find_renamed_unit(name: str, old: Mapping[str, Unit], new: Mapping[str, Uni
     if name in new:
         return new[name]
 
-    def plain(text: str) -> str:
+    def strip_version(text: str) -> str:
         return text if "@" in text else re.sub(r"[\d.]*\d", "", text)
 
     return next(
         (
             unit
             for other, unit in new.items()
-            if name in unit.aliases or (other not in old and plain(other) == plain(name))
+            if name in unit.aliases
+            or (other not in old and strip_version(other) == strip_version(name))
         ),
         None,
     )

@@ -50,7 +50,7 @@ def recorded(site: SiteNode) -> Iterator[tuple[Served, Asked]]:
     layout, name = site.node.layout, site.node.name
 
     def make(port: int) -> web.Application:
-        app = make_app(site.node, Forwarder(layout.authority, port))
+        app = make_app(site.node, Forwarder(layout.ca_certificate_file, port))
         app.middlewares.append(record)
         return app
 

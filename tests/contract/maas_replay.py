@@ -55,7 +55,7 @@ class Replayer:
 
     def catch_up(self, exchange: Exchange) -> None:
         """Have the state be as it was before an exchange."""
-        with self.site.maas.store.changing() as state:
+        with self.site.maas.store.transaction() as state:
             catch_up(state, exchange.number, self.done)
             if not held_to(exchange):
                 happen(state, exchange)

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.rack.standins.maas.client import Client
-from blackstart.rack.standins.maas.dhcpd import DhcpServer, configuration
+from blackstart.rack.standins.maas.dhcpd import DhcpServer, render_dhcpd_conf
 from blackstart.rack.standins.maas.images import ImageSync
 from blackstart.rack.standins.maas.imagesync import Parameters
 from blackstart.rack.standins.maas.layout import Layout
@@ -98,10 +98,10 @@ def standing_in(
 ) -> Iterator[StandIn]:
     """Serve a state over TLS on loopback, from threads of this process."""
     layout = Layout(directory / "maas")
-    layout.images.mkdir(parents=True)
+    layout.images_directory.mkdir(parents=True)
     layout.state.write_text(json.dumps(state))
-    layout.dhcpd_conf.write_text(configuration(state))
-    layout.image_sync.write_text(QUICK.text())
+    layout.dhcpd_conf.write_text(render_dhcpd_conf(state))
+    layout.image_sync_parameters_file.write_text(QUICK.to_json())
     authority = Authority.make(directory)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(authority.issue(directory, LOOPBACK))
@@ -130,7 +130,7 @@ def write_images(layout: Layout, state: State) -> None:
         for held in resource["sets"].values():
             for file in held["files"].values():
                 if file["complete"]:
-                    (layout.images / file["on_disk"]).write_bytes(b"x" * file["size"])
+                    (layout.images_directory / file["on_disk"]).write_bytes(b"x" * file["size"])
 
 
 def image_sets(client: Client) -> dict[int, dict[str, Any]]:

@@ -133,7 +133,7 @@ def half_a_cluster(directory: Path, secrets: Path, guests: int) -> Iterator[Site
     for site in (first, second):
         site.put(".members", members_file({"pve1": True, "pve2": True}, site.node.name))
         site.measure()
-    for key, (_at, value) in second.node.broadcast.own().items():
+    for key, (_at, value) in second.node.broadcast.local_values().items():
         first.node.broadcast.receive("pve2", key, value)
     first.put(".members", members_file({"pve1": True, "pve2": False}, "pve1"))
     with ExitStack() as stack:

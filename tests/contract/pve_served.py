@@ -78,7 +78,7 @@ def served(site: SiteNode, port: int = 0) -> Served:
     layout = site.node.layout
     name = site.node.name
     return Served(
-        lambda chosen: make_app(site.node, Forwarder(layout.authority, chosen)),
+        lambda chosen: make_app(site.node, Forwarder(layout.ca_certificate_file, chosen)),
         LOOPBACK[name],
         (layout.certificate(name), layout.key(name)),
         port,

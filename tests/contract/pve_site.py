@@ -15,7 +15,7 @@ from typing import Any
 from blackstart.rack import pki
 from blackstart.rack.standins.pve.configchange import change_config
 from blackstart.rack.standins.pve.configkeys import GuestKind
-from blackstart.rack.standins.pve.daemon import collect
+from blackstart.rack.standins.pve.daemon import publish_node_statistics
 from blackstart.rack.standins.pve.errors import Died
 from blackstart.rack.standins.pve.guests import DIRECTORY
 from blackstart.rack.standins.pve.hoststats import CpuUsage
@@ -113,7 +113,7 @@ class MemoryRuntime:
         self.given.append(stdin)
         return Ended(0, f"{vmid}: {' '.join(words)}\n")
 
-    def fill(self, disk: Path, archive: Path) -> None:
+    def extract_backup_to_disk(self, disk: Path, archive: Path) -> None:
         tested = subprocess.run(["zstd", "-t", "-q", archive], timeout=BOOT_TIMEOUT_S, check=False)
         if tested.returncode != 0:
             raise Died("command 'zstd' failed: exit code 1")
@@ -150,7 +150,7 @@ class SiteNode:
 
     def change(self, vmid: int, *delete: str, **values: str) -> None:
         """As ``qm set`` does it."""
-        guest = self.node.guests.local(vmid, "qemu")
+        guest = self.node.guests.guest_on_this_node(vmid, "qemu")
         change_config(self.node, guest, values, frozenset(delete))
 
     def disk(self, name: str, size: int = 2**20) -> Path:
@@ -168,7 +168,7 @@ class SiteNode:
 
     def measure(self) -> None:
         """What the node does every ten seconds: figures for ``/cluster/resources``."""
-        collect(self.node, CpuUsage())
+        publish_node_statistics(self.node, CpuUsage())
 
 
 def make_site_node(directory: Path, name: str, secrets: Path) -> SiteNode:
@@ -209,7 +209,7 @@ def make_site_node(directory: Path, name: str, secrets: Path) -> SiteNode:
 def make_secrets(directory: Path) -> Path:
     """All secrets of a rack whose machines have loopback addresses."""
     secrets = directory / "secrets"
-    pki.fill(secrets, TOPOLOGY)
+    pki.generate_secrets(secrets, TOPOLOGY)
     return secrets
 
 

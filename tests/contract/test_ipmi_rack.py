@@ -50,10 +50,10 @@ def machine() -> Machine:
 @pytest.fixture
 def home(tmp_path: Path) -> Home:
     made = Home(tmp_path / "home")
-    made.secrets.mkdir(parents=True)
-    (made.secrets / "bmc-password").write_text(PASSWORD)
-    made.machine("one").directory.mkdir()
-    made.machine("one").serial_log.write_text("an earlier boot\n")
+    made.secrets_directory.mkdir(parents=True)
+    (made.secrets_directory / "bmc-password").write_text(PASSWORD)
+    made.machine_files("one").directory.mkdir()
+    made.machine_files("one").serial_log.write_text("an earlier boot\n")
     return made
 
 
@@ -77,7 +77,7 @@ def bmc(
         runner = web.AppRunner(app, access_log=None)
         await runner.setup()
         await web.UnixSite(runner, str(commands)).start()
-        ends = await ipmi.serve(ONE, home, Path(PROGRAM or ""))
+        ends = await ipmi.start_emulators(ONE, home, Path(PROGRAM or ""))
         over = asyncio.Event()
         running.append((asyncio.get_running_loop(), over))
         began.set()
@@ -107,7 +107,7 @@ def test_power_is_that_of_the_machine(bmc: Endpoint, machine: Machine) -> None:
 def test_the_console_shows_what_a_machine_writes_from_now_on(bmc: Endpoint, home: Home) -> None:
     recording = Recording(bmc)
     until = time.monotonic() + START_S
-    with home.machine("one").serial_log.open("a") as console:
+    with home.machine_files("one").serial_log.open("a") as console:
         while "emergency" not in recording.shown() and time.monotonic() < until:
             console.write("You are in emergency mode.\r\n")
             console.flush()

@@ -171,10 +171,10 @@ def test_a_start_waits_for_an_address_and_not_for_ever(
     monkeypatch.setattr(module, "_local_address_towards", lambda addresses: None)
     configuration = read(alone, "k3s3", ELSEWHERE)
     given = iter([False, False, True])
-    monkeypatch.setattr(module, "holds", lambda address: next(given))
+    monkeypatch.setattr(module, "has_local_address", lambda address: next(given))
     await_address(configuration)
     assert next(given, "all asked") == "all asked"
-    monkeypatch.setattr(module, "holds", lambda address: False)
+    monkeypatch.setattr(module, "has_local_address", lambda address: False)
     monkeypatch.setattr(module, "ADDRESS_WAIT_S", 0.05)
     began = time.monotonic()
     with pytest.raises(NotStarted, match="no default routes found"):
@@ -188,7 +188,7 @@ def test_a_server_that_lost_its_own_address_counts_nobody(
     """Its peers would answer it, and refuse what comes from an address they do not know."""
     members = Members(read(alone, "k3s3", "127.0.1.3"))
     for peer in members._peers:
-        peer.note(answers=True)
+        peer.record_check_result(answers=True)
     assert members.quorate()
-    monkeypatch.setattr(views, "holds", lambda address: False)
+    monkeypatch.setattr(views, "has_local_address", lambda address: False)
     assert not members.quorate()

@@ -17,7 +17,11 @@ from blackstart.rack.standins.maas import omapi, units
 from blackstart.rack.standins.maas.client import Refusal
 from blackstart.rack.standins.maas.commands import maas as maas_command
 from blackstart.rack.standins.maas.commands import reservation
-from blackstart.rack.standins.maas.shipping import enabled_units, first_files, programs
+from blackstart.rack.standins.maas.shipping import (
+    enabled_units,
+    files_to_install,
+    initial_snap_files,
+)
 from blackstart.rack.standins.maas.units import DHCPD, NAMED, PEBBLE, UnitState
 from tests.contract.maas_rack import ADMINISTRATOR, ONLOOKER, SETTINGS, racks_state
 from tests.contract.maas_recorded import CONTRACT
@@ -42,7 +46,7 @@ NOT_READ = "> > > > dhcpctl_connect: no more\n> not connected.\n> no open object
 @pytest.fixture(scope="module")
 def guest(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The files as they lie in the guest."""
-    return laid_out(tmp_path_factory.mktemp("guest"), programs())
+    return laid_out(tmp_path_factory.mktemp("guest"), files_to_install())
 
 
 def settings(text: str) -> configparser.ConfigParser:
@@ -123,11 +127,13 @@ def test_a_lease_file_that_is_not_there_stops_dhcpd(tmp_path: Path) -> None:
 def test_dhcpds_first_configuration_is_what_the_stand_in_would_write(
     tmp_path: Path, pve_secrets: Path
 ) -> None:
-    shipped = {each.path.name: each for each in first_files(racks_state(), pve_secrets, "pve1")}
+    shipped = {
+        each.path.name: each for each in initial_snap_files(racks_state(), pve_secrets, "pve1")
+    }
     text = shipped["dhcpd.conf"].content.decode()
     with standing_in(tmp_path, racks_state()) as site:
         site.layout.dhcpd_conf.write_text(text)
-        site.maas.dhcp.follow(site.maas.store)
+        site.maas.dhcp.sync_configuration(site.maas.store)
         assert site.units.restarted == []
     assert f"default-lease-time {SETTINGS.lease_s};" in text
     assert SETTINGS.omapi_secret in text
@@ -136,7 +142,7 @@ def test_dhcpds_first_configuration_is_what_the_stand_in_would_write(
 
 def test_secrets_are_in_files_of_root_alone(pve_secrets: Path) -> None:
     secrets = (ADMINISTRATOR.secret, ONLOOKER.secret, SETTINGS.omapi_secret, "PRIVATE KEY")
-    for each in (*programs(), *first_files(racks_state(), pve_secrets, "pve1")):
+    for each in (*files_to_install(), *initial_snap_files(racks_state(), pve_secrets, "pve1")):
         if any(secret.encode() in each.content for secret in secrets):
             assert not each.mode & 0o007, each.path
 
@@ -150,7 +156,7 @@ class TestStatus:
         found = FakeUnits()
         names = {"pebble": PEBBLE, "dhcpd": DHCPD, "named": NAMED}
         found.states_of |= {names[key]: state for key, state in states.items()}
-        return [line.split() for line in maas_command.table(found, self.NOW)]
+        return [line.split() for line in maas_command.status_table_lines(found, self.NOW)]
 
     def test_a_healthy_one(self) -> None:
         head, *rows = self.lines()
@@ -190,7 +196,7 @@ class TestStatus:
         assert " ".join(row[3:]) == said
 
     def test_columns_stand_below_their_heads(self) -> None:
-        lines = list(maas_command.table(FakeUnits(), self.NOW))
+        lines = list(maas_command.status_table_lines(FakeUnits(), self.NOW))
         begin = lines[0].index("Current")
         assert {line[begin - 2 : begin] for line in lines} == {"  "}
 

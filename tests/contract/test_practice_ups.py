@@ -8,7 +8,7 @@ from blackstart.drivers.practice_ups import RackUps
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import Rejected
 from blackstart.model.power_history import mains_fail, mains_return
-from blackstart.rack.redfish import application
+from blackstart.rack.redfish import make_bmc_app
 from blackstart.rack.ups import Ups
 from blackstart.rack.ups_ports import routes
 from tests.contract.pve_served import Served
@@ -29,8 +29,8 @@ def served(tmp_path, pve_secrets):
     device = Ups({"one": machine}, {"one": tmp_path / "console"}, no_rearm)
 
     def app(_):
-        made = application(machine, PASSWORD, routes(device))
-        made.on_cleanup.append(lambda _: device.forget())
+        made = make_bmc_app(machine, PASSWORD, routes(device))
+        made.on_cleanup.append(lambda _: device.discard_outage())
         return made
 
     certificate = (pve_secrets / "pve1.crt", pve_secrets / "pve1.key")
@@ -40,24 +40,24 @@ def served(tmp_path, pve_secrets):
 
 def test_one_history_at_a_time(served, pve_secrets):
     ups = RackUps(driver(served, pve_secrets), "one")
-    ups.restore()
-    assert ups.course().phase == "idle"
-    ups.play(order(HISTORY))
-    assert [(it.who, it.state) for it in ups.course().changes] == [("mains", "off")]
+    ups.end_outage()
+    assert ups.outage_progress().phase == "idle"
+    ups.start_outage(order(HISTORY))
+    assert [(it.who, it.state) for it in ups.outage_progress().changes] == [("mains", "off")]
     with pytest.raises(Rejected, match="409: the UPS is still playing"):
-        ups.play(order(HISTORY))
-    ups.restore()
+        ups.start_outage(order(HISTORY))
+    ups.end_outage()
     unplayed = wait_for(
-        SystemClock(), lambda: ups.course().unplayed or None, bound_s=60, poll_s=0.1
+        SystemClock(), lambda: ups.outage_progress().unplayed or None, bound_s=60, poll_s=0.1
     )
     assert unplayed == HISTORY[1:]
 
 
 def test_a_history_that_ends_in_the_dark_is_refused(served, pve_secrets):
     with pytest.raises(Rejected, match=r"400: .*end with mains_return"):
-        RackUps(driver(served, pve_secrets), "one").play(order((*HISTORY, mains_fail())))
+        RackUps(driver(served, pve_secrets), "one").start_outage(order((*HISTORY, mains_fail())))
 
 
 def test_it_needs_the_password(served, pve_secrets):
     with pytest.raises(Rejected, match="refuses the login of user"):
-        RackUps(driver(served, pve_secrets, "wrong"), "one").play(order(HISTORY))
+        RackUps(driver(served, pve_secrets, "wrong"), "one").start_outage(order(HISTORY))

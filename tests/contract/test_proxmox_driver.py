@@ -147,10 +147,10 @@ def test_a_guest_that_ignores_its_shutdown_is_told(full: ProxmoxApi, node: SiteN
 
 def test_the_start_of_all_guests_has_an_end(full: ProxmoxApi, node: SiteNode) -> None:
     began = time.time() - 1
-    assert not guests(full).starts_finished("pve1", began)
+    assert not guests(full).has_finished_autostart("pve1", began)
     node.node.tasks.run("startall", "", "root@pam", start_all(node.node))
-    assert guests(full).starts_finished("pve1", began)
-    assert not guests(full).starts_finished("pve1", began + 3600)
+    assert guests(full).has_finished_autostart("pve1", began)
+    assert not guests(full).has_finished_autostart("pve1", began + 3600)
 
 
 def test_quorum_and_members(full: ProxmoxApi, node: SiteNode) -> None:
@@ -172,12 +172,12 @@ class TestWhatGuardsAsk:
     ) -> None:
         node.put(".members", members_file({"pve1": True, "pve2": False}, "pve1"))
         cluster = ProxmoxCluster(full)
-        assert cluster.tasks().error == "cluster/status reports pve2 as offline"
+        assert cluster.running_tasks().error == "cluster/status reports pve2 as offline"
         assert cluster.stores().error == "cluster/status reports pve2 as offline"
 
     def test_a_healthy_site_is_wholly_known(self, full: ProxmoxApi) -> None:
         cluster = ProxmoxCluster(full)
-        assert cluster.tasks().value == ()
+        assert cluster.running_tasks().value == ()
         stores = cluster.stores().value
         assert stores is not None
         assert {(store.name, store.active) for store in stores} >= {("local", True)}
@@ -198,7 +198,7 @@ class TestWhatGuardsAsk:
 
         upid = node.node.tasks.spawn("vzdump", "100", "root@pam", work)
         assert begun.wait(10)
-        seen = ProxmoxCluster(full).tasks()
+        seen = ProxmoxCluster(full).running_tasks()
         go_on.set()
         assert seen.value is not None, seen.error
         assert [(task.kind, task.subject) for task in seen.value] == [("vzdump", "100")]
@@ -207,7 +207,7 @@ class TestWhatGuardsAsk:
     def test_a_blind_token_proves_nothing(self, blind: ProxmoxApi) -> None:
         cluster = ProxmoxCluster(blind)
         for seen in (
-            cluster.tasks(),
+            cluster.running_tasks(),
             cluster.stores(),
             cluster.high_availability(),
             cluster.memory(),

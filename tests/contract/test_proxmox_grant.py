@@ -212,7 +212,7 @@ def test_the_vendor_allows_every_call_with_it(
     assert ProxmoxArchives(api)({"box": ("pve1", backup)})["box"].known
     guests = ProxmoxGuests(api, declared().guests, SystemClock())
     guests.observe()
-    guests.starts_finished("pve1", 0.0)
+    guests.has_finished_autostart("pve1", 0.0)
     ProxmoxCluster(api).high_availability()
     survey(api)
     calls = {("GET", path) for path, _ in api.asked}
@@ -248,7 +248,7 @@ def test_recorded_entries_on_guests_get_the_role_too() -> None:
     names = ("200-permissions-noaccess-below", "200-acl-as-auditor")
     granted, entries = (json.loads(replay(name).body)["data"] for name in names)
     rights = Rights("blackstart@pve!look", granted, tuple(entries))
-    assert [need.privileges for need in rights.lacked("9.2.11")] == [("VM.PowerMgmt",)]
+    assert [need.privileges for need in rights.missing_permissions("9.2.11")] == [("VM.PowerMgmt",)]
     line = rights.command("9.2.11")
     assert re.findall(r"acl modify (\S+)", line) == ["/", "/vms/100", "/vms/101", "/vms/200"]
     assert "NoAccess" not in line

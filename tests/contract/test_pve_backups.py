@@ -90,8 +90,12 @@ def test_each_backup_tells_what_its_copy_takes(
     assert web is not None
     assert dns2 is not None
     web, dns2 = ArchivedGuest(**dict(web)), ArchivedGuest(**dict(dns2))
-    assert (web.drives, web.disk) == (("efidisk0", "scsi0"), GIB + 528 * 1024)
-    assert (dns2.volumes, dns2.disk, dns2.memory("lxc")) == (("rootfs",), 2 * GIB, 128 << 20)
+    assert (web.drives, web.max_disk_bytes) == (("efidisk0", "scsi0"), GIB + 528 * 1024)
+    assert (dns2.backed_up_disk_keys, dns2.max_disk_bytes, dns2.max_memory_bytes("lxc")) == (
+        ("rootfs",),
+        2 * GIB,
+        128 << 20,
+    )
 
 
 def test_a_backup_that_was_cut_off_cannot_be_opened(

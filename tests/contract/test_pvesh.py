@@ -29,7 +29,7 @@ from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Guest, Inventory, SshAccess
 from blackstart.rack.standins.pve import pvesh as standin
-from blackstart.rack.standins.pve.shipping import programs
+from blackstart.rack.standins.pve.shipping import files_to_install
 from tests.contract.first_contact import blackstart, full_token
 from tests.contract.played import LOCAL, guest, host, shown_node
 from tests.contract.pve_client import client as https
@@ -71,7 +71,7 @@ def install(directory, text):
 @contextmanager
 def installed(node, directory, port=0):
     """Put the pvesh that the rack ships into a directory, and serve it."""
-    (script,) = (it.content.decode() for it in programs() if it.path.name == "pvesh")
+    (script,) = (it.content.decode() for it in files_to_install() if it.path.name == "pvesh")
     # The path of a socket is short, so it is opened through its directory.
     handle = os.open(directory, os.O_RDONLY)
     socket = Path(f"/proc/{os.getpid()}/fd/{handle}/pvesh.sock")
@@ -282,7 +282,7 @@ def test_discover_with_a_token_tries_ssh(node, tmp_path, pve_secrets, monkeypatc
 def test_the_doctor_asks_pvesh_on_each_node(pvesh, runner):
     nodes = {name: {"address": LOOPBACK[name], "api": "proxmox"} for name in ("pve1", "pve2")}
     inventory = Inventory.model_validate({"site": "lab", "domain": "lab.test", "nodes": nodes})
-    questions = ProxmoxDriver().questions(Wires(inventory, runner, None, None, None))
+    questions = ProxmoxDriver().doctor_tests(Wires(inventory, runner, None, None, None))
     said = {name: str(ask()) for name, ask in questions.items()}
     assert said.keys() == {"api pve1", "api pve2"}
     assert "Proxmox VE 9" in said["api pve1"]

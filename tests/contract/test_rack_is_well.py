@@ -48,7 +48,7 @@ def rack(site: SiteNode, api: Api, tmp_path: Path) -> SiteNode:
     """pve1 as the rack seeds it, its guests running and backed up."""
     seeded = tmp_path / "seed"
     (seeded / "etc").mkdir(parents=True)
-    datacenter.compose(PVE, seeded)
+    datacenter.write_cluster_configuration(PVE, seeded)
     for path in (seeded / datacenter.CONFIG).rglob("*"):
         if path.is_file():
             site.put(str(path.relative_to(seeded / datacenter.CONFIG)), path.read_text())
@@ -67,10 +67,10 @@ def rack(site: SiteNode, api: Api, tmp_path: Path) -> SiteNode:
     )
     for guest in HERE:
         made = [volumes.disk_volume(guest)]
-        if guest.efi:
+        if guest.uses_efi:
             made += [volumes.firmware_volume(guest), volumes.cloudinit_volume(guest)]
         for volume in made:
-            file = volumes.path(local / "vz/images", volume)
+            file = volumes.volume_path(local / "vz/images", volume)
             file.parent.mkdir(parents=True, exist_ok=True)
             # A cloud-init drive is a qcow2 image, of which the header tells the size.
             file.write_bytes(b"QFI\xfb" + bytes(100))

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.drivers.redfish import Controller, RedfishPower
 from blackstart.errors import Rejected
-from blackstart.rack.redfish import USER, application
+from blackstart.rack.redfish import USER, make_bmc_app
 from tests.contract.pve_served import Served
 from tests.unit.rack.test_redfish import RecordedMachine
 
@@ -26,7 +26,7 @@ def machine() -> RecordedMachine:
 def url(machine: RecordedMachine, pve_secrets: Path) -> Iterator[str]:
     """Its management controller."""
     certificate = (pve_secrets / "pve1.crt", pve_secrets / "pve1.key")
-    with Served(lambda _: application(machine, PASSWORD), "127.0.0.1", certificate) as served:
+    with Served(lambda _: make_bmc_app(machine, PASSWORD), "127.0.0.1", certificate) as served:
         yield served.base_url
 
 

@@ -55,13 +55,13 @@ def seed(disk: Path, guests: tuple[str, ...], topology: Topology = PVE) -> None:
     """Write the files of ``pve1``, and backups of these guests."""
     root, secrets = disk / "root", disk / "secrets"
     disk.mkdir(parents=True)
-    pki.fill(secrets, PVE)
-    files.lay("machine", root)
-    files.lay("hypervisor", root)
+    pki.generate_secrets(secrets, PVE)
+    files.copy_packaged_tree("machine", root)
+    files.copy_packaged_tree("hypervisor", root)
     base.write(root / "etc/blackstart-rack/site", "role=hypervisor\n")
-    for shipped in shipping.programs():
-        files.place(shipped, root)
-    datacenter.compose(topology, root)
+    for shipped in shipping.files_to_install():
+        files.write_shipped_file(shipped, root)
+    datacenter.write_cluster_configuration(topology, root)
     pve = root / "etc/pve"
     pve.rmdir()
     (root / datacenter.CONFIG).rename(pve)
@@ -72,7 +72,7 @@ def seed(disk: Path, guests: tuple[str, ...], topology: Topology = PVE) -> None:
     (disk / DUMP).mkdir(parents=True)
     for guest in PVE.guests:
         if guest.name in guests:
-            backups.archive(PVE, guest, secrets, disk / DUMP, datetime.now(UTC))
+            backups.write_guest_backup(PVE, guest, secrets, disk / DUMP, datetime.now(UTC))
 
 
 def cut_off(host: Machine, vmid: int) -> None:

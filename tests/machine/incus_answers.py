@@ -132,9 +132,9 @@ def main() -> None:
         wrapper = WRITE_DOWN.replace(asking, "/usr/bin/incus --force-local")
         host.program("incus", wrapper.replace("shift 2", "shift"))
         IncusDriver().read(host, declared(), NODE)
-        IncusDriver().survey(host, NODE)
+        IncusDriver().discover_guests(host, NODE)
         running_guests(site(host), NODE)
-        IncusGuests(host, declared()).vitals("old")
+        IncusGuests(host, declared()).uptime_and_memory("old")
         collect_rescue_notes(host, NODE, ["web", "media_db"])
         answers = [file.read_text() for file in (host.disk / "var").glob("said.*/all")]
     once = {text.partition("\n")[0]: _shortened(text) for text in answers}

@@ -94,7 +94,7 @@ def main() -> None:
         guests = LibvirtGuests(host, declared())
         guests.observe()
         for name in declared().guests:
-            guests.vitals(name)
+            guests.uptime_and_memory(name)
         said = [file.read_text() for file in (host.disk / "var").glob("said.*/all")]
     once = {text.partition("\n")[0]: text for text in said}
     told = "".join(once[question] for question in sorted(once))

@@ -93,20 +93,20 @@ def _seed(disk: Path, topology: Topology) -> None:
     seed(disk, (), topology)
     pve = root / "etc/pve"
     for shipped in shipping.cluster_files(secrets, topology):
-        files.place(shipped, pve)
+        files.write_shipped_file(shipped, pve)
     shutil.rmtree(pve / "nodes/pve2")
     for of_a_cluster in (".members", "corosync.conf"):
         (pve / of_a_cluster).unlink()
-    base.ssh(secrets, NODE.name, root)
-    base.write(root / "etc/hosts", base.hosts(topology))
+    base.install_ssh_keys(secrets, NODE.name, root)
+    base.write(root / "etc/hosts", base.render_etc_hosts(topology))
     base.write(root / "etc/hostname", f"{NODE.name}\n")
     base.write(root / "etc/machine-id", base.machine_id(topology, NODE.name) + "\n")
     # Without them a service pulls in the boot of a whole machine.
     base.write(root / "etc/systemd/system/sysinit.target", "[Unit]\nDefaultDependencies=no\n")
-    files.mask(root, ("pve-cluster.service",))
-    files.replace_directory(root, "usr/lib/systemd/system/sysinit.target.wants")
+    files.mask_units(root, ("pve-cluster.service",))
+    files.make_overlay_directory_opaque(root, "usr/lib/systemd/system/sysinit.target.wants")
     for guest in topology.guests:
-        guests.compose(PVE, guest, secrets, root / "srv/local/vz/images")
+        guests.create_guest_disks(PVE, guest, secrets, root / "srv/local/vz/images")
 
 
 def _inventory(names: tuple[str, ...], secrets: Path) -> dict[str, Any]:

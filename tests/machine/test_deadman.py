@@ -182,7 +182,9 @@ def test_a_unit_without_its_files_is_a_trace(host: Machine) -> None:
 def test_it_is_on_disk_before_it_counts_as_armed(host: Machine) -> None:
     """After a power cut it must be there, and start by itself."""
     wants = "/etc/systemd/system/timers.target.wants"
-    host.program("sync", f'ls {deadman().home} {wants} >/var/synced; exec /usr/bin/sync "$@"')
+    host.program(
+        "sync", f'ls {deadman().persistent_directory} {wants} >/var/synced; exec /usr/bin/sync "$@"'
+    )
     DeadMen(host).arm(deadman(lease_s=600), (MAAS,))
     synced = host.run(HOST, "cat /var/synced", timeout_s=30).stdout.split()
     assert {"undo.sh", "check.sh", f"{deadman().unit}.timer"} <= {*synced}

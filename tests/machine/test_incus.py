@@ -120,8 +120,8 @@ class TestRead:
 
     def test_vitals(self, host: CommandRunner) -> None:
         guests = IncusGuests(host, declared())
-        assert (guests.vitals("db").running, guests.status("db")) == (True, "running")
-        assert (guests.vitals("old").uptime_s, guests.status("old")) == (0, "stopped")
+        assert (guests.uptime_and_memory("db").running, guests.status("db")) == (True, "running")
+        assert (guests.uptime_and_memory("old").uptime_s, guests.status("old")) == (0, "stopped")
 
     def test_those_that_run_declared_or_not(self, host: CommandRunner) -> None:
         guests = running_guests(site(host), NODE)
@@ -137,7 +137,7 @@ class TestRead:
             stop_guest("fleeting").changes(site(host))
 
     def test_no_secret_is_kept(self, host: CommandRunner) -> None:
-        assert SECRET not in repr(IncusDriver().ask(host, declared(), NODE))
+        assert SECRET not in repr(IncusDriver().query_raw_output(host, declared(), NODE))
         notes = collect_rescue_notes(host, NODE, ["web", "media_db"])
         assert notes.value is not None, notes.error
         assert SECRET not in notes.value
@@ -200,7 +200,7 @@ def test_the_checks_predict_a_power_cut_and_their_fixes_work(tmp_path: Path) -> 
         host.power_cut()
         host.boot()
         assert NOT_RUNNING in str(guests.observe()["web"].status.error)
-        assert guests.starts_finished(NODE, 0.0), "none will start"
+        assert guests.has_finished_autostart(NODE, 0.0), "none will start"
 
         sh(host, "systemctl disable incus-startup.service")
         disabled = failures(host, "incus_starts_at_boot")["incus_starts_at_boot"]
@@ -210,7 +210,7 @@ def test_the_checks_predict_a_power_cut_and_their_fixes_work(tmp_path: Path) -> 
         assert failures(host) == {}
         host.power_cut()
         host.boot()
-        eventually(lambda: guests.starts_finished(NODE, 0.0))
+        eventually(lambda: guests.has_finished_autostart(NODE, 0.0))
         assert running(host) == {"web", "media_db", "fleeting"}
 
         sh(host, "rmdir /var/srv/films; ip link delete br0")

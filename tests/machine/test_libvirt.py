@@ -107,7 +107,7 @@ class TestSeen:
             "held": "paused",
             "lost": "stopped",
         }
-        assert guests.vitals("web").memory > 1 << 20
+        assert guests.uptime_and_memory("web").memory > 1 << 20
 
     def test_those_that_run(self, host: CommandRunner) -> None:
         found = {it.name: it for it in running_guests(site(host), "kvm1")}
@@ -154,7 +154,7 @@ class TestChanged:
         guests = LibvirtGuests(genuine, declared())
         genuine.run("any", f"(sleep 2; {QEMU.virsh} destroy web) >/dev/null 2>&1 &", timeout_s=20)
         assert guests.reboot("web", timeout_s=60) == "OK"
-        assert guests.vitals("web").uptime_s < 60
+        assert guests.uptime_and_memory("web").uptime_s < 60
 
     def test_a_guest_whose_process_died_is_stopped(self, genuine: Machine) -> None:
         assert self.ok(genuine, "kill -KILL $(cat /run/libvirt/qemu/web.pid); sleep 1")
@@ -173,7 +173,7 @@ class TestDaemon:
             assert why in str(seen.error)
         guests = LibvirtGuests(host, declared())
         assert guests.observe()["web"].status.value is None
-        assert guests.starts_finished("kvm1", 0.0) is False
+        assert guests.has_finished_autostart("kvm1", 0.0) is False
 
     def test_one_that_hangs(self, genuine: Machine) -> None:
         daemon = "$(systemctl show --property=MainPID --value libvirtd)"
@@ -201,7 +201,7 @@ class TestDaemon:
         self.unknown(genuine, "has not started its guests yet")
         assert genuine.run("any", "systemctl start libvirtd", timeout_s=60).ok
         guests = LibvirtGuests(genuine, declared())
-        assert guests.starts_finished("kvm1", 0.0) is True
+        assert guests.has_finished_autostart("kvm1", 0.0) is True
         assert (guests.status("web"), guests.status("held")) == ("running", "stopped")
 
 

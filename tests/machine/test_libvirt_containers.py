@@ -108,7 +108,7 @@ class TestSeen:
         }
 
     def test_age_and_memory(self, guests: LibvirtGuests) -> None:
-        vitals = guests.vitals("web")
+        vitals = guests.uptime_and_memory("web")
         assert vitals.running
         assert 1 << 20 < vitals.memory < 64 << 20
 
@@ -149,9 +149,9 @@ class TestChanged:
     def test_a_reboot_is_another_start(self, guests: LibvirtGuests) -> None:
         booted(guests)
         time.sleep(2)
-        before = guests.vitals("web").uptime_s
+        before = guests.uptime_and_memory("web").uptime_s
         assert guests.reboot("web", timeout_s=60) == "OK"
-        assert guests.vitals("web").uptime_s < before
+        assert guests.uptime_and_memory("web").uptime_s < before
         assert booted(guests).booted.value
 
     def test_one_that_is_off_cannot_be_rebooted(self, guests: LibvirtGuests) -> None:
@@ -166,5 +166,5 @@ class TestChanged:
         start(host, daemon="libvirtd.socket")
         assert "has not started its guests yet" in str(guests.observe()["web"].status.error)
         assert host.run("any", "systemctl start libvirtd", timeout_s=60).ok
-        assert guests.starts_finished("kvm1", 0.0) is True
+        assert guests.has_finished_autostart("kvm1", 0.0) is True
         assert (guests.status("web"), guests.status("off")) == ("running", "stopped")

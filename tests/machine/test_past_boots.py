@@ -121,12 +121,12 @@ def test_only_a_reboot_has_a_gap(past: PastBoots) -> None:
 
 
 def test_each_boot_counts_from_the_start_of_the_container(past: PastBoots) -> None:
-    assert len(past.ordinary) == 4
+    assert len(past.typical_boots) == 4
     for boot in past.boots:
         app = boot.units["app.service"]
-        assert boot.ssh_s is not None
+        assert boot.ssh_ready_s is not None
         assert boot.finished_s is not None
-        assert boot.ssh_s <= app.begun_s <= app.done_s - 0.25
+        assert boot.ssh_ready_s <= app.begun_s <= app.done_s - 0.25
         assert app.done_s <= boot.guests["app"].done_s <= boot.finished_s < BOUND_S
 
 
@@ -157,7 +157,7 @@ def test_systemd_tells_the_present_boot_when_the_journal_has_lost_it(
     hidden = "mount -t tmpfs none /var/log/journal && mount -t tmpfs none /run/log && exec sh -s"
     fact = observed(Through(host, f"unshare --mount sh -c '{hidden}'"))
     assert fact.value, fact.error
-    (boot,) = fact.value.ordinary
+    (boot,) = fact.value.typical_boots
     assert not fact.value.persistent
     app = boot.units["app.service"]
     assert app.begun_s <= app.done_s - 0.25

@@ -37,10 +37,10 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     if shutil.which("mkfs.ext4") is None:
         pytest.skip("a guest's disk needs mkfs.ext4")
     directory = tmp_path_factory.mktemp("domain")
-    pki.fill(directory / "secrets", LIBVIRT)
+    pki.generate_secrets(directory / "secrets", LIBVIRT)
     with container_host(directory / "disk") as host:
         images = host.disk / "var/lib/libvirt/images"
-        guests.compose(LIBVIRT, GUEST, directory / "secrets", images)
+        guests.create_guest_disks(LIBVIRT, GUEST, directory / "secrets", images)
         for source, target in (("etc/libvirt/hooks/lxc", "hook"), (PROGRAM[1:], "guest")):
             files.copy(files.TREES / "libvirt" / source, host.disk / "var" / target)
         prepared = host.run("any", PREPARE, timeout_s=60)
@@ -49,7 +49,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
 
 
 def test_it_boots_from_its_own_disk_and_leaves_nothing_mounted(host: Machine) -> None:
-    text = libvirt.definition(LIBVIRT, GUEST)
+    text = libvirt.render_domain_xml(LIBVIRT, GUEST)
     ask(host, "define /dev/stdin", text.replace(libvirt.ON_NAS, base.DATA_MOUNT["libvirt"]))
     ask(host, f"start {GUEST.name}")
     deadline = time.monotonic() + BOOT_S
@@ -64,7 +64,7 @@ def test_it_boots_from_its_own_disk_and_leaves_nothing_mounted(host: Machine) ->
 
 
 def test_without_its_disk_it_is_not_started(host: Machine) -> None:
-    ask(host, "define /dev/stdin", libvirt.definition(LIBVIRT, GUEST))
+    ask(host, "define /dev/stdin", libvirt.render_domain_xml(LIBVIRT, GUEST))
     began = host.run("any", f"virsh --connect lxc:///system start {GUEST.name}", timeout_s=60)
     assert not began.ok
     assert f"the disk of {GUEST.name} is not there: {libvirt.ON_NAS}" in began.stderr

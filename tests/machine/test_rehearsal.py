@@ -106,10 +106,10 @@ def turn(host: Machine, *guests: str) -> Turn:
             archive=f"nas-backups:backup/{file}",
             made_at=time.time(),
             readers=("pve1",),
-            memory=seen.memory(kind),
-            disk=seen.disk or 0,
+            memory=seen.max_memory_bytes(kind),
+            disk=seen.max_disk_bytes or 0,
             cards=seen.cards,
-            left_out=seen.left_out,
+            left_out=seen.options_to_remove,
         )
         copies.append(Copy(point=point, vmid=vmid, store="local"))
     return Turn(host="pve1", copies=tuple(copies))

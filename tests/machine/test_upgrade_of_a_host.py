@@ -80,8 +80,12 @@ def test_a_good_upgrade_and_its_reboot_lose_nothing(host: Machine) -> None:
     host.boot()
     shell(host, OWN_ETC)
     changes = since(before, host)
-    assert (changes.losses, changes.unknown, changes.rebooted) == ((), (), True)
-    assert changes.lines() == (
+    assert (changes.describe_regressions, changes.describe_unknowns, changes.rebooted) == (
+        (),
+        (),
+        True,
+    )
+    assert changes.summary_lines() == (
         "packages upgraded (1): web 1 → 2",
         "your /etc/web.conf was kept; the package's new version is /etc/web.conf.dpkg-dist",
     )
@@ -94,7 +98,7 @@ def test_a_unit_that_restarts_in_a_loop_is_lost(host: Machine) -> None:
     while int(shell(host, "systemctl show -p NRestarts --value web")) < 5:
         assert time.monotonic() < end
         time.sleep(0.1)
-    (loss,) = since(before, host).losses
+    (loss,) = since(before, host).describe_regressions
     assert loss.startswith("web.service restarts in a loop")
 
 

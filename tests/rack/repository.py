@@ -209,7 +209,7 @@ def _handler(repository: Repository) -> type[BaseHTTPRequestHandler]:
 def serving(secrets: Path, network: Path) -> Iterator[Repository]:
     """Both servers, in this network namespace; ``secrets`` is a new directory."""
     registry = replace(PVE.machines[0], name="registry", address=ADDRESS)
-    pki.fill(secrets, replace(PVE, site="registry", machines=(registry,), guests=()))
+    pki.generate_secrets(secrets, replace(PVE, site="registry", machines=(registry,), guests=()))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(secrets / "registry.crt", secrets / "registry.key")
     repository = Repository(secrets / "ca.crt")

@@ -211,7 +211,7 @@ def ill(plan: Plan, *, broken: bool) -> list[str]:
         host = action.on(plan.undo_host or plan.target)
         looks.setdefault(host, {})[action.proof()] = action.kind
     if plan.deadman is not None:
-        there = f"! [ -e {plan.deadman.home} ]"
+        there = f"! [ -e {plan.deadman.persistent_directory} ]"
         looks.setdefault(plan.deadman.host, {})[there] = "its dead-man is there"
     if plan.fault in WITHOUT_UNDO:
         looks.setdefault(plan.target, {})["true"] = "it does not answer"

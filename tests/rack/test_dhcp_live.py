@@ -36,8 +36,8 @@ def test_a_lease_is_taken_kept_and_given_back() -> None:
     client = DhcpClient(Wire(BRIDGE))
 
     async def through() -> tuple[Lease, Lease, str]:
-        (offered,) = await client.offers(ANSWER_S, until=SERVER)
-        taken = await client.take(offered, ANSWER_S)
+        (offered,) = await client.discover_offers(ANSWER_S, until=SERVER)
+        taken = await client.accept_offer(offered, ANSWER_S)
         try:
             held = recorded(taken.address)
             return taken, await client.keep(taken, ANSWER_S), held
@@ -55,7 +55,7 @@ def test_a_lease_is_taken_kept_and_given_back() -> None:
 
 
 def test_what_a_drill_tries_is_given_and_leaves_nothing() -> None:
-    found = DhcpLeases().attempt(BRIDGE, SERVER)
+    found = DhcpLeases().test_lease_cycle(BRIDGE, SERVER)
     assert found.error is None
     assert found.value is not None
     assert found.value.refused is None
@@ -66,7 +66,7 @@ def test_what_a_drill_tries_is_given_and_leaves_nothing() -> None:
 
 
 def test_who_does_not_serve_gives_nothing() -> None:
-    found = DhcpLeases(answer_s=3.0).attempt(BRIDGE, SERVER + 1)
+    found = DhcpLeases(answer_s=3.0).test_lease_cycle(BRIDGE, SERVER + 1)
     assert found.value is not None
     assert found.value.refused == "made no DHCP offer within 3 s"
 

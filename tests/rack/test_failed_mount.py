@@ -23,10 +23,10 @@ REMOVE_CAUSE = f"rm -r {DROP_IN} && systemctl daemon-reload && systemctl is-fail
 def test_a_failed_mount_is_reported_or_restarted() -> None:
     entry = record.read()
     assert entry is not None
-    waiting = (entry.files(), TOPOLOGIES[entry.topology], entry.slowness, print)
+    waiting = (entry.home_directory(), TOPOLOGIES[entry.topology], entry.slowness, print)
     on("pve1", BREAK)
     with pytest.raises(MachineError, match=rf"(?s)pve1: .*{UNIT} failed.*mount: /mnt/nas/backups"):
-        readiness.wait(*waiting)
+        readiness.wait_until_ready(*waiting)
     assert on("pve1", REMOVE_CAUSE) == "failed"
-    readiness.wait(*waiting)
+    readiness.wait_until_ready(*waiting)
     assert on("pve1", f"systemctl is-active {UNIT}") == "active"

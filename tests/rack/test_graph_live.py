@@ -36,7 +36,7 @@ def run(steps: tuple[Step, ...]) -> None:
 @pytest.fixture(scope="module")
 def drift() -> Drift:
     """The incident's own, as it is replayed."""
-    known = Known.of(ROOT / "checks", ROOT / "scenarios", load(INVENTORY))
+    known = Known.collect_names(ROOT / "checks", ROOT / "scenarios", load(INVENTORY))
     return load_incident(ROOT / "incidents" / INCIDENT, known).drifts[DRIFT]
 
 

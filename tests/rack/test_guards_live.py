@@ -50,7 +50,7 @@ def test_a_healthy_rack_passes_every_guard(request_: Request) -> None:
     given = run_guards(request_)
     took_s = time.monotonic() - began
     for answer in given:
-        print(f"{answer.guard}: {answer.wording}")
+        print(f"{answer.guard}: {answer.display_text}")
     print(f"all guards in {took_s:.1f} s")
     assert [f"{answer.guard}: {answer.refusal}" for answer in given if answer.refusal] == []
     assert took_s < ALL_GUARDS_S
@@ -116,7 +116,7 @@ def test_notes_for_a_person_have_what_leads_back_and_nothing_private(site: Site)
     home = enter.rack_home()
     assert home is not None
     vmids = tuple(str(guest.vmid) for guest in PVE.guests if guest.node == "pve1")
-    notes = site.circumstances.by_hand({"pve1": vmids, "nas1": (), "maas": ()})
+    notes = site.circumstances.rescue_notes({"pve1": vmids, "nas1": (), "maas": ()})
     for host, seen in notes.items():
         assert seen.value is not None, f"{host}: {seen.error}"
         for secret in ("pve-token", "bmc-password"):

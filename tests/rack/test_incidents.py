@@ -17,7 +17,7 @@ from blackstart.cli.incidents import Replays
 from blackstart.model.verdict import Verdict
 from blackstart.replay.bench import DRILL_S, VERIFY_S
 from blackstart.replay.loading import Case
-from blackstart.replay.report import show
+from blackstart.replay.report import print_score
 from blackstart.replay.run import Replay
 from blackstart.reports.addresses import WIDE
 from tests.rack.drills import INVENTORY, ROOT
@@ -29,7 +29,7 @@ pytestmark = [pytest.mark.incident, pytest.mark.timeout(CASE_S)]
 
 
 def replays_of(config: pytest.Config) -> Replays:
-    return Replays.of(str(INVENTORY), ROOT / str(config.getoption("incidents")))
+    return Replays.from_inventory_file(str(INVENTORY), ROOT / str(config.getoption("incidents")))
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -44,12 +44,12 @@ def replays(pytestconfig: pytest.Config) -> Iterator[Replays]:
     """All of them; the table is told at the end."""
     replays = replays_of(pytestconfig)
     yield replays
-    score = replays.score(replays.cases)
+    score = replays.compute_and_save_score(replays.cases)
     reporter = pytestconfig.pluginmanager.get_plugin("terminalreporter")
     assert reporter is not None
     reporter.section("incidents")
     text = StringIO()
-    show(Console(file=text, highlight=False, width=WIDE), score)
+    print_score(Console(file=text, highlight=False, width=WIDE), score)
     for line in text.getvalue().splitlines():
         reporter.write_line(line.rstrip())
 
@@ -57,7 +57,7 @@ def replays(pytestconfig: pytest.Config) -> Iterator[Replays]:
 @pytest.fixture(scope="module")
 def replay(replays: Replays) -> Iterator[Replay]:
     """The rack is as new and verified before, and nobody else replays on it meanwhile."""
-    with replays.replaying() as replay:
+    with replays.locked_replay() as replay:
         yield replay
 
 
@@ -65,10 +65,10 @@ def test_it_was_foreseen_and_happened_and_was_mended(
     case: Case, replays: Replays, replay: Replay, request: pytest.FixtureRequest
 ) -> None:
     """Named checks red before, named promises broken by the drill, all green after the fix."""
-    earlier, _ = replays.outcomes((case,))
+    earlier, _ = replays.load_outcomes((case,))
     good = [item.verdict for item in earlier] == [Verdict.PASS]
     if good and not request.config.getoption("again"):
         pytest.skip(f"as expected before: {replays.records.path(case.id)}")
-    replay.one(case)
-    (outcome,), _ = replays.outcomes((case,))
+    replay.replay_case(case)
+    (outcome,), _ = replays.load_outcomes((case,))
     assert outcome.verdict is Verdict.PASS, "; ".join((*outcome.reasons, *outcome.gaps))

@@ -90,7 +90,7 @@ def test_ssh_passes_output_and_exit_code_through() -> None:
 
 def test_ssh_refuses_a_host_key_it_does_not_know(tmp_path: Path, inside: None) -> None:
     home = status()["home"]
-    words = ssh.arguments(Home(Path(home)), NAS.address, ["true"])
+    words = ssh.ssh_command_line(Home(Path(home)), NAS.address, ["true"])
     other = [word.replace(f"{home}/secrets/known_hosts", os.devnull) for word in words]
     assert os.spawnvp(os.P_WAIT, words[0], words) == 0
     assert os.spawnvp(os.P_WAIT, other[0], other) == 255

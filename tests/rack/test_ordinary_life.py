@@ -68,7 +68,7 @@ class Terminal:
         self._reader.start()
         eventually(lambda: CHANGED in self.steps or self._ended, within=HARNESS_S)
         assert not self._ended, self.text
-        self._all = [Process.of(number) for number in self.processes()]
+        self._all = [Process.from_pid(number) for number in self.processes()]
 
     def _show(self) -> None:
         with suppress(OSError):  # everything in it has ended
@@ -119,7 +119,7 @@ class Terminal:
         began = time.monotonic()
         self.process.wait(HARNESS_S)
         # A window that closes ends its shell at once, and the drill later.
-        eventually(lambda: not any(it and it.alive for it in self._all), within=HARNESS_S)
+        eventually(lambda: not any(it and it.is_running for it in self._all), within=HARNESS_S)
         ended_s = took_s + time.monotonic() - began
         recovered = self.room.recover(self.name)
         print(f"\n{self.name}: put back after {took_s:.0f} s, ended after {ended_s:.0f} s")

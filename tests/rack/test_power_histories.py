@@ -130,7 +130,7 @@ def played(site, history, lost):
     proof = fault.prove_active(site, plan)
     print(proof.detail)
     assert proof.holds
-    assert set(site.ups.course().lost) == lost
+    assert set(site.ups.outage_progress().lost) == lost
     assert fault.prove_healed(site, plan).holds == (not lost)
     lines = plan.parameters["foretold"]
     return [line.removeprefix("fix: ") for line in lines if line.startswith("fix: ")]

@@ -46,7 +46,7 @@ def test_a_guest_has_nothing_failed_and_the_address_it_should(guest: Guest) -> N
 
 
 def test_the_secondary_has_the_primarys_zones() -> None:
-    for zone in (PVE.domain, zones.reverse_zone(PVE)):
+    for zone in (PVE.domain, zones.reverse_zone_name(PVE)):
         serials = {
             on("nas1", f"dig +short +time=3 +tries=1 @{by_name(name).address} {zone} SOA")
             for name in ("maas", "dns2")

@@ -32,7 +32,7 @@ def processes() -> list[int]:
 
 
 def nothing_left(pids: list[int]) -> bool:
-    gone = [record.Process.of(pid) is None for pid in pids]
+    gone = [record.Process.from_pid(pid) is None for pid in pids]
     return all(gone) and not network.exists() and not RUNTIME.exists()
 
 
@@ -50,7 +50,7 @@ def test_down_leaves_nothing_and_up_from_saved_state_is_quick() -> None:
 def test_machines_die_with_a_killed_controller_and_up_starts_anew() -> None:
     controller, *machines = processes()
     os.kill(controller, signal.SIGKILL)
-    eventually(lambda: all(record.Process.of(pid) is None for pid in machines), 10)
+    eventually(lambda: all(record.Process.from_pid(pid) is None for pid in machines), 10)
     now = status()
     assert not now["healthy"]
     assert "does not answer" in now["problem"]

@@ -82,7 +82,7 @@ class Story:
             self._drill(*words, during=during, rest=commands)
 
     def _say(self, text: str) -> None:
-        self.lines.append(f"{self.world.elapsed:7.1f}  {text}")
+        self.lines.append(f"{self.world.elapsed_s:7.1f}  {text}")
 
     # -- commands --------------------------------------------------------------------------
 

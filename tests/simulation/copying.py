@@ -115,10 +115,12 @@ class ShellWithCopies(Shell):
     def recognise_command(self, line: str) -> Meaning | None:
         return super().recognise_command(line) or meaning(line)
 
-    def do(self, host: str, step: str, role: str, values: Mapping[str, str]) -> CommandResult:
+    def simulate_builtin_step(
+        self, host: str, step: str, role: str, values: Mapping[str, str]
+    ) -> CommandResult:
         if (step, role) in COPYING:
             return COPYING[step, role](self.world, host, values)
-        return super().do(host, step, role, values)
+        return super().simulate_builtin_step(host, step, role, values)
 
 
 def _lies(world: World) -> LiesOfCopies:
@@ -132,7 +134,7 @@ def _copies(world: World, host: str) -> dict[str, Copy]:
 
 
 def _is_on(world: World, host: str, copy: Copy) -> bool:
-    return copy.started == world.boot_of(host)
+    return copy.started == world.boot_counter(host)
 
 
 Values = Mapping[str, str]
@@ -182,7 +184,7 @@ def _start(world: World, host: str, values: Values) -> CommandResult:
     if copy is None or world.clock.now < copy.whole_at or _failure(world, host, values).ok:
         return CommandResult(1, "", f"the copy {values['vmid']} is locked")
     if f"bridge {copy.bridge}" in world.hosts[host].in_memory:
-        copy.started = world.boot_of(host)
+        copy.started = world.boot_counter(host)
     return _whether(_is_on(world, host, copy))
 
 
@@ -223,7 +225,11 @@ def _interfaces(world: World, host: str, values: Values) -> CommandResult:
         "ip-address": str(world.inventory.guests[asked[0]].address),
         "ip-address-type": "ipv4",
     }
-    card = {"name": "eth0", "hardware-address": world.card(asked[0]), "ip-addresses": [address]}
+    card = {
+        "name": "eth0",
+        "hardware-address": world.current_mac_of(asked[0]),
+        "ip-addresses": [address],
+    }
     return CommandResult(0, json.dumps([card]), "")
 
 
@@ -262,7 +268,7 @@ def _digest(world: World, host: str, values: Values) -> CommandResult:
             "err-data": "sha256sum: /x: No such file or directory",
         }
     else:
-        answer = {"exitcode": 0, "exited": 1, "out-data": f"{world.data}  file\n"}
+        answer = {"exitcode": 0, "exited": 1, "out-data": f"{world.sentinel_content}  file\n"}
     return CommandResult(0, json.dumps(answer), "")
 
 

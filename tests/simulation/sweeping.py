@@ -57,7 +57,7 @@ def heals_without_harness(world: World, family: str) -> None:
     waiting = {
         f"{it.host}: dead-man {name}" for name, it in world.deadmen.items() if not it.ticking
     }
-    left = set(world.left_behind()) - waiting  # half armed: nothing was broken yet
+    left = set(world.drill_leftovers()) - waiting  # half armed: nothing was broken yet
     assert not left, f"left without the harness: {left}"
     world.clock.pass_without_harness(OFF_S.get(family, 0.0) + BOOTS_IN_S)
     ails = [
@@ -82,7 +82,7 @@ def recovers(kill: Kill, family: str, admitted: set[str]) -> None:
     assert not world.differences_from_initial_state(), (
         f"not as it was after recover: {world.differences_from_initial_state()}"
     )
-    strays = harness.recovering().strays()
+    strays = harness.recovering().leftover_deadman_files()
     assert not strays, f"left: {strays}"
     assert harness.recover() == ()
     left = fingerprint(world) + "".join(
@@ -105,7 +105,7 @@ def killed_while_recovering(kill: Kill, family: str, admitted: set[str]) -> Swep
 
     def act(root: Path, world: World, site: Site) -> None:
         assert all(item.proof.holds for item in Harness(root, world, site).recover())
-        assert not world.left_behind(), f"left to the dead-man: {world.left_behind()}"
+        assert not world.drill_leftovers(), f"left to the dead-man: {world.drill_leftovers()}"
 
     found = Reaper(kill.world, kill.root, aftermath, torn=TORN).sweep(act)
     found.points = [f"recovering {point}" for point in found.points]

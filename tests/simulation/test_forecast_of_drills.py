@@ -28,10 +28,10 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.summary import Summary, summarise, write_summary
 from blackstart.reports.drill.terminal import brief_result_lines, lines
-from blackstart.reports.evidence.pack import check, pack
+from blackstart.reports.evidence.pack import pack, verify_pack
 from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import history
-from blackstart.reports.history.table import document, show
+from blackstart.reports.history.table import history_as_json, print_history
 from blackstart.simulation.clock import EPOCH
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.failure_modes import Lies
@@ -101,7 +101,7 @@ def test_the_second_drill_ends_with_how_its_forecast_did(made: Path) -> None:
 
 def test_the_summary_in_its_evidence_pack_leaves_out_the_forecast(made: Path) -> None:
     files = pack(made / "2", made_at=NOW.isoformat(), made_by="a test")
-    assert check(files).format == 3
+    assert verify_pack(files).format == 3
     assert {"forecast", "score"}.isdisjoint(json.loads(files["drill/summary.json"]))
 
 
@@ -224,8 +224,8 @@ def history_of(made: Path, into: Path, order: str) -> tuple[str, Any]:
         shutil.copy(made / name / "journal.jsonl", into / summary.id)
         write_summary(into / summary.id, summary)
     found, console = history(SITE, into, NOW.date()), Console(record=True, width=200)
-    show(console, found, NOW, everything=False)
-    return console.export_text(), document(found)
+    print_history(console, found, NOW, everything=False)
+    return console.export_text(), history_as_json(found)
 
 
 def test_history_shows_coverage_and_width_over_time(made: Path, tmp_path: Path) -> None:

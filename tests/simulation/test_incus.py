@@ -33,7 +33,7 @@ def test_a_healthy_site_passes(tmp_path: Path, family: str) -> None:
     world = World(incus_site())
     assert Harness(tmp_path, world).run(fault_of(family)) == "pass"
     assert world.bitten
-    assert world.left_behind() == ()
+    assert world.drill_leftovers() == ()
 
 
 @pytest.mark.parametrize("family", ["reboot", "guest-reboot"])

@@ -40,7 +40,7 @@ def test_it_ends_as_on_proxmox(tmp_path: Path, family: str) -> None:
         world = World(site)
         harness = Harness(tmp_path / name, world)
         verdicts[name] = harness.run(fault_of(family))
-        assert world.left_behind() == ()
+        assert world.drill_leftovers() == ()
         assert world.bitten
     assert verdicts["kvm"] == verdicts["pve"]
 

@@ -16,7 +16,7 @@ from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.reports.evidence import pack as packing
-from blackstart.reports.evidence.pack import check, pack
+from blackstart.reports.evidence.pack import pack, verify_pack
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.world import World
 
@@ -69,7 +69,7 @@ def test_a_pack_of_one_proves_nothing(simulated: Recorded, monkeypatch: pytest.M
         patched.setattr(packing, "summary_of", taken_for_real)
         made = pack(simulated.directory, made_at="", made_by="")
     with pytest.raises(Unproven, match="pack's drill was simulated"):
-        check(made)
+        verify_pack(made)
 
 
 def test_allure_says_so_live_and_afterwards(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from blackstart.faults.reboot import reboot
 from blackstart.faults.service_stop import stop_service
 from blackstart.model.site_kind import SiteKind
 from blackstart.monitoring.notify import list_journal_files
-from blackstart.reports.drill.contents import contents
+from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.findings.deficiency import runs_of_drills
@@ -44,7 +44,7 @@ READERS: Mapping[str, Callable[[Path], object]] = {
     "number-of-the-next-drill": lambda at: next_chain_link(at, "lab"),
     "date-of-this-machine": lambda at: clock_is_behind(at, 0.0),
     "new-drills-that-people-are-told-of": list_journal_files,
-    "report": lambda at: [it.directory for it in contents(at / "none", at).every],
+    "report": lambda at: [it.directory for it in load_report_contents(at / "none", at).all_drills],
     "open-faults": lambda at: open_faults(at, "lab"),
 }
 

@@ -58,7 +58,7 @@ def run(harness: Harness, drawn: Drawn) -> str:
 
     def body(drill: Drill) -> None:
         if drawn.sentinel_lost:
-            harness.world.lies.loses_data = harness.world.elapsed
+            harness.world.lies.loses_data = harness.world.elapsed_s
 
     fault = fault_of(drawn.family, drawn.target)
     try:
@@ -84,7 +84,7 @@ def no_false_pass(world: World, drawn: Drawn, harness: Harness) -> None:
 def no_loose_end(world: World, harness: Harness) -> None:
     """Nothing is left, or it is in a journal, and ``recover`` closes it or says that it cannot."""
     if not harness.open():
-        assert not world.left_behind(), f"left, and nothing is open: {world.left_behind()}"
+        assert not world.drill_leftovers(), f"left, and nothing is open: {world.drill_leftovers()}"
         return
     reported = [item for item in harness.recover() if not item.proof.holds]
     assert bool(harness.open()) == bool(reported)
@@ -97,7 +97,7 @@ def no_loose_end(world: World, harness: Harness) -> None:
     left = [item for item in harness.recover() if not item.proof.holds]
     assert bool(harness.open()) == bool(left)
     if not left:
-        assert not world.left_behind(), f"recovered, and left: {world.left_behind()}"
+        assert not world.drill_leftovers(), f"recovered, and left: {world.drill_leftovers()}"
     for item in left:  # what is still open must really be beyond recover's reach
         beyond = [
             it

@@ -41,7 +41,7 @@ def rehearsed(
     scenario = SCENARIO["test_restore"] if turn.lost is None else LOST["test_node_lost"]
     with suppress(DrillFailed, DrillUnproven):
         scenario(harness.drill(budget_s=900.0), turn)
-    assert not harness.world.left_behind()
+    assert not harness.world.drill_leftovers()
     assert not harness.world.differences_from_initial_state()
     assert not harness.open()
     said = {

@@ -24,7 +24,7 @@ from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError
 from blackstart.monitoring import systemd
 from blackstart.monitoring.schedule import Schedule, format_service
-from blackstart.reports.evidence.pack import PAGE, check, unzip
+from blackstart.reports.evidence.pack import PAGE, unzip, verify_pack
 from tests import preloaded
 from tests.receiver import Receiver
 from tests.unit.plugin.test_plugin import ROOT, inventory_text
@@ -195,7 +195,7 @@ def test_ten_drills_are_told_as_they_were(home: Home, monkeypatch: pytest.Monkey
     made = home.run("evidence", home.drills[-1], "-o", "pack.zip")
     assert made.exit_code == 0, made.output
     files = unzip(Path("pack.zip"))
-    manifest = check(files)
+    manifest = verify_pack(files)
     assert [place.verdict for place in manifest.chain] == ["pass"] * 8 + ["unproven"]
     assert [run.schedule for run in manifest.missed] == ["weekly"]
     text = files[PAGE].decode()

@@ -16,7 +16,7 @@ from blackstart.faults.reboot import reboot
 from blackstart.faults.service_stop import stop_service
 from blackstart.model.inventory import Inventory
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.gist import gist_of
+from blackstart.reports.drill.gist import key_points_of
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import lines
 from blackstart.safety.guard import GUARDS, guard_names, run_guards
@@ -49,7 +49,7 @@ def everything_shown(harness: Harness) -> str:
     directory = harness.drills / "one"
     summary = summarise(directory)
     result = (line.text for line in lines(summary, directory))
-    advice = gist_of(read_directory(directory), summary).to_do
+    advice = key_points_of(read_directory(directory), summary).to_do
     return "\n".join((*harness.watcher.notes, *result, *advice, summary.model_dump_json()))
 
 
@@ -134,5 +134,7 @@ def test_no_forecast_is_made_and_no_backup_is_written(tmp_path: Path) -> None:
 def test_only_the_guards_that_make_the_result_meaningful_refuse(guard: str, tmp_path: Path) -> None:
     request = REFUSED[guard](tmp_path)
     request = replace(request, site=replace(request.site, twin=True))
-    refusals = [it.stands for it in run_guards(request, [it for it in GUARDS if it.name == guard])]
+    refusals = [
+        it.blocks_drill for it in run_guards(request, [it for it in GUARDS if it.name == guard])
+    ]
     assert refusals == ([True] if guard in KEPT_GUARDS else [])

@@ -21,19 +21,19 @@ from blackstart.monitoring.home_assistant import messages
 from blackstart.monitoring.publish import read_status, render_metrics, render_page
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.allure_results import environment, write_result
-from blackstart.reports.drill.contents import contents
+from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import brief_result_lines
 from blackstart.reports.evidence import pack as packing
 from blackstart.reports.evidence.page import page
-from blackstart.reports.findings.book import current
+from blackstart.reports.findings.book import load_current_findings
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.hosts import Method
 from blackstart.reports.history.record import history
 from blackstart.reports.history.status import Status
-from blackstart.reports.history.table import document
+from blackstart.reports.history.table import history_as_json
 from blackstart.simulation.clock import EPOCH
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
@@ -103,7 +103,7 @@ def test_a_slow_guest_fails_on_the_real_site_but_not_on_twins() -> None:
 def test_the_pages_are_marked_and_show_no_objective() -> None:
     directory = drill(1, SLOW)
     own = page(read_directory(directory), summarise(directory))
-    report = overview.page(contents(Path("none"), TWINS), overview.Allure(), NOW)
+    report = overview.page(load_report_contents(Path("none"), TWINS), overview.Allure(), NOW)
     for html in (own, report):
         assert '<span class="mark">TWIN</span>' in html
         assert TWIN_LIMITS in html
@@ -114,8 +114,10 @@ def test_the_report_of_a_twin_run_shows_it_even_among_real_drills() -> None:
     drill(1, twin=False)
     directory = drill(2, into=REAL)
     write_result(directory, Path("results"))
-    assert [it.directory.name for it in contents(Path("results"), REAL).drills] == ["day2"]
-    assert [it.directory.name for it in contents(Path("none"), REAL).drills] == ["day1"]
+    assert [it.directory.name for it in load_report_contents(Path("results"), REAL).drills] == [
+        "day2"
+    ]
+    assert [it.directory.name for it in load_report_contents(Path("none"), REAL).drills] == ["day1"]
 
 
 def test_junit_and_allure_are_marked(tmp_path: Path) -> None:
@@ -152,10 +154,14 @@ def test_a_pass_counts_as_a_twin_and_never_as_a_drill(into: Path) -> None:
     drill(0, into=into)
     found = status()
     (a1,) = (host for host in found.hosts if host.name == "a1")
-    assert (a1.method, a1.verdict, Method.DRILL in a1.results) == (Method.TWIN, "pass", False)
+    assert (a1.deciding_test_method, a1.verdict, Method.DRILL in a1.results) == (
+        Method.TWIN,
+        "pass",
+        False,
+    )
     assert (found.history.lines, found.history.verdict) == ((), "unproven")
     assert ("a1", "reboot") in [(it.target, it.fault) for it in found.history.undrilled]
-    (attempt,) = document(found.history)["twin_drills"][0]["attempts"]
+    (attempt,) = history_as_json(found.history)["twin_drills"][0]["attempts"]
     assert (attempt["recovery_s"], attempt["back_s"]) == (None, {})
     html = render_page([SITE], REAL)
     assert "Reboot of a1 on twins" in html
@@ -183,26 +189,29 @@ def test_a_failure_on_twins_is_shown_until_the_scenario_passes_anywhere(twin: bo
     save_findings(SITE, REAL)
     failed = status()
     assert failed.headline.text == "Reboot of a1 failed on twins"
-    assert (failed.hosts[0].name, failed.hosts[0].method) == ("a1", Method.TWIN)
-    assert {it.source for it in failed.book.open} == {f"{SCENARIO} on twins"}
+    assert (failed.hosts[0].name, failed.hosts[0].deciding_test_method) == ("a1", Method.TWIN)
+    assert {it.source for it in failed.book.open_findings} == {f"{SCENARIO} on twins"}
     html = render_page([SITE], REAL)
-    assert html.count(">TWIN</span>") == len(failed.book.open)
+    assert html.count(">TWIN</span>") == len(failed.book.open_findings)
     assert "Evidence: reports/twin/drills/day1" in html
     assert home_assistant()["blackstart/lab/state"]["problem"] == "ON"
     drill(2, twin=twin)
     fixed = status()
-    assert not fixed.book.open
+    assert not fixed.book.open_findings
     assert "fail" not in [it.verdict for it in (*fixed.problems, *fixed.hosts)]
     assert home_assistant()["blackstart/lab/state"]["problem"] == "OFF"
 
 
 def test_a_pass_on_twins_does_not_clear_a_real_failure() -> None:
     drill(1, BROKEN, twin=False)
-    findings = current(REAL, "lab").open
+    findings = load_current_findings(REAL, "lab").open_findings
     drill(2)
-    assert current(REAL, "lab").open == findings != ()
+    assert load_current_findings(REAL, "lab").open_findings == findings != ()
     assert status().headline.text == "Reboot of a1 failed"
-    assert (status().hosts[0].method, status().hosts[0].verdict) == (Method.DRILL, "fail")
+    assert (status().hosts[0].deciding_test_method, status().hosts[0].verdict) == (
+        Method.DRILL,
+        "fail",
+    )
 
 
 @pytest.mark.parametrize("into", [TWINS, REAL])
@@ -214,7 +223,7 @@ def test_an_evidence_pack_is_marked_and_has_no_chain(into: Path) -> None:
         assert result.exit_code == 0, result.output
         assert "TWIN: the real site was not tested" in result.output
     files = packing.unzip(Path("pack.zip"))
-    assert packing.check(files).chain == ()
+    assert packing.verify_pack(files).chain == ()
     assert TWIN_LIMITS in files["report.html"].decode()
 
 
@@ -225,7 +234,7 @@ def test_a_pack_without_the_mark_is_rejected(monkeypatch: pytest.MonkeyPatch) ->
         patched.setattr(packing, "summary_of", lambda _: unmarked)
         files = packing.pack(directory, made_at="", made_by="")
     with pytest.raises(Unproven, match="does not match the pack's journal"):
-        packing.check(files)
+        packing.verify_pack(files)
 
 
 @pytest.mark.parametrize("twin", [True, False])

@@ -130,10 +130,10 @@ class Told:
         }
         return {name: {"source": "told", "value": it} for name, it in parts.items()}
 
-    def reboot(self, _: int) -> None:
+    def start_reboot(self, _: int) -> None:
         self.done.append(("reboot", self.world.clock.now))
 
-    def rebooted(self) -> list[str]:
+    def poll_reboot_output(self) -> list[str]:
         return list(self.reboot_says)
 
 
@@ -174,7 +174,7 @@ def tried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., dict
             return without_a_drill(harness.site, turn)
         with suppress(DrillFailed, DrillUnproven):
             SCENARIO["test_upgrade"](harness.drill(), turn)
-        assert not harness.world.left_behind()
+        assert not harness.world.drill_leftovers()
         assert not harness.open()
         ended = upgrade_outcomes(upgrades, [read_directory(harness.drills / "one")])
         assert harness.verdict() == ended["box"].verdict

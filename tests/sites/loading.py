@@ -174,7 +174,7 @@ class Api:
                     return answer
         raise Rejected(f"501 Method 'GET /{path}' not implemented")
 
-    def greet(self, *nodes: str) -> None:
+    def check_reachable(self, *nodes: str) -> None:
         """It is there."""
 
 

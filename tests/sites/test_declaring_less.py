@@ -75,7 +75,7 @@ class Lab:
         monkeypatch.setattr(pvesh, "RECENT_S", 0.05)
         monkeypatch.setattr(SshRunner, "run", lambda _, *given, **more: self.run(*given, **more))
         monkeypatch.setattr(ProxmoxApi, "get", lambda _, path, /, **it: self.api.get(path, **it))
-        monkeypatch.setattr(ProxmoxApi, "greet", lambda *_: None)
+        monkeypatch.setattr(ProxmoxApi, "check_reachable", lambda *_: None)
 
     def append(self, host, text):
         with (self.path / f"{host}.look").open("a") as file:
@@ -208,7 +208,7 @@ def drill(document, node, meanwhile=lambda: None):
         plan = add_running_guests_to_plan(site, plan)
         before = with_undeclared_guests_before(site.inventory, site.facts(), [plan])
         request = Request(site, SimpleNamespace(waive={}), plan, before)
-        if refusals := [it.refusal for it in run_guards(request, ASKED_GUARDS) if it.stands]:
+        if refusals := [it.refusal for it in run_guards(request, ASKED_GUARDS) if it.blocks_drill]:
             return "refused", "; ".join(refusals)
         meanwhile()
         time.sleep(pvesh.RECENT_S)

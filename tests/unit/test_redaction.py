@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from blackstart.collect.rescue import SECTIONS, format_rescue_notes
 from blackstart.drill import Drill, DrillFailed, DrillUnproven
 from blackstart.drivers.base import Site
-from blackstart.drivers.proxmox.answers import config_strings
+from blackstart.drivers.proxmox.answers import redacted_config_strings
 from blackstart.drivers.sections import Answer
 from blackstart.errors import Rejected
 from blackstart.faults.nas import nas_block
@@ -179,7 +179,7 @@ def test_a_guests_notes_and_command_lines_are_no_facts() -> None:
         "hookscript": "local:snippets/x.pl",
         "tags": "token=hunter2",
     }
-    assert config_strings(config) == {
+    assert redacted_config_strings(config) == {
         "name": "box",
         "memory": "2048",
         "smbios1": "uuid=4e2c",
@@ -204,7 +204,7 @@ def talkative(world: World, secret: str) -> Site:
             own = [
                 Mount(source=it, target=f"/{at}", fstype="fuse", answers=True)
                 for at, it in enumerate(
-                    [*lines[: len(SHAPES)], f"changing PASSWORD={secret}{world.elapsed}"]
+                    [*lines[: len(SHAPES)], f"changing PASSWORD={secret}{world.elapsed_s}"]
                 )
             ]
             hosts[name] = host.model_copy(

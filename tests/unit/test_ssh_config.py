@@ -19,7 +19,7 @@ from blackstart import access
 from blackstart.cli import logins
 from blackstart.cli.discover_hosts import hosts_to_read, parse_discovered_inventory, read_hosts
 from blackstart.cli.logins import default_ssh_access, login_for
-from blackstart.discover.document import hosts_text
+from blackstart.discover.document import render_hosts_inventory
 from blackstart.drivers.names import DnsLookup
 from blackstart.errors import BlackstartError, ProbeBroken, Unproven
 from blackstart.faults.base import manual_command
@@ -75,7 +75,7 @@ def block(name, server, *more, key=True):
 def discovered(name="nas"):
     """Discover a host, then remove the ssh config: the inventory must be enough."""
     wanted, _ = hosts_to_read([name], (), (), PLAIN, own=True)
-    inventory = parse_discovered_inventory(hosts_text(read_hosts(wanted), "today"))
+    inventory = parse_discovered_inventory(render_hosts_inventory(read_hosts(wanted), "today"))
     Path("~/.ssh/config").expanduser().write_text("")
     return inventory, next(iter(inventory.nodes))
 
@@ -207,7 +207,7 @@ async def answers(inventory):
         found = {}
         for probe in probes_for(inventory, Path, runner, access.tunnels_of(inventory, runner)):
             try:
-                found[probe.name] = (await probe.ask()).ok
+                found[probe.name] = (await probe.probe_once()).ok
             finally:
                 await probe.close()
         return found

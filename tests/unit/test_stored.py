@@ -16,7 +16,7 @@ from blackstart.cli.main import blackstart
 from blackstart.loader.inventory import load
 from blackstart.model.finding import FINDINGS
 from blackstart.rehearsal.model import Turn
-from blackstart.reports.drill.contents import contents
+from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.overview import Allure, page
@@ -103,8 +103,8 @@ def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -
         file.parent.name: Summary.model_validate_json(file.read_bytes()).verdict
         for file in (reports / "drills").glob("*/summary.json")
     }
-    found = contents(reports / "results", reports / "drills")
-    assert {drill.directory.name: drill.verdict for drill in found.every} == kept
+    found = load_report_contents(reports / "results", reports / "drills")
+    assert {drill.directory.name: drill.verdict for drill in found.all_drills} == kept
     text = page(found, Allure(missing="not asked"), datetime.now(UTC))
     assert all(f"drills/{name}.html" in text for name in kept)
 

@@ -126,9 +126,9 @@ def test_guests_of_libvirt_are_asked_over_ssh_beside_those_of_an_api(tmp_path: P
         with pytest.raises(Rejected, match="no hypervisor API"):
             site.guests.status("one")
         with pytest.raises(Unreachable, match="refused"):
-            site.guests.vitals("two")
+            site.guests.uptime_and_memory("two")
         with pytest.raises(Unreachable, match="refused"):
-            site.guests.starts_finished("kvm", 0.0)
+            site.guests.has_finished_autostart("kvm", 0.0)
 
 
 def test_guests_are_reached_by_ssh_only_where_declared(tmp_path: Path) -> None:
@@ -151,7 +151,7 @@ def test_where_nobody_logs_in_every_fact_says_what_would_show_it(tmp_path: Path)
             "box: the inventory has `ssh: none`, so the host's own state cannot be read; to read "
             "it, declare `ssh:` with a user and a key that can log in to the host"
         }
-        work = site.circumstances.work(["box"])["box"]
+        work = site.circumstances.running_maintenance(["box"])["box"]
         assert "`ssh: none`" in str(work.error)
 
 

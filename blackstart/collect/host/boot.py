@@ -91,8 +91,10 @@ class HostBoots:
 
     def __call__(self) -> Mapping[str, HostBootFacts]:
         """Read the boot facts of every node, and of every running guest that allows a login."""
-        bound_s = self.reachability.bound(self.deadline_s)
-        whole_s = self.reachability.bound(self.deadline_s * (1 + host_batch_count(self.inventory)))
+        bound_s = self.reachability.cap_timeout(self.deadline_s)
+        whole_s = self.reachability.cap_timeout(
+            self.deadline_s * (1 + host_batch_count(self.inventory))
+        )
         until = time.monotonic() + whole_s
         look = partial(collect_boot_facts, timeout_s=bound_s, until=until, sections=self.sections)
         answers = gather(

@@ -260,7 +260,9 @@ class DhcpClient:
         self._wire = wire
         self._mac = mac
 
-    async def offers(self, window_s: float, until: IPv4Address | None = None) -> tuple[Lease, ...]:
+    async def discover_offers(
+        self, window_s: float, until: IPv4Address | None = None
+    ) -> tuple[Lease, ...]:
         """Send DISCOVER and return one offer per server, sorted by server.
 
         Listens for the whole window, or until the server ``until`` has made an offer. Raises
@@ -278,7 +280,7 @@ class DhcpClient:
                     break
         return tuple(found[server] for server in sorted(found))
 
-    async def take(self, offered: Lease, timeout_s: float) -> Lease:
+    async def accept_offer(self, offered: Lease, timeout_s: float) -> Lease:
         """Accept an offer and return the lease. Raises the same errors as ``keep``."""
         accept = replace(
             self._new_message(Kind.REQUEST, requested=offered.address, server=offered.server),
@@ -394,7 +396,7 @@ class DhcpLeases:
         self._answer_s = answer_s
         self._wire = wire
 
-    def attempt(self, interface: str, server: IPv4Address) -> Observed[LeaseTrial]:
+    def test_lease_cycle(self, interface: str, server: IPv4Address) -> Observed[LeaseTrial]:
         """Take, renew and release one lease. A problem on this machine is the fact's error."""
         source = f"dhcp {interface}: REQUEST to {server}"
         client = DhcpClient(self._wire(interface))
@@ -414,7 +416,7 @@ class DhcpLeases:
         return Observed(source=source, value=trial)
 
     async def _try_lease(self, client: DhcpClient, server: IPv4Address) -> LeaseTrial:
-        offers = await client.offers(self._answer_s, until=server)
+        offers = await client.discover_offers(self._answer_s, until=server)
         offered = next((offer for offer in offers if offer.server == server), None)
         if offered is None:
             return LeaseTrial(refused=f"made no DHCP offer within {self._answer_s:g} s")
@@ -427,7 +429,7 @@ class DhcpLeases:
     async def _take_and_renew(self, client: DhcpClient, offered: Lease) -> LeaseTrial:
         address = str(offered.address)
         try:
-            taken = await client.take(offered, self._answer_s)
+            taken = await client.accept_offer(offered, self._answer_s)
         except (Rejected, TimedOut) as error:
             return LeaseTrial(
                 address=address, refused=f"offered an address but granted no lease: {error}"
@@ -459,7 +461,7 @@ class DhcpOffers:
         """
         source = f"dhcp {interface}: DISCOVER, {self._window_s:g} s"
         try:
-            offers = asyncio.run(DhcpClient(self._wire(interface)).offers(self._window_s))
+            offers = asyncio.run(DhcpClient(self._wire(interface)).discover_offers(self._window_s))
         except OSError as error:
             return Observed(
                 source=source, error=f"this machine cannot send DHCP requests: {error.strerror}"

@@ -30,8 +30,8 @@ def read_adguard(config: str, leases: str, files: Files) -> Configuration | None
 
     Returns ``None`` if a file has not been fetched yet, or if DHCP is disabled.
     """
-    settings = dict(_dhcp_settings("".join(text for _, text in files.at(config))))
-    records = _parse_lease_records("".join(text for _, text in files.at(leases)))
+    settings = dict(_dhcp_settings("".join(text for _, text in files.files_at_path(config))))
+    records = _parse_lease_records("".join(text for _, text in files.files_at_path(leases)))
     if files.wanted or settings.get("enabled") != "true":
         return None
     first, last = (settings.get(name, "") for name in ("range_start", "range_end"))

@@ -143,7 +143,7 @@ def _parse_include(statement: Statement, found: _ParserState) -> None:
     path = f"/{given.strip(_QUOTE).lstrip('/')}"
     if found.depth >= MAX_DEPTH:
         raise Malformed(statement.line, f"includes are nested more than {MAX_DEPTH} levels deep")
-    there = found.files.at(path)
+    there = found.files.files_at_path(path)
     if not there and path not in found.files.wanted:
         raise Malformed(statement.line, f"the included file {path} does not exist")
     before, found.depth = found.path, found.depth + 1

@@ -98,11 +98,11 @@ def _parse_config(text: str, found: _ParserState, path: str, depth: int) -> None
             found.hosts += _parse_dhcp_host(value, number, path)
         elif name in ("conf-file", "conf-dir"):
             directory, *suffixes = (part.strip() for part in value.split(","))
-            for at, more in found.files.at(directory) if directory else ():
+            for at, more in found.files.files_at_path(directory) if directory else ():
                 if name == "conf-file" or _conf_dir_includes(at, suffixes):
                     _parse_config(more, found, at, depth + 1)
         elif name in ("dhcp-hostsfile", "dhcp-hostsdir"):
-            for at, hosts in found.files.at(value):
+            for at, hosts in found.files.files_at_path(value):
                 for count, host in enumerate(hosts.splitlines(), 1):
                     found.hosts += _parse_dhcp_host(_COMMENT.sub("", host).strip(), count, at)
         else:
@@ -197,7 +197,7 @@ def _parse_dhcp_range(value: str, found: _ParserState) -> None:
 
 def _read_ethers(found: _ParserState) -> None:
     """Add the reservations in ``/etc/ethers``: ``MAC ADDRESS`` or ``MAC NAME`` on each line."""
-    for path, text in found.files.at("/etc/ethers"):
+    for path, text in found.files.files_at_path("/etc/ethers"):
         for number, line in enumerate(text.splitlines(), 1):
             words = line.partition("#")[0].split()
             if len(words) > 1:
@@ -209,7 +209,7 @@ def _resolve_host_addresses(found: _ParserState) -> Iterator[HostEntry]:
     known: dict[str, str] = {}
     if any(host.name and not host.addresses for host in found.hosts):
         for place in found.names_in:
-            for _, text in found.files.at(place):
+            for _, text in found.files.files_at_path(place):
                 for line in text.splitlines():
                     address, *names = line.partition("#")[0].split() or [""]
                     if _parse_ipv4(address) is not None:

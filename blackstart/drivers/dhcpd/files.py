@@ -21,7 +21,7 @@ class Files:
     known: Mapping[str, tuple[File, ...]] = field(default_factory=dict)
     wanted: dict[str, None] = field(default_factory=dict)
 
-    def at(self, path: str) -> tuple[File, ...]:
+    def files_at_path(self, path: str) -> tuple[File, ...]:
         """Return the file at a path, or the files of a directory; empty if there is nothing."""
         if path not in self.known:
             self.wanted[path] = None

@@ -63,7 +63,7 @@ def _expand_includes(path: str, files: Files, depth: int) -> str:
             return _expand_includes(found["path"], files, depth + 1)
         return found["string"] or ("," if found["comma"] else "\n" * found[0].count("\n"))
 
-    return "".join(_TOKEN.sub(expand_token, text) for _, text in files.at(path))
+    return "".join(_TOKEN.sub(expand_token, text) for _, text in files.files_at_path(path))
 
 
 def _build_configuration(server: Part, data: str) -> Configuration:

@@ -96,10 +96,12 @@ class IncusDriver(SshHypervisor[IncusFacts]):
     fixes = _FIXES
     program = "incus"
 
-    def control(self, runner: CommandRunner, inventory: Inventory) -> GuestControl:
+    def build_guest_control(self, runner: CommandRunner, inventory: Inventory) -> GuestControl:
         return guests.IncusGuests(runner, inventory)
 
-    def ask(self, runner: CommandRunner, _: Inventory, host: str, /) -> Mapping[str, Answer]:
+    def query_raw_output(
+        self, runner: CommandRunner, _: Inventory, host: str, /
+    ) -> Mapping[str, Answer]:
         return incus_host.query_host(runner, host)
 
     def read(self, runner: CommandRunner, _: Inventory, host: str, /) -> IncusFacts:
@@ -108,17 +110,19 @@ class IncusDriver(SshHypervisor[IncusFacts]):
         except DriverError as error:
             return unknown_record(IncusFacts, f"ssh {host}: incus", error)
 
-    def greet(self, runner: CommandRunner, _: Inventory, host: str, /) -> str:
+    def check_connection(self, runner: CommandRunner, _: Inventory, host: str, /) -> str:
         answers = incus_host.reduce_to_records(
             run(runner, host, incus_host.OF_GUESTS, timeout_s=guests.STEP_S)
         )
         answers["instances"].raise_for_error(f"incus on {host}")
         return f"Incus {answers['server'].lines[0]}, {len(answers['instances'].lines)} guests"
 
-    def survey(self, runner: CommandRunner, host: str) -> Domains:
+    def discover_guests(self, runner: CommandRunner, host: str) -> Domains:
         return guests.survey_instances(runner, host)
 
-    def undeclared(self, runner: CommandRunner, inventory: Inventory, host: str) -> Domains:
+    def read_undeclared_guests(
+        self, runner: CommandRunner, inventory: Inventory, host: str
+    ) -> Domains:
         declared = {identity(inventory, name).id for name in inventory.guests_of(host)}
         return guests.survey_instances(runner, host, declared)
 

@@ -119,7 +119,7 @@ class IncusGuests:
         """Return ``running``, ``stopped`` or another Incus state. Raises ``DriverError``."""
         return self._query_state(guest).status
 
-    def vitals(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> Vitals:
         """Return the uptime and memory use of the instance. Raises ``DriverError``."""
         state = self._query_state(guest)
         running = state.status == "running"
@@ -140,7 +140,7 @@ class IncusGuests:
             raise Rejected(f"{guest}: reboot failed: {result.stderr.strip()}")
         return "OK"
 
-    def starts_finished(self, node: str, since_wall: float) -> bool:
+    def has_finished_autostart(self, node: str, since_wall: float) -> bool:
         """Return whether the node has booted since then and Incus has finished autostarting.
 
         The time is compared with the node's own clock. Raises ``DriverError``.

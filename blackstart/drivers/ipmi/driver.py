@@ -69,7 +69,7 @@ class Endpoint:
     def __str__(self) -> str:
         return f"{self.address} port {self.port}"
 
-    def login(self) -> Login:
+    def login_as_dict(self) -> Login:
         """Return the login in the form that the subprocess reads from its standard input."""
         return Login(address=self.address, port=self.port, user=self.user, password=self.password)
 
@@ -167,7 +167,7 @@ class IpmiPower:
         if endpoint is None:
             raise Rejected(f"{host}: the inventory declares no IPMI BMC")
         request = Request(
-            **endpoint.login(),
+            **endpoint.login_as_dict(),
             level=OPERATOR,
             netfn=CHASSIS,
             command=command,
@@ -293,7 +293,7 @@ class Recording:
         )
         assert self._program.stdin is not None
         with suppress(OSError):  # The subprocess has exited, and ``end`` reports why.
-            self._program.stdin.write(json.dumps(endpoint.login()).encode() + b"\n")
+            self._program.stdin.write(json.dumps(endpoint.login_as_dict()).encode() + b"\n")
             self._program.stdin.flush()
 
     def shown(self) -> str:

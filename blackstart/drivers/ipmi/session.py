@@ -132,7 +132,7 @@ def record_console() -> None:
     login: Login = json.loads(sys.stdin.readline())
     errors: list[str] = []
 
-    def show(data: Any) -> None:
+    def write_console_output(data: Any) -> None:
         if isinstance(data, dict):
             errors.append(str(data.get("error", data)))
         else:
@@ -144,7 +144,7 @@ def record_console() -> None:
         port=login["port"],
         userid=login["user"].encode(),
         password=login["password"].encode(),
-        iohandler=show,
+        iohandler=write_console_output,
         force=False,  # a person may be using it
     )
     while not errors and not select.select([sys.stdin], [], [], 0)[0]:

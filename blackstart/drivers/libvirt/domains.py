@@ -272,11 +272,11 @@ def _parse_needs(source: str, answers: Mapping[str, Answer]) -> Observed[tuple[N
     networks = (
         it for it in parse_xml_documents(answers["domain_xml"].lines) if it.tag == "network"
     )
-    seen = Seen.of(
+    seen = Seen.parse(
         (line for it in ("needs", "need_makers", "needs_in_libvirt") for line in answers[it].lines),
         {bridge_created_by(it): it.findtext("name", "") for it in networks},
     )
-    found = (need for uuid, items in named.items() for need in seen.needs(uuid, items))
+    found = (need for uuid, items in named.items() for need in seen.resource_states(uuid, items))
     return Observed(source=source, value=tuple(found))
 
 

@@ -48,23 +48,27 @@ class LibvirtDriver(SshHypervisor[DomainFacts]):
     fixes = _FIXES
     program = "virsh"
 
-    def control(self, runner: CommandRunner, inventory: Inventory) -> GuestControl:
+    def build_guest_control(self, runner: CommandRunner, inventory: Inventory) -> GuestControl:
         return LibvirtGuests(runner, inventory)
 
-    def ask(self, runner: CommandRunner, inventory: Inventory, host: str) -> Mapping[str, Answer]:
+    def query_raw_output(
+        self, runner: CommandRunner, inventory: Inventory, host: str
+    ) -> Mapping[str, Answer]:
         return domains.query_domains(runner, host, connection_of(inventory, host))
 
     def read(self, runner: CommandRunner, inventory: Inventory, host: str) -> DomainFacts:
         return domains.collect_domains(runner, host, connection_of(inventory, host))
 
-    def greet(self, runner: CommandRunner, inventory: Inventory, host: str) -> str:
+    def check_connection(self, runner: CommandRunner, inventory: Inventory, host: str) -> str:
         uuids = domains.list_domains(runner, host, connection_of(inventory, host))
         return f"libvirt, {len(uuids)} guests"
 
-    def survey(self, runner: CommandRunner, host: str) -> Domains:
+    def discover_guests(self, runner: CommandRunner, host: str) -> Domains:
         return domains.survey_domains(runner, host)
 
-    def undeclared(self, runner: CommandRunner, inventory: Inventory, host: str) -> Domains:
+    def read_undeclared_guests(
+        self, runner: CommandRunner, inventory: Inventory, host: str
+    ) -> Domains:
         declared = {identity(inventory, name).id for name in inventory.guests_of(host)}
         return domains.survey_domains(runner, host, connection_of(inventory, host), declared)
 

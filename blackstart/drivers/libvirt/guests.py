@@ -263,7 +263,7 @@ class LibvirtGuests:
         """Return ``running``, ``stopped`` or another virsh state. Raises ``DriverError``."""
         return self._query_vitals(guest)[0]
 
-    def vitals(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> Vitals:
         """Return the uptime and memory use of the guest's process. Raises ``DriverError``."""
         return self._query_vitals(guest)[1]
 
@@ -282,7 +282,7 @@ class LibvirtGuests:
             raise Rejected(f"{guest}: reboot failed: {result.stderr.strip()}")
         return "OK"
 
-    def starts_finished(self, node: str, since_wall: float) -> bool:
+    def has_finished_autostart(self, node: str, since_wall: float) -> bool:
         """Return whether the node has booted since then and libvirt has finished autostarting.
 
         The time is compared with the node's own clock. Raises ``DriverError``.

@@ -353,7 +353,7 @@ class Seen:
     bridges: Mapping[str, str]
 
     @classmethod
-    def of(cls, lines: Iterable[str], bridges: Mapping[str, str]) -> Seen:
+    def parse(cls, lines: Iterable[str], bridges: Mapping[str, str]) -> Seen:
         """Parse the output of ``need_sections``."""
         rows: dict[tuple[str, str], list[tuple[str, str]]] = {}
         for line in lines:
@@ -361,7 +361,7 @@ class Seen:
             rows.setdefault((kind, name), []).append((state, real))
         return cls(rows, bridges)
 
-    def needs(self, domain: str, named: Iterable[Named]) -> list[Need]:
+    def resource_states(self, domain: str, named: Iterable[Named]) -> list[Need]:
         """Return the state of one domain's resources, including its images' backing files."""
         found = [
             need for item in dict.fromkeys(named) for need in self._with_backing_chain(domain, item)

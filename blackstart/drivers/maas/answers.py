@@ -41,7 +41,7 @@ def reject_malformed(read: Callable[P, T]) -> Callable[P, T]:
     """Decorate a parser so that it raises ``Rejected`` for a response that violates the schema."""
 
     @wraps(read)
-    def reader(*args: P.args, **kwargs: P.kwargs) -> T:
+    def parse_or_reject(*args: P.args, **kwargs: P.kwargs) -> T:
         try:
             return read(*args, **kwargs)
         except ValidationError as error:
@@ -55,7 +55,7 @@ def reject_malformed(read: Callable[P, T]) -> Callable[P, T]:
         subject = read.__name__.removeprefix("parse_")
         raise Rejected(f"the MAAS response could not be parsed ({subject}): {words}")
 
-    return reader
+    return parse_or_reject
 
 
 def require_object_list(answer: object) -> list[Json]:

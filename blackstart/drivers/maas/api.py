@@ -63,7 +63,7 @@ class Key:
     def __repr__(self) -> str:
         return f"Key({self.consumer}:…)"
 
-    def sign(self) -> str:
+    def authorization_header(self) -> str:
         """Build the ``Authorization`` header for one request; MAAS accepts each nonce once."""
         fields = {
             "oauth_nonce": secrets.token_hex(16),
@@ -110,7 +110,7 @@ class MaasApi:
             f"{self._url}/api/2.0",
             name="MAAS",
             declared=declared,
-            headers=lambda: {"Authorization": key.sign()},
+            headers=lambda: {"Authorization": key.authorization_header()},
             trust=Trust(ca, fingerprint),
         )
 
@@ -141,7 +141,7 @@ class MaasApi:
     ) -> Answer:
         bounds = Bounds(CONNECT_S, READ_S, CALL_S)
         try:
-            answer = self._api.ask(method, f"/{path}", bounds, query=query)
+            answer = self._api.request(method, f"/{path}", bounds, query=query)
         except NoTls as error:
             raise NoTls(
                 f"{error}, or set the URL to {self._url.replace('https', 'http', 1)}"

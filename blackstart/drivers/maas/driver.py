@@ -125,14 +125,14 @@ class Maas:
         """Stop the running image import, if there is one. Raises ``DriverError``."""
         self._api.post("boot-resources/", op="stop_import")
 
-    def importing(self) -> bool:
+    def is_importing(self) -> bool:
         """Return whether MAAS reports a running import. Raises ``DriverError``.
 
         MAAS tests a database lock, which a poll may never find held.
         """
         return answers.parse_boolean(self._api.get("boot-resources/", op="is_importing"))
 
-    def last_import(self) -> int:
+    def last_import_id(self) -> int:
         """Return the id of the event for the start of the last import, or 0 if there is none.
 
         Raises ``DriverError``.
@@ -142,7 +142,7 @@ class Maas:
         )
         return max(began, default=0)
 
-    def incomplete(self) -> tuple[str, ...]:
+    def incomplete_images(self) -> tuple[str, ...]:
         """Name the images whose newest version is incomplete. Raises ``DriverError``."""
         return tuple(
             f"{image.name} {image.architecture}"
@@ -160,7 +160,7 @@ class Maas:
             DNS: lambda: answers.parse_dns_records(ask("dnsresources/", all="true")),
             RACKS: lambda: self._get_and_parse(RACKS, answers.parse_rack_controllers),
             IMAGES: self._fetch_images,
-            IMPORTING: self.importing,
+            IMPORTING: self.is_importing,
             SYNC: lambda: answers.parse_boolean(
                 ask("maas/", op="get_config", name="boot_images_auto_import")
             ),

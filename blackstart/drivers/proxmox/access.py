@@ -126,7 +126,7 @@ class Need:
         return path == self.path or (self.below and path.startswith(f"{self.path}/"))
 
     @property
-    def words(self) -> str:
+    def describe(self) -> str:
         """Describe the permission and its purpose for an error message."""
         return f"{self.privileges[0]} on {self.path} ({self.shows})"
 
@@ -213,7 +213,7 @@ class Rights:
     entries: tuple[Json, ...]
 
     @classmethod
-    def of(cls, api: Client) -> Rights:
+    def fetch(cls, api: Client) -> Rights:
         """Fetch the token's current privileges and the access list. Raises ``DriverError``."""
         granted = answers.require_object(api.get(PERMISSIONS), PERMISSIONS)
         entries = (
@@ -234,7 +234,7 @@ class Rights:
             self.who, granted, tuple(it for it in self.entries if is_relevant(it.get("path")))
         )
 
-    def lacked(self, release: str) -> tuple[Need, ...]:
+    def missing_permissions(self, release: str) -> tuple[Need, ...]:
         """Return the permissions that the token lacks for verify, drill and rehearse.
 
         Each is reported on the highest paths where it is missing.
@@ -265,7 +265,7 @@ class Rights:
                 steps.append(assign_role_command(path, holders))
         return " && ".join(steps)
 
-    def hidden(self) -> Iterator[str]:
+    def hidden_paths(self) -> Iterator[str]:
         """Yield the individual paths that are hidden from the token.
 
         A pool is included if its guests and storage are hidden with it.
@@ -336,12 +336,12 @@ def fetch_hidden_paths(api: Client) -> dict[str, str]:
     """
     if api.who == ROOT:
         return {}
-    rights, release = Rights.of(api), cache(partial(fetch_version, api))
+    rights, release = Rights.fetch(api), cache(partial(fetch_version, api))
     if missing_permissions(rights.granted, (_ENTRIES,)):
         raise Rejected(
-            f"the API token lacks {_ENTRIES.words}; grant it with: {grant_all_command(api)}"
+            f"the API token lacks {_ENTRIES.describe}; grant it with: {grant_all_command(api)}"
         )
-    return {path: rights.reveal_command(path, release) for path in rights.hidden()}
+    return {path: rights.reveal_command(path, release) for path in rights.hidden_paths()}
 
 
 def grant_all_command(api: Client) -> str:
@@ -352,8 +352,8 @@ def grant_all_command(api: Client) -> str:
 def grant_command_for(api: Client, path: str) -> str:
     """Build the command that reveals ``path`` if it is hidden, or else grants all permissions."""
     with suppress(DriverError):
-        rights = Rights.of(api)
-        if path in rights.hidden():
+        rights = Rights.fetch(api)
+        if path in rights.hidden_paths():
             return rights.reveal_command(path, partial(fetch_version, api))
         return rights.command(fetch_version(api))
     return grant(api.who, "/")

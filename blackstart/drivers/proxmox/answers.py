@@ -64,7 +64,7 @@ def reject_malformed(what: str) -> Iterator[None]:
         raise Rejected(f"{what}: the API response could not be parsed: {error!r}") from error
 
 
-def node_states(resources: Iterable[Json]) -> dict[str, str]:
+def parse_node_states(resources: Iterable[Json]) -> dict[str, str]:
     """Map each node in ``/cluster/resources`` to ``online``, ``offline`` or ``unknown``."""
     return {
         str(item["node"]): str(item.get("status", "unknown"))
@@ -99,7 +99,7 @@ def parse_vitals(status: Json, what: str) -> Vitals:
     return Vitals(running=running, uptime_s=uptime_s, memory=memory)
 
 
-def config_strings(config: Json) -> dict[str, str]:
+def redacted_config_strings(config: Json) -> dict[str, str]:
     """Convert a guest's configuration to strings, as in its file, and remove possible secrets.
 
     Removed are ``digest`` (which is not in the file), the cloud-init password, notes, command
@@ -122,13 +122,13 @@ def starts_on_boot(config: Json) -> bool:
     return str(config.get("onboot", 0)) == "1"
 
 
-def agent_interfaces(answer: object) -> dict[str, tuple[str, ...]]:
+def parse_agent_interfaces(answer: object) -> dict[str, tuple[str, ...]]:
     """Parse IP addresses by MAC address from QEMU's ``agent/network-get-interfaces``."""
     outer = require_object(answer, "network-get-interfaces")
     return addresses_by_mac(require_object_list(outer.get("result"), "network-get-interfaces"))
 
 
-def container_interfaces(answer: object) -> dict[str, tuple[str, ...]]:
+def parse_container_interfaces(answer: object) -> dict[str, tuple[str, ...]]:
     """Parse IP addresses by MAC address from ``lxc/VMID/interfaces``.
 
     Raises ``Rejected`` for null, which is the response for a stopped container.
@@ -337,7 +337,7 @@ _NODE = re.compile(r"\bnode=([^, ]+)")
 _NEVER_SHOWN = frozenset({"cipassword", "sshkeys"})
 
 
-def guest_rows(entries: Iterable[Json]) -> tuple[GuestRow, ...]:
+def parse_guest_rows(entries: Iterable[Json]) -> tuple[GuestRow, ...]:
     """Parse the guests and templates in ``/cluster/resources``, sorted by vmid."""
     found = (
         GuestRow(
@@ -468,7 +468,7 @@ def parse_corosync_links(entries: Iterable[Json]) -> dict[str, tuple[str, ...]]:
     }
 
 
-def quorum_device(answer: Json) -> QuorumDevice | None:
+def parse_quorum_device(answer: Json) -> QuorumDevice | None:
     """Parse ``/cluster/config/qdevice``; an empty object means that there is no device."""
     if not answer:
         return None
@@ -480,7 +480,7 @@ def quorum_device(answer: Json) -> QuorumDevice | None:
     )
 
 
-def shutdown_policy(options: Json) -> str:
+def parse_shutdown_policy(options: Json) -> str:
     """Parse ``ha: shutdown_policy`` of ``/cluster/options``, given as text or as an object."""
     ha = options.get("ha")
     if isinstance(ha, dict):
@@ -490,7 +490,7 @@ def shutdown_policy(options: Json) -> str:
     return named.get("shutdown_policy") or "conditional"
 
 
-def backup_job(entry: Json) -> BackupJob:
+def parse_backup_job(entry: Json) -> BackupJob:
     """Parse one job of ``/cluster/backup``; a job is enabled by default."""
     return BackupJob(
         id=str(entry["id"]),
@@ -509,7 +509,19 @@ def _parse_vmids(value: object) -> tuple[int, ...]:
     return tuple(int(word) for word in split_list(value) if word.isdigit())
 
 
-def host_names(answer: Json) -> tuple[str, ...]:
+def parse_etc_hosts_names(answer: Json) -> tuple[str, ...]:
     """Parse the names in a node's ``/etc/hosts`` from ``/nodes/NODE/hosts``."""
     lines = (line.partition("#")[0].split() for line in str(answer.get("data", "")).splitlines())
     return tuple(sorted({name.lower() for line in lines for name in line[1:]}))
+
+
+# Earlier names, which released versions exported.
+host_names = parse_etc_hosts_names
+agent_interfaces = parse_agent_interfaces
+container_interfaces = parse_container_interfaces
+guest_rows = parse_guest_rows
+quorum_device = parse_quorum_device
+shutdown_policy = parse_shutdown_policy
+backup_job = parse_backup_job
+node_states = parse_node_states
+config_strings = redacted_config_strings

@@ -105,7 +105,9 @@ class _Endpoint:
         self._trust = trust
         self._idle: queue.LifoQueue[tuple[Backend, requests.Session]] = queue.LifoQueue()
 
-    def ask(self, method: str, path: str, fields: Mapping[str, Any], timeout_s: float) -> Any:
+    def send_request(
+        self, method: str, path: str, fields: Mapping[str, Any], timeout_s: float
+    ) -> Any:
         """Send one request. Raises the exceptions of proxmoxer and requests."""
         try:
             backend, session = self._idle.get_nowait()
@@ -182,7 +184,7 @@ class ProxmoxApi:
         """No request is sent while this marks the API (``NAME``) as down; snapshots set that."""
         self.who = f"{token.user}!{token.name}"
 
-    def declared(self, places: Mapping[str, str]) -> None:
+    def set_inventory_keys(self, places: Mapping[str, str]) -> None:
         """Set, by node name, the inventory key that certificate errors for that node refer to."""
         for endpoint in self._endpoints:
             endpoint.declared = places.get(endpoint.node, endpoint.declared)
@@ -199,7 +201,7 @@ class ProxmoxApi:
         """Return the ``data`` of ``POST path``. A request that may have arrived is not repeated."""
         return self._request_with_timeout("POST", path, fields)
 
-    def greet(self, *nodes: str) -> None:
+    def check_reachable(self, *nodes: str) -> None:
         """Test that at least one of the given nodes (default: all) answers within 14 s.
 
         All are tried at once, and a refusal counts as an answer. Raises ``DriverError`` if none
@@ -282,16 +284,16 @@ def _request_with_retry(
 ) -> Any:
     """Repeat a GET once if the proxy lost its connection to pvedaemon, as it may under load."""
     try:
-        return endpoint.ask(method, path, dict(fields), timeout_s)
+        return endpoint.send_request(method, path, dict(fields), timeout_s)
     except ResourceException as error:
         if (method, error.status_code, str(error.content).strip()) != ("GET", 596, "Broken pipe"):
             raise
-    return endpoint.ask(method, path, dict(fields), timeout_s)
+    return endpoint.send_request(method, path, dict(fields), timeout_s)
 
 
 def _probe_endpoint(endpoint: _Endpoint) -> None:
     try:
-        endpoint.ask("GET", "version", {}, READ_S)
+        endpoint.send_request("GET", "version", {}, READ_S)
     except (ResourceException, requests.RequestException, KeyError, TypeError) as error:
         failure = to_driver_error(endpoint, "version", error)
         if not isinstance(failure, Rejected):
@@ -381,7 +383,7 @@ class CircuitBreaker:
         self._answered = {""}
         self._silent: dict[str, DriverError] = {}
 
-    def asking(self, path: str, ask: Callable[[], T]) -> Callable[[], T]:
+    def wrap_request(self, path: str, ask: Callable[[], T]) -> Callable[[], T]:
         """Wrap the request ``ask`` so that it fails at once if its node has already timed out."""
         node = node_in_path(path)
         about_disks = path.startswith((f"{_NODES}{node}/storage", f"{_NODES}{node}/disks/"))

@@ -11,7 +11,7 @@ from typing import Any
 from blackstart.drivers.base import Clock
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.proxmox.access import request_as_fact
-from blackstart.drivers.proxmox.answers import config_strings
+from blackstart.drivers.proxmox.answers import redacted_config_strings
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import workers_for
 from blackstart.drivers.proxmox.questions import ProxmoxQuestions, Questions
@@ -141,4 +141,6 @@ def parse_archived_config(text: str) -> ArchivedConfig:
         raise Rejected("the configuration in the backup is empty")
     # These may hold secrets. The restore plan needs only their keys, in order to remove them.
     hidden = {key: "(not shown)" for key in config if key == "args" or key.startswith("lxc.")}
-    return ArchivedConfig(config=config_strings(config) | hidden, drives=tuple(sorted(drives)))
+    return ArchivedConfig(
+        config=redacted_config_strings(config) | hidden, drives=tuple(sorted(drives))
+    )

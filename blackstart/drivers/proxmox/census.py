@@ -15,7 +15,7 @@ from blackstart.drivers.proxmox.access import (
     require_privilege,
 )
 from blackstart.drivers.proxmox.api import Client
-from blackstart.drivers.proxmox.cluster import HA, RESOURCES, high_availability
+from blackstart.drivers.proxmox.cluster import HA, RESOURCES, parse_ha_status
 from blackstart.drivers.proxmox.survey import list_guests, read_guests
 from blackstart.errors import DriverError
 from blackstart.model.inventory import Inventory
@@ -75,5 +75,5 @@ def find_undeclared(api: Client, inventory: Inventory) -> Omitted:
 def _ha_started_vmids(answer: object) -> frozenset[str]:
     if isinstance(answer, DriverError):
         raise answer
-    services = high_availability(answers.require_object_list(answer, HA)).managed
+    services = parse_ha_status(answers.require_object_list(answer, HA)).managed
     return frozenset(str(it.vmid) for it in services if it.requested == "started")

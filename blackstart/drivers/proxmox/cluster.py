@@ -18,7 +18,11 @@ from blackstart.drivers.proxmox.access import (
     request_as_fact,
     require_privilege,
 )
-from blackstart.drivers.proxmox.answers import Json, infer_storage_from_cluster, shutdown_policy
+from blackstart.drivers.proxmox.answers import (
+    Json,
+    infer_storage_from_cluster,
+    parse_shutdown_policy,
+)
 from blackstart.drivers.proxmox.api import Client
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.circumstances import (
@@ -56,24 +60,24 @@ class ProxmoxCluster:
         """Return the names of the online nodes; an empty list counts as unknown."""
         return self._from_cluster_status(lambda status: answers.online_nodes(status) or None)
 
-    def standalone(self) -> Observed[bool]:
+    def is_standalone(self) -> Observed[bool]:
         """Return whether this is a single node without a cluster."""
         return self._from_cluster_status(answers.parse_standalone)
 
-    def tasks(self) -> Observed[tuple[RunningTask, ...]]:
+    def running_tasks(self) -> Observed[tuple[RunningTask, ...]]:
         """Return the unfinished tasks of all nodes; unknown while a node is offline."""
 
-        def ask() -> tuple[RunningTask, ...]:
+        def fetch_tasks() -> tuple[RunningTask, ...]:
             for node in self._require_all_nodes_online():
                 require_privilege(self._api, f"/nodes/{node}", "Sys.Audit")
             return tuple(running_tasks(self._get_list("cluster/tasks")))
 
-        return request_as_fact(self._api, "api GET cluster/tasks", ask)
+        return request_as_fact(self._api, "api GET cluster/tasks", fetch_tasks)
 
     def stores(self) -> Observed[tuple[Store, ...]]:
         """Return the enabled storage of every node; unknown while a node is offline."""
 
-        def ask() -> tuple[Store, ...]:
+        def fetch_storage() -> tuple[Store, ...]:
             require_privilege(self._api, "/storage", "Datastore.Audit")
             return tuple(
                 store
@@ -81,22 +85,22 @@ class ProxmoxCluster:
                 for store in self._fetch_storage(node)
             )
 
-        return request_as_fact(self._api, "api GET nodes/NODE/storage", ask)
+        return request_as_fact(self._api, "api GET nodes/NODE/storage", fetch_storage)
 
     def high_availability(self) -> Observed[HighAvailability]:
         """Return the guests that high availability manages; the API never filters this list."""
 
-        def ask() -> HighAvailability:
-            found = high_availability(self._get_list(HA))
+        def fetch_ha_status() -> HighAvailability:
+            found = parse_ha_status(self._get_list(HA))
             if found.managed and found.idle:
                 with suppress(DriverError):
-                    policy = shutdown_policy(
+                    policy = parse_shutdown_policy(
                         answers.require_object(self._api.get(OPTIONS), OPTIONS)
                     )
                     return found.model_copy(update={"shutdown_policy": policy})
             return found
 
-        return request_as_fact(self._api, f"api GET {HA}", ask)
+        return request_as_fact(self._api, f"api GET {HA}", fetch_ha_status)
 
     def memory(self) -> Observed[Memory]:
         """Return the memory of the online nodes, and of the guests that the token may see."""
@@ -134,13 +138,13 @@ class ProxmoxCluster:
         return online
 
     def _from_cluster_status(self, read: Callable[[list[Json]], T | None]) -> Observed[T]:
-        def ask() -> T:
+        def fetch_and_parse() -> T:
             value = read(fetch_cluster_status(self._api))
             if value is None:
                 raise Rejected("the API response lists no nodes")
             return value
 
-        return request_as_fact(self._api, f"api GET {STATUS}", ask)
+        return request_as_fact(self._api, f"api GET {STATUS}", fetch_and_parse)
 
 
 def running_tasks(entries: Iterable[Json]) -> Iterator[RunningTask]:
@@ -170,7 +174,7 @@ def parse_node_storage(node: str, entries: Iterable[Json]) -> list[Store]:
     return found
 
 
-def high_availability(entries: Iterable[Json]) -> HighAvailability:
+def parse_ha_status(entries: Iterable[Json]) -> HighAvailability:
     """Parse ``cluster/ha/status/current``. Raises ``Rejected`` without a quorum entry."""
     by_type: dict[str, list[Json]] = {}
     for entry in entries:
@@ -223,3 +227,7 @@ def parse_cluster_memory(entries: Iterable[Json]) -> Memory:
     if not nodes:
         raise Rejected(f"{RESOURCES}: no node reports its memory (this needs Sys.Audit on /nodes)")
     return Memory(nodes=nodes, guests=guests)
+
+
+# Earlier names, which released versions exported.
+high_availability = parse_ha_status

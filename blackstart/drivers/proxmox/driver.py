@@ -61,7 +61,7 @@ class ProxmoxDriver(HypervisorDriver):
         guests = ProxmoxGuests(api, guests_on_hypervisor(wires.inventory, self.api), clock)
         return Connected(guests, cluster)
 
-    def questions(self, wires: Wires) -> Mapping[str, Question]:
+    def doctor_tests(self, wires: Wires) -> Mapping[str, Question]:
         """Return the doctor's tests: one for each node's API, and one for the token."""
         inventory = wires.inventory
         access, nodes = inventory.proxmox, cluster_members(inventory)
@@ -103,13 +103,13 @@ def create_https_client(wires: Wires, access: ProxmoxAccess, nodes: tuple[str, .
     api = ProxmoxApi(
         {name: str(declared[name].address) for name in nodes},
         token=parse_token(wires.secrets.text(access.token or "")),
-        ca=wires.secrets.authority(access.ca),
+        ca=wires.secrets.ca_file(access.ca),
         port=access.port,
         fingerprints={name: it for name, it in pinned.items() if it is not None},
     )
     wires.closing.callback(api.close)
     own = [name for name, node in declared.items() if node.fingerprint is not None]
-    api.declared({name: f"`{{}}:` of nodes.{name}" for name in own})
+    api.set_inventory_keys({name: f"`{{}}:` of nodes.{name}" for name in own})
     return api
 
 
@@ -122,7 +122,7 @@ def _reachability_tests(api: ProxmoxApi) -> Mapping[str, Callable[[], object]]:
     """
     several = api.nodes if len(api.nodes) > 1 else ()
     return {
-        NAME: api.greet,
+        NAME: api.check_reachable,
         **{endpoint_name(node): partial(_raise_if_hanging, api, node) for node in several},
     }
 
@@ -130,7 +130,7 @@ def _reachability_tests(api: ProxmoxApi) -> Mapping[str, Callable[[], object]]:
 def _raise_if_hanging(api: ProxmoxApi, node: str) -> None:
     """Raise ``TimedOut`` if a node's API accepts connections but does not answer."""
     with suppress(Unreachable):
-        api.greet(node)
+        api.check_reachable(node)
 
 
 def examine_node(inventory: Inventory, api: Client, node: str) -> tuple[Reach, ...]:
@@ -165,17 +165,17 @@ def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
     declared = {f"/vms/{guest.vmid}" for guest in inventory.guests.values()}
     declared |= {f"/nodes/{node}" for node in inventory.nodes}
     try:
-        release, everywhere = fetch_version(api), Rights.of(api)
+        release, everywhere = fetch_version(api), Rights.fetch(api)
         rights = everywhere.for_guests(declared)
-        lacked = rights.lacked(release)
+        lacked = rights.missing_permissions(release)
         needed = any(_is_needed(need, inventory) for need in lacked)
         if not needed:
             fetch_cluster_status(api)
     except DriverError as error:
         return (result_for_error(thing, error, fix_for_auth_error(api.who, str(error))),)
-    unseen = [*everywhere.hidden()]
+    unseen = [*everywhere.hidden_paths()]
     wanted = [path for path in unseen if path in declared]
-    lacks = "; ".join(need.words for need in lacked)
+    lacks = "; ".join(need.describe for need in lacked)
     if needed or wanted:
         problems = [f"the token has no access to {', '.join(wanted)}"] if wanted else []
         fixes = [rights.reveal_command(path, lambda: release) for path in wanted]

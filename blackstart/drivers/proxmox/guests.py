@@ -76,7 +76,7 @@ class _Cluster:
     def __init__(self, api: Client) -> None:
         resources = answers.require_object_list(api.get(RESOURCES), RESOURCES)
         with answers.reject_malformed(RESOURCES):
-            self.nodes = answers.node_states(resources)
+            self.nodes = answers.parse_node_states(resources)
             self.places = answers.parse_guest_nodes(resources)
 
 
@@ -89,7 +89,7 @@ class GuestReader:
         self._cluster: _Cluster | DriverError | None = None
         self._silent: dict[str, DriverError] = {}
 
-    def place(self, guest: Listed) -> Place:
+    def locate(self, guest: Listed) -> Place:
         """Locate a guest: on the node that the cluster reports, or else on the declared one.
 
         Raises ``Unreachable`` if that node is offline, and any error of the request.
@@ -115,7 +115,7 @@ class GuestReader:
     def read(self, guest: Listed) -> GuestFacts:
         """Read the facts of one guest; an unreadable fact has an error."""
         try:
-            place = self.place(guest)
+            place = self.locate(guest)
         except DriverError as error:
             return unknown_record(GuestFacts, f"api GET {RESOURCES}", error)
         inside = "agent/network-get-interfaces" if guest.kind == "qemu" else "interfaces"
@@ -129,7 +129,7 @@ class GuestReader:
             node=self._node_fact(place, guest, status),
             status=status,
             onboot=_derive_fact(config, answers.starts_on_boot),
-            config=_derive_fact(config, answers.config_strings),
+            config=_derive_fact(config, answers.redacted_config_strings),
             booted=booted,
             interfaces=interfaces,
         )
@@ -174,9 +174,11 @@ class GuestReader:
         Only GET is used, so that a read-only token suffices; the agent's ``ping`` is a POST.
         """
         if guest.kind == "qemu":
-            seen = self._fetch_fact(place, "agent/network-get-interfaces", answers.agent_interfaces)
+            seen = self._fetch_fact(
+                place, "agent/network-get-interfaces", answers.parse_agent_interfaces
+            )
             return _booted_from_agent(seen), seen
-        seen = self._fetch_fact(place, "interfaces", answers.container_interfaces)
+        seen = self._fetch_fact(place, "interfaces", answers.parse_container_interfaces)
         if status.value == "stopped":
             return Observed[bool](source=status.source, value=False), seen
         return _derive_fact(seen, lambda macs: any(macs.values())), seen
@@ -288,11 +290,11 @@ class ProxmoxGuests:
         """
         return self._run_guest_task(guest, "reboot", timeout_s, timeout=max(int(timeout_s) - 2, 1))
 
-    def vitals(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> Vitals:
         """Return a guest's uptime and memory use, from its node. Raises ``DriverError``."""
         return answers.parse_vitals(self._fetch_current_status(guest), guest)
 
-    def starts_finished(self, node: str, since_wall: float) -> bool:
+    def has_finished_autostart(self, node: str, since_wall: float) -> bool:
         """Return whether a ``startall`` task that began on the node since then has ended.
 
         The time is compared with the node's own clock. Raises ``DriverError``.
@@ -317,12 +319,12 @@ class ProxmoxGuests:
 
     def _fetch_current_status(self, name: str) -> answers.Json:
         reader = GuestReader(self._api)
-        path = f"{reader.place(self._declared_guest(name)).path}/status/current"
+        path = f"{reader.locate(self._declared_guest(name)).path}/status/current"
         return answers.require_object(self._api.get(path), path)
 
     def _run_guest_task(self, name: str, act: Act, timeout_s: float, **fields: Any) -> str:
         deadline = self._clock.monotonic() + timeout_s
-        place = GuestReader(self._api).place(self._declared_guest(name))
+        place = GuestReader(self._api).locate(self._declared_guest(name))
         upid = str(self._api.post(f"{place.path}/status/{act}", **fields))
         exitstatus = wait_for(
             self._clock,

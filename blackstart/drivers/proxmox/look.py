@@ -72,7 +72,7 @@ class ProxmoxLook:
 
     def __call__(self) -> ProxmoxFacts:
         """Read all facts within ``deadline_s`` seconds; an unreadable fact has an error."""
-        until = time.monotonic() + self._reachability.bound(self._deadline_s)
+        until = time.monotonic() + self._reachability.cap_timeout(self._deadline_s)
         ask = partial(self._run_round, until=until, breaker=CircuitBreaker())
         taken_at = self._clock.wall()
         cluster = ask(self._questions.cluster_requests())
@@ -120,7 +120,7 @@ class ProxmoxLook:
         """Run requests in parallel, alternating between nodes; a timeout becomes an error."""
         sources = {key: f"api GET {path}" for key, (path, _) in questions.items()}
         asking = {
-            key: partial(request_as_fact, self._api, sources[key], breaker.asking(path, ask))
+            key: partial(request_as_fact, self._api, sources[key], breaker.wrap_request(path, ask))
             for key, (path, ask) in questions.items()
         }
         paths = ((key, path) for key, (path, _) in questions.items())

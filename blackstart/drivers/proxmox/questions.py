@@ -18,7 +18,7 @@ from blackstart.drivers.proxmox.access import (
 )
 from blackstart.drivers.proxmox.answers import Json
 from blackstart.drivers.proxmox.api import Client
-from blackstart.drivers.proxmox.cluster import HA, OPTIONS, RESOURCES, high_availability
+from blackstart.drivers.proxmox.cluster import HA, OPTIONS, RESOURCES, parse_ha_status
 from blackstart.drivers.proxmox.pvesh import prefetch
 from blackstart.errors import Rejected
 from blackstart.model.proxmox_facts import GuestRow, Pool, Votes
@@ -53,7 +53,7 @@ class ProxmoxQuestions:
             "online": (STATUS, lambda: _parse_online_states(fetch_cluster_status(self._api))),
             "guests": (
                 RESOURCES,
-                lambda: answers.guest_rows(self._get_unfiltered_guest_list(RESOURCES)),
+                lambda: answers.parse_guest_rows(self._get_unfiltered_guest_list(RESOURCES)),
             ),
             "stores": (
                 DEFINITIONS,
@@ -62,12 +62,12 @@ class ProxmoxQuestions:
                 ),
             ),
             "votes": (VOTES, self._fetch_votes),
-            "high_availability": (HA, lambda: high_availability(self._get_list(HA))),
+            "high_availability": (HA, lambda: parse_ha_status(self._get_list(HA))),
             "shutdown_policy": (
                 OPTIONS,
-                lambda: answers.shutdown_policy(self._get_object(OPTIONS)),
+                lambda: answers.parse_shutdown_policy(self._get_object(OPTIONS)),
             ),
-            "jobs": (BACKUP, lambda: tuple(map(answers.backup_job, self._get_list(BACKUP)))),
+            "jobs": (BACKUP, lambda: tuple(map(answers.parse_backup_job, self._get_list(BACKUP)))),
             "uncovered": (UNCOVERED, lambda: _parse_vmids(self._get_list(UNCOVERED))),
             "hidden": (ACL, lambda: fetch_hidden_paths(self._api)),
             "disabled_replication": (
@@ -118,7 +118,7 @@ class ProxmoxQuestions:
         return {
             f"config {guest.path}": (
                 f"{root}/config",
-                lambda: answers.config_strings(self._get_object(f"{root}/config")),
+                lambda: answers.redacted_config_strings(self._get_object(f"{root}/config")),
             ),
             f"pending {guest.path}": (
                 f"{root}/pending",
@@ -150,7 +150,7 @@ class ProxmoxQuestions:
     def host_names_request(self, node: str) -> tuple[str, Ask]:
         """Build the request for the names in a node's ``/etc/hosts``."""
         path = f"nodes/{node}/hosts"
-        return path, lambda: answers.host_names(self._get_object(path))
+        return path, lambda: answers.parse_etc_hosts_names(self._get_object(path))
 
     def machine_types_request(self, node: str) -> tuple[str, Ask]:
         """Build the request for the machine types that a node's QEMU supports."""
@@ -189,7 +189,7 @@ class ProxmoxQuestions:
 
     def _fetch_votes(self) -> Votes:
         prefetch(self._api, DEVICE, VOTES)
-        device = answers.quorum_device(self._get_object(DEVICE))
+        device = answers.parse_quorum_device(self._get_object(DEVICE))
         nodes = self._get_list(VOTES)
         return Votes(
             nodes=answers.parse_votes(nodes),

@@ -20,7 +20,7 @@ from blackstart.drivers.proxmox.access import (
     grant_all_command,
     request_as_fact,
 )
-from blackstart.drivers.proxmox.answers import Json, backup_job, guest_rows
+from blackstart.drivers.proxmox.answers import Json, parse_backup_job, parse_guest_rows
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.guests import GuestReader
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
@@ -60,7 +60,7 @@ def survey(api: Client) -> Survey:
     version = str(answers.require_object(api.get("version"), "version").get("version", "unknown"))
     lacked = fetch_missing_permissions(api, version)
     if lacked:
-        words = "; ".join(need.words for need in lacked)
+        words = "; ".join(need.describe for need in lacked)
         fix = grant_all_command(api)
         raise Rejected(f"the API token cannot see the whole cluster: it lacks {words}; run: {fix}")
     status = answers.require_object_list(api.get(STATUS), STATUS)
@@ -68,7 +68,7 @@ def survey(api: Client) -> Survey:
     entries = answers.require_object_list(api.get(RESOURCES), RESOURCES)
     listed, templates = list_guests(entries)
     with answers.reject_malformed(RESOURCES):
-        rows = [row for row in guest_rows(entries) if not row.template]
+        rows = [row for row in parse_guest_rows(entries) if not row.template]
     rest = _read_cluster_settings(api, [node.name for node in members if node.online], rows)
     return Survey(
         name=_cluster_name(status, members),
@@ -235,7 +235,7 @@ def _parse_backup_jobs(entries: Iterable[Json], rows: Iterable[GuestRow]) -> tup
             guests=tuple(row.vmid for row in rows if job.covers(row)),
         )
         for entry in entries
-        for job in [backup_job(entry)]
+        for job in [parse_backup_job(entry)]
     )
 
 

@@ -78,7 +78,7 @@ class SshTarget:
     connect: Callable[[float], socket.socket] | None = None
 
     @property
-    def place(self) -> str:
+    def known_hosts_name(self) -> str:
         """Return the host's address in the notation of known_hosts."""
         return self._known_hosts_name(self.address)
 
@@ -91,7 +91,7 @@ class SshTarget:
         aliases = (
             dict.fromkeys([self.alias, self._known_hosts_name(self.alias)]) if self.alias else ()
         )
-        own = [key for name in (*aliases, self.place) for key in known.keys_of(name)]
+        own = [key for name in (*aliases, self.known_hosts_name) for key in known.keys_of(name)]
         return own or next(
             filter(None, map(known.keys_of, map(self._known_hosts_name, self.names))), []
         )
@@ -138,7 +138,7 @@ def connect_verified(host: str, target: SshTarget, *, timeout_s: float) -> Conne
         },
     )
     known = _load_known_hosts(host, target)
-    name, keys = target.place, target.keys_in(known)
+    name, keys = target.known_hosts_name, target.keys_in(known)
     try:
         try:
             _open_connection(connection, _client_trusting(name, keys), target, timeout_s)

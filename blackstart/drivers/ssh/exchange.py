@@ -29,7 +29,7 @@ class _Output:
         self.open = True
         self._wait_s = POLL_S
 
-    def pump(self, *, sending: bool) -> None:
+    def read_available(self, *, sending: bool) -> None:
         """Read any new output from the channel; the wait for it grows while the channel is idle."""
         self._channel.settimeout(POLL_S if sending else self._wait_s)
         try:
@@ -61,7 +61,7 @@ class _Input:
         self._pending = memoryview((text or "").encode())
         self.ended = False
 
-    def pump(self) -> None:
+    def send_available(self) -> None:
         """Send as much as possible without waiting."""
         try:
             while self._pending and self._channel.send_ready():
@@ -90,10 +90,10 @@ def run_on_channel(
     feed = _Input(channel, stdin)
     ended_at: float | None = None
     while True:
-        feed.pump()
+        feed.send_available()
         if not output.open:
             channel.status_event.wait(POLL_S)
-        output.pump(sending=not feed.ended)
+        output.read_available(sending=not feed.ended)
         now = time.monotonic()
         if channel.exit_status_ready():
             ended_at = ended_at or now

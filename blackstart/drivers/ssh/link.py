@@ -50,7 +50,7 @@ class Link:
         self._refused_until = 0.0
 
     @contextmanager
-    def channel(self, deadline: float) -> Iterator[Channel]:
+    def open_session_channel(self, deadline: float) -> Iterator[Channel]:
         """Open a session channel on the existing connection, or on a new one.
 
         A dead connection is replaced once, which is safe because nothing has been sent yet.
@@ -68,7 +68,7 @@ class Link:
                     connection, left if fresh else min(left, OPEN_CHANNEL_S)
                 )
             except (Unreachable, TimedOut):
-                self.drop(connection)
+                self.close_in_background(connection)
                 if fresh:
                     raise
                 channel = self._open_session(
@@ -168,7 +168,7 @@ class Link:
             raise TimedOut(f"{self.host}: no answer within the timeout")
         return left
 
-    def drop(self, connection: Connection | None = None) -> None:
+    def close_in_background(self, connection: Connection | None = None) -> None:
         """Close the current connection in the background.
 
         If ``connection`` is given, do nothing unless it is still the current one.

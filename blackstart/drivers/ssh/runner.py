@@ -105,13 +105,15 @@ class SshRunner:
         link, privilege = self._link_for(host), self.privilege(host, timeout_s=timeout_s)
         sudo = link.target.sudo if privilege.uses_sudo else None
         line, first = sudo.wrap(command, privilege) if sudo else (command, "")
-        with link.channel(time.monotonic() + timeout_s) as channel:
+        with link.open_session_channel(time.monotonic() + timeout_s) as channel:
             try:
                 channel.settimeout(timeout_s)
                 channel.exec_command(f"sh -c {shlex.quote(line)}")
                 channel.sendall(first.encode())
                 if sudo and not _skip_to_start(channel):
-                    raise sudo.refused(host, channel.recv_stderr(4096).decode(errors="replace"))
+                    raise sudo.refusal_error(
+                        host, channel.recv_stderr(4096).decode(errors="replace")
+                    )
             except (SSHException, EOFError, OSError) as error:
                 raise to_driver_error(host, link.target, error) from error
             yield channel
@@ -144,7 +146,7 @@ class SshRunner:
                 what=f"ssh {link.host}",
             )
         except Abandoned:
-            link.drop()
+            link.close_in_background()
             raise
 
     def _run_on_link(
@@ -152,7 +154,7 @@ class SshRunner:
     ) -> CommandResult:
         reached = False
         try:
-            with link.channel(deadline) as channel:
+            with link.open_session_channel(deadline) as channel:
                 reached = True
                 return _run_with_timeout(link, channel, command, stdin, deadline)
         except (Unreachable, TimedOut) as error:
@@ -166,12 +168,12 @@ class SshRunner:
     def forget(self, host: str) -> None:
         """Drop the connection to a host; commands still running on it end as ``Unreachable``."""
         if host in self._links:
-            self._links[host].drop()
+            self._links[host].close_in_background()
 
     def close(self) -> None:
         """Drop all connections."""
         for link in (*self._links.values(), *self._jumps.values()):
-            link.drop()
+            link.close_in_background()
 
 
 def _skip_to_start(channel: Channel) -> bool:

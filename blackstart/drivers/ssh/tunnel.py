@@ -15,19 +15,19 @@ def as_socket(channel: Channel, timeout_s: float) -> socket.socket:
     """Return a socket that is relayed to ``channel``. Closing it closes the channel."""
     ours, theirs = socket.socketpair()
 
-    def receive() -> None:
+    def relay_from_channel() -> None:
         with suppress(OSError):
             while data := channel.recv(_CHUNK):
                 ours.sendall(data)
         with suppress(OSError):
             ours.shutdown(socket.SHUT_WR)
 
-    def send() -> None:
+    def relay_to_channel() -> None:
         with ours, suppress(OSError, EOFError), channel:
             while data := ours.recv(_CHUNK):
                 channel.sendall(data)
 
-    for relay in (receive, send):
+    for relay in (relay_from_channel, relay_to_channel):
         threading.Thread(target=relay, name="ssh tunnel", daemon=True).start()
     theirs.settimeout(timeout_s)
     return theirs

@@ -29,7 +29,7 @@ class Switch(ABC):
         self.label = label
 
     @abstractmethod
-    def identify(self) -> str:
+    def outlet_identity(self) -> str:
         """Return a text that changes when another outlet takes this one's place."""
 
     @abstractmethod

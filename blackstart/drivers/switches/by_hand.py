@@ -24,7 +24,7 @@ class ManualSwitch(Switch):
         super().__init__(node, f"the power cord of {node}")
         self._last_request: PowerState = "on"
 
-    def identify(self) -> str:
+    def outlet_identity(self) -> str:
         """Return a constant: a person is not a device."""
         return "by hand"
 

@@ -23,7 +23,7 @@ class CommandSwitch(Switch):
         self._declared = declared
         self._secrets = secrets
 
-    def identify(self) -> str:
+    def outlet_identity(self) -> str:
         """Return a hash of the inventory entry."""
         return f"commands {hash_declaration(self._declared)}"
 

@@ -40,7 +40,7 @@ class FenceSwitch(Switch):
         self._declared = declared
         self._options = {**declared.options, **secrets}
 
-    def identify(self) -> str:
+    def outlet_identity(self) -> str:
         """Return a hash of the inventory entry, because agents do not identify their device."""
         return f"fence {hash_declaration(self._declared)}"
 

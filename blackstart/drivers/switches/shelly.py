@@ -29,7 +29,7 @@ class ShellySwitch(Switch):
         self._password = password
         self._uses_rpc: bool | None = None
 
-    def identify(self) -> str:
+    def outlet_identity(self) -> str:
         """Return the MAC address that the device reports, and the channel."""
         info = get_json(f"{self._declared.url}/shelly", {}, label=self.label)
         if not isinstance(info.get("mac"), str):
@@ -75,7 +75,7 @@ class ShellySwitch(Switch):
 
     def _is_rpc_device(self) -> bool:
         if self._uses_rpc is None:
-            self.identify()
+            self.outlet_identity()
         return bool(self._uses_rpc)
 
     def _get(self, path: str, **query: object) -> dict[str, Any]:

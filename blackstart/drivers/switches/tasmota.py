@@ -28,7 +28,7 @@ class TasmotaSwitch(Switch):
         self._relay = declared.relay
         self._login = {} if password is None else {"user": PLUG_USER, "password": password}
 
-    def identify(self) -> str:
+    def outlet_identity(self) -> str:
         """Return the MAC address that the device reports, and the relay."""
         network = self._run("Status 5").get("StatusNET")
         if not isinstance(network, dict) or not isinstance(network.get("Mac"), str):

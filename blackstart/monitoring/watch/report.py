@@ -58,7 +58,7 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
     lines += _list_findings("Fixed", compared.fixed)
     lines += _list_findings("No longer applies", compared.gone)
     lines += _list_findings("Accepted in the inventory", compared.accepted)
-    lines += _limit([f"Overdue: {it}" for it in news.overdue])
+    lines += _truncate_list([f"Overdue: {it}" for it in news.overdue])
     lines += _list_findings("Checked again, was unproven", compared.readable)
     lines += ["The watch can run verify again"] * bool(before.error and not after.error)
     lines += news.notices
@@ -100,7 +100,7 @@ def _list_findings(label: str, findings: Iterable[Finding], *, with_fix: bool = 
     return lines
 
 
-def _limit(items: Sequence[str]) -> list[str]:
+def _truncate_list(items: Sequence[str]) -> list[str]:
     rest = len(items) - MAX_ITEMS
     return [*items[:MAX_ITEMS], *[f"and {rest} more"] * (rest > 0)]
 
@@ -159,6 +159,6 @@ def _describe_host(
         if items:
             newest = set(recent[part])
             ordered = sorted(items, key=newest.__contains__, reverse=True)
-            yield f"  {part}: {', '.join(shorten(it, TITLE) for it in _limit(ordered))}"
+            yield f"  {part}: {', '.join(shorten(it, TITLE) for it in _truncate_list(ordered))}"
     if not complete:
         yield f"Some of the kernel, packages and /etc of {host} could not be compared."

@@ -46,8 +46,8 @@ from blackstart.monitoring.watch.twins import (
     updated_twin_result,
 )
 from blackstart.redaction import mask
-from blackstart.reports.findings.book import current
-from blackstart.reports.findings.table import describe_overdue_finding, overdue
+from blackstart.reports.findings.book import load_current_findings
+from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
 
 FingerprintReader = Callable[[Inventory], Mapping[str, Fingerprint]]
 
@@ -218,7 +218,9 @@ def _observe_site(
 def _track_overdue(inventory: Inventory, reported: Sequence[str], news: News) -> tuple[str, ...]:
     """Add newly overdue findings to ``news``, and return the keys of all overdue findings."""
     try:
-        findings = overdue(current(DRILLS, inventory.site), inventory, datetime.now(UTC).date())
+        findings = overdue_findings(
+            load_current_findings(DRILLS, inventory.site), inventory, datetime.now(UTC).date()
+        )
     except (BlackstartError, OSError) as error:
         click.echo(f"could not check for overdue findings: {error}", err=True)
         return tuple(reported)

@@ -52,9 +52,9 @@ GENERATORS = (
     "systemd-tpm2-generator",
 )
 ROLES: dict[Role, Callable[[Topology, Machine, Path, Path], None]] = {
-    "hypervisor": hypervisor.compose,
-    "libvirt": libvirt.compose,
-    "nas": nas.compose,
+    "hypervisor": hypervisor.write_hypervisor_files,
+    "libvirt": libvirt.write_libvirt_host_files,
+    "nas": nas.write_nas_files,
 }
 
 
@@ -63,18 +63,18 @@ def compose(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> 
 
     ``dest/root/`` is later copied over the machine's ``/``, and ``dest/data/`` becomes its data
     disk, with owners and modes as they are on disk. ``secrets`` is the directory that
-    ``blackstart.rack.pki.fill`` created.
+    ``blackstart.rack.pki.generate_secrets`` created.
     """
     (dest / "root").mkdir(parents=True)
     (dest / "data").mkdir()
-    base.compose(topology, machine, secrets, dest / "root")
-    files.lay("machine", dest / "root")
-    files.mask(dest / "root", UNUSED)
-    files.mask(dest / "root", GENERATORS, "etc/systemd/system-generators")
+    base.write_common_files(topology, machine, secrets, dest / "root")
+    files.copy_packaged_tree("machine", dest / "root")
+    files.mask_units(dest / "root", UNUSED)
+    files.mask_units(dest / "root", GENERATORS, "etc/systemd/system-generators")
     base.write(
         dest / "root/etc/blackstart-rack/site",
         f"role={machine.role}\naddress={machine.address}\ndomain={topology.domain}\n"
-        f"votes={corosync.votes(topology)}\ndata={base.DATA_MOUNT[machine.role]}\n",
+        f"votes={corosync.total_votes(topology)}\ndata={base.DATA_MOUNT[machine.role]}\n",
     )
-    nut.compose(topology, machine, secrets, dest / "root")
+    nut.configure_nut(topology, machine, secrets, dest / "root")
     ROLES[machine.role](topology, machine, secrets, dest)

@@ -22,19 +22,19 @@ TOOL_LIMIT_S = 120.0
 PRIVATE = 0o077
 
 
-def compose(topology: Topology, secrets: Path, store: Path, now: datetime) -> None:
+def write_initial_backups(topology: Topology, secrets: Path, store: Path, now: datetime) -> None:
     """Fill the rack's backup storage with a backup of every guest and of each node's /etc/pve.
 
     They go to ``dump/`` and ``etc-pve/NODE/DATE/``. Raises ``subprocess.SubprocessError`` if tar or
     zstd fails.
     """
     for guest in topology.guests:
-        archive(topology, guest, secrets, store / "dump", now)
+        write_guest_backup(topology, guest, secrets, store / "dump", now)
     with tempfile.TemporaryDirectory(dir=store) as scratch:
-        datacenter.compose(topology, Path(scratch))
+        datacenter.write_cluster_configuration(topology, Path(scratch))
         config = Path(scratch) / datacenter.CONFIG
         for shipped in shipping.cluster_files(secrets, topology):
-            files.place(shipped, config)
+            files.write_shipped_file(shipped, config)
         nodes = tuple(node.name for node in corosync.nodes(topology))
         for node in nodes:
             Tree(config, node, nodes).prepare()
@@ -44,13 +44,15 @@ def compose(topology: Topology, secrets: Path, store: Path, now: datetime) -> No
             made.chmod(made.stat().st_mode & ~PRIVATE)
 
 
-def archive(topology: Topology, guest: Guest, secrets: Path, dump: Path, now: datetime) -> None:
+def write_guest_backup(
+    topology: Topology, guest: Guest, secrets: Path, dump: Path, now: datetime
+) -> None:
     """Write a backup archive with a guest's disk and its configuration, ``GUEST.conf``."""
     file = dump / f"vzdump-{guest.kind}-{guest.vmid}-{now:%Y_%m_%d-%H_%M_%S}.tar.zst"
     with tempfile.TemporaryDirectory(dir=dump) as scratch:
         disk, configuration = Path(scratch) / "disk", Path(scratch) / "GUEST.conf"
         disk.mkdir()
-        guests.fill(topology, guest, secrets, disk)
+        guests.write_guest_files(topology, guest, secrets, disk)
         configuration.write_text(datacenter.guest_configuration(topology, guest), "utf-8")
         words = ["tar", "--create", "--zstd", "--file", str(file), "--xattrs"]
         # The configuration first, so that it can be read without the rest.
@@ -70,3 +72,8 @@ def _archive_etc_pve(config: Path, directory: Path) -> None:
         if path.is_file() and not path.is_symlink()
     ]
     (directory / "MANIFEST").write_text("".join(sums), "utf-8")
+
+
+# Earlier names, which released versions exported.
+compose = write_initial_backups
+archive = write_guest_backup

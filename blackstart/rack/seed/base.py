@@ -37,7 +37,7 @@ def write(path: Path, content: str, mode: int = 0o644) -> None:
     path.chmod(mode)
 
 
-def enable(root: Path, unit: str, target: str = "multi-user.target") -> None:
+def enable_unit(root: Path, unit: str, target: str = "multi-user.target") -> None:
     """Enable a systemd unit of the image or the seed in a machine's root directory."""
     wants = root / "etc/systemd/system" / f"{target}.wants"
     wants.mkdir(parents=True, exist_ok=True)
@@ -46,31 +46,31 @@ def enable(root: Path, unit: str, target: str = "multi-user.target") -> None:
     (wants / unit).symlink_to(f"{where}/{unit}")
 
 
-def hosts(topology: Topology) -> str:
+def render_etc_hosts(topology: Topology) -> str:
     """Return /etc/hosts with every node's LAN address; a node on 127.* would hang pmxcfs."""
     lines = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback"]
     lines += [f"{m.address} {m.name}.{topology.domain} {m.name}" for m in topology.machines]
     return "\n".join(lines) + "\n"
 
 
-def compose(topology: Topology, machine: Machine, secrets: Path, root: Path) -> None:
+def write_common_files(topology: Topology, machine: Machine, secrets: Path, root: Path) -> None:
     """Write the files that every machine needs below ``root``: host name, network,
     fstab and ssh.
     """
     etc = root / "etc"
     write(etc / "hostname", machine.name + "\n")
     write(etc / "machine-id", machine_id(topology, machine.name) + "\n", mode=0o444)
-    write(etc / "hosts", hosts(topology))
-    write(etc / "resolv.conf", resolver(topology))
+    write(etc / "hosts", render_etc_hosts(topology))
+    write(etc / "resolv.conf", render_resolv_conf(topology))
     write(etc / "network/interfaces", _interfaces_file(topology, machine))
     write(etc / "fstab", _fstab_file(topology, machine))
     write(etc / "systemd/network/10-lan.link", _LINK.format(mac=machine.mac, name=NIC))
     write(etc / "systemd/system/emergency.service.d/rack.conf", _EMERGENCY)
     write(etc / "systemd/journald.conf.d/rack.conf", _JOURNAL)
-    patience(root)
+    raise_systemd_timeouts(root)
     (root / "var/log/journal").mkdir(parents=True)
     (root / DATA_MOUNT[machine.role].lstrip("/")).mkdir(parents=True)
-    ssh(secrets, machine.name, root)
+    install_ssh_keys(secrets, machine.name, root)
 
 
 # The bridge has the card's MAC address too, but is no card.
@@ -80,7 +80,7 @@ _EMERGENCY = "[Service]\nEnvironment=SYSTEMD_SULOGIN_FORCE=1\n"
 _JOURNAL = "[Journal]\nStorage=persistent\nSystemMaxUse=48M\nRateLimitBurst=0\n"
 
 
-def patience(root: Path) -> None:
+def raise_systemd_timeouts(root: Path) -> None:
     """Raise systemd's default start timeout of 90 s on a rack machine.
 
     A slow computer exceeds it, and restarting the killed service would slow all others further.
@@ -88,7 +88,7 @@ def patience(root: Path) -> None:
     write(root / "etc/systemd/system.conf.d/rack.conf", "[Manager]\nDefaultTimeoutStartSec=1h\n")
 
 
-def resolver(topology: Topology) -> str:
+def render_resolv_conf(topology: Topology) -> str:
     """Return a resolv.conf(5) that names the site's own name servers."""
     servers = [g.address for g in topology.guests if g.role in NAME_SERVERS]
     lines = [f"search {topology.domain}", *(f"nameserver {address}" for address in servers)]
@@ -134,7 +134,7 @@ def _fstab_file(topology: Topology, machine: Machine) -> str:
     return "\n".join(lines) + "\n"
 
 
-def ssh(secrets: Path, name: str, root: Path) -> None:
+def install_ssh_keys(secrets: Path, name: str, root: Path) -> None:
     """Install the ssh host key and root's authorized key in a machine or guest."""
     etc = root / "etc/ssh"
     etc.mkdir(parents=True, exist_ok=True)
@@ -152,3 +152,12 @@ def ssh(secrets: Path, name: str, root: Path) -> None:
     write(authorized, (secrets / "id_ed25519.pub").read_text("utf-8"), mode=0o600)
     authorized.parent.chmod(0o700)
     (root / "root").chmod(0o700)
+
+
+# Earlier names, which released versions exported.
+enable = enable_unit
+hosts = render_etc_hosts
+compose = write_common_files
+patience = raise_systemd_timeouts
+resolver = render_resolv_conf
+ssh = install_ssh_keys

@@ -17,17 +17,17 @@ def nodes(topology: Topology) -> tuple[Machine, ...]:
     return tuple(machine for machine in topology.machines if machine.role == "hypervisor")
 
 
-def witness(topology: Topology) -> Machine:
+def quorum_device_host(topology: Topology) -> Machine:
     """Return the machine that runs the quorum device's daemon."""
     return next(machine for machine in topology.machines if machine.role == "nas")
 
 
-def votes(topology: Topology) -> int:
+def total_votes(topology: Topology) -> int:
     """Return the cluster's total votes: one for each node and one for the quorum device."""
     return len(nodes(topology)) + 1
 
 
-def configuration(topology: Topology) -> str:
+def render_corosync_conf(topology: Topology) -> str:
     """Return corosync.conf(5), laid out as Proxmox VE writes it."""
     members = "".join(
         f"  node {{\n    name: {node.name}\n    nodeid: {number}\n"
@@ -38,7 +38,8 @@ def configuration(topology: Topology) -> str:
         "logging {\n  debug: off\n  to_syslog: yes\n}\n\n"
         f"nodelist {{\n{members}}}\n\n"
         "quorum {\n  device {\n    model: net\n    votes: 1\n"
-        f"    net {{\n      algorithm: ffsplit\n      host: {witness(topology).address}\n"
+        "    net {\n      algorithm: ffsplit\n"
+        f"      host: {quorum_device_host(topology).address}\n"
         "      tls: off\n    }\n  }\n  provider: corosync_votequorum\n}\n\n"
         f"totem {{\n  cluster_name: {topology.site}\n  config_version: 3\n"
         "  interface {\n    linknumber: 0\n  }\n  ip_version: ipv4-6\n  link_mode: passive\n"
@@ -46,11 +47,18 @@ def configuration(topology: Topology) -> str:
     )
 
 
-def compose(topology: Topology, secrets: Path, root: Path) -> None:
+def write_cluster_node_files(topology: Topology, secrets: Path, root: Path) -> None:
     """Make a hypervisor a node of the cluster."""
-    base.write(root / "etc/corosync/corosync.conf", configuration(topology))
+    base.write(root / "etc/corosync/corosync.conf", render_corosync_conf(topology))
     key = root / "etc/corosync/authkey"
     shutil.copyfile(secrets / "corosync-authkey", key)
     key.chmod(0o400)
     for unit in ("corosync.service", "corosync-qdevice.service"):
-        base.enable(root, unit)
+        base.enable_unit(root, unit)
+
+
+# Earlier names, which released versions exported.
+witness = quorum_device_host
+votes = total_votes
+configuration = render_corosync_conf
+compose = write_cluster_node_files

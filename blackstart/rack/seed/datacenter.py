@@ -99,14 +99,14 @@ def _uuid(topology: Topology, guest: Guest, purpose: str) -> str:
     return str(uuid.uuid5(uuid.NAMESPACE_DNS, f"{purpose}.{guest.name}.{topology.site}"))
 
 
-def compose(topology: Topology, root: Path) -> None:
+def write_cluster_configuration(topology: Topology, root: Path) -> None:
     """Write the cluster's configuration, of all nodes, to the directory that pmxcfs imports."""
     config = root / CONFIG
     files = {
         "storage.cfg": STORAGE,
         "jobs.cfg": JOBS,
         "datacenter.cfg": "keyboard: en-us\n",
-        "corosync.conf": corosync.configuration(topology),
+        "corosync.conf": corosync.render_corosync_conf(topology),
     }
     for guest in topology.guests:
         kind = "qemu-server" if guest.kind == "qemu" else "lxc"
@@ -117,3 +117,7 @@ def compose(topology: Topology, root: Path) -> None:
         for kind in ("qemu-server", "lxc"):
             (config / "nodes" / node.name / kind).mkdir(parents=True, exist_ok=True)
     (root / "etc/pve").mkdir(parents=True)
+
+
+# Earlier names, which released versions exported.
+compose = write_cluster_configuration

@@ -29,7 +29,7 @@ options {{
 """
 
 
-def reverse_zone(topology: Topology) -> str:
+def reverse_zone_name(topology: Topology) -> str:
     """Return the name of the reverse DNS zone of the rack's /24 network."""
     octets = str(topology.network.network_address).split(".")[:3]
     return ".".join(reversed(octets)) + ".in-addr.arpa"
@@ -64,7 +64,7 @@ def _zone_header(topology: Topology) -> list[str]:
     ]
 
 
-def forward(topology: Topology) -> str:
+def render_forward_zone(topology: Topology) -> str:
     """Return the zone file of the site's domain, with every machine, BMC and guest."""
     lines = _zone_header(topology)
     lines += [f"{name} IN A {address}" for name, address in addresses(topology).items()]
@@ -72,7 +72,7 @@ def forward(topology: Topology) -> str:
     return "\n".join(lines) + "\n"
 
 
-def reverse(topology: Topology) -> str:
+def render_reverse_zone(topology: Topology) -> str:
     """Return the zone file with the PTR records of the site's network."""
     lines = _zone_header(topology)
     lines += [
@@ -87,11 +87,14 @@ def _zone_statement(name: str, lines: list[str]) -> str:
     return f'\nzone "{name}" {{\n{body}}};\n'
 
 
-def compose_primary(topology: Topology, root: Path) -> None:
+def configure_primary_server(topology: Topology, root: Path) -> None:
     """Configure a guest as the primary name server, which notifies the secondary."""
     secondary = _guest_with_role(topology, "dns2").address
     text = _OPTIONS.format(notify="explicit", transfer=secondary)
-    zones = {topology.domain: forward(topology), reverse_zone(topology): reverse(topology)}
+    zones = {
+        topology.domain: render_forward_zone(topology),
+        reverse_zone_name(topology): render_reverse_zone(topology),
+    }
     for name, content in zones.items():
         base.write(root / "etc/bind/zones" / name, content)
         text += _zone_statement(
@@ -101,11 +104,11 @@ def compose_primary(topology: Topology, root: Path) -> None:
     _install_bind(root, text)
 
 
-def compose_secondary(topology: Topology, root: Path) -> None:
+def configure_secondary_server(topology: Topology, root: Path) -> None:
     """Configure a guest as the secondary name server, which keeps the zones on its own disk."""
     primary = _guest_with_role(topology, *PRIMARIES).address
     text = _OPTIONS.format(notify="no", transfer="none")
-    for name in (topology.domain, reverse_zone(topology)):
+    for name in (topology.domain, reverse_zone_name(topology)):
         text += _zone_statement(
             name,
             [
@@ -127,4 +130,12 @@ def _install_bind(root: Path, configuration: str) -> None:
         "[Service]\nRuntimeDirectory=named\nRuntimeDirectoryMode=0775\n"
         "ExecStartPre=/usr/bin/chown root:bind /run/named\n",
     )
-    base.enable(root, "named.service")
+    base.enable_unit(root, "named.service")
+
+
+# Earlier names, which released versions exported.
+forward = render_forward_zone
+reverse = render_reverse_zone
+reverse_zone = reverse_zone_name
+compose_primary = configure_primary_server
+compose_secondary = configure_secondary_server

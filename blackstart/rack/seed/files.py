@@ -12,7 +12,7 @@ from blackstart.rack.standins.pve.shipping import Shipped
 TREES = Path(__file__).resolve().parents[1] / "files"
 
 
-def lay(tree: str, root: Path) -> None:
+def copy_packaged_tree(tree: str, root: Path) -> None:
     """Copy the packaged directory tree named ``tree`` over ``root``.
 
     Files that begin with ``#!`` are made executable, since installing the package may have changed
@@ -39,7 +39,7 @@ def copy(source: Path, target: Path) -> None:
         target.chmod(0o755 if content.read(2) == b"#!" else 0o644)
 
 
-def place(shipped: Shipped, root: Path) -> None:
+def write_shipped_file(shipped: Shipped, root: Path) -> None:
     """Write a ``Shipped`` file below ``root``, creating its parent directories."""
     target = root / str(shipped.path).lstrip("/")
     target.parent.mkdir(parents=True, exist_ok=True)
@@ -47,7 +47,7 @@ def place(shipped: Shipped, root: Path) -> None:
     target.chmod(shipped.mode)
 
 
-def mask(root: Path, units: Iterable[str], where: str = "etc/systemd/system") -> None:
+def mask_units(root: Path, units: Iterable[str], where: str = "etc/systemd/system") -> None:
     """Mask systemd units (or generators, in their own directory ``where``)."""
     directory = root / where
     directory.mkdir(parents=True, exist_ok=True)
@@ -55,7 +55,7 @@ def mask(root: Path, units: Iterable[str], where: str = "etc/systemd/system") ->
         (directory / unit).symlink_to("/dev/null")
 
 
-def replace_directory(root: Path, path: str) -> None:
+def make_overlay_directory_opaque(root: Path, path: str) -> None:
     """Make an overlay's directory hide the lower one instead of merging with it.
 
     Needs a file system that stores ``trusted.*`` attributes, and root.
@@ -63,3 +63,10 @@ def replace_directory(root: Path, path: str) -> None:
     directory = root / path
     directory.mkdir(parents=True, exist_ok=True)
     os.setxattr(directory, "trusted.overlay.opaque", b"y")
+
+
+# Earlier names, which released versions exported.
+lay = copy_packaged_tree
+place = write_shipped_file
+mask = mask_units
+replace_directory = make_overlay_directory_opaque

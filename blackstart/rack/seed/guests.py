@@ -54,19 +54,21 @@ vrrp_instance lan {{
 HIDDEN = ("etc/systemd/system", "usr/lib/systemd/system-generators", "etc/init.d")
 
 
-def compose(topology: Topology, guest: Guest, secrets: Path, images: Path) -> None:
+def create_guest_disks(topology: Topology, guest: Guest, secrets: Path, images: Path) -> None:
     """Create a guest's disk images, with its initial files, below ``images``."""
     with tempfile.TemporaryDirectory(dir=images) as scratch:
         disk = Path(scratch)
-        fill(topology, guest, secrets, disk)
+        write_guest_files(topology, guest, secrets, disk)
         identity = f"disk.{guest.name}.{topology.site}"
-        volumes.create(guest, disk, str(uuid.uuid5(uuid.NAMESPACE_DNS, identity)), images)
+        volumes.create_guest_volumes(
+            guest, disk, str(uuid.uuid5(uuid.NAMESPACE_DNS, identity)), images
+        )
 
 
-def fill(topology: Topology, guest: Guest, secrets: Path, disk: Path) -> None:
+def write_guest_files(topology: Topology, guest: Guest, secrets: Path, disk: Path) -> None:
     """Write a new guest's files below ``disk``, as the upper layer of its overlayfs root."""
     (disk / "work").mkdir()
-    _compose_root(topology, guest, secrets, disk / "upper")
+    _write_root_files(topology, guest, secrets, disk / "upper")
     if guest.role == "docker":
         _keep_outside_overlay(disk, "/var/lib/docker", "/var/lib/containerd")
 
@@ -78,23 +80,23 @@ def _keep_outside_overlay(disk: Path, *paths: str) -> None:
     base.write(disk / "binds", "".join(f"{path}\n" for path in paths))
 
 
-def _compose_root(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+def _write_root_files(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
     root.mkdir(mode=0o755)
     for path in HIDDEN:
-        files.replace_directory(root, path)
+        files.make_overlay_directory_opaque(root, path)
     for target, units in WANTED.items():
         wants = f"usr/lib/systemd/system/{target}.wants"
-        files.replace_directory(root, wants)
+        files.make_overlay_directory_opaque(root, wants)
         for unit in units:
             (root / wants / unit).symlink_to(f"../{unit}")
     _write_identity(topology, guest, secrets, root)
-    files.lay("guest", root)
-    files.lay("guest-static" if guest.static else "guest-dhcp", root)
-    base.enable(root, "guest-network.service")
-    base.enable(root, "guest-booted.service")
-    base.enable(root, "ssh.socket", target="sockets.target")
+    files.copy_packaged_tree("guest", root)
+    files.copy_packaged_tree("guest-static" if guest.static else "guest-dhcp", root)
+    base.enable_unit(root, "guest-network.service")
+    base.enable_unit(root, "guest-booted.service")
+    base.enable_unit(root, "ssh.socket", target="sockets.target")
     if guest.kind == "domain":  # libvirt asks for a shutdown by /run/initctl
-        base.enable(root, "systemd-initctl.socket", target="sockets.target")
+        base.enable_unit(root, "systemd-initctl.socket", target="sockets.target")
     _ROLES[guest.role](topology, guest, secrets, root)
 
 
@@ -103,31 +105,31 @@ def _write_identity(topology: Topology, guest: Guest, secrets: Path, root: Path)
     base.write(root / "etc/machine-id", base.machine_id(topology, guest.name) + "\n", mode=0o444)
     own = f"{guest.address} {guest.name}.{topology.domain} {guest.name}\n" if guest.static else ""
     base.write(root / "etc/hosts", f"127.0.0.1 localhost\n{own}")
-    base.write(root / "etc/resolv.conf", base.resolver(topology))
+    base.write(root / "etc/resolv.conf", base.render_resolv_conf(topology))
     if guest.static:
         address = f"{guest.address}/{topology.network.prefixlen}"
         base.write(
             root / "etc/blackstart-rack/network",
             f"ADDRESS={address}\nGATEWAY={topology.controller}\n",
         )
-    base.ssh(secrets, guest.name, root)
-    base.patience(root)
+    base.install_ssh_keys(secrets, guest.name, root)
+    base.raise_systemd_timeouts(root)
 
 
-def _compose_maas(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
-    maas.compose(topology, guest, secrets, root)
-    dns.compose_primary(topology, root)
+def _write_maas_files(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+    maas.write_maas_files(topology, guest, secrets, root)
+    dns.configure_primary_server(topology, root)
 
 
 def _compose_secondary_dns(topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
-    dns.compose_secondary(topology, root)
+    dns.configure_secondary_server(topology, root)
 
 
 def _compose_primary_dns(topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
-    dns.compose_primary(topology, root)
+    dns.configure_primary_server(topology, root)
 
 
-def _compose_router(topology: Topology, guest: Guest, _secrets: Path, root: Path) -> None:
+def _write_router_files(topology: Topology, guest: Guest, _secrets: Path, root: Path) -> None:
     routers = [it.name for it in topology.guests if it.role == "router"]
     text = _VRRP.format(
         name=guest.name,
@@ -136,18 +138,18 @@ def _compose_router(topology: Topology, guest: Guest, _secrets: Path, root: Path
     )
     base.write(root / "etc/keepalived/keepalived.conf", text)
     for unit in ("keepalived.service", "prometheus-node-exporter.service"):
-        base.enable(root, unit)
+        base.enable_unit(root, unit)
 
 
-def _compose_docker(_topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
-    files.lay("docker", root)
-    base.enable(root, "docker.socket", target="sockets.target")
+def _write_docker_files(_topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
+    files.copy_packaged_tree("docker", root)
+    base.enable_unit(root, "docker.socket", target="sockets.target")
     for unit in ("containerd.service", "docker.service", "web-redeploy.service"):
-        base.enable(root, unit)
+        base.enable_unit(root, unit)
 
 
-def _compose_k3s(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
-    files.lay("k3s", root)
+def _write_k3s_files(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+    files.copy_packaged_tree("k3s", root)
     tls = root / K3S / "tls"
     tls.mkdir(parents=True)
     for name, target, mode in (
@@ -174,20 +176,25 @@ def _compose_k3s(topology: Topology, guest: Guest, secrets: Path, root: Path) ->
     base.write(root / "etc/rancher/k3s/cluster.json", json.dumps(cluster, indent=2) + "\n")
     for source in sorted((STANDINS / "k3s").glob("*.py")):
         files.copy(source, root / PROGRAMS / "k3s" / source.name)
-    base.enable(root, "k3s.service")
+    base.enable_unit(root, "k3s.service")
 
 
-def _compose_app(_topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
-    files.lay("app", root)
-    base.enable(root, "app.service")
+def _write_app_files(_topology: Topology, _guest: Guest, _secrets: Path, root: Path) -> None:
+    files.copy_packaged_tree("app", root)
+    base.enable_unit(root, "app.service")
 
 
 _ROLES: dict[str, Callable[[Topology, Guest, Path, Path], None]] = {
-    "maas": _compose_maas,
+    "maas": _write_maas_files,
     "dns1": _compose_primary_dns,
     "dns2": _compose_secondary_dns,
-    "docker": _compose_docker,
-    "k3s": _compose_k3s,
-    "app": _compose_app,
-    "router": _compose_router,
+    "docker": _write_docker_files,
+    "k3s": _write_k3s_files,
+    "app": _write_app_files,
+    "router": _write_router_files,
 }
+
+
+# Earlier names, which released versions exported.
+compose = create_guest_disks
+fill = write_guest_files

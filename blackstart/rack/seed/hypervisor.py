@@ -32,17 +32,17 @@ refuse, or delay the end of a boot.
 """
 
 
-def compose(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> None:
+def write_hypervisor_files(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> None:
     """Add the hypervisor's files to a machine's seed, and its guests to its data disk."""
     root = dest / "root"
-    files.lay("hosting", root)
-    files.lay("hypervisor", root)
+    files.copy_packaged_tree("hosting", root)
+    files.copy_packaged_tree("hypervisor", root)
     _install_standins(root)
-    mount_stores(topology, root)
-    corosync.compose(topology, secrets, root)
-    datacenter.compose(topology, root)
+    add_nas_fstab_entries(topology, root)
+    corosync.write_cluster_node_files(topology, secrets, root)
+    datacenter.write_cluster_configuration(topology, root)
     for shipped in shipping.cluster_files(secrets, topology):
-        files.place(shipped, root / datacenter.CONFIG)
+        files.write_shipped_file(shipped, root / datacenter.CONFIG)
     shutil.copyfile(secrets / "ca.crt", root / guests.PROGRAMS / "ca.crt")
     token = (secrets / "k3s-token").read_text("utf-8")
     base.write(root / guests.PROGRAMS / "k3s-token", token, mode=0o600)
@@ -52,22 +52,22 @@ def compose(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> 
     )
     base.write(root / "etc/blackstart-rack/guests", expected)
     for unit in UNITS:
-        base.enable(root, unit)
+        base.enable_unit(root, unit)
     yesterday = datetime.now(UTC) - timedelta(days=1)
     for backup, time in BACKUPS.items():
         unit = f"{backup}.timer"
         text = TIMER % (f"{backup}.service", min(yesterday.day, 28), time)
         base.write(root / "etc/systemd/system" / unit, text)
-        base.enable(root, unit, target="timers.target")
+        base.enable_unit(root, unit, target="timers.target")
     images = dest / "data/vz/images"
     images.mkdir(parents=True)
     for guest in topology.guests_of(machine.name):
-        guests.compose(topology, guest, secrets, images)
+        guests.create_guest_disks(topology, guest, secrets, images)
 
 
-def mount_stores(topology: Topology, root: Path) -> None:
+def add_nas_fstab_entries(topology: Topology, root: Path) -> None:
     """Add fstab entries that mount every export of the NAS below ``/mnt/nas``."""
-    server = corosync.witness(topology).address
+    server = corosync.quorum_device_host(topology).address
     with (root / "etc/fstab").open("a", encoding="utf-8") as fstab:
         for store in STORES:
             fstab.write(f"{server}:/export/{store} /mnt/nas/{store} nfs {NFS_OPTIONS} 0 0\n")
@@ -75,11 +75,16 @@ def mount_stores(topology: Topology, root: Path) -> None:
 
 
 def _install_standins(root: Path) -> None:
-    for shipped in shipping.programs():
-        files.place(shipped, root)
+    for shipped in shipping.files_to_install():
+        files.write_shipped_file(shipped, root)
     for unit in shipping.enabled_units():
-        base.enable(root, unit)
-    for alias, target in shipping.aliases():
+        base.enable_unit(root, unit)
+    for alias, target in shipping.unit_aliases():
         link = root / alias.lstrip("/")
         link.parent.mkdir(parents=True, exist_ok=True)
         link.symlink_to(target)
+
+
+# Earlier names, which released versions exported.
+compose = write_hypervisor_files
+mount_stores = add_nas_fstab_entries

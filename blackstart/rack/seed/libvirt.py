@@ -43,36 +43,43 @@ _DOMAIN = """\
 """
 
 
-def compose(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> None:
+def write_libvirt_host_files(
+    topology: Topology, machine: Machine, secrets: Path, dest: Path
+) -> None:
     """Add a libvirt host's files to a machine's seed, and its local guests to its data disk."""
     root = dest / "root"
-    files.lay("hosting", root)
-    files.lay("libvirt", root)
-    hypervisor.mount_stores(topology, root)
+    files.copy_packaged_tree("hosting", root)
+    files.copy_packaged_tree("libvirt", root)
+    hypervisor.add_nas_fstab_entries(topology, root)
     (root / DEFINITIONS / "autostart").mkdir(parents=True)
     expected = []
     for guest in topology.guests_of(machine.name):
-        base.write(root / DEFINITIONS / f"{guest.name}.xml", definition(topology, guest))
+        base.write(root / DEFINITIONS / f"{guest.name}.xml", render_domain_xml(topology, guest))
         link = root / DEFINITIONS / "autostart" / f"{guest.name}.xml"
         link.symlink_to(f"/{DEFINITIONS}/{guest.name}.xml")
         expected.append(f"{guest.name} {guest.name} {guest.address} {guest.role}\n")
         if guest.store == "local":
-            guests.compose(topology, guest, secrets, dest / "data")
+            guests.create_guest_disks(topology, guest, secrets, dest / "data")
     base.write(root / "etc/blackstart-rack/guests", "".join(expected))
     for unit in UNITS:
-        base.enable(root, unit)
-    base.enable(root, "libvirtd.socket", target="sockets.target")
-    base.enable(root, "guests-on-nas.service", target="mnt-nas-vms.mount")
+        base.enable_unit(root, unit)
+    base.enable_unit(root, "libvirtd.socket", target="sockets.target")
+    base.enable_unit(root, "guests-on-nas.service", target="mnt-nas-vms.mount")
 
 
-def definition(topology: Topology, guest: Guest) -> str:
+def render_domain_xml(topology: Topology, guest: Guest) -> str:
     """Return a guest's domain XML, as libvirt stores it."""
     images = {"local": Path(base.DATA_MOUNT["libvirt"]), "nas": Path(ON_NAS)}[guest.store]
     return _DOMAIN.format(
         name=guest.name,
         uuid=uuid.uuid5(uuid.NAMESPACE_DNS, f"{guest.name}.{topology.site}"),
         memory=guest.memory_mib,
-        disk=volumes.path(images, volumes.disk_volume(guest)),
+        disk=volumes.volume_path(images, volumes.disk_volume(guest)),
         mac=guest.mac,
         bridge=base.BRIDGES["libvirt"][0],
     )
+
+
+# Earlier names, which released versions exported.
+compose = write_libvirt_host_files
+definition = render_domain_xml

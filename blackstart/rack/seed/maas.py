@@ -18,10 +18,10 @@ POOL = (200, 220)  # hosts of the network
 # --- MAAS in a guest: the stand-in for its API and image sync, with a real ISC dhcpd.
 
 
-def settings(topology: Topology, secrets: Path) -> Settings:
+def initial_settings(topology: Topology, secrets: Path) -> Settings:
     """Return the initial settings of the MAAS stand-in: DHCP range, names and keys."""
 
-    def secret(name: str) -> str:
+    def read_secret(name: str) -> str:
         return (secrets / name).read_text("utf-8").strip()
 
     return Settings(
@@ -29,19 +29,24 @@ def settings(topology: Topology, secrets: Path) -> Settings:
         lease_s=topology.lease_s,
         names=dns.addresses(topology),
         aliases=dns.aliases(topology),
-        administrators_key=secret("maas-api-key"),
-        onlookers_key=secret("maas-onlooker-key"),
-        omapi_secret=secret("omapi-key"),
+        administrators_key=read_secret("maas-api-key"),
+        onlookers_key=read_secret("maas-onlooker-key"),
+        omapi_secret=read_secret("omapi-key"),
     )
 
 
-def compose(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
+def write_maas_files(topology: Topology, guest: Guest, secrets: Path, root: Path) -> None:
     """Add MAAS to a guest: programs, state, dhcpd's configuration and an empty lease file."""
-    state = first_state(topology, settings(topology, secrets))
-    first = shipping.first_files(state, secrets, guest.name)
-    for shipped in (*shipping.programs(), *first):
-        files.place(shipped, root)
-    files.lay("maas", root)
+    state = first_state(topology, initial_settings(topology, secrets))
+    first = shipping.initial_snap_files(state, secrets, guest.name)
+    for shipped in (*shipping.files_to_install(), *first):
+        files.write_shipped_file(shipped, root)
+    files.copy_packaged_tree("maas", root)
     base.write(root / DIRECTORY / "dhcp/dhcpd.leases", "")
     for unit in ("maas-dhcpd.service", *shipping.enabled_units()):
-        base.enable(root, unit)
+        base.enable_unit(root, unit)
+
+
+# Earlier names, which released versions exported.
+compose = write_maas_files
+settings = initial_settings

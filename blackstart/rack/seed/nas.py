@@ -23,7 +23,7 @@ UNUSED = (  # NFS before version 4, and Kerberos
 )
 
 
-def compose(topology: Topology, _machine: Machine, secrets: Path, dest: Path) -> None:
+def write_nas_files(topology: Topology, _machine: Machine, secrets: Path, dest: Path) -> None:
     """Add the NAS's files to a machine's seed, with the disks of the guests that it stores."""
     root = dest / "root"
     options = "rw,sync,no_root_squash,no_subtree_check"
@@ -36,8 +36,8 @@ def compose(topology: Topology, _machine: Machine, secrets: Path, dest: Path) ->
         root / "etc/nfs.conf",
         f"[nfsd]\nthreads=2\nvers3=n\nvers4=y\ngrace-time={GRACE_S}\nlease-time={GRACE_S}\n",
     )
-    files.mask(root, UNUSED)
-    base.enable(root, "nfs-server.service")
+    files.mask_units(root, UNUSED)
+    base.enable_unit(root, "nfs-server.service")
     for store in hypervisor.STORES:
         (dest / "data" / store).mkdir()
     # The hypervisors' storage daemon would create them at its first check.
@@ -45,8 +45,12 @@ def compose(topology: Topology, _machine: Machine, secrets: Path, dest: Path) ->
     (dest / "data/vms/images").mkdir()
     for guest in topology.guests:
         if guest.store == "nas":
-            guests.compose(topology, guest, secrets, dest / "data/vms/images")
+            guests.create_guest_disks(topology, guest, secrets, dest / "data/vms/images")
     if corosync.nodes(topology):
         base.write(root / "etc/default/corosync-qnetd", 'COROSYNC_QNETD_OPTIONS="-s off"\n')
-        base.enable(root, "corosync-qnetd.service")
-        backups.compose(topology, secrets, dest / "data/backups", datetime.now(UTC))
+        base.enable_unit(root, "corosync-qnetd.service")
+        backups.write_initial_backups(topology, secrets, dest / "data/backups", datetime.now(UTC))
+
+
+# Earlier names, which released versions exported.
+compose = write_nas_files

@@ -14,7 +14,7 @@ FINAL_DELAY_S = {"primary": 40, "secondary": 5}
 SERVER = "LISTEN 0.0.0.0 3493\nMAXAGE 1000000\n"
 
 
-def compose(topology: Topology, machine: Machine, secrets: Path, root: Path) -> None:
+def configure_nut(topology: Topology, machine: Machine, secrets: Path, root: Path) -> None:
     """Configure NUT on a machine, if the topology has a UPS."""
     if topology.ups is None:
         return
@@ -22,7 +22,7 @@ def compose(topology: Topology, machine: Machine, secrets: Path, root: Path) -> 
     role = "primary" if primary else "secondary"
     server = "localhost" if primary else topology.machine(topology.ups).address
     etc = root / "etc/nut"
-    files.lay("nut", root)
+    files.copy_packaged_tree("nut", root)
     base.write(etc / "nut.conf", f"MODE={'netserver' if primary else 'netclient'}\n")
     base.write(
         etc / "upsmon.conf",
@@ -33,17 +33,17 @@ def compose(topology: Topology, machine: Machine, secrets: Path, root: Path) -> 
         "OFFDURATION -1\n",
         mode=0o640,
     )
-    base.enable(root, "nut.target")
-    base.enable(root, "nut-monitor.service", target="nut.target")
-    base.enable(root, "ups-running.service")
-    base.enable(root, "ups-stopping.service", target="shutdown.target")
+    base.enable_unit(root, "nut.target")
+    base.enable_unit(root, "nut-monitor.service", target="nut.target")
+    base.enable_unit(root, "ups-running.service")
+    base.enable_unit(root, "ups-stopping.service", target="shutdown.target")
     if primary:
-        _compose_primary(topology, secrets, root)
+        _configure_primary(topology, secrets, root)
 
 
-def _compose_primary(topology: Topology, secrets: Path, root: Path) -> None:
+def _configure_primary(topology: Topology, secrets: Path, root: Path) -> None:
     etc = root / "etc/nut"
-    files.lay("nut-primary", root)
+    files.copy_packaged_tree("nut-primary", root)
     base.write(
         etc / "ups.conf",
         "driverpath = /usr/lib/blackstart-rack/ups\n\n"
@@ -56,7 +56,7 @@ def _compose_primary(topology: Topology, secrets: Path, root: Path) -> None:
     )
     base.write(etc / "upsd.users", "".join(users), mode=0o640)
     for unit in ("nut-server.service", "nut-driver.target"):
-        base.enable(root, unit, target="nut.target")
+        base.enable_unit(root, unit, target="nut.target")
     wants = root / "etc/systemd/system/nut-driver.target.wants"
     wants.mkdir()
     (wants / f"nut-driver@{UPS}.service").symlink_to("/usr/lib/systemd/system/nut-driver@.service")
@@ -64,3 +64,7 @@ def _compose_primary(topology: Topology, secrets: Path, root: Path) -> None:
 
 def _password(secrets: Path, role: str) -> str:
     return hashlib.sha256((secrets / "bmc-password").read_bytes() + role.encode()).hexdigest()[:24]
+
+
+# Earlier names, which released versions exported.
+compose = configure_nut

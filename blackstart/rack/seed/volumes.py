@@ -27,7 +27,7 @@ def disk_volume(guest: Guest) -> str:
     """Return the volume id of a guest's root disk; a libvirt guest's is named after the guest."""
     if guest.kind == "domain":
         return f"{STORE}:{guest.name}.raw"
-    number = 1 if guest.efi else 0
+    number = 1 if guest.uses_efi else 0
     return f"{STORE}:{guest.vmid}/vm-{guest.vmid}-disk-{number}.raw"
 
 
@@ -41,18 +41,18 @@ def cloudinit_volume(guest: Guest) -> str:
     return f"{STORE}:{guest.vmid}/vm-{guest.vmid}-cloudinit.qcow2"
 
 
-def path(images: Path, volume: str) -> Path:
+def volume_path(images: Path, volume: str) -> Path:
     """Return the file of a volume below a storage's ``images`` directory."""
     return images / volume.partition(":")[2]
 
 
-def create(guest: Guest, content: Path, uuid: str, images: Path) -> None:
+def create_guest_volumes(guest: Guest, content: Path, uuid: str, images: Path) -> None:
     """Write all volumes of a guest; ``content`` becomes its disk's file tree.
 
     All files are sparse. Raises ``subprocess.SubprocessError`` when a tool fails or takes over 120
     s.
     """
-    disk = path(images, disk_volume(guest))
+    disk = volume_path(images, disk_volume(guest))
     disk.parent.mkdir(parents=True, exist_ok=True)
     _create_sparse_file(disk, DISK_MIB[guest.role] * 1024 * 1024)
     _run_tool(
@@ -73,9 +73,9 @@ def create(guest: Guest, content: Path, uuid: str, images: Path) -> None:
         str(content),
         str(disk),
     )
-    if guest.efi:
-        _create_sparse_file(path(images, firmware_volume(guest)), EFI_BYTES)
-        drive = path(images, cloudinit_volume(guest))
+    if guest.uses_efi:
+        _create_sparse_file(volume_path(images, firmware_volume(guest)), EFI_BYTES)
+        drive = volume_path(images, cloudinit_volume(guest))
         _run_tool("qemu-img", "create", "-q", "-f", "qcow2", str(drive), f"{CLOUDINIT_MIB}M")
         drive.chmod(0o640)
 
@@ -87,3 +87,8 @@ def _create_sparse_file(file: Path, size: int) -> None:
 
 def _run_tool(*words: str) -> None:
     subprocess.run(words, check=True, timeout=TOOL_LIMIT_S, stdin=subprocess.DEVNULL)
+
+
+# Earlier names, which released versions exported.
+path = volume_path
+create = create_guest_volumes

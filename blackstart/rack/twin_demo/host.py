@@ -37,7 +37,7 @@ class DemoHost:
     process: subprocess.Popen[bytes]
 
     @property
-    def arguments(self) -> list[str]:
+    def verify_arguments(self) -> list[str]:
         """The arguments that name this host to ``blackstart verify``."""
         target = self.target
         files = [f"--ssh-key={target.key}", f"--known-hosts={target.known_hosts}"]
@@ -70,7 +70,7 @@ class DemoHost:
 
 
 @contextmanager
-def started(image: DemoImage, emulator: Emulator) -> Iterator[DemoHost]:
+def running_demo_host(image: DemoImage, emulator: Emulator) -> Iterator[DemoHost]:
     """Start the host without waiting for it. Its writes are discarded when it ends."""
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]

@@ -46,7 +46,7 @@ class DemoImage:
         return self.directory / "host_key.pub"
 
 
-def cached(cache: Path) -> DemoImage:
+def image_location_in_cache(cache: Path) -> DemoImage:
     """Return where the image of the current recipe is, or will be."""
     digest = hashlib.sha256(Path(__file__).read_bytes() + CUSTOMIZE.read_bytes()).hexdigest()
     return DemoImage(cache / "twin-demo" / digest[:16])

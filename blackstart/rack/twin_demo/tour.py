@@ -17,7 +17,7 @@ from blackstart.rack.errors import MachineError
 from blackstart.rack.home import cache
 from blackstart.rack.phases import Phases
 from blackstart.rack.twin_demo import image
-from blackstart.rack.twin_demo.host import DemoHost, started
+from blackstart.rack.twin_demo.host import DemoHost, running_demo_host
 from blackstart.twin import emulator
 
 DRIFT = "sed -i 's/^directory=/directroy=/' /etc/photos.conf"
@@ -26,7 +26,7 @@ SERVICE = "photos.service"
 
 def prepare(phases: Phases) -> tuple[image.DemoImage, emulator.Emulator]:
     """Return the demo's disk and a QEMU. Building the disk runs this command again through sudo."""
-    disk = image.cached(cache())
+    disk = image.image_location_in_cache(cache())
     if not disk.directory.exists():
         computer.require_root()
         with phases.phase("packages", "installing the tools that build a disk") as say:
@@ -35,19 +35,21 @@ def prepare(phases: Phases) -> tuple[image.DemoImage, emulator.Emulator]:
         with phases.phase("image", "building the demo host (once)") as say:
             image.build(disk, say)
         computer.drop_root()
-    return disk, emulator.find(phases.tell)
+    return disk, emulator.find(phases.print_message)
 
 
 def run(phases: Phases) -> None:
     """Run the demo. Raises ``MachineError`` unless the twin reports the broken service."""
-    with started(*prepare(phases)) as host:
+    with running_demo_host(*prepare(phases)) as host:
         with phases.phase("boot", "booting the demo host, a Debian server with a photo service"):
             host.wait_until_booted()
-        phases.tell(f"\n1. Make a typo in the service's settings. It keeps running.\n$ {DRIFT}")
+        phases.print_message(
+            f"\n1. Make a typo in the service's settings. It keeps running.\n$ {DRIFT}"
+        )
         host.run(f"{DRIFT} && systemctl is-active {SERVICE}")
-        phases.tell("\n2. Run the checks. None of them knows this service.")
+        phases.print_message("\n2. Run the checks. None of them knows this service.")
         _verify(host, phases)
-        phases.tell("\n3. Boot a twin: a copy of the host, from its own disk.")
+        phases.print_message("\n3. Boot a twin: a copy of the host, from its own disk.")
         findings = _verify(host, phases, "--twin")["findings"]
         if not any(it["verdict"] == "fail" and SERVICE in it["problem"] for it in findings):
             raise MachineError(
@@ -55,7 +57,7 @@ def run(phases: Phases) -> None:
                 "see its output above",
             )
         host.run(f"systemctl is-active {SERVICE}")
-        phases.tell(
+        phases.print_message(
             f"\nThe twin found that {SERVICE} would not survive a reboot. On the host it still "
             "runs: the host was only read.\nThe demo host is now deleted. Try your own: "
             f"{program_command()} verify HOST --twin"
@@ -64,10 +66,20 @@ def run(phases: Phases) -> None:
 
 def _verify(host: DemoHost, phases: Phases, *options: str) -> dict[str, Any]:
     """Show and run ``blackstart verify``, and return its JSON document."""
-    phases.tell(f"$ {shlex.join(['blackstart', 'verify', host.arguments[0], *options])}")
+    phases.print_message(
+        f"$ {shlex.join(['blackstart', 'verify', host.verify_arguments[0], *options])}"
+    )
     with tempfile.TemporaryDirectory() as scratch:
         output = Path(scratch, "verify.json")
-        command = [sys.executable, "-P", "-m", "blackstart", "verify", *host.arguments, *options]
+        command = [
+            sys.executable,
+            "-P",
+            "-m",
+            "blackstart",
+            "verify",
+            *host.verify_arguments,
+            *options,
+        ]
         # Timeouts are meant for real machines, and this one is probably emulated.
         environment = {"BLACKSTART_SLOWNESS": "4", **os.environ}
         # In a directory of its own, so that the user's checks and records are not involved.

@@ -221,7 +221,7 @@ class Line:
     back: bool
 
 
-def lines(outlook: Outlook, found: Layout) -> Iterator[Line]:
+def connector_lines(outlook: Outlook, found: Layout) -> Iterator[Line]:
     """Yield the lines to draw, cycles last so that they are on top.
 
     Dependencies that follow from others are omitted, such as that of a guest on its node.
@@ -334,3 +334,7 @@ def return_line_height(lane: Lane, cycle: Cycle | None) -> float:
     if cycle is not None and cycle in lane.cycles:
         return begins + CYCLE_HEAD * (lane.cycles.index(cycle) + 1) - 0.1
     return begins - BOX / 4
+
+
+# Earlier names, which released versions exported.
+lines = connector_lines

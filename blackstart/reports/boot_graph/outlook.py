@@ -39,7 +39,7 @@ Line = tuple[str, str, str]
 """A line of terminal output: its label, its text and its style."""
 
 
-def show(
+def print_outlook(
     console: Console,
     outlook: Outlook,
     *,
@@ -52,10 +52,10 @@ def show(
     ``inventory`` is the site's file, for the suggested command; ``expected`` adds the forecast
     recovery times.
     """
-    print_lines(console, lines(outlook, None if everything else MOST, inventory, expected))
+    print_lines(console, outlook_lines(outlook, None if everything else MOST, inventory, expected))
 
 
-def lines(
+def outlook_lines(
     outlook: Outlook, most: int | None, inventory: str = "FILE", expected: Expectation | None = None
 ) -> Iterator[Line]:
     """Yield the lines of the terminal output, with at most ``most`` lines per label."""
@@ -64,7 +64,9 @@ def lines(
     for cycle in outlook.cycles:
         yield from _cycle_lines(outlook, cycle)
     yield from _never_starting_lines(outlook, most)
-    unread = ["; fix: ".join(filter(None, (it.problem, it.fix))) for it in outlook.unread]
+    unread = [
+        "; fix: ".join(filter(None, (it.problem, it.fix))) for it in outlook.unreadable_reasons
+    ]
     for gap in _limit_lines("unproven", unread, most):
         yield (*gap, "bold yellow")
     for label, text in (
@@ -202,7 +204,7 @@ def _part_title(outlook: Outlook, part: str) -> str:
     return title(outlook.graph.by_id[part])
 
 
-def document(outlook: Outlook) -> Mapping[str, Any]:
+def outlook_as_json(outlook: Outlook) -> Mapping[str, Any]:
     """Return the predicted cold start as plain data, for JSON output."""
     return {
         "site": outlook.graph.site,
@@ -226,3 +228,9 @@ def document(outlook: Outlook) -> Mapping[str, Any]:
         "failures": [item.model_dump(mode="json") for item in outlook.failures],
         "pairs": [item.model_dump(mode="json") for item in outlook.pairs],
     }
+
+
+# Earlier names, which released versions exported.
+show = print_outlook
+lines = outlook_lines
+document = outlook_as_json

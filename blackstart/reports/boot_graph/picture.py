@@ -36,8 +36,8 @@ from blackstart.reports.boot_graph.layout import (
     Line,
     box_id_for_part,
     column_left_edge,
+    connector_lines,
     layout,
-    lines,
 )
 from blackstart.reports.boot_graph.words import (
     count_problems,
@@ -61,7 +61,7 @@ class Marks:
     unknown: frozenset[str]
 
 
-def marks_of(outlook: Outlook) -> Marks:
+def box_labels_and_highlights(outlook: Outlook) -> Marks:
     """Compute the labels and highlights of all boxes."""
     graph = outlook.graph
     when = {item.part: item for item in outlook.prediction.expected()}
@@ -127,9 +127,9 @@ def figure_of(outlook: Outlook) -> Figure:
     _draw_title_and_legend(axes, outlook, found)
     for number in range(len(found.lanes)):
         _draw_lane(axes, outlook, found, number)
-    for line in lines(outlook, found):
+    for line in connector_lines(outlook, found):
         _draw_line(axes, line)
-    marks = marks_of(outlook)
+    marks = box_labels_and_highlights(outlook)
     for box in found.boxes.values():
         _draw_box(axes, box, marks)
     return figure
@@ -278,3 +278,7 @@ def _draw_box(axes: Axes, box: Box, marks: Marks) -> None:
         bbox=paper if right and never and not cyclic else None,
         zorder=5,
     )
+
+
+# Earlier names, which released versions exported.
+marks_of = box_labels_and_highlights

@@ -33,7 +33,7 @@ from blackstart.reports.drill.allure_results import (
     write_metadata,
     write_result,
 )
-from blackstart.reports.drill.contents import Contents, contents
+from blackstart.reports.drill.contents import Contents, load_report_contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.overview import DRILLS, MARK, Allure
@@ -164,8 +164,8 @@ def render(  # noqa: PLR0913 - a keyword each
     """
     home = results.resolve().parent
     drills, out = drills or home / "drills", (out or home / "html").resolve()
-    found = contents(results, drills)
-    if not found.every and not found.results:
+    found = load_report_contents(results, drills)
+    if not found.all_drills and not found.results:
         raise NoReport(f"nothing to show: no results in {results}, no drills in {drills}")
     if not _may_replace_folder(out):
         raise UsageError(
@@ -198,8 +198,8 @@ def render_without_allure(drills: Path, since: float, out: Path, later: str) -> 
 
     ``later`` tells the reader how to get the Allure page. Raises the same errors as ``render``.
     """
-    found = contents(out / "none", drills, since)
-    if not found.every:
+    found = load_report_contents(out / "none", drills, since)
+    if not found.all_drills:
         raise NoReport(f"nothing to show: no drills in {drills}")
     if not _may_replace_folder(out):
         raise UsageError(f"{out} contains files that are not a report; move that folder elsewhere")
@@ -218,7 +218,7 @@ def versions() -> dict[str, str]:
 def _write_drill_pages(found: Contents, folder: Path) -> None:
     """Write a page with the full results of each readable drill."""
     folder.mkdir(parents=True)
-    for drill in found.every:
+    for drill in found.all_drills:
         if drill.details is not None:
             text = page(read_directory(drill.directory), drill.details.summary)
             (folder / f"{drill.directory.name}.html").write_text(text, "utf-8")
@@ -230,7 +230,7 @@ def _prepare_result_directories(found: Contents, results: Path, aside: Path) -> 
     made_up.mkdir()
     known = {drill_of(result) for result in found.results}
     summaries = []
-    for drill in found.every:
+    for drill in found.all_drills:
         if drill.details is None:
             continue
         summaries.append(drill.details.summary)

@@ -72,10 +72,10 @@ class AllureObserver:
             allure.attach(str(error), "No summary", allure.attachment_type.TEXT)
         else:
             _add_allure_labels(summary)
-            allure.dynamic.description_html(story.description(summary, directory))
+            allure.dynamic.description_html(story.html_description(summary, directory))
             for step in story.invariant_steps(summary):
                 _report_step_to_allure(step)
-            differences = story.differences(summary)
+            differences = story.differences_as_csv(summary)
             if differences is not None:
                 allure.attach(differences, story.DIFFERENCES, allure.attachment_type.CSV)
         for item in story.list_attachments(directory):

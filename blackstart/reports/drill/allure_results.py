@@ -156,10 +156,10 @@ def write_result(directory: Path, results: Path) -> None:
     result.historyId = md5(result.fullName, *([parameter] if parameter else []), *world)
     result.titlePath = list(Path(summary.test.partition("::")[0]).parts)
     result.status = STATUS[summary.verdict]
-    result.descriptionHtml = story.description(summary, directory)
+    result.descriptionHtml = story.html_description(summary, directory)
     result.start, result.stop = (
-        _to_milliseconds(recorded.begin.wall),
-        _to_milliseconds(recorded.last.wall),
+        _to_milliseconds(recorded.begin_entry.wall),
+        _to_milliseconds(recorded.last_drill_entry.wall),
     )
     if summary.verdict is not Verdict.PASS:
         result.statusDetails = StatusDetails(message=summary.reason)
@@ -170,7 +170,8 @@ def write_result(directory: Path, results: Path) -> None:
         *(Parameter(name=story.WORLD, value=value) for value in world),
     ]
     result.steps = [
-        _to_allure_step(step) for step in (*story.phases(recorded), *story.invariant_steps(summary))
+        _to_allure_step(step)
+        for step in (*story.allure_phase_steps(recorded), *story.invariant_steps(summary))
     ]
     _attach_drill_files(result, summary, directory, logger)
     logger.report_result(result)
@@ -212,7 +213,7 @@ def _to_allure_step(step: Step) -> TestStepResult:
 def _attach_drill_files(
     result: TestResult, summary: Summary, directory: Path, logger: AllureFileLogger
 ) -> None:
-    differences = story.differences(summary)
+    differences = story.differences_as_csv(summary)
     if differences is not None:
         name = f"{uuid.uuid4()}-attachment.csv"
         logger.report_attached_data(differences, name)

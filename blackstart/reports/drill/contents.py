@@ -16,11 +16,11 @@ from typing import Any
 from blackstart.errors import JournalError
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Verdict, worst
-from blackstart.power.page import saved_files
+from blackstart.power.page import saved_forecast_files
 from blackstart.reports.drill.allure_results import drill_of, results_in
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.earlier import hold_note
-from blackstart.reports.drill.gist import Gist, gist_of, recovery_s
+from blackstart.reports.drill.gist import Gist, key_points_of, recovery_s
 from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.reports.drill.track import Timeline, timeline_of
 from blackstart.safety import journal
@@ -53,7 +53,7 @@ class Drill:
     details: Details | None = None
 
     @property
-    def is_open(self) -> bool:
+    def has_open_fault(self) -> bool:
         """Whether the drill's fault may not have been reverted; a fault on twins ends with them."""
         summary = self.details.summary if self.details else None
         return summary is not None and bool(summary.open_faults) and not summary.twin
@@ -87,12 +87,12 @@ class Contents:
     forecasts: Sequence[Path] = ()
 
     @property
-    def every(self) -> Sequence[Drill]:
+    def all_drills(self) -> Sequence[Drill]:
         """All drills, the oldest first."""
         return sorted((*self.earlier, *self.drills), key=lambda drill: drill.directory.name)
 
 
-def contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
+def load_report_contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
     """Read the Allure results and the drills, and select those that the report shows.
 
     If there are results, the report covers their pytest run. That includes drills that began during
@@ -124,7 +124,9 @@ def contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
     older = 0 if given else len(every) - len(recent)
     summaries = [it.details.summary for it in shown if it.details is not None]
     sites = {summary.site for summary in summaries if not summary.twin}
-    forecasts = [file for file in saved_files(drills) if not summaries or file.stem in sites]
+    forecasts = [
+        file for file in saved_forecast_files(drills) if not summaries or file.stem in sites
+    ]
     return Contents(given, current, earlier, tests, len(others) - len(tests), older, forecasts)
 
 
@@ -153,7 +155,7 @@ def _load_drill(directory: Path, result: Mapping[str, Any] | None) -> Drill:
     try:
         recorded = read_directory(directory)
         summary = summary_of(recorded)
-        gist = gist_of(recorded, summary)
+        gist = key_points_of(recorded, summary)
     except (JournalError, OSError, ValueError, LookupError) as error:
         verdict = worst([Verdict.UNPROVEN, *([test.verdict] if test else [])])
         return Drill(directory, verdict, f"the drill's files cannot be read: {error}")
@@ -167,7 +169,7 @@ def _load_drill(directory: Path, result: Mapping[str, Any] | None) -> Drill:
         summary=summary,
         gist=gist,
         took_s=recovery_s(recorded, summary),
-        marks=recorded.marks,
+        marks=recorded.verdict_qualifiers,
         timeline=timeline_of(recorded, summary),
         hold_note=hold_note(recorded, summary),
     )
@@ -204,3 +206,7 @@ def _split_latest_and_superseded(drills: Iterable[Drill]) -> tuple[list[Drill], 
         if drill.verdict is not Verdict.UNPROVEN:
             proven.add(key)
     return current[::-1], earlier[::-1]
+
+
+# Earlier names, which released versions exported.
+contents = load_report_contents

@@ -47,12 +47,12 @@ class Recorded:
     unreadable: tuple[str, ...]
 
     @cached_property
-    def begin(self) -> Entry:
+    def begin_entry(self) -> Entry:
         """The first line of the journal."""
         return self.journal.entries[0]
 
     @cached_property
-    def own(self) -> tuple[Entry, ...]:
+    def drill_entries(self) -> tuple[Entry, ...]:
         """The journal entries that the drill itself wrote.
 
         Entries that ``recover`` or a notification added later are left out, because their times are
@@ -63,32 +63,34 @@ class Recorded:
         return entries[: later[0]] if later else entries
 
     @property
-    def roll_back(self) -> tuple[Entry, ...]:
+    def recover_entries(self) -> tuple[Entry, ...]:
         """The journal entries of ``blackstart recover``; empty if it was not needed."""
-        return tuple(it for it in self.journal.entries[len(self.own) :] if it.step != TOLD)
+        return tuple(
+            it for it in self.journal.entries[len(self.drill_entries) :] if it.step != TOLD
+        )
 
     @property
-    def last(self) -> Entry:
+    def last_drill_entry(self) -> Entry:
         """The last journal entry that the drill itself wrote."""
-        return self.own[-1]
+        return self.drill_entries[-1]
 
     @property
-    def marks(self) -> tuple[str, ...]:
+    def verdict_qualifiers(self) -> tuple[str, ...]:
         """The qualifiers that a page shows next to the verdict, such as ``simulated``."""
         return () if self.kind is SiteKind.REAL else (self.kind.value,)
 
     @property
     def kind(self) -> SiteKind:
         """Where the drill ran."""
-        return site_kind_in(self.begin.data)
+        return site_kind_in(self.begin_entry.data)
 
     @property
     def site(self) -> str:
         """The name of the site; for a twin drill, that of the real site."""
-        return str(self.begin.data.get(TWIN_OF) or self.begin.data["site"])
+        return str(self.begin_entry.data.get(TWIN_OF) or self.begin_entry.data["site"])
 
     @property
-    def end(self) -> Entry | None:
+    def end_entry(self) -> Entry | None:
         """The ``drill.end`` entry; ``None`` if the drill did not finish."""
         ends = self.journal.of("drill.end")
         return ends[-1] if ends else None
@@ -96,7 +98,7 @@ class Recorded:
     @property
     def subjects(self) -> tuple[Subject, ...]:
         """The probed subjects, as the inventory declared them."""
-        return _SUBJECTS.validate_python(self.begin.data.get("subjects", []))
+        return _SUBJECTS.validate_python(self.begin_entry.data.get("subjects", []))
 
     @property
     def judgements(self) -> tuple[Judgement, ...]:
@@ -112,13 +114,13 @@ class Recorded:
 
     def command_line(self, words: str) -> str:
         """Return a blackstart command line for this drill's site, to print in its report."""
-        return command_line(words, inventory=self.begin.data.get("inventory"))
+        return command_line(words, inventory=self.begin_entry.data.get("inventory"))
 
-    def at(self, step: str) -> float | None:
+    def time_of_step(self, step: str) -> float | None:
         """Return when a journal step was first written, in seconds on the drill's clock."""
-        return next((entry.at for entry in self.own if entry.step == step), None)
+        return next((entry.at for entry in self.drill_entries if entry.step == step), None)
 
-    def first(self, *steps: str) -> dict[str, Any]:
+    def first_entry_data(self, *steps: str) -> dict[str, Any]:
         """Return the data of the first journal entry of any of these steps; empty if none."""
         for entry in self.journal.entries:
             if entry.step in steps:

@@ -82,8 +82,8 @@ def hold_note(recorded: Recorded, summary: Summary) -> str:
     """Return a note on which deliberate downtime the recovery time excludes, or ""."""
     if summary.twin or not fault_took_effect(summary) or summary.marks.recovered_at is None:
         return ""
-    held_s = recorded.first("fault.held").get("withheld_s", 0.0)
-    delays = recorded.first("fault.planned").get("plan", {}).get("later_s", {})
+    held_s = recorded.first_entry_data("fault.held").get("withheld_s", 0.0)
+    delays = recorded.first_entry_data("fault.planned").get("plan", {}).get("later_s", {})
     excluded = [f"the {format_duration(held_s)} for which the fault was held"] if held_s else []
     if any(delays.values()):
         excluded.append("the planned delays in restoring power")
@@ -167,7 +167,7 @@ def _outages_by_subject(
     for probe in trusted:
         if one := _probe_outage(probe, injected_at, until):
             other = seen.get(probe.subject, one)
-            last = max(one, other, key=lambda it: (it.upper_s is None, it.back_s))
+            last = max(one, other, key=lambda it: (it.upper_s is None, it.recovery_midpoint_s))
             seen[probe.subject] = Seen(
                 gone_s=min(one.gone_s, other.gone_s),
                 lower_s=last.lower_s,

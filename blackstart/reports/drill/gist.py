@@ -31,7 +31,7 @@ class Gist:
     to_do: tuple[str, ...]
 
 
-def gist_of(recorded: Recorded, summary: Summary) -> Gist:
+def key_points_of(recorded: Recorded, summary: Summary) -> Gist:
     """Return the key points of a drill."""
     took_s, budget = recovery_s(recorded, summary), format_duration(summary.budget_s)
     if took_s is not None and summary.twin:
@@ -110,7 +110,7 @@ def _next_steps(recorded: Recorded, summary: Summary) -> Iterator[str]:
         )
         yield from (
             f"{item.name} [{item.target}]: {item.reason}"
-            for item in summary.of_verdict(summary.verdict)[:MOST]
+            for item in summary.judgements_with(summary.verdict)[:MOST]
             if summary.verdict is not Verdict.PASS
         )
         return
@@ -121,7 +121,7 @@ def _next_steps(recorded: Recorded, summary: Summary) -> Iterator[str]:
     if summary.refused:
         yield from summary.refused
         return
-    wrong = summary.of_verdict(summary.verdict)
+    wrong = summary.judgements_with(summary.verdict)
     for item in wrong[:MOST]:
         yield f"{item.name} [{item.target}]: {item.reason}"
     if len(wrong) > MOST:
@@ -133,3 +133,7 @@ def _next_steps(recorded: Recorded, summary: Summary) -> Iterator[str]:
         yield f"assign an owner and a due date: {assign}"
     elif not summary.plan_only:
         yield "run the drill again, because this one is unproven"
+
+
+# Earlier names, which released versions exported.
+gist_of = key_points_of

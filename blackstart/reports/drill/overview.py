@@ -122,14 +122,14 @@ def _format_verdict_counts(contents: Contents) -> str:
             counts = Counter(item.verdict for item in items)
             ended = ", ".join(f"{counts[it]} {WORDS[it]}" for it in ORDER if counts[it])
             parts.append(f"{len(items)} {noun}{'s' * (len(items) > 1)}: {ended}")
-    left = sum(drill.is_open for drill in contents.every)
+    left = sum(drill.has_open_fault for drill in contents.all_drills)
     return "; ".join([*parts, *([f"FAULTS NOT REVERTED: {left}"] if left else [])])
 
 
 def _sort_worst_first(drills: Iterable[Drill]) -> list[Drill]:
     """Sort drills: unreverted faults first, then by verdict, then newest first."""
     newest_first = list(drills)[::-1]
-    return sorted(newest_first, key=lambda it: (not it.is_open, ORDER.index(it.verdict)))
+    return sorted(newest_first, key=lambda it: (not it.has_open_fault, ORDER.index(it.verdict)))
 
 
 def _add_allure_link(body: Element, allure: Allure) -> None:
@@ -162,11 +162,11 @@ def _add_drill_card(body: Element, drill: Drill, allure: Allure, *, brief: bool)
         paragraph(head, f"{about}: {reason}", "faint")
     else:
         paragraph(head, about, "faint")
-        paragraph(card, reason, "fail" if drill.is_open else "")
+        paragraph(card, reason, "fail" if drill.has_open_fault else "")
     _add_drill_links(head, drill, allure)
     left = card if details.timeline is None else SubElement(card, "div")
     _add_recovery_time(left, details)
-    if summary.score is not None and summary.score.counted:
+    if summary.score is not None and summary.score.scored_count:
         paragraph(left, str(summary.score), "faint")
     if details.timeline is not None:
         right = SubElement(card, "div")

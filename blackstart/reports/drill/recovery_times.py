@@ -83,14 +83,14 @@ class Held:
     seconds: float = 0.0
     blast_radius: Collection[str] = ()
 
-    def for_s(self, subject: Subject) -> float | None:
+    def excluded_seconds(self, subject: Subject) -> float | None:
         """Return the seconds to exclude for a subject; ``None`` outside the blast radius."""
         names = [full_name.partition("/")[2] for full_name in (subject.name, subject.under or "")]
         beside = self.blast_radius and not any(name in self.blast_radius for name in names)
         return None if self.seconds and beside else self.seconds
 
 
-def probes(
+def summarise_probes(
     found: Sequence[Series], injected_at: float | None, seen_until: float
 ) -> tuple[ProbeOutcome, ...]:
     """Summarise each probe's samples, up to the time ``seen_until`` on the drill's clock."""
@@ -134,7 +134,7 @@ def _total_outage_bounds(found: Sequence[Outage]) -> Bounds | None:
     )
 
 
-def guests(
+def guest_recovery_times(
     found: Sequence[Series],
     subjects: Sequence[Subject],
     injected_at: float | None,
@@ -152,7 +152,7 @@ def guests(
             reached.get(subject.name),
             injected_at,
             seen_until,
-            held.for_s(subject),
+            held.excluded_seconds(subject),
         )
         for subject in subjects
         if subject.name.startswith(GUEST)
@@ -231,3 +231,8 @@ def _compare_with_budget(recovery: Bounds | None, budget_s: float) -> tuple[bool
     if recovery.upper_s > budget_s:
         return None, "the recovery time is too close to the budget for a verdict"
     return True, "recovered in time"
+
+
+# Earlier names, which released versions exported.
+probes = summarise_probes
+guests = guest_recovery_times

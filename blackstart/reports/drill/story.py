@@ -18,7 +18,7 @@ from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import RECOVERY, TIMELINE, Recorded, read_directory
 from blackstart.reports.drill.earlier import hold_note
-from blackstart.reports.drill.gist import gist_of
+from blackstart.reports.drill.gist import key_points_of
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import Summary
 from blackstart.safety.journal import FILE_NAME as JOURNAL
@@ -88,10 +88,10 @@ def _judgement_step(item: Judgement) -> Step:
     )
 
 
-def phases(recorded: Recorded) -> list[Step]:
+def allure_phase_steps(recorded: Recorded) -> list[Step]:
     """Return an Allure step for each phase and its journal entries; unfinished is unproven."""
     found: list[Step] = []
-    for entry in recorded.own:
+    for entry in recorded.drill_entries:
         if entry.step == "phase.begin":
             found.append(Step(entry.data["phase"], Verdict.UNPROVEN, began=entry.wall))
             found[-1].message = "the journal does not record the end of this phase"
@@ -106,8 +106,8 @@ def phases(recorded: Recorded) -> list[Step]:
             )
             found[-1].steps.append(line)
     for step in found:
-        step.ended = step.ended or recorded.last.wall
-    return [*found, *_recover_steps(recorded.roll_back)]
+        step.ended = step.ended or recorded.last_drill_entry.wall
+    return [*found, *_recover_steps(recorded.recover_entries)]
 
 
 def _recover_steps(entries: tuple[Entry, ...]) -> list[Step]:
@@ -155,7 +155,7 @@ def list_attachments(directory: Path) -> list[Exhibit]:
     ]
 
 
-def differences(summary: Summary) -> str | None:
+def differences_as_csv(summary: Summary) -> str | None:
     """Return the differences after a drill as CSV; ``None`` if the site was not compared."""
     if not summary.compared:
         return None
@@ -167,10 +167,10 @@ def differences(summary: Summary) -> str | None:
     return text.getvalue()
 
 
-def description(summary: Summary, directory: Path) -> str:
+def html_description(summary: Summary, directory: Path) -> str:
     """Return a drill's description for Allure, as HTML with embedded charts."""
     recorded = read_directory(directory)
-    gist = gist_of(recorded, summary)
+    gist = key_points_of(recorded, summary)
     held = f"; {summary.reason}" if summary.verdict is Verdict.PASS else ""
     is_real = summary.kind is SiteKind.REAL
     mark = "" if is_real else f" {summary.kind.upper()}, the real site was not tested"
@@ -199,3 +199,9 @@ def description(summary: Summary, directory: Path) -> str:
         if parts:
             text.append(f"<p><b>{title}</b>: {escape('; '.join(parts))}</p>")
     return "\n".join(text)
+
+
+# Earlier names, which released versions exported.
+phases = allure_phase_steps
+differences = differences_as_csv
+description = html_description

@@ -28,8 +28,8 @@ from blackstart.reports.drill.recovery_times import (
     GuestRecovery,
     Held,
     ProbeOutcome,
-    guests,
-    probes,
+    guest_recovery_times,
+    summarise_probes,
 )
 from blackstart.safety.guards.base import IN_MEMORY
 from blackstart.safety.open_faults import open_plans_in
@@ -157,11 +157,11 @@ class Summary(Record):
         return SiteKind.SIMULATED if self.simulated else SiteKind.REAL
 
     @property
-    def begun(self) -> str:
+    def formatted_start_time(self) -> str:
         """The start time for display, such as ``2026-01-01 00:00:00 UTC``."""
         return self.started.replace("T", " ").replace("+00:00", " UTC")
 
-    def of_verdict(self, verdict: Verdict) -> tuple[Judgement, ...]:
+    def judgements_with(self, verdict: Verdict) -> tuple[Judgement, ...]:
         """Return the judgements that have the given verdict."""
         return tuple(item for item in self.invariants if item.verdict is verdict)
 
@@ -187,14 +187,20 @@ def stored_summary(directory: Path) -> Summary:
 
 def summary_of(recorded: Recorded) -> Summary:
     """Summarise a drill whose directory has already been read."""
-    begin, last = recorded.begin, recorded.last
-    injected_at = recorded.at("fault.injecting") or recorded.at("fault.injected")
+    begin, last = recorded.begin_entry, recorded.last_drill_entry
+    injected_at = recorded.time_of_step("fault.injecting") or recorded.time_of_step(
+        "fault.injected"
+    )
     seen_until = _probes_stopped_at(recorded)
-    outcomes = probes(recorded.series, injected_at, seen_until)
+    outcomes = summarise_probes(recorded.series, injected_at, seen_until)
     open_now = open_plans_in(recorded.journal)
-    plan = recorded.first("fault.planned").get("plan", {})
-    held = Held(recorded.first("fault.held").get("withheld_s", 0.0), plan.get("blast_radius", ()))
-    recoveries = guests(recorded.series, recorded.subjects, injected_at, seen_until, held)
+    plan = recorded.first_entry_data("fault.planned").get("plan", {})
+    held = Held(
+        recorded.first_entry_data("fault.held").get("withheld_s", 0.0), plan.get("blast_radius", ())
+    )
+    recoveries = guest_recovery_times(
+        recorded.series, recorded.subjects, injected_at, seen_until, held
+    )
     if recorded.kind is SiteKind.TWIN:
         recoveries = tuple(map(_without_budget_verdict, recoveries))
     return Summary(
@@ -210,14 +216,14 @@ def summary_of(recorded: Recorded) -> Summary:
         began_at=begin.at,
         duration_s=round(last.at - begin.at, 3),
         budget_s=begin.data["budget_s"],
-        complete=recorded.end is not None,
+        complete=recorded.end_entry is not None,
         plan_only=_is_plan_only(recorded),
         refused=_refusal_reasons(recorded),
-        proof=recorded.first("fault.active", "fault.inactive").get("proof"),
+        proof=recorded.first_entry_data("fault.active", "fault.inactive").get("proof"),
         marks=Marks(
             injected_at=injected_at,
-            active_at=recorded.at("fault.active"),
-            reverted_at=recorded.at("fault.revert-proven"),
+            active_at=recorded.time_of_step("fault.active"),
+            reverted_at=recorded.time_of_step("fault.revert-proven"),
             recovered_at=_last_recovery_time(outcomes),
         ),
         phases=_read_phases(recorded),
@@ -233,9 +239,11 @@ def summary_of(recorded: Recorded) -> Summary:
         simulated=recorded.kind is SiteKind.SIMULATED,
         twin=recorded.kind is SiteKind.TWIN,
         not_permitted=_refusals_waived_in_simulation(recorded),
-        stop_s=recorded.first("fault.stopped").get("stop_s"),
-        forecast=_validate_or_none(Forecast, recorded.first(STEP)),
-        score=_validate_or_none(Score, {"returns": recorded.first(SCORED).get("returns")}),
+        stop_s=recorded.first_entry_data("fault.stopped").get("stop_s"),
+        forecast=_validate_or_none(Forecast, recorded.first_entry_data(STEP)),
+        score=_validate_or_none(
+            Score, {"returns": recorded.first_entry_data(SCORED).get("returns")}
+        ),
     )
 
 
@@ -268,13 +276,13 @@ def write_summary(directory: Path, summary: Summary | None = None) -> None:
 def _probes_stopped_at(recorded: Recorded) -> float:
     """Return when the probes stopped: at the start of the ``judge`` phase, or the drill's end."""
     judged = [span.began_at for span in _read_phases(recorded) if span.phase == "judge"]
-    return judged[0] if judged else recorded.last.at
+    return judged[0] if judged else recorded.last_drill_entry.at
 
 
 def _read_phases(recorded: Recorded) -> tuple[Phase, ...]:
     open_phases: dict[str, float] = {}
     found: list[Phase] = []
-    for entry in recorded.own:
+    for entry in recorded.drill_entries:
         if entry.step == "phase.begin":
             open_phases[entry.data["phase"]] = entry.at
         elif entry.step == "phase.end":
@@ -286,7 +294,7 @@ def _read_phases(recorded: Recorded) -> tuple[Phase, ...]:
 
 
 def _refusal_reasons(recorded: Recorded) -> tuple[str, ...]:
-    return tuple(recorded.end.data.get("refused", ())) if recorded.end else ()
+    return tuple(recorded.end_entry.data.get("refused", ())) if recorded.end_entry else ()
 
 
 def _refusals_waived_in_simulation(recorded: Recorded) -> tuple[str, ...]:
@@ -296,16 +304,16 @@ def _refusals_waived_in_simulation(recorded: Recorded) -> tuple[str, ...]:
 
 
 def _is_plan_only(recorded: Recorded) -> bool:
-    return bool(recorded.end and recorded.end.data.get("plan_only"))
+    return bool(recorded.end_entry and recorded.end_entry.data.get("plan_only"))
 
 
 def _drill_verdict(recorded: Recorded) -> Verdict:
-    end = recorded.end
+    end = recorded.end_entry
     return Verdict.UNPROVEN if end is None else Verdict(end.data["verdict"])
 
 
 def _explain_verdict(recorded: Recorded) -> str:
-    if recorded.end is None:
+    if recorded.end_entry is None:
         return _describe_interruption(recorded)
     refused = _refusal_reasons(recorded)
     if refused:
@@ -325,12 +333,13 @@ def _explain_verdict(recorded: Recorded) -> str:
 def _describe_interruption(recorded: Recorded) -> str:
     unfinished = [span.phase for span in _read_phases(recorded) if span.ended_at is None]
     where = f"in phase {unfinished[-1]}, " if unfinished else ""
-    text = f"the drill did not finish: its journal stops {where}after step {recorded.last.step}"
+    last_step = recorded.last_drill_entry.step
+    text = f"the drill did not finish: its journal stops {where}after step {last_step}"
     if recorded.journal.torn:
         text += ", in an incomplete line"
     if open_plans_in(recorded.journal):
         text += "; the fault may not have been reverted"
-    elif recorded.roll_back:
+    elif recorded.recover_entries:
         text += "; blackstart recover reverted the fault later"
     failed = worst(item.verdict for item in recorded.judgements) is Verdict.FAIL
     return text + ("; an invariant had already failed" if failed else "")
@@ -354,7 +363,7 @@ def _non_volatile_changes(recorded: Recorded) -> tuple[Change, ...]:
 
 
 def _drill_environment(recorded: Recorded) -> dict[str, str]:
-    given: dict[str, Any] = recorded.begin.data.get("environment", {})
+    given: dict[str, Any] = recorded.begin_entry.data.get("environment", {})
     hosts = recorded.facts_before.hosts if recorded.facts_before else {}
     kernels = {
         f"kernel of {name}": facts.kernel.value

@@ -64,7 +64,10 @@ def lines(summary: Summary, directory: Path) -> Iterator[Line]:
     yield Line(summary.verdict.upper(), summary.kind.prefix + headline, brief=True)
     injected = summary.marks.injected_at is not None
     fault = f"{summary.fault} {', '.join(summary.targets)}"
-    yield Line("fault", f"{fault}{', not injected' * (not injected)}; started {summary.begun}")
+    yield Line(
+        "fault",
+        f"{fault}{', not injected' * (not injected)}; started {summary.formatted_start_time}",
+    )
     if injected:
         effect = "confirmed" if summary.marks.active_at is not None else "not confirmed"
         yield Line("effect", f"{effect}: {summary.proof or 'no evidence was recorded'}")
@@ -104,8 +107,8 @@ def _describe_outcome(summary: Summary) -> str:
         return "the drill was refused, and nothing was changed"
     if not summary.complete or not summary.invariants:
         return summary.reason
-    failed = len(summary.of_verdict(Verdict.FAIL))
-    unproven = len(summary.of_verdict(Verdict.UNPROVEN))
+    failed = len(summary.judgements_with(Verdict.FAIL))
+    unproven = len(summary.judgements_with(Verdict.UNPROVEN))
     parts = [f"{failed} failed"] * bool(failed) + [f"{unproven} unproven"] * bool(unproven)
     return f"{', '.join(parts) or 'none proven'} of {total}"
 
@@ -116,7 +119,7 @@ def _problem_lines(summary: Summary) -> Iterator[Line]:
         yield Line("refused", reason, cause=reason)
     if (more := len(summary.refused) - MOST_BLOCKERS) > 0:
         yield Line("", f"... and {count(more, 'more refusal')}; see summary.json")
-    wrong = [*summary.of_verdict(Verdict.FAIL), *summary.of_verdict(Verdict.UNPROVEN)]
+    wrong = [*summary.judgements_with(Verdict.FAIL), *summary.judgements_with(Verdict.UNPROVEN)]
     by_reason: dict[tuple[Verdict, str], list[str]] = {}
     for item in wrong[:MOST_BLOCKERS]:
         by_reason.setdefault((item.verdict, item.reason), []).append(f"{item.name} [{item.target}]")
@@ -139,7 +142,7 @@ def _passed_lines(summary: Summary) -> Iterator[Line]:
     """Yield a line with the invariants that passed for all of their targets, if there are any."""
     wrong = {item.name for item in summary.invariants if item.verdict is not Verdict.PASS}
     counts: dict[str, int] = {}
-    for item in summary.of_verdict(Verdict.PASS):
+    for item in summary.judgements_with(Verdict.PASS):
         if item.name not in wrong:
             counts[item.name] = counts.get(item.name, 0) + 1
     if counts:

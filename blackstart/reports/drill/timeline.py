@@ -49,10 +49,12 @@ def figure_of(recorded: Recorded, summary: Summary, rows: Sequence[Row]) -> Figu
         left=0.175, right=0.855, top=1 - 1.05 / height_in, bottom=0.95 / height_in
     )
     axes = figure.add_subplot()
-    end = max([span.ended_at or recorded.last.at for span in summary.phases], default=zero)
+    end = max(
+        [span.ended_at or recorded.last_drill_entry.at for span in summary.phases], default=zero
+    )
     axes.set_xlim(summary.began_at - zero, end - zero)
     axes.set_ylim(len(rows) - 0.4, -0.6)
-    _draw_phases(axes, summary, zero, recorded.last.at)
+    _draw_phases(axes, summary, zero, recorded.last_drill_entry.at)
     outcomes = {outcome.probe: outcome for outcome in summary.probes}
     for index, row in enumerate(rows):
         _draw_probe_row(axes, index, row, outcomes[row.series.probe], zero)
@@ -214,7 +216,7 @@ def _draw_title_and_legend(figure: Figure, axes: Axes, summary: Summary, height_
     figure.text(
         0.012,
         1 - 0.52 / height_in,
-        f"site {summary.site}, started {summary.begun}; "
+        f"site {summary.site}, started {summary.formatted_start_time}; "
         "on the right: the total outage after the injection (upper bound)",
         fontsize=8.5,
         color=style.FAINT,

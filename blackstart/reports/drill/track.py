@@ -40,12 +40,12 @@ def order_timeline_rows(found: Sequence[Series], subjects: Sequence[Subject]) ->
         children.setdefault(carrier, []).append(subject.name)
     ordered: list[tuple[str, int]] = []
 
-    def descend(carrier: str | None, depth: int) -> None:
+    def append_children(carrier: str | None, depth: int) -> None:
         for name in children.get(carrier, []):
             ordered.append((name, depth))
-            descend(name, depth + 1)
+            append_children(name, depth + 1)
 
-    descend(None, 0)
+    append_children(None, 0)
     undeclared = sorted({series.subject for series in found} - declared)
     ordered += [(name, 0) for name in undeclared]
     return tuple(
@@ -114,7 +114,7 @@ class Scale:
     ended: float
     zero: float
 
-    def x(self, at: float) -> float:
+    def x_position(self, at: float) -> float:
         """Return the x coordinate of a time in a row's SVG."""
         share = (at - self.began) / (self.ended - self.began)
         return round(WIDTH * min(max(share, 0.0), 1.0), 1)
@@ -158,7 +158,7 @@ def timeline_of(recorded: Recorded, summary: Summary) -> Timeline | None:
     phases = [span for span in summary.phases if span.phase not in OUTSIDE]
     if not phases:
         return None
-    last_at = recorded.last.at
+    last_at = recorded.last_drill_entry.at
     spans = tuple(Bar(it.phase, it.began_at, it.ended_at or last_at) for it in phases)
     began, injected_at = spans[0].began, summary.marks.injected_at
     ended = max(began + 1.0, *(span.ended for span in spans))
@@ -254,8 +254,10 @@ def _add_phase_header(cell: Element, given: Timeline) -> None:
     """Add the names of the phases to the table's header, where there is room for them."""
     held = SubElement(cell, "div", {"class": "phases"})
     for number, span in enumerate(given.phases):
-        width = given.scale.x(span.ended) - given.scale.x(span.began)
-        place = f"left:{_css_percent(given.scale.x(span.began))};width:{_css_percent(width)}"
+        width = given.scale.x_position(span.ended) - given.scale.x_position(span.began)
+        place = (
+            f"left:{_css_percent(given.scale.x_position(span.began))};width:{_css_percent(width)}"
+        )
         shown = SubElement(held, "span", {"class": BANDS[number % 2], "style": place})
         SubElement(shown, "b").text = span.kind
 
@@ -271,15 +273,15 @@ def _add_lane_svg(cell: Element, given: Timeline, lane: Lane) -> None:
         _add_bar_rect(drawn, given.scale, span._replace(kind=BANDS[1]))
     for bar in lane.bars:
         _add_bar_rect(drawn, given.scale, bar)
-    at = f"{given.scale.x(given.scale.zero):g}"
+    at = f"{given.scale.x_position(given.scale.zero):g}"
     SubElement(drawn, "line", {"x1": at, "x2": at, "y1": "0", "y2": f"{HEIGHT}"})
 
 
 def _add_bar_rect(drawn: Element, scale: Scale, bar: Bar) -> None:
     height = HEIGHTS[bar.kind]
-    began = scale.x(bar.began)
+    began = scale.x_position(bar.began)
     place = {"x": began, "y": (HEIGHT - height) / 2, "height": height}
-    place["width"] = max(round(scale.x(bar.ended) - began, 1), 0.0)
+    place["width"] = max(round(scale.x_position(bar.ended) - began, 1), 0.0)
     SubElement(drawn, "rect", {"class": bar.kind, **{key: f"{it:g}" for key, it in place.items()}})
 
 
@@ -291,6 +293,6 @@ def _add_time_axis(cell: Element, scale: Scale) -> None:
     unit_s, unit = next(it for it in UNITS if step_s % it[0] == 0)
     for number in range(int(room_s / step_s) + 1):
         at = scale.zero + number * step_s
-        if scale.x(at) <= WIDTH * LAST_TICK:
-            shown = SubElement(held, "span", style=f"left:{_css_percent(scale.x(at))}")
+        if scale.x_position(at) <= WIDTH * LAST_TICK:
+            shown = SubElement(held, "span", style=f"left:{_css_percent(scale.x_position(at))}")
             shown.text = f"{number * step_s // unit_s}{unit}" if number else "0"

@@ -206,7 +206,7 @@ def unzip(file: Path) -> Mapping[str, bytes]:
     return files
 
 
-def check(files: Mapping[str, bytes]) -> Manifest:
+def verify_pack(files: Mapping[str, bytes]) -> Manifest:
     """Verify a pack's checksums, chain and summary; return its manifest or raise ``Unproven``."""
     manifest = _parse_manifest(files)
     held = {
@@ -244,7 +244,7 @@ def check(files: Mapping[str, bytes]) -> Manifest:
 
 
 def is_of_twin_drill(files: Mapping[str, bytes]) -> bool:
-    """Return whether a pack that has passed ``check`` is that of a twin drill."""
+    """Return whether a pack that has passed ``verify_pack`` is that of a twin drill."""
     return bool(json.loads(files[f"{DRILL}{SUMMARY}"]).get("twin"))
 
 
@@ -301,7 +301,9 @@ def sign(content: bytes, key: Path) -> bytes:
     return done.stdout
 
 
-def signer(content: bytes, signature: bytes, signers: Path, at: datetime | None = None) -> str:
+def verify_signature(
+    content: bytes, signature: bytes, signers: Path, at: datetime | None = None
+) -> str:
     """Verify a signature, and return the signer's name in the allowed signers file.
 
     The key must have been valid at the time ``at``, by default now. Raises ``Unproven``.
@@ -357,3 +359,8 @@ def _run_ssh_keygen(
 def _last_line(said: bytes) -> str:
     lines = said.decode(errors="replace").strip().splitlines()
     return lines[-1] if lines else "no reason given"
+
+
+# Earlier names, which released versions exported.
+check = verify_pack
+signer = verify_signature

@@ -15,7 +15,7 @@ from blackstart.model.site_kind import TWIN_LIMITS
 from blackstart.reports.drill import track
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.earlier import hold_note
-from blackstart.reports.drill.gist import gist_of
+from blackstart.reports.drill.gist import key_points_of
 from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import Summary
 from blackstart.reports.findings.deficiency import Deficiency
@@ -115,9 +115,9 @@ def page(
 
 def _add_verdict_section(body: Element, recorded: Recorded, summary: Summary) -> None:
     """Add the top of the page: the verdict, its cause, the recovery time, and what to do."""
-    gist = gist_of(recorded, summary)
+    gist = key_points_of(recorded, summary)
     title = f"{summary.scenario} on {summary.site}"
-    headline(body, "h1", summary.verdict, title, recorded.marks)
+    headline(body, "h1", summary.verdict, title, recorded.verdict_qualifiers)
     paragraph(body, gist.cause)
     if summary.twin:
         paragraph(body, f"The real site was not tested. {TWIN_LIMITS}")
@@ -133,8 +133,11 @@ def _add_verdict_section(body: Element, recorded: Recorded, summary: Summary) ->
 
 def _scope_rows(recorded: Recorded, summary: Summary, standing: str) -> Iterable[Row]:
     yield "fault", f"{summary.fault} of {', '.join(summary.targets)}"
-    yield "started", f"{summary.begun}, ran for {format_duration(summary.duration_s)}"
-    begin = recorded.begin.data
+    yield (
+        "started",
+        f"{summary.formatted_start_time}, ran for {format_duration(summary.duration_s)}",
+    )
+    begin = recorded.begin_entry.data
     yield (
         "run by" if summary.twin else "armed by",
         f"{begin.get('by', 'not recorded')}{', unattended' * bool(begin.get('unattended'))}",

@@ -43,12 +43,12 @@ class Book(Record):
     findings: tuple[Deficiency, ...] = ()
 
     @property
-    def open(self) -> tuple[Deficiency, ...]:
+    def open_findings(self) -> tuple[Deficiency, ...]:
         """The findings that no later run has shown to be fixed."""
         return tuple(item for item in self.findings if item.closed is None)
 
 
-def file_of(drills: Path, site: str) -> Path:
+def findings_file(drills: Path, site: str) -> Path:
     """Return the path of a site's findings file, in ``findings`` beside the drills directory."""
     return drills.absolute().parent / "findings" / f"{site}.json"
 
@@ -71,7 +71,7 @@ def read(file: Path) -> Book:
         ) from error
 
 
-def change(file: Path, act: Callable[[Book], Book]) -> Book:
+def update_under_lock(file: Path, act: Callable[[Book], Book]) -> Book:
     """Apply ``act`` to the stored findings and save the result, while holding the file's lock.
 
     Raises ``OSError``, or ``UsageError`` if the file is damaged or stays locked.
@@ -104,9 +104,9 @@ def with_new_runs(book: Book, drills: Path, verified: Run | None = None) -> Book
     return book.model_copy(update=changes)
 
 
-def current(drills: Path, site: str) -> Book:
+def load_current_findings(drills: Path, site: str) -> Book:
     """Return a site's findings including its latest drills, without writing anything."""
-    return with_new_runs(read(file_of(drills, site)), drills)
+    return with_new_runs(read(findings_file(drills, site)), drills)
 
 
 @contextmanager
@@ -125,3 +125,9 @@ def _exclusive_lock(lock: Path) -> Iterator[None]:
                     raise UsageError(f"{lock.with_suffix('.json')}: {said}") from None
                 time.sleep(LOOK_S)
         yield
+
+
+# Earlier names, which released versions exported.
+file_of = findings_file
+change = update_under_lock
+current = load_current_findings

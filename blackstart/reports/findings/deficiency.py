@@ -78,7 +78,7 @@ class Deficiency(Record):
         """Whether a twin drill found the problem."""
         return self.source.endswith(ON_TWINS)
 
-    def set_aside(self, inventory: Inventory, today: date) -> str:
+    def acceptance_reason(self, inventory: Inventory, today: date) -> str:
         """Return the inventory's reason to accept the finding or call it not applicable."""
         if self.source != VERIFY:
             return ""
@@ -92,7 +92,7 @@ class Deficiency(Record):
     def is_overdue(self, inventory: Inventory, today: date) -> bool:
         """Return whether the finding is open past its due date, and not accepted."""
         late = self.closed is None and self.due is not None and self.due < today
-        return late and not self.set_aside(inventory, today)
+        return late and not self.acceptance_reason(inventory, today)
 
 
 @dataclass(frozen=True, slots=True)

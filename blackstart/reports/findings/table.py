@@ -22,16 +22,16 @@ MOST = 5
 """The number of overdue findings that a message lists; the rest are counted."""
 
 
-def critical(book: Book, inventory: Inventory, today: date) -> tuple[Deficiency, ...]:
+def open_critical_findings(book: Book, inventory: Inventory, today: date) -> tuple[Deficiency, ...]:
     """Return the open critical findings that the inventory does not accept."""
     return tuple(
         item
-        for item in book.open
-        if item.severity is Severity.CRITICAL and not item.set_aside(inventory, today)
+        for item in book.open_findings
+        if item.severity is Severity.CRITICAL and not item.acceptance_reason(inventory, today)
     )
 
 
-def overdue(book: Book, inventory: Inventory, today: date) -> tuple[Deficiency, ...]:
+def overdue_findings(book: Book, inventory: Inventory, today: date) -> tuple[Deficiency, ...]:
     """Return the findings that are past their due date, the longest overdue first."""
     late = [item for item in book.findings if item.is_overdue(inventory, today)]
     return tuple(sorted(late, key=lambda item: (item.due or today, item.name)))
@@ -42,19 +42,19 @@ def describe_overdue_finding(item: Deficiency) -> str:
     return f"{item.name}: {item.owner or 'no owner'}, due {item.due}"
 
 
-def shortened(lines: Sequence[str]) -> tuple[str, ...]:
+def truncate_lines(lines: Sequence[str]) -> tuple[str, ...]:
     """Return the first five lines, and a count of the rest."""
     return (*lines[:MOST], *[f"{len(lines) - MOST} more"] * (len(lines) > MOST))
 
 
 def verdict(book: Book, inventory: Inventory, today: date) -> Verdict:
     """Return fail if a finding is overdue, and unproven before the first drill or ``verify``."""
-    if overdue(book, inventory, today):
+    if overdue_findings(book, inventory, today):
         return Verdict.FAIL
     return Verdict.PASS if book.verified or book.drills or book.findings else Verdict.UNPROVEN
 
 
-def document(book: Book, inventory: Inventory, today: date) -> Mapping[str, Any]:
+def findings_as_json(book: Book, inventory: Inventory, today: date) -> Mapping[str, Any]:
     """Return the findings as plain data, closed ones included; times are ISO 8601."""
     return {
         "site": book.site,
@@ -64,7 +64,7 @@ def document(book: Book, inventory: Inventory, today: date) -> Mapping[str, Any]
                 "id": item.id,
                 **item.model_dump(mode="json"),
                 "overdue": item.is_overdue(inventory, today),
-                "set_aside": item.set_aside(inventory, today),
+                "set_aside": item.acceptance_reason(inventory, today),
             }
             for item in book.findings
         ],
@@ -80,7 +80,7 @@ def urgent_first(
             findings,
             key=lambda item: (
                 item.closed is not None,
-                bool(item.set_aside(inventory, today)),
+                bool(item.acceptance_reason(inventory, today)),
                 item.severity is not Severity.CRITICAL,
                 item.due or date.max,
                 item.name,
@@ -89,7 +89,7 @@ def urgent_first(
     )
 
 
-def show(
+def print_findings(
     console: Console, book: Book, inventory: Inventory, today: date, *, everything: bool
 ) -> None:
     """Print the open findings, the most urgent first; with ``everything`` also closed ones."""
@@ -97,19 +97,19 @@ def show(
     headline = Text(word, style=COLOURS[colour])
     counted = _format_finding_counts(book, inventory, today)
     console.print(Text.assemble(headline, f"  findings of {book.site}: {counted}"))
-    shown = urgent_first(book.findings if everything else book.open, inventory, today)
+    shown = urgent_first(book.findings if everything else book.open_findings, inventory, today)
     if shown:
         console.print(_build_findings_table(shown, inventory, today))
 
 
 def _worst_state(book: Book, inventory: Inventory, today: date) -> tuple[str, Verdict]:
     """Return the headline word for a site's findings, and the verdict that sets its colour."""
-    if critical(book, inventory, today):
+    if open_critical_findings(book, inventory, today):
         return "CRITICAL", Verdict.FAIL
     found = verdict(book, inventory, today)
     if found is not Verdict.PASS:
         return "OVERDUE" if found is Verdict.FAIL else "UNPROVEN", found
-    if any(not item.set_aside(inventory, today) for item in book.open):
+    if any(not item.acceptance_reason(inventory, today) for item in book.open_findings):
         return "ON TIME", Verdict.UNPROVEN  # the same word, but not in green
     return "ON TIME", Verdict.PASS
 
@@ -117,15 +117,15 @@ def _worst_state(book: Book, inventory: Inventory, today: date) -> tuple[str, Ve
 def _format_finding_counts(book: Book, inventory: Inventory, today: date) -> str:
     if verdict(book, inventory, today) is Verdict.UNPROVEN:
         return f"nothing has been checked yet; start with: {command_line('verify')}"
-    active = [item for item in book.open if not item.set_aside(inventory, today)]
+    active = [item for item in book.open_findings if not item.acceptance_reason(inventory, today)]
     counts = {
-        "critical": len(critical(book, inventory, today)),
-        "overdue": len(overdue(book, inventory, today)),
-        "accepted": len(book.open) - len(active),
+        "critical": len(open_critical_findings(book, inventory, today)),
+        "overdue": len(overdue_findings(book, inventory, today)),
+        "accepted": len(book.open_findings) - len(active),
         "without an owner": sum(not item.owner for item in active),
     }
     parts = (f"{count} {label}" for label, count in counts.items() if count)
-    return ", ".join([f"{len(book.open)} open", *parts])
+    return ", ".join([f"{len(book.open_findings)} open", *parts])
 
 
 def _build_findings_table(shown: Iterable[Deficiency], inventory: Inventory, today: date) -> Table:
@@ -150,4 +150,11 @@ def _describe_finding(item: Deficiency, inventory: Inventory, today: date) -> st
     """Return a finding's problem; if it is closed or accepted, say when or why instead."""
     if item.closed is not None:
         return f"closed {item.closed:%Y-%m-%d} by {item.closed_by}"
-    return item.set_aside(inventory, today) or item.problem
+    return item.acceptance_reason(inventory, today) or item.problem
+
+
+# Earlier names, which released versions exported.
+overdue = overdue_findings
+shortened = truncate_lines
+document = findings_as_json
+show = print_findings

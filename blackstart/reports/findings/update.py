@@ -10,9 +10,9 @@ from pathlib import Path
 
 from blackstart.errors import BlackstartError
 from blackstart.model.inventory import Inventory
-from blackstart.reports.findings.book import change, file_of, with_new_runs
+from blackstart.reports.findings.book import findings_file, update_under_lock, with_new_runs
 from blackstart.reports.findings.deficiency import Run
-from blackstart.reports.findings.table import describe_overdue_finding, overdue
+from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
 
 
 def save_findings(
@@ -20,9 +20,9 @@ def save_findings(
 ) -> tuple[tuple[str, ...], str]:
     """Update the site's findings file; return the overdue findings and any error message."""
     try:
-        file = file_of(drills, inventory.site)
-        book = change(file, lambda before: with_new_runs(before, drills, verified))
+        file = findings_file(drills, inventory.site)
+        book = update_under_lock(file, lambda before: with_new_runs(before, drills, verified))
     except (BlackstartError, OSError) as error:
         return (), f"the findings could not be saved: {error}"
-    late = overdue(book, inventory, datetime.now(UTC).date())
+    late = overdue_findings(book, inventory, datetime.now(UTC).date())
     return tuple(map(describe_overdue_finding, late)), ""

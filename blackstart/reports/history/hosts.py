@@ -33,7 +33,7 @@ class Host:
     results: Mapping[Method, HostResult]
 
     @property
-    def method(self) -> Method | None:
+    def deciding_test_method(self) -> Method | None:
         """The test method whose result is shown as the host's state; ``None`` if it is untested.
 
         A failure counts until the same method passes. Without a failure, the strongest method that
@@ -52,7 +52,7 @@ class Host:
     @property
     def result(self) -> HostResult | None:
         """The result of the deciding method."""
-        method = self.method
+        method = self.deciding_test_method
         return self.results[method] if method else None
 
     @property
@@ -69,14 +69,14 @@ def hosts_of(inventory: Inventory, history: History, verified: Verifications) ->
         booted = [verified.twins[name]] if name in verified.twins else []
         results = {
             Method.CHECKS: verified.checks.get(name),
-            Method.TWIN: _decisive([*booted, *_twin_drill_results(name, history)]),
-            Method.DRILL: _decisive(_drill_results(name, history)),
+            Method.TWIN: _latest_failure_or_result([*booted, *_twin_drill_results(name, history)]),
+            Method.DRILL: _latest_failure_or_result(_drill_results(name, history)),
         }
         hosts.append(Host(name, {method: it for method, it in results.items() if it is not None}))
     return tuple(sorted(hosts, key=lambda host: WORST_FIRST.index(host.verdict)))
 
 
-def _decisive(results: Iterable[HostResult]) -> HostResult | None:
+def _latest_failure_or_result(results: Iterable[HostResult]) -> HostResult | None:
     """Return the latest failure, or else the latest result."""
     return max(results, key=lambda it: (it.verdict is Verdict.FAIL, it.at), default=None)
 
@@ -84,7 +84,7 @@ def _decisive(results: Iterable[HostResult]) -> HostResult | None:
 def _twin_drill_results(host: str, history: History) -> Iterator[HostResult]:
     """Yield the result of each scenario that rebooted the host's twin, and passed or failed."""
     for line in history.twins:
-        attempt = line.decided
+        attempt = line.newest_decided_drill
         if not kind_of(line.fault).reboots or host not in attempt.hosts:
             continue
         title = drill_title(line.scenario, line.targets) + ON_TWINS

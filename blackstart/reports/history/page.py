@@ -28,7 +28,7 @@ from blackstart.reports.history.table import (
     FLAKY,
     forecast_accuracy,
     forecast_warnings,
-    result,
+    latest_result_word,
     slower_recoveries,
     undrilled_faults,
 )
@@ -83,7 +83,7 @@ def page(sites: Sequence[Status], now: datetime) -> str:
     return serialise_page(root)
 
 
-def age(then: datetime, now: datetime) -> str:
+def format_age(then: datetime, now: datetime) -> str:
     """Return how long ago something happened, in its largest unit."""
     seconds = (now - then).total_seconds()
     if seconds < -60:  # a smaller difference is clock skew
@@ -139,21 +139,23 @@ def _add_host_tile(parent: Element, host: Host, now: datetime) -> None:
     tile = _add_element(parent, "div", "card tile", verdict=host.verdict)
     _add_element(tile, "h2", text=host.name)
     decisive = host.result
-    state = STATES.get((host.method, host.verdict), "Unproven")
+    state = STATES.get((host.deciding_test_method, host.verdict), "Unproven")
     if decisive is not None and decisive.power_cut_only:
         state = "Not safe in a power cut"
     _add_element(tile, "p", "state", state)
     reason = decisive.reason if decisive else ""
-    paragraph(tile, _truncate_reason(reason) or LIMITS.get(host.method, ""), "faint")
+    paragraph(tile, _truncate_reason(reason) or LIMITS.get(host.deciding_test_method, ""), "faint")
     methods = _add_element(tile, "dl", "methods")
     for method in Method:
         found = host.results.get(method)
-        kind = "decides" if method is host.method else ""
+        kind = "decides" if method is host.deciding_test_method else ""
         cell = _add_element(methods, "div", kind, verdict=found.verdict if found else NONE)
         _add_element(cell, "dt", text=method.capitalize())
         _add_element(cell, "dd", text=found.verdict.value if found else "not run")
         if found is not None:
-            _add_element(cell, "dd", text=age(found.at, now)).set("title", _format_minute(found.at))
+            _add_element(cell, "dd", text=format_age(found.at, now)).set(
+                "title", _format_minute(found.at)
+            )
 
 
 def _add_history_section(parent: Element, site: Status, now: datetime) -> None:
@@ -203,16 +205,24 @@ def _add_verdict_strip(parent: Element, results: Sequence[tuple[str, str]]) -> N
 
 
 def _add_verify_row(parent: Element, runs: Sequence[Verification], now: datetime) -> None:
-    def scope(run: Verification) -> str:
+    def describe_scope(run: Verification) -> str:
         method = "checks and twin" if run.twin else "checks"
         return f"{method}, for {operation_title(run.act)}" if run.act else method
 
     last = runs[-1]
     row = _add_history_row(
-        parent, last.verdict, last.decision, "Verify", f"{age(last.at, now)}; {scope(last)}"
+        parent,
+        last.verdict,
+        last.decision,
+        "Verify",
+        f"{format_age(last.at, now)}; {describe_scope(last)}",
     )
     _add_verdict_strip(
-        row, [(it.verdict, f"{_format_minute(it.at)}: {it.decision}; {scope(it)}") for it in runs]
+        row,
+        [
+            (it.verdict, f"{_format_minute(it.at)}: {it.decision}; {describe_scope(it)}")
+            for it in runs
+        ],
     )
     if last.reason:
         paragraph(row, _truncate_reason(last.reason))
@@ -221,12 +231,18 @@ def _add_verify_row(parent: Element, runs: Sequence[Verification], now: datetime
 def _add_drill_row(
     parent: Element, site: Status, line: Line, now: datetime, *, twin: bool = False
 ) -> None:
-    last = line.last
+    last = line.newest_drill
     title = drill_title(line.scenario, line.targets) + " (simulated)" * last.simulated
-    subtitle = age(last.started, now)
+    subtitle = format_age(last.started, now)
     if last.verdict is not Verdict.PASS:
-        subtitle += f"; last passed {age(line.proven, now)}" if line.proven else "; never passed"
-    row = _add_history_row(parent, line.verdict, result(line), title + ON_TWINS * twin, subtitle)
+        subtitle += (
+            f"; last passed {format_age(line.last_passed_at, now)}"
+            if line.last_passed_at
+            else "; never passed"
+        )
+    row = _add_history_row(
+        parent, line.verdict, latest_result_word(line), title + ON_TWINS * twin, subtitle
+    )
     row[0].set("title", line.scenario)
     _add_verdict_strip(row, [(it.verdict, _attempt_tooltip(it)) for it in line.attempts])
     if twin:
@@ -262,8 +278,8 @@ def _add_recovery_time(parent: Element, attempt: Attempt) -> None:
 
 
 def _drill_row_notes(site: Status, line: Line) -> Iterator[str]:
-    if line.last.verdict is not Verdict.PASS:
-        yield _root_cause_of(site, line.last)
+    if line.newest_drill.verdict is not Verdict.PASS:
+        yield _root_cause_of(site, line.newest_drill)
     yield from slower_recoveries(line)
     if line.flaky:
         yield FLAKY
@@ -280,10 +296,10 @@ def _root_cause_of(site: Status, attempt: Attempt) -> str:
 
 def _add_findings_section(parent: Element, site: Status) -> None:
     """Add the open findings; accepted ones and the tail of a long list are folded."""
-    findings = urgent_first(site.book.open, site.inventory, site.today)
+    findings = urgent_first(site.book.open_findings, site.inventory, site.today)
     if not findings:
         return
-    active = [it for it in findings if not it.set_aside(site.inventory, site.today)]
+    active = [it for it in findings if not it.acceptance_reason(site.inventory, site.today)]
     rest, accepted = active[MAX_FINDINGS:], findings[len(active) :]
     _add_element(parent, "h2", text=f"Open findings ({len(active)})")
     for label, group in (
@@ -306,7 +322,7 @@ def _add_collapsed_section(parent: Element, label: str) -> Element:
 
 
 def _add_finding_row(parent: Element, site: Status, item: Deficiency) -> None:
-    accepted = item.set_aside(site.inventory, site.today)
+    accepted = item.acceptance_reason(site.inventory, site.today)
     colour = Verdict.FAIL if item.severity is Severity.CRITICAL else Verdict.UNPROVEN
     row = _add_element(parent, "div", "finding", verdict=NONE if accepted else colour)
     heading = SubElement(row, "h3")

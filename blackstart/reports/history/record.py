@@ -13,7 +13,7 @@ from pydantic import ValidationError
 
 from blackstart.errors import JournalError
 from blackstart.forecast.model import Calibration, Score
-from blackstart.forecast.scoring import calibration
+from blackstart.forecast.scoring import summarise_accuracy
 from blackstart.model.fault_table import kind_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
@@ -38,14 +38,14 @@ class Missed(Record):
     why: str
 
 
-def file_of(drills: Path, site: str) -> Path:
+def missed_runs_file(drills: Path, site: str) -> Path:
     """Return the path of a site's missed runs."""
     return drills.absolute().parent / "missed" / f"{site}.jsonl"
 
 
 def note_missed(drills: Path, site: str, run: Missed) -> None:
     """Record a missed run. Raises ``OSError``."""
-    file = file_of(drills, site)
+    file = missed_runs_file(drills, site)
     private_directory(file.parent)
     with file.open("a", encoding="utf-8") as held:
         private_file(held.fileno(), file.parent)
@@ -58,7 +58,7 @@ def missed_runs(drills: Path, site: str) -> tuple[Missed, ...]:
     """Return the missed runs, oldest first, skipping damaged lines."""
     found: list[Missed] = []
     try:
-        lines = file_of(drills, site).read_text("utf-8", "replace").splitlines()
+        lines = missed_runs_file(drills, site).read_text("utf-8", "replace").splitlines()
     except OSError:
         return ()
     for line in lines:
@@ -94,7 +94,7 @@ class Slower(Record):
     usual_s: float
 
 
-def slower(recoveries: Sequence[Mapping[str, float]]) -> tuple[Slower, ...]:
+def slower_than_usual(recoveries: Sequence[Mapping[str, float]]) -> tuple[Slower, ...]:
     """Return the subjects whose latest recovery took longer than usual, the worst first.
 
     ``recoveries`` has the seconds by subject for each drill, oldest first.
@@ -185,18 +185,18 @@ class Line(Record):
     flaky: bool = False
 
     @property
-    def last(self) -> Attempt:
+    def newest_drill(self) -> Attempt:
         """The newest drill."""
         return self.attempts[-1]
 
     @property
-    def decided(self) -> Attempt:
+    def newest_decided_drill(self) -> Attempt:
         """The newest drill that passed or failed; without one, the newest drill."""
         found = [item for item in self.attempts if item.verdict is not Verdict.UNPROVEN]
-        return found[-1] if found else self.last
+        return found[-1] if found else self.newest_drill
 
     @property
-    def proven(self) -> datetime | None:
+    def last_passed_at(self) -> datetime | None:
         """When the scenario last passed."""
         passed = [item.started for item in self.attempts if item.verdict is Verdict.PASS]
         return passed[-1] if passed else None
@@ -204,7 +204,7 @@ class Line(Record):
     @property
     def verdict(self) -> Verdict:
         """The verdict of the newest drill, or fail if recovery has become slower or flaky."""
-        return Verdict.FAIL if self.slower or self.flaky else self.last.verdict
+        return Verdict.FAIL if self.slower or self.flaky else self.newest_drill.verdict
 
 
 class Undrilled(Record):
@@ -230,17 +230,17 @@ class Period(Record):
     result: Calibration
 
     @classmethod
-    def of(cls, drills: Sequence[Forecasted]) -> Period:
+    def from_drills(cls, drills: Sequence[Forecasted]) -> Period:
         """Summarise one or more drills, given oldest first."""
-        result = calibration(item.score for item in drills)
+        result = summarise_accuracy(item.score for item in drills)
         return cls(first=drills[0].started, last=drills[-1].started, result=result)
 
 
-def periods(drills: Sequence[Forecasted]) -> tuple[Period, ...]:
+def split_into_periods(drills: Sequence[Forecasted]) -> tuple[Period, ...]:
     """Split the drills into at most four similar periods of at least five drills."""
     count = min(PERIODS, len(drills) // IN_A_PERIOD)
     ends = [len(drills) * number // count for number in range(1, count + 1)]
-    return tuple(Period.of(drills[start:end]) for start, end in pairwise([0, *ends]))
+    return tuple(Period.from_drills(drills[start:end]) for start, end in pairwise([0, *ends]))
 
 
 class History(Record):
@@ -263,13 +263,14 @@ class History(Record):
     @property
     def failed_twins(self) -> tuple[Line, ...]:
         """The scenarios that failed on twins, and have passed neither there nor for real since."""
-        proven = {(line.scenario, line.targets): line.proven for line in self.lines}
+        proven = {(line.scenario, line.targets): line.last_passed_at for line in self.lines}
         return tuple(
             line
             for line in self.twins
-            if line.decided.verdict is Verdict.FAIL
+            if line.newest_decided_drill.verdict is Verdict.FAIL
             and not (
-                (at := proven.get((line.scenario, line.targets))) and at > line.decided.started
+                (at := proven.get((line.scenario, line.targets)))
+                and at > line.newest_decided_drill.started
             )
         )
 
@@ -309,7 +310,7 @@ def history(inventory: Inventory, drills: Path, today: date) -> History:
         forecasts=tuple(
             Forecasted(drill=it.id, started=attempts[it.id].started, score=it.score)
             for it in found
-            if it.score is not None and it.score.counted
+            if it.score is not None and it.score.scored_count
         ),
         twins=_twin_lines(inventory, drills),
     )
@@ -374,7 +375,9 @@ def _group_by_scenario(found: Iterable[Summary], attempts: dict[str, Attempt]) -
             fault=fault,
             targets=targets,
             attempts=tuple(own),
-            slower=slower([item.back_s for item in own if item.verdict is not Verdict.UNPROVEN]),
+            slower=slower_than_usual(
+                [item.back_s for item in own if item.verdict is not Verdict.UNPROVEN]
+            ),
             flaky=is_flaky([item.verdict for item in own]),
         )
 
@@ -391,3 +394,9 @@ def _find_undrilled_consents(
             is_due = consent.until >= today and kind_of(fault).has_drill
             if is_due and (scope, fault) not in done:
                 yield Undrilled(target=target, fault=fault)
+
+
+# Earlier names, which released versions exported.
+file_of = missed_runs_file
+slower = slower_than_usual
+periods = split_into_periods

@@ -12,7 +12,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import ON_TWINS
-from blackstart.reports.findings.table import critical, overdue
+from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 from blackstart.reports.history.hosts import WORST_FIRST, Host, Method, hosts_of
 from blackstart.reports.history.record import History
 from blackstart.reports.history.verifications import Verifications
@@ -84,7 +84,7 @@ class Status:
         """
         if self.problems:
             return self.problems[0]
-        methods = [host.method for host in self.hosts]
+        methods = [host.deciding_test_method for host in self.hosts]
         subject = self.hosts[0].name if len(methods) == 1 else f"All {len(methods)} hosts"
         counts = ", ".join(
             f"{methods.count(it)} by {it}" for it in reversed(Method) if it in methods
@@ -99,7 +99,9 @@ class Status:
         else:
             text = f"{subject} booted{', some' * (Method.DRILL in methods)} as a twin"
             detail += ". A twin does not test the hardware."
-        if count := sum(not it.set_aside(self.inventory, self.today) for it in self.book.open):
+        if count := sum(
+            not it.acceptance_reason(self.inventory, self.today) for it in self.book.open_findings
+        ):
             detail += " 1 warning is open." if count == 1 else f" {count} warnings are open."
         return Headline(PASS, word, text, detail.strip())
 
@@ -129,30 +131,44 @@ class Status:
             yield Headline(FAIL, "NO-GO", f"The site is not ready for {what}", run.reason)
 
     def _failed_drill_headlines(self) -> Iterator[Headline]:
-        for line in sorted(self.history.lines, key=lambda it: it.last.started, reverse=True):
+        for line in sorted(
+            self.history.lines, key=lambda it: it.newest_drill.started, reverse=True
+        ):
             title = drill_title(line.scenario, line.targets)
-            title += " (simulated)" * line.last.simulated
-            if line.decided.verdict is FAIL:
-                yield Headline(FAIL, "FAIL", f"{title} failed", line.decided.reason, of_drills=True)
+            title += " (simulated)" * line.newest_drill.simulated
+            if line.newest_decided_drill.verdict is FAIL:
+                yield Headline(
+                    FAIL,
+                    "FAIL",
+                    f"{title} failed",
+                    line.newest_decided_drill.reason,
+                    of_drills=True,
+                )
             elif line.verdict is FAIL:
                 how = "is flaky" if line.flaky else "recovered more slowly than usual"
                 yield Headline(FAIL, "FAIL", f"{title} {how}", of_drills=True)
             elif line.verdict is UNPROVEN:
                 text = f"{title} has no result"
-                yield Headline(UNPROVEN, "UNPROVEN", text, line.last.reason, of_drills=True)
+                yield Headline(UNPROVEN, "UNPROVEN", text, line.newest_drill.reason, of_drills=True)
 
     def _failed_twin_drill_headlines(self) -> Iterator[Headline]:
-        for line in sorted(self.history.failed_twins, key=lambda it: it.last.started, reverse=True):
+        for line in sorted(
+            self.history.failed_twins, key=lambda it: it.newest_drill.started, reverse=True
+        ):
             text = f"{drill_title(line.scenario, line.targets)} failed{ON_TWINS}"
-            yield Headline(FAIL, "FAIL", text, line.decided.reason)
+            yield Headline(FAIL, "FAIL", text, line.newest_decided_drill.reason)
 
     def _finding_headlines(self) -> Iterator[Headline]:
-        failing = {line.scenario for line in self.history.lines if line.decided.verdict is FAIL}
+        failing = {
+            line.scenario
+            for line in self.history.lines
+            if line.newest_decided_drill.verdict is FAIL
+        }
         failing |= {line.scenario + ON_TWINS for line in self.history.failed_twins}
-        urgent = critical(self.book, self.inventory, self.today)
+        urgent = open_critical_findings(self.book, self.inventory, self.today)
         for word, state, found in (
             ("CRITICAL", "critical and open", [it for it in urgent if it.source not in failing]),
-            ("OVERDUE", "overdue", overdue(self.book, self.inventory, self.today)),
+            ("OVERDUE", "overdue", overdue_findings(self.book, self.inventory, self.today)),
         ):
             if found:
                 count = "1 finding is" if len(found) == 1 else f"{len(found)} findings are"

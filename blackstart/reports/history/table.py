@@ -19,7 +19,7 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.terminal import COLOURS
 from blackstart.reports.history.hosts import WORST_FIRST
-from blackstart.reports.history.record import RECENT, History, Line, Period, periods
+from blackstart.reports.history.record import RECENT, History, Line, Period, split_into_periods
 from blackstart.reports.history.status import Status
 from blackstart.ui.terminal import print_text
 
@@ -29,7 +29,7 @@ MOST = 5
 FLAKY = f"failed, passed and failed again within {RECENT} drills"
 
 
-def document(history: History) -> Mapping[str, Any]:
+def history_as_json(history: History) -> Mapping[str, Any]:
     """Return the history as plain data; times are ISO 8601 in UTC, durations seconds."""
     return {
         "site": history.site,
@@ -44,18 +44,26 @@ def document(history: History) -> Mapping[str, Any]:
 
 
 def _forecast_accuracy_as_json(history: History) -> Mapping[str, Any]:
-    def plain(result: Calibration) -> dict[str, Any]:
+    def calibration_as_dict(result: Calibration) -> dict[str, Any]:
         return {**result.model_dump(mode="json"), "coverage": result.coverage}
 
     return {
-        **plain(Period.of(history.forecasts).result),
+        **calibration_as_dict(Period.from_drills(history.forecasts).result),
         "periods": [
-            {"first": it.first.isoformat(), "last": it.last.isoformat(), **plain(it.result)}
-            for it in periods(history.forecasts)
+            {
+                "first": it.first.isoformat(),
+                "last": it.last.isoformat(),
+                **calibration_as_dict(it.result),
+            }
+            for it in split_into_periods(history.forecasts)
         ],
         "each": [
             {"drill": it.drill, "started": it.started.isoformat()}
-            | {"hits": it.score.hits, "counted": it.score.counted, "width": it.score.width}
+            | {
+                "hits": it.score.hit_count,
+                "counted": it.score.scored_count,
+                "width": it.score.median_interval_width,
+            }
             for it in history.forecasts
         ],
     }
@@ -64,7 +72,7 @@ def _forecast_accuracy_as_json(history: History) -> Mapping[str, Any]:
 def _line_as_json(line: Line) -> Mapping[str, Any]:
     given = line.model_dump(mode="json", exclude={"attempts"})
     attempts = [item.model_dump(mode="json") for item in line.attempts]
-    proven = line.proven.isoformat() if line.proven else None
+    proven = line.last_passed_at.isoformat() if line.last_passed_at else None
     return {**given, "verdict": line.verdict.value, "proven": proven, "attempts": attempts}
 
 
@@ -81,7 +89,7 @@ def show_status(console: Console, status: Status) -> None:
         return
 
 
-def show(console: Console, history: History, now: datetime, *, everything: bool) -> None:
+def print_history(console: Console, history: History, now: datetime, *, everything: bool) -> None:
     """Print the drills. Without ``everything``, each label gets at most five lines."""
     verdict = history.verdict
     headline = Text(verdict.upper(), style=COLOURS[verdict])
@@ -109,15 +117,17 @@ def forecast_accuracy(history: History, *, each: bool = False) -> Iterator[tuple
     """Yield coverage and width for each period, or for ``each`` drill, and then overall."""
     drills = history.forecasts
     if each:
-        yield from ((it.drill, _format_forecast_coverage(Period.of([it]).result)) for it in drills)
-    elif len(parts := periods(drills)) > 1:
+        yield from (
+            (it.drill, _format_forecast_coverage(Period.from_drills([it]).result)) for it in drills
+        )
+    elif len(parts := split_into_periods(drills)) > 1:
         for part in parts:
             days = " to ".join(dict.fromkeys(f"{it:%Y-%m-%d}" for it in (part.first, part.last)))
             yield f"{days}, {part.result.drills} drills", _format_forecast_coverage(part.result)
     if drills:
         yield (
             "1 drill" if len(drills) == 1 else f"all {len(drills)} drills",
-            _format_forecast_coverage(Period.of(drills).result),
+            _format_forecast_coverage(Period.from_drills(drills).result),
         )
 
 
@@ -129,7 +139,7 @@ def _format_forecast_coverage(result: Calibration) -> str:
 
 def forecast_warnings(history: History) -> Iterator[str]:
     """Yield a warning if the forecast intervals have been too narrow."""
-    if history.forecasts and Period.of(history.forecasts).result.too_narrow:
+    if history.forecasts and Period.from_drills(history.forecasts).result.too_narrow:
         yield (
             f"blackstart's forecasts should hold in {COVERAGE:.0%} of cases, but on {history.site} "
             "they have recently missed more often than chance explains. This is a finding against "
@@ -152,24 +162,24 @@ def _build_history_table(history: History, now: datetime) -> Table:
     for name in COLUMNS:
         table.add_column(name, overflow="fold")
     for line in history.lines:
-        shown = Text(result(line), style=COLOURS[line.verdict])
+        shown = Text(latest_result_word(line), style=COLOURS[line.verdict])
         table.add_row(
             Text(line.scenario),
-            f"{line.last.started:%Y-%m-%d}",
+            f"{line.newest_drill.started:%Y-%m-%d}",
             shown,
-            _format_optional_duration(line.last.recovery_s),
+            _format_optional_duration(line.newest_drill.recovery_s),
             _format_earlier_time_range(line),
             str(len(line.attempts)),
-            _format_days_ago(line.proven, now),
+            _format_days_ago(line.last_passed_at, now),
         )
     return table
 
 
-def result(line: Line) -> str:
+def latest_result_word(line: Line) -> str:
     """Return the result of the newest drill, in one word."""
-    if line.last.verdict is Verdict.PASS and line.slower:
+    if line.newest_drill.verdict is Verdict.PASS and line.slower:
         return "slower"
-    return "flaky" if line.flaky else line.last.verdict.value
+    return "flaky" if line.flaky else line.newest_drill.verdict.value
 
 
 def _format_optional_duration(seconds: float | None) -> str:
@@ -213,14 +223,15 @@ def _remarks_by_label(history: History) -> Mapping[str, list[str]]:
     return {
         "failed": list(_describe_drills_with_verdict(history, Verdict.FAIL)),
         "slower": [
-            f"{line.scenario}: {text} ({line.decided.drill})"
+            f"{line.scenario}: {text} ({line.newest_decided_drill.drill})"
             for line in history.lines
             for text in slower_recoveries(line)
         ],
         "flaky": [f"{line.scenario}: {FLAKY}" for line in history.lines if line.flaky],
         "unproven": list(_describe_drills_with_verdict(history, Verdict.UNPROVEN)),
         "on twins": [
-            f"{line.scenario}: {line.last.verdict}, {line.last.reason} ({line.last.drill})"
+            f"{line.scenario}: {line.newest_drill.verdict}, "
+            f"{line.newest_drill.reason} ({line.newest_drill.drill})"
             for line in sorted(history.twins, key=lambda it: WORST_FIRST.index(it.verdict))
         ],
         "missed": [f"{it.schedule}, {it.seen:%Y-%m-%d}: {it.why}" for it in history.missed],
@@ -231,5 +242,11 @@ def _remarks_by_label(history: History) -> Mapping[str, list[str]]:
 
 def _describe_drills_with_verdict(history: History, verdict: Verdict) -> Iterator[str]:
     for line in history.lines:
-        if line.last.verdict is verdict:
-            yield f"{line.scenario}: {line.last.reason} ({line.last.drill})"
+        if line.newest_drill.verdict is verdict:
+            yield f"{line.scenario}: {line.newest_drill.reason} ({line.newest_drill.drill})"
+
+
+# Earlier names, which released versions exported.
+document = history_as_json
+show = print_history
+result = latest_result_word

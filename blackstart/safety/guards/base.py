@@ -32,7 +32,7 @@ class Request:
         return frozenset((named | set(plan.nodes_down)) & known)
 
     @property
-    def touched(self) -> tuple[str, ...]:
+    def affected_nodes(self) -> tuple[str, ...]:
         """The nodes that the fault or its undo affects, in inventory order."""
         guests = self.site.inventory.guests
         concerned = {
@@ -45,12 +45,12 @@ class Request:
         return tuple(name for name in self.site.inventory.nodes if name in concerned)
 
     @property
-    def by_clients(self) -> tuple[str, ...]:
+    def unaffected_nas_without_login(self) -> tuple[str, ...]:
         """The NAS nodes without a login that the fault does not affect.
 
         Their health can only be judged from their clients' mounts.
         """
-        nodes, touched = self.site.inventory.nodes, self.touched
+        nodes, touched = self.site.inventory.nodes, self.affected_nodes
         closed = (name for name in nodes if is_nas_without_login(self.site.inventory, name))
         return tuple(name for name in closed if name not in touched)
 
@@ -108,12 +108,12 @@ class Answer:
     because: str = ""
 
     @property
-    def stands(self) -> bool:
+    def blocks_drill(self) -> bool:
         """Whether the guard refused and was not waived, which prevents the drill."""
         return self.refusal is not None and self.waived is None
 
     @property
-    def wording(self) -> str:
+    def display_text(self) -> str:
         """The result as it is shown to the user."""
         if self.refusal is None:
             return f"passed: {self.because}" if self.because else "passed"

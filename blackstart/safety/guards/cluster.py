@@ -129,7 +129,7 @@ class NotFenced:
     def refuse(self, request: Request) -> GuardResult:
         """Refuse a fault that may cause fencing while HA manages guests, except in maintenance."""
         plan = request.plan
-        hit = {*cluster_members(request.site.inventory, request.touched)}
+        hit = {*cluster_members(request.site.inventory, request.affected_nodes)}
         fencing = kind_of(plan.fault).fencing
         if fencing == "never" or not hit:
             return Pass(f"{plan.fault} of {plan.target} cannot cause a node to be fenced")

@@ -35,7 +35,7 @@ class Served:
     @classmethod
     def by(cls, request: Request) -> Served:
         """Read the mounts of every node, and of every running guest with ``ssh: true``."""
-        closed, inventory = request.by_clients, request.site.inventory
+        closed, inventory = request.unaffected_nas_without_login, request.site.inventory
         if not closed:
             return cls((), ())
         guests = [name for name, guest in inventory.guests.items() if guest.ssh and guest.running]
@@ -98,7 +98,7 @@ class Healthy:
         ill_hosts = [
             f"{name} does not respond ({facts.boot_id.error}){_no_login_hint(request, name)}"
             for name, facts in request.facts.hosts.items()
-            if not facts.boot_id.known and name not in request.by_clients
+            if not facts.boot_id.known and name not in request.unaffected_nas_without_login
         ]
         ill_guests = dict(self._guest_problems(request))
         unseen_hosts = set(request.site.inventory.nodes) - set(request.facts.hosts)
@@ -214,7 +214,7 @@ class NoLeftovers:
 
     def refuse(self, request: Request) -> GuardResult:
         """Refuse if an affected host has files or units of a dead-man timer."""
-        hosts = dict.fromkeys((*request.touched, request.plan.undo_host))
+        hosts = dict.fromkeys((*request.affected_nodes, request.plan.undo_host))
         found = [
             f"{host}: {', '.join(traces)}"
             for host in hosts

@@ -64,7 +64,7 @@ class OwnPathSurvives:
 
     def refuse(self, request: Request) -> GuardResult:
         """Refuse if this machine, or a gateway that it needs, is within the blast radius."""
-        seen = request.site.circumstances.here()
+        seen = request.site.circumstances.describe_local_machine()
         if seen.value is None:
             return unreadable_refusal("the network of this machine", seen)
         here, falling = seen.value, _names_going_down(request)
@@ -84,7 +84,7 @@ class OwnPathSurvives:
     def _check_own_machine(self, request: Request, here: Here) -> str | None:
         elsewhere = "run blackstart on a machine that the fault does not affect"
         inventory = request.site.inventory
-        for name in (*request.touched, *sorted(request.expected_down)):
+        for name in (*request.affected_nodes, *sorted(request.expected_down)):
             declared = inventory.nodes.get(name) or inventory.guests[name]
             if declared.address in here.addresses:
                 return f"blackstart runs on {name} itself ({declared.address}); {elsewhere}"
@@ -115,7 +115,7 @@ class OwnPathSurvives:
                     return _describe_lost_jump_host(name, "is", known_as, hops[known_as])
         addresses = [it for it in hops if (ip := _parse_address(it)) and not ip.is_loopback]
         with_login = [it for it in lost if inventory.ssh_of(it) is not None]
-        for name, carried in circumstances.carried(with_login, addresses).items():
+        for name, carried in circumstances.hosted_addresses(with_login, addresses).items():
             if carried.value is None:
                 return unreadable_refusal(f"whether {name} runs a jump host", carried)
             for address in carried.value:
@@ -152,7 +152,7 @@ class OwnPathSurvives:
 
     def _check_journal_directories(self, request: Request, here: Here) -> str | None:
         """Refuse a journal on storage that goes down: writing it would block the revert."""
-        going = {*request.expected_down, *request.touched}
+        going = {*request.expected_down, *request.affected_nodes}
         by_name = _addresses_by_name(request.site.inventory)
         staying = {str(address) for name, address in by_name.items() if name not in going}
         for path in (request.terms.drills, request.terms.directory, request.terms.leases):

@@ -47,7 +47,7 @@ def undeclared_problems(request: Request) -> Iterator[str]:
     census = request.facts.census
     if census is None:
         return
-    for gap in census.gaps_of(*request.touched, *sorted(request.expected_down)):
+    for gap in census.gaps_of(*request.affected_nodes, *sorted(request.expected_down)):
         yield f"{gap.problem} ({gap.fix})" if gap.fix else gap.problem
     today = datetime.fromtimestamp(request.site.clock.wall(), UTC).date()
     for path, problem in _unhealthy_undeclared(request):

@@ -45,7 +45,7 @@ class NothingAtWork:
     def refuse(self, request: Request) -> GuardResult:
         """Refuse while a task or maintenance is running, or if that cannot be determined."""
         site = request.site
-        tasks = site.cluster.tasks()
+        tasks = site.cluster.running_tasks()
         if tasks.value is None:
             return unreadable_refusal("which tasks the cluster is running", tasks)
         busy = [
@@ -58,8 +58,12 @@ class NothingAtWork:
             for name, guest in site.inventory.guests.items()
             if guest.ssh and guest.running and name in request.expected_down
         ]
-        nodes = [name for name in site.inventory.nodes if name not in request.by_clients]
-        hosts = site.circumstances.work((*nodes, *inside))
+        nodes = [
+            name
+            for name in site.inventory.nodes
+            if name not in request.unaffected_nas_without_login
+        ]
+        hosts = site.circumstances.running_maintenance((*nodes, *inside))
         busy += [f"{host}: {', '.join(seen.value)}" for host, seen in hosts.items() if seen.value]
         busy += unreadable_host_refusals("the maintenance activity", hosts)
         if busy:
@@ -67,7 +71,7 @@ class NothingAtWork:
                 f"maintenance may be running: {'; '.join(busy)}; wait for it to finish, then try "
                 "again"
             )
-        unseen_work = skipped_hosts_note("maintenance on", request.by_clients)
+        unseen_work = skipped_hosts_note("maintenance on", request.unaffected_nas_without_login)
         return Pass(
             "no cluster task is running, and no maintenance is running on "
             f"{', '.join(hosts)}{unseen_work}"
@@ -90,8 +94,12 @@ class StorageSound:
             for store in stores.value
             if not store.active
         ]
-        nodes = [name for name in site.inventory.nodes if name not in request.by_clients]
-        hosts = site.circumstances.storage(nodes)
+        nodes = [
+            name
+            for name in site.inventory.nodes
+            if name not in request.unaffected_nas_without_login
+        ]
+        hosts = site.circumstances.storage_health(nodes)
         for host, seen in hosts.items():
             damage += [f"{host}: {what}" for what in (seen.value.damage if seen.value else ())]
         damage += unreadable_host_refusals("the state of the storage", hosts)
@@ -100,7 +108,9 @@ class StorageSound:
         looked = "; ".join(
             f"{host}: {', '.join(seen.value.seen)}" for host, seen in hosts.items() if seen.value
         )
-        unseen_disks = skipped_hosts_note("arrays, pools and disks of", request.by_clients)
+        unseen_disks = skipped_hosts_note(
+            "arrays, pools and disks of", request.unaffected_nas_without_login
+        )
         return Pass(f"{len(stores.value)} storages are active; {looked}{unseen_disks}")
 
 
@@ -123,7 +133,7 @@ class OnMains:
                     f"{title} cannot be queried: there is no login on {supply.host} or any of its "
                     "secondaries; declare an ssh login, or waive the guard 'ups' with a reason"
                 )
-            seen = request.site.circumstances.ups(*way)
+            seen = request.site.circumstances.ups_status(*way)
             if seen.value is None:
                 return f"{unreadable_refusal(f'the status of {title}', seen)}; check the UPS first"
             words = set(seen.value.split())

@@ -58,9 +58,9 @@ def test_a_refused_change_changes_nothing(site: StandIn) -> None:
 
 
 def test_a_vlan_without_dhcp_has_no_hosts_and_no_range(site: StandIn) -> None:
-    with site.maas.store.changing() as state:
+    with site.maas.store.transaction() as state:
         state["vlans"][0]["dhcp_on"] = False
-    site.maas.dhcp.follow(site.maas.store)
+    site.maas.dhcp.sync_configuration(site.maas.store)
     found = read_configuration(site.layout.dhcpd_conf.read_text())
     assert (found.hosts, found.ranges) == ((), ())
 

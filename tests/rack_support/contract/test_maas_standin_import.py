@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.standins.maas.imagesync import MIB, Job, Parameters, parameters
+from blackstart.rack.standins.maas.imagesync import MIB, Job, Parameters, load_parameters
 from blackstart.rack.standins.maas.importer import Ballast, GuestMemory, run
 from blackstart.rack.topology import PVE
 from tests.contract.maas_rack import racks_state
@@ -56,16 +56,16 @@ def importing(site: StandIn) -> bool:
 
 
 def start(site: StandIn, wanted: Parameters = QUICK) -> None:
-    site.layout.image_sync.write_text(wanted.text())
+    site.layout.image_sync_parameters_file.write_text(wanted.to_json())
     site.maas.images.start()
 
 
 def test_an_import_replaces_files_and_hashes_are_those_of_the_disk(site: StandIn) -> None:
-    before = {path.name for path in site.layout.images.iterdir()}
+    before = {path.name for path in site.layout.images_directory.iterdir()}
     start(site)
     site.until_imported()
     assert whole(site) == [True] * 8
-    paths = list(site.layout.images.iterdir())
+    paths = list(site.layout.images_directory.iterdir())
     assert len(paths) == 24
     assert not before & {path.name for path in paths}
     assert {path.stat().st_size for path in paths} == {MIB}
@@ -83,7 +83,7 @@ def test_imports_again_and_again_do_not_fill_the_disk(site: StandIn) -> None:
         start(site)
         site.until_imported()
         time.sleep(1.1)  # a version is of a second
-    assert sum(path.stat().st_size for path in site.layout.images.iterdir()) == 24 * MIB
+    assert sum(path.stat().st_size for path in site.layout.images_directory.iterdir()) == 24 * MIB
 
 
 @pytest.mark.parametrize("end", ["stop", "kill"])
@@ -135,7 +135,7 @@ def test_a_second_import_waits_for_nobody_and_does_nothing(site: StandIn) -> Non
 
 
 def test_a_file_that_is_gone_or_short_makes_its_set_incomplete(site: StandIn) -> None:
-    first, second, *_ = sorted(site.layout.images.glob("[12]-*-squashfs"))
+    first, second, *_ = sorted(site.layout.images_directory.glob("[12]-*-squashfs"))
     first.unlink()
     os.truncate(second, 100)
     assert whole(site) == [False, False, *[True] * 6]
@@ -153,7 +153,7 @@ def test_a_file_that_is_gone_or_short_makes_its_set_incomplete(site: StandIn) ->
     ],
 )
 def test_wrong_parameters_import_nothing_and_say_so(site: StandIn, text: str, said: str) -> None:
-    site.layout.image_sync.write_text(text)
+    site.layout.image_sync_parameters_file.write_text(text)
     answer = site.maas.images
     answer.start()
     assert not answer.running
@@ -162,9 +162,9 @@ def test_wrong_parameters_import_nothing_and_say_so(site: StandIn, text: str, sa
 
 
 def test_its_parameters_are_the_racks(tmp_path: Path) -> None:
-    assert parameters(tmp_path / "none.json") == Parameters()
-    (tmp_path / "some.json").write_text(SLOW.text())
-    assert parameters(tmp_path / "some.json") == SLOW
+    assert load_parameters(tmp_path / "none.json") == Parameters()
+    (tmp_path / "some.json").write_text(SLOW.to_json())
+    assert load_parameters(tmp_path / "some.json") == SLOW
 
 
 def cgroup(directory: Path, limit: str, held: int, cached: int) -> Path:
@@ -179,7 +179,7 @@ def cgroup(directory: Path, limit: str, held: int, cached: int) -> Path:
 
 def test_a_guest_s_memory_is_its_limit_and_what_the_host_cannot_take_back(tmp_path: Path) -> None:
     memory = GuestMemory(cgroup(tmp_path / "cgroup", str(384 * MIB), 90 * MIB, 50 * MIB))
-    assert (memory.limit(), memory.held()) == (384 * MIB, 90 * MIB)
+    assert (memory.limit_bytes(), memory.used_bytes()) == (384 * MIB, 90 * MIB)
 
 
 def test_where_nothing_limits_it_nothing_is_held(tmp_path: Path) -> None:
@@ -189,7 +189,7 @@ def test_where_nothing_limits_it_nothing_is_held(tmp_path: Path) -> None:
     )
     for directory in (cgroup(tmp_path / "open", "max", 0, 0), tmp_path / "none"):
         memory = GuestMemory(directory)
-        assert memory.limit() == 0
+        assert memory.limit_bytes() == 0
         grown = Ballast()
         run(Job(str(tmp_path), ("a",), MIB, wanted), memory, grown)
         assert grown.size == 0
@@ -218,7 +218,7 @@ def test_memory_grows_to_its_share_is_held_and_is_given_back(tmp_path: Path) -> 
     ) as process:
         assert process.stdin is not None
         assert process.stdout is not None
-        process.stdin.write(job.text())
+        process.stdin.write(job.to_json_line())
         process.stdin.close()
         seen = []
         while process.poll() is None and time.monotonic() - began < 60:
@@ -238,8 +238,8 @@ def test_memory_grows_to_its_share_is_held_and_is_given_back(tmp_path: Path) -> 
 
 def test_ballast_counts_what_it_holds() -> None:
     ballast = Ballast()
-    ballast.grow(10 * MIB)
-    ballast.grow(-5)
+    ballast.allocate_more(10 * MIB)
+    ballast.allocate_more(-5)
     assert ballast.size == 10 * MIB
 
 

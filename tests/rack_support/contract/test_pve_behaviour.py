@@ -122,7 +122,7 @@ def test_a_task_whose_process_is_gone_is_lost_and_not_running(site: SiteNode, ap
     (site.node.layout.task_logs / "active" / upid).touch()
 
     assert api.data("GET", f"/nodes/pve1/tasks/{upid}/status")["exitstatus"] == "unexpected status"
-    site.node.tasks.settle()
+    site.node.tasks.archive_dead_tasks()
     assert api.data("GET", "/nodes/pve1/tasks")[0]["status"] == "unexpected status"
 
 

@@ -50,7 +50,7 @@ class Pair:
         """Both nodes measure, and hear of each other."""
         for site, other in ((self.first, self.second), (self.second, self.first)):
             site.measure()
-            for key, (_at, value) in site.node.broadcast.own().items():
+            for key, (_at, value) in site.node.broadcast.local_values().items():
                 other.node.broadcast.receive(site.node.name, key, value)
 
 

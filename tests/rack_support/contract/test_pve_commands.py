@@ -56,7 +56,7 @@ def run(site: SiteNode, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureF
     site.disk("116/vm-116-disk-0.raw", 540672)
     site.disk("116/vm-116-disk-1.raw", 2**30)
     monkeypatch.setattr(guestcommand, "this_node", lambda: site.node)
-    monkeypatch.setattr(Layout, "here", lambda: site.node.layout)
+    monkeypatch.setattr(Layout, "for_this_machine", lambda: site.node.layout)
 
     def run(line: str) -> tuple[int, str, str]:
         program, *arguments = line.split()
@@ -170,6 +170,6 @@ def test_no_cluster(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.Monk
 def test_a_store_on_another_node_only(site: SiteNode) -> None:
     site.put("storage.cfg", "dir: far\n\tpath /far\n\tcontent images\n\tnodes pve2\n")
     with pytest.raises(Died, match="storage 'far' is not available on node 'pve1'"):
-        site.node.storage.activate("far")
+        site.node.storage.require_usable("far")
     elsewhere = Storage(replace(site.node.layout, node="pve2"))
     assert elsewhere.declaration("far").name == "far"

@@ -35,9 +35,9 @@ words = st.text(st.characters(codec="ascii", exclude_categories=["Cc"]), max_siz
 def test_sections_and_description() -> None:
     config = parse_config("qemu", FILE)
     assert config.values["description"] == "what it is for:\nsecond line"
-    assert config.agent
+    assert config.has_agent
     assert config.memory_bytes() == 256 * 2**20
-    assert config.deletions == {"agent", "unused0"}
+    assert config.pending_deletions == {"agent", "unused0"}
     after = config.with_pending_applied()
     assert after.memory_bytes() == 512 * 2**20
     assert "agent" not in after.values
@@ -47,20 +47,20 @@ def test_sections_and_description() -> None:
 def test_volumes_in_use() -> None:
     drives = list(parse_config("qemu", FILE).drives())
     assert [drive.key for drive in drives] == ["ide3", "scsi0"]
-    assert [drive.cloud_init for drive in drives] == [True, False]
+    assert [drive.is_cloud_init for drive in drives] == [True, False]
     assert list(parse_config("qemu", FILE).bridges()) == ["vmbr0"]
 
 
 def test_types_are_the_vendors() -> None:
     config = parse_config("qemu", FILE)
-    typed = config.typed(config.values)
+    typed = config.to_api_types(config.values)
     assert (typed["memory"], typed["cores"], typed["agent"]) == (
         "256",
         2,
         "1,fstrim_cloned_disks=1",
     )
     container = parse_config("lxc", b"memory: 192\nonboot: 1\nhostname: a\n")
-    assert container.typed(container.values) == {"memory": 192, "onboot": 1, "hostname": "a"}
+    assert container.to_api_types(container.values) == {"memory": 192, "onboot": 1, "hostname": "a"}
 
 
 def test_a_written_file_reads_the_same() -> None:

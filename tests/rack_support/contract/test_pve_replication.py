@@ -167,8 +167,8 @@ def test_whoever_finds_it_closed_is_told_why(tmp_path: Path) -> None:
         configuration, credentials, mount, watch_quorum, ("127.0.0.1", 0), patience_s=-1.0
     )
     service = Service(setting, replica, Broadcast(Layout("pve1", *[nowhere] * 6)))
-    service.take_quorum(QuorumState(True, frozenset({1, 2})))
-    service.take_quorum(QuorumState(False, frozenset()))
+    service.apply_quorum_state(QuorumState(True, frozenset({1, 2})))
+    service.apply_quorum_state(QuorumState(False, frozenset()))
     assert told == [(True, 1), (False, 0)]
 
 
@@ -230,7 +230,9 @@ async def test_a_caller_ends_even_when_its_connection_fails_at_that_moment(
     nowhere = Path("/nonexistent")
     broadcast = Broadcast(Layout("pve1", *[nowhere] * 6))
     peers = Peers(Credentials("pve1", *keys), replica, broadcast, print)
-    calling.append(asyncio.create_task(peers.call(ClusterNode("pve2", 2, "127.0.0.2"), 1)))
+    calling.append(
+        asyncio.create_task(peers.keep_peer_in_sync(ClusterNode("pve2", 2, "127.0.0.2"), 1))
+    )
     done, _ = await asyncio.wait(calling, timeout=0.5)
     calling[0].cancel()
     assert done == set(calling)
@@ -245,9 +247,11 @@ def test_figures_travel_with_the_configuration(cluster: Cluster) -> None:
         status = node.directory / "status"
         return Broadcast(Layout(node.name, nowhere, nowhere, status, nowhere, nowhere, nowhere))
 
-    broadcast(first).tell("stats", {"guests": {"100": {"status": "running"}}})
-    await_that(lambda: broadcast(second).heard("pve1", "stats") is not None, ARRIVES_S)
-    assert broadcast(second).heard("pve1", "stats") == {"guests": {"100": {"status": "running"}}}
+    broadcast(first).publish("stats", {"guests": {"100": {"status": "running"}}})
+    await_that(lambda: broadcast(second).published_value("pve1", "stats") is not None, ARRIVES_S)
+    assert broadcast(second).published_value("pve1", "stats") == {
+        "guests": {"100": {"status": "running"}}
+    }
 
 
 def test_it_hangs_while_the_nodes_name_is_a_loopback_address(

@@ -135,7 +135,7 @@ def test_disks_that_no_configuration_names(run: Run, site: SiteNode) -> None:
     assert "protection mode enabled" in run("qm destroy 9001")[2]
     assert run("qm set 9001 --protection 0")[2] == "VM is locked (backup)\n"
     with pytest.raises(Died, match="does not exist"):
-        site.node.guests.config(site.node.guests.local(9000, "qemu"))
+        site.node.guests.config(site.node.guests.guest_on_this_node(9000, "qemu"))
 
 
 def test_a_container(run: Run, site: SiteNode) -> None:

@@ -7,16 +7,16 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.standins.pve.accounts import Identity, identify
+from blackstart.rack.standins.pve.accounts import Identity, authenticate_token
 from blackstart.rack.standins.pve.errors import Unauthorized
 from blackstart.rack.standins.pve.shipping import (
     BLIND_TOKEN,
     FULL_TOKEN,
-    aliases,
     blind_token_value,
     cluster_files,
     enabled_units,
-    programs,
+    files_to_install,
+    unit_aliases,
 )
 from tests.contract.pve_site import TOPOLOGY
 from tests.contract.shipped_files import laid_out, python
@@ -28,7 +28,7 @@ HEAVY = ("aiohttp", "asyncio", "ssl", "blackstart")
 @pytest.fixture(scope="module")
 def machine(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The files as they lie on a machine."""
-    return laid_out(tmp_path_factory.mktemp("machine"), programs())
+    return laid_out(tmp_path_factory.mktemp("machine"), files_to_install())
 
 
 @pytest.mark.parametrize("program", [f"commands.{name}" for name in COMMANDS] + ["allguests"])
@@ -65,7 +65,7 @@ def test_every_unit_starts_a_program_that_there_is(machine: Path) -> None:
         command = settings["Service"]["ExecStart"].lstrip("-").split()
         assert command[:3] == ["/usr/bin/python3", "-m", "pve"]
         assert command[3] in programs_there.split()
-    for _link, target in aliases():
+    for _link, target in unit_aliases():
         assert (machine / target.lstrip("/")).exists()
 
 
@@ -80,10 +80,10 @@ def test_first_accounts_open_the_right_doors(tmp_path: Path, pve_secrets: Path) 
     blind = blind_token_value(pve_secrets)
 
     def owner(token: str, value: str) -> Identity:
-        return identify(tmp_path, f"PVEAPIToken={token}={value}")
+        return authenticate_token(tmp_path, f"PVEAPIToken={token}={value}")
 
-    assert owner(FULL_TOKEN, full).may("/vms/100", "VM.PowerMgmt")
-    assert not owner(BLIND_TOKEN, blind).may("/vms/100", "VM.Audit", "VM.PowerMgmt")
+    assert owner(FULL_TOKEN, full).has_any_privilege("/vms/100", "VM.PowerMgmt")
+    assert not owner(BLIND_TOKEN, blind).has_any_privilege("/vms/100", "VM.Audit", "VM.PowerMgmt")
     for token, value in ((FULL_TOKEN, blind), ("root@pam!nobody", full)):
         with pytest.raises(Unauthorized):
             owner(token, value)
@@ -91,7 +91,7 @@ def test_first_accounts_open_the_right_doors(tmp_path: Path, pve_secrets: Path) 
 
 def test_secrets_are_kept_as_hashes_and_closed(pve_secrets: Path) -> None:
     token = (pve_secrets / "pve-token").read_bytes().strip()
-    for shipped in (*cluster_files(pve_secrets, TOPOLOGY), *programs()):
+    for shipped in (*cluster_files(pve_secrets, TOPOLOGY), *files_to_install()):
         assert token not in shipped.content, shipped.path
         if shipped.path.parts[0] == "priv":
             assert shipped.mode == 0o600

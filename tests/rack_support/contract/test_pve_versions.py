@@ -31,7 +31,7 @@ class Machine:
         """Come up after a power cut (or for the first time)."""
         tree = Tree(self.directory / "config", NODES[self.number], NODES)
         self.replica = Replica(tree, self.directory / "versions.json", self.number + 1)
-        self.replica.begin()
+        self.replica.load_saved_state()
 
     def write(self, name: str, text: str | None) -> None:
         """Write or delete a file, and let the service notice."""
@@ -40,7 +40,7 @@ class Machine:
             path.unlink(missing_ok=True)
         else:
             path.write_text(text)
-        self.replica.notice_changes(settled=False)
+        self.replica.record_local_changes(settled=False)
 
     def files(self) -> dict[str, str]:
         """What stands in the directory."""
@@ -50,7 +50,9 @@ class Machine:
 
 def tell(here: Machine, there: Machine) -> None:
     """One node sends what the other lacks."""
-    there.replica.receive(here.replica.entries(there.replica.missing(here.replica.versions())))
+    there.replica.receive(
+        here.replica.entries(there.replica.outdated_paths(here.replica.versions()))
+    )
 
 
 @settings(max_examples=30, deadline=None)
@@ -84,8 +86,8 @@ def test_a_half_written_file_is_not_passed_on(tmp_path: Path) -> None:
     node = Machine(tmp_path, 0)
     file = tmp_path / "config/a.cfg"
     file.write_text("ha")
-    assert not node.replica.notice_changes()
+    assert not node.replica.record_local_changes()
     file.write_text("half")
-    assert not node.replica.notice_changes()
-    assert node.replica.notice_changes()
+    assert not node.replica.record_local_changes()
+    assert node.replica.record_local_changes()
     assert node.replica.entries(["a.cfg"])["a.cfg"].text == "half"

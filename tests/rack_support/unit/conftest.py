@@ -23,5 +23,5 @@ def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def secrets(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Keys and certificates of a rack."""
     directory = tmp_path_factory.mktemp("rack") / "secrets"
-    pki.fill(directory, PVE)
+    pki.generate_secrets(directory, PVE)
     return directory

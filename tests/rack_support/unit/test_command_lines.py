@@ -76,7 +76,7 @@ def test_ssh_waits_longer_for_the_machines_of_a_slow_computer(
     found = []
     for running in (None, Record("pve", "/clone", "/home", "starting", slowness=6.5)):
         monkeypatch.setattr(record, "read", lambda running=running: running)
-        line = ssh.arguments(Home(Path("/home")), IPv4Address("192.0.2.1"), ["true"])
+        line = ssh.ssh_command_line(Home(Path("/home")), IPv4Address("192.0.2.1"), ["true"])
         found += [word for word in line if word.startswith(("ConnectTimeout", "ServerAliveCount"))]
     assert found == [
         *("ConnectTimeout=10", "ServerAliveCountMax=4"),
@@ -85,7 +85,7 @@ def test_ssh_waits_longer_for_the_machines_of_a_slow_computer(
 
 
 def test_ssh_never_asks_and_never_accepts_an_unknown_host(outside: None) -> None:
-    line = " ".join(ssh.arguments(Home(Path("/home")), IPv4Address("192.0.2.1"), ["true"]))
+    line = " ".join(ssh.ssh_command_line(Home(Path("/home")), IPv4Address("192.0.2.1"), ["true"]))
     for needed in (
         "-F none",
         "StrictHostKeyChecking=yes",

@@ -19,11 +19,11 @@ def runtime(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_only_a_running_rack_has_machines_on_which_something_can_be_open() -> None:
-    assert enter.made_at() == math.inf
+    assert enter.machines_creation_time() == math.inf
     Record("pve", "/clone", "/home", "ready", Process(os.getpid(), 1), made_at=5.0).write()
-    assert enter.made_at() == math.inf
-    Record("pve", "/clone", "/home", "ready", Process.of(os.getpid()), made_at=5.0).write()
-    assert enter.made_at() == 5.0
+    assert enter.machines_creation_time() == math.inf
+    Record("pve", "/clone", "/home", "ready", Process.from_pid(os.getpid()), made_at=5.0).write()
+    assert enter.machines_creation_time() == 5.0
 
 
 def test_a_command_that_is_still_outside_is_not_started_for_ever(

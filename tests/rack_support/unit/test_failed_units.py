@@ -63,7 +63,7 @@ def test_the_rack_becomes_ready_after_a_restart(machine, home, rack, tmp_path, a
         said.append(text)
         rack.wants = 0.0
 
-    readiness.wait(home, SMALL, 8.0, say)
+    readiness.wait_until_ready(home, SMALL, 8.0, say)
     assert starts(tmp_path) == attempts
     assert f"restarting {UNIT} on one" in said
 
@@ -72,7 +72,7 @@ def test_the_rack_becomes_ready_after_a_restart(machine, home, rack, tmp_path, a
 def test_a_broken_unit_ends_the_wait_with_its_journal(machine, home, tmp_path, start):  # noqa: F811
     machine(start)
     with pytest.raises(MachineError) as ended:
-        readiness.wait(home, SMALL, 8.0, lambda _: None)
+        readiness.wait_until_ready(home, SMALL, 8.0, lambda _: None)
     assert ended.value.problem.startswith(f"one: {UNIT} failed, and a restart did not help\n")
     assert "mount.nfs: Connection timed out" in ended.value.problem
     assert starts(tmp_path) == 2
@@ -81,7 +81,7 @@ def test_a_broken_unit_ends_the_wait_with_its_journal(machine, home, tmp_path, s
 def test_no_attempt_is_wasted_while_the_nas_boots(machine, home, tmp_path):  # noqa: F811
     machine("[ ! -s nas ] && rm failed")
     (tmp_path / "nas").write_text("\n" * 4)
-    readiness.wait(home, SMALL, 1.0, lambda _: None)
+    readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
     assert starts(tmp_path) == 1
 
 
@@ -94,4 +94,4 @@ def test_a_guest_without_its_mount_is_not_waited_for(machine, home, rack, start,
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(readiness, "FAILED_S", 0.05)
         with pytest.raises(MachineError, match=cause):
-            readiness.wait(home, SMALL, 8.0, lambda _: None)
+            readiness.wait_until_ready(home, SMALL, 8.0, lambda _: None)

@@ -49,7 +49,7 @@ def isolated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 def controller() -> Iterator[Process]:
     """A process that stands for a running rack's controller."""
     with subprocess.Popen(["sleep", "60"]) as child:
-        process = Process.of(child.pid)
+        process = Process.from_pid(child.pid)
         assert process is not None
         yield process
         child.kill()
@@ -81,14 +81,14 @@ def test_another_rack_is_not_ended_unasked(
         up()
     assert refused.value.exit_code == 2
     assert "--replace" in str(refused.value)
-    assert controller.alive
+    assert controller.is_running
 
 
 def test_another_rack_is_taken_over_when_asked(controller: Process, up: Up) -> None:
     running(controller)
     with pytest.raises(ReachedTheImageError):
         up(take_over=True)
-    assert not controller.alive
+    assert not controller.is_running
     assert record.read() is None
 
 
@@ -105,13 +105,13 @@ def test_an_own_rack_that_is_not_as_it_should_be_is_started_anew(
     running(controller, clone=str(CLONE))
     with pytest.raises(ReachedTheImageError):
         up()
-    assert not controller.alive
+    assert not controller.is_running
 
 
 def test_an_own_healthy_rack_is_left_alone(
     controller: Process, up: Up, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    home = tmp_path / "cache/blackstart/rack" / lifecycle.disks.home_name(SMALL)
+    home = tmp_path / "cache/blackstart/rack" / lifecycle.disks.topology_directory_name(SMALL)
     entry = Record("small", str(CLONE), str(home), "ready", controller)
     entry.write()
     on = {"one": {"power": "On"}}
@@ -119,13 +119,13 @@ def test_an_own_healthy_rack_is_left_alone(
         status, "read_status", lambda: status.Status(entry, on, kvm=False, problem="")
     )
     assert up() == "the rack is up already"
-    assert controller.alive
+    assert controller.is_running
 
 
 def test_an_own_rack_that_was_too_slow_is_waited_for_again(
     controller: Process, up: Up, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    home = tmp_path / "cache/blackstart/rack" / lifecycle.disks.home_name(SMALL)
+    home = tmp_path / "cache/blackstart/rack" / lifecycle.disks.topology_directory_name(SMALL)
     home.mkdir(parents=True)
     entry = Record("small", str(CLONE), str(home), "not ready", controller)
     entry.write()
@@ -133,13 +133,13 @@ def test_an_own_rack_that_was_too_slow_is_waited_for_again(
     monkeypatch.setattr(
         status, "read_status", lambda: status.Status(entry, on, kvm=False, problem="")
     )
-    monkeypatch.setattr(lifecycle.readiness, "wait", lambda *_: None)
+    monkeypatch.setattr(lifecycle.readiness, "wait_until_ready", lambda *_: None)
     monkeypatch.setattr(lifecycle.client, "call", lambda *_, **__: {"build": "b1"})
     assert up() == "the rack is up already"
     after = record.read()
     assert after is not None
     assert after.phase == "ready"
-    assert after.files().saved.exists()
+    assert after.home_directory().saved_state_marker.exists()
 
 
 def test_reset_of_another_clones_rack_is_refused(controller: Process) -> None:
@@ -165,7 +165,7 @@ def test_down_ends_the_controller_and_its_noted_machines(
         record.record_machine_process("one", machine.pid)
         assert lifecycle.down()
         assert machine.wait(5) < 0
-    assert not controller.alive
+    assert not controller.is_running
     assert not (tmp_path / "run").exists()
     assert not lifecycle.down()
 
@@ -181,7 +181,7 @@ def test_what_a_rack_needs_is_built_beside_one_and_starts_nothing(
     assert done.exit_code == 0, done.output
     assert "is built and can be started" in done.output
     assert built == [TOPOLOGIES["libvirt"].packages]
-    assert controller.alive
+    assert controller.is_running
 
 
 @pytest.mark.parametrize("name", TOPOLOGIES)
@@ -192,7 +192,9 @@ def test_old_images_go_and_those_of_each_topology_stay(name: str, tmp_path: Path
         (images / build).mkdir(parents=True)
         (images / build / "base.raw").touch()
     topology = TOPOLOGIES[name]
-    lifecycle._delete_stale_caches(lifecycle.Home(tmp_path / disks.home_name(topology)), topology)
+    lifecycle._delete_stale_caches(
+        lifecycle.Home(tmp_path / disks.topology_directory_name(topology)), topology
+    )
     assert {path.name for path in images.iterdir()} == kept
 
 
@@ -215,5 +217,5 @@ def test_ctrl_c_ends_what_was_begun(
     monkeypatch.setattr(lifecycle, "_start_machines", begin)
     with pytest.raises(KeyboardInterrupt):
         up()
-    assert not controller.alive
+    assert not controller.is_running
     assert record.read() is None

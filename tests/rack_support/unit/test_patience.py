@@ -19,7 +19,7 @@ UNITS = sorted(
 
 
 def test_the_default_is_long(tmp_path: Path) -> None:
-    base.patience(tmp_path)
+    base.raise_systemd_timeouts(tmp_path)
     (written,) = tmp_path.rglob("*.conf")
     assert "DefaultTimeoutStartSec=1h" in written.read_text()
 

@@ -16,7 +16,7 @@ from tests.unit.rack.small import SMALL
 @pytest.fixture(scope="module")
 def secrets(tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("pki") / "secrets"
-    pki.fill(directory, SMALL)
+    pki.generate_secrets(directory, SMALL)
     return directory
 
 
@@ -66,4 +66,4 @@ def test_tokens_of_k3s_are_long_and_different(secrets: Path) -> None:
 
 def test_a_filled_directory_is_not_filled_again(secrets: Path) -> None:
     with pytest.raises(FileExistsError):
-        pki.fill(secrets, SMALL)
+        pki.generate_secrets(secrets, SMALL)

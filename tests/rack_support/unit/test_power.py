@@ -102,7 +102,7 @@ async def test_reset_and_button_keep_the_process(
 ) -> None:
     await machine.on()
     await machine.reset()
-    await machine.press()
+    await machine.press_power_button()
     assert started[0].commands == ["system_reset", "system_powerdown"]
     assert machine.state == "On"
 
@@ -130,7 +130,7 @@ async def test_whoever_cuts_the_power_meanwhile_wins_over_the_timer(
 
 
 async def test_nothing_runs_to_be_reset_when_off(machine: MachinePower) -> None:
-    for act in (machine.reset, machine.press, machine.save):
+    for act in (machine.reset, machine.press_power_button, machine.save):
         with pytest.raises(MachineError, match="one is off"):
             await act()
 

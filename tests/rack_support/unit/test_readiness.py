@@ -40,7 +40,7 @@ def rack(monkeypatch: pytest.MonkeyPatch) -> Rack:
     monkeypatch.setattr(enter, "nsenter_prefix", list)
     monkeypatch.setattr(readiness, "POLL_S", 0.01)
     monkeypatch.setattr(readiness, "REST_S", 0.3)
-    monkeypatch.setattr(readiness._StartProgress, "demand", lambda _: made.wants)
+    monkeypatch.setattr(readiness._StartProgress, "peak_cpu_demand", lambda _: made.wants)
     return made
 
 
@@ -58,7 +58,7 @@ def test_machines_are_logged_in_to_only_once_all_answers(
     program(programs, "ssh", f"echo >>{tmp_path}/asked")
     rack.opens = iter([[], ["two"], ["one"], ["inner"]])
     said: list[str] = []
-    readiness.wait(home, SMALL, 1.0, said.append)
+    readiness.wait_until_ready(home, SMALL, 1.0, said.append)
     assert rack.asked == [NAMES, NAMES, ["one", "inner"], ["inner"]]
     assert (tmp_path / "asked").read_text() == "\n\n", "each machine once"
     assert said[0].startswith("0 of 3 hosts answer, waiting for one, two, inner, about ")
@@ -69,7 +69,7 @@ def test_a_machine_that_works_is_waited_for(programs: Path, home: Home, rack: Ra
     program(programs, "ssh", "exit 0")
     rack.wants = 1.0
     rack.opens = iter([*([[]] * 100), NAMES])  # 1 s, thrice as long as a standstill needs
-    readiness.wait(home, SMALL, 1.0, lambda _: None)
+    readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
 
 
 def test_a_standstill_ends_the_wait_with_the_machines_own_words(
@@ -78,7 +78,7 @@ def test_a_standstill_ends_the_wait_with_the_machines_own_words(
     program(programs, "ssh", f"{WORDS} = 100 off 'No such device'")
     rack.opens = iter([["one", "two"]])
     with pytest.raises(MachineError) as stuck:
-        readiness.wait(home, SMALL, 1.0, lambda _: None)
+        readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
     assert stuck.value.problem == "inner did not answer\n  inner on one is off: No such device"
     assert stuck.value.remedy.endswith("rack ssh one -- journalctl -b -t guest-100 -t pve-guests")
 
@@ -92,7 +92,7 @@ def test_the_reason_is_shown_while_it_waits_and_a_guest_that_stays_off_ends_the_
     rack.opens = iter([["one", "two"]])
     said: list[str] = []
     with pytest.raises(MachineError, match="inner on one is off: No such device"):
-        readiness.wait(home, SMALL, 1.0, said.append)
+        readiness.wait_until_ready(home, SMALL, 1.0, said.append)
     assert "inner on one" not in said[0]
     assert said[-1].endswith("; inner on one is off: No such device")
 
@@ -106,7 +106,7 @@ def test_a_guest_that_is_off_is_waited_for_while_a_machine_is_missing(
     rack.wants = 1.0
     rack.opens = iter([["one"], *([[]] * 20), ["two", "inner"]])
     said: list[str] = []
-    readiness.wait(home, SMALL, 1.0, said.append)
+    readiness.wait_until_ready(home, SMALL, 1.0, said.append)
     assert any("inner on one is off" in line for line in said)
 
 
@@ -117,7 +117,7 @@ def test_a_service_that_fails_over_and_over_is_no_progress(
     monkeypatch.setattr(readiness, "NOTHING_NEW_S", 0.5)
     rack.wants = 1.0
     with pytest.raises(MachineError, match="web: failed"):
-        readiness.wait(home, SMALL, 1.0, lambda _: None)
+        readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
 
 
 def test_a_slow_computer_gets_more_time_to_stand_still(
@@ -129,7 +129,7 @@ def test_a_slow_computer_gets_more_time_to_stand_still(
         rack.opens = iter([])
         begun = time.monotonic()
         with pytest.raises(MachineError):
-            readiness.wait(home, SMALL, slowness, lambda _: None)
+            readiness.wait_until_ready(home, SMALL, slowness, lambda _: None)
         spans.append(time.monotonic() - begun)
     assert spans[0] >= 0.3
     assert spans[1] >= 5 * 0.3
@@ -137,10 +137,10 @@ def test_a_slow_computer_gets_more_time_to_stand_still(
 
 def test_a_panicked_kernel_is_not_waited_for(programs: Path, home: Home, rack: Rack) -> None:
     program(programs, "ssh", "exit 255")
-    home.machine("two").serial_log.write_text("Kernel panic - not syncing")
+    home.machine_files("two").serial_log.write_text("Kernel panic - not syncing")
     rack.wants, rack.opens = 1.0, iter([])
     with pytest.raises(MachineError, match="two: its kernel panicked"):
-        readiness.wait(home, SMALL, 1.0, lambda _: None)
+        readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
 
 
 def test_what_a_machine_wants_counts_also_while_others_have_the_processor(
@@ -153,8 +153,8 @@ def test_what_a_machine_wants_counts_also_while_others_have_the_processor(
     moments = iter([100.0, 104.0])
     monkeypatch.setattr(time, "monotonic", lambda: next(moments))
     watch = readiness._StartProgress(home, SMALL, 1.0, began=0.0)
-    assert watch.demand() == 1.0, "not known yet, so it may be at work"
-    assert watch.demand() == 0.5
+    assert watch.peak_cpu_demand() == 1.0, "not known yet, so it may be at work"
+    assert watch.peak_cpu_demand() == 0.5
 
 
 def test_clocks_are_set_and_checked(

@@ -54,7 +54,7 @@ def test_a_guest_in_the_words_of_its_machine(
 
 def test_a_machine_in_the_last_words_of_its_console(programs: Path, home: Home) -> None:
     program(programs, "ssh", "exit 255")
-    log = home.machine("one").serial_log
+    log = home.machine_files("one").serial_log
     log.write_text("booting\r\n\x1b[31mno root disk\r\n\x1b[!p\x1b]104\x07\x1b[?7h\r\n")
     (reason,) = diagnose_silent_hosts(home, SMALL, ["one", "inner"], 5.0)
     assert str(reason) == "one does not answer: no root disk"

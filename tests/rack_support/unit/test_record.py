@@ -28,17 +28,17 @@ def runtime(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_a_process_is_alive_until_it_ended(child: subprocess.Popen[bytes]) -> None:
-    process = Process.of(child.pid)
+    process = Process.from_pid(child.pid)
     assert process is not None
-    assert process.alive
+    assert process.is_running
     child.kill()
     child.wait()
-    assert not process.alive
-    assert Process.of(child.pid) is None
+    assert not process.is_running
+    assert Process.from_pid(child.pid) is None
 
 
 def test_another_process_with_the_same_id_is_not_ended(child: subprocess.Popen[bytes]) -> None:
-    Process(child.pid, started=1).end(grace=0.1)
+    Process(child.pid, started=1).terminate(grace=0.1)
     assert child.poll() is None
 
 
@@ -50,23 +50,25 @@ def test_a_process_that_ignores_sigterm_is_ended(tmp_path: Path) -> None:
     with subprocess.Popen([sys.executable, "-c", stubborn], stdout=subprocess.PIPE) as child:
         assert child.stdout is not None
         child.stdout.readline()
-        process = Process.of(child.pid)
+        process = Process.from_pid(child.pid)
         assert process is not None
-        process.end(grace=0.2)
+        process.terminate(grace=0.2)
         assert child.wait(5) == -9
 
 
 def test_the_record_is_read_as_it_was_written() -> None:
-    own = Process.of(os.getpid())
+    own = Process.from_pid(os.getpid())
     written = Record("pve", "/clone", "/home", "ready", own)
     written.write()
     assert record.read() == written
-    assert written.alive
+    assert written.is_controller_running
 
 
 def test_without_its_controller_a_rack_is_not_alive() -> None:
-    assert not Record("pve", "/clone", "/home", "starting").alive
-    assert not Record("pve", "/clone", "/home", "ready", Process(os.getpid(), 1)).alive
+    assert not Record("pve", "/clone", "/home", "starting").is_controller_running
+    assert not Record(
+        "pve", "/clone", "/home", "ready", Process(os.getpid(), 1)
+    ).is_controller_running
 
 
 @pytest.mark.parametrize("content", ["", "{", "[]", '{"topology": "pve"}'])
@@ -80,4 +82,4 @@ def test_noted_machines_are_found_again(child: subprocess.Popen[bytes], runtime:
     runtime.mkdir()
     record.record_machine_process("one", child.pid)
     (runtime / "damaged.pid").write_text("{")
-    assert record.recorded_machine_processes() == [Process.of(child.pid)]
+    assert record.recorded_machine_processes() == [Process.from_pid(child.pid)]

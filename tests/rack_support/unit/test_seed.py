@@ -23,7 +23,7 @@ from blackstart.rack.seed import maas as dhcp
 from blackstart.rack.standins import k3s
 from blackstart.rack.standins.k3s.cluster import Configuration
 from blackstart.rack.standins.k3s.server import Accounts
-from blackstart.rack.standins.maas.dhcpd import configuration as configuration_of
+from blackstart.rack.standins.maas.dhcpd import render_dhcpd_conf as configuration_of
 from blackstart.rack.standins.maas.first_state import first_state
 from blackstart.rack.standins.pve import shipping
 from blackstart.rack.topology import PVE, Guest
@@ -51,7 +51,7 @@ def configuration(composed: Path, guest: Guest) -> dict[str, str]:
 
 def on_disk(composed: Path, guest: Guest, path: str) -> str:
     """A file of the guest's own, read out of its disk image."""
-    disk = volumes.path(composed / guest.node / "data/vz/images", volumes.disk_volume(guest))
+    disk = volumes.volume_path(composed / guest.node / "data/vz/images", volumes.disk_volume(guest))
     done = subprocess.run(
         ["debugfs", "-R", f"cat /upper/{path}", disk],
         capture_output=True,
@@ -66,7 +66,7 @@ def on_disk(composed: Path, guest: Guest, path: str) -> str:
 
 def modes(composed: Path, guest: Guest, *paths: str) -> set[str]:
     """The permissions of files of the guest's own, in octal digits."""
-    disk = volumes.path(composed / guest.node / "data/vz/images", volumes.disk_volume(guest))
+    disk = volumes.volume_path(composed / guest.node / "data/vz/images", volumes.disk_volume(guest))
     found = set()
     for path in paths:
         done = subprocess.run(
@@ -93,7 +93,7 @@ def test_a_guest_references_only_volumes_that_exist(composed: Path, guest: Guest
     referenced = [value.split(",")[0] for value in keys.values() if value.startswith("local:")]
     assert len(referenced) == (3 if guest.kind == "qemu" else 1)
     for volume in referenced:
-        assert volumes.path(images, volume).is_file(), volume
+        assert volumes.volume_path(images, volume).is_file(), volume
     made = {path.name for path in (images / str(guest.vmid)).iterdir()}
     assert made == {volume.rpartition("/")[2] for volume in referenced}
 
@@ -101,7 +101,7 @@ def test_a_guest_references_only_volumes_that_exist(composed: Path, guest: Guest
 def test_an_efi_disk_has_the_size_that_its_configuration_says(composed: Path) -> None:
     maas = by_name("maas")
     images = composed / maas.node / "data/vz/images"
-    size = volumes.path(images, volumes.firmware_volume(maas)).stat().st_size
+    size = volumes.volume_path(images, volumes.firmware_volume(maas)).stat().st_size
     assert size == 528 * 1024
     assert configuration(composed, maas)["efidisk0"].endswith("efitype=4m,size=528K")
 
@@ -164,7 +164,7 @@ def test_zones_parse_and_agree(composed: Path) -> None:
     forward = dns.zone.from_text(
         on_disk(composed, maas, f"etc/bind/zones/{PVE.domain}"), origin=PVE.domain
     )
-    name = zones.reverse_zone(PVE)
+    name = zones.reverse_zone_name(PVE)
     reverse = dns.zone.from_text(on_disk(composed, maas, f"etc/bind/zones/{name}"), origin=name)
     names = {machine.name: str(machine.address) for machine in PVE.machines}
     names |= {guest.name: str(guest.address) for guest in PVE.guests}
@@ -178,7 +178,7 @@ def test_zones_parse_and_agree(composed: Path) -> None:
 
 
 def test_network_mounts_are_by_address_and_never_hold_up_a_boot(composed: Path) -> None:
-    nas = corosync.witness(PVE)
+    nas = corosync.quorum_device_host(PVE)
     for node in corosync.nodes(PVE):
         lines = (composed / node.name / "root/etc/fstab").read_text("utf-8").splitlines()
         mounts = [line.split() for line in lines if " nfs " in line]
@@ -236,7 +236,7 @@ def test_a_k3s_guest_has_the_members_and_the_tokens(
     (tmp_path / "tokens.csv").write_text(on_disk(composed, guest, str(told.tokens)[1:]))
     accounts = Accounts.read(told._replace(tokens=tmp_path / "tokens.csv"))
     for name, may in (("k3s-token", True), ("k3s-blind-token", False)):
-        user = accounts.user(f"Bearer {(secrets / name).read_text()}")
+        user = accounts.user_for_token(f"Bearer {(secrets / name).read_text()}")
         assert user is not None
         assert accounts.may_list_nodes(user) is may
     private = (str(told.tokens)[1:], str(told.key)[1:])
@@ -290,12 +290,12 @@ def test_composing_twice_into_one_place_is_refused(composed: Path, secrets: Path
 
 def test_an_unknown_tree_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError):
-        files.lay("no-such-role", tmp_path)
+        files.copy_packaged_tree("no-such-role", tmp_path)
 
 
 def test_a_guest_hides_the_units_of_the_image(composed: Path) -> None:
     maas = by_name("maas")
-    disk = volumes.path(composed / maas.node / "data/vz/images", volumes.disk_volume(maas))
+    disk = volumes.volume_path(composed / maas.node / "data/vz/images", volumes.disk_volume(maas))
     done = subprocess.run(
         ["debugfs", "-R", "ea_list /upper/etc/systemd/system", disk],
         capture_output=True,
@@ -319,9 +319,9 @@ def test_the_state_of_maas_and_dhcpds_configuration_are_one(composed: Path) -> N
 
 def test_a_lease_outlives_a_reboot_on_a_slow_computer(secrets: Path) -> None:
     """There DHCP is away for longer, and the survivors must keep their addresses."""
-    site = PVE.paced(3.5)
+    site = PVE.with_scaled_leases(3.5)
     assert site.lease_s == 4 * PVE.lease_s
-    state = first_state(site, maas.settings(site, secrets))
+    state = first_state(site, maas.initial_settings(site, secrets))
     assert f"default-lease-time {site.lease_s};" in configuration_of(state)
 
 
@@ -384,7 +384,9 @@ def test_images_are_whole_on_the_disk(composed: Path) -> None:
 def test_what_maas_guest_enables_exists(composed: Path) -> None:
     for unit in ("snap.maas.pebble.service", "maas-dhcpd.service", "named.service"):
         where = f"etc/systemd/system/multi-user.target.wants/{unit}"
-        disk = volumes.path(composed / "pve1/data/vz/images", volumes.disk_volume(by_name("maas")))
+        disk = volumes.volume_path(
+            composed / "pve1/data/vz/images", volumes.disk_volume(by_name("maas"))
+        )
         done = subprocess.run(
             ["debugfs", "-R", f"stat /upper/{where}", disk],
             capture_output=True,

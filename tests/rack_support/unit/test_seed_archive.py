@@ -29,7 +29,7 @@ def target(tmp_path: Path) -> Path:
 
 def lay(tree: Path, target: Path) -> None:
     archive = tree.with_suffix(".tar")
-    disks.pack(tree, archive)
+    disks.pack_tar_archive(tree, archive)
     with archive.open("rb") as file:
         subprocess.run([*LAY, "--directory", target], stdin=file, check=True, timeout=20)
 

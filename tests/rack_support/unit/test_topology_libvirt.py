@@ -28,7 +28,7 @@ def composed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     if lacking := programs.without("mkfs.ext4", "debugfs"):
         pytest.skip(lacking)
     directory = tmp_path_factory.mktemp("seeds")
-    pki.fill(directory / "secrets", LIBVIRT)
+    pki.generate_secrets(directory / "secrets", LIBVIRT)
     for machine in LIBVIRT.machines:
         seed.compose(LIBVIRT, machine, directory / "secrets", directory / machine.name)
     return directory

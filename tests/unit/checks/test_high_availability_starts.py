@@ -34,7 +34,7 @@ class Managing(SimulatedCluster):
 def booted(said: Observed[HighAvailability]) -> Site:
     """Its node a2 has started all guests, and k1 is off."""
     world = World(shared_site(), Lies(never_returns=frozenset({"k1"})))
-    world.boots_at("a2", world.clock.now)
+    world.schedule_boot("a2", world.clock.now)
     world.clock.sleep(300)
     cluster = Managing(world)
     cluster.said = said

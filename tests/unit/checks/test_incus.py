@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.collect.host.capture import build_pseudonyms, format_capture
 from blackstart.collect.readiness import ReadinessCollector
-from blackstart.discover.document import hosts_text
+from blackstart.discover.document import render_hosts_inventory
 from blackstart.discover.hosts import Hosts
 from blackstart.doctor import rounds
 from blackstart.drivers.incus.driver import IncusDriver
@@ -155,7 +155,7 @@ class TestDiscovery:
     def text(self, root: Path, kinds: str) -> str:
         carrier = found(NODE, "192.0.2.11", kinds=kinds)
         carrier = replace(carrier, domains=survey_instances(host_with(root), NODE))
-        return hosts_text(Hosts((carrier,)), "today")
+        return render_hosts_inventory(Hosts((carrier,)), "today")
 
     def test_instances_with_an_address_are_guests(self, tmp_path: Path) -> None:
         text = self.text(tmp_path, "incus")
@@ -204,7 +204,7 @@ class TestStartOrder:
 
 
 def test_a_bug_report_has_no_names_and_gives_the_same_finding(tmp_path: Path) -> None:
-    asked = IncusDriver().ask(host_with(tmp_path), declared(), NODE)
+    asked = IncusDriver().query_raw_output(host_with(tmp_path), declared(), NODE)
     whole: dict[str, Answer] = {**answers(), **{f"incus.{key}": it for key, it in asked.items()}}
     text = format_capture(whole, build_pseudonyms(whole, [NODE], "lab.test"))
     assert [it for it in ("fleeting", "films", mac("db"), SECRET) if it in text] == []

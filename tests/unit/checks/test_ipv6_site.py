@@ -12,7 +12,7 @@ import pytest
 from blackstart.collect.here import describe_local_machine
 from blackstart.collect.host.state import _parse_addresses as host_addresses
 from blackstart.collect.name_round import query_declared_names
-from blackstart.drivers.proxmox.answers import agent_interfaces
+from blackstart.drivers.proxmox.answers import parse_agent_interfaces
 from blackstart.errors import InventoryError, ProbeBroken, Unproven
 from blackstart.invariants import addresses_stable
 from blackstart.loader.inventory import parse
@@ -112,10 +112,10 @@ async def test_a_name_is_probed_in_both_families() -> None:
     async with DnsServer(zone) as server:
         names = {name: frozenset(addresses) for name, addresses in zone.items()}
         asking = DnsProbe("dns ns", "dns/ns", "127.0.0.1", names, 30.0, server.port)
-        assert [(await asking.ask()).ok for _ in range(3)] == [True] * 3
+        assert [(await asking.probe_once()).ok for _ in range(3)] == [True] * 3
         assert [name for _, name in server.asked] == ["a.test", "a.test", "b.test"]
         zone["b.test"] = ["2001:db8::7"]
-        assert [(await asking.ask()).detail for _ in range(3)] == [
+        assert [(await asking.probe_once()).detail for _ in range(3)] == [
             *("", ""),
             "b.test: 2001:db8::7 instead of 2001:db8::8",
         ]
@@ -125,7 +125,7 @@ async def test_loopback_answers_over_ipv6() -> None:
     sockets = EchoSocket()
     asking = [IcmpProbe("icmp", "guest/a", at, 5.0, sockets) for at in ("::1", "127.0.0.1")]
     try:
-        answers = [(await probe.ask()).ok for probe in asking]
+        answers = [(await probe.probe_once()).ok for probe in asking]
     except ProbeBroken as error:
         pytest.skip(f"no ICMPv6 here: {error}")
     finally:
@@ -140,7 +140,7 @@ async def test_a_port_is_reached_over_ipv6() -> None:
         pytest.skip("no IPv6 here")
     port = server.sockets[0].getsockname()[1]
     async with server:
-        assert (await TcpProbe("tcp", "service/a", "::1", port, 5.0).ask()).ok
+        assert (await TcpProbe("tcp", "service/a", "::1", port, 5.0).probe_once()).ok
 
 
 V6 = "2001:db8::61"
@@ -194,7 +194,7 @@ def test_what_hosts_and_guests_show() -> None:
     assert host_addresses(lines) == {"eno1": ("2001:db8::11",)}
     shown = [{"ip-address": at, "ip-address-type": "ipv6"} for at in (V6, "fe80::1")]
     card = {"name": "eth0", "hardware-address": BOX, "ip-addresses": shown}
-    assert agent_interfaces({"result": [card]}) == {BOX: (V6,)}
+    assert parse_agent_interfaces({"result": [card]}) == {BOX: (V6,)}
     assert address_of(guest(CARD, {MAC: (V6, "fe80::1")}), {}) == Known(V6, MAC)
 
 

@@ -35,7 +35,7 @@ def started(tmp_path, monkeypatch):
     commands = []
     for kind in (Location, RackLocation):
         monkeypatch.setattr(kind, "run", lambda _, words, **__: commands.append([*words]) or 2)
-    monkeypatch.setattr(RackLocation, "obstacle", None)
+    monkeypatch.setattr(RackLocation, "why_cannot_run", None)
     monkeypatch.setattr(RackLocation, "prepare", lambda _: False)
     return commands
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.discover.document import MaasFound, inventory_text
+from blackstart.discover.document import MaasFound, render_proxmox_inventory
 from blackstart.discover.entrance import Entrance
 from blackstart.discover.members import Access
 from blackstart.drivers.proxmox import api as proxmox_api
@@ -311,7 +311,7 @@ def test_maas_is_the_guest_that_has_the_address_of_its_url(
     access = Access(Entrance("127.0.0.1", node.port), "env:PVE_TOKEN", "file:/ca.pem")
     for host, guest in (("192.0.2.100", "vm100"), ("192.0.2.99", None)):
         section = {"url": f"https://{host}:5443/MAAS", "key": "env:MAAS_KEY"}
-        text = inventory_text(seen, access, MaasFound(section, host, {}, ()), "today")
+        text = render_proxmox_inventory(seen, access, MaasFound(section, host, {}, ()), "today")
         found = parse(text, "written").maas
         assert found is not None
         assert found.guest == guest

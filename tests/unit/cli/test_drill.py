@@ -207,7 +207,7 @@ class Tour:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, *, obstacle: str | None, new: bool) -> None:
         self.ran: list[str] = []
-        monkeypatch.setattr(RackLocation, "obstacle", obstacle)
+        monkeypatch.setattr(RackLocation, "why_cannot_run", obstacle)
         monkeypatch.setattr(RackLocation, "prepare", lambda _: new)
         monkeypatch.setattr(RackLocation, "run", lambda *_, **__: self.ran.append("real") or 2)
         monkeypatch.setattr(drill, "simulate", lambda *_: self.ran.append("simulated") or 0)

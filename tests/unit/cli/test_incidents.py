@@ -101,19 +101,19 @@ def test_the_score_of_nothing_is_unproven(tmp_path: Path) -> None:
     kept = json.loads(tmp_path.joinpath("score.json").read_text())
     assert (kept["verdict"], len(kept["missing"])) == (
         "unproven",
-        len(Replays.of(RACK, tmp_path).cases),
+        len(Replays.from_inventory_file(RACK, tmp_path).cases),
     )
 
 
 def test_records_are_judged_by_what_is_expected_now(tmp_path: Path) -> None:
-    replays = Replays.of(RACK, tmp_path)
+    replays = Replays.from_inventory_file(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
     record = drifts.record(
         incident=case.incident, drift=case.name, done=replay_digest(replays.records.code, case)
     )
     replays.records.keep(record)
-    replays.records.keep_healthy(drifts.WELL)
-    (outcome,), missing = replays.outcomes((case,))
+    replays.records.save_baseline(drifts.WELL)
+    (outcome,), missing = replays.load_outcomes((case,))
     assert (outcome.verdict, missing) == (Verdict.PASS, ())
     done = run("score", "--inventory", RACK, "--results", str(tmp_path))
     (row,) = (line for line in done.output.splitlines() if "as expected" in line)
@@ -126,11 +126,11 @@ def test_records_are_judged_by_what_is_expected_now(tmp_path: Path) -> None:
     )
     other = record.model_copy(update={"done": "by other code"})
     replays.records.keep(other)
-    assert replays.outcomes((case,)) == ((), (case.id,))
+    assert replays.load_outcomes((case,)) == ((), (case.id,))
 
 
 def test_what_was_otherwise_is_told(tmp_path: Path) -> None:
-    replays = Replays.of(RACK, tmp_path)
+    replays = Replays.from_inventory_file(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
     done = replay_digest(replays.records.code, case)
     lost = drifts.record(
@@ -139,7 +139,7 @@ def test_what_was_otherwise_is_told(tmp_path: Path) -> None:
         trouble=("rack ssh pve1 exited 1",),
     )
     replays.records.keep(lost)
-    replays.records.keep_healthy(drifts.WELL)
+    replays.records.save_baseline(drifts.WELL)
     output = run("score", "--inventory", RACK, "--results", str(tmp_path)).output
     assert "OTHERWISE" in output
     assert (
@@ -158,7 +158,7 @@ def test_the_rack_of_another_topology_is_not_reset(
     monkeypatch.setattr(record, "read", lambda: Record("libvirt", "/other", "/home", "ready"))
     with (
         pytest.raises(Refusal, match="rack up --replace --topology pve"),
-        Replays.of(RACK, tmp_path).replaying(),
+        Replays.from_inventory_file(RACK, tmp_path).locked_replay(),
     ):
         pass
     assert not any(tmp_path.iterdir())

@@ -200,8 +200,8 @@ def loose_ends(harness: Harness) -> Iterator[str]:
         elif ended[-1].data["verdict"] == "pass":
             yield "it passed"
     world.clock.pass_without_harness(90.0)
-    if world.left_behind():
-        yield f"left behind: {world.left_behind()}"
+    if world.drill_leftovers():
+        yield f"left behind: {world.drill_leftovers()}"
     harness.recover()
     world.clock.pass_without_harness(60.0)
     if harness.open() or world.differences_from_initial_state():

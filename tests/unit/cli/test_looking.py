@@ -198,7 +198,7 @@ class Slow:
         with self._lock:
             self.now += 1
             self.most = max(self.most, self.now)
-            bound_s = self.given[name] = self._reachability.bound(60.0)
+            bound_s = self.given[name] = self._reachability.cap_timeout(60.0)
             self._lock.notify_all()
             self._lock.wait_for(lambda: self.most >= self.together, timeout=3.0)
         time.sleep(min(self._needs_s[name], bound_s))

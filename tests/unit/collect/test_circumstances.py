@@ -69,7 +69,7 @@ class TestUps:
     )
     def test_a_full_battery_is_not_draining(self, tmp_path: Path, charge: str, status: str) -> None:
         tool(tmp_path, "upsc", f'[ "$2" = ups.status ] && echo OL DISCHRG || echo {charge}')
-        assert HostCircumstances(LocalRunner(tmp_path)).ups("nas", "rack").value == status
+        assert HostCircumstances(LocalRunner(tmp_path)).ups_status("nas", "rack").value == status
 
     @pytest.mark.parametrize(("code", "status"), [(127, "ONLINE"), (1, None)])
     def test_apcupsd_is_asked_only_without_nut(
@@ -77,11 +77,11 @@ class TestUps:
     ) -> None:
         tool(tmp_path, "upsc", f"exit {code}")
         tool(tmp_path, "apcaccess", '[ "$*" = "-p STATUS" ] && echo "ONLINE "')
-        assert HostCircumstances(LocalRunner(tmp_path)).ups("nas", "rack").value == status
+        assert HostCircumstances(LocalRunner(tmp_path)).ups_status("nas", "rack").value == status
 
     def test_its_word(self, tmp_path: Path) -> None:
         tool(tmp_path, "upsc", '[ "$1 $2" = "rack@localhost ups.status" ] && echo "OB DISCHRG"')
-        seen = HostCircumstances(LocalRunner(tmp_path)).ups("nas", "rack")
+        seen = HostCircumstances(LocalRunner(tmp_path)).ups_status("nas", "rack")
         assert seen.value == "OB DISCHRG"
 
     @pytest.mark.parametrize(
@@ -94,12 +94,12 @@ class TestUps:
     )
     def test_no_word(self, tmp_path: Path, text: str, why: str) -> None:
         tool(tmp_path, "upsc", text)
-        seen = HostCircumstances(LocalRunner(tmp_path)).ups("nas", "rack")
+        seen = HostCircumstances(LocalRunner(tmp_path)).ups_status("nas", "rack")
         assert (seen.value, seen.error) == (None, why)
 
     def test_no_answer(self) -> None:
         blind = HostCircumstances(ScriptedRunner({"nas": unreachable}))
-        assert blind.ups("nas", "rack").error == "no route to host"
+        assert blind.ups_status("nas", "rack").error == "no route to host"
 
 
 def test_one_host_that_does_not_answer_spoils_no_other() -> None:
@@ -108,17 +108,17 @@ def test_one_host_that_does_not_answer_spoils_no_other() -> None:
 
     local = LocalRunner()
     answers = {"ill": hang, "well": lambda script: local.run("x", script, timeout_s=30)}
-    seen = HostCircumstances(ScriptedRunner(answers)).work(("ill", "well"))
+    seen = HostCircumstances(ScriptedRunner(answers)).running_maintenance(("ill", "well"))
     assert seen["ill"].error == "no answer within 30 s"
     assert seen["well"].value is not None
 
 
 def test_this_machine_knows_where_it_is() -> None:
-    assert HERE.here().value is not None
+    assert HERE.describe_local_machine().value is not None
 
 
 def test_notes_of_several_hosts() -> None:
-    notes = HERE.by_hand({"a": (), "b": ("99999999",)})
+    notes = HERE.rescue_notes({"a": (), "b": ("99999999",)})
     assert notes["a"].value is not None
     assert "guest 99999999 is not defined on this host" in str(notes["b"].error)
 

@@ -18,7 +18,7 @@ class Client:
     def __init__(self) -> None:
         self.asked: list[tuple[str, str]] = []
 
-    def attempt(self, interface: str, server: IPv4Address) -> Observed[LeaseTrial]:
+    def test_lease_cycle(self, interface: str, server: IPv4Address) -> Observed[LeaseTrial]:
         self.asked.append((interface, str(server)))
         return Observed(source=f"dhcp {interface}", value=LeaseTrial(address="10.0.0.200"))
 

@@ -168,7 +168,7 @@ OFFLINE: dict[str, str] = {
     "ip": r"tuntap add dev \S+ mode tap|link add name \S+ type veth",
 }
 MAKERS = {"program", "shell", "builtin", "Section"}
-RAW = {("circumstances", "newest_file"), ("circumstances", "ups")}
+RAW = {("circumstances", "newest_file"), ("circumstances", "ups_status")}
 RAW |= {("jump_hosts", "login_source"), ("jump_hosts", "addresses_hosted_on")}
 """Commands that are no sections: by module and function."""
 
@@ -295,7 +295,7 @@ def test_every_other_command_only_looks() -> None:
 
     asking = HostCircumstances(Recording())
     asking.newest_file("box", "/srv/backups of mine")
-    asking.ups("box", "apc")
+    asking.ups_status("box", "apc")
     with pytest.raises(Rejected):
         jump_hosts.login_source(Recording(), "box")
     with pytest.raises(Rejected):

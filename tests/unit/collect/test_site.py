@@ -251,7 +251,7 @@ def test_without_any_hypervisor_votes_are_unknown() -> None:
 class Alone(NoClusterView):
     """A node that is in no cluster."""
 
-    def standalone(self) -> Observed[bool]:
+    def is_standalone(self) -> Observed[bool]:
         return Observed(source="api GET cluster/status", value=True)
 
 

@@ -94,6 +94,6 @@ def test_power_names_the_timeout_instead_of_permissions():
     inventory = site(power={"supplies": {"ups": {"host": "a1", "name": "ups", "feeds": ["a1"]}}})
     facts = PossibleSetups(build_power_setup(inventory, hosts, {})).facts
     (monitor,) = (it for it in facts if (it.of, it.field) == ("a1", "monitor"))
-    assert "timed out (no answer within 20 s)" in monitor.missing
-    assert "less busy" in monitor.missing
-    assert "can read" not in monitor.missing
+    assert "timed out (no answer within 20 s)" in monitor.explain_why_unknown
+    assert "less busy" in monitor.explain_why_unknown
+    assert "can read" not in monitor.explain_why_unknown

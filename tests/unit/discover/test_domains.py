@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.collect.host.survey import parse_survey
-from blackstart.discover.document import MaasFound, hosts_text, machines_text
+from blackstart.discover.document import MaasFound, render_hosts_inventory, render_maas_inventory
 from blackstart.discover.domains import _unused_guest_name
 from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.drivers.libvirt.domains import list_domains, survey_domains
@@ -43,7 +43,7 @@ def found(name: str, address: str, **more: str) -> HostFound:
 def text(domains: Domains, *others: HostFound) -> str:
     """The inventory of a host with these guests."""
     carrier = replace(found("kvm1", KVM, kinds="libvirt"), domains=domains)
-    return hosts_text(Hosts((carrier, *others)), "today")
+    return render_hosts_inventory(Hosts((carrier, *others)), "today")
 
 
 def virsh(root: Path, answers: Mapping[str, str] = {}) -> Host:
@@ -142,7 +142,7 @@ def test_beside_the_machines_of_maas(tmp_path: Path) -> None:
     maas = MaasFound(section, "192.0.2.53", {}, (), "3.6", (machine,))
     carrier = found("kvm1", KVM, kinds="libvirt")
     read = Hosts((replace(carrier, domains=survey_domains(virsh(tmp_path), "kvm1")),))
-    inventory = parse(machines_text(maas, "today", read), "written")
+    inventory = parse(render_maas_inventory(maas, "today", read), "written")
     assert ([*inventory.nodes], [*inventory.guests]) == (["box", "kvm1"], ["web"])
 
 

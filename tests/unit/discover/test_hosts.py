@@ -18,7 +18,7 @@ import pytest
 
 from blackstart.cli import discover_hosts
 from blackstart.collect.host.survey import parse_survey, read_listeners
-from blackstart.discover.document import MaasFound, machines_text
+from blackstart.discover.document import MaasFound, render_maas_inventory
 from blackstart.discover.entrance import parse_libvirt_url, parse_ssh_destination
 from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.drivers.names import DnsLookup
@@ -427,11 +427,11 @@ def test_beside_maas_a_machine_that_is_not_read_has_no_login() -> None:
     machines = (machine("box1", TWO), machine("box2", THREE))
     section = {"url": "https://192.0.2.53/MAAS", "key": "env:MAAS_KEY"}
     maas = MaasFound(section, "192.0.2.53", {}, (), "3.6", machines)
-    found = parse(machines_text(maas, "today", read), "written")
+    found = parse(render_maas_inventory(maas, "today", read), "written")
     assert [*found.nodes] == ["box1", "box2"]
     assert (found.ssh, found.nodes["box1"].ssh, found.nodes["box2"].ssh) == (access, None, "none")
     nothing = replace(maas, machines=())
-    assert [*parse(machines_text(nothing, "today", read), "written").nodes] == ["other"]
+    assert [*parse(render_maas_inventory(nothing, "today", read), "written").nodes] == ["other"]
 
 
 def test_a_server_that_only_its_clients_show_is_a_nas_without_a_login(tmp_path: Path) -> None:

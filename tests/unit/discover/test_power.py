@@ -6,7 +6,7 @@ from typing import Any
 
 from blackstart.collect.host.survey import parse_survey
 from blackstart.discover.compare import find_missing_entries, render_comparison
-from blackstart.discover.document import hosts_text
+from blackstart.discover.document import render_hosts_inventory
 from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.discover.merge import add_missing_entries
 from blackstart.drivers.sections import Answer
@@ -26,7 +26,7 @@ def host(name: str, number: int, monitor: str = "") -> HostFound:
 
 
 def text_of(*hosts: HostFound) -> str:
-    return hosts_text(Hosts(hosts), "today")
+    return render_hosts_inventory(Hosts(hosts), "today")
 
 
 def rack(pve2: str = "") -> str:

@@ -33,8 +33,8 @@ class Stops(World):
 
     stops = 1
 
-    def boots_at(self, name: str, begins_at: float) -> None:
-        super().boots_at(name, begins_at)
+    def schedule_boot(self, name: str, begins_at: float) -> None:
+        super().schedule_boot(name, begins_at)
         if name == "a1" and self.nodes[name].boot <= 1 + self.stops:
             self.nodes[name].up_at = math.inf
             for guest in self.guests.values():
@@ -139,7 +139,7 @@ def test_a_login_that_outlives_the_boot_is_no_sign_of_one(tmp_path: Path) -> Non
     screen = SimpleNamespace(shown=lambda: shown.pop(0))
     site = replace(made.site, runner=Kept(), record_console=lambda host: screen)
     consoles = Consoles(site, None, site.clock)
-    consoles.record(["a1"])
+    consoles.start_recording(["a1"])
     aborted = None
     while aborted is None:
         site.clock.sleep(10)
@@ -153,11 +153,11 @@ def test_a_machine_that_answers_a_login_is_never_restarted_for_its_console(tmp_p
     screen = SimpleNamespace(shown=lambda: shown.pop(0))
     site = replace(made.site, record_console=lambda host: screen)
     consoles = Consoles(site, None, site.clock)
-    consoles.record(["a1"])
+    consoles.start_recording(["a1"])
     for _ in range(10):
         site.clock.sleep(10)
         assert consoles.abort_if_boot_stuck() is None
-        consoles.restart()
+        consoles.power_cycle_stuck_machines()
     assert made.world.nodes["a1"].boot == 1
 
 
@@ -177,7 +177,7 @@ def test_a_long_wait_shows_the_console_once(tmp_path: Path, console: str, quoted
     screen = SimpleNamespace(shown=lambda: next(shown, console))
     site = replace(bench(tmp_path, World).site, record_console=lambda host: screen)
     consoles = Consoles(site, Headlines(site.clock.monotonic, said.append), site.clock)
-    consoles.record(["a1"])
+    consoles.start_recording(["a1"])
     for _ in range(80):
         site.clock.sleep(10)
         assert consoles.abort_if_boot_stuck() is None

@@ -131,7 +131,7 @@ def test_a_wiped_volume_fails(tmp_path: Path) -> None:
 
     def broken() -> None:
         with drill.fault(reboot("a1")):
-            bench.world.lies.loses_data = bench.world.elapsed
+            bench.world.lies.loses_data = bench.world.elapsed_s
             drill.recovers(containers_run())
 
     with pytest.raises(DrillFailed, match=r"containers-run \[web\]"):

@@ -21,7 +21,7 @@ class Answering:
         self.unasked = unasked
         self.down_since = 0.0
 
-    def seen_down(self, subject: str, since: float) -> bool:
+    def was_down_since(self, subject: str, since: float) -> bool:
         return subject not in self.up | self.unasked and self.down_since <= since
 
     def held(self, subject: str) -> float | None:
@@ -100,7 +100,7 @@ def test_a_cut_comes_within_a_second_and_only_while_held_tight() -> None:
     began = inner.now
     with (
         pytest.raises(DrillAborted),
-        clock.watching(lambda: fatal if inner.now > began + 5 else None),
+        clock.watching_abort_conditions(lambda: fatal if inner.now > began + 5 else None),
     ):
         clock.sleep(60.0)
     assert inner.now - began <= 6.0
@@ -109,11 +109,11 @@ def test_a_cut_comes_within_a_second_and_only_while_held_tight() -> None:
 
 def test_a_block_within_a_block_has_its_own_conditions() -> None:
     clock = InterruptibleClock(SimulatedClock(Lies()))
-    with clock.watching(lambda: DrillAborted("halted", "lab", "stop")):
-        with clock.watching():
+    with clock.watching_abort_conditions(lambda: DrillAborted("halted", "lab", "stop")):
+        with clock.watching_abort_conditions():
             clock.sleep(5.0)
         with pytest.raises(DrillAborted):
-            clock.check()
+            clock.raise_if_aborted()
 
 
 def test_a_service_that_must_never_go_down_ends_the_drill(tmp_path: Path) -> None:
@@ -126,7 +126,7 @@ def test_a_service_that_must_never_go_down_ends_the_drill(tmp_path: Path) -> Non
     assert (harm.data["name"], harm.data["verdict"]) == ("never-down", "fail")
     assert "down at once for 6.0s; at most 3.0s is allowed" in harm.data["reason"]
     assert not harness.open()
-    assert not world.left_behind()
+    assert not world.drill_leftovers()
 
 
 def test_one_of_the_pair_may_fall(tmp_path: Path) -> None:
@@ -143,4 +143,4 @@ def test_nothing_cuts_a_revert_short(tmp_path: Path) -> None:
     harness = Harness(tmp_path, World(shared_site(), lies))
     harness.run(fault_of("nas-block"), hold_s=10.0)
     assert harness.journal().of("fault.closed")
-    assert not harness.world.left_behind()
+    assert not harness.world.drill_leftovers()

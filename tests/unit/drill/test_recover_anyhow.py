@@ -35,7 +35,7 @@ def harness(tmp_path: Path) -> Harness:
 def roll_back(harness: Harness) -> Recovered:
     (done,) = harness.recover()
     assert done.proof.holds, done.proof.detail
-    assert not harness.world.left_behind()
+    assert not harness.world.drill_leftovers()
     return done
 
 
@@ -115,8 +115,8 @@ import sys, time
 from blackstart.ui.output import BackgroundPrinter
 with BackgroundPrinter() as aside:
     for number in range(20000):
-        aside.say(f"line {number}")
-    aside.say("to the other stream", err=True)
+        aside.queue_line(f"line {number}")
+    aside.queue_line("to the other stream", err=True)
 sys.stderr.write(f"lost: {aside.lost}")
 sys.exit(5)
 """
@@ -161,7 +161,7 @@ def test_all_is_printed_in_order() -> None:
     def talk() -> None:
         with BackgroundPrinter() as aside:
             for number in range(100):
-                aside.say(str(number))
+                aside.queue_line(str(number))
         assert aside.lost == ""
 
     assert CliRunner().invoke(talk).output.split() == [str(number) for number in range(100)]
@@ -173,7 +173,7 @@ def test_a_terminal_that_stands_still_keeps_nothing_waiting() -> None:
 import os
 from blackstart.ui.output import BackgroundPrinter
 with BackgroundPrinter() as aside:
-    aside.say("x" * 1_000_000)
+    aside.queue_line("x" * 1_000_000)
     os.write(2, b"worked on")
 """
     with subprocess.Popen(

@@ -53,7 +53,7 @@ def test_the_newest_first_and_all_of_them(harness: Harness) -> None:
     assert [item.fault.plan.fault for item in done] == ["guest-stop", "memory", "nas-block"]
     assert all(item.proof.holds for item in done)
     assert not harness.open()
-    assert not harness.world.left_behind()
+    assert not harness.world.drill_leftovers()
     assert harness.recover() == ()
 
 
@@ -74,11 +74,11 @@ def test_a_host_that_is_off_is_reported_and_put_back_later(harness: Harness) -> 
     harness.world.lies.partitions["nas1"] = (0.0, 5000.0)
     (tried,) = harness.recover()
     assert "no route to host" in tried.proof.detail
-    assert "nas1" in harness.recovering().strays()
+    assert "nas1" in harness.recovering().leftover_deadman_files()
     harness.world.clock.pass_without_harness(5000.0)
     (again,) = harness.recover()
     assert again.proof.holds
-    assert not harness.recovering().strays()
+    assert not harness.recovering().leftover_deadman_files()
 
 
 @pytest.mark.parametrize("family", ["reboot", "power-cut", "cold-start"])
@@ -86,7 +86,7 @@ def test_what_heals_by_itself_is_waited_for(harness: Harness, family: str) -> No
     broken(harness, family, "1")
     (done,) = harness.recover()
     assert done.proof.holds, done.proof.detail
-    assert all(harness.world.settled(node) for node in done.fault.plan.nodes_down)
+    assert all(harness.world.has_finished_booting(node) for node in done.fault.plan.nodes_down)
     assert not harness.open()
 
 
@@ -148,7 +148,7 @@ def test_a_dead_man_that_no_journal_knows_is_a_stray(harness: Harness) -> None:
     broken(harness, "nas-block", "1")
     (harness.drills / "1" / "journal.jsonl").unlink()
     assert harness.recover() == ()
-    assert harness.recovering().strays() == {"nas1": ("1",)}
+    assert harness.recovering().leftover_deadman_files() == {"nas1": ("1",)}
 
 
 def test_hosts_are_asked_side_by_side_and_told_in_the_inventorys_order(harness: Harness) -> None:
@@ -167,7 +167,9 @@ def test_hosts_are_asked_side_by_side_and_told_in_the_inventorys_order(harness: 
             return (f"of {host}",)
 
     looking: Any = Looking()
-    found = replace(harness.recovering(), site=replace(harness.site, deadmen=looking)).strays()
+    found = replace(
+        harness.recovering(), site=replace(harness.site, deadmen=looking)
+    ).leftover_deadman_files()
     assert len(hosts) > 4
     assert list(found) == hosts
     assert found[hosts[0]] == (f"could not be checked: {hosts[0]}: no answer within the bound",)
@@ -187,7 +189,9 @@ def test_a_host_that_never_answers_does_not_keep_the_others(
             return ()
 
     looking: Any = Looking()
-    found = replace(harness.recovering(), site=replace(harness.site, deadmen=looking)).strays()
+    found = replace(
+        harness.recovering(), site=replace(harness.site, deadmen=looking)
+    ).leftover_deadman_files()
     over.set()
     assert found == {"a1": ("could not be checked: no answer within 0 s",)}
 
@@ -206,7 +210,7 @@ def test_where_nobody_logs_in_nobody_looks_for_strays(harness: Harness) -> None:
 
     looking: Any = Looking()
     there = replace(site, inventory=inventory, deadmen=looking)
-    assert replace(harness.recovering(), site=there).strays() == {}
+    assert replace(harness.recovering(), site=there).leftover_deadman_files() == {}
     assert "nas1" not in asked
     assert {"a1", "a2"} <= set(asked)
 

@@ -55,7 +55,7 @@ class Scene:
         scenario = names["scenario"]
         assert callable(scenario)
         scenario(drill, "a1")
-        error = drill.blocks.unheard(over=True)
+        error = drill.blocks.unreported_error(over=True)
         if error is not None:
             raise error
         return drill

@@ -26,7 +26,7 @@ def offering(asked: Asked) -> list[bytes]:
 
 async def offers(script: Script) -> tuple[Lease, ...]:
     async with serving(script) as (_, wire):
-        return await DhcpClient(wire).offers(WINDOW_S)
+        return await DhcpClient(wire).discover_offers(WINDOW_S)
 
 
 async def test_the_server_that_offers() -> None:
@@ -78,7 +78,7 @@ async def test_a_flood_does_not_hold_the_window_open(monkeypatch: pytest.MonkeyP
 
     async with serving(lambda asked: []) as (_, wire):
         monkeypatch.setattr(asyncio.get_running_loop(), "sock_recv", at_once)
-        assert await DhcpClient(wire).offers(WINDOW_S) == ()
+        assert await DhcpClient(wire).discover_offers(WINDOW_S) == ()
 
 
 async def test_a_question_that_was_dropped_is_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -86,7 +86,7 @@ async def test_a_question_that_was_dropped_is_asked_again(monkeypatch: pytest.Mo
 
     async with serving(lambda asked: []) as (server, wire):
         server.script = lambda asked: offering(asked) if len(server.asked) > 1 else []
-        (found,) = await DhcpClient(wire).offers(30, until=SERVER)
+        (found,) = await DhcpClient(wire).discover_offers(30, until=SERVER)
     assert found.server == SERVER
     assert len(server.asked) > 1
     assert len({asked.xid for asked in server.asked}) == 1
@@ -100,8 +100,8 @@ async def test_a_failover_partner_answers_who_has_asked_for_long() -> None:
 
     async with serving(partner) as (server, wire):
         client = DhcpClient(wire)
-        (offered,) = await client.offers(module.OFFER_S, until=SERVER)
-        await client.take(offered, 5)
+        (offered,) = await client.discover_offers(module.OFFER_S, until=SERVER)
+        await client.accept_offer(offered, 5)
         *discovers, accept = server.asked
     assert [asked.secs for asked in discovers] == [0, 2, 4]
     assert accept.secs == 4, "relays choose by it who is asked (RFC 2131, 4.4.1)"
@@ -115,19 +115,19 @@ async def test_a_server_that_pings_first_is_waited_for() -> None:
 async def test_who_waits_for_one_server_does_not_wait_for_others() -> None:
     async with serving(offering) as (_, wire):
         began = time.monotonic()
-        (found,) = await DhcpClient(wire).offers(30, until=SERVER)
+        (found,) = await DhcpClient(wire).discover_offers(30, until=SERVER)
         assert time.monotonic() - began < 25
         assert found.server == SERVER
         began = time.monotonic()
-        assert len(await DhcpClient(wire).offers(WINDOW_S, until=OTHER)) == 1
+        assert len(await DhcpClient(wire).discover_offers(WINDOW_S, until=OTHER)) == 1
         assert time.monotonic() - began >= WINDOW_S
 
 
 async def test_an_offer_is_taken_kept_and_given_back() -> None:
     async with serving(offering) as (server, wire):
         client = DhcpClient(wire)
-        (offered,) = await client.offers(5, until=SERVER)
-        taken = await client.take(offered, 5)
+        (offered,) = await client.discover_offers(5, until=SERVER)
+        taken = await client.accept_offer(offered, 5)
         kept = await client.keep(taken, 5)
         assert (taken.address, kept.address) == (ADDRESS, ADDRESS)
         discover, accept, still = server.asked
@@ -190,4 +190,4 @@ def test_a_mac_that_may_be_a_machines_is_refused(mac: str) -> None:
 
 async def test_a_wire_that_is_not_there_is_this_machines_trouble() -> None:
     with pytest.raises(OSError, match="No such device"):
-        await DhcpClient(Wire("no-such-card")).offers(WINDOW_S)
+        await DhcpClient(Wire("no-such-card")).discover_offers(WINDOW_S)

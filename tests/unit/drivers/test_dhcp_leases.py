@@ -34,7 +34,7 @@ def giving(asked: Asked) -> list[bytes]:
 def attempt(script: Script) -> tuple[Observed[LeaseTrial], Server]:
     with serving_beside(script) as (server, wire):
         client = DhcpLeases(answer_s=ANSWER_S, wire=lambda interface: wire)
-        found = client.attempt("lo", IPv4Address(SERVER))
+        found = client.test_lease_cycle("lo", IPv4Address(SERVER))
         until = time.monotonic() + 60
         while found.known and _offered(server) and not _released(server):
             assert time.monotonic() < until, "the lease was not given back"
@@ -116,7 +116,7 @@ def test_nothing_is_taken_from_who_was_not_asked(script: Script) -> None:
 
 
 def test_this_machines_own_trouble_is_not_the_servers() -> None:
-    found = DhcpLeases(answer_s=ANSWER_S).attempt("no-such-card", IPv4Address(SERVER))
+    found = DhcpLeases(answer_s=ANSWER_S).test_lease_cycle("no-such-card", IPv4Address(SERVER))
     assert (found.value, found.error) == (
         None,
         "this machine cannot send DHCP requests: No such device",
@@ -126,5 +126,5 @@ def test_this_machines_own_trouble_is_not_the_servers() -> None:
 def test_a_client_that_hangs_is_left_behind(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "GRACE_S", 0.0)
     monkeypatch.setattr(module.asyncio, "run", lambda work: (work.close(), time.sleep(1)))
-    found = DhcpLeases(answer_s=0.1).attempt("lo", IPv4Address(SERVER))
+    found = DhcpLeases(answer_s=0.1).test_lease_cycle("lo", IPv4Address(SERVER))
     assert (found.value, found.error) == (None, "dhcp lo: no answer within 0 s")

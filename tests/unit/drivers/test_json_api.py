@@ -45,7 +45,7 @@ def breaking(times: int) -> Iterator[Reply]:
 def test_a_question_whose_connection_broke_is_asked_once_more(node: Server, api: JsonApi) -> None:
     replies = breaking(1)
     node.otherwise = lambda _: next(replies)
-    assert api.ask("GET", "/", BOUNDS).json() == {}
+    assert api.request("GET", "/", BOUNDS).json() == {}
     logins = [asked.headers["Authorization"] for asked in node.asked]
     assert logins == ["No. 0", "No. 1"], "each has a login of its own"
 
@@ -56,7 +56,7 @@ def test_it_is_not_asked_a_third_time(node: Server, api: JsonApi) -> None:
     with pytest.raises(
         Unreachable, match=r"^one: the connection was closed before the response arrived$"
     ):
-        api.ask("GET", "/", BOUNDS)
+        api.request("GET", "/", BOUNDS)
     assert len(node.asked) == 2
 
 
@@ -66,7 +66,7 @@ def test_a_command_whose_connection_broke_is_never_sent_again(node: Server, api:
     with pytest.raises(
         Unreachable, match=r"^one: the connection was closed before the response arrived$"
     ):
-        api.ask("POST", "/", BOUNDS)
+        api.request("POST", "/", BOUNDS)
     assert node.lines() == ["POST /"]
 
 
@@ -74,7 +74,7 @@ def test_a_command_gets_a_connection_of_its_own(node: Server, api: JsonApi) -> N
     """The server may be closing an idle one right now."""
     node.otherwise = Reply(body=b"{}")
     for method in ("GET", "GET", "POST", "GET"):
-        api.ask(method, "/", BOUNDS, body={"a": 1} if method == "POST" else None)
+        api.request(method, "/", BOUNDS, body={"a": 1} if method == "POST" else None)
     assert node.connections == 2
     assert (node.asked[2].body, node.asked[2].headers["Content-Type"]) == (
         b'{"a": 1}',
@@ -85,15 +85,15 @@ def test_a_command_gets_a_connection_of_its_own(node: Server, api: JsonApi) -> N
 @pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
 def test_a_redirect_is_an_answer(status: int, node: Server, api: JsonApi) -> None:
     node.otherwise = Reply(status, "Elsewhere", location="http://[not-an-address")
-    assert api.ask("GET", "/", BOUNDS)[:2] == (status, "Elsewhere")
-    assert api.ask("POST", "/", BOUNDS).status == status
+    assert api.request("GET", "/", BOUNDS)[:2] == (status, "Elsewhere")
+    assert api.request("POST", "/", BOUNDS).status == status
     assert node.lines() == ["GET /", "POST /"]
 
 
 def test_a_cookie_is_not_kept(node: Server, api: JsonApi) -> None:
     node.otherwise = Reply(body=b"{}", headers={"Set-Cookie": "sessionid=1; Path=/"})
     for _ in range(2):
-        api.ask("GET", "/", BOUNDS)
+        api.request("GET", "/", BOUNDS)
     assert not any("Cookie" in asked.headers for asked in node.asked)
 
 
@@ -103,7 +103,7 @@ def test_parallel_requests_do_not_mix(node: Server, api: JsonApi) -> None:
 
     node.otherwise = echo
     paths = [f"/{number}" for number in range(40)]
-    calls = {path: lambda path=path: api.ask("GET", path, BOUNDS).text for path in paths}
+    calls = {path: lambda path=path: api.request("GET", path, BOUNDS).text for path in paths}
     assert gather(calls, workers=8, timeout_s=60) == {path: path for path in paths}
     assert node.connections <= 8
 
@@ -114,7 +114,7 @@ def test_a_ca_file_without_a_certificate_is_named(
 ) -> None:
     (tmp_path / "ca.crt").write_text(content)
     with pytest.raises(Untrusted) as caught:
-        asking(node, tmp_path / "ca.crt").ask("GET", "/", BOUNDS)
+        asking(node, tmp_path / "ca.crt").request("GET", "/", BOUNDS)
     assert str(caught.value) == (
         "one: certificate verify failed: the CA file contains no readable "
         "certificate; see `ca:` of it"
@@ -126,5 +126,5 @@ def test_a_ca_file_that_is_gone_by_now_is_no_defect(
 ) -> None:
     authority.ca.unlink()
     with pytest.raises(Unreachable, match=r"^one: .*invalid path: /.*crt$"):
-        api.ask("GET", "/", BOUNDS)
+        api.request("GET", "/", BOUNDS)
     assert node.asked == []

@@ -257,19 +257,22 @@ class TestControl:
         (host.root / "qemu").mkdir()
         (host.root / "qemu/web.pid").write_text("4242\n")
         control = LibvirtGuests(host, site())
-        vitals = control.vitals("web")
+        vitals = control.uptime_and_memory("web")
         assert (vitals.running, vitals.uptime_s, vitals.memory) == (True, 321.0, 1 << 30)
         assert control.status("web") == "running"
 
     def test_one_that_is_off_has_none(self, host: Host) -> None:
         (host.root / "dominfo").write_text(INFO.replace("running", "shut off"))
         control = LibvirtGuests(host, site())
-        assert (control.status("web"), control.vitals("web").running) == ("stopped", False)
+        assert (control.status("web"), control.uptime_and_memory("web").running) == (
+            "stopped",
+            False,
+        )
 
     def test_what_cannot_be_seen_is_an_error(self, host: Host) -> None:
         control = LibvirtGuests(host, site())
         with pytest.raises(Rejected, match="its process was not found"):
-            control.vitals("web")
+            control.uptime_and_memory("web")
         (host.root / "dominfo.error").write_text("error: failed to get domain 'web'")
         with pytest.raises(Rejected, match="failed to get domain"):
             control.status("web")
@@ -310,7 +313,7 @@ class TestControl:
         (host.root / "units").write_text(units)
         if error:
             (host.root / "list.error").write_text(error)
-        assert LibvirtGuests(host, site()).starts_finished("kvm1", since) is finished
+        assert LibvirtGuests(host, site()).has_finished_autostart("kvm1", since) is finished
 
 
 class TestFaults:

@@ -249,7 +249,7 @@ def test_http_to_a_port_with_tls(
     if says_so:
         words = b"<title>400 The plain HTTP request was sent to HTTPS port</title>"
         answer = Answer(400, "Bad Request", words)
-        monkeypatch.setattr(JsonApi, "ask", lambda *_, **__: answer)
+        monkeypatch.setattr(JsonApi, "request", lambda *_, **__: answer)
     url = f"127.0.0.1:{node.port}/MAAS"
     error = refusal(MaasApi(f"http://{url}", key=KEY, ca=None))
     assert str(error) == f"MAAS: this port accepts only TLS; set the URL to https://{url}"

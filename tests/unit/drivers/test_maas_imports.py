@@ -27,7 +27,7 @@ class Api:
 
 
 def last_import(*descriptions: str) -> int:
-    return Maas(Api(*descriptions)).last_import()  # type: ignore[arg-type]
+    return Maas(Api(*descriptions)).last_import_id()  # type: ignore[arg-type]
 
 
 def test_the_newest_begin_of_an_import_counts() -> None:

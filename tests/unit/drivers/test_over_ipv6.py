@@ -100,9 +100,9 @@ def probe(url: str, ca: Path | None = None) -> HttpProbe:
 async def test_a_service_with_tls(server: Server, authority: Authority, tmp_path: Path) -> None:
     server.answers["GET /"] = Reply()
     asking = probe(at(server, "/"), authority.ca)
-    assert (await asking.ask()).ok
+    assert (await asking.probe_once()).ok
     server.present(authority.issue(tmp_path, "2001:db8::9"))
-    assert "certificate" in (await asking.ask()).detail
+    assert "certificate" in (await asking.probe_once()).detail
     await asking.close()
 
 
@@ -116,7 +116,7 @@ async def test_a_service_without_tls() -> None:
         thread.start()
         try:
             asking = probe(f"http://[{LOOPBACK}]:{http.server_address[1]}/")
-            assert (await asking.ask()).ok
+            assert (await asking.probe_once()).ok
             await asking.close()
         finally:
             http.shutdown()

@@ -62,21 +62,21 @@ class Api:
 def test_a_virtual_machine_has_the_disks_that_were_saved() -> None:
     found = archived_guest(MACHINE)
     assert found.drives == ("efidisk0", "scsi0")
-    assert found.disk == 32 * GIB + (4 << 20)
-    assert found.memory("qemu") == 4 * GIB
-    assert found.left_out == ("hostpci0", "scsi1", "scsi2")
+    assert found.max_disk_bytes == 32 * GIB + (4 << 20)
+    assert found.max_memory_bytes("qemu") == 4 * GIB
+    assert found.options_to_remove == ("hostpci0", "scsi1", "scsi2")
     assert "cipassword" not in found.config
 
 
 def test_a_container_has_its_root_and_what_its_owner_has_saved() -> None:
     found = archived_guest(CONTAINER)
-    assert found.volumes == ("mp0", "rootfs")
-    assert found.disk == int(109.5 * GIB), "a restore creates mp1 too, empty"
-    assert found.left_out == ("lxc.mount.entry", "mp1", "mp2")
+    assert found.backed_up_disk_keys == ("mp0", "rootfs")
+    assert found.max_disk_bytes == int(109.5 * GIB), "a restore creates mp1 too, empty"
+    assert found.options_to_remove == ("lxc.mount.entry", "mp1", "mp2")
 
 
 def test_a_disk_without_a_size_is_no_disk_of_no_size() -> None:
-    assert archived_guest(MACHINE.replace(",size=32G", "")).disk is None
+    assert archived_guest(MACHINE.replace(",size=32G", "")).max_disk_bytes is None
 
 
 def test_each_backup_is_opened_by_itself() -> None:

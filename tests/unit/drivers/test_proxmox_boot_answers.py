@@ -41,7 +41,7 @@ class TestRecorded:
 
     @needs_captures
     def test_guests(self) -> None:
-        (found,) = answers.guest_rows(data_of("200-resources"))
+        (found,) = answers.parse_guest_rows(data_of("200-resources"))
         assert (found.path, found.sid, found.running, found.pool) == (
             "qemu/100",
             "vm:100",
@@ -155,8 +155,8 @@ def test_votes_and_device() -> None:
         "a1": 2,
         "a2": 1,
     }
-    assert answers.quorum_device({}) is None
-    device = answers.quorum_device({"State": "Connected", "Algorithm": "LMS"})
+    assert answers.parse_quorum_device({}) is None
+    device = answers.parse_quorum_device({"State": "Connected", "Algorithm": "LMS"})
     assert device is not None
     assert (device.state, device.algorithm, device.host) == ("Connected", "LMS", "")
 
@@ -171,7 +171,7 @@ def test_votes_and_device() -> None:
     ],
 )
 def test_where_the_quorum_device_is(said: str, host: str) -> None:
-    device = answers.quorum_device({"State": "Connected", "QNetd host": said})
+    device = answers.parse_quorum_device({"State": "Connected", "QNetd host": said})
     assert device is not None
     assert device.host == host
 
@@ -194,7 +194,7 @@ def test_links_of_nodes_in_their_order() -> None:
     ],
 )
 def test_shutdown_policy(options: dict[str, Any], expected: str) -> None:
-    assert answers.shutdown_policy(options) == expected
+    assert answers.parse_shutdown_policy(options) == expected
 
 
 def test_mappings_of_every_kind() -> None:
@@ -209,19 +209,19 @@ def test_mappings_of_every_kind() -> None:
 
 
 def test_a_job_is_enabled_unless_it_says_otherwise() -> None:
-    job = answers.backup_job({"id": "j", "vmid": "100,101", "exclude": "102"})
+    job = answers.parse_backup_job({"id": "j", "vmid": "100,101", "exclude": "102"})
     assert (job.enabled, job.everything, job.vmids, job.excluded) == (
         True,
         False,
         (100, 101),
         (102,),
     )
-    assert not answers.backup_job({"id": "j", "enabled": "0", "all": 1}).enabled
+    assert not answers.parse_backup_job({"id": "j", "enabled": "0", "all": 1}).enabled
 
 
 def test_names_of_a_hosts_file() -> None:
     text = "127.0.0.1 localhost # x\n# 1.2.3.4 gone\n192.0.2.20 NAS.lab nas\n"
-    assert answers.host_names({"data": text}) == ("localhost", "nas", "nas.lab")
+    assert answers.parse_etc_hosts_names({"data": text}) == ("localhost", "nas", "nas.lab")
 
 
 class TestConfigurations:

@@ -61,32 +61,34 @@ class TestPatience:
 
         for path in ("nodes/a/time", "nodes/a/status"):
             with pytest.raises(TimedOut, match="a: no answer"):
-                breaker.asking(path, hang)()
+                breaker.wrap_request(path, hang)()
         assert asked == ["x"]
-        assert breaker.asking("nodes/b/time", lambda: 1)() == 1
+        assert breaker.wrap_request("nodes/b/time", lambda: 1)() == 1
 
     def test_a_node_that_answered_anything_is_asked_on(self) -> None:
         """A refusal is an answer, too."""
         breaker = CircuitBreaker()
         for error in (Rejected("403"), TimedOut("a: no answer")):
             with pytest.raises(type(error)):
-                breaker.asking("nodes/a/services", failing(error))()
-        assert breaker.asking("nodes/a/status", lambda: 2)() == 2
+                breaker.wrap_request("nodes/a/services", failing(error))()
+        assert breaker.wrap_request("nodes/a/status", lambda: 2)() == 2
 
     @pytest.mark.parametrize("path", ["storage", "storage/nas/content", "disks/lvmthin"])
     def test_a_dead_store_does_not_silence_its_node(self, path: str) -> None:
         """Its question may fail before any other was sent, as in a cluster of many nodes."""
         breaker = CircuitBreaker()
         with pytest.raises(Unreachable):
-            breaker.asking(f"nodes/a/{path}", failing(Unreachable("595 Connection timed out")))()
-        assert breaker.asking("nodes/a/status", lambda: 2)() == 2
+            breaker.wrap_request(
+                f"nodes/a/{path}", failing(Unreachable("595 Connection timed out"))
+            )()
+        assert breaker.wrap_request("nodes/a/status", lambda: 2)() == 2
 
     def test_the_clusters_own_questions_are_all_asked(self) -> None:
         breaker = CircuitBreaker()
 
         with pytest.raises(Unreachable):
-            breaker.asking("cluster/status", failing(Unreachable("no route")))()
-        assert breaker.asking("storage", lambda: 1)() == 1
+            breaker.wrap_request("cluster/status", failing(Unreachable("no route")))()
+        assert breaker.wrap_request("storage", lambda: 1)() == 1
 
 
 @pytest.fixture
@@ -126,12 +128,12 @@ def cluster(server: Server, over: threading.Event) -> None:
 
 def soon_tired(monkeypatch: pytest.MonkeyPatch) -> None:
     """Who hangs is waited for 2 s, and everybody else as long as ever."""
-    ask = proxmox_api._Endpoint.ask
+    ask = proxmox_api._Endpoint.send_request
 
     def asked(self: Any, method: str, path: str, fields: Any, timeout_s: float) -> Any:
         return ask(self, method, path, fields, 2.0 if "nodes/hung/" in path else timeout_s)
 
-    monkeypatch.setattr(proxmox_api._Endpoint, "ask", asked)
+    monkeypatch.setattr(proxmox_api._Endpoint, "send_request", asked)
 
 
 def test_one_node_that_hangs_leaves_the_facts_of_the_others(
@@ -159,7 +161,7 @@ def test_who_is_silent_when_greeted_is_asked_last_and_not_for_its_own(
     node.answers[f"GET {BASE}/version"] = data({})
     nodes = {"hung": "127.0.0.2", "pve1": "127.0.0.1"}
     api = ProxmoxApi(nodes, token=TOKEN, ca=authority.ca, port=node.port)
-    with api.reachability.skipping({endpoint_name("hung"): TimedOut("hung: no answer")}):
+    with api.reachability.marked_down({endpoint_name("hung"): TimedOut("hung: no answer")}):
         assert [it.node for it in api._endpoints_for("version")] == ["pve1", "hung"]
         with pytest.raises(TimedOut, match="hung: no answer"):
             api.get("nodes/hung/time")
@@ -188,8 +190,8 @@ def test_a_greeting_is_answered_by_whoever_is_quickest(node: Server, authority: 
     node.answers[f"GET {BASE}/version"] = Reply(401, "no ticket")
     nodes = {"gone": "127.0.0.2", "pve1": "127.0.0.1"}
     api = ProxmoxApi(nodes, token=TOKEN, ca=authority.ca, port=node.port)
-    api.greet()
+    api.check_reachable()
     with pytest.raises(Unreachable, match="gone: Connection refused"):
-        api.greet("gone")
+        api.check_reachable("gone")
     assert endpoint_name("gone").startswith(NAME)
     api.close()

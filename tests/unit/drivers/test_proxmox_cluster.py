@@ -53,13 +53,13 @@ class TestTasks:
     @needs_captures
     def test_recorded_tasks_have_all_ended(self, node: Server, api: ProxmoxApi) -> None:
         node.answers[TASKS] = replay("200-cluster-tasks")
-        seen = ProxmoxCluster(api).tasks()
+        seen = ProxmoxCluster(api).running_tasks()
         assert (seen.value, seen.error) == ((), None)
 
     def test_one_that_runs(self, node: Server, api: ProxmoxApi) -> None:
         ended = running(type="qmstart", endtime=1795184440, status="OK")
         node.answers[TASKS] = data([running(), ended, running(type="imgcopy", id="")])
-        value = ProxmoxCluster(api).tasks().value
+        value = ProxmoxCluster(api).running_tasks().value
         assert value is not None
         assert [(task.kind, task.subject) for task in value] == [("vzdump", "100"), ("imgcopy", "")]
 
@@ -77,7 +77,7 @@ class TestTasks:
         self, node: Server, api: ProxmoxApi, rights: Reply
     ) -> None:
         node.answers |= {TASKS: data([]), RIGHTS: rights}
-        seen = ProxmoxCluster(api).tasks()
+        seen = ProxmoxCluster(api).running_tasks()
         assert seen.value is None
         assert "lacks Sys.Audit on /nodes/pve1; grant it with: pveum" in str(seen.error)
 
@@ -86,17 +86,17 @@ class TestTasks:
         self, node: Server, api: ProxmoxApi
     ) -> None:
         node.answers |= {TASKS: data([]), RIGHTS: replay("200-token-permissions")}
-        assert ProxmoxCluster(api).tasks().value is None
+        assert ProxmoxCluster(api).running_tasks().value is None
 
     def test_no_node_is_no_answer(self, node: Server, api: ProxmoxApi) -> None:
         node.answers |= {TASKS: data([]), STATUS: data([])}
-        assert ProxmoxCluster(api).tasks().error == "cluster/status lists no nodes"
+        assert ProxmoxCluster(api).running_tasks().error == "cluster/status lists no nodes"
 
 
 class TestANodeThatIsOffline:
     """Its tasks and stores are in no list, and may be anything."""
 
-    @pytest.mark.parametrize("question", ["tasks", "stores"])
+    @pytest.mark.parametrize("question", ["running_tasks", "stores"])
     def test_what_it_does_is_not_known(self, node: Server, api: ProxmoxApi, question: str) -> None:
         away = {"type": "node", "name": "pve2", "online": 0}
         rights = {"/nodes/pve1": {"Sys.Audit": 1}, "/storage": {"Datastore.Audit": 1}}
@@ -131,7 +131,9 @@ class TestApart:
         made.close()
 
     @needs_captures
-    @pytest.mark.parametrize("question", ["quorate", "online", "standalone", "tasks", "stores"])
+    @pytest.mark.parametrize(
+        "question", ["quorate", "online", "is_standalone", "running_tasks", "stores"]
+    )
     def test_it_is_said_and_not_that_the_other_is_away(
         self, node: Server, two: ProxmoxApi, question: str
     ) -> None:
@@ -270,13 +272,13 @@ def test_a_node_without_a_cluster_is_told_from_a_cluster_of_one(
     status: list[dict[str, object]], alone: bool | None, node: Server, api: ProxmoxApi
 ) -> None:
     node.answers[STATUS] = data(status)
-    assert ProxmoxCluster(api).standalone().value is alone
+    assert ProxmoxCluster(api).is_standalone().value is alone
 
 
 @needs_captures
 def test_the_recorded_single_node_is_alone(node: Server, api: ProxmoxApi) -> None:
     node.answers[STATUS] = replay("200-cluster-status")
-    assert ProxmoxCluster(api).standalone().value is True
+    assert ProxmoxCluster(api).is_standalone().value is True
 
 
 @pytest.mark.parametrize("odd", [{"mem": None}, {"mem": "1e9"}, {"maxmem": []}])

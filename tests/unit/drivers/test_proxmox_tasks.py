@@ -100,7 +100,7 @@ def test_starts_are_finished_when_a_new_startall_has_ended(
     tasks: list[object], finished: bool, node: Server, api: ProxmoxApi
 ) -> None:
     node.answers[f"{BASE}/nodes/pve1/tasks"] = data(tasks)
-    assert guests(api).starts_finished("pve1", 200.0) is finished
+    assert guests(api).has_finished_autostart("pve1", 200.0) is finished
     assert "typefilter=startall" in node.lines()[0]
 
 
@@ -160,17 +160,17 @@ class TestVitals:
     @needs_captures
     def test_a_recorded_answer(self, node: Server, api: ProxmoxApi) -> None:
         node.answers[f"{VM}/status/current"] = replay("200-status-current")
-        seen = guests(api, web=guest()).vitals("web")
+        seen = guests(api, web=guest()).uptime_and_memory("web")
         assert seen.running or (seen.uptime_s, seen.memory) == (0.0, 0)
 
     def test_of_one_that_runs_and_one_that_is_off(self, node: Server, api: ProxmoxApi) -> None:
         shown = {"status": "running", "uptime": 41, "mem": 4096}
         node.answers[f"{VM}/status/current"] = data(shown)
-        assert guests(api, web=guest()).vitals("web") == Vitals(
+        assert guests(api, web=guest()).uptime_and_memory("web") == Vitals(
             running=True, uptime_s=41.0, memory=4096
         )
         node.answers[f"{VM}/status/current"] = data({"status": "stopped"})
-        assert not guests(api, web=guest()).vitals("web").running
+        assert not guests(api, web=guest()).uptime_and_memory("web").running
 
     @pytest.mark.parametrize("shown", [{}, {"uptime": 1}, {"mem": 1}, {"uptime": "x", "mem": 1}])
     def test_one_that_runs_and_shows_none_is_an_error(
@@ -178,4 +178,4 @@ class TestVitals:
     ) -> None:
         node.answers[f"{VM}/status/current"] = data({"status": "running", **shown})
         with pytest.raises(Rejected, match=r"web: .* running guest without `uptime` or `mem`"):
-            guests(api, web=guest()).vitals("web")
+            guests(api, web=guest()).uptime_and_memory("web")

@@ -58,7 +58,7 @@ def test_a_ca_without_key_usage_is_trusted_by_every_client(tmp_path: Path) -> No
         server.otherwise = lambda _: Reply(body=b"{}")
         assert TlsLook().look("127.0.0.1", server.port, authority.ca).verified.value is True
         with closing(asking(server, authority.ca)) as api:
-            assert api.ask("GET", "/", BOUNDS).json() == {}
+            assert api.request("GET", "/", BOUNDS).json() == {}
         url = f"https://127.0.0.1:{server.port}/"
         assert httpx.get(url, verify=create_tls_context(authority.ca), trust_env=False).json() == {}
 

@@ -67,8 +67,8 @@ def test_late_storage_counts_against_no_budget_but_slow_storage_does(tmp_path: P
     late.run(cold_start("lab", nas_later_s=150.0))
 
     class SlowStorage(World):
-        def boots_at(self, name: str, begins_at: float) -> None:
-            super().boots_at(name, begins_at)
+        def schedule_boot(self, name: str, begins_at: float) -> None:
+            super().schedule_boot(name, begins_at)
             self.nodes[name].up_at += 60.0 if name == STORE else 0.0
             self.nodes[name].settles_at += 60.0 if name == STORE else 0.0
 
@@ -147,9 +147,9 @@ def test_storage_is_not_asked_for_guests(tmp_path: Path) -> None:
     asked: list[str] = []
 
     class Asked(SimulatedGuests):
-        def starts_finished(self, node: str, since_wall: float) -> bool:
+        def has_finished_autostart(self, node: str, since_wall: float) -> bool:
             asked.append(node)
-            return super().starts_finished(node, since_wall)
+            return super().has_finished_autostart(node, since_wall)
 
     bench = Bench(tmp_path)
     bench.site = replace(bench.site, guests=Asked(bench.world))
@@ -171,9 +171,9 @@ def test_killed_between_two_commands_every_machine_comes_back_alone(tmp_path: Pa
 def test_another_process_switches_on_at_once_what_is_still_off(tmp_path: Path) -> None:
     bench, plan = killed(tmp_path)
     reverter = reverter_of(plan)
-    assert not bench.world.powered("a1")
+    assert not bench.world.is_powered_on("a1")
     reverter.revert(bench.site, plan)
-    assert bench.world.powered("a1")
+    assert bench.world.is_powered_on("a1")
     proof = reverter.prove_reverted(bench.site, plan)
     assert proof.holds
     assert "switched on by blackstart, not by itself: a1" in proof.detail

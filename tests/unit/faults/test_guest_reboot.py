@@ -40,7 +40,7 @@ class Api:
     rebooted: list[str] = field(default_factory=list)
     _last: Seen = OFF
 
-    def vitals(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> Vitals:
         self._last = next(self.shown, self._last)
         if isinstance(self._last, DriverError):
             raise self._last
@@ -67,7 +67,7 @@ class Api:
     def status(self, guest: str) -> str:
         raise AssertionError("not asked")
 
-    def starts_finished(self, node: str, since_wall: float) -> bool:
+    def has_finished_autostart(self, node: str, since_wall: float) -> bool:
         raise AssertionError("not asked")
 
 

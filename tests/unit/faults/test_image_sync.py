@@ -48,15 +48,15 @@ class Images:
     def stop_import(self) -> None:
         self._ask("stop")
 
-    def importing(self) -> bool:
+    def is_importing(self) -> bool:
         self._ask("importing")
         return self.runs
 
-    def last_import(self) -> int:
+    def last_import_id(self) -> int:
         self._ask("last import")
         return self.begun
 
-    def incomplete(self) -> tuple[str, ...]:
+    def incomplete_images(self) -> tuple[str, ...]:
         self._ask("incomplete")
         return self.lacking
 
@@ -68,7 +68,7 @@ class Memory:
     mib: Iterator[int | DriverError | None]
     last: int | DriverError | None = 300
 
-    def vitals(self, guest: str) -> Vitals:
+    def uptime_and_memory(self, guest: str) -> Vitals:
         self.last = next(self.mib, self.last)
         if isinstance(self.last, DriverError):
             raise self.last

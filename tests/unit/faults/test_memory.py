@@ -229,7 +229,7 @@ class TestShare:
         site, _ = scripted(rules(meminfo=MEMINFO + limit))
         seen = memory.read_memory_use(site, "box")
         assert (seen.total_mib, seen.available_mib) == (512, 320)
-        assert memory_share("box", "80%").mib(site) == round(0.8 * 512) - 192
+        assert memory_share("box", "80%").mib_to_fill(site) == round(0.8 * 512) - 192
 
     def test_more_in_use_already_refuses(self) -> None:
         site, _ = scripted(rules())

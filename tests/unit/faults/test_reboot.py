@@ -20,7 +20,7 @@ def test_a_node_has_booted_once_it_answers_and_has_reached_its_target(tmp_path: 
     while not seen or not seen[-1]:
         world.clock.sleep(1)
         seen.append((world.host_up("a1"), has_booted(site, "a1")) == (True, True))
-    assert world.settled("a1")
+    assert world.has_finished_booting("a1")
 
 
 def test_a_node_that_has_yet_to_go_down_is_not_back(tmp_path: Path) -> None:
@@ -32,14 +32,14 @@ def test_a_node_that_has_yet_to_go_down_is_not_back(tmp_path: Path) -> None:
     sent = world.clock.now
 
     def goes_down() -> None:
-        if world.clock.now >= sent + 3 and not world.restarted("a1"):
+        if world.clock.now >= sent + 3 and not world.was_rebooted("a1"):
             world.restart("a1")
 
     world.clock.on_tick.append(goes_down)
     proof = fault.prove_reverted(site, plan)
     assert proof == Proof(True, "a1 has finished booting: running")
-    assert world.restarted("a1")
-    assert world.settled("a1")
+    assert world.was_rebooted("a1")
+    assert world.has_finished_booting("a1")
 
 
 def test_a_node_that_never_went_down_is_well(tmp_path: Path) -> None:

@@ -54,7 +54,7 @@ def test_the_chain_in_words():
     )
     assert sum(step.seconds for step in chain.steps) == pytest.approx(chain.away_s, abs=0.5)
     assert chain.steps[0].what == "while pve1 shuts down"
-    longest = max(forecast(known, REBOOT).returns, key=lambda it: it.away_s)
+    longest = max(forecast(known, REBOOT).returns, key=lambda it: it.likely_downtime_s)
     assert longest_chain(known, REBOOT).subject == longest.subject == "service/app2"
 
 
@@ -94,7 +94,9 @@ def test_a_proposal_gains_what_it_says(kind, given, deaf, command):
     assert made.gain_s > 100
     for name in before:
         gain_s = made.helps.get(name, 0) - made.delays.get(name, 0)
-        assert gain_s == pytest.approx(before[name].back_s - after[name].back_s, abs=3), name
+        assert gain_s == pytest.approx(
+            before[name].recovery_midpoint_s - after[name].recovery_midpoint_s, abs=3
+        ), name
     assert applied(changed, made.undo).facts == given.facts
     assert proposal(drilled(changed, deaf=deaf), kind) is None
 

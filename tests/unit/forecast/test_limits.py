@@ -59,7 +59,7 @@ def test_a_useless_interval_is_not_known_and_not_scored(journal):
     assert report.lines(Expectation(forecast=made), everything=False) == [
         ("downtime", f"{report.NOT_KNOWN}: {report.TOO_WIDE}; the last boot of pve1 took 70s")
     ]
-    assert score(made, drill(REBOOT).measured).counted == 0
+    assert score(made, drill(REBOOT).measured).scored_count == 0
     assert longest_chain(known, REBOOT) is None
 
 
@@ -76,7 +76,7 @@ def test_a_stored_forecast_is_scored_only_if_it_was_useful(lower_s, upper_s, cou
     back = Interval(lower_s=lower_s, likely_s=lower_s, upper_s=upper_s)
     made = only(Return(subject="node/pve1", basis=Basis.BOOTS, source="2 boots", back=back))
     scored = score(made, drill(REBOOT).measured)
-    assert (scored.counted, len(scored.widths)) == (counted, counted)
+    assert (scored.scored_count, len(scored.relative_interval_widths)) == (counted, counted)
 
 
 @pytest.mark.parametrize("everything", [False, True])
@@ -96,4 +96,4 @@ def test_a_forecast_from_one_boot_under_load_holds_or_is_not_given(occasion, fac
     }
     scored = score(forecast(sources(**journals), occasion), drill(occasion).measured)
     assert not scored.misses
-    assert scored.hits or factor > 1
+    assert scored.hit_count or factor > 1

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.forecast.model import Basis, Forecast, Interval, Measured, Occasion, Outcome, Seen
 from blackstart.forecast.predict import forecast
-from blackstart.forecast.scoring import calibration, score
+from blackstart.forecast.scoring import score, summarise_accuracy
 from blackstart.model.act import Act
 from tests.unit.graph import sites
 from tests.unit.graph.outages import (
@@ -35,7 +35,7 @@ def returns(known, occasion):
 def holds(known, occasion, given=SITE, **how):
     """Whether every return of such a drill lies within the forecast."""
     scored = score(forecast(known, occasion), drill(occasion, given, **how).measured)
-    return scored.hits == len(scored.returns) > 0
+    return scored.hit_count == len(scored.returns) > 0
 
 
 def measuring(past, **seen):
@@ -67,7 +67,7 @@ def test_more_drills_of_an_act_narrow_its_forecast():
     for count in (1, 2, 3, 20):
         known = sources(drills=[drill(REBOOT)] * count)
         assert holds(known, REBOOT)
-        dns = returns(known, Occasion.of(Act(kind="reboot", node="pve1")))["dns/maas"]
+        dns = returns(known, Occasion.from_operation(Act(kind="reboot", node="pve1")))["dns/maas"]
         assert (dns.basis, dns.source.split()[0]) == (Basis.DRILLS, str(count))
         assert dns.gone.lower_s <= 20 <= dns.gone.upper_s
         widths.append(dns.back.width_s)
@@ -213,7 +213,9 @@ def test_old_drills_are_corrected_for_another_configuration(then, now):
     given = with_startup(**now)
     expected = returns(sources(given, past), REBOOT)
     for name, seen in drill(REBOOT, given, deaf=deaf).measured.seen.items():
-        assert expected[name].back.likely_s == pytest.approx(seen.back_s, abs=2.5), name
+        assert expected[name].back.likely_s == pytest.approx(seen.recovery_midpoint_s, abs=2.5), (
+            name
+        )
     assert "adjusted" in expected["guest/docker1"].source
 
 
@@ -378,20 +380,20 @@ def history(seed: int, drift=0.0, spread=0.04, stalls=0.04, kinds=BOOTS):
 def test_nine_of_ten_returns_lie_within_and_too_narrow_is_noticed():
     histories = [history(seed, drift) for seed, drift in enumerate([0.0, 0.01, -0.01] * 2)]
     scores = [[score(*pair) for pair in one] for one in histories]
-    whole = calibration(it for one in scores for it in one)
+    whole = summarise_accuracy(it for one in scores for it in one)
     assert whole.coverage >= 0.9
     assert whole.width < 0.65
-    assert calibration(it for one in scores for it in one[10:]).width < 0.55
-    assert not any(calibration(one).too_narrow for one in scores)
+    assert summarise_accuracy(it for one in scores for it in one[10:]).width < 0.55
+    assert not any(summarise_accuracy(one).too_narrow for one in scores)
     for one in histories:
-        assert calibration(score(narrowed(made, 8), seen) for made, seen in one).too_narrow
+        assert summarise_accuracy(score(narrowed(made, 8), seen) for made, seen in one).too_narrow
 
 
 @pytest.mark.parametrize("kinds", [BOOTS, AS_ON_THE_RACK], ids=["boots", "as on the rack"])
 @pytest.mark.parametrize(("spread", "width"), [(0.01, 1 / 3), (0.25, 1.6)])
 def test_the_width_follows_how_well_a_site_repeats_itself(kinds, spread, width):
     histories = (history(seed, spread=spread, stalls=0.0, kinds=kinds) for seed in range(6))
-    whole = calibration(score(*pair) for one in histories for pair in one)
+    whole = summarise_accuracy(score(*pair) for one in histories for pair in one)
     assert whole.coverage >= 0.9
     assert whole.width <= width
 
@@ -435,6 +437,8 @@ def test_a_measurement_is_an_interval_itself(lower_s, upper_s, outcome):
 def test_a_drill_is_one_trial_however_many_returns_it_has(missed, drills, alarm):
     made = forecast(sources(drills=[drill(REBOOT)] * 5), REBOOT)
     hit, miss = (score(made, drill(REBOOT, took=it).measured) for it in (float, slow))
-    assert (hit.hits, miss.hits, miss.counted) == (10, 0, 10)
-    assert calibration([hit] * (drills - missed) + [miss] * missed).too_narrow is alarm
-    assert not calibration([miss] * missed + [hit] * 20).too_narrow, "it has got better since"
+    assert (hit.hit_count, miss.hit_count, miss.scored_count) == (10, 0, 10)
+    assert summarise_accuracy([hit] * (drills - missed) + [miss] * missed).too_narrow is alarm
+    assert not summarise_accuracy([miss] * missed + [hit] * 20).too_narrow, (
+        "it has got better since"
+    )

@@ -178,14 +178,14 @@ def test_a_boot_that_was_held_up_is_marked(journal: Journal, reason: str) -> Non
     quick.start("systemd-cryptsetup@root.service", 2, 7)
     boots = past(journal, quick)
     assert reason in boots.boots[0].unusual
-    assert boots.ordinary == boots.boots[1:]
+    assert boots.typical_boots == boots.boots[1:]
 
 
 def test_a_boot_whose_start_is_rotated_away_still_has_its_shutdown() -> None:
     old = Journal(usual=False).say(HOUR - 60, JOURNAL_STARTED).end()
     boots = past(old, Journal(NEXT))
     assert [it.took_s for it in boots.shutdowns] == [20]
-    assert (boots.gaps_s, len(boots.ordinary)) == ((45,), 1)
+    assert (boots.reboot_gaps_s, len(boots.typical_boots)) == ((45,), 1)
 
 
 def test_when_things_were_there() -> None:
@@ -196,7 +196,12 @@ def test_when_things_were_there() -> None:
     lagging = round((DAY + 15) * 1e6)
     journal.say(19, STARTED, "network-online.target", _SOURCE_REALTIME_TIMESTAMP=lagging)
     (boot,) = past(journal).boots
-    assert (boot.network_s, boot.ssh_s, boot.docker_s, boot.finished_s) == (15, 12, 22, 40)
+    assert (boot.network_ready_s, boot.ssh_ready_s, boot.docker_ready_s, boot.finished_s) == (
+        15,
+        12,
+        22,
+        40,
+    )
     assert boot.units["mnt-nas.mount"] == span(13, 26)
     assert not {"late.service", "user@0.service"} & {*boot.units}
 
@@ -214,7 +219,7 @@ def test_a_shutdown_without_logind_begins_with_its_first_stop() -> None:
 def test_a_journal_that_ends_where_var_is_unmounted() -> None:
     journal = Journal().say(HOUR, SHUTDOWN, SHUTDOWN="reboot")
     journal.say(HOUR + 20, STOPPING, "systemd-journal-flush.service")
-    assert past(journal, Journal(NEXT)).gaps_s == (45,)
+    assert past(journal, Journal(NEXT)).reboot_gaps_s == (45,)
 
 
 def task(kind: str, vmid: int, begun_s: float, done_s: float) -> str:
@@ -322,8 +327,12 @@ def test_a_recorded_reboot_of_a_starved_virtual_machine() -> None:
     boots = recorded("systemd-257")
     first, second = boots.boots
     assert (first.finished_s, second.finished_s) == (69.27, 398.09)
-    assert (first.network_s, first.ssh_s, first.ready_s("mnt-data.mount")) == (58.38, 69.17, 54.66)
+    assert (first.network_ready_s, first.ssh_ready_s, first.ready_s("mnt-data.mount")) == (
+        58.38,
+        69.17,
+        54.66,
+    )
     assert first.guests == {"dns": span(63.44, 63.44)}
-    assert ([it.took_s for it in boots.shutdowns], boots.gaps_s) == ([244.51], (89.71,))
+    assert ([it.took_s for it in boots.shutdowns], boots.reboot_gaps_s) == ([244.51], (89.71,))
     assert (first.unusual, second.unusual) == ((), ("slow start",))
     assert boots.restarts == {"ssh.service": (Restart(stop_s=0.06, start_s=0.65),)}

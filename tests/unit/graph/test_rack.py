@@ -6,7 +6,7 @@ from pathlib import Path
 
 from blackstart.forecast.model import PastDrill
 from blackstart.forecast.predict import forecast
-from blackstart.forecast.scoring import calibration, score
+from blackstart.forecast.scoring import score, summarise_accuracy
 from blackstart.graph.builder import BootInputs, HostNames
 from blackstart.graph.outlook import Outlook, analyse_boot_graph
 from blackstart.model.boot_graph import LinkKind
@@ -32,7 +32,7 @@ def configured(guest: Guest) -> dict[str, str]:
 
 
 def mounts() -> tuple[FstabLine, ...]:
-    nas = corosync.witness(PVE).address
+    nas = corosync.quorum_device_host(PVE).address
     return tuple(
         FstabLine(
             **{"file": "/etc/fstab", "line": number, "spec": f"{nas}:/export/{store}"},
@@ -117,7 +117,7 @@ def test_nine_of_ten_returns_of_its_recorded_drills_lie_within_their_forecast() 
         made = forecast(sources(given, past), drill.occasion)
         scores.append(score(made, drill.measured))
         past.append(drill.model_copy(update={"forecast": made}))
-    whole = calibration(scores[1:])
+    whole = summarise_accuracy(scores[1:])
     assert whole.counted > 100
     assert whole.coverage >= 0.9
-    assert calibration(scores[-5:]).width < 1.3
+    assert summarise_accuracy(scores[-5:]).width < 1.3

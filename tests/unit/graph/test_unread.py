@@ -17,5 +17,5 @@ def test_gaps_with_one_cause_are_reported_once_and_others_stay() -> None:
     others = [str(gap) for gap in result.graph.unknown if gap.because is None]
     assert others
     assert sum(gap.because == cause for gap in result.graph.unknown) > 1
-    assert [it.problem for it in result.unread if it != cause] == others
-    assert result.unread.count(cause) == 1
+    assert [it.problem for it in result.unreadable_reasons if it != cause] == others
+    assert result.unreadable_reasons.count(cause) == 1

@@ -230,7 +230,7 @@ def test_network_loss_longer_than_the_lease(tmp_path: Path) -> None:
 
     def watch(drill: Drill) -> None:
         world.clock.on_tick.append(
-            lambda: healed_at.append(world.elapsed) if not world.hosts["nas1"].pending else None
+            lambda: healed_at.append(world.elapsed_s) if not world.hosts["nas1"].pending else None
         )
         drill.hold(60.0)
 
@@ -280,6 +280,6 @@ def test_network_loss_beyond_the_end_of_the_drill(tmp_path: Path) -> None:
     assert not world.differences_from_initial_state()
     (tried,) = harness.recover()
     assert not tried.proof.holds
-    world.clock.pass_without_harness(1000.0 - world.elapsed)
+    world.clock.pass_without_harness(1000.0 - world.elapsed_s)
     assert [item.proof.holds for item in harness.recover()] == [True]
     assert not harness.open()

@@ -21,7 +21,7 @@ from blackstart.monitoring import publish as monitoring
 from blackstart.monitoring.metrics import Gauge, metrics, read_last_decision, watch_metrics
 from blackstart.monitoring.watch.state import WatchState
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.book import Book, current
+from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.history.record import history
 from blackstart.shipped import resolve_shipped
 from tests.unit.reports.drill_directory import WALL, Story, make
@@ -74,7 +74,7 @@ def text(rack: Inventory, tmp_path_factory: pytest.TempPathFactory) -> str:
     )
     for number, story in enumerate(stories):
         write_summary(make(folder / "drills", story, number))
-    book = current(folder / "drills", "rack")
+    book = load_current_findings(folder / "drills", "rack")
     (found,) = book.findings
     owned = found.model_copy(update={"due": TODAY - timedelta(days=1)})
     book = book.model_copy(update={"findings": (owned,)})

@@ -20,7 +20,7 @@ from blackstart.monitoring import notify as telling
 from blackstart.monitoring.message import Message, compose_drill_message, compose_message
 from blackstart.redaction import register_secret
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.findings.book import Book, change, file_of, with_new_runs
+from blackstart.reports.findings.book import Book, findings_file, update_under_lock, with_new_runs
 from blackstart.safety.afterwards import TOLD
 from blackstart.shipped import resolve_shipped
 from tests.receiver import Receiver
@@ -190,7 +190,7 @@ def late_finding(drills: Path, site: str) -> None:
         found = (item.model_copy(update=late) for item in with_new_runs(book, drills).findings)
         return book.model_copy(update={"findings": tuple(found)})
 
-    change(file_of(drills, site), owned)
+    update_under_lock(findings_file(drills, site), owned)
 
 
 def test_overdue_findings_are_told_at_the_end_of_a_drill(tmp_path: Path) -> None:
@@ -216,7 +216,7 @@ def test_who_watches_a_drill_hears_of_them_as_well(
     print_overdue_findings(site, ["--drills", str(drills)])
     line = "overdue: services [web], test_node_reboot[pve1]: anna, due 2026-01-31\n"
     assert capsys.readouterr() == (line, "")
-    file_of(drills, site.site).write_text("{")
+    findings_file(drills, site.site).write_text("{")
     print_overdue_findings(site, ["--drills", str(drills)])
     assert capsys.readouterr().err.startswith("the findings could not be saved: ")
 

@@ -27,7 +27,7 @@ from blackstart.monitoring.watch.fingerprint import Fingerprint
 from blackstart.monitoring.watch.run import RunOptions, run_watch
 from blackstart.monitoring.watch.server import serving_status
 from blackstart.monitoring.watch.state import lock_state, read_state, state_file, write_state
-from blackstart.reports.findings.book import change, file_of, with_new_runs
+from blackstart.reports.findings.book import findings_file, update_under_lock, with_new_runs
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.safety.place import machine_directory
 from tests.receiver import Receiver
@@ -233,7 +233,7 @@ def test_an_overdue_finding_is_reported_once_for_each_due_date(site):
             late = (it.model_copy(update={"due": day}) for it in book.findings)
             return book.model_copy(update={"findings": tuple(late)})
 
-        change(file_of(DRILLS, "home"), update)
+        update_under_lock(findings_file(DRILLS, "home"), update)
 
     site.night(DISABLED)
     for day in (date(2020, 1, 1), date(2020, 2, 1)):

@@ -52,7 +52,7 @@ def test_what_stands_still_holds_up_nothing_and_loses_nothing(
     assert terminal.lines == []
     terminal.goes_on.set()
     write("last")
-    write.finish()
+    write.wait_until_written()
     assert terminal.lines == [*map(str, range(100)), "last"]
 
 
@@ -68,7 +68,7 @@ def test_what_a_terminal_says_is_raised_and_the_next_line_tried() -> None:
     with pytest.raises(BrokenPipeError):
         lines("one")
     lines("two")
-    lines.finish()
+    lines.wait_until_written()
     assert seen == ["two"]
 
 
@@ -93,5 +93,5 @@ def test_a_drill_whose_terminal_stands_still_hears_halt_and_reverts(
     assert not harness.world.differences_from_initial_state()
     assert not harness.open()
     terminal.goes_on.set()
-    write.finish()
+    write.wait_until_written()
     assert "undo confirmed" in "\n".join(terminal.lines)

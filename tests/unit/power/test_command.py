@@ -30,7 +30,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.monitoring import publish as monitoring
 from blackstart.power.picture import Axis, render_svg_file
 from blackstart.reports.drill import overview
-from blackstart.reports.drill.contents import contents
+from blackstart.reports.drill.contents import load_report_contents
 from tests.unit import inner
 from tests.unit import power_sites as sites
 from tests.unit.calling import CHECKS, checks_in
@@ -84,7 +84,7 @@ class Site:
         """The first page of the report, and the status page."""
         drills, page = self.path / "reports/drills", self.path / "status.html"
         monitoring.write_page([load(self.path / "home.yaml")], drills, page)
-        shown = contents(self.path / "reports/results", drills)
+        shown = load_report_contents(self.path / "reports/results", drills)
         return overview.page(shown, overview.Allure(), datetime.now(UTC)), page.read_text()
 
 
@@ -327,7 +327,7 @@ def test_names_stay_text() -> None:
 
 def test_a_long_wait_on_battery_leaves_room_for_the_shutdown() -> None:
     axis = Axis([3000.0, 3010.0, 3100.0])
-    assert axis.x(3100.0) - axis.x(3000.0) > 2 * axis.x(3000.0)
+    assert axis.x_position(3100.0) - axis.x_position(3000.0) > 2 * axis.x_position(3000.0)
     assert len(axis.breaks) == 1
     even = Axis([100.0, 200.0])
-    assert (even.x(200.0), even.breaks) == (2 * even.x(100.0), [])
+    assert (even.x_position(200.0), even.breaks) == (2 * even.x_position(100.0), [])

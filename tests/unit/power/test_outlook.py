@@ -30,7 +30,7 @@ def test_a_healthy_site_is_quiet() -> None:
         "If mains power returns at any time: every machine comes back by itself."
     ]
     assert (ahead.shortest, ahead.early_cuts, ahead.nas_first) == (None, (), ())
-    assert not any(it.short or it.unproven for it in ahead.needs)
+    assert not any(it.battery_runs_out or it.unproven for it in ahead.needs)
     assert 800 <= ahead.searched <= 1300
     assert [it.state for it in ahead.course if it.who == "pve1"] == ["stopping", "off", "dark"]
     runtime = ahead.numbers[0]
@@ -45,7 +45,7 @@ def test_the_dead_window_is_from_fsd_to_the_cut() -> None:
         "stay off until switched on by hand."
     )
     assert (dead.start, dead.end) == (Edge(at_s=303.5, margin_s=3.5), Edge(at_s=391, margin_s=6))
-    assert [it.alarming for it in (before, dead, after)] == [False, True, False]
+    assert [it.has_unexpected_loss for it in (before, dead, after)] == [False, True, False]
     assert ahead.shortest
     assert describe_power_history(ahead.shortest.history) == "mains fail, mains return 5m47s later"
     assert not calculate_outlook(apply_edits(site(ups=DEAF), dead.lost["pve1"].edits)).shortest
@@ -56,12 +56,12 @@ def test_the_dead_window_is_from_fsd_to_the_cut() -> None:
 def test_a_machine_that_nothing_protects_is_no_alarm(changes: dict[str, Any]) -> None:
     ahead = calculate_outlook(site(pc=changes))
     assert list(ahead.windows[-1].hard_cut) == ["pc"]
-    assert not any(it.alarming for it in ahead.windows)
+    assert not any(it.has_unexpected_loss for it in ahead.windows)
 
 
 def test_a_stop_time_is_held_against_the_battery() -> None:
     ahead = calculate_outlook(site(ups={"low_s": 180}, pve1={"stop_s": 233}))
-    (need,) = (it for it in ahead.needs if it.short)
+    (need,) = (it for it in ahead.needs if it.battery_runs_out)
     assert str(need) == "pve1 needs 4m10s to shut down, and has 3m00s of battery to do it."
     assert "override.battery.runtime.low = 300" in need.fix
 

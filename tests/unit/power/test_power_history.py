@@ -96,7 +96,7 @@ def test_a_history_counts_only_if_nut_answered_and_it_ended(
     site, fault = site_of(world), fault_of(FAMILY)
     changes = tuple(Change(at_s=at, who="a1", state=it) for at, it in enumerate(states.split()))
     course = Course(phase="over", changes=changes, ended={"a1": changes[-1].state}, trouble=trouble)
-    ended = replace(site, ups=SimpleNamespace(course=lambda: course))
+    ended = replace(site, ups=SimpleNamespace(outage_progress=lambda: course))
     assert fault.prove_active(ended, fault.plan(site)).holds is holds
 
 

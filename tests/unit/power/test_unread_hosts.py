@@ -76,9 +76,9 @@ def test_no_view_repeats_a_cause_or_gives_unrelated_advice(
     elif view == "svg":
         text = " ".join(ElementTree.fromstring(render_svg_file(nothing_read)).itertext())
     else:
-        page.save(tmp_path / "drills", "home", nothing_read)
+        page.save_forecast(tmp_path / "drills", "home", nothing_read)
         body = ElementTree.Element("body")
-        page.add_forecasts(body, page.saved_files(tmp_path / "drills"))
+        page.add_forecasts(body, page.saved_forecast_files(tmp_path / "drills"))
         text = " ".join(body.itertext())
     for cause in HOST_KEYS.values():
         assert (text.count(cause.problem), text.count(cause.fix)) == (1, 1)

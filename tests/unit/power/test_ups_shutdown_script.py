@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.power.ups_shutdown import COMMAND, script
+from blackstart.power.ups_shutdown import COMMAND, shutdown_script
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs a Linux node's programs")
 
@@ -75,7 +75,7 @@ class Node:
     def ask(self, request: str) -> str:
         done = subprocess.run(
             shlex.split(f"{COMMAND} {request}"),
-            input=script(str(self.root)),
+            input=shutdown_script(str(self.root)),
             env={"PATH": f"{self.root}/programs:{os.defpath}", "NODE": str(self.root)},
             capture_output=True,
             text=True,

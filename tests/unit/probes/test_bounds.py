@@ -15,7 +15,7 @@ def test_each_wait_ends_at_its_bound_and_an_answered_one_never() -> None:
     async def run() -> None:
         began = clock.now
         bounds = Bounds(lambda number: late.setdefault(number, clock.now - began))
-        waiting = [bounds.after(seconds) for seconds in wanted]
+        waiting = [bounds.requests_expiring_after(seconds) for seconds in wanted]
         for number, bound in enumerate(waiting):
             bound.add(number)
         waiting[-1].discard(len(wanted) - 1)

@@ -33,7 +33,7 @@ async def asked(*servers: str) -> Answer:
         return [answer(asked, Kind.OFFER, server=server) for server in servers]
 
     async with serving(script) as (server, wire):
-        found = await probe(wire).ask()
+        found = await probe(wire).probe_once()
         assert [message.kind for message in server.asked] == [Kind.DISCOVER]
     return found
 
@@ -59,7 +59,7 @@ async def test_an_interface_that_is_gone_is_this_machines_trouble() -> None:
     with pytest.raises(
         ProbeBroken, match=r"cannot send DHCP requests on no-such-card: .*No such device"
     ):
-        await probe(Wire("no-such-card")).ask()
+        await probe(Wire("no-such-card")).probe_once()
     await probe(Wire("no-such-card")).close()
 
 

@@ -24,17 +24,19 @@ def probe(port: int, timeout_s: float = 30.0) -> DnsProbe:
 async def test_every_declared_name_is_asked_in_turn() -> None:
     async with DnsServer(ZONE) as server:
         asking = probe(server.port)
-        assert [(await asking.ask()).ok for _ in range(4)] == [True] * 4
+        assert [(await asking.probe_once()).ok for _ in range(4)] == [True] * 4
         assert [name for _, name in server.asked] == [*ZONE, *ZONE]
 
 
 async def test_another_address_a_missing_name_and_a_refusing_server_are_down() -> None:
     async with DnsServer({"app1.rack.test": ["10.77.0.81"]}) as server:
         asking = probe(server.port)
-        assert (await asking.ask()).detail == "app1.rack.test: 10.77.0.81 instead of 10.77.0.80"
-        assert "no address instead of" in (await asking.ask()).detail
+        assert (
+            await asking.probe_once()
+        ).detail == "app1.rack.test: 10.77.0.81 instead of 10.77.0.80"
+        assert "no address instead of" in (await asking.probe_once()).detail
         server.rcode = dns.rcode.SERVFAIL
-        assert (await asking.ask()).detail == "app1.rack.test: SERVFAIL"
+        assert (await asking.probe_once()).detail == "app1.rack.test: SERVFAIL"
 
 
 @pytest.mark.parametrize("complete", [True, False])
@@ -46,12 +48,12 @@ async def test_a_server_that_forwards_is_asked_for_what_is_in_no_cache(
         first.complete = complete
         async with DnsForwarder(first) as second:
             asking = probe(second.port)
-            assert [await asking.ask() for _ in range(4)] == [Answer(True)] * 4
+            assert [await asking.probe_once() for _ in range(4)] == [Answer(True)] * 4
             fresh = {name for _, name in first.asked if name not in ZONE}
             assert len(fresh) == 4
             await first.stop()
-            assert await asking.ask() == Answer(True)
-            late = await asking.ask()
+            assert await asking.probe_once() == Answer(True)
+            late = await asking.probe_once()
             assert late.ok
             assert late.detail.startswith(f"{FROM_CACHE}: SERVFAIL to blackstart-")
 
@@ -59,14 +61,14 @@ async def test_a_server_that_forwards_is_asked_for_what_is_in_no_cache(
 async def test_a_server_with_a_zone_of_its_own_is_asked_for_nothing_else() -> None:
     async with DnsServer(ZONE) as server:
         asking = probe(server.port)
-        assert [(await asking.ask()).detail for _ in range(4)] == [""] * 4
+        assert [(await asking.probe_once()).detail for _ in range(4)] == [""] * 4
         assert {name for _, name in server.asked} == {*ZONE}
 
 
 async def test_server_that_is_gone_is_down_within_the_bound() -> None:
     async with DnsServer(ZONE) as server:
         asking = probe(server.port, timeout_s=0.2)
-    answer = await asking.ask()
+    answer = await asking.probe_once()
     assert not answer.ok
     assert answer.detail.startswith("app1.rack.test:")
 

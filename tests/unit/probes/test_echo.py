@@ -20,7 +20,7 @@ def test_requests_are_those_of_icmplib(ident: int) -> None:
     theirs, ours = ICMPv4Socket.__new__(ICMPv4Socket), Echo(4, ident, headed=True)
     theirs._sock = None
     for sequence in (*range(0, 0x10000, 251), 0xFFFF):
-        assert ours.request(sequence) == theirs._create_packet(ident, sequence, PAYLOAD)
+        assert ours.encode_request(sequence) == theirs._create_packet(ident, sequence, PAYLOAD)
 
 
 @pytest.mark.parametrize("header", [IP, IP_WITH_OPTIONS])
@@ -28,7 +28,7 @@ def test_reply_and_failures_are_heard_behind_any_header(header: bytes) -> None:
     echo = Echo(4, IDENT, headed=True)
     reply = pack("!BBHHH", 0, 0, 0, IDENT, 7) + PAYLOAD
     assert echo.decode_packet(header + reply) == Heard(0, 0, IDENT, 7)
-    unreachable = pack("!BBHHH", 3, 1, 0, 0, 0) + header + echo.request(9)[:8]
+    unreachable = pack("!BBHHH", 3, 1, 0, 0, 0) + header + echo.encode_request(9)[:8]
     assert echo.decode_packet(header + unreachable) == Heard(3, 1, IDENT, 9)
 
 
@@ -37,19 +37,21 @@ def test_ipv6_has_no_header_before_the_message() -> None:
     assert echo.decode_packet(pack("!BBHHH", 129, 0, 0, IDENT, 7) + PAYLOAD) == Heard(
         129, 0, IDENT, 7
     )
-    no_route = pack("!BBHHH", 1, 0, 0, 0, 0) + IPV6 + echo.request(9)
+    no_route = pack("!BBHHH", 1, 0, 0, 0, 0) + IPV6 + echo.encode_request(9)
     assert echo.decode_packet(no_route) == Heard(1, 0, IDENT, 9)
 
 
 def test_redirect_is_no_failure() -> None:
     """A gateway that knows a shorter way delivers the request all the same."""
     echo = Echo(4, IDENT, headed=True)
-    assert echo.decode_packet(IP + pack("!BBHHH", 5, 1, 0, 0, 0) + IP + echo.request(9)) is None
+    assert (
+        echo.decode_packet(IP + pack("!BBHHH", 5, 1, 0, 0, 0) + IP + echo.encode_request(9)) is None
+    )
 
 
 def test_what_is_about_no_echo_says_nothing() -> None:
     echo = Echo(4, IDENT, headed=True)
-    assert echo.decode_packet(IP + echo.request(9)) is None
+    assert echo.decode_packet(IP + echo.encode_request(9)) is None
     assert echo.decode_packet(IP + pack("!BBHHH", 3, 3, 0, 0, 0) + IP + bytes(8)) is None
-    whole = IP + pack("!BBHHH", 3, 1, 0, 0, 0) + IP + echo.request(9)[:8]
+    whole = IP + pack("!BBHHH", 3, 1, 0, 0, 0) + IP + echo.encode_request(9)[:8]
     assert all(echo.decode_packet(whole[:length]) is None for length in range(len(whole)))

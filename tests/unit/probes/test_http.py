@@ -24,18 +24,18 @@ def probe(
 async def test_expected_status_is_up_another_and_none_are_down() -> None:
     async with HttpServer() as server:
         asking = probe(server.url)
-        assert (await asking.ask()).ok
+        assert (await asking.probe_once()).ok
         server.status = 503
-        assert (await asking.ask()).detail == "status 503 instead of 200"
-    assert await asking.ask() == Answer(False, "Connection refused")
+        assert (await asking.probe_once()).detail == "status 503 instead of 200"
+    assert await asking.probe_once() == Answer(False, "Connection refused")
     await asking.close()
 
 
 async def test_redirect_is_an_answer_and_is_not_followed() -> None:
     async with HttpServer(status=302) as server:
         asking, content = probe(server.url), probe(server.url, expect_status=302)
-        assert (await asking.ask()).detail == "status 302 instead of 200"
-        assert (await content.ask()).ok
+        assert (await asking.probe_once()).detail == "status 302 instead of 200"
+        assert (await content.probe_once()).ok
         assert server.paths == ["/", "/"]
     await asking.close()
     await content.close()
@@ -46,8 +46,8 @@ async def test_certificate_of_another_ca_is_down_and_no_broken_probe(tmp_path: P
     other, _ = certificate(tmp_path, "other")
     async with HttpServer(tls=context) as server:
         trusting, wary = probe(server.url, ca=ours), probe(server.url, ca=other)
-        assert (await trusting.ask()).ok
-        answer = await wary.ask()
+        assert (await trusting.probe_once()).ok
+        answer = await wary.probe_once()
     assert not answer.ok
     assert "certificate verify failed" in answer.detail.lower()
     await trusting.close()
@@ -59,7 +59,7 @@ async def test_slow_answer_is_down_at_the_bound() -> None:
         server.delay_s = 20.0
         asking = probe(server.url, timeout_s=1.0)
         began = time.monotonic()
-        assert (await asking.ask()).detail == "no answer within 1 s"
+        assert (await asking.probe_once()).detail == "no answer within 1 s"
         assert time.monotonic() - began < server.delay_s
         await asking.close()
 

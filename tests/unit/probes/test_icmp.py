@@ -95,7 +95,7 @@ def test_no_route_is_this_machines_trouble_and_no_outage(silence: dict[str, Any]
 def test_no_permission_is_a_broken_probe_with_its_remedy() -> None:
     asking = (
         "import asyncio; from blackstart.probes.icmp import *;"
-        "asyncio.run(IcmpProbe('icmp a','guest/a','127.0.0.1',1.0,EchoSocket()).ask())"
+        "asyncio.run(IcmpProbe('icmp a','guest/a','127.0.0.1',1.0,EchoSocket()).probe_once())"
     )
     done = run_in_namespace("setpriv", "--bounding-set=-net_raw", sys.executable, "-c", asking)
     assert "ProbeBroken: no permission to send ICMP; run as root" in done.stderr
@@ -105,7 +105,7 @@ async def test_loopback_answers() -> None:
     sockets = EchoSocket()
     asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 1.0, sockets)
     try:
-        answer = await asking.ask()
+        answer = await asking.probe_once()
     except ProbeBroken:
         pytest.skip("no leave for ICMP here")
     finally:
@@ -130,7 +130,7 @@ async def test_silence_is_told_after_its_time(monkeypatch: pytest.MonkeyPatch) -
 
     sends_by(monkeypatch, Lost)
     asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 0.1, EchoSocket())
-    assert await asking.ask() == Answer(False, "no ping reply within 0.1 s")
+    assert await asking.probe_once() == Answer(False, "no ping reply within 0.1 s")
     await asking.close()
 
 
@@ -144,5 +144,5 @@ async def test_full_send_buffer_is_no_outage(monkeypatch: pytest.MonkeyPatch) ->
     sends_by(monkeypatch, Full)
     asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 1.0, EchoSocket())
     with pytest.raises(NotAsked):
-        await asking.ask()
+        await asking.probe_once()
     await asking.close()

@@ -37,7 +37,7 @@ def answering(answer: Callable[[str], CommandResult]) -> MountProbe:
 async def test_a_mount_that_answers_is_up(tmp_path: Path) -> None:
     tool(tmp_path, "stat", 'test "$5" = /mnt/vms && echo nfs')
     asking = probe(LocalRunner(tmp_path))
-    assert await asking.ask() == Answer(True)
+    assert await asking.probe_once() == Answer(True)
     await asking.close()
 
 
@@ -47,7 +47,7 @@ async def test_a_mount_in_its_servers_grace_period_is_down(tmp_path: Path) -> No
     mounted = tmp_path / "mounted"
     mounted.mkdir()
     asking = probe(LocalRunner(tmp_path), str(mounted))
-    assert await asking.ask() == Answer(True)
+    assert await asking.probe_once() == Answer(True)
     assert list(mounted.iterdir()) == []
     await asking.close()
     line = mount_probe_command(str(mounted), 1).replace(MISSING, "pipe")
@@ -64,7 +64,7 @@ async def test_a_mount_that_hangs_is_down_and_its_process_is_killed(tmp_path: Pa
     tool(tmp_path, "stat", f"trap '' TERM INT HUP; echo $$ >{pid}; while :; do sleep 0.1; done")
     asking = probe(LocalRunner(tmp_path))
     began = time.monotonic()
-    assert await asking.ask() == Answer(False, "no answer within 1 s")
+    assert await asking.probe_once() == Answer(False, "no answer within 1 s")
     assert time.monotonic() - began < 60  # it hangs for ever
     await asking.close()
     await until(lambda: gone(int(pid.read_text())), 60)
@@ -90,7 +90,7 @@ def gone(pid: int) -> bool:
 async def test_what_does_not_serve_is_down(tmp_path: Path, script: str, said: str) -> None:
     tool(tmp_path, "stat", script)
     asking = probe(LocalRunner(tmp_path))
-    assert await asking.ask() == Answer(False, said)
+    assert await asking.probe_once() == Answer(False, said)
     await asking.close()
 
 
@@ -100,14 +100,14 @@ async def test_a_host_that_is_away_takes_its_mounts_with_it(error: DriverError) 
         raise error
 
     asking = answering(away)
-    assert await asking.ask() == Answer(False, str(error))
+    assert await asking.probe_once() == Answer(False, str(error))
     await asking.close()
 
 
 async def test_a_host_that_cannot_ask_breaks_the_probe_and_is_no_outage() -> None:
     asking = answering(lambda _: CommandResult(127, "", "sh: exec: timeout: not found"))
     with pytest.raises(ProbeBroken, match="timeout: not found"):
-        await asking.ask()
+        await asking.probe_once()
     await asking.close()
 
 
@@ -117,7 +117,7 @@ async def test_a_connection_that_takes_no_more_breaks_the_probe() -> None:
 
     asking = answering(full)
     with pytest.raises(ProbeBroken, match="another session"):
-        await asking.ask()
+        await asking.probe_once()
     await asking.close()
 
 
@@ -136,10 +136,10 @@ async def test_one_question_is_open_at_a_time_and_what_waits_too_long_is_down(
         return CommandResult(0, "nfs\n", "")
 
     asking = answering(slow)
-    answers = await asyncio.gather(*(asking.ask() for _ in range(5)))
+    answers = await asyncio.gather(*(asking.probe_once() for _ in range(5)))
     assert set(answers) == {Answer(False, "pve1: no answer within 1.2 s")}
     release.set()
-    assert await asking.ask() == Answer(True)
+    assert await asking.probe_once() == Answer(True)
     await asking.close()
     assert most == 1
 
@@ -156,6 +156,6 @@ async def test_a_login_may_take_longer_than_an_answer() -> None:
             return CommandResult(0, "nfs\n", "")
 
     asking = probe(Booting({}))
-    assert await asking.ask() == Answer(True)
+    assert await asking.probe_once() == Answer(True)
     await asking.close()
     assert bounds[0] > 2 * asking.timeout_s

@@ -46,7 +46,7 @@ class Scripted:
     def subject(self) -> str:
         return f"guest/{self.name}"
 
-    async def ask(self) -> Answer:
+    async def probe_once(self) -> Answer:
         self.asked += 1
         return await self.behave()
 
@@ -62,7 +62,7 @@ class Quick(Scripted):
             error = task.exception()
             told(error if isinstance(error, Exception) else task.result())
 
-        asyncio.ensure_future(self.ask()).add_done_callback(over)
+        asyncio.ensure_future(self.probe_once()).add_done_callback(over)
 
 
 both = pytest.mark.parametrize("kind", [Scripted, Quick])
@@ -84,13 +84,13 @@ async def test_outage_of_a_real_server_lies_between_its_bounds() -> None:
     runner: ProbeSession = (concrete := ProbeRunner([probe], CLOCK, 20.0))
     runner.start()
     await until(lambda: (runner.held("service/web") or 0.0) >= 0.3, bound_s=60.0)
-    assert not runner.seen_down("service/web", CLOCK.monotonic())
+    assert not runner.was_down_since("service/web", CLOCK.monotonic())
     await server.stop()
     fell = CLOCK.monotonic()
-    await until(lambda: not concrete.latest()["tcp web"].ok, bound_s=60.0)
+    await until(lambda: not concrete.latest_samples()["tcp web"].ok, bound_s=60.0)
     assert runner.held("service/web") is None
-    assert runner.seen_down("service/web", CLOCK.monotonic())
-    assert not runner.seen_down("service/web", fell - 1.0)
+    assert runner.was_down_since("service/web", CLOCK.monotonic())
+    assert not runner.was_down_since("service/web", fell - 1.0)
     await asyncio.sleep(0.5)
     before_back = CLOCK.monotonic()
     await server.start()
@@ -309,11 +309,11 @@ def test_what_could_not_be_asked_was_not_seen_down() -> None:
         raise ProbeBroken("no permission")
 
     runner = ProbeRunner([Scripted("blind", broken)], CLOCK, 20.0)
-    assert not runner.seen_down("guest/blind", CLOCK.monotonic())
+    assert not runner.was_down_since("guest/blind", CLOCK.monotonic())
     runner.start()
     CLOCK.sleep(0.5)
     assert runner.held("guest/blind") is None
-    assert not runner.seen_down("guest/blind", CLOCK.monotonic())
+    assert not runner.was_down_since("guest/blind", CLOCK.monotonic())
     runner.stop()
 
 

@@ -21,8 +21,8 @@ def probe(port: int, ssh_ports: frozenset[int] = frozenset()) -> TcpProbe:
 async def test_listening_port_is_up_and_a_closed_one_down() -> None:
     async with TcpServer() as server:
         asking = probe(server.port)
-        assert (await asking.ask()).ok
-    assert await asking.ask() == Answer(False, "Connection refused")
+        assert (await asking.probe_once()).ok
+    assert await asking.probe_once() == Answer(False, "Connection refused")
 
 
 @pytest.mark.parametrize(("port", "declared"), [(22, frozenset()), (2222, frozenset({2222}))])
@@ -36,7 +36,7 @@ async def test_secure_shell_behind_another_port_is_met_once_and_never_again() ->
         asking = probe(server.port)
         for _ in range(5):
             with pytest.raises(ProbeBroken, match="ssh port"):
-                await asking.ask()
+                await asking.probe_once()
         assert server.connections == 1
 
 
@@ -44,7 +44,7 @@ async def test_refusal_by_this_machines_own_kernel_is_no_outage() -> None:
     # connect(2): EACCES for a broadcast address; nothing leaves the machine.
     asking = TcpProbe("tcp web", "service/web", "255.255.255.255", 80, 30.0)
     with pytest.raises(ProbeBroken, match="this machine cannot send the probe"):
-        await asking.ask()
+        await asking.probe_once()
 
 
 async def test_service_that_stops_after_it_accepted_was_up() -> None:
@@ -59,4 +59,4 @@ async def test_service_that_stops_after_it_accepted_was_up() -> None:
     async with await asyncio.start_server(reset, LOOPBACK, 0) as server:
         port = server.sockets[0].getsockname()[1]
         asking = TcpProbe("tcp web", "service/web", LOOPBACK, port, timeout_s=5.0)
-        assert await asking.ask() == Answer(True)
+        assert await asking.probe_once() == Answer(True)

@@ -17,7 +17,7 @@ from sushy import auth, exceptions
 
 from blackstart.rack import pki
 from blackstart.rack.power import PowerState, RestorePolicy
-from blackstart.rack.redfish import USER, application
+from blackstart.rack.redfish import USER, make_bmc_app
 from blackstart.rack.topology import Topology
 from tests.unit.rack.small import SMALL
 
@@ -50,7 +50,7 @@ class RecordedMachine:
     async def reset(self) -> None:
         self.pressed.append("reset")
 
-    async def press(self) -> None:
+    async def press_power_button(self) -> None:
         self.pressed.append("press")
 
     async def off_for(self, seconds: float) -> None:
@@ -91,7 +91,7 @@ class Served:
 def secrets(tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("pki") / "secrets"
     topology: Topology = SMALL
-    pki.fill(directory, topology)
+    pki.generate_secrets(directory, topology)
     return directory
 
 
@@ -101,7 +101,7 @@ def served(secrets: Path) -> Iterator[Served]:
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(secrets / "one-bmc.crt", secrets / "one-bmc.key")
     loop = asyncio.new_event_loop()
-    runner = web.AppRunner(application(machine, PASSWORD))
+    runner = web.AppRunner(make_bmc_app(machine, PASSWORD))
     loop.run_until_complete(runner.setup())
     site = web.TCPSite(runner, "127.0.0.1", 0, ssl_context=tls)
     loop.run_until_complete(site.start())

@@ -120,7 +120,7 @@ async def test_the_firmware_decides(bench, policy, stops, state):
     await bench.until(outage, 320)
     assert outage.states == {"nas": "booting", "pve": state}
     course = Course(changes=tuple(outage.changes), ended=outage.states)
-    assert course.hard_cut == (() if stops else ("nas", "pve"))
+    assert course.machines_cut_before_halt == (() if stops else ("nas", "pve"))
 
 
 async def test_a_second_failure_waits_for_a_second_shutdown(bench):
@@ -162,21 +162,25 @@ async def test_what_stayed_off_is_switched_on_with_or_without_the_harness(bench,
 
     device = Ups(bench.machines, bench.consoles, rearm)
     history = (mains_fail(), mains_return(while_stopping="pve"))
-    device.play(order(history, quiet_s=0, restore_after_s=3600 if asked else 0))
-    await reaches(lambda: device.variables()["ups.status"] == "OB")
+    device.start_outage(order(history, quiet_s=0, restore_after_s=3600 if asked else 0))
+    await reaches(lambda: device.nut_variables()["ups.status"] == "OB")
     with pytest.raises(MachineError, match="still playing"):
-        device.play(order(history))
+        device.start_outage(order(history))
     bench.says("pve", "stopping")
     bench.machines["pve"].state = "Off"
-    await reaches(lambda: device.course.ended)
+    await reaches(lambda: device.outage_progress.ended)
     if asked:
-        assert (device.course.phase, bench.machines["pve"].state) == ("over", "Off")
-        device.restore()
-    await reaches(lambda: device.course.switched_on)
-    assert device.course.phase == "restoring"
+        assert (device.outage_progress.phase, bench.machines["pve"].state) == ("over", "Off")
+        device.end_outage()
+    await reaches(lambda: device.outage_progress.switched_on)
+    assert device.outage_progress.phase == "restoring"
     bench.says("pve", "running")
-    await reaches(lambda: device.course.phase == "idle")
-    assert (device.course.lost, device.course.switched_on, rearmed) == (("pve",), ("pve",), ["nas"])
+    await reaches(lambda: device.outage_progress.phase == "idle")
+    assert (device.outage_progress.lost, device.outage_progress.switched_on, rearmed) == (
+        ("pve",),
+        ("pve",),
+        ["nas"],
+    )
 
 
 async def test_a_step_that_never_comes_ends_on_mains(bench, hurried):
@@ -184,19 +188,21 @@ async def test_a_step_that_never_comes_ends_on_mains(bench, hurried):
         raise MachineError(f"{name}: no answer")
 
     device = Ups(bench.machines, bench.consoles, rearm)
-    device.play(order(EARLY[::2], bound_s=0.01, restore_after_s=0))
-    await reaches(lambda: device.course.phase == "idle")
-    assert device.course.unplayed[-1] == EARLY[-1]
-    assert "had not ended" in device.course.trouble
-    assert device.variables()["ups.status"] == "OL"
+    device.start_outage(order(EARLY[::2], bound_s=0.01, restore_after_s=0))
+    await reaches(lambda: device.outage_progress.phase == "idle")
+    assert device.outage_progress.unplayed[-1] == EARLY[-1]
+    assert "had not ended" in device.outage_progress.trouble
+    assert device.nut_variables()["ups.status"] == "OL"
 
 
 async def test_the_cable_answers_as_a_server_of_nut(bench):
     cable = Cable(Ups(bench.machines, bench.consoles, None))
-    reader, writer = await asyncio.open_connection("127.0.0.1", await cable.plug("127.0.0.1", 0))
+    reader, writer = await asyncio.open_connection(
+        "127.0.0.1", await cable.start_listening("127.0.0.1", 0)
+    )
     writer.write(b"STARTTLS\nINSTCMD rackups load.off\nLIST VAR rackups\n")
     lines = (await reader.readuntil(b"END LIST VAR rackups\n")).decode().splitlines()
-    cable.unplug()
+    cable.stop_listening()
     writer.close()
     assert lines[:3] == [
         "ERR FEATURE-NOT-CONFIGURED",

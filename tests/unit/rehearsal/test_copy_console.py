@@ -93,7 +93,9 @@ def test_an_agent_that_is_switched_off_in_the_backup_is_none(agent: str, by_cons
         {"qm guest cmd": silent, "tail -n 1": 1, "perl": "box login: ", "ls /sys/class/net": 1}
     )
     (copy,) = copies("box")
-    point = copy.point.model_copy(update={"agent": ArchivedGuest(config={"agent": agent}).agent})
+    point = copy.point.model_copy(
+        update={"agent": ArchivedGuest(config={"agent": agent}).can_run_commands}
+    )
     turn = Turn(host="a1", copies=(copy.model_copy(update={"point": point}),))
     asked = CopiesAsked(site, Rehearsal("a1", turn, "x1"))
     assert asked.settled() is by_console

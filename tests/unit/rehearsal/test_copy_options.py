@@ -28,7 +28,7 @@ def restored(root: Path, tool: CopyTool, entries: str) -> tuple[Node, StartCopy]
     (node.pve / "lxc").symlink_to("qemu-server")
     (root / "bin/pct").symlink_to("qm")
     node.guest.write_text(f"#{MARK}\n{DISK[tool]}{entries}\n")
-    left_out = archived_guest(node.guest.read_text()).left_out
+    left_out = archived_guest(node.guest.read_text()).options_to_remove
     return node, StartCopy(tool=tool, vmid=9000, mark=MARK, bridge=BRIDGE, left_out=left_out)
 
 
@@ -119,7 +119,9 @@ def test_the_store_is_asked_whose_a_disk_is(tmp_path: Path, volume: str, own: bo
 
 
 def test_a_disk_of_the_host_that_the_backup_has_is_restored() -> None:
-    assert archived_guest(f"{DISK['qm']}scsi1: /dev/disk/by-id/ata-X,size=1G").left_out == ()
+    assert (
+        archived_guest(f"{DISK['qm']}scsi1: /dev/disk/by-id/ata-X,size=1G").options_to_remove == ()
+    )
 
 
 def test_a_card_keeps_only_what_is_listed() -> None:

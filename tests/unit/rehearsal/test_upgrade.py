@@ -54,12 +54,16 @@ def test_nothing_runs_in_a_guest_without_the_mark(host: Path) -> None:
     assert inside.run('echo "$1"', "$(a 'text')").stdout == "$(a 'text')\n"
     (host / "ran").unlink()
     (host / "9000.conf").write_text("#the owner's\n")
-    for act in (lambda: inside.run("true"), lambda: inside.reboot(1), inside.rebooted):
+    for act in (
+        lambda: inside.run("true"),
+        lambda: inside.start_reboot(1),
+        inside.poll_reboot_output,
+    ):
         with pytest.raises(NotOurs):
             act()
     site = replace(site_of(World(shared_site())), runner=HERE)
     asked = CopiesAsked(site, rehearse(Turn(host="a1", copies=(CONTAINER,))), guarded=True)
-    assert asked.ask(CONTAINER).interfaces.error == "9000 is not our copy"
+    assert asked.read_copy_facts(CONTAINER).interfaces.error == "9000 is not our copy"
     assert not (host / "ran").exists()
 
 

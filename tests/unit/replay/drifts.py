@@ -14,7 +14,7 @@ from blackstart.replay.records import Drilled, Replayed, Verified
 from tests.shipped import RACK
 
 ROOT = Path(__file__).parents[3]
-KNOWN = Known.of(ROOT / "checks", ROOT / "scenarios", RACK)
+KNOWN = Known.collect_names(ROOT / "checks", ROOT / "scenarios", RACK)
 EFI = ("uefi_guest_has_its_efi_disk", "k3s1")
 ONBOOT = ("guest_starts_with_its_node", "app1")
 BOOTS, ANSWERS = ("guests-boot", "k3s1"), ("services-answer", "k3s1-api")

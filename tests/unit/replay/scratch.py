@@ -67,7 +67,7 @@ class Rack:
     def seeded(cls, root: Path) -> Rack:
         """As new."""
         (root / "cluster/etc").mkdir(parents=True)
-        datacenter.compose(PVE, root / "cluster")
+        datacenter.write_cluster_configuration(PVE, root / "cluster")
         (root / "cluster" / datacenter.CONFIG).rename(root / "pve")
         for store in hypervisor.STORES:
             (root / "nas" / store / "images").mkdir(parents=True)
@@ -245,8 +245,8 @@ class Rack:
             yield StoreDefinition(
                 name=section.name,
                 kind=section.kind,
-                content=section.words("content"),
-                shared=section.switch("shared"),
+                content=section.get_list("content"),
+                shared=section.get_boolean("shared"),
                 path=section.settings["path"],
                 mountpoint=section.settings["is_mountpoint"],
             )
@@ -269,12 +269,12 @@ class Rack:
 
 def _seed(root: Path, machine: Machine) -> None:
     etc = root / machine.name / "etc"
-    base.write(etc / "hosts", base.hosts(PVE))
-    base.write(etc / "resolv.conf", base.resolver(PVE))
+    base.write(etc / "hosts", base.render_etc_hosts(PVE))
+    base.write(etc / "resolv.conf", base.render_resolv_conf(PVE))
     base.write(etc / "fstab", base._fstab_file(PVE, machine))
     if machine.role != "hypervisor":
         return
-    hypervisor.mount_stores(PVE, root / machine.name)
+    hypervisor.add_nas_fstab_entries(PVE, root / machine.name)
     for store in hypervisor.STORES:
         (root / machine.name / "mnt/nas" / store).rmdir()
         (root / machine.name / "mnt/nas" / store).symlink_to(root / "nas" / store)
@@ -282,9 +282,9 @@ def _seed(root: Path, machine: Machine) -> None:
     images = root / machine.name / "srv/local/vz/images"
     for guest in PVE.guests_of(machine.name):
         names = [volumes.disk_volume(guest)]
-        names += [volumes.firmware_volume(guest), volumes.cloudinit_volume(guest)] * guest.efi
+        names += [volumes.firmware_volume(guest), volumes.cloudinit_volume(guest)] * guest.uses_efi
         for name in names:
-            base.write(volumes.path(images, name), "")
+            base.write(volumes.volume_path(images, name), "")
 
 
 def _data_disk(machine: Machine) -> BlockDevice:

@@ -117,9 +117,11 @@ def test_what_is_not_well_is_told_by_machine(
     rack: RackBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(bench, "PAUSE_S", 0.01)
-    assert rack.ill(5.0) == ""
+    assert rack.wait_for_health_problems(5.0) == ""
     rack.checkout.joinpath("ready").write_text("web: no answer over HTTP")
-    assert rack.ill(0.0).startswith("pve1: web: no answer over HTTP; pve2: web: ")
+    assert rack.wait_for_health_problems(0.0).startswith(
+        "pve1: web: no answer over HTTP; pve2: web: "
+    )
 
 
 def test_verify_is_called_for_the_act(rack: RackBench) -> None:
@@ -158,7 +160,7 @@ def test_a_drill_is_called_with_its_waivers_and_its_own_budgets(
     assert words[words.index("--arm") + 1] == "rack"
     copy = Path(words[words.index("--inventory") + 1])
     assert "budget: 90s" in copy.read_text()
-    assert found.of(Verdict.FAIL).keys() == {BOOTS}
+    assert found.judgements_with(Verdict.FAIL).keys() == {BOOTS}
 
 
 def test_a_drill_that_was_killed_in_an_earlier_replay_is_open_no_more(

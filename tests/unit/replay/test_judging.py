@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.model.finding import Severity
 from blackstart.model.verdict import Verdict
-from blackstart.replay.judging import Outcome, outcome
+from blackstart.replay.judging import Outcome, evaluate_replay
 from tests.unit.replay import drifts
 from tests.unit.replay.drifts import (
     EFI,
@@ -27,7 +27,7 @@ UNREAD = Verdict.UNPROVEN
 
 
 def judged(drift: dict[str, Any] | None = None, **changes: Any) -> Outcome:
-    return outcome(drifts.case(**(drift or {})), record(**changes), WELL, RACK)
+    return evaluate_replay(drifts.case(**(drift or {})), record(**changes), WELL, RACK)
 
 
 def test_all_as_expected() -> None:
@@ -147,7 +147,7 @@ def test_what_was_not_red_need_not_apply_after_the_fix() -> None:
 
 
 def test_without_a_look_at_the_healthy_site_nothing_is_proven() -> None:
-    found = outcome(drifts.case(), record(), None, RACK)
+    found = evaluate_replay(drifts.case(), record(), None, RACK)
     assert found.verdict is Verdict.UNPROVEN
 
 

@@ -49,7 +49,7 @@ class Rack:
     def run(self, step: Step) -> None:
         self._did(step.run)
 
-    def ill(self, bound_s: float) -> str:
+    def wait_for_health_problems(self, bound_s: float) -> str:
         self._did("well")
         return self.unwell
 
@@ -75,14 +75,14 @@ def replay(rack: Rack, records: Records) -> Replay:
 
 def test_the_order(records: Records) -> None:
     rack = Rack()
-    kept = replay(rack, records).one(drifts.case())
+    kept = replay(rack, records).replay_case(drifts.case())
     assert rack.said == [
         *("mark", "break", "well", "verify with", "drill"),
         *("mend", "mend that, too", "well", "again", "reset"),
     ]
     assert kept.trouble == ()
-    assert records.of(drifts.case()) == kept
-    assert records.applied() is None
+    assert records.load_current_record(drifts.case()) == kept
+    assert records.applied_drift() is None
 
 
 def test_that_it_is_applied_is_on_disk_before_anything_is_changed(records: Records) -> None:
@@ -90,22 +90,22 @@ def test_that_it_is_applied_is_on_disk_before_anything_is_changed(records: Recor
 
     class Watching(Rack):
         def mark(self, text: str) -> None:
-            seen.append(records.applied())
+            seen.append(records.applied_drift())
 
-    replay(Watching(), records).one(drifts.case())
+    replay(Watching(), records).replay_case(drifts.case())
     assert seen == ["gone@efi"]
 
 
 def test_a_harmless_change_needs_no_fix_and_one_that_shows_no_wait(records: Records) -> None:
     rack = Rack()
-    replay(rack, records).one(drifts.case(**HARMLESS, shows=True))
+    replay(rack, records).replay_case(drifts.case(**HARMLESS, shows=True))
     assert rack.said == ["mark", "break", "verify with", "reset"]
 
 
 @pytest.mark.parametrize("where", ["break", "well", "verify with", "drill"])
 def test_the_fix_runs_whatever_failed(records: Records, where: str) -> None:
     rack = Rack({where: Unproven(f"{where} failed")})
-    kept = replay(rack, records).one(drifts.case())
+    kept = replay(rack, records).replay_case(drifts.case())
     assert kept.trouble[0].endswith(f"{where} failed")
     assert {"mend", "mend that, too"} <= {*rack.said}
     assert rack.said[-1] == "reset"
@@ -113,7 +113,7 @@ def test_the_fix_runs_whatever_failed(records: Records, where: str) -> None:
 
 def test_a_step_of_the_fix_that_fails_stops_no_other(records: Records) -> None:
     rack = Rack({"mend": Unproven("no such file")})
-    kept = replay(rack, records).one(drifts.case())
+    kept = replay(rack, records).replay_case(drifts.case())
     assert kept.trouble == ("fix: no such file",)
     assert rack.said[-4:] == ["mend that, too", "well", "again", "reset"]
 
@@ -124,9 +124,9 @@ def test_broken_off_it_is_mended_and_reset_all_the_same(
 ) -> None:
     rack = Rack({"drill": error})
     with pytest.raises(type(error)):
-        replay(rack, records).one(drifts.case())
+        replay(rack, records).replay_case(drifts.case())
     assert rack.said[-3:] == ["mend", "mend that, too", "reset"]
-    kept = records.of(drifts.case())
+    kept = records.load_current_record(drifts.case())
     assert kept is not None
     assert kept.trouble == (f"interrupted: {type(error).__name__}",)
     assert kept.after is None
@@ -140,9 +140,9 @@ def test_a_terminal_that_is_gone_leaves_no_drift(records: Records, where: str) -
 
     rack = Rack()
     with pytest.raises(BrokenPipeError):
-        Replay(rack, records, say).one(drifts.case())
+        Replay(rack, records, say).replay_case(drifts.case())
     assert rack.said[-1] == "reset"
-    assert records.applied() is None
+    assert records.applied_drift() is None
 
 
 def test_a_full_disk_leaves_no_drift(records: Records, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -152,12 +152,12 @@ def test_a_full_disk_leaves_no_drift(records: Records, monkeypatch: pytest.Monke
     monkeypatch.setattr(Records, "keep", full)
     rack = Rack()
     with pytest.raises(OSError, match="No space left"):
-        replay(rack, records).one(drifts.case())
+        replay(rack, records).replay_case(drifts.case())
     assert rack.said[-1] == "reset"
 
 
 def test_a_site_that_is_not_well_with_a_silent_drift_is_told(records: Records) -> None:
-    kept = replay(Rack(unwell="pve1: web does not answer"), records).one(drifts.case())
+    kept = replay(Rack(unwell="pve1: web does not answer"), records).replay_case(drifts.case())
     assert kept.trouble[0] == (
         "the site is unhealthy with the drift, which should have no visible effect (a "
         "deliberate misconfiguration): "
@@ -166,46 +166,49 @@ def test_a_site_that_is_not_well_with_a_silent_drift_is_told(records: Records) -
 
 
 def test_after_a_kill_the_next_one_refuses_until_the_rack_is_reset(records: Records) -> None:
-    records.begin(drifts.case())  # and then it was killed
+    records.mark_drift_applied(drifts.case())  # and then it was killed
     rack = Rack(carries="gone@efi")
-    for what in (replay(rack, records).begin, lambda: replay(rack, records).one(drifts.case())):
+    for what in (
+        replay(rack, records).reset_and_record_baseline,
+        lambda: replay(rack, records).replay_case(drifts.case()),
+    ):
         with pytest.raises(Refusal, match=r"gone@efi may still be applied .*rack reset"):
             what()
     assert rack.said == ["marked", "marked"]
     rack.reset()
-    replay(rack, records).begin()
-    assert records.applied() is None
+    replay(rack, records).reset_and_record_baseline()
+    assert records.applied_drift() is None
 
 
 def test_a_rack_that_cannot_be_asked_may_have_it_still(records: Records) -> None:
-    records.begin(drifts.case())
+    records.mark_drift_applied(drifts.case())
     rack = Rack({"marked": Unproven("no route")})
     with pytest.raises(Refusal, match="could not be queried: no route"):
-        replay(rack, records).begin()
+        replay(rack, records).reset_and_record_baseline()
 
 
 def test_a_rack_that_could_not_be_reset_is_still_changed(records: Records) -> None:
     rack = Rack({"reset": Unproven("no rack is up")})
     with pytest.raises(Unproven):
-        replay(rack, records).one(drifts.case())
-    assert records.applied() == "gone@efi"
+        replay(rack, records).replay_case(drifts.case())
+    assert records.applied_drift() == "gone@efi"
     with pytest.raises(Refusal):
-        replay(rack, records).one(drifts.case())
+        replay(rack, records).replay_case(drifts.case())
 
 
 def test_the_healthy_site_is_looked_at_once_for_each_code(records: Records) -> None:
     rack = Rack()
-    replay(rack, records).begin()
-    replay(rack, records).begin()
+    replay(rack, records).reset_and_record_baseline()
+    replay(rack, records).reset_and_record_baseline()
     assert rack.said == ["reset", "well", "verify", "reset"]
     other = Records(records.directory, "other code")
-    assert (other.healthy(), records.healthy()) == (None, verified())
+    assert (other.load_baseline(), records.load_baseline()) == (None, verified())
 
 
 def test_a_rack_that_is_ill_by_itself_is_not_changed(records: Records) -> None:
     with pytest.raises(Unproven, match="no drift was applied: nas1: busy"):
-        replay(Rack(unwell="nas1: busy"), records).begin()
-    assert records.healthy() is None
+        replay(Rack(unwell="nas1: busy"), records).reset_and_record_baseline()
+    assert records.load_baseline() is None
 
 
 @pytest.mark.parametrize(
@@ -228,10 +231,10 @@ def test_findings_of_the_healthy_rack_would_make_every_score_meaningless(
 ) -> None:
     rack = Rack(healthy=healthy)
     with pytest.raises(Unproven, match=said):
-        replay(rack, records).begin()
-    assert records.healthy() is None
+        replay(rack, records).reset_and_record_baseline()
+    assert records.load_baseline() is None
     with pytest.raises(Unproven, match=said):  # nothing of the first look counts
-        replay(rack, records).begin()
+        replay(rack, records).reset_and_record_baseline()
     unseen = any(it.verdict is Verdict.UNPROVEN for it in healthy.wrong)
     assert rack.said == ["reset", "well", *["verify"] * (2 if unseen else 1)] * 2
 
@@ -240,12 +243,12 @@ def test_what_was_not_seen_with_a_drift_is_asked_once_more(records: Records) -> 
     answers = [verified(finding(EFI, Verdict.UNPROVEN)), verified(finding(EFI)), verified()]
     rack = Rack()
     rack.verify = lambda *_: answers.pop(0)
-    assert replay(rack, records).one(drifts.case()).before == verified(finding(EFI))
+    assert replay(rack, records).replay_case(drifts.case()).before == verified(finding(EFI))
 
 
 def test_what_the_healthy_racks_owner_accepts_is_no_finding(records: Records) -> None:
-    replay(Rack(healthy=verified(accepted=(EFI,))), records).begin()
-    assert records.healthy() is not None
+    replay(Rack(healthy=verified(accepted=(EFI,))), records).reset_and_record_baseline()
+    assert records.load_baseline() is not None
 
 
 @pytest.mark.parametrize(
@@ -261,9 +264,11 @@ def test_what_the_healthy_racks_owner_accepts_is_no_finding(records: Records) ->
 def test_a_record_counts_for_what_was_done_whatever_is_expected_of_it(
     records: Records, changes: dict[str, Any], counts: bool
 ) -> None:
-    replay(Rack(), records).one(drifts.case())
-    assert (records.of(drifts.case(**changes)) is not None) is counts
-    assert Records(records.directory, "other code").of(drifts.case(**changes)) is None
+    replay(Rack(), records).replay_case(drifts.case())
+    assert (records.load_current_record(drifts.case(**changes)) is not None) is counts
+    assert (
+        Records(records.directory, "other code").load_current_record(drifts.case(**changes)) is None
+    )
 
 
 def test_a_record_counts_for_the_racks_own_scripts_and_its_inventory(tmp_path: Path) -> None:
@@ -287,13 +292,13 @@ def test_a_record_counts_for_the_racks_own_scripts_and_its_inventory(tmp_path: P
 def test_a_file_that_is_no_record_is_told(records: Records) -> None:
     records.write(records.path("gone@efi"), json.dumps({"incident": "gone"}))
     with pytest.raises(UsageError, match=r"not a valid record .*delete it"):
-        records.of(drifts.case())
+        records.load_current_record(drifts.case())
 
 
 @pytest.mark.parametrize("text", ["", "[]", '{"code": "code"}'])
 def test_what_is_applied_and_the_healthy_site_are_told_as_well(records: Records, text: str) -> None:
     records.write(records.path("healthy"), text)
     records.write(records.path("applied"), text)
-    for read in (records.healthy, records.applied):
+    for read in (records.load_baseline, records.applied_drift):
         with pytest.raises(UsageError, match=r"not a valid record .*delete it"):
             read()

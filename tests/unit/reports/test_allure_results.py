@@ -19,7 +19,7 @@ from blackstart.reports.drill.allure_results import (
     write_result,
 )
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.drill.story import description
+from blackstart.reports.drill.story import html_description
 from blackstart.reports.drill.summary import summarise
 from tests.unit.reports import drill_directory as told
 from tests.unit.reports import live_session
@@ -119,7 +119,7 @@ def test_long_words_for_a_part_are_cut_in_the_block_and_whole_on_the_page(tmp_pa
     parts = one.parts.model_copy(update={"stand_in": (words,)})
     summary = one.model_copy(update={"parts": parts})
     assert environment([summary], {})["MAAS API"] == "stand-in"
-    assert "MAAS API on maas (its DHCP is &lt;real&gt;)" in description(summary, directory)
+    assert "MAAS API on maas (its DHCP is &lt;real&gt;)" in html_description(summary, directory)
 
 
 def test_metadata_files(tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ from matplotlib.patches import FancyArrowPatch, FancyBboxPatch
 
 from blackstart.graph.builder import BootInputs
 from blackstart.graph.outlook import Outlook, analyse_boot_graph
-from blackstart.reports.boot_graph.layout import BOX, layout, lines
+from blackstart.reports.boot_graph.layout import BOX, connector_lines, layout
 from blackstart.reports.boot_graph.picture import draw, figure_of
 from blackstart.ui import style
 from tests.unit.graph import sites
@@ -58,7 +58,7 @@ def test_every_box_is_reached_from_power(name: str) -> None:
     places = {(round(box.left, 3), round(box.middle, 3)) for box in found.boxes.values()}
     ends = {
         (round(line.points[-1][0], 3), round(line.points[-1][1], 3))
-        for line in lines(outlook_of, found)
+        for line in connector_lines(outlook_of, found)
     }
     assert ends <= places
     roots = {

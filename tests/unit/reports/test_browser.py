@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.power.page import save
+from blackstart.power.page import save_forecast
 from blackstart.reports.boot_graph.picture import draw
 from blackstart.reports.drill import allure_program
 from blackstart.reports.drill.allure import render, render_without_allure
@@ -140,7 +140,7 @@ def test_the_power_forecast_fits_and_its_labels_stay_apart(
     browser: Browser, tmp_path: Path, size: tuple[int, int]
 ) -> None:
     home = power_sites.Home(stops_s={"pve1": 233}, cycles_on_mains=False)
-    save(tmp_path / "drills", "home", power_sites.forecast(home.setup()))
+    save_forecast(tmp_path / "drills", "home", power_sites.forecast(home.setup()))
     make(tmp_path / "drills", Story())
     (tmp_path / "power/home.json").rename(tmp_path / "power/rack.json")
     shown = render_without_allure(tmp_path / "drills", 0.0, tmp_path / "html", "later")

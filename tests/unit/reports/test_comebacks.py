@@ -101,4 +101,7 @@ def test_the_time_of_a_copy_is_read_from_its_judgement(tmp_path: Path) -> None:
     )
     change(drill(tmp_path, 1, withheld_s=0.0), invariants=[judged.model_dump(mode="json")])
     (past,) = past_drills("rack", tmp_path)
-    assert (past.occasion.copies, past.measured.seen["copy/maas"].back_s) == (("maas",), 125)
+    assert (past.occasion.copies, past.measured.seen["copy/maas"].recovery_midpoint_s) == (
+        ("maas",),
+        125,
+    )

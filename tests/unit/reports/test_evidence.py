@@ -26,13 +26,13 @@ from blackstart.reports.evidence.pack import (
     PAGE,
     SIGNATURE,
     as_zip,
-    check,
     pack,
     sign,
-    signer,
     unzip,
+    verify_pack,
+    verify_signature,
 )
-from blackstart.reports.findings.book import current
+from blackstart.reports.findings.book import load_current_findings
 from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.safety.chain import next_chain_link
 from tests.unit.reports.drill_directory import Story, make
@@ -81,7 +81,7 @@ def key(folder: Path) -> Path:
 
 
 def test_a_pack_has_the_place_of_its_drill(whole: dict[str, bytes]) -> None:
-    manifest = check(whole)
+    manifest = verify_pack(whole)
     assert [(place.number, place.verdict) for place in manifest.chain] == [
         (1, "pass"),
         (2, "fail"),
@@ -98,11 +98,11 @@ def test_a_pack_has_the_findings_of_the_site_with_owner_and_date(
 ) -> None:
     """Those that are open, and those that this very drill has closed."""
     made = sorted((folder / "drills").iterdir())
-    (late,) = current(folder / "drills", "rack").findings
+    (late,) = load_current_findings(folder / "drills", "rack").findings
     owned = late.model_copy(update={"owner": "anna", "due": date(2026, 1, 31)})
     mended = owned.model_copy(update={"closed": owned.seen, "closed_by": made[2].name})
     files = packed(made[2], (owned, mended))
-    check(files)
+    verify_pack(files)
     text = files[PAGE].decode()
     assert text.count(">fixed, as this drill shows</td>") == 1
     assert len(re.findall(r">anna</td><td[^>]*>2026-01-31</td>", text)) == 2
@@ -116,11 +116,11 @@ def test_a_whole_pack_is_good_and_a_longer_or_shorter_one_is_not(
     content = as_zip(whole)
     file = tmp_path / "pack.zip"
     file.write_bytes(content)
-    assert check(unzip(file)).drill.endswith("pve1")
+    assert verify_pack(unzip(file)).drill.endswith("pve1")
     for changed in (content[:-1], content + b"\0", content * 2, b"", b"PK"):
         file.write_bytes(changed)
         with pytest.raises(BlackstartError):
-            check(unzip(file))
+            verify_pack(unzip(file))
 
 
 def edited(
@@ -152,20 +152,20 @@ def test_a_drill_that_was_dropped_swapped_or_renumbered_is_found(
     whole: dict[str, bytes], edit: Callable[[list[dict[str, object]]], object], said: str
 ) -> None:
     with pytest.raises(Unproven, match=said):
-        check(edited(whole, edit))
+        verify_pack(edited(whole, edit))
 
 
 def test_a_pack_that_names_another_site_than_its_journal_is_found(whole: dict[str, bytes]) -> None:
     manifest = {**json.loads(whole[MANIFEST]), "site": "home"}
     with pytest.raises(Unproven, match="does not match the pack's journal"):
-        check({**whole, MANIFEST: json.dumps(manifest).encode()})
+        verify_pack({**whole, MANIFEST: json.dumps(manifest).encode()})
 
 
 def test_a_failed_drill_that_was_deleted_leaves_a_gap(tmp_path: Path) -> None:
     made = drills(tmp_path)
     shutil.rmtree(made[1])
     with pytest.raises(Unproven, match="drill 2 of rack is missing"):
-        check(packed(made[3]))
+        verify_pack(packed(made[3]))
 
 
 def test_a_summary_that_says_more_than_its_journal_is_found(whole: dict[str, bytes]) -> None:
@@ -174,7 +174,7 @@ def test_a_summary_that_says_more_than_its_journal_is_found(whole: dict[str, byt
     files = {**whole, "drill/summary.json": better}
     manifest["files"]["drill/summary.json"] = hashlib.sha256(better).hexdigest()
     with pytest.raises(Unproven, match="does not match the pack's journal"):
-        check({**files, MANIFEST: json.dumps(manifest).encode()})
+        verify_pack({**files, MANIFEST: json.dumps(manifest).encode()})
 
 
 def with_summary(whole: dict[str, bytes], summary: object) -> dict[str, bytes]:
@@ -186,7 +186,7 @@ def with_summary(whole: dict[str, bytes], summary: object) -> dict[str, bytes]:
 def test_a_summary_in_the_wording_of_another_version_verifies(whole: dict[str, bytes]) -> None:
     summary = json.loads(whole["drill/summary.json"])
     summary["reason"], summary["guests"][0]["note"] = "all 26 judgements hold", "back in budget"
-    assert check(with_summary(whole, summary)).site == "rack"
+    assert verify_pack(with_summary(whole, summary)).site == "rack"
 
 
 @pytest.mark.parametrize(
@@ -204,7 +204,7 @@ def test_a_summary_with_other_results_does_not_verify(whole: dict[str, bytes], c
     summary = json.loads(whole["drill/summary.json"])
     change(summary)
     with pytest.raises(Unproven, match="does not match the pack's journal"):
-        check(with_summary(whole, summary))
+        verify_pack(with_summary(whole, summary))
 
 
 @pytest.mark.parametrize("name", ["drill/../../outside", "/outside", "drill", "nul\0"])
@@ -216,7 +216,7 @@ def test_a_pack_of_a_stranger_writes_nothing_elsewhere(whole: dict[str, bytes], 
         manifest["drill"] = "../outside"
     files = whole if name == "drill" else {**whole, name: b"x"}
     with pytest.raises(Unproven, match="outside its directory"):
-        check({**files, MANIFEST: json.dumps(manifest).encode()})
+        verify_pack({**files, MANIFEST: json.dumps(manifest).encode()})
 
 
 def test_a_pack_that_unpacks_to_more_than_it_is(tmp_path: Path) -> None:
@@ -230,12 +230,14 @@ def test_a_rewritten_manifest_is_found_by_its_signature(
     whole: dict[str, bytes], key: Path, folder: Path
 ) -> None:
     signature = sign(whole[MANIFEST], key)
-    assert signer(whole[MANIFEST], signature, folder / "signers") == "ops@home"
+    assert verify_signature(whole[MANIFEST], signature, folder / "signers") == "ops@home"
     backdated = whole[MANIFEST].replace(b"2026-01-02", b"2025-01-02")
     with pytest.raises(Unproven, match="not valid"):
-        signer(backdated, signature, folder / "signers")
+        verify_signature(backdated, signature, folder / "signers")
     with pytest.raises(Unproven, match="not signed by anyone"):
-        signer(whole[MANIFEST], sign(whole[MANIFEST], folder / "other"), folder / "signers")
+        verify_signature(
+            whole[MANIFEST], sign(whole[MANIFEST], folder / "other"), folder / "signers"
+        )
     with pytest.raises(UsageError, match="cannot sign"):
         sign(whole[MANIFEST], folder / "signers")
 

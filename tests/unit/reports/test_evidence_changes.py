@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from blackstart.errors import BlackstartError
-from blackstart.reports.evidence.pack import MANIFEST, as_zip, check, pack, unzip
+from blackstart.reports.evidence.pack import MANIFEST, as_zip, pack, unzip, verify_pack
 from blackstart.safety.chain import next_chain_link
 from tests.unit.reports.drill_directory import Story, make
 
@@ -45,14 +45,14 @@ def test_every_changed_byte_is_found(whole: dict[str, bytes], tmp_path: Path) ->
     """Also in the container itself: its dates, names and lengths."""
     content, file, chosen = as_zip(whole), tmp_path / "pack.zip", random.Random(1)
     file.write_bytes(content)
-    check(unzip(file))
+    verify_pack(unzip(file))
     with file.open("r+b") as opened:  # in place: ext4 writes a truncated file to the disk at once
         for _ in range(BYTES):
             at, other = chosen.randrange(len(content)), chosen.randrange(1, 256)
             os.pwrite(opened.fileno(), bytes([content[at] ^ other]), at)
-            assert is_found(lambda: check(unzip(file))), (at, other)
+            assert is_found(lambda: verify_pack(unzip(file))), (at, other)
             os.pwrite(opened.fileno(), content[at : at + 1], at)
-    check(unzip(file))
+    verify_pack(unzip(file))
 
 
 def dropped(chain: Chain, chosen: random.Random) -> None:
@@ -90,4 +90,4 @@ def test_every_changed_place_of_a_drill_is_found(whole: dict[str, bytes], edit: 
         manifest = json.loads(whole[MANIFEST])
         edit(manifest["chain"], chosen)
         changed = {**whole, MANIFEST: json.dumps(manifest).encode()}
-        assert is_found(lambda changed=changed: check(changed)), turn  # type: ignore[misc]
+        assert is_found(lambda changed=changed: verify_pack(changed)), turn  # type: ignore[misc]

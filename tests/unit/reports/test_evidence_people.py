@@ -16,8 +16,8 @@ from blackstart.model.proxmox_facts import Volume
 from blackstart.model.restore_points import KNOWN
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summarise, write_summary
-from blackstart.reports.evidence.pack import PAGE, check, pack, unzip
-from blackstart.reports.history.record import Missed, file_of, note_missed
+from blackstart.reports.evidence.pack import PAGE, pack, unzip, verify_pack
+from blackstart.reports.history.record import Missed, missed_runs_file, note_missed
 from blackstart.safety.afterwards import TOLD, append_to_finished_journal
 from blackstart.safety.journal import Journal
 from blackstart.safety.lease import hold_site_lock
@@ -39,7 +39,7 @@ def cells(files: dict[str, bytes], title: str) -> list[str]:
 
 def packed(directory: Path) -> dict[str, bytes]:
     files = dict(pack(directory, made_at="2026-01-02T00:00:00+00:00", made_by="ops@home"))
-    check(files)
+    verify_pack(files)
     return files
 
 
@@ -51,7 +51,7 @@ def told(directory: Path, leases: Path, *to: dict[str, object]) -> None:
 
 
 def test_a_pack_of_format_1_is_read() -> None:
-    manifest = check(unzip(FORMAT_1))
+    manifest = verify_pack(unzip(FORMAT_1))
     assert (manifest.format, manifest.missed) == (1, ())
     assert [place.verdict for place in manifest.chain] == ["pass", "fail"]
 
@@ -84,7 +84,7 @@ def test_a_killed_drill_is_written_to_only_while_nobody_recovers_it(tmp_path: Pa
         told(directory, tmp_path / "leases")
     told(directory, tmp_path / "leases")
     assert summarise(directory) == before
-    assert read_directory(directory).roll_back == ()
+    assert read_directory(directory).recover_entries == ()
 
 
 def backups_of(site: Site) -> dict[str, tuple[str, float | None, str]]:
@@ -130,7 +130,7 @@ def test_runs_that_never_began_are_in_the_pack(tmp_path: Path) -> None:
     directory = make(tmp_path / "drills", REFUSED)
     seen = datetime(2026, 1, 3, 3, 20, tzinfo=UTC)
     note_missed(directory.parent, "rack", Missed(schedule="weekly", seen=seen, why="it was off"))
-    with file_of(directory.parent, "rack").open("a") as torn:
+    with missed_runs_file(directory.parent, "rack").open("a") as torn:
         torn.write('{"schedule": "we')
     found = cells(packed(directory), "Missed scheduled runs")
     assert found == ["weekly", "2026-01-03 03:20 UTC", "it was off"]

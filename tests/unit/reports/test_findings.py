@@ -20,9 +20,16 @@ from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Acceptance, Inventory
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.book import Book, change, current, file_of, read, with_new_runs
+from blackstart.reports.findings.book import (
+    Book,
+    findings_file,
+    load_current_findings,
+    read,
+    update_under_lock,
+    with_new_runs,
+)
 from blackstart.reports.findings.deficiency import Deficiency, Run, apply_runs, run_of_verify
-from blackstart.reports.findings.table import show
+from blackstart.reports.findings.table import print_findings
 from blackstart.shipped import resolve_shipped
 from tests.unit.reports.drill_directory import Story, make
 
@@ -97,26 +104,26 @@ def test_a_drill_opens_and_only_one_of_the_same_scenario_closes(tmp_path: Path) 
         Story(bit=False, extra=(judged(PASS),)),
         Story(refused=("window: closed",)),
     )
-    (known,) = current(made, "rack").findings
+    (known,) = load_current_findings(made, "rack").findings
     assert (known.name, known.closed) == ("guests-boot [k3s1], test_node_reboot[pve1]", None)
     assert known.found_by == "20260101-000000-test_node_reboot-pve1"
     write_summary(make(made, Story(), 9))
-    (mended,) = current(made, "rack").findings
+    (mended,) = load_current_findings(made, "rack").findings
     assert mended.closed_by == "20260101-090000-test_node_reboot-pve1"
-    assert current(made, "home").findings == ()
+    assert load_current_findings(made, "home").findings == ()
 
 
 def test_a_drill_that_is_gone_takes_no_finding_with_it(tmp_path: Path) -> None:
     made = drills(tmp_path / "drills", Story(extra=(judged(FAIL),)))
-    file = file_of(made, "rack")
-    change(file, lambda book: with_new_runs(book, made))
+    file = findings_file(made, "rack")
+    update_under_lock(file, lambda book: with_new_runs(book, made))
     made.rename(tmp_path / "elsewhere")
-    assert len(current(made, "rack").open) == 1
+    assert len(load_current_findings(made, "rack").open_findings) == 1
 
 
 def test_a_killed_drill_is_read_again_once_it_is_over(tmp_path: Path) -> None:
     make(tmp_path / "drills", Story(stops_after="fault.injected"))
-    book = current(tmp_path / "drills", "rack")
+    book = load_current_findings(tmp_path / "drills", "rack")
     assert (book.drills, book.findings) == ((), ())
 
 
@@ -127,7 +134,7 @@ def test_two_writers_lose_nothing(tmp_path: Path) -> None:
         for number in range(10):
             named_so = said(FAIL).model_copy(update={"target": f"{owner}{number}"})
             run = verified(1, named_so)
-            change(file, lambda book, run=run: with_run(book, run))  # type: ignore[misc]
+            update_under_lock(file, lambda book, run=run: with_run(book, run))  # type: ignore[misc]
 
     def with_run(book: Book, run: Run) -> Book:
         return book.model_copy(update={"findings": apply_runs(book.findings, [run])})
@@ -144,7 +151,7 @@ def test_a_book_is_written_whole_or_not_at_all(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = tmp_path / "findings/rack.json"
-    change(file, lambda book: book.model_copy(update={"drills": ("a",)}))
+    update_under_lock(file, lambda book: book.model_copy(update={"drills": ("a",)}))
     before = file.read_bytes()
 
     def full(*_: object) -> None:
@@ -152,7 +159,7 @@ def test_a_book_is_written_whole_or_not_at_all(
 
     monkeypatch.setattr("os.fsync", full)
     with pytest.raises(OSError, match="No space"):
-        change(file, lambda book: book.model_copy(update={"drills": ("a", "b")}))
+        update_under_lock(file, lambda book: book.model_copy(update={"drills": ("a", "b")}))
     assert file.read_bytes() == before
     assert file.stat().st_mode & 0o777 == 0o600
 
@@ -173,13 +180,13 @@ def test_what_the_owner_accepts_is_not_overdue(rack: Inventory) -> None:
     kept = rack.model_copy(update={"accept": (entry,)})
     assert late.is_overdue(rack, TODAY)
     assert not late.is_overdue(kept, TODAY)
-    assert late.set_aside(kept, TODAY) == "accepted until 2026-03-01: on loan"
+    assert late.acceptance_reason(kept, TODAY) == "accepted until 2026-03-01: on loan"
     assert late.is_overdue(kept, TODAY + timedelta(days=1))
     book = Book(site="rack", findings=(known,))
     headlines = []
     for inventory in (rack, kept):
         console = Console(file=StringIO(), width=200)
-        show(console, book, inventory, TODAY, everything=False)
+        print_findings(console, book, inventory, TODAY, everything=False)
         headlines.append(console.file.getvalue().splitlines()[0])
     assert headlines == [
         "CRITICAL  findings of rack: 1 open, 1 critical, 1 without an owner",
@@ -209,7 +216,7 @@ def test_the_command_assigns_and_tells_what_is_overdue(
     made = drills(
         Path("reports/drills"), Story(extra=(judged(FAIL), judged(FAIL, name="services")))
     )
-    one, other = (item.id for item in current(made, "rack").findings)
+    one, other = (item.id for item in load_current_findings(made, "rack").findings)
     code, text = run("list")
     assert code == 0
     assert text.startswith("CRITICAL  findings of rack: 2 open, 2 critical, 2 without an owner\n")

@@ -15,7 +15,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.history.picture import draw
-from blackstart.reports.history.record import History, history, is_flaky, slower
+from blackstart.reports.history.record import History, history, is_flaky, slower_than_usual
 from blackstart.shipped import resolve_shipped
 from tests.unit.reports.drill_directory import REBOOT_OF_PVE1, Story, make
 
@@ -55,7 +55,7 @@ def test_a_recovery_beyond_the_usual_spread_is_slower(rack: Inventory, tmp_path:
     (late,) = line.slower
     assert late.subject == "guest/docker1"
     assert late.took_s - late.usual_s == pytest.approx(19, abs=0.5)
-    assert (line.last.verdict, line.verdict, found.verdict) == (PASS, FAIL, FAIL)
+    assert (line.newest_drill.verdict, line.verdict, found.verdict) == (PASS, FAIL, FAIL)
 
 
 def test_the_usual_spread_is_no_finding(rack: Inventory, tmp_path: Path) -> None:
@@ -65,28 +65,28 @@ def test_the_usual_spread_is_no_finding(rack: Inventory, tmp_path: Path) -> None
 
 
 def test_two_drills_are_too_few_to_compare_with() -> None:
-    assert slower([{"a": 60.0}, {"a": 61.0}, {"a": 200.0}]) == ()
-    assert slower([{"a": 60.0}, {"a": 61.0}, {"a": 60.0}, {"a": 200.0}])
-    assert slower([]) == ()
+    assert slower_than_usual([{"a": 60.0}, {"a": 61.0}, {"a": 200.0}]) == ()
+    assert slower_than_usual([{"a": 60.0}, {"a": 61.0}, {"a": 60.0}, {"a": 200.0}])
+    assert slower_than_usual([]) == ()
 
 
 @pytest.mark.parametrize("number", range(1, 7))
 def test_slow_ones_are_told_until_five_in_a_row_make_them_usual(number: int) -> None:
     before = [{"a": seconds} for seconds in (240.0, 244.0, 239.0)]
-    found = slower([*before, *({"a": 330.0 + more} for more in range(number))])
+    found = slower_than_usual([*before, *({"a": 330.0 + more} for more in range(number))])
     assert [item.usual_s for item in found] == ([240.0] if number <= 5 else [])
 
 
 def test_recoveries_of_long_ago_are_not_the_usual_ones() -> None:
     """A site that became faster is compared with its last twenty recoveries."""
     times = [*[240.0] * 40, *[100.0] * 20, 180.0]
-    (found,) = slower([{"a": seconds} for seconds in times])
+    (found,) = slower_than_usual([{"a": seconds} for seconds in times])
     assert found.usual_s == 100
 
 
 def test_a_usual_one_between_slow_ones_keeps_them_slow() -> None:
     times = [240.0, 244.0, 239.0, *[330.0, 330.0, 330.0, 330.0, 241.0] * 4, 330.0]
-    (found,) = slower([{"a": seconds} for seconds in times])
+    (found,) = slower_than_usual([{"a": seconds} for seconds in times])
     assert found.usual_s < 245
 
 
@@ -114,8 +114,8 @@ def test_a_killed_drill_is_unproven_and_a_damaged_one_is_named(
     found = read(rack, tmp_path)
     (line,) = found.lines
     assert [item.verdict for item in line.attempts] == [PASS, UNPROVEN]
-    assert "the drill did not finish" in line.last.reason
-    assert line.proven == datetime(2026, 1, 1, tzinfo=UTC)
+    assert "the drill did not finish" in line.newest_drill.reason
+    assert line.last_passed_at == datetime(2026, 1, 1, tzinfo=UTC)
     assert "20260101-020000" in found.unreadable[0]
     assert found.verdict is UNPROVEN
 

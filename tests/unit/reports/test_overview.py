@@ -13,10 +13,10 @@ import pytest
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill import contents as reading
 from blackstart.reports.drill.allure_results import environment, environments
-from blackstart.reports.drill.contents import contents
+from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.overview import Allure, page
-from blackstart.reports.drill.story import description
+from blackstart.reports.drill.story import html_description
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.evidence.page import page as drill_page
 from tests.unit.reports import drill_directory as told
@@ -27,7 +27,11 @@ NOW = datetime(2026, 2, 1, tzinfo=UTC)
 
 
 def shown(home: Path, allure: Allure | None = None) -> str:
-    return page(contents(home / "results", home / "drills"), allure or Allure("allure.html"), NOW)
+    return page(
+        load_report_contents(home / "results", home / "drills"),
+        allure or Allure("allure.html"),
+        NOW,
+    )
 
 
 def headings(text: str) -> list[str]:
@@ -53,7 +57,7 @@ def test_every_page_says_that_recovery_time_excludes_the_hold(
     recorded, overview = read_directory(directory), shown(tmp_path)
     summary = summary_of(recorded)
     assert f"Recovered in <b>{83 - held_s:.0f}s</b>" in overview
-    for text in (overview, drill_page(recorded, summary), description(summary, directory)):
+    for text in (overview, drill_page(recorded, summary), html_description(summary, directory)):
         assert ("excludes the 20s for which the fault was held" in text) == bool(held_s)
         assert ("excludes" in text) == bool(held_s)
 
@@ -171,7 +175,7 @@ def test_only_a_result_replaces_an_earlier_result(tmp_path: Path) -> None:
     """Without results of a run, the page has the last drills, each as it stands today."""
     for number, story in enumerate((told.FAILED, told.PASSED, told.FAILED, told.REFUSED)):
         make(tmp_path / "drills", story, number)
-    found = contents(tmp_path / "results", tmp_path / "drills")
+    found = load_report_contents(tmp_path / "results", tmp_path / "drills")
     assert [drill.verdict.value for drill in found.drills] == ["fail", "unproven"]
     assert [drill.verdict.value for drill in found.earlier] == ["fail", "pass"]
 
@@ -218,7 +222,9 @@ def test_each_drill_leads_to_its_own_page_and_to_its_place_in_allures(tmp_path: 
 def test_each_site_has_its_own_table_of_stand_ins(tmp_path: Path) -> None:
     for number, site in enumerate(("rack", "home")):
         make(tmp_path / "drills", Story(site=site), number)
-    rack, home = (it.details.summary for it in contents(tmp_path, tmp_path / "drills").drills)
+    rack, home = (
+        it.details.summary for it in load_report_contents(tmp_path, tmp_path / "drills").drills
+    )
     assert headings(shown(tmp_path))[-2:] == [
         f"Real and stand-in components: {site}" for site in ("rack", "home")
     ]

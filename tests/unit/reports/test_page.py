@@ -17,7 +17,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.monitoring import publish as monitoring
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.book import Book, change, file_of, with_new_runs
+from blackstart.reports.findings.book import Book, findings_file, update_under_lock, with_new_runs
 from blackstart.reports.history.record import Missed, note_missed
 from blackstart.shipped import resolve_shipped
 from tests.unit.reports.drill_directory import Story, make
@@ -54,7 +54,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
         found = (item.model_copy(update=late) for item in with_new_runs(book, drills).findings)
         return book.model_copy(update={"findings": tuple(found)})
 
-    change(file_of(drills, "rack"), owned)
+    update_under_lock(findings_file(drills, "rack"), owned)
     for days in (2, 200):
         seen = now - timedelta(days=days)
         note_missed(drills, "rack", Missed(schedule=f"weekly{days}", seen=seen, why="it was off"))

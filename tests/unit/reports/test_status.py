@@ -14,13 +14,13 @@ from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity, decide
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.monitoring import publish as monitoring
-from blackstart.power.page import save
+from blackstart.power.page import save_forecast
 from blackstart.reports import verify
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history import verifications
-from blackstart.reports.history.page import age
+from blackstart.reports.history.page import format_age
 from blackstart.shipped import resolve_shipped
 from blackstart.twin import loss
 from tests.unit import power_sites
@@ -138,14 +138,14 @@ def test_a_go_counts_its_open_warnings():
 def test_a_failed_power_forecast_outranks_a_go():
     verified()
     assert RACK.supplies
-    save(DRILLS, "rack", power_sites.forecast(power_sites.DEAD_WINDOW.setup()))
+    save_forecast(DRILLS, "rack", power_sites.forecast(power_sites.DEAD_WINDOW.setup()))
     assert history()[1].startswith("FAIL The site is not ready for a power failure")
 
 
 def test_the_power_forecast_names_each_unread_host_once():
     causes = [Cause(it, f"the key of {it} is unknown", f"trust {it}") for it in ("pve1", "pve2")]
     hosts = {cause.name: unreachable(cause) for cause in causes}
-    save(DRILLS, "rack", calculate(power_sites.HEALTHY.document(), hosts))
+    save_forecast(DRILLS, "rack", calculate(power_sites.HEALTHY.document(), hosts))
     history()
     page = Path("page.html").read_text()
     assert [(page.count(it.problem), page.count(it.fix)) for it in causes] == [(1, 1), (1, 1)]
@@ -280,4 +280,4 @@ def test_the_log_is_private_and_bounded(monkeypatch):
     [(5, "just now"), (3599, "59 min ago"), (86400, "1 day ago"), (-900, "in the future")],
 )
 def test_age(seconds, text):
-    assert age(NOW - timedelta(seconds=seconds), NOW) == text
+    assert format_age(NOW - timedelta(seconds=seconds), NOW) == text

@@ -61,7 +61,7 @@ class Host:
 
     @property
     def home(self) -> Path:
-        return Path(self.deadman.home)
+        return Path(self.deadman.persistent_directory)
 
     @property
     def marks(self) -> Path:
@@ -222,7 +222,7 @@ def test_once_fired_a_late_sign_of_life_does_not_stop_the_undo(host: Host) -> No
     (host.root / "refuses").touch()
     host.lease("")
     host.tick()
-    host.sh(host.deadman.renewal())  # it was on its way when the dead-man fired
+    host.sh(host.deadman.renewal_command())  # it was on its way when the dead-man fired
     (host.root / "refuses").unlink()
     host.tick()
     assert host.left == []
@@ -297,7 +297,7 @@ class TestGuarding:
 
     def test_two_that_renew_at_once_do_not_disturb_each_other(self, host: Host) -> None:
         """The heartbeat goes on while a change is made."""
-        often = f"for i in $(seq 150); do {{ {host.deadman.renewal()}; }} || exit 1; done"
+        often = f"for i in $(seq 150); do {{ {host.deadman.renewal_command()}; }} || exit 1; done"
         line = f"sh -c '{often}' & sh -c '{often}' && wait $!"
         assert host.sh(line) == 0
         assert (host.marks / "lease").read_text().startswith(BOOT_ID)
@@ -305,7 +305,7 @@ class TestGuarding:
     def test_a_renewal_after_the_removal_brings_nothing_back(self, host: Host) -> None:
         DeadMen(host).disarm(host.deadman)
         assert host.sh(host.deadman.guarding("true")) == FIRED
-        host.sh(host.deadman.renewal())
+        host.sh(host.deadman.renewal_command())
         assert host.left == []
 
     def test_a_renewal_within_the_removal_leaves_nothing(self, host: Host) -> None:
@@ -313,7 +313,7 @@ class TestGuarding:
         lines = [
             "#!/bin/sh",
             'for path; do [ -d "$path" ] && find "$path" -type f -delete; done',
-            f"{host.deadman.renewal()}",
+            f"{host.deadman.renewal_command()}",
             'for path; do [ -d "$path" ] && rmdir "$path" || /bin/rm -f -- "$path"; done',
         ]
         host.program("rm", "\n".join([*lines, ""]))

@@ -28,7 +28,7 @@ class TestSurvivorMemory:
 
     def test_no_guest_that_fails_over_is_no_objection(self, tmp_path: Path) -> None:
         said = answer("survivor-memory", request_for(tmp_path))
-        assert said.wording == "passed: no guest fails over"
+        assert said.display_text == "passed: no guest fails over"
 
     def test_too_little_is_left(self, tmp_path: Path) -> None:
         told = {"high_availability": managing("vm:101"), "memory": observed(memory(3, vm101=4))}
@@ -226,7 +226,7 @@ class TestVotes:
         said = answer("quorum", self.told(tmp_path, *rows, host))
         assert (said.refusal is None) is stays
         if not stays:
-            assert "without a1, the quorum device, 1 votes would remain" in said.wording
+            assert "without a1, the quorum device, 1 votes would remain" in said.display_text
 
     def test_a_device_that_is_silent_has_no_vote_to_lose(self, tmp_path: Path) -> None:
         own = "         1          1    A,V,NMW a1 (local)"

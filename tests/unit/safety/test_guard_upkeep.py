@@ -57,18 +57,22 @@ class TestBusy:
         "kind", ["vzdump", "qmigrate", "vzmigrate", "qmsnapshot", "imgcopy", "aptupdate", "novel"]
     )
     def test_a_task_of_any_kind(self, tmp_path: Path, kind: str) -> None:
-        said = refusal("busy", cluster(request_for(tmp_path), tasks=observed((task(kind),))))
+        said = refusal(
+            "busy", cluster(request_for(tmp_path), running_tasks=observed((task(kind),)))
+        )
         assert said == (
             f"maintenance may be running: {kind} of 101 by root@pam on a2; wait for it to finish, "
             "then try again"
         )
 
     def test_an_open_console_is_no_work(self, tmp_path: Path) -> None:
-        asked = cluster(request_for(tmp_path), tasks=observed((task("vncproxy"),)))
+        asked = cluster(request_for(tmp_path), running_tasks=observed((task("vncproxy"),)))
         assert answer("busy", asked).refusal is None
 
     def test_tasks_that_cannot_be_seen(self, tmp_path: Path) -> None:
-        asked = cluster(request_for(tmp_path), tasks=unavailable("it needs Sys.Audit on /nodes/a1"))
+        asked = cluster(
+            request_for(tmp_path), running_tasks=unavailable("it needs Sys.Audit on /nodes/a1")
+        )
         assert "it needs Sys.Audit on /nodes/a1" in refusal("busy", asked)
 
     @pytest.mark.parametrize("host", ["a1", "a2", "box"])
@@ -170,7 +174,7 @@ class TestUps:
         asked = request_for(tmp_path, inventory=both)
         says = {("a1", "ups@192.0.2.99"): "OL", ("a2", "big"): status}
         monkeypatch.setattr(
-            type(asked.site.circumstances), "ups", lambda _, *way: observed(says[way])
+            type(asked.site.circumstances), "ups_status", lambda _, *way: observed(says[way])
         )
         if status == "OL":
             assert (

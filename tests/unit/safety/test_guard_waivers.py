@@ -32,12 +32,12 @@ def test_a_waiver_lets_exactly_one_refusal_pass(tmp_path: Path) -> None:
         world.nodes["a2"].up_at = 1e9  # type: ignore[attr-defined]
 
     request = request_for(tmp_path, spoil=lose_a2)
-    assert answer("healthy", request).stands
+    assert answer("healthy", request).blocks_drill
     waived = answer("healthy", waiving(request, healthy="replay of 2025-12-07"))
-    assert not waived.stands
+    assert not waived.blocks_drill
     assert waived.waived == "replay of 2025-12-07"
-    assert waived.wording.endswith("(waived: replay of 2025-12-07)")
-    assert answer("quorum", waiving(request, healthy="replay")).stands
+    assert waived.display_text.endswith("(waived: replay of 2025-12-07)")
+    assert answer("quorum", waiving(request, healthy="replay")).blocks_drill
 
 
 @pytest.mark.parametrize("name", sorted(NEVER_WAIVED))

@@ -90,7 +90,7 @@ def test_halting_while_the_dead_man_is_armed_breaks_nothing(
 
 def test_halting_while_it_waits_for_steady_state_breaks_nothing(harness: Harness) -> None:
     def halts() -> None:
-        if harness.world.elapsed > 2.0:
+        if harness.world.elapsed_s > 2.0:
             halt(harness.leases, "lab", "stop")
 
     harness.world.clock.on_tick.append(halts)

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drivers.proxmox.cluster import ProxmoxCluster, high_availability
+from blackstart.drivers.proxmox.cluster import ProxmoxCluster, parse_ha_status
 from blackstart.simulation.world import Lies
 from tests.unit import guarding
 from tests.unit.calling import call, checks_in
@@ -72,5 +72,5 @@ def test_disarmed_it_resets_nobody() -> None:
 @needs_captures
 @pytest.mark.parametrize("name", ["200-ha-status-armed", "200-ha-status-lrm-dead"])
 def test_the_recorded_master_is_idle(name: str) -> None:
-    ha = high_availability(json.loads(replay(name).body)["data"])
+    ha = parse_ha_status(json.loads(replay(name).body)["data"])
     assert (ha.are_idle(["pve1"]), ha.are_idle(["pve2"])) == (True, False)

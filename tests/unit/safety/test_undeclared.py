@@ -175,7 +175,7 @@ class TestAfterwards:
         assert self.seen(a1="qm 999\n", a2=silent) == {"a2/998": None, "a2/999": "runs"}
 
     def test_the_terminal_says_who_is_waited_for(self) -> None:
-        still_starting = SimpleNamespace(starts_finished=lambda node, since: False)
+        still_starting = SimpleNamespace(has_finished_autostart=lambda node, since: False)
         site, said = told(a1="", a2="qm 999\n"), []
         site = replace(site, guests=still_starting, facts=lambda: SiteFacts(taken_at=9.0))
         InvariantEvaluator(

@@ -78,7 +78,7 @@ def test_power_cut_passes_although_the_plugs_response_is_lost(tmp_path, model):
     world, timers = lab.world, []
 
     def feeds(on):
-        return world.boots_at("a1", world.clock.now) if on else world.restart("a1", math.inf)
+        return world.schedule_boot("a1", world.clock.now) if on else world.restart("a1", math.inf)
 
     def fire_timers():
         if timers and world.clock.now >= timers[0][0]:
@@ -109,7 +109,7 @@ def test_a_wrong_machine_that_stays_off_keeps_the_fault_open(tmp_path):
     with pytest.raises(DrillFailed, match="If a0 is off, press its power button"):
         lab.run(power_cut("a1"))
     assert len(lab.open_faults) == 1
-    lab.world.boots_at("a0", lab.world.clock.now)
+    lab.world.schedule_boot("a0", lab.world.clock.now)
     (recovered,) = lab.recover()
     assert "a0 has rebooted too" in lab.step("fault.revert-proven")["proof"]
     assert recovered.proof.holds
@@ -121,7 +121,10 @@ def test_a_plug_that_also_feeds_the_network_does_not_pass(tmp_path):
     class FeedsTheNetwork(SimulatedSwitch):
         def off_for(self, host, seconds):
             super().off_for(host, seconds)
-            lab.world.lies.partitions["a0"] = (lab.world.elapsed, lab.world.elapsed + seconds + 5)
+            lab.world.lies.partitions["a0"] = (
+                lab.world.elapsed_s,
+                lab.world.elapsed_s + seconds + 5,
+            )
 
     lab.use_switch(FeedsTheNetwork(lab.world, "a1"))
     with pytest.raises(DrillUnproven, match=r"a0 was unreachable .* network switch or router"):
@@ -161,7 +164,7 @@ def test_a_switch_that_changes_after_the_guards_stops_the_whole_cold_start(tmp_p
     identities = iter(["the plug", then])
 
     class Changing(SimulatedSwitch):
-        def identify(self):
+        def outlet_identity(self):
             if isinstance(identity := next(identities), Exception):
                 raise identity
             return identity

@@ -42,7 +42,7 @@ def test_a_cold_start_proves_no_single_plug(tmp_path):
 
 def test_another_device_at_the_same_address_needs_a_person_again(tmp_path):
     class Replaced(SimulatedSwitch):
-        def identify(self):
+        def outlet_identity(self):
             return "another MAC address"
 
     lab = Lab(tmp_path)
@@ -76,7 +76,7 @@ def commands(on, *through):
 
 def path_refusal(tmp_path, switch, **here):
     request = request_for(tmp_path, inventory=switched_inventory(switch))
-    machine = request.site.circumstances.here().value
+    machine = request.site.circumstances.describe_local_machine().value
     here["routes"] = (*machine.routes, *here.get("routes", ()))
     site = circumstances_of(request.site, machine=observed(machine.model_copy(update=here)))
     return refusals(replace(request, site=site)).get("own-path")

@@ -76,7 +76,9 @@ def test_it_is_refused_unless_sysrq_resets_exactly_the_node(tmp_path, obstacle, 
 
 def test_it_never_resets_the_machine_that_runs_blackstart(tmp_path):
     lab = Lab(tmp_path, None)
-    here = lab.site.circumstances.here().value.model_copy(update={"boot_id": "boot-1"})
+    here = lab.site.circumstances.describe_local_machine().value.model_copy(
+        update={"boot_id": "boot-1"}
+    )
     with pytest.raises(Refusal, match="blackstart itself runs on a1"):
         hard_reset("a1").plan(circumstances_of(lab.site, machine=observed(here)))
 

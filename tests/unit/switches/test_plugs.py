@@ -39,7 +39,7 @@ def test_the_plugs_own_timer_restores_the_power(model, password):
     timers = []
     with serving(model(password, schedule=lambda *timer: timers.append(timer))) as plug:
         switch = switch_for(plug, password)
-        assert plug.mac in switch.identify()
+        assert plug.mac in switch.outlet_identity()
         assert (switch.state("pve1"), switch.back_on_by("pve1")) == ("on", "timer")
         assert not timers
         switch.off_for("pve1", 20)
@@ -112,7 +112,7 @@ def test_a_redirect_is_not_followed():
             return 302, "", {"Location": "/elsewhere"}
 
     with serving(Redirecting()) as plug, pytest.raises(Rejected, match="HTTP 302"):
-        switch_for(plug).identify()
+        switch_for(plug).outlet_identity()
     assert plug.requests == ["/shelly"]
 
 

@@ -133,8 +133,11 @@ def test_a_hanging_off_command_is_killed_with_its_children(tmp_path, monkeypatch
 
 
 def test_a_changed_command_is_another_switch():
-    assert switch_for(commands()).identify() == switch_for(commands()).identify()
-    assert switch_for(commands()).identify() != switch_for(commands(off="other")).identify()
+    assert switch_for(commands()).outlet_identity() == switch_for(commands()).outlet_identity()
+    assert (
+        switch_for(commands()).outlet_identity()
+        != switch_for(commands(off="other")).outlet_identity()
+    )
 
 
 def test_a_person_is_asked_on_the_terminal(monkeypatch):

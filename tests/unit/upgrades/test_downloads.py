@@ -168,7 +168,7 @@ def newest(server: Web, platform: str = AMD64) -> Image:
         url=url,
         manifest=manifest.digest,
         config=manifest.config.digest,
-        size=sum(manifest.blobs.values()),
+        size=sum(manifest.blob_sizes.values()),
     )
 
 

@@ -218,20 +218,20 @@ def test_a_loss_is_named_with_a_fix(text: str) -> None:
     (loss,) = result.lost
     assert text in loss.text
     assert loss.fix
-    assert result.unknown == ()
+    assert result.describe_unknowns == ()
 
 
 @pytest.mark.parametrize("case", HARMLESS)
 def test_what_differs_after_any_reboot_is_no_loss(case: str) -> None:
     result = changes(*HARMLESS[case])
-    assert (result.losses, result.unknown) == ((), ())
+    assert (result.describe_regressions, result.describe_unknowns) == ((), ())
 
 
 @pytest.mark.parametrize("text", UNDECIDED)
 def test_what_is_unread_or_unsettled_is_unknown(text: str) -> None:
     result = changes(*UNDECIDED[text])
-    assert result.losses == ()
-    assert text in " ".join(result.unknown)
+    assert result.describe_regressions == ()
+    assert text in " ".join(result.describe_unknowns)
 
 
 def test_output_that_is_cut_off_is_unknown_and_not_empty() -> None:
@@ -249,7 +249,7 @@ def test_changes_are_told_in_words() -> None:
         "files": [f"{'b' * 64}  /etc/{it}" for it in ("web.conf", "web.conf.rpmsave", "\x1b[2J")],
         **container(image="b"),
     }
-    assert changes(before, after).lines() == (
+    assert changes(before, after).summary_lines() == (
         "kernel 6.1.0-28-amd64 is installed but not booted yet",
         "packages upgraded (1): web 1 → 2",
         "packages added (1): kernel 1, 2",

@@ -19,7 +19,7 @@ def main(path: str) -> int:
         print(f'level=fatal msg="starting kubernetes: {error}"', file=sys.stderr)
         return 1
     members = Members(configuration)
-    members.watch()
+    members.start_polling_peers()
     with Server(configuration, members, Accounts.read(configuration)) as server:
         server.serve_forever()
     return 0

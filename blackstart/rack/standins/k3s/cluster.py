@@ -88,7 +88,7 @@ class Configuration(NamedTuple):
         return {name: address for name, address in self.members.items() if name != self.name}
 
 
-def holds(address: str) -> bool:
+def has_local_address(address: str) -> bool:
     """Return whether this machine has an address now."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as own:
         try:
@@ -105,7 +105,7 @@ def await_address(configuration: Configuration) -> None:
     seconds if it has none. Waiting is cheaper than having systemd restart Python every few seconds.
     """
     until = time.monotonic() + ADDRESS_WAIT_S
-    while not holds(configuration.address):
+    while not has_local_address(configuration.address):
         current = _local_address_towards([*configuration.peers.values(), configuration.address])
         if current is not None:
             raise NotStarted(_not_a_member_message(configuration, current))
@@ -134,3 +134,7 @@ def _not_a_member_message(configuration: Configuration, current: str) -> str:
         f"this server is a not a member of the etcd cluster. Found [{found}], "
         f"expect: {configuration.name}=https://{current}:{PEER_PORT}"
     )
+
+
+# Earlier names, which released versions exported.
+holds = has_local_address

@@ -13,7 +13,7 @@ import threading
 import time
 from typing import NamedTuple
 
-from .cluster import Configuration, holds
+from .cluster import Configuration, has_local_address
 
 
 class View(NamedTuple):
@@ -40,7 +40,7 @@ class Peer:
         self._last: float | None = None
         self._heard = self._ready_since = time.time()  # never heard: not ready since then
 
-    def note(self, answers: bool) -> None:
+    def record_check_result(self, answers: bool) -> None:
         """Record whether the peer answered a check.
 
         The grace period uses the monotonic clock, because the wall clock jumps when a machine is
@@ -53,7 +53,7 @@ class Peer:
             self._last, self._heard = time.monotonic(), now
         self.answers = answers
 
-    def view(self) -> View:
+    def node_status(self) -> View:
         """Return the peer's node status as the API shows it."""
         ready = self._within_grace()
         lost = not ready and self._last is not None
@@ -76,7 +76,7 @@ class Members:
         )
         self._began = time.time()
 
-    def watch(self) -> None:
+    def start_polling_peers(self) -> None:
         """Check every peer from now on, each in its own thread, so that one that hangs does not
         affect the others."""
         for peer in self._peers:
@@ -88,21 +88,21 @@ class Members:
         A server that has lost its address never has quorum: its peers reject connections from an
         address that is not in its certificate.
         """
-        if not holds(self._configuration.address):
+        if not has_local_address(self._configuration.address):
             return False
         there = 1 + sum(peer.answers for peer in self._peers)
         return there * 2 > len(self._configuration.members)
 
-    def views(self) -> list[View]:
+    def node_statuses(self) -> list[View]:
         """Return every node, in the order of the member list."""
         mine = self._configuration.name
-        seen = {peer.name: peer.view() for peer in self._peers}
+        seen = {peer.name: peer.node_status() for peer in self._peers}
         seen[mine] = View(mine, self._configuration.address, True, time.time(), self._began)
         return [seen[name] for name in self._configuration.members]
 
     def _poll_forever(self, peer: Peer) -> None:
         while True:
-            peer.note(self._peer_answers(peer.address))
+            peer.record_check_result(self._peer_answers(peer.address))
             time.sleep(self._configuration.look_every_s)
 
     def _peer_answers(self, address: str) -> bool:

@@ -58,7 +58,9 @@ _KUBELET = (
 _SILENT = ("Unknown", "NodeStatusUnknown", "Kubelet stopped posting node status.")
 
 
-def status(code: int, message: str, reason: str = "", **details: str) -> dict[str, Any]:
+def error_status_object(
+    code: int, message: str, reason: str = "", **details: str
+) -> dict[str, Any]:
     """Build a Kubernetes ``Status`` error. Leave ``reason`` empty for an error of the datastore."""
     whole: dict[str, Any] = {
         "kind": "Status",
@@ -76,7 +78,7 @@ def status(code: int, message: str, reason: str = "", **details: str) -> dict[st
 
 def unauthorized() -> dict[str, Any]:
     """Build the 401 Status for a request without a known user."""
-    return status(401, "Unauthorized", "Unauthorized")
+    return error_status_object(401, "Unauthorized", "Unauthorized")
 
 
 def forbidden(user: str, path: str) -> dict[str, Any]:
@@ -87,11 +89,13 @@ def forbidden(user: str, path: str) -> dict[str, Any]:
             f'{resource} is forbidden: User "{user}" cannot list resource "{resource}" '
             'in API group "" at the cluster scope'
         )
-        return status(403, words, "Forbidden", kind=resource)
-    return status(403, f'forbidden: User "{user}" cannot get path "{path}"', "Forbidden")
+        return error_status_object(403, words, "Forbidden", kind=resource)
+    return error_status_object(
+        403, f'forbidden: User "{user}" cannot get path "{path}"', "Forbidden"
+    )
 
 
-def health(*, quorate: bool) -> tuple[int, str]:
+def readyz_response(*, quorate: bool) -> tuple[int, str]:
     """Return the HTTP status and text of ``readyz``, which lists its checks when one fails."""
     if quorate:
         return 200, "ok"
@@ -102,7 +106,7 @@ def health(*, quorate: bool) -> tuple[int, str]:
     return 500, "\n".join([*lines, "readyz check failed", ""])
 
 
-def nodes(views: Iterable[View]) -> dict[str, Any]:
+def node_list_object(views: Iterable[View]) -> dict[str, Any]:
     """Return the list of nodes. Its resource version is the time, as there is no datastore."""
     return {
         "kind": "NodeList",
@@ -191,7 +195,7 @@ class Accounts:
         pairs = ((line.split(",")[0], line.split(",")[1]) for line in lines if line)
         return cls(dict(pairs), configuration.readers)
 
-    def user(self, authorization: str | None) -> str | None:
+    def user_for_token(self, authorization: str | None) -> str | None:
         """Return the user of the token in the header ``Authorization``; ``None`` for an unknown
         one.
         """
@@ -253,7 +257,7 @@ class Api(BaseHTTPRequestHandler):
         if asked.path == "/ping":  # k3s' supervisor: needs no token
             self._send_text(200, "pong")
             return
-        user = server.accounts.user(self.headers.get("Authorization"))
+        user = server.accounts.user_for_token(self.headers.get("Authorization"))
         if user is None:
             self._send_json(unauthorized())
         elif asked.path in PUBLIC:
@@ -268,14 +272,14 @@ class Api(BaseHTTPRequestHandler):
             self._send_json(VERSION)
             return
         quorate = cast(Server, self.server).members.quorate()
-        self._send_text(*health(quorate=quorate))
+        self._send_text(*readyz_response(quorate=quorate))
 
     def _send_node_list(self) -> None:
         members = cast(Server, self.server).members
         if not members.quorate():
-            self._send_json(status(500, LOST_QUORUM))
+            self._send_json(error_status_object(500, LOST_QUORUM))
             return
-        self._send_json(nodes(members.views()))
+        self._send_json(node_list_object(members.node_statuses()))
 
     def _send_json(self, content: dict[str, Any]) -> None:
         self._send(content.get("code", 200), "application/json", json.dumps(content).encode())
@@ -292,3 +296,9 @@ class Api(BaseHTTPRequestHandler):
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002
         """Log nothing, because probes send several requests a second."""
+
+
+# Earlier names, which released versions exported.
+status = error_status_object
+health = readyz_response
+nodes = node_list_object

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import AddressValueError, IPv4Address, IPv4Network
 
-from .store import Record, State, by_id, select, take_id
+from .store import Record, State, allocate_id, by_id, select
 
 AUTO, STATIC, USER_RESERVED = 0, 1, 4
 ALLOC_TYPES = {0: "Auto", 1: "Static", 4: "User reserved", 5: "DHCP", 6: "Discovered"}
@@ -44,7 +44,7 @@ def subnet_of(state: State, address: IPv4Address) -> Record | None:
     return next(fitting, None)
 
 
-def holder_of(state: State, ip: str) -> Record | None:
+def find_address_record(state: State, ip: str) -> Record | None:
     """Return the record of an assigned or reserved IP address; ``None`` if it is free."""
     return next(iter(select(state, "addresses", ip=ip)), None)
 
@@ -63,7 +63,7 @@ def dynamic_range(state: State, subnet: Record, address: IPv4Address) -> Stretch
     return next(found, None)
 
 
-def taken(state: State, subnet: Record) -> list[Stretch]:
+def used_address_ranges(state: State, subnet: Record) -> list[Stretch]:
     """Return the used address ranges of a subnet, as MAAS's ``op=reserved_ip_ranges`` does.
 
     Reserved IPs are not included. Overlapping ranges are merged and get the purposes of both;
@@ -105,12 +105,18 @@ def add_address(state: State, now: float, **fields: object) -> Record:
     """Add an address record to the state and return it; omitted fields are empty."""
     empty = {"ip": None, "subnet": None, "user": None, "interface": None}
     record: Record = {**empty, "created": now, "updated": now, **fields}
-    record["id"] = take_id(state, "addresses")
+    record["id"] = allocate_id(state, "addresses")
     state["addresses"].append(record)
     return record
 
 
-def cards_of(state: State, held: Record) -> list[Record]:
+def linked_interfaces(state: State, held: Record) -> list[Record]:
     """Return the interface that an address is linked to, as a list of at most one."""
     card = by_id(state, "interfaces", held["interface"])
     return [card] if card is not None else []
+
+
+# Earlier names, which released versions exported.
+taken = used_address_ranges
+cards_of = linked_interfaces
+holder_of = find_address_record

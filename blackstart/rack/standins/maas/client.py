@@ -42,7 +42,7 @@ class Client:
         keys = [key for user in state["users"] if user["is_superuser"] for key in user["keys"]]
         if not keys:
             raise Refusal("no administrator has a key")
-        trust = ssl.create_default_context(cafile=str(layout.authority))
+        trust = ssl.create_default_context(cafile=str(layout.ca_certificate_file))
         return cls(state["dhcp"]["server"], **keys[0], trust=trust)
 
     def call(self, method: str, path: str, form: dict[str, str] | None = None) -> Any:

@@ -36,10 +36,10 @@ def main(_arguments: list[str]) -> int:
 
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, stop)
-    notify.ready()
+    notify.notify_systemd_ready()
     print(f"regiond: [info] MAAS {VERSION} (stand-in) listens on {API_PORT}", flush=True)
     # A power cut may have come between the state and what follows from it.
-    maas.dhcp.follow(store)
+    maas.dhcp.sync_configuration(store)
     server.serve_forever()
     server.server_close()
     maas.images.close()

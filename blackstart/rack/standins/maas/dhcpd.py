@@ -75,7 +75,7 @@ omapi-key omapi_key;
 """
 
 
-def configuration(state: State) -> str:
+def render_dhcpd_conf(state: State) -> str:
     """Return dhcpd.conf(5) for every subnet with DHCP, with a host entry for each fixed address."""
     dhcp = state["dhcp"]
     served = [subnet for subnet in state["subnets"] if _has_dhcp(state, subnet)]
@@ -149,16 +149,20 @@ class DhcpServer:
         self._units = units
         self._lock = threading.Lock()
 
-    def follow(self, store: Store) -> None:
+    def sync_configuration(self, store: Store) -> None:
         """Regenerate dhcpd's configuration from the state, and restart dhcpd if it changed.
 
         As in MAAS, a failed restart is only logged, and the API call that caused it still succeeds.
         """
         with self._lock:
-            text = configuration(store.snapshot())
+            text = render_dhcpd_conf(store.snapshot())
             if self._path.exists() and self._path.read_text("utf-8") == text:
                 return
             write_atomically(self._path, text.encode(), ROOT_ONLY)
             refused = self._units.restart(DHCPD)
         if refused:
             print(f"maas.dhcp: [error] {DHCPD} was not restarted: {refused}", flush=True)
+
+
+# Earlier names, which released versions exported.
+configuration = render_dhcpd_conf

@@ -30,7 +30,7 @@ class Invalid(Refused):
         super().__init__(HTTPStatus.BAD_REQUEST, json.dumps(errors), kind)
 
 
-def invalid(field: str, text: str) -> Invalid:
+def invalid_field_error(field: str, text: str) -> Invalid:
     """Build the 400 error for one invalid field."""
     return Invalid({field: [text]})
 
@@ -40,7 +40,7 @@ def unauthorized(text: str) -> Refused:
     return Refused(HTTPStatus.UNAUTHORIZED, f"Authorization Error: {text}", HTML)
 
 
-def anonymous() -> Refused:
+def missing_credentials_error() -> Refused:
     """Build the 401 error for missing or unreadable credentials."""
     return Refused(HTTPStatus.UNAUTHORIZED, "Forbidden", BARE_TEXT)
 
@@ -50,12 +50,19 @@ def forbidden(text: str = ADMIN_ONLY) -> Refused:
     return Refused(HTTPStatus.FORBIDDEN, text)
 
 
-def missing(kind: str) -> Refused:
+def not_found_error(kind: str) -> Refused:
     """Build the 404 error for an object that does not exist, or that the user may not see."""
     return Refused(HTTPStatus.NOT_FOUND, f"No {kind} matches the given query.", BARE_TEXT)
 
 
-def unrecognised(method: str, operation: str | None) -> Refused:
+def unknown_operation_error(method: str, operation: str | None) -> Refused:
     """Build the 400 error for an unknown operation on a known path."""
     text = f"Unrecognised signature: method={method} op={operation}"
     return Refused(HTTPStatus.BAD_REQUEST, text)
+
+
+# Earlier names, which released versions exported.
+invalid = invalid_field_error
+anonymous = missing_credentials_error
+missing = not_found_error
+unrecognised = unknown_operation_error

@@ -17,7 +17,7 @@ from blackstart.rack.topology import Guest, Topology
 
 from .addresses import STATIC, USER_RESERVED, add_address
 from .images import FILETYPES, LABEL
-from .store import Record, State, take_id
+from .store import Record, State, allocate_id
 
 CREATED = 1764547200  # 2025-12-01T00:00Z, the same in every rack
 VLAN = 5001
@@ -227,7 +227,7 @@ def _add_dns_names(state: State, settings: Settings, server: Guest) -> None:
 
 def _add_dns_resource(state: State, name: str, **held: list[Any]) -> None:
     record: Record = {"name": name, "domain": 0, "addresses": [], "records": [], **held}
-    state["dnsresources"].append({"id": take_id(state, "dnsresources"), **record})
+    state["dnsresources"].append({"id": allocate_id(state, "dnsresources"), **record})
 
 
 def _boot_resource_records() -> list[Record]:

@@ -16,9 +16,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import IO
 
-from .imagesync import MIB, Job, parameters
+from .imagesync import MIB, Job, load_parameters
 from .layout import Layout
-from .store import Record, State, Store, find, take_id
+from .store import Record, State, Store, allocate_id, find
 
 STOP_LIMIT_S = 10.0
 SOURCE = "http://images.maas.io/ephemeral-v3/stable/"
@@ -73,25 +73,27 @@ class ImageSync:
         """Stop a running import, because the daemon exits."""
         self.stop()
 
-    def complete(self, resource: Record, version: str) -> bool:
+    def is_set_complete(self, resource: Record, version: str) -> bool:
         """Return whether every file of an image set is complete."""
         files = resource["sets"][version]["files"].values()
-        return bool(files) and all(self.has(file) for file in files)
+        return bool(files) and all(self.has_complete_file(file) for file in files)
 
-    def has(self, file: Record) -> bool:
+    def has_complete_file(self, file: Record) -> bool:
         """Return whether a file of an image set exists and has the right size."""
-        path = self._layout.images / file["on_disk"]
+        path = self._layout.images_directory / file["on_disk"]
         return bool(file["complete"]) and path.is_file() and path.stat().st_size == file["size"]
 
     def _prepare_job(self) -> tuple[Job, str]:
         """Add new, incomplete image sets to the state, and return the import's job and version."""
-        wanted = parameters(self._layout.image_sync)
+        wanted = load_parameters(self._layout.image_sync_parameters_file)
         version = time.strftime("%Y%m%d.%H%M%S", time.gmtime())
         size = wanted.mib_each * MIB
         names: list[str] = []
-        with self._store.changing() as state:
+        with self._store.transaction() as state:
             for resource in state["boot_resources"]:
-                for old in [name for name in resource["sets"] if not self.complete(resource, name)]:
+                for old in [
+                    name for name in resource["sets"] if not self.is_set_complete(resource, name)
+                ]:
                     del resource["sets"][old]
                 filetypes = FILETYPES[: max(0, wanted.resources - len(names))]
                 if filetypes:
@@ -101,7 +103,7 @@ class ImageSync:
                     resource["sets"][version] = {"label": LABEL, "files": files}
                     names += [file["on_disk"] for file in files.values()]
         self._remove_orphaned_files()
-        return Job(str(self._layout.images), tuple(names), size, wanted), version
+        return Job(str(self._layout.images_directory), tuple(names), size, wanted), version
 
     def _spawn_importer(self, job: Job, version: str) -> None:
         process = subprocess.Popen(
@@ -116,7 +118,7 @@ class ImageSync:
         # The reader reports a process that has already ended.
         if process.stdin is not None:
             with suppress(BrokenPipeError), process.stdin as stdin:
-                stdin.write(job.text())
+                stdin.write(job.to_json_line())
 
     def _follow_importer(self, process: subprocess.Popen[str], version: str) -> None:
         """Follow the importer process until it exits, and record its success or failure.
@@ -141,15 +143,15 @@ class ImageSync:
                 said = json.loads(line)
                 done = done or bool(said.get("done"))
                 if "file" in said:
-                    with self._store.changing() as state:
+                    with self._store.transaction() as state:
                         _mark_file_complete(state, version, said["file"], said["sha256"])
         return done
 
     def _replace_old_sets(self, version: str) -> None:
         """Replace the older image sets with the complete new ones."""
-        with self._store.changing() as state:
+        with self._store.transaction() as state:
             for resource in state["boot_resources"]:
-                if version in resource["sets"] and self.complete(resource, version):
+                if version in resource["sets"] and self.is_set_complete(resource, version):
                     resource["sets"] = {version: resource["sets"][version]}
         self._remove_orphaned_files()
 
@@ -161,8 +163,8 @@ class ImageSync:
             for held in resource["sets"].values()
             for file in held["files"].values()
         }
-        self._layout.images.mkdir(exist_ok=True)
-        for path in self._layout.images.iterdir():
+        self._layout.images_directory.mkdir(exist_ok=True)
+        for path in self._layout.images_directory.iterdir():
             if path.name not in used:
                 path.unlink()
 
@@ -172,7 +174,7 @@ class ImageSync:
 
     def _add_event(self, level: str, description: str) -> None:
         kind = "Region import error" if level == "ERROR" else "Region import info"
-        with self._store.changing() as state:
+        with self._store.transaction() as state:
             _record_event(state, level, kind, description)
 
 
@@ -180,7 +182,7 @@ def _record_event(state: State, level: str, kind: str, description: str) -> None
     """Append an event to MAAS' event log."""
     node = find(state, "nodes", kind="rack-controller") or {"system_id": "", "hostname": ""}
     event: Record = {
-        "id": take_id(state, "events"),
+        "id": allocate_id(state, "events"),
         "username": "unknown",
         "node": node["system_id"],
         "hostname": node["hostname"],

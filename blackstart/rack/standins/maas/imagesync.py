@@ -65,12 +65,12 @@ class Parameters:
         if wrong:
             raise ValueError(f"image-sync.json: out of bounds: {', '.join(wrong)}")
 
-    def text(self) -> str:
+    def to_json(self) -> str:
         """Serialise the parameters as the content of ``image-sync.json``."""
         return json.dumps(asdict(self), indent=2) + "\n"
 
 
-def parameters(path: Path) -> Parameters:
+def load_parameters(path: Path) -> Parameters:
     """Return the parameters in a file, or the defaults where there is none.
 
     Raises ``ValueError`` for an invalid file, ``OSError`` for an unreadable one.
@@ -93,13 +93,13 @@ class Job:
     size: int
     parameters: Parameters
 
-    def text(self) -> str:
+    def to_json_line(self) -> str:
         """Serialise the job as one line for the importer's standard input."""
         return json.dumps(asdict(self)) + "\n"
 
     @classmethod
     def parse(cls, line: str) -> Job:
-        """Parse a job from the line that ``text`` wrote."""
+        """Parse a job from the line that ``to_json_line`` wrote."""
         given = json.loads(line)
         return cls(
             given["directory"],
@@ -107,3 +107,7 @@ class Job:
             given["size"],
             Parameters(**given["parameters"]),
         )
+
+
+# Earlier names, which released versions exported.
+parameters = load_parameters

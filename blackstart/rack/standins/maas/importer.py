@@ -41,7 +41,7 @@ class GuestMemory:
     def __init__(self, cgroup: Path = CGROUP) -> None:
         self._cgroup = cgroup
 
-    def limit(self) -> int:
+    def limit_bytes(self) -> int:
         """Return the guest's memory limit in bytes, or 0 if there is none.
 
         Without a limit this process is not in a guest, and must not use up any memory.
@@ -52,7 +52,7 @@ class GuestMemory:
             return 0
         return int(text) if text != "max" else 0
 
-    def held(self) -> int:
+    def used_bytes(self) -> int:
         """Return the guest's memory use in bytes, without the file cache that can be reclaimed."""
         try:
             current = int((self._cgroup / "memory.current").read_text())
@@ -70,7 +70,7 @@ class Ballast:
         self.size = 0
         self._parts: list[mmap.mmap] = []
 
-    def grow(self, size: int) -> None:
+    def allocate_more(self, size: int) -> None:
         """Allocate ``size`` more bytes, in steps and with real-time priority.
 
         Without that priority, other processes keep reading back the pages that the kernel has just
@@ -117,7 +117,7 @@ class Progress:
             self._written += count
 
     @property
-    def share(self) -> float:
+    def fraction_written(self) -> float:
         """The written share of the total, from 0 to 1."""
         return self._written / self._total
 
@@ -133,12 +133,14 @@ def main(_arguments: list[str]) -> int:
 def run(job: Job, memory: GuestMemory, ballast: Ballast) -> None:
     """Write the job's image files while using up memory. Raises ``OSError`` if a write fails."""
     progress = Progress(len(job.files) * job.size)
-    base = memory.held()
-    room = max(0, int(job.parameters.memory_share * memory.limit()) - base)
+    base = memory.used_bytes()
+    room = max(0, int(job.parameters.memory_share * memory.limit_bytes()) - base)
     with ThreadPoolExecutor(job.parameters.concurrency) as pool:
         downloads = [pool.submit(_download, job, name, progress) for name in job.files]
         while not all(download.done() for download in downloads):
-            _grow_memory_to(ballast, memory, base, int(room * min(1.0, progress.share / PEAK_AT)))
+            _grow_memory_to(
+                ballast, memory, base, int(room * min(1.0, progress.fraction_written / PEAK_AT))
+            )
             time.sleep(TICK_S)
     for download in downloads:
         download.result()
@@ -152,7 +154,7 @@ def _grow_memory_to(ballast: Ballast, memory: GuestMemory, base: int, wanted: in
 
     Memory that the downloads use counts too, so that the guest stays within its share.
     """
-    ballast.grow(wanted - max(ballast.size, memory.held() - base))
+    ballast.allocate_more(wanted - max(ballast.size, memory.used_bytes() - base))
 
 
 def _download(job: Job, name: str, progress: Progress) -> None:

@@ -20,12 +20,12 @@ class Layout:
         return self.common / "state.json"
 
     @property
-    def image_sync(self) -> Path:
+    def image_sync_parameters_file(self) -> Path:
         """Parameters of the image sync (``imagesync.Parameters``)."""
         return self.common / "image-sync.json"
 
     @property
-    def images(self) -> Path:
+    def images_directory(self) -> Path:
         """The directory of the boot images' files."""
         return self.common / "image-storage"
 
@@ -45,6 +45,6 @@ class Layout:
         return self.common / "http" / "maas.key"
 
     @property
-    def authority(self) -> Path:
+    def ca_certificate_file(self) -> Path:
         """The CA that signed ``certificate``."""
         return self.common / "http" / "ca.crt"

@@ -45,7 +45,7 @@ class Gatekeeper:
         self._lock = threading.Lock()
         self._seen: dict[tuple[str, str, str], float] = {}
 
-    def identify(self, header: str | None, state: State) -> User | None:
+    def authenticate(self, header: str | None, state: State) -> User | None:
         """Return the user who signed a request, or ``None`` if it has no parsable credentials.
 
         Raises ``Refused`` (401) for wrong credentials.

@@ -10,7 +10,15 @@ from typing import Any
 
 from . import API_ROOT
 from .dhcpd import DhcpServer
-from .errors import BARE_TEXT, HTML, JSON, Refused, anonymous, forbidden, unrecognised
+from .errors import (
+    BARE_TEXT,
+    HTML,
+    JSON,
+    Refused,
+    forbidden,
+    missing_credentials_error,
+    unknown_operation_error,
+)
 from .images import ImageSync
 from .oauth import User
 from .store import Store
@@ -40,7 +48,7 @@ class Call:
     def user(self) -> User:
         """The calling user. Raises ``Refused`` without one."""
         if self.who is None:
-            raise anonymous()
+            raise missing_credentials_error()
         return self.who
 
     @property
@@ -80,7 +88,7 @@ class Endpoint:
     open_to_all: bool = False
     for_anonymous: bool = False
 
-    def require_leave(self, user: User | None) -> None:
+    def require_permission(self, user: User | None) -> None:
         """Raise ``Refused`` if the user is not allowed to call this endpoint."""
         if self.admin and not (user and user.is_superuser):
             raise forbidden()
@@ -93,7 +101,7 @@ class Router:
         self.endpoints = tuple(endpoints)
         self._patterns = [(_path_pattern(endpoint.path), endpoint) for endpoint in endpoints]
 
-    def at(self, path: str) -> tuple[list[Endpoint], Mapping[str, str]]:
+    def match_path(self, path: str) -> tuple[list[Endpoint], Mapping[str, str]]:
         """Return the endpoints of a path, and its parameters. Raises ``Refused`` for an unknown
         path.
         """
@@ -108,7 +116,7 @@ class Router:
         return found, in_path
 
 
-def choose(endpoints: Sequence[Endpoint], method: str, operation: str | None) -> Endpoint:
+def select_endpoint(endpoints: Sequence[Endpoint], method: str, operation: str | None) -> Endpoint:
     """Return the called endpoint. Raises ``Refused`` when the path has no such operation."""
     ours = [endpoint for endpoint in endpoints if endpoint.method == method]
     if not ours and operation is None:
@@ -116,8 +124,12 @@ def choose(endpoints: Sequence[Endpoint], method: str, operation: str | None) ->
     for endpoint in ours:
         if endpoint.operation == operation:
             return endpoint
-    raise unrecognised(method, operation)
+    raise unknown_operation_error(method, operation)
 
 
 def _path_pattern(path: str) -> re.Pattern[str]:
     return re.compile(path.replace("{id}", "(?P<id>[0-9]+)"))
+
+
+# Earlier names, which released versions exported.
+choose = select_endpoint

@@ -16,9 +16,9 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from .endpoints import make_router
-from .errors import TEXT, Refused, anonymous, unrecognised
+from .errors import TEXT, Refused, missing_credentials_error, unknown_operation_error
 from .oauth import Gatekeeper, User
-from .routing import Answer, Call, Endpoint, Maas, choose
+from .routing import Answer, Call, Endpoint, Maas, select_endpoint
 
 IDLE_LIMIT_S = 30.0
 MAX_BODY_BYTES = 256 * 1024
@@ -46,12 +46,12 @@ class Api:
 
     def _dispatch(self, method: str, target: str, login: str | None, form: str) -> Answer:
         parts = urlsplit(target)
-        endpoints, in_path = self._router.at(parts.path)
+        endpoints, in_path = self._router.match_path(parts.path)
         values = dict(parse_qsl(parts.query, keep_blank_values=True))
         operation = values.pop("op", None)
         user = self._authenticate(endpoints, method, operation, login)
-        endpoint = choose(endpoints, method, operation)
-        endpoint.require_leave(user)
+        endpoint = select_endpoint(endpoints, method, operation)
+        endpoint.require_permission(user)
         values |= dict(parse_qsl(form, keep_blank_values=True))
         found = endpoint.handler(Call(self._maas, user, in_path, values))
         return found if isinstance(found, Answer) else Answer(found)
@@ -61,11 +61,11 @@ class Api:
     ) -> User | None:
         if any(each.open_to_all and each.method == method for each in endpoints):
             return None
-        user = self._gatekeeper.identify(login, self._maas.store.snapshot())
+        user = self._gatekeeper.authenticate(login, self._maas.store.snapshot())
         if user is None and any(each.for_anonymous for each in endpoints):
-            raise unrecognised(method, operation)
+            raise unknown_operation_error(method, operation)
         if user is None:
-            raise anonymous()
+            raise missing_credentials_error()
         return user
 
 

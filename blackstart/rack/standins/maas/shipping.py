@@ -16,7 +16,7 @@ from ..pve.shipping import (
     shipped_units,
     wanted_units,
 )
-from .dhcpd import ROOT_ONLY, configuration
+from .dhcpd import ROOT_ONLY, render_dhcpd_conf
 from .first_state import image_content
 from .imagesync import Parameters
 from .layout import Layout
@@ -37,7 +37,7 @@ SHARED = (
 _HOST_ONLY = {"shipping.py", "first_state.py"}
 
 
-def programs() -> tuple[Shipped, ...]:
+def files_to_install() -> tuple[Shipped, ...]:
     """Return the stand-in's package, units and commands as files with absolute paths."""
     return (
         *_package_files(),
@@ -51,7 +51,7 @@ def enabled_units() -> tuple[str, ...]:
     return wanted_units(PACKAGE)
 
 
-def first_files(state: State, secrets: Path, server: str) -> tuple[Shipped, ...]:
+def initial_snap_files(state: State, secrets: Path, server: str) -> tuple[Shipped, ...]:
     """Return the initial files of the snap's common directory; ``server`` is the guest's name.
 
     dhcpd's configuration is the one that the stand-in itself would write.
@@ -59,11 +59,11 @@ def first_files(state: State, secrets: Path, server: str) -> tuple[Shipped, ...]
     layout = Layout()
     texts = {
         layout.state: (json.dumps(state, indent=1), PRIVATE),
-        layout.dhcpd_conf: (configuration(state), ROOT_ONLY),
-        layout.image_sync: (Parameters().text(), 0o644),
+        layout.dhcpd_conf: (render_dhcpd_conf(state), ROOT_ONLY),
+        layout.image_sync_parameters_file: (Parameters().to_json(), 0o644),
         layout.certificate: ((secrets / f"{server}.crt").read_text(), 0o644),
         layout.key: ((secrets / f"{server}.key").read_text(), PRIVATE),
-        layout.authority: ((secrets / "ca.crt").read_text(), 0o644),
+        layout.ca_certificate_file: ((secrets / "ca.crt").read_text(), 0o644),
     }
     found = [
         Shipped(PurePosixPath(path), text.encode(), mode) for path, (text, mode) in texts.items()
@@ -71,7 +71,7 @@ def first_files(state: State, secrets: Path, server: str) -> tuple[Shipped, ...]
     for resource in state["boot_resources"]:
         for held in resource["sets"].values():
             for file in held["files"].values():
-                path = PurePosixPath(layout.images / file["on_disk"])
+                path = PurePosixPath(layout.images_directory / file["on_disk"])
                 found.append(Shipped(path, image_content(file["on_disk"]), 0o644))
     return tuple(found)
 
@@ -81,3 +81,8 @@ def _package_files() -> Iterator[Shipped]:
     for source in [*(STANDINS / name for name in SHARED), *sources]:
         path = INSTALL_ROOT / "standins" / source.relative_to(STANDINS).as_posix()
         yield Shipped(path, source.read_bytes(), 0o644)
+
+
+# Earlier names, which released versions exported.
+programs = files_to_install
+first_files = initial_snap_files

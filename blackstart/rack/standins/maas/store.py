@@ -34,7 +34,7 @@ class Store:
         return self._state
 
     @contextmanager
-    def changing(self) -> Iterator[State]:
+    def transaction(self) -> Iterator[State]:
         """Yield a copy of the state to modify, and save it unless the block raises."""
         with self._lock:
             changed = copy.deepcopy(self._state)
@@ -44,7 +44,7 @@ class Store:
                 self._state = changed
 
 
-def take_id(state: State, table: str) -> int:
+def allocate_id(state: State, table: str) -> int:
     """Return the next id of a table; ids are never reused."""
     number = int(state["next_id"].get(table, 1))
     state["next_id"][table] = number + 1
@@ -68,3 +68,7 @@ def select(state: State, table: str, **fields: Any) -> list[Record]:
         for record in state[table]
         if all(record.get(name) == value for name, value in fields.items())
     ]
+
+
+# Earlier names, which released versions exported.
+take_id = allocate_id

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from . import API_ROOT
-from .addresses import ALLOC_TYPES, AUTO, cards_of
+from .addresses import ALLOC_TYPES, AUTO, linked_interfaces
 from .store import Record, State, by_id, select
 
 Shown = dict[str, Any]
@@ -29,7 +29,7 @@ _FULL_CARD: Shown = {
 }
 
 
-def user(record: Record) -> Shown:
+def user_json(record: Record) -> Shown:
     """Return a user as the API shows it."""
     return {
         "is_superuser": record["is_superuser"],
@@ -40,7 +40,7 @@ def user(record: Record) -> Shown:
     }
 
 
-def vlan(state: State, number: int | None) -> Shown | None:
+def vlan_json(state: State, number: int | None) -> Shown | None:
     """Return a VLAN as the API shows it, or ``None`` for an interface without one."""
     record = by_id(state, "vlans", number)
     if record is None:
@@ -63,7 +63,7 @@ def vlan(state: State, number: int | None) -> Shown | None:
     }
 
 
-def subnet(state: State, number: int | None) -> Shown | None:
+def subnet_json(state: State, number: int | None) -> Shown | None:
     """Return the subnet with this id as the API shows it."""
     record = by_id(state, "subnets", number)
     if record is None:
@@ -71,7 +71,7 @@ def subnet(state: State, number: int | None) -> Shown | None:
     return {
         "name": record["name"],
         "description": "",
-        "vlan": vlan(state, record["vlan"]),
+        "vlan": vlan_json(state, record["vlan"]),
         "cidr": record["cidr"],
         "rdns_mode": 2,
         "gateway_ip": record["gateway_ip"],
@@ -87,10 +87,10 @@ def subnet(state: State, number: int | None) -> Shown | None:
     }
 
 
-def reserved_ip(state: State, record: Record) -> Shown:
+def reserved_ip_json(state: State, record: Record) -> Shown:
     """Return a reserved IP as the API shows it."""
     return {
-        "subnet": subnet(state, record["subnet"]),
+        "subnet": subnet_json(state, record["subnet"]),
         "ip": record["ip"],
         "mac_address": record["mac_address"],
         "comment": record["comment"],
@@ -99,7 +99,7 @@ def reserved_ip(state: State, record: Record) -> Shown:
     }
 
 
-def interface(state: State, card: Record) -> Shown:
+def interface_json(state: State, card: Record) -> Shown:
     """Return an interface as the API shows it; one without a node has fewer fields."""
     shown = {
         **_FULL_CARD,
@@ -108,11 +108,13 @@ def interface(state: State, card: Record) -> Shown:
         "name": card["name"],
         "mac_address": card["mac_address"],
         "type": card["type"],
-        "vlan": vlan(state, card["vlan"]),
+        "vlan": vlan_json(state, card["vlan"]),
     }
     if card["node"] is None:
         return shown
-    links = [link(state, held) for held in select(state, "addresses", interface=card["id"])]
+    links = [
+        subnet_link_json(state, held) for held in select(state, "addresses", interface=card["id"])
+    ]
     return {
         **shown,
         "links": links,
@@ -123,37 +125,49 @@ def interface(state: State, card: Record) -> Shown:
     }
 
 
-def link(state: State, held: Record) -> Shown:
+def subnet_link_json(state: State, held: Record) -> Shown:
     """Return an interface's link to a subnet, with its address mode, as the API shows it."""
     if held["subnet"] is None:
         return {"id": held["id"], "mode": "link_up"}
     shown: Shown = {"id": held["id"], "mode": "auto" if held["alloc_type"] == AUTO else "static"}
     if held["ip"]:
         shown["ip_address"] = held["ip"]
-    return {**shown, "subnet": subnet(state, held["subnet"])}
+    return {**shown, "subnet": subnet_json(state, held["subnet"])}
 
 
-def ip_address(state: State, held: Record) -> Shown:
+def ip_address_json(state: State, held: Record) -> Shown:
     """Return an address as ``ipaddresses/`` shows it."""
     owner = by_id(state, "users", held["user"])
     return {
-        "created": iso(held["created"]),
+        "created": format_iso_time(held["created"]),
         "ip": held["ip"],
         "alloc_type": held["alloc_type"],
-        "subnet": subnet(state, held["subnet"]),
+        "subnet": subnet_json(state, held["subnet"]),
         "alloc_type_name": ALLOC_TYPES[held["alloc_type"]],
-        "interface_set": [interface(state, card) for card in cards_of(state, held)],
-        "owner": user(owner) if owner else None,
+        "interface_set": [interface_json(state, card) for card in linked_interfaces(state, held)],
+        "owner": user_json(owner) if owner else None,
         "resource_uri": f"{API_ROOT}ipaddresses/",
     }
 
 
-def iso(moment: float) -> str:
+def format_iso_time(moment: float) -> str:
     """Format a time like ``2026-11-20T14:13:05.971Z``."""
     text = datetime.fromtimestamp(moment, UTC).isoformat(timespec="milliseconds")
     return text.replace("+00:00", "Z")
 
 
-def spoken(moment: float) -> str:
+def format_weekday_time(moment: float) -> str:
     """Format a time like ``Fri, 20 Nov. 2026 14:12:55``."""
     return time.strftime("%a, %d %b. %Y %H:%M:%S", time.gmtime(moment))
+
+
+# Earlier names, which released versions exported.
+user = user_json
+vlan = vlan_json
+subnet = subnet_json
+reserved_ip = reserved_ip_json
+interface = interface_json
+link = subnet_link_json
+ip_address = ip_address_json
+iso = format_iso_time
+spoken = format_weekday_time

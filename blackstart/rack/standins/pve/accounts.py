@@ -67,7 +67,7 @@ class Accounts:
             return own & self._granted_privileges(subject, path)
         return own
 
-    def paths(self) -> list[str]:
+    def acl_paths(self) -> list[str]:
         """Return every path that an ACL rule names, and Proxmox VE's top-level paths."""
         top = ("/", "/access", "/nodes", "/pool", "/sdn", "/storage", "/vms")
         return sorted({*top, *(rule.path for rule in self.rules)})
@@ -117,17 +117,17 @@ class Identity:
     subject: str
     accounts: Accounts
 
-    def may(self, path: str, *privileges: str) -> bool:
+    def has_any_privilege(self, path: str, *privileges: str) -> bool:
         """Return whether the token has any of these privileges on a path."""
         return bool(self.accounts.privileges(self.subject, path) & set(privileges))
 
-    def require(self, path: str, *privileges: str) -> None:
+    def require_any_privilege(self, path: str, *privileges: str) -> None:
         """Raise ``Forbidden`` unless the token has any of these privileges on a path."""
-        if not self.may(path, *privileges):
+        if not self.has_any_privilege(path, *privileges):
             raise Forbidden(f"{path}, {'|'.join(privileges)}")
 
 
-def identify(etc_pve: Path, header: str | None) -> Identity:
+def authenticate_token(etc_pve: Path, header: str | None) -> Identity:
     """Return the owner of the token in an ``Authorization`` header; raises ``Unauthorized``."""
     if header is None:
         raise Unauthorized("No ticket")
@@ -168,3 +168,7 @@ def _path_prefixes(path: str) -> Iterator[str]:
     parts = [part for part in path.split("/") if part]
     for count in range(1, len(parts) + 1):
         yield "/" + "/".join(parts[:count])
+
+
+# Earlier names, which released versions exported.
+identify = authenticate_token

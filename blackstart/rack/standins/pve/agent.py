@@ -53,7 +53,7 @@ def addresses(link: Entry) -> list[Entry]:
 
 
 def _require_agent(node: Node, guest: Guest) -> None:
-    if not node.guests.config(guest).agent:
+    if not node.guests.config(guest).has_agent:
         raise Died("No QEMU guest agent configured")
     if not vitals_of(node, guest).running:
         raise Died(f"{guest.title} is not running")

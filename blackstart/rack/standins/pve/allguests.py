@@ -46,7 +46,7 @@ def start_all(node: Node) -> Work:
     guest's own task.
     """
 
-    def work(task: Task) -> None:
+    def start_guests_in_order(task: Task) -> None:
         _await_quorum(node, task)
         _remove_backup_locks(node, task)
         wanted = [(g, c) for g, c in node.guests.configs(node.name) if c.on_boot]
@@ -55,13 +55,13 @@ def start_all(node: Node) -> Work:
             if not vitals_of(node, guest).running:
                 _start_one(node, guest, config, task)
 
-    return work
+    return start_guests_in_order
 
 
 def stop_all(node: Node) -> Work:
     """Shut every running guest down in reverse order, those with the same order together."""
 
-    def work(task: Task) -> None:
+    def shut_down_guests_in_reverse_order(task: Task) -> None:
         guests = sorted(node.guests.configs(node.name), key=_start_order_key, reverse=True)
         for _order, group in groupby(guests, key=lambda pair: _start_order_key(pair)[0]):
             with ThreadPoolExecutor(os.cpu_count() or 1) as workers:
@@ -69,16 +69,16 @@ def stop_all(node: Node) -> Work:
                     if vitals_of(node, guest).running:
                         workers.submit(_stop_one, node, guest, config, task)
 
-    return work
+    return shut_down_guests_in_reverse_order
 
 
 def _await_quorum(node: Node, task: Task) -> None:
     if node.membership().quorate:
         return
-    task.say("waiting for quorum ...")
+    task.log_line("waiting for quorum ...")
     while not node.membership().quorate:
         time.sleep(QUORUM_POLL_S)
-    task.say("got quorum")
+    task.log_line("got quorum")
 
 
 def _remove_backup_locks(node: Node, task: Task) -> None:
@@ -89,7 +89,7 @@ def _remove_backup_locks(node: Node, task: Task) -> None:
             node.guests.write(
                 guest, GuestConfig(config.kind, values, config.pending, snapshots=config.snapshots)
             )
-            task.say(f"removed left over backup lock from '{guest.vmid}'!")
+            task.log_line(f"removed left over backup lock from '{guest.vmid}'!")
 
 
 def _start_order_key(pair: tuple[Guest, GuestConfig]) -> tuple[int, int]:
@@ -106,22 +106,22 @@ def _startup_or_default(config: GuestConfig) -> Startup:
 
 
 def _start_one(node: Node, guest: Guest, config: GuestConfig, task: Task) -> None:
-    task.say(f"Starting {guest.title}")
+    task.log_line(f"Starting {guest.title}")
     kind = task_kind(guest, "start")
     status = node.tasks.run(kind, str(guest.vmid), ROOT, start(node, guest))
     if status != OK and not status.startswith("WARNINGS: "):
-        task.say(f"Starting {guest.title} failed: {status}")
+        task.log_line(f"Starting {guest.title} failed: {status}")
         return
     up_s = _startup_or_default(config).up_s
     if up_s:
-        task.say(f"Waiting for {up_s} seconds (startup delay)")
+        task.log_line(f"Waiting for {up_s} seconds (startup delay)")
     time.sleep(DEFAULT_UP_S[guest.kind] if up_s is None else up_s)
 
 
 def _stop_one(node: Node, guest: Guest, config: GuestConfig, task: Task) -> None:
     down_s = _startup_or_default(config).down_s
     timeout_s = DEFAULT_DOWN_S if down_s is None else down_s
-    task.say(f"Stopping {guest.title} (timeout = {timeout_s} seconds)")
+    task.log_line(f"Stopping {guest.title} (timeout = {timeout_s} seconds)")
     work = shutdown(node, guest, timeout_s=timeout_s, force=True)
     node.tasks.run(task_kind(guest, "shutdown"), str(guest.vmid), ROOT, work)
 

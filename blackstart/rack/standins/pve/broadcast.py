@@ -31,7 +31,7 @@ class Broadcast:
         self._directory = layout.status
         self._node = layout.node
 
-    def tell(self, key: str, value: Any) -> None:
+    def publish(self, key: str, value: Any) -> None:
         """Publish one of this node's status values to the cluster."""
         self.receive(self._node, key, value)
 
@@ -43,7 +43,7 @@ class Broadcast:
         temporary.write_text(json.dumps({"at": time.monotonic(), "value": value}))
         temporary.replace(path)
 
-    def heard(self, node: str, key: str) -> Any | None:
+    def published_value(self, node: str, key: str) -> Any | None:
         """Return a status value that a node has published; ``None`` if it is missing or expired."""
         try:
             record = json.loads(self._value_path(node, key).read_text())
@@ -51,7 +51,7 @@ class Broadcast:
             return None
         return record["value"] if time.monotonic() - record["at"] < EXPIRES_S else None
 
-    def own(self) -> dict[str, tuple[float, Any]]:
+    def local_values(self) -> dict[str, tuple[float, Any]]:
         """Return this node's status values as ``{key: (time, value)}``, to send to other nodes."""
         values = {}
         for path in (self._directory / self._node).glob("[!.]*"):
@@ -66,7 +66,7 @@ class Broadcast:
             entry.upid.fields() | {"endtime": entry.ended, "status": entry.status, "saved": "1"}
             for entry in tasks.finished()[:TASKS_TOLD]
         ]
-        self.tell("tasks", (active + finished)[:TASKS_TOLD])
+        self.publish("tasks", (active + finished)[:TASKS_TOLD])
 
     def _value_path(self, node: str, key: str) -> Path:
         return self._directory / node / key

@@ -68,7 +68,7 @@ def _apply_or_defer(
     gone_later = delete - at_once
     config = _with_changes(config, now, delete & at_once)
     pending = {k: v for k, v in config.pending.items() if k not in gone_later | {"delete"}}
-    deletions = (config.deletions | gone_later) - set(later)
+    deletions = (config.pending_deletions | gone_later) - set(later)
     if deletions:
         pending["delete"] = ",".join(sorted(deletions))
     return replace(config, pending=pending | later)
@@ -98,8 +98,8 @@ def _require_new_volumes(node: Node, guest: Guest, values: Mapping[str, str]) ->
         if drive.volume.startswith("/"):
             continue
         store, _, volume = drive.volume.partition(":")
-        node.storage.activate(store)
+        node.storage.require_usable(store)
         if volume.replace(".", "").isdigit():
             raise Died("this stand-in does not allocate volumes")
-        if not drive.cloud_init and volume != "cloudinit":
+        if not drive.is_cloud_init and volume != "cloudinit":
             node.storage.require_volume(drive.volume)

@@ -40,12 +40,12 @@ async def _serve(node: Node, context: ssl.SSLContext) -> None:
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    app = make_app(node, Forwarder(node.layout.authority, API_PORT))
+    app = make_app(node, Forwarder(node.layout.ca_certificate_file, API_PORT))
     runner = web.AppRunner(app, access_log=None)
     await runner.setup()
     await web.TCPSite(runner, EVERYWHERE, API_PORT, ssl_context=context).start()
     collector = asyncio.create_task(_collect_for_ever(node))
-    notify.ready()
+    notify.notify_systemd_ready()
     stopping = asyncio.create_task(stop.wait())
     await asyncio.wait([stopping, collector], return_when=asyncio.FIRST_COMPLETED)
     stopping.cancel()
@@ -59,22 +59,22 @@ async def _collect_for_ever(node: Node) -> None:
     cpu = hoststats.CpuUsage()
     while True:
         try:
-            await asyncio.to_thread(collect, node, cpu)
+            await asyncio.to_thread(publish_node_statistics, node, cpu)
         except (OSError, Died) as error:
             print(f"figures could not be collected: {error}", flush=True)
         await asyncio.sleep(PERIOD_S)
 
 
-def collect(node: Node, cpu: hoststats.CpuUsage) -> None:
+def publish_node_statistics(node: Node, cpu: hoststats.CpuUsage) -> None:
     """Measure the node, its guests and its storages once, and publish the figures.
 
     A dead guest or storage raises nothing.
     """
-    node.tasks.settle()
-    node.broadcast.tell(
+    node.tasks.archive_dead_tasks()
+    node.broadcast.publish(
         "stats",
         {
-            "node": hoststats.brief() | {"cpu": cpu.fraction()},
+            "node": hoststats.node_summary_stats() | {"cpu": cpu.busy_fraction_since_last_call()},
             "guests": _guest_figures(node),
             "stores": _storage_figures(node),
         },
@@ -96,8 +96,12 @@ def _guest_figures(node: Node) -> dict[str, dict[str, Any]]:
 
 def _storage_figures(node: Node) -> dict[str, dict[str, Any]]:
     stores = {}
-    for section in node.storage.declared():
+    for section in node.storage.declared_on_this_node():
         usage = node.storage.usage(section)
         if usage:
             stores[section.name] = {"maxdisk": usage.total, "disk": usage.used}
     return stores
+
+
+# Earlier names, which released versions exported.
+collect = publish_node_statistics

@@ -29,14 +29,14 @@ class Drive:
     properties: Mapping[str, str]
 
     @property
-    def cdrom(self) -> bool:
+    def is_cdrom(self) -> bool:
         """Whether the drive is a removable medium; a cloud-init drive is one too."""
         return self.properties.get("media") == "cdrom"
 
     @property
-    def cloud_init(self) -> bool:
+    def is_cloud_init(self) -> bool:
         """Whether it is a cloud-init drive, whose content is generated at each start."""
-        return self.cdrom and "cloudinit" in self.volume
+        return self.is_cdrom and "cloudinit" in self.volume
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +50,7 @@ class GuestConfig:
     snapshots: str = ""
 
     @property
-    def deletions(self) -> frozenset[str]:
+    def pending_deletions(self) -> frozenset[str]:
         """Keys that the next start will remove."""
         listed = self.pending.get("delete", "")
         return frozenset(key.removeprefix(_FORCED) for key in listed.split(",") if key)
@@ -71,7 +71,7 @@ class GuestConfig:
         return parse_startup(self.values.get("startup", ""))
 
     @property
-    def agent(self) -> bool:
+    def has_agent(self) -> bool:
         """Whether a guest agent is configured."""
         return parse(self.values.get("agent", "0"), "enabled").get("enabled") == "1"
 
@@ -98,7 +98,7 @@ class GuestConfig:
                 if bridge:
                     yield bridge
 
-    def typed(self, values: Mapping[str, str]) -> dict[str, str | int | float]:
+    def to_api_types(self, values: Mapping[str, str]) -> dict[str, str | int | float]:
         """Convert values to the API's types: integers and booleans to numbers, the rest to text."""
         return {key: self._typed(key, text) for key, text in values.items()}
 
@@ -110,7 +110,7 @@ class GuestConfig:
 
     def with_pending_applied(self) -> GuestConfig:
         """Return the configuration that the next start will use."""
-        kept = {key: text for key, text in self.values.items() if key not in self.deletions}
+        kept = {key: text for key, text in self.values.items() if key not in self.pending_deletions}
         changes = {key: text for key, text in self.pending.items() if key != "delete"}
         return replace(self, values={**kept, **changes}, pending={})
 

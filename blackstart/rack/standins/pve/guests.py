@@ -46,7 +46,7 @@ class Guests:
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
 
-    def local(self, vmid: int, kind: GuestKind) -> Guest:
+    def guest_on_this_node(self, vmid: int, kind: GuestKind) -> Guest:
         """Return the guest with this id on this node, whether or not it exists."""
         return Guest(vmid, kind, self._layout.node)
 
@@ -97,7 +97,7 @@ class Guests:
 
     def _writable_config_path(self, guest: Guest) -> Path:
         path = self._config_path(guest)
-        if not read_membership(self._layout.members, self._layout.node).quorate:
+        if not read_membership(self._layout.members_file, self._layout.node).quorate:
             raise may_not_write(path)
         return path
 

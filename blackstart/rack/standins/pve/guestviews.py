@@ -15,7 +15,7 @@ _PRESSURE = dict.fromkeys(
 )
 
 
-def entry(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
+def guest_list_row(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
     """Return a row of ``/nodes/NODE/qemu`` or ``lxc``."""
     view: dict[str, Any] = {
         "vmid": guest.vmid,
@@ -44,15 +44,15 @@ def entry(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
     return view
 
 
-def current(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
+def current_status_json(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
     """Return a guest's ``status/current``: its list row, plus fields shown only for a
     single guest.
     """
-    view = entry(guest, config, vitals) | {"ha": {"managed": 0}}
+    view = guest_list_row(guest, config, vitals) | {"ha": {"managed": 0}}
     if guest.kind == "lxc":
         return view
     view["qmpstatus"] = view["status"]
-    if config.agent:
+    if config.has_agent:
         view["agent"] = 1
     if vitals.running:
         view["nics"] = {
@@ -63,7 +63,7 @@ def current(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]
     return view
 
 
-def resource(guest: Guest, stats: dict[str, Any] | None) -> dict[str, Any]:
+def cluster_resource_entry(guest: Guest, stats: dict[str, Any] | None) -> dict[str, Any]:
     """Return a guest's entry in ``/cluster/resources``, from its node's last published values."""
     view: dict[str, Any] = {
         "id": f"{guest.kind}/{guest.vmid}",
@@ -78,7 +78,7 @@ def resource(guest: Guest, stats: dict[str, Any] | None) -> dict[str, Any]:
 
 def resource_stats(guest: Guest, config: GuestConfig, vitals: Vitals) -> dict[str, Any]:
     """Return the values about a guest that its node publishes every ten seconds."""
-    row = entry(guest, config, vitals)
+    row = guest_list_row(guest, config, vitals)
     shown = (
         "name",
         "status",
@@ -117,7 +117,7 @@ def boot_disk_key(config: GuestConfig) -> str | None:
     """Return the key of the disk that the guest boots from, or None."""
     if config.kind == "lxc":
         return "rootfs"
-    disks = [drive.key for drive in config.drives() if not drive.cdrom]
+    disks = [drive.key for drive in config.drives() if not drive.is_cdrom]
     order = parse(config.values.get("boot", ""), "legacy").get("order", "").split(";")
     named = [key for key in order if key in disks]
     plain = [key for key in disks if not key.startswith(("efidisk", "tpmstate"))]
@@ -130,3 +130,9 @@ def _boot_disk_bytes(config: GuestConfig) -> int:
         if drive.key == key:
             return size_bytes(drive.properties.get("size", ""))
     return 0
+
+
+# Earlier names, which released versions exported.
+entry = guest_list_row
+current = current_status_json
+resource = cluster_resource_entry

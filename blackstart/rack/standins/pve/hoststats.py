@@ -17,7 +17,7 @@ class CpuUsage:
     def __init__(self) -> None:
         self._before = _cpu_times()
 
-    def fraction(self) -> float:
+    def busy_fraction_since_last_call(self) -> float:
         """Return the busy share of CPU time since the last call, from 0 to 1."""
         before, self._before = self._before, _cpu_times()
         total = self._before[0] - before[0]
@@ -25,7 +25,7 @@ class CpuUsage:
         return 1 - idle / total if total else 0.0
 
 
-def brief() -> dict[str, Any]:
+def node_summary_stats() -> dict[str, Any]:
     """Return this node's memory, disk and uptime for ``/nodes`` and ``/cluster/resources``."""
     memory = _memory_usage()
     root = _root_disk_usage()
@@ -39,7 +39,7 @@ def brief() -> dict[str, Any]:
     }
 
 
-def full() -> dict[str, Any]:
+def node_status_stats() -> dict[str, Any]:
     """Return this node's figures for ``/nodes/NODE/status``, except the CPU usage."""
     kernel = os.uname()
     return {
@@ -128,3 +128,8 @@ def _cpu_info() -> dict[str, Any]:
         "user_hz": os.sysconf("SC_CLK_TCK"),
         "vendor": fields.get("vendor_id", ""),
     }
+
+
+# Earlier names, which released versions exported.
+brief = node_summary_stats
+full = node_status_stats

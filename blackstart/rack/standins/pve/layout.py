@@ -25,7 +25,7 @@ class Layout:
     qdevice: Path = Path("/run/corosync-qdevice/corosync-qdevice.sock")
 
     @classmethod
-    def here(cls) -> Layout:
+    def for_this_machine(cls) -> Layout:
         """Return the layout of the machine that this process runs on."""
         return cls(
             node=os.uname().nodename.partition(".")[0],
@@ -38,12 +38,12 @@ class Layout:
         )
 
     @property
-    def members(self) -> Path:
+    def members_file(self) -> Path:
         """The cluster's members as the cluster file system sees them."""
         return self.etc_pve / ".members"
 
     @property
-    def authority(self) -> Path:
+    def ca_certificate_file(self) -> Path:
         """Certificate of the CA that signed every node's certificate."""
         return self.etc_pve / "pve-root-ca.pem"
 

@@ -52,7 +52,7 @@ def is_reachable(path: Path, networked: bool) -> bool:
         return False
 
 
-def space(path: Path, networked: bool) -> Space | None:
+def file_system_usage(path: Path, networked: bool) -> Space | None:
     """Return the size of a path's file system, or ``None`` if it is missing or too slow."""
     if not networked:
         if not path.is_dir():
@@ -100,3 +100,7 @@ def list_files(directory: Path) -> list[FoundFile]:
 
 def _run_with_timeout(command: list[str], timeout_s: int) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=timeout_s, check=False)
+
+
+# Earlier names, which released versions exported.
+space = file_system_usage

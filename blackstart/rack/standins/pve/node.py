@@ -31,7 +31,7 @@ class Node:
 
     def membership(self) -> Membership:
         """Return the cluster as this node sees it now."""
-        return read_membership(self.layout.members, self.name)
+        return read_membership(self.layout.members_file, self.name)
 
 
 def make_node(layout: Layout, runtime: GuestRuntime) -> Node:
@@ -49,4 +49,4 @@ def make_node(layout: Layout, runtime: GuestRuntime) -> Node:
 
 def this_node() -> Node:
     """Return the node on which this process runs, with its real guests."""
-    return make_node(Layout.here(), ProgramRuntime(GUEST_PROGRAM))
+    return make_node(Layout.for_this_machine(), ProgramRuntime(GUEST_PROGRAM))

@@ -6,7 +6,7 @@ import os
 import socket
 
 
-def ready() -> None:
+def notify_systemd_ready() -> None:
     """Notify systemd that this service is ready; do nothing without systemd."""
     address = os.environ.get("NOTIFY_SOCKET")
     if not address:
@@ -16,3 +16,7 @@ def ready() -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as channel:
         channel.connect(address)
         channel.sendall(b"READY=1")
+
+
+# Earlier names, which released versions exported.
+ready = notify_systemd_ready

@@ -37,7 +37,7 @@ def vitals_of(node: Node, guest: Guest) -> Vitals:
 def start(node: Node, guest: Guest) -> Work:
     """Start a guest whose volumes all exist."""
 
-    def work(task: Task) -> None:
+    def start_guest(task: Task) -> None:
         with node.guests.locked(guest):
             config = node.guests.config(guest)
             require_unlocked(guest, config)
@@ -52,19 +52,19 @@ def start(node: Node, guest: Guest) -> Work:
                 task.warn(NO_EFI_DISK)
             node.runtime.start(guest.vmid)
 
-    return work
+    return start_guest
 
 
 def stop(node: Node, guest: Guest) -> Work:
     """Kill a guest; no error when it is stopped already."""
 
-    def work(_task: Task) -> None:
+    def kill_guest(_task: Task) -> None:
         with node.guests.locked(guest):
             require_unlocked(guest, node.guests.config(guest))
             if vitals_of(node, guest).running:
                 node.runtime.stop(guest.vmid)
 
-    return work
+    return kill_guest
 
 
 def shutdown(
@@ -76,27 +76,27 @@ def shutdown(
     ``SHUTDOWN_TIMEOUT_S``.
     """
 
-    def work(task: Task) -> None:
+    def shut_down_guest(task: Task) -> None:
         with node.guests.locked(guest):
             config = node.guests.config(guest)
             require_unlocked(guest, config)
             if vitals_of(node, guest).running:
                 _power_down(node, guest, _shutdown_timeout_s(config, timeout_s), force, task)
 
-    return work
+    return shut_down_guest
 
 
 def reboot(node: Node, guest: Guest, *, timeout_s: int | None = None) -> Work:
     """Return the work of a reboot task. As in Proxmox VE, a VM is started by a separate task."""
 
-    def work(task: Task) -> None:
+    def reboot_guest(task: Task) -> None:
         shutdown(node, guest, timeout_s=timeout_s)(task)
         if guest.kind == "lxc":
             start(node, guest)(task)
         else:
             node.tasks.spawn(task_kind(guest, "start"), str(guest.vmid), ROOT, start(node, guest))
 
-    return work
+    return reboot_guest
 
 
 def _shutdown_timeout_s(config: GuestConfig, timeout_s: int | None) -> int:
@@ -116,8 +116,8 @@ def _power_down(node: Node, guest: Guest, timeout_s: int, force: bool, task: Tas
         failure = f"command '{command}' failed: exit code 1"
     if not force:
         raise Died(failure)
-    task.say(failure)
-    task.say(f"{guest.title} still running - terminating now with SIGKILL")
+    task.log_line(failure)
+    task.log_line(f"{guest.title} still running - terminating now with SIGKILL")
     node.runtime.stop(guest.vmid)
 
 
@@ -125,7 +125,7 @@ def _require_volumes(node: Node, config: GuestConfig) -> None:
     for drive in config.drives():
         if drive.volume.startswith("/"):
             continue  # a device or a bind mount, which is on no store
-        if drive.cloud_init:
+        if drive.is_cloud_init:
             _generate_cloud_init(node, drive)
         else:
             node.storage.require_volume(drive.volume)

@@ -21,7 +21,7 @@ from socketserver import StreamRequestHandler, ThreadingUnixStreamServer
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from .accounts import identify, peer_ticket
+from .accounts import authenticate_token, peer_ticket
 from .endpoints import make_router
 from .errors import BadParameters, Died, NotImplementedHere
 from .node import Node
@@ -72,7 +72,7 @@ class Pvesh:
             return self._on_peer(node, method, path, values)
         endpoint, in_path = self._router.find(method, f"/{path}")
         etc_pve = self._node.layout.etc_pve
-        root = identify(etc_pve, peer_ticket(etc_pve))
+        root = authenticate_token(etc_pve, peer_ticket(etc_pve))
         data = endpoint.handler(Call(self._node, root, {**values, **in_path}))
         return data.data if isinstance(data, Page) else data
 
@@ -90,7 +90,7 @@ class Pvesh:
     def _on_peer(self, node: str, method: str, path: str, values: Mapping[str, str]) -> Any:
         """Call another node's API, failing with the errors of the real pvesh, which uses ssh."""
         layout, address = self._node.layout, self._node.membership().address(node)
-        context = ssl.create_default_context(cafile=layout.authority)
+        context = ssl.create_default_context(cafile=layout.ca_certificate_file)
         url = f"/api2/json/{quote(path)}?{urlencode(values)}"
         try:
             with closing(HTTPConnection(address, self._port)) as connection:

@@ -40,7 +40,7 @@ def restore(node: Node, guest: Guest, archive: str, store: str, changed: Mapping
             raise Died(f"unable to restore {guest.title} - {why}")
     node.guests.write(guest, GuestConfig(guest.kind, {"lock": "create"}))
 
-    def work(task: Task) -> None:
+    def restore_guest(task: Task) -> None:
         with node.guests.locked(guest):
             try:
                 config = _restore_disks(node, guest, archive, store, task)
@@ -49,14 +49,14 @@ def restore(node: Node, guest: Guest, archive: str, store: str, changed: Mapping
                     node.guests.remove(guest)
                     raise
                 node.guests.write(guest, GuestConfig("qemu", _EMPTY["qemu"]))
-                task.say(
+                task.log_line(
                     "error before or during data restore, some or all disks were not completely "
                     f"restored. {guest.title} state is NOT cleaned up."
                 )
                 raise
             node.guests.write(guest, replace(config, values={**config.values, **changed}))
 
-    return work
+    return restore_guest
 
 
 def _restore_disks(node: Node, guest: Guest, archive: str, store: str, task: Task) -> GuestConfig:
@@ -73,23 +73,23 @@ def _restore_disks(node: Node, guest: Guest, archive: str, store: str, task: Tas
     try:
         for drive in config.drives():
             name = f"{store}:{guest.vmid}/vm-{guest.vmid}"
-            if drive.cloud_init:  # each start makes it anew
+            if drive.is_cloud_init:  # each start makes it anew
                 volume = f"{name}-cloudinit.qcow2"
-            elif drive.cdrom:
+            elif drive.is_cdrom:
                 continue
             else:
                 volume = f"{name}-disk-{len(made)}.raw"
                 size = size_bytes(drive.properties.get("size", ""))
                 disk = node.storage.allocate(volume, size, _CONTENT[guest.kind])
                 made.append(volume)
-                task.say(f"map 'drive-{drive.key}' to '{disk}' (write zeros = 0)")
+                task.log_line(f"map 'drive-{drive.key}' to '{disk}' (write zeros = 0)")
                 if drive.key == boot_disk_key(config):
-                    node.runtime.fill(disk, node.storage.volume_path(archive))
+                    node.runtime.extract_backup_to_disk(disk, node.storage.volume_path(archive))
             values[drive.key] = ",".join([volume, *config.values[drive.key].split(",")[1:]])
     except (Died, OSError):
         for volume in made:
             node.storage.remove(volume)
-            task.say(f"temporary volume '{volume}' successfully removed")
+            task.log_line(f"temporary volume '{volume}' successfully removed")
         raise
     if "vmgenid" in values:
         values["vmgenid"] = str(uuid.uuid4())
@@ -113,14 +113,14 @@ def destroy(node: Node, guest: Guest, *, unreferenced: bool) -> Work:
 
     require_stopped()
 
-    def work(task: Task) -> None:
+    def destroy_guest(task: Task) -> None:
         with node.guests.locked(guest):
             config = require_stopped()
             require_unlocked(guest, config)
             own = {*_CONTENT.values()}
             used = {drive.volume for drive in config.drives()}
-            for section in node.storage.declared():
-                if not {*section.words("content")} & own or section.switch("disable"):
+            for section in node.storage.declared_on_this_node():
+                if not {*section.get_list("content")} & own or section.get_boolean("disable"):
                     continue
                 try:
                     volumes = list(node.storage.volumes(section.name))
@@ -134,4 +134,4 @@ def destroy(node: Node, guest: Guest, *, unreferenced: bool) -> Work:
                         node.storage.remove(volume.volid)
             node.guests.remove(guest)
 
-    return work
+    return destroy_guest

@@ -80,7 +80,7 @@ class GuestRuntime(Protocol):
     ) -> Ended | StillRunning:
         """Run a command inside the guest; without ``stdin`` it reads that of this process."""
 
-    def fill(self, disk: Path, archive: Path) -> None:
+    def extract_backup_to_disk(self, disk: Path, archive: Path) -> None:
         """Write a backup's files onto a new disk; raises ``Died`` when that fails."""
 
 
@@ -147,7 +147,7 @@ class ProgramRuntime:
             return StillRunning(process.pid)
         return Ended(process.returncode, *(it.decode(errors="surrogateescape") for it in said))
 
-    def fill(self, disk: Path, archive: Path) -> None:
+    def extract_backup_to_disk(self, disk: Path, archive: Path) -> None:
         answer = self._run_program(FILL_TIMEOUT_S, "fill", str(disk), str(archive))
         if answer.returncode != 0:
             print(answer.stderr.strip(), flush=True)

@@ -18,7 +18,7 @@ class Section:
     name: str
     settings: dict[str, str] = field(default_factory=dict)
 
-    def switch(self, key: str, default: bool = False) -> bool:
+    def get_boolean(self, key: str, default: bool = False) -> bool:
         """Return a boolean setting: true if the key is present, unless it is 0, no, off
         or false.
         """
@@ -26,7 +26,7 @@ class Section:
             return default
         return self.settings[key].lower() not in ("0", "no", "off", "false")
 
-    def words(self, key: str) -> tuple[str, ...]:
+    def get_list(self, key: str) -> tuple[str, ...]:
         """Return a setting as a list, split at commas, semicolons or blanks."""
         text = self.settings.get(key, "").replace(",", " ").replace(";", " ")
         return tuple(text.split())

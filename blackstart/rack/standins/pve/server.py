@@ -19,7 +19,7 @@ from typing import Any
 import aiohttp
 from aiohttp import web
 
-from .accounts import Identity, identify
+from .accounts import Identity, authenticate_token
 from .endpoints import make_router
 from .errors import PEER_TLS, BadParameters, Died, NotImplementedHere, PeerUnreachable
 from .node import Node
@@ -136,24 +136,26 @@ class _Server:
 
     async def handle(self, request: web.Request) -> web.Response:
         try:
-            response = await self._answer(request)
+            response = await self._dispatch_request(request)
         except Died as error:
             response = _error_response(error)
         response.headers["Server"] = SERVER
         return response
 
-    async def _answer(self, request: web.Request) -> web.Response:
+    async def _dispatch_request(self, request: web.Request) -> web.Response:
         root, _, rest = request.path.partition(f"{API_ROOT}/")
         if root:
             raise NotImplementedHere(f"no such file '{request.path}'")
-        identity = identify(self._node.layout.etc_pve, request.headers.get("Authorization"))
+        identity = authenticate_token(
+            self._node.layout.etc_pve, request.headers.get("Authorization")
+        )
         endpoint, in_path = self._router.find(request.method, f"/{rest}")
         if endpoint.needs:
             path, *privileges = endpoint.needs
-            identity.require(path.format_map(in_path), *privileges)
+            identity.require_any_privilege(path.format_map(in_path), *privileges)
         name = in_path.get("node", self._node.name)
         if name != self._node.name:
-            return await self._pass_on(name, request)
+            return await self._forward_to_node(name, request)
         form = await request.post() if request.can_read_body else {}
         given = {key: str(value) for key, value in (*request.query.items(), *form.items())}
         unknown = given.keys() - set(endpoint.parameters)
@@ -170,7 +172,7 @@ class _Server:
         except TimeoutError as error:
             raise PeerUnreachable("Connection timed out", PEER_TLS) from error
 
-    async def _pass_on(self, name: str, request: web.Request) -> web.Response:
+    async def _forward_to_node(self, name: str, request: web.Request) -> web.Response:
         loop = asyncio.get_running_loop()
         membership = self._node.membership()
         address = await loop.run_in_executor(self._workers, membership.address, name)

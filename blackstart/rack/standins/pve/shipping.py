@@ -41,7 +41,7 @@ class Shipped:
     mode: int
 
 
-def programs() -> tuple[Shipped, ...]:
+def files_to_install() -> tuple[Shipped, ...]:
     """Return the stand-in's package, units and commands as files with absolute paths."""
     pvesh = Shipped(PurePosixPath("/usr/bin/pvesh"), (PACKAGE / "pvesh.pl").read_bytes(), 0o755)
     return (*_package_files(), *shipped_units(PACKAGE), *shipped_commands("pve", COMMANDS), pvesh)
@@ -52,7 +52,7 @@ def enabled_units() -> tuple[str, ...]:
     return wanted_units(PACKAGE)
 
 
-def aliases() -> tuple[tuple[str, str], ...]:
+def unit_aliases() -> tuple[tuple[str, str], ...]:
     """Return unit symlinks for the Proxmox VE services that one process of the stand-in
     replaces.
     """
@@ -124,3 +124,8 @@ def shipped_commands(module: str, commands: Mapping[str, str]) -> Iterator[Shipp
         run = f'exec /usr/bin/python3 -m {module} {program} "$@"'
         script = f"#!/bin/sh\nPYTHONPATH={INSTALL_ROOT} {run}\n"
         yield Shipped(PurePosixPath(path), script.encode(), 0o755)
+
+
+# Earlier names, which released versions exported.
+programs = files_to_install
+aliases = unit_aliases

@@ -18,11 +18,11 @@ from .layout import Layout
 from .mounts import (
     FoundFile,
     Space,
+    file_system_usage,
     is_networked,
     is_reachable,
     list_files,
     mount_points,
-    space,
 )
 from .sections import Section, read_sections
 
@@ -62,7 +62,7 @@ class Storage:
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
 
-    def declared(self) -> list[Section]:
+    def declared_on_this_node(self) -> list[Section]:
         """Return every storage that ``storage.cfg`` declares for this node."""
         return self.declared_for(self._layout.node)
 
@@ -79,7 +79,7 @@ class Storage:
                 "storage": section.name,
                 "type": section.kind,
                 **{
-                    key: int(section.switch(key)) if key in _SWITCHES else value
+                    key: int(section.get_boolean(key)) if key in _SWITCHES else value
                     for key, value in section.settings.items()
                 },
             }
@@ -96,17 +96,17 @@ class Storage:
                 return section
         raise Died(f"storage '{name}' does not exist")
 
-    def activate(self, name: str) -> Section:
+    def require_usable(self, name: str) -> Section:
         """Verify that a storage can be used; raises ``Died`` with Proxmox VE's reason."""
         section = self.declaration(name)
-        if section.switch("disable"):
+        if section.get_boolean("disable"):
             raise Died(f"storage '{name}' is disabled")
-        problem = self.problem(section)
+        problem = self.why_unusable(section)
         if problem:
             raise Died(problem)
         return section
 
-    def problem(self, section: Section) -> str | None:
+    def why_unusable(self, section: Section) -> str | None:
         """Return why an enabled storage cannot be used now, or ``None``."""
         unable = f"unable to activate storage '{section.name}'"
         if section.kind != "dir":
@@ -127,17 +127,17 @@ class Storage:
         """
         points = mount_points(self._layout.mountinfo)
         expected = _expected_mount(section)
-        if section.kind != "dir" or section.switch("disable"):
+        if section.kind != "dir" or section.get_boolean("disable"):
             return None
         if expected and expected not in points:
             return None
         path = _storage_directory(section)
-        return space(path, is_networked(path, points))
+        return file_system_usage(path, is_networked(path, points))
 
     def volume_path(self, volid: str) -> Path:
         """Return the path of a volume's file; raises ``Died`` when its storage cannot be used."""
         name, _, volume = volid.partition(":")
-        section = self.activate(name)
+        section = self.require_usable(name)
         kind, slash, rest = volume.partition("/")
         if not slash:
             raise Died(f"unable to parse directory volume name '{volume}'")
@@ -150,7 +150,7 @@ class Storage:
     def allocate(self, volid: str, size: int, content: str) -> Path:
         """Create an empty disk of the given size. Raises ``Died`` if the storage holds no disks."""
         path, name = self.volume_path(volid), volid.partition(":")[0]
-        if content not in self.declaration(name).words("content"):
+        if content not in self.declaration(name).get_list("content"):
             raise Died(f"Content type '{content}' is not available on storage '{name}'")
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("xb") as stream:
@@ -199,8 +199,8 @@ class Storage:
 
     def volumes(self, name: str) -> Iterator[Volume]:
         """Return the items in a storage, of the content types that it is declared for."""
-        section = self.activate(name)
-        content = section.words("content")
+        section = self.require_usable(name)
+        content = section.get_list("content")
         if "images" in content or "rootdir" in content:
             for found in list_files(_storage_directory(section) / "images"):
                 if found.path.count("/") == 1:
@@ -226,7 +226,7 @@ class Storage:
 
 
 def _is_available_on(section: Section, node: str) -> bool:
-    nodes = section.words("nodes")
+    nodes = section.get_list("nodes")
     return not nodes or node in nodes
 
 
@@ -238,7 +238,7 @@ def _expected_mount(section: Section) -> str | None:
     value = section.settings.get("is_mountpoint", "no")
     if value.startswith("/"):
         return value
-    return str(_storage_directory(section)) if section.switch("is_mountpoint") else None
+    return str(_storage_directory(section)) if section.get_boolean("is_mountpoint") else None
 
 
 def _other_volume(name: str, kind: str, found: FoundFile) -> Volume | None:

@@ -91,7 +91,7 @@ class Task:
         self._echo = echo
         self._warnings = 0
 
-    def say(self, line: str) -> None:
+    def log_line(self, line: str) -> None:
         """Write a line to the log, and to the terminal when a person runs the command."""
         print(line, file=self._stream, flush=True)
         if self._echo:
@@ -100,7 +100,7 @@ class Task:
     def warn(self, text: str) -> None:
         """Write a warning; a task with warnings ends in ``WARNINGS: N``, which is a success."""
         self._warnings += 1
-        self.say(f"WARN: {text}")
+        self.log_line(f"WARN: {text}")
 
     def run(self, work: Callable[[Task], None]) -> str:
         """Do the work, close the log and return the exit status."""
@@ -147,7 +147,7 @@ class Tasks:
         """Run ``work`` synchronously; returns the exit status."""
         return self._run_to_completion(self._begin_task(kind, subject, user, echo), work)
 
-    def running(self, upid: Upid) -> bool:
+    def is_running(self, upid: Upid) -> bool:
         """Return whether a process still holds the lock on the task's log."""
         try:
             with self._log_path(upid).open() as stream:
@@ -166,7 +166,7 @@ class Tasks:
         if not self._log_path(upid).exists():
             raise BadParameters({"upid": "no such task"})
         fields = upid.fields() | {"pid": upid.pid, "pstart": upid.pstart}
-        if self.running(upid):
+        if self.is_running(upid):
             return fields | {"status": "running"}
         return fields | {"status": "stopped", "exitstatus": self._exit_status(upid)}
 
@@ -186,17 +186,17 @@ class Tasks:
         """Return the running tasks, newest first."""
         return sorted(self._active(), key=lambda upid: upid.starttime, reverse=True)
 
-    def settle(self) -> None:
+    def archive_dead_tasks(self) -> None:
         """Move tasks whose process has died from the active list to the index of finished tasks."""
         for entry in (self._directory / "active").iterdir():
             upid = parse_upid(entry.name)
-            if not self.running(upid):
+            if not self.is_running(upid):
                 self._append_to_index(upid, self._exit_status(upid))
 
     def _active(self) -> Iterator[Upid]:
         for entry in (self._directory / "active").iterdir():
             upid = parse_upid(entry.name)
-            if self.running(upid):
+            if self.is_running(upid):
                 yield upid
 
     def _begin_task(

@@ -38,11 +38,11 @@ def main(arguments: list[str]) -> int:
     if os.geteuid() != 0:
         print("maas status: this command must be run as root", file=sys.stderr)
         return 1
-    print("\n".join(table(Systemd(), time.time())))
+    print("\n".join(status_table_lines(Systemd(), time.time())))
     return 0
 
 
-def table(units: UnitControl, now: float) -> Iterator[str]:
+def status_table_lines(units: UnitControl, now: float) -> Iterator[str]:
     """Yield the lines of the ``maas status`` table; ``now`` is the current Unix time."""
     states = units.states(PEBBLE, NAMED, DHCPD)
     rows = [
@@ -93,3 +93,7 @@ def _format_since(text: str, now: float) -> str:
     if days == 0:
         return f"today at {when:%H:%M} {zone}"
     return f"yesterday at {when:%H:%M} {zone}" if days == 1 else f"{when:%Y-%m-%d}"
+
+
+# Earlier names, which released versions exported.
+table = status_table_lines

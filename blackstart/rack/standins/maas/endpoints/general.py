@@ -29,7 +29,7 @@ def _get_version(_call: Call) -> Any:
 
 def _whoami(call: Call) -> Any:
     record = find(call.maas.store.snapshot(), "users", id=call.user.id)
-    return views.user(record or {})
+    return views.user_json(record or {})
 
 
 def _get_config(call: Call) -> Any:
@@ -45,7 +45,9 @@ def _query_events(call: Call) -> Any:
     found = mine[::-1][:limit]
     return {
         "count": len(found),
-        "events": [{**event, "created": views.spoken(event["created"])} for event in found],
+        "events": [
+            {**event, "created": views.format_weekday_time(event["created"])} for event in found
+        ],
         "next_uri": _event_page_url(call, "after", found[0]["id"] if found else None),
         "prev_uri": _event_page_url(call, "before", found[-1]["id"]) if found else None,
     }

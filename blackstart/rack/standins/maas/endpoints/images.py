@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from .. import API_ROOT
-from ..errors import TEXT, missing
+from ..errors import TEXT, not_found_error
 from ..images import ImageSync
 from ..routing import Answer, Call, Endpoint
 from ..store import Record, by_id
@@ -32,7 +32,7 @@ def _resource_json(resource: Record) -> dict[str, Any]:
 def _get_boot_resource(call: Call) -> Any:
     resource = by_id(call.maas.store.snapshot(), "boot_resources", call.id)
     if resource is None:
-        raise missing("BootResource")
+        raise not_found_error("BootResource")
     sets = {
         version: _resource_set_json(call.maas.images, resource, version)
         for version in sorted(resource["sets"])
@@ -46,7 +46,7 @@ def _resource_set_json(images: ImageSync, resource: Record, version: str) -> dic
         "version": version,
         "label": held["label"],
         "size": sum(file["size"] for file in held["files"].values()),
-        "complete": images.complete(resource, version),
+        "complete": images.is_set_complete(resource, version),
         "files": {name: _file_json(images, name, file) for name, file in held["files"].items()},
     }
 
@@ -58,7 +58,7 @@ def _file_json(images: ImageSync, name: str, file: Record) -> dict[str, Any]:
         "sha256": file["sha256"],
         "filename_on_disk": file["sha256"][:7],
         "size": file["size"],
-        "complete": images.has(file),
+        "complete": images.has_complete_file(file),
     }
 
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from .. import API_ROOT, views
-from ..addresses import taken
-from ..errors import forbidden, missing
+from ..addresses import used_address_ranges
+from ..errors import forbidden, not_found_error
 from ..routing import Call, Endpoint
 from ..store import Record, State, by_id
 from .nodes import addresses_of, domain, fqdn, may_see
@@ -15,14 +15,14 @@ from .nodes import addresses_of, domain, fqdn, may_see
 
 def _list_subnets(call: Call) -> Any:
     state = call.maas.store.snapshot()
-    return [views.subnet(state, each["id"]) for each in state["subnets"]]
+    return [views.subnet_json(state, each["id"]) for each in state["subnets"]]
 
 
 def _reserved_ranges(call: Call) -> Any:
     state = call.maas.store.snapshot()
     subnet = by_id(state, "subnets", call.id)
     if subnet is None:
-        raise missing("Subnet")
+        raise not_found_error("Subnet")
     return [
         {
             "start": str(each.first),
@@ -30,7 +30,7 @@ def _reserved_ranges(call: Call) -> Any:
             "num_addresses": each.count,
             "purpose": sorted(each.purposes),
         }
-        for each in taken(state, subnet)
+        for each in used_address_ranges(state, subnet)
     ]
 
 
@@ -39,7 +39,7 @@ def _list_ip_addresses(call: Call) -> Any:
     if not call.user.is_superuser:
         raise forbidden("Listing all IP addresses requires admin privileges.")
     state = call.maas.store.snapshot()
-    return [views.ip_address(state, held) for held in state["addresses"] if held["ip"]]
+    return [views.ip_address_json(state, held) for held in state["addresses"] if held["ip"]]
 
 
 def _list_dns_resources(call: Call) -> Any:
@@ -95,7 +95,7 @@ def _resource_json(state: State, resource: Record) -> dict[str, Any]:
         "fqdn": name,
         "id": resource["id"],
         "ip_addresses": [
-            views.ip_address(state, each) for each in _addresses_of_resource(state, resource)
+            views.ip_address_json(state, each) for each in _addresses_of_resource(state, resource)
         ],
         "resource_records": records,
         "resource_uri": _resource_uri("dnsresources", resource),

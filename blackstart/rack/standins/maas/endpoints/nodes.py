@@ -10,7 +10,7 @@ from ..oauth import User
 from ..routing import Call, Endpoint
 from ..store import Record, State, by_id, select
 from ..units import DHCPD, NAMED, PEBBLE, UnitControl, UnitState
-from ..views import interface
+from ..views import interface_json
 
 PATHS = {"machine": "machines", "device": "devices", "rack-controller": "rackcontrollers"}
 ZONE = {
@@ -77,7 +77,7 @@ def _node_json(state: State, node: Record) -> dict[str, Any]:
         "fqdn": fqdn(state, node),
         "hostname": node["hostname"],
         "ip_addresses": [held["ip"] for held in addresses_of(state, node)],
-        "interface_set": [interface(state, card) for card in cards],
+        "interface_set": [interface_json(state, card) for card in cards],
         "domain": domain(state, node["domain"]),
         "system_id": node["system_id"],
         "resource_uri": f"{API_ROOT}{PATHS[node['kind']]}/{node['system_id']}/",
@@ -85,7 +85,7 @@ def _node_json(state: State, node: Record) -> dict[str, Any]:
     if node["kind"] != "rack-controller":
         shown["owner"] = node["owner"]
     if node["kind"] == "machine":
-        shown["boot_interface"] = interface(state, cards[0]) if cards else None
+        shown["boot_interface"] = interface_json(state, cards[0]) if cards else None
     return shown
 
 

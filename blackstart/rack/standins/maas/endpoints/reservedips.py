@@ -7,37 +7,43 @@ from ipaddress import IPv4Address
 from typing import Any
 
 from .. import views
-from ..addresses import cards_of, dynamic_range, holder_of, read_address, subnet_of
-from ..errors import Invalid, invalid, missing
+from ..addresses import (
+    dynamic_range,
+    find_address_record,
+    linked_interfaces,
+    read_address,
+    subnet_of,
+)
+from ..errors import Invalid, invalid_field_error, not_found_error
 from ..routing import DELETED, Call, Endpoint
-from ..store import Record, State, by_id, find, take_id
+from ..store import Record, State, allocate_id, by_id, find
 
 MAC = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 
 
 def _list_reserved_ips(call: Call) -> Any:
     state = call.maas.store.snapshot()
-    return [views.reserved_ip(state, each) for each in state["reservedips"]]
+    return [views.reserved_ip_json(state, each) for each in state["reservedips"]]
 
 
 def _create_reserved_ip(call: Call) -> Any:
-    with call.maas.store.changing() as state:
+    with call.maas.store.transaction() as state:
         address, mac = _parse_address_and_mac(call)
         subnet = subnet_of(state, address)
         if subnet is None:
             words = f"There is no subnet for {address}. Create the subnet and try again."
-            raise invalid("subnet", words)
+            raise invalid_field_error("subnet", words)
         _require_free(state, subnet, address, mac)
         record = {
-            "id": take_id(state, "reservedips"),
+            "id": allocate_id(state, "reservedips"),
             "ip": str(address),
             "mac_address": mac,
             "subnet": subnet["id"],
             "comment": call.values.get("comment", ""),
         }
         state["reservedips"].append(record)
-    call.maas.dhcp.follow(call.maas.store)
-    return views.reserved_ip(call.maas.store.snapshot(), record)
+    call.maas.dhcp.sync_configuration(call.maas.store)
+    return views.reserved_ip_json(call.maas.store.snapshot(), record)
 
 
 def _parse_address_and_mac(call: Call) -> tuple[IPv4Address, str]:
@@ -64,27 +70,29 @@ def _require_free(state: State, subnet: Record, address: IPv4Address, mac: str) 
     """
     ip = str(address)
     if find(state, "reservedips", ip=ip) is not None:
-        raise invalid("ip", "Reserved IP with this IP address already exists.")
+        raise invalid_field_error("ip", "Reserved IP with this IP address already exists.")
     if find(state, "reservedips", mac_address=mac, subnet=subnet["id"]) is not None:
         words = "Reserved IP with this MAC address and Subnet already exists."
-        raise invalid("__all__", words)
+        raise invalid_field_error("__all__", words)
     dynamic = dynamic_range(state, subnet, address)
     if dynamic is not None:
         span = f"{dynamic.first} - {dynamic.last}"
-        raise invalid("ip", f"The reserved IP {ip} must be outside the dynamic range {span}.")
-    held = holder_of(state, ip)
-    cards = cards_of(state, held) if held is not None else []
+        raise invalid_field_error(
+            "ip", f"The reserved IP {ip} must be outside the dynamic range {span}."
+        )
+    held = find_address_record(state, ip)
+    cards = linked_interfaces(state, held) if held is not None else []
     if any(card["mac_address"] != mac for card in cards):
-        raise invalid("ip", f"The ip {ip} is already in use by another machine.")
+        raise invalid_field_error("ip", f"The ip {ip} is already in use by another machine.")
 
 
 def _delete_reserved_ip(call: Call) -> Any:
-    with call.maas.store.changing() as state:
+    with call.maas.store.transaction() as state:
         record = by_id(state, "reservedips", call.id)
         if record is None:
-            raise missing("ReservedIP")
+            raise not_found_error("ReservedIP")
         state["reservedips"].remove(record)
-    call.maas.dhcp.follow(call.maas.store)
+    call.maas.dhcp.sync_configuration(call.maas.store)
     return DELETED
 
 

@@ -41,7 +41,7 @@ def run(kind: GuestKind, program: str, own: Mapping[str, Action], arguments: lis
     options = parser.parse_args(arguments)
     options.changes = changes
     node = this_node()
-    guest = node.guests.local(getattr(options, "vmid", 0), kind)
+    guest = node.guests.guest_on_this_node(getattr(options, "vmid", 0), kind)
     try:
         actions[options.command](node, guest, options)
     except BadParameters as error:
@@ -64,7 +64,7 @@ def _add_arguments(parser: argparse.ArgumentParser, command: str) -> None:
         parser.add_argument("--forceStop", dest="force", type=int, choices=(0, 1), default=0)
 
 
-def as_task(node: Node, guest: Guest, verb: str, work: Work) -> None:
+def run_as_task(node: Node, guest: Guest, verb: str, work: Work) -> None:
     """Run ``work`` as a Proxmox VE task. Raises ``Died`` with its exit status if it fails."""
     kind = task_kind(guest, verb)
     status = node.tasks.run(kind, str(guest.vmid), ROOT, work, _print)
@@ -78,7 +78,7 @@ def _print(line: str) -> None:
     print(line, flush=True)
 
 
-def pass_on(text: str, stream: TextIO) -> None:
+def write_raw_output(text: str, stream: TextIO) -> None:
     """Write a guest's output to a stream, byte for byte."""
     stream.flush()
     stream.buffer.write(text.encode(errors="surrogateescape"))
@@ -86,23 +86,23 @@ def pass_on(text: str, stream: TextIO) -> None:
 
 def _start_guest(node: Node, guest: Guest, _options: Options) -> None:
     node.membership().require_quorum()
-    as_task(node, guest, "start", start(node, guest))
+    run_as_task(node, guest, "start", start(node, guest))
 
 
 def _stop_guest(node: Node, guest: Guest, _options: Options) -> None:
-    as_task(node, guest, "stop", stop(node, guest))
+    run_as_task(node, guest, "stop", stop(node, guest))
 
 
 def _shut_down_guest(node: Node, guest: Guest, options: Options) -> None:
     work = shutdown(node, guest, timeout_s=options.timeout, force=bool(options.force))
-    as_task(node, guest, "shutdown", work)
+    run_as_task(node, guest, "shutdown", work)
 
 
 def _reboot_guest(node: Node, guest: Guest, options: Options) -> None:
     if not vitals_of(node, guest).running:
         raise Died(f"VM {guest.vmid} not running")
-    as_task(node, guest, "shutdown", shutdown(node, guest, timeout_s=options.timeout))
-    as_task(node, guest, "start", start(node, guest))
+    run_as_task(node, guest, "shutdown", shutdown(node, guest, timeout_s=options.timeout))
+    run_as_task(node, guest, "start", start(node, guest))
 
 
 def _print_status(node: Node, guest: Guest, _options: Options) -> None:
@@ -116,7 +116,7 @@ def _print_config(node: Node, guest: Guest, _options: Options) -> None:
         print(f"{key}: {config.values[key]}")
 
 
-def given_options(options: Options) -> dict[str, str]:
+def parse_options(options: Options) -> dict[str, str]:
     """Parse ``--key value`` and ``--key=value`` options into a dictionary."""
     given: dict[str, str] = {}
     words = iter(options.changes)
@@ -127,7 +127,7 @@ def given_options(options: Options) -> dict[str, str]:
 
 
 def _set_options(node: Node, guest: Guest, options: Options) -> None:
-    given = given_options(options)
+    given = parse_options(options)
     if not given:
         raise Died("no options specified")
     shown = " ".join(f"-{key} {value}" for key, value in given.items())
@@ -141,8 +141,8 @@ def _unlock_guest(node: Node, guest: Guest, _options: Options) -> None:
 
 
 def _destroy_guest(node: Node, guest: Guest, options: Options) -> None:
-    unreferenced = given_options(options).get("destroy-unreferenced-disks") == "1"
-    as_task(node, guest, "destroy", destroy(node, guest, unreferenced=unreferenced))
+    unreferenced = parse_options(options).get("destroy-unreferenced-disks") == "1"
+    run_as_task(node, guest, "destroy", destroy(node, guest, unreferenced=unreferenced))
 
 
 COMMON: Mapping[str, Action] = {
@@ -156,3 +156,9 @@ COMMON: Mapping[str, Action] = {
     "set": _set_options,
     "unlock": _unlock_guest,
 }
+
+
+# Earlier names, which released versions exported.
+pass_on = write_raw_output
+given_options = parse_options
+as_task = run_as_task

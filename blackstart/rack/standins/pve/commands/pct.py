@@ -12,7 +12,7 @@ from ..node import Node
 from ..power import vitals_of
 from ..restoring import restore
 from ..runtime import STOPPED, StillRunning
-from .guestcommand import Action, Options, as_task, given_options, pass_on, run
+from .guestcommand import Action, Options, parse_options, run, run_as_task, write_raw_output
 
 EXEC_S = 24 * 3600
 """The timeout of ``pct exec``: a day, because the real command has none."""
@@ -28,10 +28,10 @@ def main(arguments: list[str]) -> int:
 def _restore_container(node: Node, guest: Guest, options: Options) -> None:
     """Run ``pct restore ARCHIVE --key value...``."""
     archive, *options.changes = options.changes
-    given = given_options(options)
+    given = parse_options(options)
     store = given.pop("storage", "local")
     require_valid_values("lxc", given)
-    as_task(node, guest, "restore", restore(node, guest, archive, store, given))
+    run_as_task(node, guest, "restore", restore(node, guest, archive, store, given))
 
 
 def _exec_in_container(node: Node, guest: Guest, options: Options) -> None:
@@ -41,8 +41,8 @@ def _exec_in_container(node: Node, guest: Guest, options: Options) -> None:
     ended = node.runtime.execute(guest.vmid, options.changes[1:], EXEC_S, None)
     if isinstance(ended, StillRunning):
         raise Died(f"this stand-in waits for {EXEC_S} s at most")
-    pass_on(ended.output, sys.stdout)
-    pass_on(ended.errors, sys.stderr)
+    write_raw_output(ended.output, sys.stdout)
+    write_raw_output(ended.errors, sys.stderr)
     sys.exit(ended.exit_code)
 
 

@@ -24,7 +24,7 @@ def main(arguments: list[str]) -> int:
     listing.add_argument("--vmid", type=int)
     listing.add_argument("--content")
     options = parser.parse_args(arguments)
-    storage = Storage(Layout.here())
+    storage = Storage(Layout.for_this_machine())
     try:
         if options.command == "status":
             _print_status(storage, options.storage)
@@ -37,7 +37,7 @@ def main(arguments: list[str]) -> int:
 
 
 def _print_status(storage: Storage, only: str | None) -> None:
-    sections = [s for s in storage.declared() if only in (None, s.name)]
+    sections = [s for s in storage.declared_on_this_node() if only in (None, s.name)]
     rows = [(section, *_storage_usage(storage, section)) for section in sections]
     width = max((len(section.name) for section in sections), default=0) + 1
     row = f"{{:<{width}}} {{:>10}} {{:>10}} {{:>15}} {{:>15}} {{:>15}} {{:>8}}"
@@ -49,9 +49,9 @@ def _print_status(storage: Storage, only: str | None) -> None:
 
 
 def _storage_usage(storage: Storage, section: Section) -> tuple[str, int, int, int]:
-    if section.switch("disable"):
+    if section.get_boolean("disable"):
         return ("disabled", 0, 0, 0)
-    problem = storage.problem(section)
+    problem = storage.why_unusable(section)
     if problem:
         print(problem, file=sys.stderr)
     usage = storage.usage(section)

@@ -10,11 +10,11 @@ from .. import agent
 from ..configchange import require_valid_values
 from ..errors import BadParameters, Died
 from ..guests import Guest
-from ..guestviews import entry
+from ..guestviews import guest_list_row
 from ..node import Node
 from ..restoring import restore
 from ..runtime import STOPPED
-from .guestcommand import Action, Options, as_task, given_options, pass_on, run
+from .guestcommand import Action, Options, parse_options, run, run_as_task, write_raw_output
 
 EXEC_S = 30
 """Proxmox VE's own limit for a command in a guest."""
@@ -30,12 +30,12 @@ def main(arguments: list[str]) -> int:
 
 def _restore_vm(node: Node, guest: Guest, options: Options) -> None:
     """Run ``qm create``, which the stand-in supports only for restoring a backup."""
-    given = given_options(options)
+    given = parse_options(options)
     archive, store = given.pop("archive", ""), given.pop("storage", "local")
     if not archive:
         raise Died("this stand-in creates no guest without a backup")
     require_valid_values("qemu", given)
-    as_task(node, guest, "restore", restore(node, guest, archive, store, given))
+    run_as_task(node, guest, "restore", restore(node, guest, archive, store, given))
 
 
 def _query_agent(node: Node, guest: Guest, options: Options) -> None:
@@ -52,7 +52,7 @@ def _exec_in_vm(node: Node, guest: Guest, options: Options) -> None:
     if "--" in options.changes:
         end = options.changes.index("--")
         options.changes, words = options.changes[:end], options.changes[end + 1 :]
-    given = given_options(options)
+    given = parse_options(options)
     timeout_s = int(given.pop("timeout", EXEC_S)) or UNLIMITED_S
     passed = given.pop("pass-stdin", "0") == "1"
     if given:
@@ -69,13 +69,15 @@ def _exec_in_vm(node: Node, guest: Guest, options: Options) -> None:
 
 
 def _print_json(answer: object) -> None:
-    pass_on(json.dumps(answer, indent=3, sort_keys=True, ensure_ascii=False) + "\n", sys.stdout)
+    write_raw_output(
+        json.dumps(answer, indent=3, sort_keys=True, ensure_ascii=False) + "\n", sys.stdout
+    )
 
 
 def _list_vms(node: Node, _guest: Guest, _options: Options) -> None:
     vitals = node.runtime.vitals()
     rows = [
-        entry(guest, config, vitals.get(guest.vmid, STOPPED))
+        guest_list_row(guest, config, vitals.get(guest.vmid, STOPPED))
         for guest, config in node.guests.configs(node.name, "qemu")
     ]
     if rows:

@@ -14,14 +14,14 @@ def _get_version(_call: Call) -> dict[str, str]:
 
 def _list_permissions(call: Call) -> dict[str, dict[str, int]]:
     accounts, subject = call.identity.accounts, call.identity.subject
-    paths = [call.values["path"]] if "path" in call.values else accounts.paths()
+    paths = [call.values["path"]] if "path" in call.values else accounts.acl_paths()
     granted = {path: accounts.privileges(subject, path) for path in paths}
     return {path: dict.fromkeys(sorted(names), 1) for path, names in granted.items() if names}
 
 
 def _list_acl_rules(call: Call) -> list[dict[str, Any]]:
-    """List the ACL rules: all of them for an auditor, for others those that they may change."""
-    if not call.identity.may("/access", "Sys.Audit"):
+    """List all ACL rules for a caller with ``Sys.Audit`` on ``/access``, and none for others."""
+    if not call.identity.has_any_privilege("/access", "Sys.Audit"):
         return []
     return [
         {

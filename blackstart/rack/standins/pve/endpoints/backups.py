@@ -23,7 +23,7 @@ def _backup_job_sections(etc_pve: Path) -> list[Section]:
 
 def _job_json(section: Section) -> dict[str, Any]:
     job: dict[str, Any] = {"id": section.name, "type": "vzdump", **section.settings}
-    job |= {key: int(section.switch(key)) for key in _SWITCHES if key in job}
+    job |= {key: int(section.get_boolean(key)) for key in _SWITCHES if key in job}
     if "prune-backups" in job:
         kept = parse(job["prune-backups"], "keep-last")
         job["prune-backups"] = {name: int(count) for name, count in kept.items()}
@@ -52,11 +52,11 @@ def _backed_up_vmids(node: Node) -> set[int]:
             for guest in node.guests.of_node(name)
             if section.settings.get("node", name) == name
         }
-        named = {int(word) for word in section.words("vmid") if word.isdigit()}
+        named = {int(word) for word in section.get_list("vmid") if word.isdigit()}
         if named:
             covered |= named & everyone
-        elif section.switch("all"):
-            covered |= everyone - {int(word) for word in section.words("exclude")}
+        elif section.get_boolean("all"):
+            covered |= everyone - {int(word) for word in section.get_list("exclude")}
     return covered
 
 

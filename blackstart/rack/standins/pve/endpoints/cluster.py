@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from ..accounts import Identity
-from ..guestviews import resource
+from ..guestviews import cluster_resource_entry
 from ..node import Node
 from ..propertystring import parse
 from ..replication.corosync import read_configuration
@@ -69,8 +69,8 @@ def _cluster_status(call: Call) -> list[Entry]:
 def _list_cluster_tasks(call: Call) -> list[Entry]:
     shown = []
     for name in call.node.membership().names():
-        audits = call.identity.may(f"/nodes/{name}", "Sys.Audit")
-        for task in call.node.broadcast.heard(name, "tasks") or []:
+        audits = call.identity.has_any_privilege(f"/nodes/{name}", "Sys.Audit")
+        for task in call.node.broadcast.published_value(name, "tasks") or []:
             if audits or call.identity.subject == _user_with_token(task):
                 shown.append(task)
     return sorted(shown, key=lambda task: int(task["starttime"]), reverse=True)
@@ -125,13 +125,15 @@ def _list_resources(call: Call) -> list[Entry]:
             entries.append(_node_entry(node, identity, name) | {"cgroup-mode": 2})
         if kind in ("", "storage"):
             entries += _store_entries(node, identity, name)
-        if kind in ("", "sdn") and identity.may("/sdn/zones/localnetwork", "SDN.Audit"):
+        if kind in ("", "sdn") and identity.has_any_privilege(
+            "/sdn/zones/localnetwork", "SDN.Audit"
+        ):
             entries.append(_network_entry(name))
     return entries
 
 
 def _published_figures(node: Node, name: str) -> Entry:
-    stats: Entry = node.broadcast.heard(name, "stats") or {}
+    stats: Entry = node.broadcast.published_value(name, "stats") or {}
     return stats
 
 
@@ -139,7 +141,7 @@ def _node_entry(node: Node, identity: Identity, name: str) -> Entry:
     online = node.membership().online(name)
     figures: Entry = _published_figures(node, name).get("node", {})
     entry: Entry = {"id": f"node/{name}", "type": "node", "node": name, "level": ""}
-    if not identity.may(f"/nodes/{name}", "Sys.Audit"):
+    if not identity.has_any_privilege(f"/nodes/{name}", "Sys.Audit"):
         return entry | {"status": "online" if online else "offline"}
     if not online:
         lasting = {k: v for k, v in figures.items() if k not in _LIVE_FIGURES}
@@ -152,8 +154,8 @@ def _guest_entries(node: Node, identity: Identity) -> list[Entry]:
     for name in node.guests.nodes():
         figures = _published_figures(node, name).get("guests", {})
         for guest in node.guests.of_node(name):
-            if identity.may(f"/vms/{guest.vmid}", "VM.Audit"):
-                entries.append(resource(guest, figures.get(str(guest.vmid))))
+            if identity.has_any_privilege(f"/vms/{guest.vmid}", "VM.Audit"):
+                entries.append(cluster_resource_entry(guest, figures.get(str(guest.vmid))))
     return entries
 
 
@@ -161,7 +163,7 @@ def _store_entries(node: Node, identity: Identity, name: str) -> list[Entry]:
     figures = _published_figures(node, name).get("stores", {})
     entries = []
     for section in node.storage.declared_for(name):
-        if section.switch("disable") or not identity.may(
+        if section.get_boolean("disable") or not identity.has_any_privilege(
             f"/storage/{section.name}", "Datastore.Audit", "Datastore.AllocateSpace"
         ):
             continue
@@ -173,8 +175,8 @@ def _store_entries(node: Node, identity: Identity, name: str) -> list[Entry]:
                 "node": name,
                 "storage": section.name,
                 "plugintype": section.kind,
-                "content": ",".join(section.words("content")),
-                "shared": int(section.switch("shared")),
+                "content": ",".join(section.get_list("content")),
+                "shared": int(section.get_boolean("shared")),
                 "status": "available" if usage else "unknown",
             }
             | (usage or {})

@@ -14,7 +14,7 @@ from .. import agent
 from ..configkeys import GuestKind
 from ..errors import Died
 from ..guests import Guest
-from ..guestviews import current
+from ..guestviews import current_status_json
 from ..power import Work, reboot, shutdown, start, stop, task_kind, vitals_of
 from ..routing import Call, Endpoint
 
@@ -22,13 +22,13 @@ Entry = dict[str, Any]
 
 
 def _requested_guest(kind: GuestKind, call: Call) -> Guest:
-    return call.node.guests.local(int(call.values["vmid"]), kind)
+    return call.node.guests.guest_on_this_node(int(call.values["vmid"]), kind)
 
 
 def _current_status(kind: GuestKind, call: Call) -> Entry:
     guest = _requested_guest(kind, call)
     config = call.node.guests.config(guest)
-    return current(guest, config, vitals_of(call.node, guest))
+    return current_status_json(guest, config, vitals_of(call.node, guest))
 
 
 def _get_config(kind: GuestKind, call: Call) -> Entry:
@@ -36,17 +36,17 @@ def _get_config(kind: GuestKind, call: Call) -> Entry:
     will use it.
     """
     config = call.node.guests.config(_requested_guest(kind, call))
-    return config.typed(config.with_pending_applied().values) | {"digest": config.digest}
+    return config.to_api_types(config.with_pending_applied().values) | {"digest": config.digest}
 
 
 def _list_pending_changes(kind: GuestKind, call: Call) -> list[Entry]:
     config = call.node.guests.config(_requested_guest(kind, call))
-    values = config.typed(config.values) | {"digest": config.digest}
+    values = config.to_api_types(config.values) | {"digest": config.digest}
     waiting = {key: text for key, text in config.pending.items() if key != "delete"}
     rows: dict[str, Entry] = {k: {"key": k, "value": v} for k, v in values.items()}
-    for key, value in config.typed(waiting).items():
+    for key, value in config.to_api_types(waiting).items():
         rows.setdefault(key, {"key": key})["pending"] = value
-    for key in config.deletions:
+    for key in config.pending_deletions:
         rows.setdefault(key, {"key": key})["delete"] = 1
     return list(rows.values())
 

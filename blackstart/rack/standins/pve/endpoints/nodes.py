@@ -37,14 +37,14 @@ Entry = dict[str, Any]
 
 
 def _node_status(call: Call) -> Entry:
-    stats = call.node.broadcast.heard(call.node.name, "stats") or {}
-    return hoststats.full() | {"cpu": stats.get("node", {}).get("cpu", 0)}
+    stats = call.node.broadcast.published_value(call.node.name, "stats") or {}
+    return hoststats.node_status_stats() | {"cpu": stats.get("node", {}).get("cpu", 0)}
 
 
 def _list_certificates(call: Call) -> list[Entry]:
     """Return the cluster's authority and the node's own certificate, where they exist."""
     layout = call.node.layout
-    files = (layout.authority, layout.certificate(layout.node))
+    files = (layout.ca_certificate_file, layout.certificate(layout.node))
     return [_certificate_json(path) for path in files if path.exists()]
 
 

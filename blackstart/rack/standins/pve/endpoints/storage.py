@@ -14,9 +14,9 @@ _PRIVILEGES = ("Datastore.Audit", "Datastore.AllocateSpace")
 
 def _list_storages(call: Call) -> list[dict[str, Any]]:
     shown = []
-    for section in call.node.storage.declared():
-        enabled = not section.switch("disable")
-        if not call.identity.may(f"/storage/{section.name}", *_PRIVILEGES):
+    for section in call.node.storage.declared_on_this_node():
+        enabled = not section.get_boolean("disable")
+        if not call.identity.has_any_privilege(f"/storage/{section.name}", *_PRIVILEGES):
             continue
         if not enabled and call.values.get("enabled") == "1":
             continue
@@ -24,9 +24,9 @@ def _list_storages(call: Call) -> list[dict[str, Any]]:
         state: dict[str, Any] = {
             "storage": section.name,
             "type": section.kind,
-            "content": ",".join(section.words("content")),
+            "content": ",".join(section.get_list("content")),
             "enabled": int(enabled),
-            "shared": int(section.switch("shared")),
+            "shared": int(section.get_boolean("shared")),
             "active": int(usage is not None),
             "total": usage.total if usage else 0,
             "used": usage.used if usage else 0,
@@ -45,15 +45,19 @@ def _list_volumes(call: Call) -> list[dict[str, Any]]:
 def _may_see(identity: Identity, store: str, volume: Volume) -> bool:
     """Return whether the caller may see a volume (PVE::Storage, check_volume_access)."""
     path, guest = f"/storage/{store}", f"/vms/{volume.vmid}"
-    if identity.may(path, "Datastore.Allocate"):
+    if identity.has_any_privilege(path, "Datastore.Allocate"):
         return True
     if volume.content in ("iso", "vztmpl"):
-        return identity.may(path, *_PRIVILEGES)
+        return identity.has_any_privilege(path, *_PRIVILEGES)
     if volume.vmid is None:
         return False
     if volume.content == "backup":
-        return identity.may(path, "Datastore.AllocateSpace") and identity.may(guest, "VM.Backup")
-    return identity.may(path, "Datastore.Audit") and identity.may(guest, "VM.Config.Disk")
+        return identity.has_any_privilege(
+            path, "Datastore.AllocateSpace"
+        ) and identity.has_any_privilege(guest, "VM.Backup")
+    return identity.has_any_privilege(path, "Datastore.Audit") and identity.has_any_privilege(
+        guest, "VM.Config.Disk"
+    )
 
 
 def _extract_backup_config(call: Call) -> str:
@@ -70,7 +74,7 @@ def _list_storage_definitions(call: Call) -> list[dict[str, Any]]:
     return [
         definition
         for definition in call.node.storage.definitions()
-        if call.identity.may(f"/storage/{definition['storage']}", *_PRIVILEGES)
+        if call.identity.has_any_privilege(f"/storage/{definition['storage']}", *_PRIVILEGES)
     ]
 
 

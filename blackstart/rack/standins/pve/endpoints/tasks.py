@@ -19,7 +19,7 @@ def _list_tasks(call: Call) -> Page:
     if call.values.get("source") == "all":
         rows += [(upid, {}) for upid in tasks.active()]
     rows += [(it.upid, {"endtime": it.ended, "status": it.status}) for it in tasks.finished()]
-    audits = call.identity.may(f"/nodes/{call.node.name}", "Sys.Audit")
+    audits = call.identity.has_any_privilege(f"/nodes/{call.node.name}", "Sys.Audit")
     kept = [
         upid.fields() | {"pid": upid.pid, "pstart": upid.pstart} | ending
         for upid, ending in rows
@@ -33,7 +33,7 @@ def _list_tasks(call: Call) -> Page:
 def _task_status(call: Call) -> dict[str, Any]:
     upid = call.values["upid"]
     if call.identity.subject != parse_upid(upid).user:
-        call.identity.require(f"/nodes/{call.node.name}", "Sys.Audit")
+        call.identity.require_any_privilege(f"/nodes/{call.node.name}", "Sys.Audit")
     return call.node.tasks.status(upid)
 
 

@@ -25,7 +25,7 @@ STATE = Path("/var/lib/pve-cluster")
 
 def main(_arguments: list[str]) -> int:
     """Serve until SIGTERM. Blocks as long as the node's name has only loopback addresses."""
-    layout = Layout.here()
+    layout = Layout.for_this_machine()
     await_address(layout.node)
     configuration = read_configuration(CONFIGURATION)
     if configuration is None:
@@ -33,7 +33,7 @@ def main(_arguments: list[str]) -> int:
         return 1
     config = STATE / "config"
     replica = prepare(layout.node, configuration, STATE, BindMount(config, layout.etc_pve))
-    notify.ready()
+    notify.notify_systemd_ready()
     import_module(".service", __package__).serve(layout, config, configuration, replica)
     return 0
 
@@ -44,7 +44,7 @@ def prepare(node: str, configuration: Configuration, state: Path, mount: BindMou
     (state / "config").mkdir(parents=True, exist_ok=True)
     tree = Tree(state / "config", node, names)
     replica = Replica(tree, state / "versions.json", configuration.node_id(node))
-    replica.begin()
+    replica.load_saved_state()
     # The file from before the boot may say quorate.
     replica.publish_members(membership(node, configuration, NO_QUORUM))
     mount.attach()

@@ -42,7 +42,7 @@ class Credentials:
     authority: Path
     authkey: Path
 
-    def proof(self, node: str) -> str:
+    def membership_hmac(self, node: str) -> str:
         """Return an HMAC that proves that a node knows corosync's key, which only members have."""
         return hmac.new(self.authkey.read_bytes(), node.encode(), "sha256").hexdigest()
 
@@ -66,7 +66,7 @@ class Peers:
         self._heard = heard
         self._changed: list[asyncio.Event] = []
 
-    def wake(self) -> None:
+    def send_changes_now(self) -> None:
         """Send this node's changes to the other nodes now, without waiting for the next round."""
         for changed in self._changed:
             changed.set()
@@ -76,23 +76,23 @@ class Peers:
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         context.load_cert_chain(self._credentials.certificate, self._credentials.key)
         await asyncio.start_server(
-            self._answer, address, port, ssl=context, limit=MAX_MESSAGE_BYTES
+            self._serve_peer, address, port, ssl=context, limit=MAX_MESSAGE_BYTES
         )
 
-    async def call(self, peer: ClusterNode, port: int) -> None:
+    async def keep_peer_in_sync(self, peer: ClusterNode, port: int) -> None:
         """Keep one other node up to date, until cancelled."""
         changed, said = asyncio.Event(), ""
         self._changed.append(changed)
         while True:
             try:
-                await self._tell(peer, port, changed)
+                await self._send_updates(peer, port, changed)
             except _FAILURES as error:
                 if repr(error) != said:  # log it once, not every second while a node is down
                     said = repr(error)
                     print(f"{peer.name}: {said}", flush=True)
             await asyncio.sleep(RETRY_S)
 
-    async def _tell(self, peer: ClusterNode, port: int, changed: asyncio.Event) -> None:
+    async def _send_updates(self, peer: ClusterNode, port: int, changed: asyncio.Event) -> None:
         context = ssl.create_default_context(cafile=str(self._credentials.authority))
         # Like corosync, the cluster file system must work with a wrong clock.
         context.verify_flags |= ssl.VerifyFlags(_NO_CHECK_TIME)
@@ -102,11 +102,11 @@ class Peers:
             )
         node, told = self._credentials.node, dict[str, float]()
         try:
-            await _send(writer, {"node": node, "proof": self._credentials.proof(node)})
+            await _send(writer, {"node": node, "proof": self._credentials.membership_hmac(node)})
             while True:
                 changed.clear()
                 figures = {}
-                for key, (at, value) in self._broadcast.own().items():
+                for key, (at, value) in self._broadcast.local_values().items():
                     if told.get(key) != at:
                         told[key], figures[key] = at, value
                 await _send(writer, {"figures": figures, "versions": self._replica.versions()})
@@ -119,17 +119,19 @@ class Peers:
         finally:
             writer.close()
 
-    async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_peer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             hello = await _receive(reader)
             name = str(hello["node"])
-            if not hmac.compare_digest(self._credentials.proof(name), str(hello["proof"])):
+            if not hmac.compare_digest(
+                self._credentials.membership_hmac(name), str(hello["proof"])
+            ):
                 raise ValueError(f"{name!r} is no member of this cluster")
             while True:
                 told = await _receive(reader, IDLE_TIMEOUT_S)
                 for key, value in told["figures"].items():
                     self._broadcast.receive(name, key, value)
-                missing = self._replica.missing(told["versions"])
+                missing = self._replica.outdated_paths(told["versions"])
                 await _send(writer, {"missing": missing})
                 if missing:
                     self._replica.receive((await _receive(reader))["entries"])

@@ -39,7 +39,7 @@ class Replica:
         self._members: Membership | None = None
         self._members_version = 0
 
-    def begin(self) -> None:
+    def load_saved_state(self) -> None:
         """Load the saved file versions, and bring the directory in line with them.
 
         On the first start there are none, and the directory's content becomes the first version.
@@ -55,7 +55,7 @@ class Replica:
             if present.get(path) != self._current_text(path):
                 self._tree.write(path, self._current_text(path))
 
-    def notice_changes(self, *, settled: bool = True) -> bool:
+    def record_local_changes(self, *, settled: bool = True) -> bool:
         """Record local file changes as new versions, and return whether there were any.
 
         A change counts only when two scans in a row agree, so that a half-written file is never
@@ -76,7 +76,7 @@ class Replica:
         """Return the version of every file, deleted ones too."""
         return {path: entry[:2] for path, entry in self._entries.items()}
 
-    def missing(self, theirs: Mapping[str, tuple[int, int]]) -> list[str]:
+    def outdated_paths(self, theirs: Mapping[str, tuple[int, int]]) -> list[str]:
         """Return the paths for which another node's version (``theirs``) is newer than ours."""
         ours = self.versions()
         return [path for path, it in theirs.items() if tuple(it) > ours.get(path, (0, 0))]
@@ -87,7 +87,7 @@ class Replica:
 
     def receive(self, entries: Mapping[str, Entry]) -> None:
         """Adopt the files of which another node sent a higher version."""
-        newer = {path: Entry(*entries[path]) for path in self.missing(_versions(entries))}
+        newer = {path: Entry(*entries[path]) for path in self.outdated_paths(_versions(entries))}
         # In this order: a process that is killed in between gets them again.
         for path, entry in newer.items():
             if entry.text != self._current_text(path):

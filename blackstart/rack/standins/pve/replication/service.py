@@ -77,8 +77,15 @@ class Service:
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, stop.set)
         setting, port = self._setting, self._setting.listen[1]
-        works = [self._look(), self._listen(), setting.watch_quorum(self.take_quorum)]
-        works += [self._peers.call(it, port) for it in setting.configuration.peers(self._node)]
+        works = [
+            self._poll_local_changes(),
+            self._listen(),
+            setting.watch_quorum(self.apply_quorum_state),
+        ]
+        works += [
+            self._peers.keep_peer_in_sync(it, port)
+            for it in setting.configuration.peers(self._node)
+        ]
         tasks = [asyncio.create_task(work) for work in works]
         stopping = asyncio.create_task(stop.wait())
         done, _ = await asyncio.wait([stopping, *tasks], return_when=asyncio.FIRST_COMPLETED)
@@ -86,14 +93,14 @@ class Service:
             task.cancel()
         await asyncio.gather(stopping, *tasks, return_exceptions=True)
         if self._open:
-            self._replica.notice_changes(settled=False)
+            self._replica.record_local_changes(settled=False)
         for task in done - {stopping}:
             # A task that ended has failed. Raise its error: systemd restarts the service, and until
             # then the configuration stays mounted.
             task.result()
         self._setting.mount.detach()
 
-    def take_quorum(self, state: QuorumState) -> None:
+    def apply_quorum_state(self, state: QuorumState) -> None:
         """Update the members and the mount's writability from corosync's quorum state."""
         if state.quorate and not self._quorum.quorate:
             self._quorate_since = time.monotonic()
@@ -101,11 +108,11 @@ class Service:
         self._quorum = state
         self._update_writability()
 
-    async def _look(self) -> None:
+    async def _poll_local_changes(self) -> None:
         while True:
             self._update_writability()
-            if self._open and self._quorum.quorate and self._replica.notice_changes():
-                self._peers.wake()
+            if self._open and self._quorum.quorate and self._replica.record_local_changes():
+                self._peers.send_changes_now()
             await asyncio.sleep(self._setting.look_s)
 
     async def _listen(self) -> None:
@@ -154,7 +161,7 @@ async def watch_quorum(
             except TimeoutError:
                 continue
             finally:
-                await _end(process)
+                await _terminate_process(process)
         except OSError as error:
             print(f"{command[0]}: {error.strerror}", flush=True)
         report(NO_QUORUM)
@@ -172,7 +179,7 @@ async def _report_tables(
             text = ""
 
 
-async def _end(process: asyncio.subprocess.Process) -> None:
+async def _terminate_process(process: asyncio.subprocess.Process) -> None:
     with contextlib.suppress(ProcessLookupError):
         process.kill()
     try:
