@@ -126,15 +126,10 @@ def take_twin_options(given: dict[str, Any], *, upgrade: bool = False) -> TwinOp
         if stray := next((name for name, value in values.items() if value), None):
             raise UsageError(f"--{stray.replace('_', '-')} needs a twin; add --twin")
         return None
-    size = re.fullmatch(
-        r"([1-9]\d{0,6}) ?([MG])(i?B)?", values["twin_limit"] or "4G", re.IGNORECASE
-    )
-    if size is None:
-        raise UsageError(f"--twin-limit {values['twin_limit']!r}: write a size such as 800M or 8G")
-    kept = Path(values["twin_cache"]).expanduser() if values["twin_cache"] else None
-    if kept is not None and kept.exists() and not kept.is_dir():
-        raise UsageError(f"--twin-cache {kept}: this is a file; name a directory")
-    limit = int(size[1]) << (20 if size[2] in "Mm" else 30)
+    from blackstart.twin.resources import parse_limit
+    from blackstart.twin.stored import cache_directory
+
+    limit, kept = parse_limit(values["twin_limit"]), cache_directory(values["twin_cache"])
     return TwinOptions(values["shell"], limit, kept, upgrade, release or "")
 
 
@@ -222,7 +217,7 @@ def _settings(options: TwinOptions, inventory: Inventory, display: _Progress) ->
         display.echo(f"twin      {qemu}; the host's disks are only read")
         return qemu
 
-    def visit(trial: Trial) -> None:
+    def open_shell(trial: Trial) -> None:
         with display.suspended():
             shell.visit(trial, display.echo)
 
@@ -238,7 +233,7 @@ def _settings(options: TwinOptions, inventory: Inventory, display: _Progress) ->
         limit=options.limit,
         keep_blocks=options.cache,
         passphrase=display.ask_passphrase,
-        visit=visit if options.shell else None,
+        visit=open_shell if options.shell else None,
     )
 
 

@@ -41,11 +41,14 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.reasons import Reason
 from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.pace import paced
 from blackstart.safety.deadman import Renewal
 from blackstart.safety.open_faults import PLANNED
 from blackstart.safety.terms import Note, NoteKind, Terms
 
 NOTE = "scenario.note"
+TWIN_GRACE_S = paced(90.0)
+"""Added to each budget on twins, so that a tight objective does not fail a slow copy."""
 
 
 class Run:
@@ -374,8 +377,8 @@ class Run:
         plan, clock = self._plan, self._clock
         counted_from = self._began_at + (self._withheld_s or 0.0)
         left = self._terms.budget_s - (clock.monotonic() - counted_from)
-        if self._site.twin:  # a twin may boot slowly, so each subject's budget begins only now
-            counted_from = clock.monotonic()
+        if self._site.twin:  # its boot has ended, however long that took
+            counted_from = clock.monotonic() + TWIN_GRACE_S
 
         def report_progress(text: str) -> None:
             self._log.write("recover.progress", text=str(text))

@@ -205,7 +205,7 @@ class RackBench:
         """Run a step in root's shell. Raises ``Unproven``."""
         self._run_on_host(step.host, step.run, step.timeout)
 
-    def wait_for_health_problems(self, bound_s: float) -> str:
+    def wait_until_healthy(self, bound_s: float) -> str:
         """Poll the machines' health checks until they pass or time runs out; return what still
         fails.
         """

@@ -44,7 +44,7 @@ class Bench(Protocol):
     def run(self, step: Step) -> None:
         """Run a step to its end."""
 
-    def wait_for_health_problems(self, bound_s: float) -> str:
+    def wait_until_healthy(self, bound_s: float) -> str:
         """Wait up to ``bound_s`` seconds for a healthy site, and return the problems
         that remain.
         """
@@ -85,7 +85,7 @@ class Replay:
         self.bench.reset()
         if self.records.load_baseline() is None:
             self.say("healthy: verify")
-            ill = self.bench.wait_for_health_problems(WELL_S)
+            ill = self.bench.wait_until_healthy(WELL_S)
             if ill:
                 raise Unproven(f"the rack is unhealthy, so no drift was applied: {ill}")
             seen = self._verify_with_retry(None, {})
@@ -190,7 +190,7 @@ class Replay:
                 taken.trouble.append(f"fix: {error}")
 
     def _record_health(self, taken: _PartialResult, when: str) -> None:
-        ill = self.bench.wait_for_health_problems(WELL_S)
+        ill = self.bench.wait_until_healthy(WELL_S)
         if ill:
             taken.trouble.append(f"the site is unhealthy {when}: {ill}")
 

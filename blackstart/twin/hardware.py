@@ -85,8 +85,8 @@ def devices(host: Host, boot_order: Sequence[int]) -> Devices:
     layout.device(f"VGA,{layout.free_slot()}")
     layout.device(f"virtio-rng-pci,{layout.free_slot()}")
     for index, disk in enumerate(host.disks):
-        # OVMF would put a boot index before the host's own boot entries.
-        boot = f",bootindex={boot_order.index(index)}" if host.efi is None else ""
+        # OVMF would put a boot index before the host's own boot entries. Index 0 is for -kernel.
+        boot = f",bootindex={boot_order.index(index) + 1}" if host.efi is None else ""
         layout.add_disk(disk, f"drive=disk{index}{boot}")
     layout.result.arguments += _smbios(host)
     if host.selects_nics_by_driver:

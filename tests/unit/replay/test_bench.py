@@ -117,11 +117,9 @@ def test_what_is_not_well_is_told_by_machine(
     rack: RackBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(bench, "PAUSE_S", 0.01)
-    assert rack.wait_for_health_problems(5.0) == ""
+    assert rack.wait_until_healthy(5.0) == ""
     rack.checkout.joinpath("ready").write_text("web: no answer over HTTP")
-    assert rack.wait_for_health_problems(0.0).startswith(
-        "pve1: web: no answer over HTTP; pve2: web: "
-    )
+    assert rack.wait_until_healthy(0.0).startswith("pve1: web: no answer over HTTP; pve2: web: ")
 
 
 def test_verify_is_called_for_the_act(rack: RackBench) -> None:

@@ -49,7 +49,7 @@ class Rack:
     def run(self, step: Step) -> None:
         self._did(step.run)
 
-    def wait_for_health_problems(self, bound_s: float) -> str:
+    def wait_until_healthy(self, bound_s: float) -> str:
         self._did("well")
         return self.unwell
 
