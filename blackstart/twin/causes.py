@@ -69,6 +69,7 @@ _HARDWARE_HELPERS = re.compile(
     r"|rpi-[\w@-]+|hciuart|bthelper@\w+|raspi-config|armbian-[\w-]+|serial-getty@\w+"
     r"|systemd-(backlight@.*|rfkill|pcr\w+|tpm2\S*|boot-random-seed))\.(service|socket)"
 )
+_UPS_DRIVERS = re.compile(r"(nut-driver(@.+)?|apcupsd)\.service")
 _ERROR = re.compile(
     r"error|fail|fatal|emerg|cannot|can't|could not|couldn't|unable|denied|invalid|no such"
     r"|not found|bad |unknown|refus|in use|no space|cycle|exception|missing|timed out|not exist"
@@ -169,6 +170,7 @@ class Examiner:
             (remote and re.search(rf"({'|'.join(remote)})(?![\w.-])", text), NO_NAS),
             (_NEEDS_NETWORK.search("\n".join(log)), NO_NETWORK),
             (skipped or _NEEDS_HARDWARE.search(errors), NO_HARDWARE),
+            (_UPS_DRIVERS.fullmatch(loss.unit), Lack("the twin has no UPS")),
             (self.machine.plan.kernel and _NEEDS_KERNEL.search("\n".join(log)), OTHER_KERNEL),
             (_OTHER_DISK_NAME.search(errors), Lack("this disk has another name in the twin")),
             (_DAMAGED_DATA.search(errors) and self.machine.cache.changed(), TORN),

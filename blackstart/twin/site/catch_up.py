@@ -96,6 +96,8 @@ class CatchUp:
                 (name, _, _), loss = next(iter(losses.items()))
                 more = f" (and {len(losses) - 1} more)" * (len(losses) > 1)
                 self._report(f"waiting for {name}: {loss.text}{more}")
+            if all(self._cannot_run_in_twin(key[0], loss) for key, loss in losses.items()):
+                break
             self._missing_since = {key: self._missing_since.get(key, now) for key in losses}
             busy = self._start_missing(losses) or any(it.pending for it in losses.values())
             if busy or earlier != losses.keys():
@@ -207,6 +209,11 @@ class CatchUp:
         found = (self._without_false_lack(name, loss) for loss in explained)
         found = (self._with_name_dependency(name, loss) for loss in found)
         return [replace(it, lack=it.lack or SLOW) if it.pending else it for it in found]
+
+    def _cannot_run_in_twin(self, name: str, loss: Loss) -> bool:
+        """Report whether a unit has failed for lack of hardware, so that waiting cannot help."""
+        lack = self._explain(name, [loss])[0].lack if loss.final else None
+        return lack is not None and not lack.transient and lack is not NO_NETWORK
 
     def _with_name_dependency(self, name: str, loss: Loss) -> Loss:
         """Add to the cause of a lost mount that it needs DNS, which its log rarely says."""

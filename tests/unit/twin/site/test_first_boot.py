@@ -197,6 +197,15 @@ def test_the_timer_that_a_snapshot_has_copied_is_removed_from_the_twin(booted):
     assert "blackstart-deadman-twin-0a1b.timer" in removals[0][1]
 
 
+def test_the_driver_of_a_ups_is_unproven_and_not_restarted(booted):
+    unit = "nut-driver@ups.service"
+    booted.broken["hv"] = states.snapshot({**states.UNITS, unit: states.FAILED}, mounts=home.MEDIA)
+    real = states.snapshot({**states.UNITS, unit: states.RUNNING}, mounts=home.MEDIA)
+    assert booted.drill(with_hv(real)) == (True, Unproven.exit_code)
+    assert "the twin has no UPS" in booted.output
+    assert not [it for _, it in booted.commands if "systemctl start" in it]
+
+
 def test_an_accepted_loss_does_not_stop_the_drills(booted):
     booted.broken["hv"] = states.snapshot()
     assert booted.drill(home.plan(accepting("twin_has_mounts", "hv"))) == (True, 0)
