@@ -94,8 +94,9 @@ class TwinSession:
             return True
         if not due:
             return None
+        display.print("disks", "fetching the blocks that earlier runs needed")
         try:
-            with display.showing_status("fetching the disk blocks of the last run"):
+            with display.showing_status("reading the disks"):
                 is_ready = self._boot(display, self._descriptors)
         except BlackstartError as error:
             self._unproven.append(f"no drill ran, because the twins did not start: {error}")
@@ -176,6 +177,7 @@ class TwinSession:
             if self._twins is not None and session.exitstatus != pytest.ExitCode.INTERRUPTED:
                 self._twins.check_machines()
                 broken = self._twins.broken
+                display.print("", "")
                 for line in self._twins.describe_disks():
                     display.print("disks", line)
         self._unproven += (

@@ -131,8 +131,9 @@ def running_twins(plan: SitePlan, descriptors: Mapping[str, int]) -> Iterator[Tw
         for name, host in plan.survey.hosts.items():
             reader = relayed_reader(enter(socket.socket(fileno=descriptors[name])), host.disks)
             caches[name] = enter(closing(BlockCache(reader, host.disks, plan.options.limit)))
-        with ThreadPoolExecutor(len(caches)) as pool:
-            list(pool.map(lambda name: _prefetch(plan, name, caches[name]), caches))
+        pool = ThreadPoolExecutor(len(caches))
+        stack.callback(pool.shutdown, wait=False)  # after an interrupt, closing the caches ends it
+        list(pool.map(lambda name: _prefetch(plan, name, caches[name]), caches))
         for name, cache in caches.items():
             stack.callback(_store, plan, name, cache)
         taps = enter(uplink.attached(plan.layout))
