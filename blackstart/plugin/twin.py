@@ -25,7 +25,7 @@ EXCLUDED = {
     "simulated": "a drill runs either on twins or on an in-memory model",
     "unattended": "a drill on twins cannot replace a scheduled drill, and sends no notification",
     "arm": "the real site is only read, so it needs no arming",
-    "findings": "checks read the real hosts; use blackstart verify --twin",
+    "findings": "checks read the real hosts, and verify has its own --twin",
     "engine": "Dask workers can read only real sites",
     "rehearsal": "twins cannot reach your backups",
     "here": "a twin is read over ssh",

@@ -26,7 +26,7 @@ from blackstart.twin.site.running import Twins, running_twins
 from blackstart.twin.site.sandbox import SCRATCH
 from blackstart.wiring import Purpose, connect
 
-NO_CHECK = "checks read the real hosts; to boot a twin for them, use blackstart verify --twin"
+NO_CHECK = "checks read the real hosts, so they do not run in drills on twins"
 NOT_UP = "no drill ran, because the twins do not come up as the site runs"
 PLANNED = "this is only a plan, so no twin was booted"
 

@@ -116,7 +116,7 @@ class CatchUp:
                     self._mask(name, loss)
         for name, original in self._originals.items():
             if comparison.has_systemd(original.snapshot):
-                self._run(name, "systemctl reset-failed")
+                self._run(name, "systemctl reset-failed '*'")
         return result
 
     def _disarm_copied_timers(self) -> None:
