@@ -1,9 +1,13 @@
+# shellcheck shell=sh
+# Runs on the real host and only reads: lists the storage that can be snapshotted.
+
 #: starts
 grep -H . /sys/class/block/*/start
 
 #: pools
 command -v zpool >/dev/null && [ -d /sys/module/zfs ] || exit 0
 for pool in $(zpool list -H -o name); do
+    # shellcheck disable=SC2046  # word splitting joins the lines
     echo "pool $pool" $(zpool get -Hp -o value \
         health,capacity,readonly,checkpoint,feature@zpool_checkpoint "$pool")
     zpool list -vHPL -o name "$pool" | awk '$1 ~ /^\// { print "member", $1 }'

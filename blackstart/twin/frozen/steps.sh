@@ -1,3 +1,6 @@
+# shellcheck shell=sh
+# Runs on the real host, as root: creates, checks and removes the snapshot that a twin boots from.
+
 #: prologue
 export LC_ALL=C TZ=UTC LVM_SUPPRESS_FD_WARNINGS=1 PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
 
@@ -15,7 +18,7 @@ volume=@GROUP@/@NAME@
 lvs "$volume" >/dev/null 2>&1 || exit 0
 # After a lost connection, our disk reader still has the device open.
 if device=$(readlink -e "/dev/$volume"); then
-    for reader in $(grep -ls 'blackstart-reade[r]' /proc/[0-9]*/cmdline | cut -d/ -f3); do
+    grep -ls 'blackstart-reade[r]' /proc/[0-9]*/cmdline | cut -d/ -f3 | while read -r reader; do
         if readlink "/proc/$reader"/fd/* | grep -qxF "$device"; then kill "$reader"; fi
     done
 fi
@@ -57,6 +60,7 @@ snapshots=$(zfs list -H -o name -t snapshot -d 1 @POOL@) || exit
 
 #: zfs_status
 state=$(zpool list -Hp -o health,capacity @POOL@) || exit
+# shellcheck disable=SC2086  # two fields
 set -- $state
 [ "$1" = ONLINE ] || { echo "the pool is $1" >&2; exit 1; }
 [ "$2" -lt @FULL@ ] || { echo "the pool is $2% full" >&2; exit 1; }
@@ -97,5 +101,6 @@ rmdir "$directory" && sync -f "${directory%/*}/"
 # A balance moves the blocks of a snapshot, which gives it a new generation.
 for snapshot in @DIRECTORY@/[0-9]*; do
     shown=$(btrfs subvolume show "$snapshot") || exit
+    # shellcheck disable=SC2046  # word splitting joins the lines
     echo "${snapshot##*/}" $(echo "$shown" | awk '/^\t(Subvolume ID|Generation):/ { print $NF }')
 done
