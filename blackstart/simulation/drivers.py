@@ -193,8 +193,9 @@ class SimulatedProbes:
 
     def _sample_all(self) -> None:
         now = self.world.clock.monotonic()
+        good, failed = Sample(at=now, ok=True), Sample(at=now, ok=False)
         for name, samples in self._samples.items():
-            samples.append(Sample(at=now, ok=self.world.probe_succeeds(name)))
+            samples.append(good if self.world.probe_succeeds(name) else failed)
             since = self._held_since.get(name)
             self._held_since[name] = (now if since is None else since) if samples[-1].ok else None
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any
 
 from blackstart.collect.host.ups import read_power
@@ -126,6 +127,10 @@ class Lessened:
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
             raise AttributeError(name)
+        return getattr(self._forecast, name)
+
+    @cached_property
+    def _forecast(self) -> Any:
         setup = self.home.setup()
         known = {
             key: fact if (fact := self.numbers.get(key)) and fact.known else UNREAD
@@ -134,7 +139,7 @@ class Lessened:
         pve1 = setup.machines["pve1"].model_copy(update={"stop_s": known.pop("stop_s")})
         ups = setup.supplies["rack"].model_copy(update=known)
         changes = {"supplies": {"rack": ups}, "machines": {**setup.machines, "pve1": pve1}}
-        return getattr(forecast(setup.model_copy(update=changes)), name)
+        return forecast(setup.model_copy(update=changes))
 
 
 def given(home: Home) -> dict[str, Any]:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, lru_cache
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -142,17 +143,25 @@ def read_directory(directory: Path) -> Recorded:
     return Recorded(
         directory=directory,
         journal=journal,
-        series=_load_json_file(directory / SAMPLES, _SERIES, unreadable) or (),
-        facts_before=_load_json_file(directory / FACTS_BEFORE, TypeAdapter(SiteFacts), unreadable),
+        series=_load_json_file(directory / SAMPLES, _parse_series, unreadable) or (),
+        facts_before=_load_json_file(
+            directory / FACTS_BEFORE, SiteFacts.model_validate_json, unreadable
+        ),
         unreadable=tuple(unreadable),
     )
 
 
-def _load_json_file(path: Path, kind: TypeAdapter[T], unreadable: list[str]) -> T | None:
+@lru_cache(maxsize=1)
+def _parse_series(content: bytes) -> tuple[Series, ...]:
+    """Parse ``samples.json``. Cached, because every report of a drill reads the same large file."""
+    return _SERIES.validate_json(content)
+
+
+def _load_json_file(path: Path, parse: Callable[[bytes], T], unreadable: list[str]) -> T | None:
     if not path.exists():
         return None
     try:
-        return kind.validate_json(path.read_bytes())
+        return parse(path.read_bytes())
     except ValidationError:
         unreadable.append(path.name)
         return None
