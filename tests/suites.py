@@ -15,6 +15,9 @@ ROOT = Path(__file__).parents[1]
 INTEGRATION = (
     # systemd, Docker, libvirt and Incus. These take longest, so they start first.
     "tests/machine",
+    # Whole runs of drills, each in a process of its own
+    "tests/simulation/test_any_site.py",
+    "tests/simulation/test_ten_drills.py",
     # A browser, and Allure on Node.js
     "tests/unit/reports/test_browser.py",
     "tests/unit/reports/test_report.py::test_report_of_drills_alone",
@@ -61,6 +64,8 @@ INTEGRATION = (
     "tests/unit/replay/test_broken_off.py",
     "tests/unit/test_children.py",
     "tests/unit/test_extras.py",
+    "tests/unit/test_pace.py::test_the_bounds_of_a_process_follow_the_computer",
+    "tests/simulation/test_simulated_drills.py::test_it_asks_no_host_reads_no_secret_and_writes_only_reports",
 )
 """Directories, files, and single functions or classes, relative to the repository's root."""
 
