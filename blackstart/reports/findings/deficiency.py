@@ -16,6 +16,7 @@ from blackstart.model.applicability import not_applicable_reasons
 from blackstart.model.finding import Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
+from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.earlier import fault_took_effect
 from blackstart.reports.drill.summary import Summary, stored_summary
@@ -26,7 +27,7 @@ VERIFY = "verify"
 """The ``source`` of findings from ``blackstart verify``; a drill's findings have its scenario."""
 ON_TWINS = " on twins"
 """The suffix of the ``source`` of a twin drill's findings, so that twins never close a real one."""
-TOLD_WHEN_WRONG = frozenset({"reverted", "acceptance_has_not_expired", "declaration_is_needed"})
+TOLD_WHEN_WRONG = frozenset({*Reason, "acceptance_has_not_expired", "declaration_is_needed"})
 """Checks that a run reports only when they fail, so a complete run without them closes them."""
 Key = tuple[str, str, str]
 """Identifies a finding by source, check and target; its wording may change."""
