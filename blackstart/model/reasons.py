@@ -68,6 +68,11 @@ class Reason(StrEnum):
         "fail",
         "The console shows an emergency shell, a boot loader prompt or a kernel panic.",
     )
+    FIRST_BOOT = (
+        "first-boot",
+        "fail",
+        "With `--twin`: the twins booted twice without reaching the state of the real site.",
+    )
     NOT_OFF = ("shutdown", "fail", "A node did not power off in time after its shutdown.")
     NOT_HEALED = ("healed", "fail", "The process that the fault killed did not restart in time.")
     NOT_REVERTED = (

@@ -6,12 +6,13 @@ from collections.abc import Generator, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 
 import pytest
 
 from blackstart.access import ssh_targets
 from blackstart.drivers.base import Site
-from blackstart.errors import BlackstartError, Unproven
+from blackstart.errors import BlackstartError, JournalError, Unproven
 from blackstart.model.pacing import scale_for_slow_hosts
 from blackstart.model.subjects import hosts_with_login
 from blackstart.pace import SLOWNESS
@@ -22,6 +23,7 @@ from blackstart.twin.loss import Loss
 from blackstart.twin.site.catch_up import FirstBoot, is_accepted
 from blackstart.twin.site.first_boot import boot_site
 from blackstart.twin.site.plan import SitePlan
+from blackstart.twin.site.record import record_failed_boot
 from blackstart.twin.site.running import Twins, running_twins
 from blackstart.twin.site.sandbox import SCRATCH
 from blackstart.wiring import Purpose, connect
@@ -46,7 +48,8 @@ class TwinSession:
         self._stack, self._watching = ExitStack(), ExitStack()
         self._twins: Twins | None = None
         self._site: Site | None = None
-        self._failed = self._is_spoilt = False
+        self._is_spoilt = False
+        self._failures: list[tuple[str, Loss]] = []
         self._unproven: list[str] = []
         self._left_out = list(plan.left_out())
 
@@ -127,10 +130,10 @@ class TwinSession:
             display.print("FAIL", f"after a cold start of the twins, {_describe(name, loss)}")
             if loss.fix:
                 display.print("fix", loss.fix)
-        self._failed = bool(result.failures)
-        if self._failed or not result.is_usable:
+        self._failures = result.failures
+        if self._failures or not result.is_usable:
             display.print("result", NOT_UP)
-            self._unproven += [NOT_UP] * (not self._failed and not self._unproven)
+            self._unproven += [NOT_UP] * (not self._failures and not self._unproven)
             return False
         return True
 
@@ -186,10 +189,21 @@ class TwinSession:
         )
         for line in self._unproven:
             display.print("UNPROVEN", line)
-        if self._failed and not broken:
+        if self._failures and not broken:
             session.exitstatus = BlackstartError.exit_code
+            self._record_failures(display, session.config.rootpath / session.config.option.drills)
         elif broken or (self._unproven and session.exitstatus == pytest.ExitCode.OK):
             session.exitstatus = Unproven.exit_code
+
+    def _record_failures(self, display: Display, drills: Path) -> None:
+        problems = [
+            (name, _describe(name, loss) + (f"; fix: {loss.fix}" if loss.fix else ""))
+            for name, loss in self._failures
+        ]
+        try:
+            record_failed_boot(drills, self.plan.real, problems, self.environment)
+        except (JournalError, OSError) as error:
+            display.print("warning", f"the result could not be saved: {error}")
 
     def pytest_unconfigure(self) -> None:
         """Stop the twins, if the session did not get to its end."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -11,6 +12,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
+from blackstart import cold_start
 from blackstart.cli.evidence import evidence
 from blackstart.cli.schedule import schedule
 from blackstart.errors import Unproven
@@ -37,6 +39,7 @@ from blackstart.reports.history.table import history_as_json
 from blackstart.simulation.clock import EPOCH
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
+from blackstart.twin.site.record import record_failed_boot
 
 from .drilling import Harness
 from .families import promises, shared_site
@@ -56,7 +59,14 @@ def in_empty_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def drill(day: int, lies: Lies | None = None, *, twin: bool = True, into: Path = TWINS) -> Path:
+def drill(
+    day: int,
+    lies: Lies | None = None,
+    *,
+    twin: bool = True,
+    into: Path = TWINS,
+    asserted: bool = True,
+) -> Path:
     """Reboot a1 on the given day, and return the drill's directory."""
     world = World(SITE, lies)
     world.reset_to_initial_state(EPOCH + day * 86400)
@@ -66,6 +76,7 @@ def drill(day: int, lies: Lies | None = None, *, twin: bool = True, into: Path =
     try:
         with made.fault(reboot("a1")):
             made.recovers(*promises(harness.site, reboot("a1")))
+            assert asserted
     except AssertionError:
         assert lies is not None
     write_files(made.terms.directory, pictures=False)
@@ -200,6 +211,40 @@ def test_a_failure_on_twins_is_shown_until_the_scenario_passes_anywhere(twin: bo
     assert not fixed.book.open_findings
     assert "fail" not in [it.verdict for it in (*fixed.problems, *fixed.hosts)]
     assert home_assistant()["blackstart/lab/state"]["problem"] == "OFF"
+
+
+def test_a_failed_first_boot_is_shown_until_a_cold_start_passes() -> None:
+    record_failed_boot(TWINS, SITE, [("box", "box: it has no address")], {})
+    (directory,) = TWINS.iterdir()
+    failed, node = status(), SITE.guests["box"].node
+    assert failed.headline.text == "Cold start of lab failed on twins"
+    assert [it.name for it in failed.hosts if it.verdict == "fail"] == [node]
+    assert [(it.claim, it.target) for it in failed.book.open_findings] == [("first-boot", node)]
+    report = overview.page(load_report_contents(Path("none"), TWINS), overview.Allure(), NOW)
+    for html in (render_page([SITE], REAL), report):
+        assert "box: it has no address" in html
+    write_files(directory)
+    write_result(directory, Path("results"))
+    assert packing.verify_pack(packing.pack(directory, made_at="", made_by="")).chain == ()
+
+    world = World(SITE)
+    world.reset_to_initial_state(time.time() + 60)
+    harness, fault = Harness(Path.cwd(), world, twins_of(world)), cold_start("lab")
+    made, drills = harness.drill("test_cold_start[lab]", budget_s=1200), Path.cwd() / TWINS
+    made.terms = replace(made.terms, drills=drills, directory=drills / "later")
+    with made.fault(fault):
+        made.recovers(*promises(harness.site, fault))
+    fixed = status()
+    assert not fixed.book.open_findings
+    assert "fail" not in [it.verdict for it in (*fixed.problems, *fixed.hosts)]
+
+
+@pytest.mark.parametrize("twin", [True, False])
+def test_a_failed_assertion_is_a_finding_until_the_scenario_passes(twin: bool) -> None:
+    drill(1, Lies(), twin=twin, asserted=False)
+    assert [it.claim for it in status().book.open_findings] == ["scenario"]
+    drill(2, twin=twin)
+    assert not status().book.open_findings
 
 
 def test_a_pass_on_twins_does_not_clear_a_real_failure() -> None:

@@ -17,6 +17,7 @@ from blackstart.forecast.scoring import summarise_accuracy
 from blackstart.model.fault_table import kind_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
+from blackstart.model.reasons import Reason
 from blackstart.model.subjects import subject
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.earlier import is_effective_real_drill, recovery_times_of
@@ -352,12 +353,12 @@ def _attempt_from_summary(summary: Summary, directory: Path, inventory: Inventor
 
 
 def _was_injected_into(node: str, summary: Summary) -> bool:
-    """Return whether a drill's fault was injected into this node.
+    """Return whether a drill's fault was injected into this node, or its twin failed to start.
 
     A site-wide fault counts only if the node was probed, since it may have been added later.
     """
     if summary.marks.injected_at is None:
-        return False
+        return any((it.name, it.target) == (Reason.FIRST_BOOT, node) for it in summary.invariants)
     if node in summary.targets:
         return True
     probed = {probe.subject for probe in summary.probes}

@@ -12,4 +12,5 @@ The *drill process* is pytest in a ``sandbox`` without the real network:
 - ``running`` starts the twins on a ``switch``, with this computer attached by ``uplink``.
   ``substitutes`` answer for a router's DHCP and DNS, and ``power`` replaces BMCs and plugs.
 - ``first_boot`` follows their boot, and ``catch_up`` brings them to the state of the real site.
+  If that fails, ``record`` stores the result.
 """

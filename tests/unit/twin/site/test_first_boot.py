@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from blackstart.directories import TWIN_DRILLS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unproven, Unreachable
 from blackstart.loader.inventory import parse
@@ -14,6 +15,7 @@ from blackstart.model.inventory import Acceptance
 from blackstart.model.observed import Observed
 from blackstart.plugin import twin_session
 from blackstart.plugin.display import DISPLAY
+from blackstart.reports.drill.twin_drills import read_twin_drills
 from blackstart.safety.deadman import DeadMen
 from blackstart.twin import snapshot
 from blackstart.twin.causes import SLOW
@@ -31,8 +33,8 @@ SMARTD = {**states.UNITS, "smartd.service": states.RUNNING}
 class Booted:
     """Twins that run what the real site does, except for ``broken``, until a command ``fixes``."""
 
-    def __init__(self, monkeypatch):
-        self.monkeypatch = monkeypatch
+    def __init__(self, monkeypatch, root):
+        self.monkeypatch, self.root = monkeypatch, root
         self.broken, self.fixes, self.commands, self.lines = {}, {}, [], []
         self.addresses = {name: str(it.address) for name, it in home.HOME.guests.items()}
         self.kernel_log, self.changed_blocks, self.stuck = "", [], []
@@ -99,9 +101,8 @@ class Booted:
         display = SimpleNamespace(
             print=self.print, set_status=lambda *_, **__: None, showing_status=nullcontext
         )
-        config = SimpleNamespace(
-            stash={DISPLAY: display}, option=SimpleNamespace(collectonly=False)
-        )
+        option = SimpleNamespace(collectonly=False, drills=str(TWIN_DRILLS))
+        config = SimpleNamespace(stash={DISPLAY: display}, option=option, rootpath=self.root)
         item = SimpleNamespace(get_closest_marker=lambda _: None, config=config)
         run = SimpleNamespace(config=config, items=[item], testsfailed=0, exitstatus=0)
         if drilled := session.pytest_runtestloop(run) is None:
@@ -118,8 +119,8 @@ class Booted:
 
 
 @pytest.fixture
-def booted(monkeypatch):
-    return Booted(monkeypatch)
+def booted(monkeypatch, tmp_path):
+    return Booted(monkeypatch, tmp_path)
 
 
 def with_hv(state, **options):
@@ -171,6 +172,17 @@ def test_a_twin_without_a_login_stops_the_drills(booted, lack, code):
     booted.stuck = [("nas", Loss(BOOTS, "no login", "the kernel panics", lack=lack))]
     assert booted.drill(home.plan()) == (False, code)
     assert "nas: the kernel panics" in booted.output
+    recorded = read_twin_drills(booted.root / "reports/drills", home.HOME.site)
+    assert [it.reason for _, it in recorded] == (
+        [] if lack else ["first-boot [nas]: nas: the kernel panics"]
+    )
+
+
+def test_a_failure_that_cannot_be_saved_is_still_a_failure(booted):
+    (booted.root / "reports").write_text("not a directory")
+    booted.stuck = [("nas", Loss(BOOTS, "no login", "the kernel panics"))]
+    assert booted.drill(home.plan()) == (False, 1)
+    assert "warning the result could not be saved" in booted.output
 
 
 def test_only_a_drill_that_ran_and_did_not_pass_is_followed_by_new_twins(booted):
