@@ -9,6 +9,7 @@ import shutil
 import signal
 import sys
 import tempfile
+import zlib
 from collections.abc import Generator, Iterator, Sequence
 from pathlib import Path
 
@@ -105,9 +106,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         items[:] = [it for it in items if suites.is_integration(it.nodeid) == wanted]
         config.hook.pytest_deselected(items=others)
 
-    def place(item: pytest.Item) -> tuple[bool, bool]:
+    def place(item: pytest.Item) -> tuple[bool, bool, int]:
         file = item.nodeid.partition("::")[0]
-        return file.startswith("tests/unit/"), file not in LONG
+        is_unit = file.startswith("tests/unit/")
+        # Mix the directories, so that the workers do not all wait for timeouts at once.
+        return is_unit, file not in LONG, zlib.crc32(file.encode()) if is_unit else 0
 
     items.sort(key=place)
 

@@ -1,7 +1,7 @@
 """The split between the fast tests (``tox -e test``) and ``tox -e integration``.
 
 An integration test starts a real server, systemd, QEMU, a browser, Allure or a package installer,
-or needs the whole program in a new Python process.
+needs the whole program in a new Python process, or is an exhaustive sweep.
 Every test that is not listed here is a fast one, so none can be left out of both suites.
 """
 
@@ -15,9 +15,14 @@ ROOT = Path(__file__).parents[1]
 INTEGRATION = (
     # systemd, Docker, libvirt and Incus. These take longest, so they start first.
     "tests/machine",
-    # Whole runs of drills, each in a process of its own
+    # Whole runs of drills or checks, each in a process of its own
     "tests/simulation/test_any_site.py",
     "tests/simulation/test_ten_drills.py",
+    "tests/unit/test_stored.py::test_released_checks_and_scenarios_are_collected",
+    "tests/unit/test_stored.py::test_released_checks_judge_a_site",
+    "tests/unit/test_stored.py::test_released_scenarios_pass_in_the_simulation",
+    # Every drill, killed at each of its steps
+    "tests/simulation/test_kill_sweep.py",
     # A browser, and Allure on Node.js
     "tests/unit/reports/test_browser.py",
     "tests/unit/reports/test_report.py::test_report_of_drills_alone",
