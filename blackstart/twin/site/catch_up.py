@@ -26,7 +26,17 @@ from blackstart.pace import paced
 from blackstart.twin import comparison, snapshot
 from blackstart.twin.causes import NO_NETWORK, SLOW, Examiner
 from blackstart.twin.frozen import CONSENT as SNAPSHOTS
-from blackstart.twin.loss import COMPLETE, CONTAINERS, LOGIN, MOUNTS, NETWORK, PORTS, UNITS, Loss
+from blackstart.twin.loss import (
+    COMPLETE,
+    CONTAINERS,
+    LOGIN,
+    MOUNTS,
+    NETWORK,
+    PORTS,
+    UNITS,
+    Lack,
+    Loss,
+)
 from blackstart.twin.site.running import Twins
 from blackstart.twin.site.selection import node_of
 
@@ -39,6 +49,7 @@ PATIENCE_S = paced(5.0)
 GIVE_UP_S = paced(20.0)
 """How long nothing may change before what is still missing is reported."""
 MOST_ATTEMPTS = 3
+NOT_LISTED = Lack("the guests of host and twin could not be compared", transient=True)
 _CHECKS = (UNITS, PORTS, CONTAINERS, MOUNTS)
 """What is compared on every machine. A node's addresses and routes are compared, too."""
 Key = tuple[str, str, str]
@@ -83,6 +94,9 @@ class CatchUp:
         self._missing_since: dict[Key, float] = {}
         self._attempts: Counter[Key] = Counter()
         self._started: dict[Key, Loss] = {}
+        self._matching: set[str] = set()
+        self._examined: set[Key] = set()
+        self._hopeless: dict[Key, Loss] = {}
 
     def run(self) -> FirstBoot:
         """Return once the twins run everything, or nothing more can be started."""
@@ -90,14 +104,12 @@ class CatchUp:
         budgets = [it.budget for it in self._site.inventory.guests.values()]
         deadline = time.monotonic() + max(LEAST_BOOT_S, *budgets, 0)
         changed_at, earlier = time.monotonic(), None
-        while (losses := self._compare()) and not self._twins.broken:
+        while (losses := self._without_hopeless(self._compare())) and not self._twins.broken:
             now = time.monotonic()
             if earlier != losses.keys():
                 (name, _, _), loss = next(iter(losses.items()))
                 more = f" (and {len(losses) - 1} more)" * (len(losses) > 1)
                 self._report(f"waiting for {name}: {loss.text}{more}")
-            if all(self._cannot_run_in_twin(key[0], loss) for key, loss in losses.items()):
-                break
             self._missing_since = {key: self._missing_since.get(key, now) for key in losses}
             busy = self._start_missing(losses) or any(it.pending for it in losses.values())
             if busy or earlier != losses.keys():
@@ -106,18 +118,48 @@ class CatchUp:
                 break
             time.sleep(POLL_S)
             self._twins.check_machines()
-        result = FirstBoot([(key[0], it) for key, it in self._started.items() if key not in losses])
-        for name in dict.fromkeys(key[0] for key in losses):
-            for loss in self._explain(name, [it for key, it in losses.items() if key[0] == name]):
-                if loss.lack is None and not is_accepted(self._twins, name, loss.check):
-                    result.failures.append((name, loss))
-                else:
-                    result.lacking.append((name, loss))
-                    self._mask(name, loss)
+        result = self._judge(losses | self._hopeless)
         for name, original in self._originals.items():
             if comparison.has_systemd(original.snapshot):
                 self._run(name, "systemctl reset-failed '*'")
         return result
+
+    def _judge(self, losses: Mapping[Key, Loss]) -> FirstBoot:
+        """Sort the remaining losses into failures and lacks of the twins."""
+        result = FirstBoot([(key[0], it) for key, it in self._started.items() if key not in losses])
+        explained = [
+            (name, loss)
+            for name in dict.fromkeys(key[0] for key in losses)
+            for loss in self._explain(name, [it for key, it in losses.items() if key[0] == name])
+        ]
+        # A guest has no log here. If its node's twin was too slow, that may be why it is missing.
+        doubts = {name: it.lack for name, it in explained if it.lack and it.lack.transient}
+        for name, found in explained:
+            doubt = doubts.get(node_of(self._plan.inventory, name))
+            is_excused = doubt and found.lack is None and found.check in (GUESTS, LOGIN)
+            loss = replace(found, lack=doubt) if is_excused else found
+            if loss.lack is None and not is_accepted(self._twins, name, loss.check):
+                result.failures.append((name, loss))
+            else:
+                result.lacking.append((name, loss))
+                if (name, *loss.key) not in self._hopeless:
+                    self._mask(name, loss)
+        return result
+
+    def _without_hopeless(self, losses: Mapping[Key, Loss]) -> dict[Key, Loss]:
+        """Mask the units that have failed for lack of hardware, and return the other losses.
+
+        Waiting cannot help those units, and one that restarts in a loop slows all twins down.
+        """
+        for key, loss in losses.items():
+            if loss.final and key not in self._examined:
+                self._examined.add(key)
+                (explained,) = self._explain(key[0], [loss])
+                lack = explained.lack
+                if lack is not None and not lack.transient and lack is not NO_NETWORK:
+                    self._hopeless[key] = explained
+                    self._mask(key[0], explained)
+        return {key: it for key, it in losses.items() if key not in self._hopeless}
 
     def _disarm_copied_timers(self) -> None:
         """Remove the dead-man timers of snapshots, which were armed when those were taken."""
@@ -131,11 +173,17 @@ class CatchUp:
     # --- Comparing.
 
     def _compare(self) -> dict[Key, Loss]:
-        tasks = [(name, partial(self._compare_system, name)) for name in self._originals]
+        """Return the losses. A machine that has matched once is skipped, to spare its processor."""
+        due = [name for name in self._originals if name not in self._matching]
+        tasks = [(name, partial(self._compare_system, name)) for name in due]
         tasks += [(name, partial(self._missing_guests, name)) for name in self._plan.machines]
-        with ThreadPoolExecutor(len(tasks)) as pool:
+        pool = ThreadPoolExecutor(len(tasks))
+        try:
             found = list(pool.map(lambda task: (task[0], task[1]()), tasks))
+        finally:
+            pool.shutdown(wait=False)  # after an interrupt, closing the connections ends it
         losses = {(name, *loss.key): loss for name, own in found for loss in own}
+        self._matching |= {*due} - {key[0] for key in losses}
         stopped = {key[2] for key in losses if key[1] == GUESTS}
         moved = dict(self._moved_guests(stopped))
         losses = {key: it for key, it in losses.items() if key[0] not in {*stopped, *moved}}
@@ -165,9 +213,11 @@ class CatchUp:
 
     def _missing_guests(self, node: str) -> list[Loss]:
         wanted = self._originals[node].guests
-        running: set[object] = set()
-        with suppress(DriverError):
+        try:
             running = {it.id for it in running_guests(self._site, node)} if wanted else set()
+        except DriverError as error:
+            text = f"its guests could not be listed: {str(error).removeprefix(f'{node}: ')}"
+            return [Loss(GUESTS, "", text, pending=True, lack=NOT_LISTED)]
         stopped = (name for name, guest in wanted.items() if guest.id not in running)
         return [Loss(GUESTS, name, f"guest {name} does not run") for name in stopped]
 
@@ -210,11 +260,6 @@ class CatchUp:
         found = (self._with_name_dependency(name, loss) for loss in found)
         return [replace(it, lack=it.lack or SLOW) if it.pending else it for it in found]
 
-    def _cannot_run_in_twin(self, name: str, loss: Loss) -> bool:
-        """Report whether a unit has failed for lack of hardware, so that waiting cannot help."""
-        lack = self._explain(name, [loss])[0].lack if loss.final else None
-        return lack is not None and not lack.transient and lack is not NO_NETWORK
-
     def _with_name_dependency(self, name: str, loss: Loss) -> Loss:
         """Add to the cause of a lost mount that it needs DNS, which its log rarely says."""
         original = self._originals[name]
@@ -235,9 +280,9 @@ class CatchUp:
         """Start what has been missing for a while, and report whether anything was tried."""
         tried = False
         for key, loss in losses.items():
-            name, command = key[0], self._start_command(key[0], loss)
+            name, command = key[0], "" if loss.pending else self._start_command(key[0], loss)
             due = time.monotonic() - self._missing_since[key] > PATIENCE_S
-            if command and due and not loss.pending and self._attempts[key] < MOST_ATTEMPTS:
+            if command and due and self._attempts[key] < MOST_ATTEMPTS:
                 if key not in self._started:
                     (self._started[key],) = self._explain(name, [loss])
                 self._run(name, command)

@@ -29,8 +29,8 @@ def boot_site(
 ) -> FirstBoot:
     """Follow the twins' boot, and start what is missing. Raises ``Unproven`` if QEMU fails.
 
-    A slow computer can spoil a boot. So after a failure the twins lose their power once more, and
-    only what fails again is a failure.
+    A slow computer can spoil a boot. So after a failure new twins boot, without the changes made in
+    the first ones, and only what fails again is a failure.
     """
 
     def boot() -> FirstBoot:
@@ -47,9 +47,8 @@ def boot_site(
     if not first.failures or twins.broken:
         return first
     name, loss = first.failures[0]
-    report(f"{name}: {loss.text}; cutting the power of all twins to confirm that")
-    for name in twins.machines:
-        twins.power.power_cycle(name)
+    report(f"{name}: {loss.text}; booting new twins to confirm that")
+    twins.start()
     second = boot()
     before, after = ({(name, it.key): it for name, it in run.failures} for run in (first, second))
     once = {key: it for key, it in (before | after).items() if key not in before.keys() & after}

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
 
+from blackstart import pace
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.pace import VARIABLE as SLOWNESS
 from blackstart.pace import paced
 from blackstart.signals import PARENT, end_with_parent
 from blackstart.twin import frozen
@@ -24,6 +24,14 @@ SYNC_S = paced(120.0)
 CONNECT_S = paced(60.0)
 SLOWNESS_WITH_KVM, SLOWNESS_EMULATED = 2, 6
 """The factors for timeouts and budgets. Even with KVM, a twin's disks are behind ssh."""
+
+
+def slowness_of_twins(*, uses_kvm: bool) -> float:
+    """Return the factor for the twins' timeouts and budgets.
+
+    The environment can only raise it, because the rack sets a factor for its own, faster machines.
+    """
+    return max(SLOWNESS_WITH_KVM if uses_kvm else SLOWNESS_EMULATED, pace.SLOWNESS)
 
 
 def die_with_parent() -> None:
@@ -69,8 +77,7 @@ def run_drill_process(
         agents = [str(it.agent) for it in targets.values() if it.agent]
         agents += filter(None, [os.environ.get("SSH_AUTH_SOCK")])
         servers = "".join(f"nameserver {address}\n" for address in plan.layout.resolvers)
-        slowness = SLOWNESS_WITH_KVM if plan.uses_kvm else SLOWNESS_EMULATED
-        os.environ.setdefault(SLOWNESS, str(slowness))
+        os.environ[pace.VARIABLE] = str(slowness_of_twins(uses_kvm=plan.uses_kvm))
         return sandbox.run_isolated(
             command,
             plan,

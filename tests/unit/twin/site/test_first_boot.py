@@ -19,8 +19,8 @@ from blackstart.reports.drill.twin_drills import read_twin_drills
 from blackstart.safety.deadman import DeadMen
 from blackstart.twin import snapshot
 from blackstart.twin.causes import SLOW
-from blackstart.twin.loss import BOOTS, Loss
-from blackstart.twin.site import catch_up, first_boot
+from blackstart.twin.loss import BOOTS, UNITS, Loss
+from blackstart.twin.site import catch_up, first_boot, reader_process
 from blackstart.twin.site.running import Twins
 from blackstart.upgrades.system_state import Container
 from tests.unit.twin import states
@@ -50,6 +50,7 @@ class Booted:
         pass
 
     def take(self, _runner, name, **_):
+        self.commands.append((name, "compare"))
         state = self.broken.get(name, self.plan.survey.originals[name].snapshot)
         if isinstance(state, Exception):
             raise state
@@ -63,6 +64,8 @@ class Booted:
         return {name: facts(name) for name in self.plan.inventory.guests}
 
     def running_guests(self, _site, node):
+        if error := self.broken.get(f"list of {node}"):
+            raise error
         guests = self.plan.survey.originals[node].guests
         return [it for name, it in guests.items() if f"guest {name}" not in self.broken]
 
@@ -78,7 +81,7 @@ class Booted:
             name: SimpleNamespace(plan=it, cache=cache, process=process, overlays=[])
             for name, it in plan.machines.items()
         }
-        power = SimpleNamespace(allow_reboots=list, power_cycle=lambda it: self.run(it, "cycle"))
+        power = SimpleNamespace(allow_reboots=list)
         twins = Twins(plan, {}, {})
         twins.machines, twins.power, twins.start = machines, power, lambda: self.run("all", "new")
         site = SimpleNamespace(
@@ -127,6 +130,11 @@ def with_hv(state, **options):
     return home.plan(hv=replace(home.originals()["hv"], snapshot=state), **options)
 
 
+def without_budgets(plan):
+    guests = {key: it.model_copy(update={"budget": 0}) for key, it in plan.inventory.guests.items()}
+    return replace(plan, inventory=plan.inventory.model_copy(update={"guests": guests}))
+
+
 def accepting(check, target):
     entry = Acceptance(check=check, target=target, reason="known", until=date.max)
     return home.HOME.model_copy(update={"accept": (entry,)})
@@ -162,7 +170,7 @@ def test_a_mount_from_a_twin_that_cannot_be_started_fails(booted):
 
 
 def test_a_failure_that_a_second_boot_does_not_repeat_is_unproven(booted):
-    booted.broken["hv"], booted.fixes["cycle"] = states.snapshot(), "hv"
+    booted.broken["hv"], booted.fixes["new"] = states.snapshot(), "hv"
     assert booted.drill(home.plan()) == (True, Unproven.exit_code)
     assert "only one of two boots" in booted.output
 
@@ -216,6 +224,46 @@ def test_the_driver_of_a_ups_is_unproven_and_not_restarted(booted):
     assert booted.drill(with_hv(real)) == (True, Unproven.exit_code)
     assert "the twin has no UPS" in booted.output
     assert not [it for _, it in booted.commands if "systemctl start" in it]
+
+
+def test_a_unit_without_its_hardware_is_masked_before_the_rest_is_awaited(booted):
+    unit = "nut-driver@ups.service"
+    booted.broken["hv"] = states.snapshot({**states.UNITS, unit: states.FAILED}, mounts=home.MEDIA)
+    booted.broken["guest web"], booted.fixes["blackstart-start-web"] = None, "guest web"
+    real = states.snapshot({**states.UNITS, unit: states.RUNNING}, mounts=home.MEDIA)
+    assert booted.drill(with_hv(real)) == (True, Unproven.exit_code)
+    changes = [it for _, it in booted.commands if "ln -sf" in it or "blackstart-start-web" in it]
+    assert ["ln -sf" in it for it in changes] == [True, False]
+
+
+def test_a_machine_that_matches_is_compared_only_once(booted):
+    booted.broken["guest web"], booted.fixes["blackstart-start-web"] = None, "guest web"
+    booted.drill(home.plan())
+    compared = [host for host, it in booted.commands if it == "compare"]
+    assert (compared.count("nas"), compared.count("hv") > 1) == (1, True)
+
+
+def test_guests_that_cannot_be_listed_are_unproven_and_not_started(booted, monkeypatch):
+    monkeypatch.setattr(catch_up, "LEAST_BOOT_S", 0.05)
+    booted.broken["list of hv"] = Unreachable("hv: no answer within 30 s")
+    assert booted.drill(without_budgets(home.plan())) == (True, Unproven.exit_code)
+    assert "UNPROVEN hv: its guests could not be listed: no answer" in booted.output
+    assert not [it for _, it in booted.commands if "start" in it]
+
+
+@pytest.mark.parametrize(("is_slow", "code"), [(True, Unproven.exit_code), (False, 1)])
+def test_a_missing_guest_is_unproven_if_its_node_was_too_slow(booted, monkeypatch, is_slow, code):
+    booted.broken["guest web"] = None
+    slow = [Loss(UNITS, "a.service", "a.service timed out", lack=SLOW)] * is_slow
+    monkeypatch.setattr(catch_up.comparison, "losses", lambda *_: slow)
+    assert booted.drill(home.plan()) == (is_slow, code)
+    assert "guest web does not run" in booted.output
+
+
+@pytest.mark.parametrize(("given", "factor"), [(1, 6), (1.27, 6), (10, 10)])
+def test_the_slowness_of_the_rack_does_not_shorten_the_timeouts(monkeypatch, given, factor):
+    monkeypatch.setattr(reader_process.pace, "SLOWNESS", given)
+    assert reader_process.slowness_of_twins(uses_kvm=False) == factor
 
 
 def test_an_accepted_loss_does_not_stop_the_drills(booted):
