@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Generator, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 
@@ -19,7 +20,7 @@ from blackstart.pace import SLOWNESS
 from blackstart.plugin.display import DISPLAY, Display
 from blackstart.plugin.outcome import REFUSED
 from blackstart.safety.halt import halt
-from blackstart.twin.loss import Loss
+from blackstart.twin.loss import COMPLETE, Loss
 from blackstart.twin.site.catch_up import FirstBoot, is_accepted
 from blackstart.twin.site.first_boot import boot_site
 from blackstart.twin.site.plan import SitePlan
@@ -30,6 +31,7 @@ from blackstart.wiring import Purpose, connect
 
 NO_CHECK = "checks read the real hosts, so they do not run in drills on twins"
 NOT_UP = "no drill ran, because the twins do not come up as the site runs"
+ACCEPTED_FOR = timedelta(days=180)
 PLANNED = "this is only a plan, so no twin was booted"
 
 
@@ -51,6 +53,7 @@ class TwinSession:
         self._is_spoilt = False
         self._failures: list[tuple[str, Loss]] = []
         self._unproven: list[str] = []
+        self._acceptable: list[str] = []
         self._left_out = list(plan.left_out())
 
     @property
@@ -121,11 +124,11 @@ class TwinSession:
                 display.print("left out", self._left_out[-1])
             else:
                 self._unproven.append(self._left_out[-1])
-        self._unproven += (
-            f"{name} has no twin, so no drill covers it: {reason}"
-            for name, reason in self.plan.survey.missing.items()
-            if not is_accepted(twins, name)
-        )
+                self._acceptable += [name] * (not loss.lack.transient)
+        for name, reason in self.plan.survey.missing.items():
+            if not is_accepted(twins, name):
+                self._unproven.append(f"{name} has no twin, so no drill covers it: {reason}")
+                self._acceptable.append(name)
         for name, loss in result.failures:
             display.print("FAIL", f"after a cold start of the twins, {_describe(name, loss)}")
             if loss.fix:
@@ -189,6 +192,8 @@ class TwinSession:
         )
         for line in self._unproven:
             display.print("UNPROVEN", line)
+        for line in _acceptance_hint(self._acceptable):
+            display.print("accept", line)
         if self._failures and not broken:
             session.exitstatus = BlackstartError.exit_code
             self._record_failures(display, session.config.rootpath / session.config.option.drills)
@@ -208,6 +213,15 @@ class TwinSession:
     def pytest_unconfigure(self) -> None:
         """Stop the twins, if the session did not get to its end."""
         self._stack.close()
+
+
+def _acceptance_hint(machines: Iterable[str]) -> Iterator[str]:
+    """Yield the inventory entries that accept what these machines' twins lack, with a heading."""
+    until = (datetime.now(UTC) + ACCEPTED_FOR).date()
+    for index, name in enumerate(dict.fromkeys(machines)):
+        if index == 0:
+            yield "if a pass without that is enough, add this below `accept:` in the inventory:"
+        yield f"- {{check: {COMPLETE}, target: '{name}', reason: not in twins, until: {until}}}"
 
 
 def _describe(machine: str, loss: Loss) -> str:

@@ -82,6 +82,8 @@ NOT_FOR_TWINS = PERMISSIONS | {
 The others make the result meaningful. ``healthy`` and ``leftovers`` find what an earlier drill left
 on the same twins; journals do not, because twins end with their run.
 """
+ON_TWINS = " (found on the twins; check the real site before you change anything there)"
+"""Ends a refusal on twins, whose suggested commands name hosts that also exist for real."""
 
 
 def guard_names() -> tuple[str, ...]:
@@ -123,6 +125,8 @@ def run_guards(request: Request, guards: Iterable[Guard] = GUARDS) -> tuple[Answ
         asks_the_owner = refusal is not None and (
             guard.name in PERMISSIONS or isinstance(refusal, AsksOwner)
         )
+        if refusal is not None and request.site.twin:
+            refusal += ON_TWINS
         free = IN_MEMORY if request.site.simulated and asks_the_owner else None
         given.append(Answer(guard.name, refusal, waive.get(guard.name, free), because))
     return tuple(given)

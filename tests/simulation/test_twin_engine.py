@@ -134,7 +134,6 @@ def test_no_forecast_is_made_and_no_backup_is_written(tmp_path: Path) -> None:
 def test_only_the_guards_that_make_the_result_meaningful_refuse(guard: str, tmp_path: Path) -> None:
     request = REFUSED[guard](tmp_path)
     request = replace(request, site=replace(request.site, twin=True))
-    refusals = [
-        it.blocks_drill for it in run_guards(request, [it for it in GUARDS if it.name == guard])
-    ]
-    assert refusals == ([True] if guard in KEPT_GUARDS else [])
+    answers = run_guards(request, [it for it in GUARDS if it.name == guard])
+    assert [it.blocks_drill for it in answers] == ([True] if guard in KEPT_GUARDS else [])
+    assert all("found on the twins" in str(it.refusal) for it in answers)

@@ -294,7 +294,9 @@ def test_a_nas_without_a_twin_is_substituted_and_unproven_unless_accepted(booted
     assert booted.drill(home.plan(missing=["nas"])) == (True, Unproven.exit_code)
     assert "UNPROVEN nas has no twin" in booted.output
     assert [host for host, it in booted.commands if "What=tmpfs" in it] == ["hv"]
-    assert booted.drill(home.plan(accepting("twin_lacks_nothing", "nas"), ["nas"])) == (True, 0)
+    entry = booted.lines[-1].removeprefix("accept ")
+    accepted = parse(f"{home.TEXT}\naccept:\n{entry}\n", "home.yaml")
+    assert booted.drill(home.plan(accepted, ["nas"])) == (True, 0)
 
 
 @pytest.mark.parametrize(("changed", "code"), [([(0, 7)], Unproven.exit_code), ([], 0)])
