@@ -33,14 +33,14 @@ def test_the_files_that_are_scheduled_first_exist() -> None:
     assert [name for name in LONG if not (ROOT / name).is_file()] == []
 
 
-def test_ci_always_runs_both_suites() -> None:
+def test_ci_runs_both_suites_before_the_demo() -> None:
     settings = ConfigParser(interpolation=None)
     settings.read(ROOT / "tox.ini")
     assert "--suite=fast" in settings["testenv:test"]["commands"]
     assert "--suite=integration" in settings["testenv:integration"]["commands"]
-    always = (ROOT / ".ci/run").read_text().partition("has_time_for")[0]
+    first = (ROOT / ".ci/run").read_text().partition('bash -euxc "$twin"')[0]
     for name in ("test", "integration"):
-        assert f'bash -euxc "${name}"' in always
+        assert f'bash -euxc "${name}"' in first
         assert f" .venv/bin/tox -e {name}\n" in (ROOT / "README.md").read_text()
 
 
