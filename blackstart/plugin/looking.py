@@ -130,8 +130,12 @@ def boot_prediction(site: Site, pytestconfig: pytest.Config) -> Prediction:
     from blackstart.collect.looking import boot_inputs_of
     from blackstart.graph.build import boot_graph as built
     from blackstart.graph.outlook import predict_cold_start
+    from blackstart.plugin.display import DISPLAY, is_quiet
     from blackstart.reports.drill.earlier import boot_recovery_history
 
+    display = pytestconfig.stash.get(DISPLAY, None)
+    if display and is_quiet(pytestconfig) and not site.simulated:  # it can take minutes
+        display.print("read", "each host's boot configuration, to predict the start order")
     drills = pytestconfig.rootpath / str(pytestconfig.getoption("drills"))
     inventory = site.inventory
     measured = [(item.drill, item.back_s) for item in boot_recovery_history(inventory.site, drills)]
