@@ -220,7 +220,7 @@ def _acceptance_hint(machines: Iterable[str]) -> Iterator[str]:
     until = (datetime.now(UTC) + ACCEPTED_FOR).date()
     for index, name in enumerate(dict.fromkeys(machines)):
         if index == 0:
-            yield "if a pass without that is enough, add this below `accept:` in the inventory:"
+            yield "to let drills pass despite what the twins lack, add this below `accept:`"
         yield f"- {{check: {COMPLETE}, target: '{name}', reason: not in twins, until: {until}}}"
 
 
