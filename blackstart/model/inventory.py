@@ -14,6 +14,7 @@ from zoneinfo import ZoneInfo
 
 from pydantic import AfterValidator, Discriminator, Field, Tag, model_validator
 
+from blackstart.model.comparing import Comparing
 from blackstart.model.fault_table import FaultName
 from blackstart.model.guest_tools import Api, DomainId, Kind, Vmid
 from blackstart.model.incus_guests import InstanceId
@@ -637,6 +638,8 @@ class Inventory(Part):
     mqtt: Reference | None = None
     """A reference to the URL of an MQTT broker (``mqtts://USER:PASSWORD@HOST``). Results are
     published there for Home Assistant after each drill and ``verify``."""
+    compare: Comparing = Comparing.model_construct()
+    """The requests, ports and paths to leave out when a host's state is read."""
     tolerate: tuple[Tolerance, ...] = ()
     """The differences after a drill that you tolerate."""
     accept: tuple[Acceptance, ...] = ()

@@ -1,0 +1,16 @@
+"""The inventory's ``compare:`` section: limits on reading a host's state."""
+
+from __future__ import annotations
+
+from blackstart.model.parts import Part, Path, Port
+
+
+class Comparing(Part):
+    """What blackstart leaves alone when it compares a host before and after a fault or a boot."""
+
+    requests: bool = True
+    """Whether to send read-only requests to the services and databases that it has identified."""
+    exclude_ports: tuple[Port, ...] = ()
+    """The ports that never get a request or a connection."""
+    exclude_paths: tuple[Path, ...] = ()
+    """The directories that are never read, with everything below them."""
