@@ -5,14 +5,13 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import date
 from fnmatch import fnmatchcase
-from typing import Any, Literal
+from typing import Any
 
 from pydantic import BaseModel, ConfigDict
 
-from blackstart.model.dhcp_facts import AddressRange, DhcpFacts, HostEntry
 from blackstart.model.facts import (
     AVAILABLE,
     CertificateFacts,
@@ -28,185 +27,19 @@ from blackstart.model.guest_ids import cluster_members
 from blackstart.model.guest_network import nic_macs
 from blackstart.model.inventory import Inventory, Tolerance
 from blackstart.model.k3s_facts import K3sFacts, K3sNode
-from blackstart.model.maas_facts import (
-    BootImage,
-    DnsRecord,
-    DynamicRange,
-    MaasEvent,
-    MaasFacts,
-    MaasNode,
-    RackController,
-    Reservation,
-    Subnet,
-)
 from blackstart.model.observed import Observed
+from blackstart.model.readings import (
+    Klass,
+    Members,
+    Reading,
+    prefix_paths,
+    presence_members,
+    single_member,
+    sorted_single_member,
+    to_reading,
+)
+from blackstart.model.service_readings import dns_and_dhcp_readings, maas_readings
 from blackstart.model.subjects import mounts_to_probe
-
-# For comparison, a snapshot is flattened: every fact gets a path and a class of change.
-# ``identity`` must be equal; a ``set`` must have the same members; ``converging`` must be equal
-# once the site has settled; ``volatile`` is ignored. ``compare`` assigns a fifth class,
-# ``expected``, to intended changes such as the boot id of a rebooted node.
-
-Klass = Literal["identity", "set", "converging", "expected", "volatile"]
-Members = Mapping[str, str]
-
-
-@dataclass(frozen=True, slots=True)
-class Reading:
-    """A fact in the form in which two snapshots are compared: a mapping of text to text.
-
-    A list or table has one entry in ``members`` for each item, and a plain value has the single key
-    ``""``. If the fact could not be read, ``members`` is ``None`` and ``why`` has the reason.
-
-    With ``only_new``, only added entries count as differences; with ``only_old``, only removed
-    ones.
-    """
-
-    klass: Klass
-    members: Members | None
-    why: str = ""
-    only_new: bool = False
-    only_old: bool = False
-
-
-def to_reading(
-    observed: Observed[Any],
-    klass: Klass,
-    members: Callable[[Any], Members],
-    *,
-    only_new: bool = False,
-) -> Reading:
-    """Convert an observed fact to a ``Reading``; ``members`` is called only if it has a value."""
-    if not observed.known:
-        return Reading(klass, None, f"{observed.error or 'no value'} ({observed.source})")
-    return Reading(klass, members(observed.value), only_new=only_new)
-
-
-def single_member(value: object) -> Members:
-    """Convert a value to the ``members`` of a ``Reading`` that is compared as a whole."""
-    return {"": str(value)}
-
-
-def sorted_single_member(values: Iterable[str]) -> Members:
-    """Convert values to the ``members`` of a ``Reading`` that ignores their order."""
-    return {"": ", ".join(sorted(values)) or "none"}
-
-
-def presence_members(values: Iterable[str]) -> Members:
-    """Convert values to the ``members`` of a ``Reading`` that reports each added or lost one."""
-    return dict.fromkeys(values, "present")
-
-
-# --- MAAS facts, flattened for comparison.
-
-
-def maas_readings(maas: MaasFacts) -> Iterator[tuple[str, Reading]]:
-    """Yield each MAAS fact with its name, in the form in which snapshots are compared.
-
-    MAAS reports DNS names and services with a delay, so these are ``converging``: they get time to
-    return to their old value. Two things are not compared: names that come and go with DHCP leases,
-    and image versions, which MAAS updates every hour.
-    """
-    yield (
-        "version",
-        to_reading(maas.version, "identity", lambda version: single_member(version.text)),
-    )
-    yield "administrator", to_reading(maas.administrator, "identity", single_member)
-    yield "reservations", to_reading(maas.reservations, "identity", _reservation_members)
-    yield "nodes", to_reading(maas.nodes, "set", _maas_node_members)
-    yield "subnets", to_reading(maas.subnets, "identity", _subnet_members)
-    yield "dynamic_ranges", to_reading(maas.dynamic_ranges, "identity", _range_members)
-    yield "dns_records", _dns_records_reading(maas)
-    yield "racks", to_reading(maas.racks, "converging", _rack_service_members)
-    yield "images", to_reading(maas.images, "converging", _boot_image_members)
-    yield "importing", to_reading(maas.importing, "volatile", single_member)
-    yield "syncs_by_itself", to_reading(maas.syncs_by_itself, "identity", single_member)
-    yield "events", to_reading(maas.events, "volatile", _newest_event_members)
-
-
-def _reservation_members(reservations: Iterable[Reservation]) -> Members:
-    return _join_values_by_name(
-        (f"{held.ip} {held.kind}", held.mac or "no interface") for held in reservations
-    )
-
-
-def _maas_node_members(nodes: Iterable[MaasNode]) -> Members:
-    """List the fixed addresses of each MAAS node; DHCP addresses are covered by the leases."""
-    return {
-        f"{node.kind} {node.hostname}": ", ".join(
-            sorted(
-                f"{card.mac} {link.mode} {link.address}"
-                for card in node.interfaces
-                for link in card.links
-                if link.address and link.mode != "dhcp"
-            )
-        )
-        or "no fixed address"
-        for node in nodes
-    }
-
-
-def _subnet_members(subnets: Iterable[Subnet]) -> Members:
-    return {
-        subnet.cidr: ", ".join(
-            (
-                f"DHCP from {' and '.join(subnet.racks)}" if subnet.dhcp_on else "no DHCP",
-                "managed" if subnet.managed else "not managed",
-                f"gateway {subnet.gateway or 'none'}",
-                f"DNS {' '.join(subnet.dns_servers) or 'none'}",
-            )
-        )
-        for subnet in subnets
-    }
-
-
-def _range_members(ranges: Iterable[DynamicRange]) -> Members:
-    return presence_members(f"{found.first}-{found.last}" for found in ranges)
-
-
-def _dns_records_reading(maas: MaasFacts) -> Reading:
-    """Return MAAS's DNS records for comparison, omitting those of leases and dynamic ranges."""
-    pools = maas.dynamic_ranges
-    if maas.dns_records.known and not pools.known:
-        return to_reading(pools, "converging", single_member)
-    ranges = [AddressRange(first=pool.first, last=pool.last) for pool in pools.value or ()]
-
-    def records_by_name(records: Iterable[DnsRecord]) -> Members:
-        return _join_values_by_name(
-            (f"{record.fqdn} {record.rrtype}", record.value)
-            for record in records
-            if not record.leased and not any(record.value in pool for pool in ranges)
-        )
-
-    return to_reading(maas.dns_records, "converging", records_by_name)
-
-
-def _rack_service_members(racks: Iterable[RackController]) -> Members:
-    return {
-        f"{rack.hostname}/{name}": service.status
-        for rack in racks
-        for name, service in rack.services.items()
-    }
-
-
-def _boot_image_members(images: Iterable[BootImage]) -> Members:
-    return {
-        f"{image.name} {image.architecture}": "complete" if image.complete else "incomplete"
-        for image in images
-    }
-
-
-def _newest_event_members(events: tuple[MaasEvent, ...]) -> Members:
-    return single_member(events[0].id if events else "none")
-
-
-def _join_values_by_name(pairs: Iterable[tuple[str, str]]) -> Members:
-    """Group (name, value) pairs into one member per name, with its values sorted and joined."""
-    found: dict[str, set[str]] = {}
-    for name, value in pairs:
-        found.setdefault(name, set()).add(value)
-    return {name: ", ".join(sorted(values)) for name, values in found.items()}
-
 
 # --- Site facts, flattened for comparison.
 
@@ -230,37 +63,26 @@ def flatten_facts(facts: SiteFacts) -> dict[str, Reading]:
     """Flatten a snapshot into its facts by path, such as ``hosts/pve1/kernel``."""
     found: dict[str, Reading] = {}
     for name, host in facts.hosts.items():
-        found |= _prefix_paths(f"hosts/{name}", _host_readings(host))
+        found |= prefix_paths(f"hosts/{name}", _host_readings(host))
     for name, guest in facts.guests.items():
-        found |= _prefix_paths(f"guests/{name}", _guest_readings(guest))
-    told = {"names": facts.names, "reverse": facts.reverse, "offers": facts.offers}
-    for section, answers in told.items():
-        for name, answer in answers.items():
-            found[f"{section}/{name}"] = to_reading(answer, "converging", sorted_single_member)
-    for name, server in facts.dhcp.items():
-        found |= _prefix_paths(f"dhcp/{name}", _dhcp_readings(server))
+        found |= prefix_paths(f"guests/{name}", _guest_readings(guest))
+    found |= dns_and_dhcp_readings(facts)
     for name, project in facts.compose.items():
-        found |= _prefix_paths(f"compose/{name}", _compose_readings(project))
+        found |= prefix_paths(f"compose/{name}", _compose_readings(project))
     for name, certificate in facts.certificates.items():
-        found |= _prefix_paths(f"certificates/{name}", _certificate_readings(certificate))
+        found |= prefix_paths(f"certificates/{name}", _certificate_readings(certificate))
     for name, mounted in facts.mounts.items():
         found[f"mounts/{name}"] = to_reading(mounted, "converging", _mount_members)
     for key, runs in facts.undeclared.items():
         found[f"undeclared/{key}"] = to_reading(runs, "converging", single_member)
-    found |= _prefix_paths("undeclared", _undeclared_readings(facts))
+    found |= prefix_paths("undeclared", _undeclared_readings(facts))
     if facts.cluster is not None:
-        found |= _prefix_paths("cluster", _cluster_readings(facts.cluster))
+        found |= prefix_paths("cluster", _cluster_readings(facts.cluster))
     if facts.maas is not None:
-        found |= _prefix_paths("maas", maas_readings(facts.maas))
+        found |= prefix_paths("maas", maas_readings(facts.maas))
     if facts.k3s is not None:
-        found |= _prefix_paths("k3s", _k3s_readings(facts.k3s))
+        found |= prefix_paths("k3s", _k3s_readings(facts.k3s))
     return found
-
-
-def _prefix_paths(
-    prefix: str, readings: Iterable[tuple[str, Reading]]
-) -> Iterator[tuple[str, Reading]]:
-    return ((f"{prefix}/{name}", reading) for name, reading in readings)
 
 
 def _undeclared_readings(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
@@ -387,27 +209,6 @@ def _certificate_readings(certificate: CertificateFacts) -> Iterator[tuple[str, 
     )
     yield "addresses", to_reading(certificate.addresses, "identity", sorted_single_member)
     yield "verified", to_reading(certificate.verified, "identity", single_member)
-
-
-def _dhcp_readings(server: DhcpFacts) -> Iterator[tuple[str, Reading]]:
-    yield "declared", to_reading(server.declared, "set", _host_entry_members)
-    yield "recorded", to_reading(server.recorded, "set", _host_entry_members)
-    yield "leases", to_reading(server.leases, "volatile", single_member)
-    yield (
-        "ranges",
-        to_reading(server.ranges, "set", lambda ranges: presence_members(map(str, ranges))),
-    )
-    yield "partners", to_reading(server.partners, "set", presence_members)
-    yield "lease_s", to_reading(server.lease_s, "volatile", single_member)
-
-
-def _host_entry_members(hosts: Iterable[HostEntry]) -> Members:
-    """List the DHCP host entries by name, omitting deleted ones."""
-    return {
-        host.name: f"{host.mac} has {', '.join(host.addresses) or 'no address'}"
-        for host in hosts
-        if not host.deleted
-    }
 
 
 def _cluster_readings(cluster: ClusterFacts) -> Iterator[tuple[str, Reading]]:
