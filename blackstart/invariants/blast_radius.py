@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.invariants.base import Evidence
+from blackstart.model.hosting import dhcp_hosts
 from blackstart.model.inventory import Inventory
 from blackstart.model.samples import Outage, Series, longest_silence_s, outages
-from blackstart.model.subjects import guest_hosting_subject
+from blackstart.model.subjects import host_of_subject
 
 HICCUP_S = 10.0
 """Seconds for which a busy host may fail to respond without that counting as an outage."""
@@ -24,32 +25,27 @@ def is_in_blast_radius(evidence: Evidence, full_name: str) -> bool:
     that runs on no declared host may depend on anything.
     """
     inventory, radius = evidence.inventory, {evidence.target, *evidence.blast_radius}
-    if full_name in radius or radius & _dhcp_server_guests(inventory):
+    if full_name in radius or radius.intersection(dhcp_hosts(inventory)):
         return True
     kind, _, name = full_name.partition("/")
     if kind == "node":
         return name in radius
     if kind == "mount" and {inventory.mounts[name].server, inventory.mounts[name].host} & radius:
         return True
-    guest = guest_hosting_subject(inventory, full_name)
-    if guest is None:
+    host = host_of_subject(inventory, full_name)
+    if host is None or (kind == "mount" and host in inventory.nodes):
         return True
-    stored = kind != "guest" and any(_is_on_guest(inventory, guest, item) for item in radius)
-    return stored or guest in radius or inventory.guests[guest].node in radius
+    stored = kind != "guest" and any(_is_on_host(inventory, host, item) for item in radius)
+    guest = inventory.guests.get(host)
+    return stored or host in radius or (guest is not None and guest.node in radius)
 
 
-def _dhcp_server_guests(inventory: Inventory) -> frozenset[str]:
-    servers = {server.guest for server in inventory.dhcp.values()}
-    servers.add(inventory.maas.guest if inventory.maas is not None else None)
-    return frozenset(name for name in servers if name is not None)
-
-
-def _is_on_guest(inventory: Inventory, guest: str, item: str) -> bool:
-    """Return whether a blast radius entry is a mount or Compose project on this guest."""
+def _is_on_host(inventory: Inventory, host: str, item: str) -> bool:
+    """Return whether a blast radius entry is a mount or Compose project on this host."""
     kind, _, name = item.partition("/")
     if kind == "mount":
-        return inventory.mounts[name].host == guest
-    return kind == "compose" and inventory.compose[name].guest == guest
+        return inventory.mounts[name].host == host
+    return kind == "compose" and inventory.compose[name].host == host
 
 
 def longest_outage(series: Series, evidence: Evidence) -> Outage | None:

@@ -46,16 +46,23 @@ class _ValidationIssue:
 
 
 def _describe_unknown_key(finding: _ValidationIssue) -> str:
+    models = _models_at(finding)
+    if finding.key == "guest" and models and isinstance(getattr(models[0], "guest", 0), property):
+        return "'guest' is the earlier name of 'host', and both are given; remove 'guest'"
     return f"unknown key '{finding.key}'; {did_you_mean(finding.key, _valid_keys_at(finding))}"
 
 
 def _valid_keys_at(finding: _ValidationIssue) -> tuple[str, ...]:
     """Return the keys that are valid in the section where the error occurred."""
+    models = _models_at(finding)
+    return tuple(models[0].model_fields) if models else ()
+
+
+def _models_at(finding: _ValidationIssue) -> list[type[BaseModel]]:
     kind: object = finding.root
     for step in finding.path[:-1]:
         kind = next(_child_types(kind, step), None)
-    models = [option for option in _union_members(kind) if _is_model(option)]
-    return tuple(models[0].model_fields) if models else ()
+    return [option for option in _union_members(kind) if _is_model(option)]
 
 
 def _is_model(kind: object) -> TypeGuard[type[BaseModel]]:

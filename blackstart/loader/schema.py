@@ -10,7 +10,7 @@ from functools import cache
 from itertools import pairwise
 from typing import Any, get_args
 
-from blackstart.model.inventory import Inventory
+from blackstart.model.inventory import HOST_KEYS, Inventory
 from blackstart.model.parts import Part
 from blackstart.model.quantities import PATTERN
 
@@ -32,7 +32,19 @@ def json_schema() -> dict[str, Any]:
     sections = {**schema["$defs"], Inventory.__name__: schema}
     for model in _section_models(Inventory):
         _describe_keys(sections[model.__name__], model)
+        if "host" in model.model_fields and model.model_fields["host"].validation_alias:
+            _allow_earlier_host_key(sections[model.__name__])
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", **schema}
+
+
+def _allow_earlier_host_key(section: dict[str, Any]) -> None:
+    """Add ``guest`` as another name of ``host``; pydantic lists only the first name of a key."""
+    key, earlier = HOST_KEYS
+    properties = section["properties"]
+    properties[earlier] = properties[key] | {"description": f"The earlier name of ``{key}``."}
+    if key in section.get("required", ()):
+        section["required"].remove(key)
+        section["anyOf"] = [{"required": [name]} for name in HOST_KEYS]
 
 
 def _section_models(annotation: object) -> Iterator[type[Part]]:

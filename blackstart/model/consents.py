@@ -8,7 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 
-from blackstart.model.document import Document, Path, Problem, Rule, entries, section, text
+from blackstart.model.document import (
+    Document,
+    Path,
+    Problem,
+    Rule,
+    entries,
+    host_key,
+    section,
+    text,
+)
 from blackstart.model.fault_table import Kind, Need, faults
 from blackstart.model.inventory import Inventory
 
@@ -63,7 +72,7 @@ def _mounts_a_share(document: Document, name: str, _: Document) -> bool:
 
 
 def _runs_compose(document: Document, name: str, _: Document) -> bool:
-    return name in {text(project, "guest") for _, project in entries(document, "compose")}
+    return name in {text(it, host_key(it)) for _, it in entries(document, "compose")}
 
 
 _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]] = {
@@ -91,7 +100,7 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
     "compose": (
         _runs_compose,
         "{fault} applies to a Compose project, but '{name}' has none",
-        "declare a project in `compose:` with guest: {name}, or remove this consent",
+        "declare a project in `compose:` with host: {name}, or remove this consent",
     ),
     "ssh": (
         lambda _, __, body: body.get("ssh") is True,
@@ -113,7 +122,7 @@ def could_consent(inventory: Inventory, name: str, fault: str) -> bool:
         return True
     document = {
         "mounts": {key: mount.model_dump() for key, mount in inventory.mounts.items()},
-        "compose": {key: {"guest": project.guest} for key, project in inventory.compose.items()},
+        "compose": {key: {"host": project.host} for key, project in inventory.compose.items()},
     }
     body = declared.model_dump(
         include={"out_of_band", "ipmi", "power_switch", "ssh"}, exclude_none=True

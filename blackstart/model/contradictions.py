@@ -16,6 +16,7 @@ from blackstart.model.document import (
     Problem,
     Rule,
     entries,
+    host_key,
     section,
     string_items,
     text,
@@ -54,13 +55,13 @@ def _check_compose_service_names(document: Document) -> Iterator[Problem]:
 def _check_compose_guests_have_ssh(document: Document) -> Iterator[Problem]:
     guests = section(document, "guests")
     for name, project in entries(document, "compose"):
-        guest = text(project, "guest")
+        guest = text(project, key := host_key(project))
         if guest is None or guest not in guests:
             continue
         if section(guests, guest).get("ssh") is not True:
             what = f"containers are read over ssh, but guest '{guest}' has no `ssh: true`"
             remedy = f"add that to guest '{guest}'"
-            yield Problem(("compose", name, "guest"), what, remedy, also=("guests", guest))
+            yield Problem(("compose", name, key), what, remedy, also=("guests", guest))
 
 
 def _check_services_have_one_probe(document: Document) -> Iterator[Problem]:

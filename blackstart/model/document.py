@@ -64,6 +64,11 @@ def text(body: Document, key: str) -> str | None:
     return value if isinstance(value, str) else None
 
 
+def host_key(body: Document) -> str:
+    """Return the key with which an entry names its node or guest: ``host``, or else ``guest``."""
+    return "guest" if "guest" in body and "host" not in body else "host"
+
+
 def string_items(body: Document, key: str) -> Iterator[tuple[int, str]]:
     """Yield the index and value of each string in the list at ``key``."""
     items = body.get(key)

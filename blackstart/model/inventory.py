@@ -12,7 +12,7 @@ from datetime import UTC, date, datetime, timedelta
 from typing import Annotated, Literal
 from zoneinfo import ZoneInfo
 
-from pydantic import AfterValidator, Discriminator, Field, Tag, model_validator
+from pydantic import AfterValidator, AliasChoices, Discriminator, Field, Tag, model_validator
 
 from blackstart.model.comparing import Comparing
 from blackstart.model.fault_table import FaultName
@@ -47,10 +47,30 @@ from blackstart.model.power_switch import PowerSwitch
 from blackstart.model.quantities import Budget, Duration, duration_range_validator
 from blackstart.model.ssh_access import SshAccess as SshAccess  # noqa: PLC0414 - public here
 
+# --- Where services run.
+
+HOST_KEYS = ("host", "guest")
+"""The key that names the node or guest on which a service runs, and its earlier name."""
+_HOST_KEY = Field(validation_alias=AliasChoices(*HOST_KEYS))
+HostService = Literal["docker", "dns", "dhcp"]
+
+
+class Hosted(Part):
+    """Base of the sections that describe a service on a node or guest."""
+
+    host: Annotated[str | None, _HOST_KEY] = None
+    """The node or guest that it runs on."""
+
+    @property
+    def guest(self) -> str | None:
+        """The earlier name of ``host``; it can be a node."""
+        return self.host
+
+
 # --- Address assignment, and the clusters that depend most on stable addresses.
 
 
-class Maas(Part):
+class Maas(Hosted):
     """Access to the MAAS API (3.5 to 3.7), to compare its reservations with the inventory."""
 
     url: str
@@ -62,8 +82,8 @@ class Maas(Part):
     """A reference to the CA certificate that MAAS's certificate is verified against."""
     fingerprint: Fingerprint | None = None
     """The SHA-256 fingerprint that MAAS's certificate must have, instead of ``ca``."""
-    guest: Label | None = None
-    """The guest or node that MAAS runs on. Its DHCP server's files are read over ssh."""
+    host: Annotated[Label | None, _HOST_KEY] = None
+    """The node or guest that MAAS runs on. Its DHCP server's files are read over ssh."""
 
 
 def _validate_k3s_server(text: str) -> str:
@@ -82,15 +102,13 @@ def _require_one_server(servers: tuple[str, ...]) -> tuple[str, ...]:
 Server = Annotated[str, AfterValidator(_validate_k3s_server)]
 
 
-class DhcpServer(Part):
+class DhcpServer(Hosted):
     """A DHCP server, which blackstart probes by requesting an address as a new client would."""
 
     address: AddressV4
     """The IPv4 address with which the server identifies itself in its offers."""
     interface: Interface
     """The interface of the machine that runs blackstart on which requests are sent."""
-    guest: str | None = None
-    """The guest that the server runs on."""
     budget: Budget = 120.0
     """The time within which the server must answer again after a fault."""
     lease: bool = False
@@ -281,6 +299,9 @@ class Node(Part):
     power_returns: Attestation | None = None
     """Your confirmation that the node starts by itself after a power cut. Use it if the node has no
     BMC, or if its BMC does not report this setting."""
+    runs: tuple[HostService, ...] = ()
+    """Services on this node whose drills should run although ``compose``, ``dns`` and ``dhcp`` have
+    no entry for them, such as a resolver that listens only on the loopback interface."""
     may_break: Consents = {}
     """The faults that drills may inject into this node. Any other fault is refused."""
     boot_budget: Budget = 300.0
@@ -334,19 +355,20 @@ class Guest(Part):
     instance: InstanceId | None = None
     """The name of the Incus instance, if that differs from the guest's name here. Outside the
     default project, write ``PROJECT_NAME``."""
+    runs: tuple[HostService, ...] = ()
+    """Services on this guest whose drills should run although ``compose``, ``dns`` and ``dhcp``
+    have no entry for them."""
     may_break: Consents = {}
     """The faults that drills may inject into this guest. Any other fault is refused."""
     stand_ins: tuple[str, ...] = ()
     """The parts of this guest that are emulated rather than real, as text for reports."""
 
 
-class NameServer(Part):
+class NameServer(Hosted):
     """A DNS server that must resolve every name in ``dns.names``."""
 
     address: Address
     """The IP address of the server."""
-    guest: str | None = None
-    """The guest that the server runs on."""
     budget: Budget = 120.0
     """The time within which the server must answer again after a fault."""
 
@@ -371,8 +393,8 @@ class Dns(Part):
 class ComposeProject(Part):
     """A Docker Compose project whose containers and data must survive a drill."""
 
-    guest: str
-    """The guest (with ``ssh: true``) or node that the project runs on."""
+    host: Annotated[str, _HOST_KEY]
+    """The node or guest (with ``ssh: true``) that the project runs on."""
     directory: str
     """The absolute path of the project's directory."""
     services: Annotated[tuple[str, ...], Field(min_length=1)]
@@ -381,8 +403,13 @@ class ComposeProject(Part):
     """A file that never changes, in a bind-mounted volume below ``directory``. If its content
     differs after a drill, data was lost."""
 
+    @property
+    def guest(self) -> str:
+        """The earlier name of ``host``; it can be a node."""
+        return self.host
 
-class Service(Part):
+
+class Service(Hosted):
     """A network service that is probed during drills. Give either ``http`` or ``tcp``."""
 
     http: str | None = None
@@ -393,8 +420,6 @@ class Service(Part):
     """The HTTP status code that the URL must return."""
     ca: FileReference | None = None
     """A reference to the CA certificate that an https URL is verified against."""
-    guest: str | None = None
-    """The guest that the service runs on."""
     budget: Budget = 300.0
     """The time within which the service must answer again after a fault."""
 

@@ -50,8 +50,8 @@ def groups(inventory: Inventory, etcd: Observed[tuple[str, ...]] | None = None) 
     """
     servers = inventory.dns.servers.values() if inventory.dns else ()
     alike: dict[str, list[str | None]] = {
-        "dns": [server.guest for server in servers],
-        "dhcp": [server.guest for server in inventory.dhcp.values()],
+        "dns": [server.host for server in servers],
+        "dhcp": [server.host for server in inventory.dhcp.values()],
     }
     for name, promise in inventory.never_down.items():
         behind = [guest_hosting_subject(inventory, subject) for subject in promise.any_of]
@@ -59,7 +59,7 @@ def groups(inventory: Inventory, etcd: Observed[tuple[str, ...]] | None = None) 
     found = {
         name: Group(members=_sorted_guest_names(each))
         for name, each in alike.items()
-        if None not in each
+        if all(host in inventory.guests for host in each)
     }
     found = {name: group for name, group in found.items() if len(group.members) > 1}
     members = _sorted_guest_names(inventory.k3s.servers if inventory.k3s else ())
@@ -76,14 +76,13 @@ def _sorted_guest_names(names: Iterable[str | None]) -> tuple[str, ...]:
 def critical_guests(inventory: Inventory) -> dict[str, str]:
     """Map each guest that others depend on to the service that it provides."""
     found: dict[str, str] = {}
-    if inventory.maas is not None and inventory.maas.guest is not None:
-        found[inventory.maas.guest] = "MAAS"
-    for server in inventory.dns.servers.values() if inventory.dns else ():
-        if server.guest is not None:
-            found[server.guest] = "DNS"
-    for dhcp in inventory.dhcp.values():
-        if dhcp.guest is not None:
-            found[dhcp.guest] = "DHCP"
+    servers = inventory.dns.servers.values() if inventory.dns else ()
+    for service, entries in (
+        ("MAAS", [inventory.maas] if inventory.maas is not None else []),
+        ("DNS", servers),
+        ("DHCP", inventory.dhcp.values()),
+    ):
+        found |= {it.host: service for it in entries if it.host and it.host in inventory.guests}
     for name, promise in inventory.never_down.items():
         for subject in promise.any_of:
             guest = guest_hosting_subject(inventory, subject)

@@ -15,6 +15,7 @@ from blackstart.model.document import (
     Rule,
     did_you_mean,
     entries,
+    host_key,
     section,
     string_items,
     text,
@@ -40,29 +41,29 @@ def _check_guest_nodes_exist(document: Document) -> Iterator[Problem]:
             yield Problem(("guests", name, "node"), what, "name a hypervisor")
 
 
-_NAMING_A_GUEST: tuple[tuple[str, ...], ...] = (
-    ("dns", "servers"),
-    ("dhcp",),
-    ("compose",),
-    ("services",),
-    ("certificates",),
-)
+def _check_service_hosts_exist(document: Document) -> Iterator[Problem]:
+    """Report services whose host is not a declared node or guest."""
+    hosts = [*{**section(document, "guests"), **section(document, "nodes")}]
+    places: list[tuple[str, ...]] = [
+        (*place, name)
+        for place in (("dns", "servers"), ("dhcp",), ("compose",), ("services",))
+        for name in section(document, *place)
+    ]
+    for place in (*places, ("maas",)):
+        body = section(document, *place)
+        host = text(body, key := host_key(body))
+        if host is not None and host not in hosts:
+            what = f"there is no guest or node '{host}'"
+            yield Problem((*place, key), what, did_you_mean(host, hosts))
 
 
-def _check_referenced_guests_exist(document: Document) -> Iterator[Problem]:
+def _check_certificate_guests_exist(document: Document) -> Iterator[Problem]:
     guests = section(document, "guests")
-    machines = [*guests, *section(document, "nodes")]
-    for place in _NAMING_A_GUEST:
-        known, kind = (machines, "guest or node") if place == ("compose",) else (guests, "guest")
-        for name, body in entries(document, *place):
-            guest = text(body, "guest")
-            if guest is not None and guest not in known:
-                remedy = did_you_mean(guest, known)
-                yield Problem((*place, name, "guest"), f"there is no {kind} '{guest}'", remedy)
-    guest = text(section(document, "maas"), "guest")
-    if guest is not None and guest not in machines:
-        what = f"there is no guest '{guest}'"
-        yield Problem(("maas", "guest"), what, did_you_mean(guest, machines))
+    for name, body in entries(document, "certificates"):
+        guest = text(body, "guest")
+        if guest is not None and guest not in guests:
+            what = f"there is no guest '{guest}'"
+            yield Problem(("certificates", name, "guest"), what, did_you_mean(guest, guests))
 
 
 def _report_duplicates(
@@ -358,7 +359,8 @@ def _check_ups_machines_exist(document: Document) -> Iterator[Problem]:
 
 RULES: tuple[Rule, ...] = (
     _check_guest_nodes_exist,
-    _check_referenced_guests_exist,
+    _check_service_hosts_exist,
+    _check_certificate_guests_exist,
     _check_unique_vmids,
     _check_unique_guest_ids,
     _check_guest_ids_fit_hypervisor,

@@ -16,20 +16,24 @@ def subject(kind: SubjectKind, name: str) -> str:
     return f"{kind}/{name}"
 
 
-def guest_hosting_subject(inventory: Inventory, full_name: str) -> str | None:
-    """Return the guest that a subject runs on; ``None`` for a node or an external subject."""
+def host_of_subject(inventory: Inventory, full_name: str) -> str | None:
+    """Return the node or guest that a subject is or runs on; ``None`` for an external subject."""
     kind, _, name = full_name.partition("/")
-    if kind == "guest":
+    if kind in ("node", "guest"):
         return name
     if kind == "dns" and inventory.dns is not None:
-        return inventory.dns.servers[name].guest
+        return inventory.dns.servers[name].host
     if kind == "dhcp":
-        return inventory.dhcp[name].guest
+        return inventory.dhcp[name].host
     if kind == "service":
-        return inventory.services[name].guest
-    if kind == "mount" and inventory.mounts[name].host in inventory.guests:
-        return inventory.mounts[name].host
-    return None
+        return inventory.services[name].host
+    return inventory.mounts[name].host if kind == "mount" else None
+
+
+def guest_hosting_subject(inventory: Inventory, full_name: str) -> str | None:
+    """Return the guest that a subject runs on; ``None`` if it is on a node, or external."""
+    host = host_of_subject(inventory, full_name)
+    return host if host in inventory.guests else None
 
 
 def hosts_to_read(inventory: Inventory) -> tuple[str, ...]:
@@ -75,9 +79,11 @@ class Subject(BaseModel):
 def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
     """Return every subject to probe, nodes first, except guests that are meant to be off."""
 
-    def hosting_guest_subject(full_name: str) -> str | None:
-        guest = guest_hosting_subject(inventory, full_name)
-        return None if guest is None else subject("guest", guest)
+    def parent_of(full_name: str) -> str | None:
+        host = host_of_subject(inventory, full_name)
+        if host is None:
+            return None
+        return subject("node" if host in inventory.nodes else "guest", host)
 
     found = [
         Subject(name=subject("node", name), under=None, budget_s=node.boot_budget)
@@ -99,7 +105,7 @@ def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
     found += [
         Subject(
             name=subject(kind, name),
-            under=hosting_guest_subject(subject(kind, name)),
+            under=parent_of(subject(kind, name)),
             budget_s=budget_s,
         )
         for kind, name, budget_s in served
@@ -107,7 +113,7 @@ def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
     found += [
         Subject(
             name=subject("mount", name),
-            under=hosting_guest_subject(subject("mount", name)) or subject("node", mount.host),
+            under=parent_of(subject("mount", name)),
             budget_s=mount.budget,
         )
         for name, mount in mounts_to_probe(inventory).items()

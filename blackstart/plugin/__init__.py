@@ -61,6 +61,7 @@ from blackstart.plugin.targets import (
     split_tour,
     whole_site,
     willing_guest,
+    willing_host,
 )
 from blackstart.plugin.together import YOUNG, AllTargets, target_parameters
 from blackstart.ui.streams import filter_streams
@@ -84,6 +85,7 @@ __all__ = [
     "readiness",
     "whole_site",
     "willing_guest",
+    "willing_host",
     "with_proxmox",
 ]
 NO_GUEST = Cause(

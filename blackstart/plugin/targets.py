@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import Refusal
+from blackstart.model import hosting
 from blackstart.plugin.together import target_parameters
 from blackstart.shipped import shipped_module_name
 
@@ -37,9 +38,11 @@ def _not_applicable(subject: str) -> NothingDeclared:
 
 
 _SUBJECTS = {
-    "dns": "guest that is a DNS server",
-    "dhcp": "guest that is a DHCP server",
-    "maas": "guest that runs MAAS",
+    "dns": "host of a DNS server (`host:` in dns.servers, or `runs: [dns]`)",
+    "dhcp": "host of a DHCP server (`host:` in dhcp, or `runs: [dhcp]`)",
+    "maas": "host of MAAS (`host:` in maas)",
+    "docker": "host that runs Docker (a project in compose, or `runs: [docker]`)",
+    "workloads": "guest, and no node without guests",
     "compose": "Docker Compose project",
     "mounts": "network mount",
     "corosync": "Proxmox VE cluster",
@@ -54,23 +57,9 @@ def _running_guests(inventory: Inventory) -> list[str]:
     return [name for name, guest in inventory.guests.items() if guest.running]
 
 
-def _dns_server_guests(inventory: Inventory) -> list[str]:
-    servers = inventory.dns.servers.values() if inventory.dns else ()
-    return sorted({server.guest for server in servers if server.guest})
-
-
-def _maas_guests(inventory: Inventory) -> list[str]:
-    guest = inventory.maas.guest if inventory.maas is not None else None
-    return [guest] if guest is not None else []
-
-
-def _dhcp_server_guests(inventory: Inventory) -> list[str]:
-    declared = {server.guest for server in inventory.dhcp.values() if server.guest}
-    return sorted({*declared, *_maas_guests(inventory)})
-
-
-def _docker_hosts(inventory: Inventory) -> list[str]:
-    return sorted({project.guest for project in inventory.compose.values()})
+def _hosts_without_guests(inventory: Inventory) -> list[str]:
+    hosts = hosting.running_hosts(inventory)
+    return [name for name in hosts if not hosting.has_guests(inventory, name)]
 
 
 def _nas_clients(inventory: Inventory) -> list[str]:
@@ -170,15 +159,23 @@ def guests_checked(inventory: Inventory, fixtures: Iterable[str]) -> list[str]:
 FIXTURES: Mapping[str, tuple[Callable[[Inventory], list[str]], str]] = {
     "node": (lambda inventory: list(inventory.nodes), "no node"),
     "willing_guest": (_running_guests, "no guest"),
+    "willing_host": (hosting.running_hosts, "no node or guest"),
     "whole_site": (lambda inventory: [inventory.site], "not every node"),
 }
-PLACES = {"node": "nodes.NAME", "willing_guest": "guests.NAME", "whole_site": "every node"}
+PLACES = {
+    "node": "nodes.NAME",
+    "willing_guest": "guests.NAME",
+    "willing_host": "nodes.NAME or guests.NAME",
+    "whole_site": "every node",
+}
 """For each target fixture, where its consent belongs in the inventory."""
 SERVING: Mapping[str, Callable[[Inventory], list[str]]] = {
-    "dns": _dns_server_guests,
-    "dhcp": _dhcp_server_guests,
-    "maas": _maas_guests,
-    "compose": _docker_hosts,
+    "dns": hosting.dns_hosts,
+    "dhcp": hosting.dhcp_hosts,
+    "maas": hosting.maas_hosts,
+    "compose": hosting.compose_hosts,
+    "docker": hosting.docker_hosts,
+    "workloads": _hosts_without_guests,
     "mounts": _nas_clients,
     "corosync": _cluster_members,
     "libvirt": _standalone_hypervisors,
@@ -252,9 +249,10 @@ def _targets_or_skip_reason(
     if serving is not None:
         if serving not in SERVING:
             raise pytest.UsageError(f"unknown serving={serving!r}; use one of {', '.join(SERVING)}")
-        found = [name for name in found if name in SERVING[serving](site)]
+        providers = SERVING[serving](site)
+        found = [name for name in found if name in providers]
         if not found:
-            return _not_applicable(serving)
+            return _describe_missing_provider(site, fixture, serving, providers)
     if fault is not None and (missing := _missing_power_control(site, fault, twins=twins)):
         return missing
     if _is_fault_overridden(metafunc, fault):
@@ -271,6 +269,21 @@ def _targets_or_skip_reason(
     if not targets and marker.kwargs.get("optional"):
         return _missing_consent_message(fixture, str(fault))
     return targets
+
+
+def _describe_missing_provider(
+    inventory: Inventory, fixture: str, serving: str, providers: list[str]
+) -> str:
+    """Explain why none of a fixture's targets provides the service that a scenario is for."""
+    if not providers:
+        return _not_applicable(serving)
+    running = [name for name in providers if name in hosting.running_hosts(inventory)]
+    if not running:
+        return NothingDeclared(f"{', '.join(providers)} is declared with `running: false`")
+    return NothingDeclared(
+        f"serving={serving!r} selects {', '.join(running)}, which the scenario's fixture "
+        f"{fixture} does not yield; willing_host yields both nodes and guests"
+    )
 
 
 def _is_fault_overridden(metafunc: pytest.Metafunc, fault: str | None) -> bool:
@@ -454,6 +467,12 @@ def node(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def willing_guest(request: pytest.FixtureRequest) -> str:
     """Return the target guest's name; the drill runs once for each running guest that consents."""
+    return _target_or_refuse(request)
+
+
+@pytest.fixture
+def willing_host(request: pytest.FixtureRequest) -> str:
+    """Return the target's name; the drill runs once for each consenting node and running guest."""
     return _target_or_refuse(request)
 
 

@@ -37,7 +37,7 @@ def test_a_pair_that_shares_nothing_is_green() -> None:
 def test_a_server_that_is_no_guest_keeps_the_group_up() -> None:
     site = inputs(3).inventory
     assert site.dns is not None
-    router = site.dns.servers["maas"].model_copy(update={"guest": None})
+    router = site.dns.servers["maas"].model_copy(update={"host": None})
     dns = site.dns.model_copy(update={"servers": {**site.dns.servers, "router": router}})
     assert "dns" in groups(site)
     assert "dns" not in groups(site.model_copy(update={"dns": dns}))
