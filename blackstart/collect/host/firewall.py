@@ -16,9 +16,11 @@ from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface, ip
 from itertools import islice, permutations
 from typing import Any
 
-from blackstart.collect.host.firewall_iptables import read_iptables
-from blackstart.collect.host.firewall_nft import read_nft
-from blackstart.collect.host.firewall_rules import (
+from blackstart.collect.host.subject import Lines, Reader, Subject
+from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
+from blackstart.model.firewall.iptables import read_iptables
+from blackstart.model.firewall.nft import read_nft
+from blackstart.model.firewall.rules import (
     ACCEPT,
     DROP,
     Address,
@@ -29,8 +31,6 @@ from blackstart.collect.host.firewall_rules import (
     possible_verdicts,
     tables_for,
 )
-from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.host_access import SavedFirewall
 from blackstart.model.observed import Observed
 

@@ -28,8 +28,8 @@ _DPKG_STATES = "config-files not-installed triggers-awaited triggers-pending"
 FROM_PROGRAMS = {
     "collect/host/by_hand.py": {"ss -p": "ssh sshd sshd-session"},
     "collect/host/firewall.py": {"ss": "tcp"},
-    "collect/host/firewall_nft.py": {"nft -j": "chain map rule"},
-    "collect/host/firewall_rules.py": {"nft -j": "inet"},
+    "model/firewall/nft.py": {"nft -j": "chain map rule"},
+    "model/firewall/rules.py": {"nft -j": "inet"},
     "collect/host/networks.py": {"BRIDGING_OPTS of ifcfg files": "default_pvid vlan_filtering"},
     "collect/host/state.py": {"ip address": "lo"},
     "collect/host/storage.py": {"zfs get canmount": "noauto"},

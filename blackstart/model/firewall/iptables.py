@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from ipaddress import ip_network
 
-from blackstart.collect.host.firewall_rules import (
+from blackstart.model.firewall.rules import (
     Action,
     Chain,
     Condition,

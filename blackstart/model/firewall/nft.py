@@ -9,7 +9,7 @@ from functools import partial
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from typing import Any
 
-from blackstart.collect.host.firewall_rules import (
+from blackstart.model.firewall.rules import (
     Action,
     Chain,
     Condition,

@@ -1,0 +1,1 @@
+"""Parse nftables and iptables rules (``nft``, ``iptables``) and evaluate them (``rules``)."""
