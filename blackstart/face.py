@@ -5,6 +5,7 @@ from blackstart.errors import Unproven
 from blackstart.faults.base import Plan
 from blackstart.faults.clock import step_clock
 from blackstart.faults.cold_start import cold_start
+from blackstart.faults.containers_lost import lose_containers
 from blackstart.faults.cpu_load import load_cpu
 from blackstart.faults.disk import fill_disk
 from blackstart.faults.guest_reboot import reboot_guest
@@ -86,6 +87,7 @@ __all__ = [
     "hosts_return",
     "kill_service",
     "load_cpu",
+    "lose_containers",
     "lose_packets",
     "mains_fail",
     "mains_return",

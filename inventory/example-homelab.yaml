@@ -199,18 +199,18 @@ maas:
   ca: file:~/.config/blackstart/maas-ca.pem
   # The guest above that runs MAAS. If that has `ssh: true`, the files of its DHCP server
   # are read too.
-  guest: maas
+  host: maas
 
 # Every server must resolve every name to exactly these addresses.
 dns:
   servers:
     maas:
       address: 192.0.2.53
-      guest: maas
+      host: maas
       budget: 6m
     pihole:
       address: 192.0.2.54
-      guest: pihole
+      host: pihole
       budget: 5m
   # DECIDE: which names must resolve? List the hosts and services that others find by name.
   names:
@@ -227,7 +227,7 @@ dns:
 
 compose:
   photos:
-    guest: docker
+    host: docker
     directory: /opt/photos
     services: [server, database]
     # DECIDE: a file in a bind-mounted volume that never changes. blackstart only reads it;
@@ -239,11 +239,11 @@ services:
   photos:
     http: http://192.0.2.60:2342/
     expect_status: 200
-    guest: docker
+    host: docker
     budget: 10m
   k3s-api:
     tcp: 192.0.2.71:6443
-    guest: k3s-1
+    host: k3s-1
     budget: 8m
   nas-web:
     tcp: 192.0.2.20:443
@@ -286,7 +286,7 @@ certificates:
 # DECIDE: with `lease: true`, a drill also takes a lease, renews it and releases it, which shows
 # that the server can still grant one. That briefly uses an address of the pool (docs/dhcp.md).
 dhcp:
-  maas: {address: 192.0.2.53, interface: eno1, guest: maas, budget: 6m}
+  maas: {address: 192.0.2.53, interface: eno1, host: maas, budget: 6m}
 
 # The k3s API shows which nodes are ready, and at which address their peers know them. A server
 # is a guest, or an endpoint such as 192.0.2.74:6443. The token belongs to a service account

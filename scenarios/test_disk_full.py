@@ -1,4 +1,8 @@
-"""A disk fills up: do the guest's services survive, and recover once there is space again?"""
+"""A disk fills up: do a host's services recover once there is space again?
+
+The drill runs on guests, and on nodes without guests. A full disk of a hypervisor would pause or
+damage its guests.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +14,12 @@ FULL_S = 30
 """Long enough for logs and databases to write."""
 
 
-@pytest.mark.drill(fault="disk-fill", budget="5m")
-def test_full_disk_of_a_guest(drill: Drill, willing_guest: str) -> None:
-    """A guest whose root file system was full provides its services again."""
-    with drill.fault(fill_disk(willing_guest, "100%")):
+@pytest.mark.drill(fault="disk-fill", serving="workloads", budget="5m")
+def test_full_disk_of_a_guest(drill: Drill, willing_host: str) -> None:
+    """A guest or plain host provides its services again after its root file system was full.
+
+    The blocks that ext4 reserves for root stay free, so processes of root can still write.
+    """
+    with drill.fault(fill_disk(willing_host, "100%")):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(FULL_S)

@@ -2,14 +2,14 @@
 
 The second drill reproduces a real outage in which Docker lost all its containers after a hard stop.
 The data survived, but restart policies had no effect, and only applying the Compose definitions
-again helped. A site passes if it does that by itself at boot.
+again helped. A site passes if it does that by itself when it starts.
 """
 
 from __future__ import annotations
 
 import pytest
 
-from blackstart import Drill, everything_well, stop_guest
+from blackstart import Drill, everything_well, lose_containers, stop_guest
 
 DOWN_S = 10
 
@@ -23,11 +23,11 @@ def test_guest_stop(drill: Drill, willing_guest: str) -> None:
 
 
 @pytest.mark.drill(fault="containers-lost", serving="compose", budget="10m")
-def test_containers_lost(drill: Drill, willing_guest: str) -> None:
-    """A guest that lost its Docker containers in a hard stop redeploys them by itself."""
-    projects = (
-        name for name, item in drill.inventory.compose.items() if item.guest == willing_guest
-    )
-    with drill.fault(stop_guest(willing_guest, wipe=next(projects))):
+def test_containers_lost(drill: Drill, willing_host: str) -> None:
+    """A host that lost the containers of its declared Compose projects redeploys them by itself.
+
+    A guest is stopped hard and started. A node stays up, and its Docker is restarted.
+    """
+    with drill.fault(lose_containers(willing_host)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(DOWN_S)

@@ -1,4 +1,4 @@
-"""A hypervisor goes down and comes back: do its guests, by themselves, in time?"""
+"""A node goes down and comes back: do its guests and services, by themselves, in time?"""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from blackstart import Drill, everything_well, power_cut, reboot
 
 @pytest.mark.drill(fault="reboot", budget="8m")
 def test_node_reboot(drill: Drill, node: str) -> None:
-    """Every guest of a rebooted hypervisor is back, in time, at its old address."""
+    """A rebooted node is back in time with its services, and each guest at its old address."""
     with drill.fault(reboot(node)):
         drill.recovers(*everything_well(drill.inventory))
 
 
 @pytest.mark.drill(fault="power-cut", budget="8m")
 def test_power_cut(drill: Drill, node: str) -> None:
-    """After a hypervisor's power is cut, every guest is back, in time, at its old address."""
+    """After a power cut, a node is back in time with its services, and each guest as before."""
     with drill.fault(power_cut(node)):
         drill.recovers(*everything_well(drill.inventory))

@@ -7,8 +7,8 @@ import pytest
 from blackstart import DOCKER, Drill, everything_well, kill_service
 
 
-@pytest.mark.drill(fault="service-kill", serving="compose", budget="6m", optional=True)
-def test_docker_is_killed(drill: Drill, willing_guest: str) -> None:
-    """systemd restarts Docker after SIGKILL, and every container runs again."""
-    with drill.fault(kill_service(willing_guest, *DOCKER)):
+@pytest.mark.drill(fault="service-kill", serving="docker", budget="6m", optional=True)
+def test_docker_is_killed(drill: Drill, willing_host: str) -> None:
+    """systemd restarts Docker after its daemon is killed, and every container runs again."""
+    with drill.fault(kill_service(willing_host, *DOCKER)):
         drill.recovers(*everything_well(drill.inventory))

@@ -11,10 +11,10 @@ import pytest
 from blackstart import COROSYNC, DOCKER, LIBVIRT, Drill, everything_well, restart_service
 
 
-@pytest.mark.drill(fault="service-restart", serving="compose", budget="5m")
-def test_docker_restart(drill: Drill, willing_guest: str) -> None:
-    """After Docker restarts, every container's restart policy starts it again."""
-    with drill.fault(restart_service(willing_guest, *DOCKER)):
+@pytest.mark.drill(fault="service-restart", serving="docker", budget="5m")
+def test_docker_restart(drill: Drill, willing_host: str) -> None:
+    """After Docker restarts, every container runs again."""
+    with drill.fault(restart_service(willing_host, *DOCKER)):
         drill.recovers(*everything_well(drill.inventory))
 
 
@@ -27,6 +27,6 @@ def test_corosync_restart(drill: Drill, node: str) -> None:
 
 @pytest.mark.drill(fault="service-restart", serving="libvirt", budget="3m")
 def test_libvirt_restart(drill: Drill, node: str) -> None:
-    """Guests keep running while libvirt is restarted."""
+    """Guests are healthy after libvirt restarts; a restart that would stop them is refused."""
     with drill.fault(restart_service(node, *LIBVIRT)):
         drill.recovers(*everything_well(drill.inventory))

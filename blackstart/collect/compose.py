@@ -43,7 +43,7 @@ def collect_compose_project(
     runner: CommandRunner, project: ComposeProject, *, timeout_s: float
 ) -> ComposeFacts:
     """Read a Compose project's facts within ``timeout_s`` seconds. Never raises ``DriverError``."""
-    arguments = (project.directory, project.sentinel)
+    arguments = (project.directory, project.sentinel or "")
     try:
         answers = run(runner, project.guest, SECTIONS, arguments=arguments, timeout_s=timeout_s)
     except DriverError as error:
@@ -55,7 +55,7 @@ def collect_compose_project(
             lambda: _parse_containers(answers["containers"].output(), project.directory),
         ),
         sentinel_sha256=observe(
-            f"{source} sha256sum {project.sentinel}",
+            f"{source} sha256sum {project.sentinel or '(no sentinel is declared)'}",
             lambda: _parse_sha256(answers["sentinel"].output()),
         ),
     )

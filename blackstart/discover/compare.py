@@ -7,6 +7,7 @@ from typing import Any
 
 from blackstart.discover.hosts import ssh_section
 from blackstart.discover.naming import dump_yaml, one_line
+from blackstart.model.hosting import dhcp_hosts, dns_hosts, docker_hosts
 from blackstart.model.inventory import Guest, Inventory, Node
 from blackstart.model.parts import format_fingerprint
 
@@ -40,6 +41,9 @@ def render_comparison(found: Inventory, declared: Inventory, file: str) -> Itera
     if changed:
         yield "# These addresses differ; decide which is right:"
         yield from changed
+    if services := [*_describe_undeclared_services(found, declared, same)]:
+        yield "# To drill these services, add them to their host's entry:"
+        yield from services
     if replugged := [*_describe_ups_mismatches(found, declared, same)]:
         yield "# The hosts' UPS monitors differ from `power:`; decide which is right:"
         yield from replugged
@@ -77,7 +81,7 @@ def _node_entries(
 ) -> Iterator[tuple[object, str, Entries]]:
     for name, node in site.nodes.items():
         pinned = {"fingerprint": format_fingerprint(node.fingerprint)} if node.fingerprint else {}
-        yield same(name), name, {**_dump_fields(node, "address", "role", "api"), **pinned}
+        yield same(name), name, {**_dump_fields(node, "address", "role", "api", "runs"), **pinned}
 
 
 def _guest_entries(
@@ -103,8 +107,8 @@ def _dns_server_entries(
     site: Inventory, same: Callable[[str], str]
 ) -> Iterator[tuple[object, str, Entries]]:
     for name, server in (site.dns.servers if site.dns else {}).items():
-        body = _dump_fields(server, "address", "guest")
-        body |= {"guest": same(server.guest)} if server.guest else {}
+        body = _dump_fields(server, "address")
+        body |= {"host": same(server.host)} if server.host else {}
         yield server.address, name, body
 
 
@@ -113,6 +117,14 @@ def _dns_name_entries(
 ) -> Iterator[tuple[object, str, Entries]]:
     for name, body in (site.dns.names if site.dns else {}).items():
         yield name, name, _dump_fields(body, "addresses")
+
+
+def _compose_entries(
+    site: Inventory, same: Callable[[str], str]
+) -> Iterator[tuple[object, str, Entries]]:
+    for name, project in site.compose.items():
+        body = {"host": same(project.host), **_dump_fields(project, "directory", "services")}
+        yield (body["host"], project.directory.rstrip("/")), name, body
 
 
 def _ups_entries(
@@ -133,6 +145,7 @@ _KINDS: Mapping[tuple[str, ...], _Of] = {
     ("mounts",): _mount_entries,
     ("dns", "servers"): _dns_server_entries,
     ("dns", "names"): _dns_name_entries,
+    ("compose",): _compose_entries,
     ("power", "supplies"): _ups_entries,
 }
 
@@ -144,6 +157,12 @@ def _missing_entries(
     new = {name: body for key, name, body in _KINDS[kind](found, same) if key not in known}
     if kind == ("nodes",):
         new = {name: {**body, **_ssh_override(found, declared, name)} for name, body in new.items()}
+    if kind == ("compose",):  # a project is read over ssh, and its label may be taken
+        return {
+            f"{body['host']}-{name}" if name in declared.compose else name: body
+            for name, body in new.items()
+            if declared.ssh_of(body["host"]) is not None
+        }
     return new
 
 
@@ -170,6 +189,16 @@ def _describe_undiscovered_entries(
         if key not in seen:
             plain_ups = kind[0] == "power" and not declared.supplies[name].feeds
             yield "#   ups" if plain_ups else f"#   {'.'.join(kind)}.{name}"
+
+
+def _describe_undeclared_services(
+    found: Inventory, declared: Inventory, same: _NameTranslator
+) -> Iterator[str]:
+    known = {"docker": docker_hosts, "dns": dns_hosts, "dhcp": dhcp_hosts}
+    for name, host in _nodes_and_guests(found).items():
+        missing = [it for it in host.runs if same(name) not in known[it](declared)]
+        if missing and same(name) in _nodes_and_guests(declared):
+            yield f"#   {same(name)}: runs: [{', '.join(host.runs)}]"
 
 
 def _describe_changed_addresses(found: Inventory, declared: Inventory) -> Iterator[str]:

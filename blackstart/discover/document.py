@@ -405,13 +405,13 @@ def _render_maas_section(
     inside = next((name for name, address in homes.items() if address == maas.host), None)
     if inside is None and (named := maas.host.partition(".")[0]) in homes:
         inside = named
-        yield f"# decide: `guest:` was set to {named} because that name is in the URL."
+        yield f"# decide: `host:` was set to {named} because that name is in the URL."
     for remark in maas.remarks:
         yield f"# decide: {one_line(remark)}"
     if inside is not None:
-        section["guest"] = inside
+        section["host"] = inside
     else:
-        yield "# decide: set `guest:` to the guest or node that runs MAAS, to read dhcpd's files."
+        yield "# decide: set `host:` to the node or guest that runs MAAS, to read dhcpd's files."
         yield "# No machine above has the URL's address; `--host` adds another machine."
     yield dump_yaml({"maas": section})
     yield ""

@@ -10,14 +10,16 @@ from itertools import count
 from typing import Any
 
 from blackstart.discover.naming import MOST, dump_yaml, one_line, to_host_label
+from blackstart.faults.service import DHCP, DNS, DOCKER, MAAS
 from blackstart.model.families import family
 from blackstart.model.guest_tools import HYPERVISORS, Hypervisor
 from blackstart.model.host_survey import Domains, HostSurvey, Kind
-from blackstart.model.inventory import SshAccess
+from blackstart.model.inventory import HostService, SshAccess
 from blackstart.model.observed import Observed
 from blackstart.model.survey import Survey
 
 NOT_ASKED = Domains(source="ssh", error="not queried")
+DNS_PORT, DHCP_PORT = 53, 67
 _CARRIERS: frozenset[Kind] = frozenset({*HYPERVISORS, "k3s-server", "k3s-agent"})
 
 
@@ -59,6 +61,30 @@ class HostFound:
     def runs_any_of(self, *kinds: Kind) -> bool:
         """Return whether the host runs any of these kinds of system, such as ``proxmox``."""
         return not {*kinds}.isdisjoint(self.seen.kinds.value or ())
+
+    def has_active_unit(self, *units: str) -> bool:
+        """Return whether any of these systemd services is active on the host."""
+        daemons = self.seen.daemons.value
+        return daemons is not None and not {*units}.isdisjoint(daemons.units)
+
+    @property
+    def services(self) -> list[HostService]:
+        """The services on the host that a drill could restart, as ``runs:`` names them.
+
+        dnsmasq and MAAS can serve DNS, DHCP or both, so the port must be bound too.
+        """
+        ports = self.seen.daemons.value.udp_ports if self.seen.daemons.value else ()
+        found: dict[HostService, bool] = {
+            "docker": self.has_active_unit(*DOCKER),
+            "dns": DNS_PORT in ports and self.has_active_unit(*DNS, *MAAS),
+            "dhcp": DHCP_PORT in ports and self.has_active_unit(*DHCP, *MAAS),
+        }
+        return [service for service, runs in found.items() if runs]
+
+    @property
+    def runs_entry(self) -> dict[str, Any]:
+        """The ``runs:`` entry of the host; empty if it runs none of these services."""
+        return {"runs": self.services} if self.services else {}
 
     def listens_on(self, port: int) -> bool:
         """Return whether the host listens on a port at the address where it was reached."""
@@ -163,13 +189,15 @@ class HostPlacement:
     hosts: Hosts = field(default_factory=Hosts)
 
     def ssh_override_entry(self, name: str) -> dict[str, Any]:
-        """Return the ``ssh:`` entry for a node or guest that an API lists; empty if not needed."""
+        """Return ``ssh:`` and ``runs:`` for a node or guest that an API lists, where needed."""
         if not self.hosts:
             return {}
         for item in self.placed:
             if item.name == name:
                 own = _ssh_override(item.host, self.hosts)
-                return ({} if own else {"ssh": True}) if item.section == "guests" else own
+                if item.section == "guests":
+                    return {} if own else {"ssh": True, **item.host.runs_entry}
+                return own | item.host.runs_entry
         return {}
 
     def ssh_entry_or_disabled(self, name: str) -> dict[str, Any]:
@@ -200,7 +228,8 @@ class HostPlacement:
                     yield f"  # decide: {item.name} also runs {row.title}; `api:` takes only one."
             elif host.seen.kinds.known and not host.runs_any_of("proxmox"):
                 body["role"] = "host"
-            yield dump_yaml({item.name: {**body, **_ssh_override(host, self.hosts)}}, 2)
+            body |= _ssh_override(host, self.hosts) | host.runs_entry
+            yield dump_yaml({item.name: body}, 2)
         for why in self.left_out:
             yield f"  # left out: {one_line(why)}"
 

@@ -6,6 +6,7 @@ Entries that are not certain are written as comments.
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain, count
@@ -16,11 +17,14 @@ from pydantic import TypeAdapter, ValidationError
 from blackstart.discover.entrance import Entrance
 from blackstart.discover.hosts import HostFound, HostPlaced, HostPlacement, is_nas, ssh_hypervisors
 from blackstart.discover.naming import dump_yaml, one_line, to_host_label
+from blackstart.faults.service import MAAS
 from blackstart.model.families import bracket_ipv6, canonical, family
+from blackstart.model.host_docker import EngineContainer
 from blackstart.model.host_storage import Mounted
 from blackstart.model.mounting import COMES_AND_GOES, is_from_network, is_network
 from blackstart.model.observed import Observed
 from blackstart.model.parts import Fqdn, Path
+from blackstart.model.undo import COMPOSE_PATH, SERVICE_NAME
 
 NFS = ("nfs", "nfs4")
 DNS_PORT, K3S_PORT = 53, 6443
@@ -143,7 +147,7 @@ def render_service_sections(
         return
     yield from _render_mounts(mounts)
     yield from _render_dns_section(found, nodes)
-    yield from _render_compose_suggestions(found)
+    yield from _render_compose_section(found)
     yield from _render_service_suggestions(found)
     for item in found.placed:
         yield from (f"# decide: {one_line(text)}" for text in _decision_comments(item))
@@ -189,39 +193,43 @@ def _render_dns_section(found: HostPlacement, nodes: Mapping[str, str]) -> Itera
     yield "# decide: add any other names that all of these servers must resolve."
     bodies: dict[str, Any] = {}
     for name, item in servers.items():
-        behind = {"guest": name} if item.section == "guests" else {}
-        bodies[name] = {"address": item.host.address, **behind}
+        bodies[name] = {"address": item.host.address, "host": name}
     yield dump_yaml({"dns": {"servers": bodies, "names": names}})
 
 
-def _render_compose_suggestions(found: HostPlacement) -> Iterator[str]:
-    """Yield the Compose projects as comments, because only the user can choose a sentinel file."""
-    lines: list[str] = []
-    taken: dict[str, object] = {}
+def _render_compose_section(found: HostPlacement) -> Iterator[str]:
+    """Yield the running Compose projects; only the user can choose their sentinel files."""
+    entries: dict[str, object] = {}
     for item in found.placed:
-        docker = item.host.seen.docker.value
-        projects: dict[str, list[Any]] = {}
-        for one in docker.containers if docker is not None else ():
-            if one.project and one.files and one.files[0].startswith("/") and not one.one_off:
-                projects.setdefault(one.project, []).append(one)
-        for name, containers in projects.items():
-            directory = posixpath.dirname(containers[0].files[0])
-            paths = sorted({path for one in containers for path in one.paths})
-            inside = next((path for path in paths if path.startswith(f"{directory}/")), directory)
-            body = {
-                "guest": item.name,
-                "directory": directory,
-                "services": sorted({one.service for one in containers}),
-                "sentinel": f"{inside}/FILE",
-            }
-            called = _unused_label(to_host_label(name, item.name), taken)
-            taken[called] = body
-            lines += _render_commented_out({called: body})
-    if lines:
-        yield "# decide: set `sentinel:` of each Compose project to a file in a bind mount that"
-        yield "#   never changes. A drill uses it to check that the project's data survived."
-        yield "# compose:"
-        yield from lines
+        for name, containers in _running_projects(item.host).items():
+            directory = containers[0].directory
+            services = sorted({one.service for one in containers})
+            if item.section == "guests" and "ssh" not in found.ssh_override_entry(item.name):
+                why = "this guest needs another login than the site's"
+            elif not re.fullmatch(COMPOSE_PATH, directory) or not directory.strip("/"):
+                why = "its containers do not name a usable project directory"
+            elif not all(re.fullmatch(SERVICE_NAME, service) for service in services):
+                why = "`services:` does not support the names of its services"
+            else:
+                body = {"host": item.name, "directory": directory, "services": services}
+                entries[_unused_label(to_host_label(name, item.name), entries)] = body
+                continue
+            yield f"# left out: the Compose project {one_line(name)} on {item.name}: {why}"
+    if entries:
+        yield "# decide: add `sentinel:` to each Compose project: a file in a bind mount below its"
+        yield "#   directory that never changes. A drill then checks that this data survived."
+        yield "compose:"
+        yield from (dump_yaml({name: body}, 2) for name, body in entries.items())
+
+
+def _running_projects(host: HostFound) -> dict[str, list[EngineContainer]]:
+    """Return the running containers of a host by Compose project, without one-off containers."""
+    docker = host.seen.docker.value
+    projects: dict[str, list[EngineContainer]] = {}
+    for one in docker.containers if docker is not None else ():
+        if one.project and one.state == "running" and not one.one_off:
+            projects.setdefault(one.project, []).append(one)
+    return projects
 
 
 def _render_service_suggestions(found: HostPlacement) -> Iterator[str]:
@@ -233,8 +241,7 @@ def _render_service_suggestions(found: HostPlacement) -> Iterator[str]:
         ports = sorted({it.port for it in host.seen.listeners.value or ()} - known)
         ports = [port for port in ports if port < _EPHEMERAL and host.listens_on(port)]
         for port in ports[:MOST_PORTS]:
-            behind = {"guest": item.name} if item.section == "guests" else {}
-            endpoint = {"tcp": f"{bracket_ipv6(host.address)}:{port}", **behind}
+            endpoint = {"tcp": f"{bracket_ipv6(host.address)}:{port}", "host": item.name}
             lines += _render_commented_out({f"{item.name}-{port}": endpoint})
         if len(ports) > MOST_PORTS:
             lines.append(f"#   {item.name} has {len(ports) - MOST_PORTS} more ports open.")
@@ -256,6 +263,9 @@ def _decision_comments(item: HostPlaced) -> Iterator[str]:
         yield f"{name} runs Proxmox VE, but its guests are left out: {why}"
     for row in ssh_hypervisors(seen) if item.section else ():
         yield f"add the guests of {name} that must recover to `guests:` (see {row.list_all})."
+    if host.has_active_unit(*MAAS):
+        entry = f"url: 'http://{address}:5240/MAAS', key: env:MAAS_API_KEY, host: {name}"
+        yield f"{name} runs MAAS, whose drills need its API: `maas: {{{entry}}}`."
     if host.runs_any_of("k3s-server"):
         entry = f"servers: ['{address}:{K3S_PORT}'], token: env:K3S_TOKEN, ca: file:/PATH"
         yield f"{name} is a k3s server; add `k3s: {{{entry}}}`."

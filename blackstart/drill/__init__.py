@@ -40,7 +40,7 @@ from blackstart.drill.scenario_lint import (
 from blackstart.drill.source import Place
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_error
-from blackstart.faults.base import Fault, Plan
+from blackstart.faults.base import Fault, Plan, adapt_to_target
 from blackstart.invariants.base import Invariant
 from blackstart.invariants.findings import explain_missing_targets
 from blackstart.model.facts import SiteFacts
@@ -249,6 +249,7 @@ class Drill:
             own = InterruptibleClock(clock)
             site, self._started = with_progress_marks(self.site, own), True
             forecaster = None if is_twin else self._forecaster  # twins say nothing about timing
+            faults = tuple(adapt_to_target(fault, site) for fault in faults)
             admission = Admission(site, self.terms, faults, log, forecaster)
             if self.terms.plan_only:
                 plan, self._before = admission.plan()

@@ -20,7 +20,7 @@ from blackstart.drill.rollback import Rollback
 from blackstart.drivers.base import Clock, Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, JournalError
-from blackstart.faults.base import Plan, Proof
+from blackstart.faults.base import Plan, Proof, adapt_to_target
 from blackstart.faults.registry import reverter_of
 from blackstart.invocation import command_line
 from blackstart.pace import paced
@@ -140,7 +140,8 @@ class Recovering:
 
     def _revert_plan(self, plan: Plan, journal: Journal) -> Proof:
         try:
-            return Rollback(self.site, journal, self._show_message).revert(plan, reverter_of(plan))
+            reverter = adapt_to_target(reverter_of(plan), self.site)
+            return Rollback(self.site, journal, self._show_message).revert(plan, reverter)
         except (LookupError, TypeError, ValueError) as error:  # a plan written by another version
             return Proof(
                 False,

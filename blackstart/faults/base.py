@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Annotated, Any, ClassVar, Protocol, runtime_checkable
+from typing import Annotated, Any, ClassVar, Protocol, TypeVar, runtime_checkable
 
 from pydantic import BeforeValidator, ConfigDict, SerializeAsAny, TypeAdapter
 
@@ -78,6 +78,8 @@ class Plan:
     """For a follow-up fault, the subjects (such as ``dhcp/lan``) that must respond first."""
 
 
+ONLY_BY_NAME = "only_by_name"
+"""The key in ``Plan.parameters`` of the reason why the drill must have been selected by name."""
 PLAN: TypeAdapter[Plan] = TypeAdapter(Plan)
 """Converts plans to and from journal data; invalid data raises ``pydantic.ValidationError``."""
 
@@ -179,6 +181,22 @@ class Fault(Reverter, Protocol):
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm by observation that the fault took effect; an accepted command is not enough."""
+
+
+@runtime_checkable
+class Adapting(Protocol):
+    """A fault that works differently on a node and on a guest, or with and without guests."""
+
+    def adapt_to_target(self, site: Site) -> Fault:
+        """Return the variant of the fault that fits its target. Does not raise."""
+
+
+R = TypeVar("R", bound=Reverter)
+
+
+def adapt_to_target(fault: R, site: Site) -> R | Fault:
+    """Return the variant of a fault that fits its target; most faults have only one."""
+    return fault.adapt_to_target(site) if isinstance(fault, Adapting) else fault
 
 
 @runtime_checkable

@@ -34,17 +34,21 @@ REDEPLOY_S = paced(120.0)
 class GuestStop(HostFault):
     """The fault that forces the guest ``target`` off.
 
-    If ``wipe`` names a Compose project, its containers are deleted first. That variant is called
+    If ``wipe`` names Compose projects, their containers are deleted first. That variant is called
     ``containers-lost`` instead of ``guest-stop``, and needs its own consent.
     """
 
     target: str
-    wipe: str | None = None
+    wipe: str | tuple[str, ...] | None = None
     name: str = field(default="guest-stop", init=False)
 
     def __post_init__(self) -> None:
         if self.wipe is not None:
             object.__setattr__(self, "name", "containers-lost")
+
+    @property
+    def _projects(self) -> tuple[str, ...]:
+        return (self.wipe,) if isinstance(self.wipe, str) else self.wipe or ()
 
     def host(self, site: Site) -> str:
         """Return the guest's hypervisor, where the stop and the dead-man timer run."""
@@ -75,20 +79,25 @@ class GuestStop(HostFault):
         Raises ``Rejected`` if the project is not on this guest, is not running, could not be
         redeployed unchanged, or keeps data inside its containers.
         """
+        if self.target not in site.inventory.guests:
+            raise Rejected(f"{self.target} is not a guest; on a node, use lose_containers")
         plan = super().plan(site)
         if self.wipe is None:
             return plan
-        declared = site.inventory.compose.get(self.wipe)
-        if declared is None or declared.guest != self.target:
-            raise Rejected(
-                f"the inventory declares no Compose project {self.wipe} on {self.target}"
-            )
-        again = plan_redeployment(site, self.wipe, declared)
+        redeploys = []
+        for name in self._projects or ("",):
+            declared = site.inventory.compose.get(name)
+            if declared is None or declared.host != self.target:
+                project = f"Compose project {name}".strip()
+                raise Rejected(f"the inventory declares no {project} on {self.target}")
+            redeploys.append(plan_redeployment(site, name, declared))
+        by_hand = (manual_command(site.inventory, self.target, it.by_hand()) for it in redeploys)
+        wiped = ", ".join(self._projects)
         return replace(
             plan,
-            undo=(*plan.undo, again),
-            rescue=(*plan.rescue, manual_command(site.inventory, self.target, again.by_hand())),
-            parameters={**plan.parameters, "wipe": self.wipe, "redeployed_by": "the site itself"},
+            undo=(*plan.undo, *redeploys),
+            rescue=(*plan.rescue, *by_hand),
+            parameters={**plan.parameters, "wipe": wiped, "redeployed_by": "the site itself"},
         )
 
     def inject(self, site: Site, plan: Plan) -> None:
@@ -96,7 +105,7 @@ class GuestStop(HostFault):
 
         Raises ``DriverError`` if a command fails or the timer has fired.
         """
-        for again in _redeploy_actions(plan):
+        for name, again in zip(self._projects, _redeploy_actions(plan), strict=True):
             if plan.deadman is None:
                 raise Rejected(
                     f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
@@ -106,7 +115,7 @@ class GuestStop(HostFault):
             if not result.ok:
                 said = result.stderr.strip() or f"exit {result.exit_code}"
                 raise Rejected(
-                    f"{self.target}: the containers of {self.wipe} could not be removed: {said}"
+                    f"{self.target}: the containers of {name} could not be removed: {said}"
                 )
         super().inject(site, plan)
 
@@ -138,16 +147,17 @@ class GuestStop(HostFault):
         if not proof.holds:
             return proof
         lost = _redeploy_actions(plan)
-        for action in lost:
+        for name, action in zip(self._projects, lost, strict=True):
             if not self._wait_for_redeploy(site, plan, action):
                 by_person = manual_command(site.inventory, self.target, action.by_hand())
                 fix = f"; redeploy it with: {by_person}; or run: {command_line('recover')}"
                 return Proof(
                     False,
                     f"{self.target} is running, but did not redeploy the Compose project "
-                    f"{self.wipe} within {REDEPLOY_S:.0f} s{'' if site.twin else fix}",
+                    f"{name} within {REDEPLOY_S:.0f} s{'' if site.twin else fix}",
                 )
-        healed = f"; {self.wipe} was redeployed without help from the drill" if lost else ""
+        names = ", ".join(self._projects)
+        healed = f"; {names} was redeployed without help from the drill" if lost else ""
         return Proof(True, f"{proof.detail}{healed}")
 
     def _wait_for_redeploy(self, site: Site, plan: Plan, action: Redeploy) -> bool:

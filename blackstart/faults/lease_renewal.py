@@ -1,22 +1,37 @@
-"""The ``lease-renewal`` fault: make a guest's DHCP client renew its lease.
+"""The ``lease-renewal`` fault: make a host's DHCP client renew its lease.
 
 A server that has lost its host entries still makes offers, but hands out a different address; only
 a real request shows that. The client's renew command is used if it has one, because restarting
 systemd-networkd would remove other programs' routes, rules and addresses (networkd.conf(5):
 ``ManageForeignRoutes=``). A guest that ends up at another address is a finding for
-``addresses-stable``, not a failure of the fault.
+``addresses-stable``, not a failure of the fault. A node has no hypervisor through which to reach
+it then, so its renewal counts as a network change, and a dead-man timer restores its address.
 """
 
 from __future__ import annotations
 
 import json
+import re
 import shlex
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
+
+from pydantic import ValidationError
 
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.faults.base import Plan, Proof, Reversibility, manual_command, poll_until_proven
+from blackstart.faults.address_restore import ROUTE_AND_BOOT, RestoreAddress
+from blackstart.faults.base import (
+    Fault,
+    Final,
+    Plan,
+    Proof,
+    Reversibility,
+    manual_command,
+    poll_until_proven,
+)
+from blackstart.faults.on_host import run_guarded
+from blackstart.faults.planned_undo import PlannedUndo
 from blackstart.faults.service import first_active_unit, read_invocation_id
 from blackstart.model.changes import RestartUnit
 from blackstart.model.inventory import Inventory
@@ -35,7 +50,7 @@ FOR_EVER = 0xFFFFFFFF
 
 @dataclass(frozen=True, slots=True)
 class Lease:
-    """A guest's DHCP address, which expires at uptime ``ends_at``, in ``left_s`` seconds.
+    """A host's DHCP address, which expires at uptime ``ends_at``, in ``left_s`` seconds.
 
     ``device`` is its interface, and ``others`` are that interface's other IPv4 addresses.
     """
@@ -45,10 +60,14 @@ class Lease:
     left_s: float
     device: str
     others: tuple[str, ...] = ()
+    prefix: int = 32
 
 
 def read_current_lease(site: Site, guest: str) -> Lease | None:
-    """Return the longest-lasting lease on the guest's declared NIC, or ``None``.
+    """Return the longest-lasting lease on a host's NIC, or ``None``.
+
+    For a guest, that is the NIC with the declared MAC address. For a node, it is the NIC with the
+    declared address, or any NIC if none has it (the node is reached through NAT).
 
     Raises ``DriverError``.
     """
@@ -57,7 +76,6 @@ def read_current_lease(site: Site, guest: str) -> Lease | None:
 
 def parse_lease(site: Site, guest: str, said: str) -> Lease | None:
     """Parse a lease from the output of ``ip -j address``. Raises ``Rejected`` if it is invalid."""
-    mac = site.inventory.guests[guest].mac
     try:
         text, _, uptime = said.strip().rpartition("\n")
         now = float(uptime)
@@ -67,20 +85,31 @@ def parse_lease(site: Site, guest: str, said: str) -> Lease | None:
                 ends_at=now + int(item["valid_life_time"]),
                 left_s=item["valid_life_time"],
                 device=str(card["ifname"]),
+                prefix=int(item.get("prefixlen", 32)),
                 others=tuple(
                     str(other["local"])
                     for other in card["addr_info"]
                     if other is not item and other.get("family") == "inet"
                 ),
             )
-            for card in json.loads(text)
-            if str(card.get("address", "")).lower() == mac
+            for card in _declared_nics(site.inventory, guest, json.loads(text))
             for item in card["addr_info"]
             if _is_expiring_ipv4(item)
         ]
     except (KeyError, TypeError, ValueError) as error:
         raise Rejected(f"the addresses of {guest} could not be read: {said[:80]!r}") from error
     return max(held, key=lambda lease: lease.ends_at, default=None)
+
+
+def _declared_nics(
+    inventory: Inventory, host: str, nics: list[dict[str, Any]]
+) -> list[dict[str, Any]]:
+    if host in inventory.guests:
+        mac = inventory.guests[host].mac
+        return [nic for nic in nics if str(nic.get("address", "")).lower() == mac]
+    address = inventory.nodes[host].address
+    own = [nic for nic in nics if any(it.get("local") == str(address) for it in nic["addr_info"])]
+    return own if own and not address.is_loopback else nics
 
 
 def _is_expiring_ipv4(item: dict[str, Any]) -> bool:
@@ -121,13 +150,17 @@ class LeaseRenewal:
     _lease_at_injection: Lease | None = field(default=None, init=False, repr=False)
     """The lease at the moment of injection; the guest may have renewed since the plan."""
 
+    def adapt_to_target(self, site: Site) -> Fault:
+        """Return the variant for a node, or this fault for a guest."""
+        return NodeLeaseRenewal(self.target) if self.target in site.inventory.nodes else self
+
     def plan(self, site: Site) -> Plan:
         """Record the client's invocation id and the current lease in a plan.
 
         Raises ``Rejected`` if no client is active, the address is static, or restarting the client
         would remove other programs' network settings.
         """
-        guest, inventory = site.inventory.guests[self.target], site.inventory
+        guest = site.inventory.guests[self.target]
         if not guest.ssh:
             raise Rejected(
                 f"cannot make {self.target} renew its DHCP lease without a login; set `ssh: true` "
@@ -139,7 +172,10 @@ class LeaseRenewal:
                 f"{self.target} has no DHCP lease to renew: no address on {guest.mac} has a "
                 "limited lifetime"
             )
-        unit = _find_dhcp_client_unit(site, self.target, held)
+        return self._plan_renewal(site, held)
+
+    def _plan_renewal(self, site: Site, held: Lease) -> Plan:
+        inventory, unit = site.inventory, _find_dhcp_client_unit(site, self.target, held)
         command = _renew_command(unit, held.device)
         servers = inventory.dhcp
         budgets = [server.budget for server in servers.values()]
@@ -271,6 +307,133 @@ class LeaseRenewal:
         return poll_until_proven(site, has_address, bound_s=bound_s, otherwise=late)
 
 
+LOST_S = paced(60.0)
+"""Seconds after its renewal from which a node that does not answer has lost its address."""
+VERDICT_S = paced(60.0)
+"""Seconds that the dead-man timer waits beyond that, so that the drill records the loss first."""
+
+
+@dataclass
+class NodeLeaseRenewal(LeaseRenewal):
+    """Make the node ``target`` renew its DHCP lease, with a dead-man timer for its address."""
+
+    _injected_at: float = field(default=0.0, init=False, repr=False)
+    _loss: str = field(default="", init=False, repr=False)
+    """How the node was seen to lose its address, if it was."""
+
+    def plan(self, site: Site) -> Plan:
+        """Plan the renewal as a network change whose undo restores the address and its route.
+
+        Raises ``Rejected`` if the node has no lease, or renewing it would lose other settings.
+        """
+        held, declared = read_current_lease(site, self.target), site.inventory.nodes[self.target]
+        if held is None or str(declared.address) in held.others:
+            raise Rejected(
+                f"{self.target} has no DHCP lease to renew: the address at which it is reached "
+                "does not expire"
+            )
+        plan, undo = self._plan_renewal(site, held), self._plan_undo(site, held)
+        return replace(
+            plan,
+            blast_radius=(self.target, *site.inventory.guests_of(self.target)),
+            rescue=(f"{undo.by_hand()}  # on the console of {self.target}", *plan.rescue),
+            needs_out_of_band=True,
+            undo=(undo,),
+            undo_host=self.target,
+            unheard_s=LOST_S + VERDICT_S,
+        )
+
+    def _plan_undo(self, site: Site, held: Lease) -> RestoreAddress:
+        result = site.runner.run(self.target, ROUTE_AND_BOOT, timeout_s=LOOK_TIMEOUT_S)
+        boot_id, _, routes = result.stdout.partition("\n")
+        route = re.search(
+            rf"^default via (\S+) dev {re.escape(held.device)}\s", routes, re.MULTILINE
+        )
+        try:
+            return RestoreAddress(
+                device=held.device,
+                address=f"{held.address}/{held.prefix}",
+                gateway=route[1] if route else "",
+                boot_id=boot_id if result.ok else "",
+            )
+        except ValidationError as error:
+            wrong = ", ".join(str(item["loc"][0]) for item in error.errors())
+            raise Rejected(
+                f"{self.target}: the address could not be restored after a failed renewal "
+                f"(unusable: {wrong}) {result.stderr.strip()}".strip()
+            ) from error
+
+    def inject(self, site: Site, plan: Plan) -> None:
+        """Tell the client to renew while the dead-man timer is armed; the connection may drop."""
+        self._loss, self._injected_at = "", site.clock.monotonic()
+        command = f"{LOOK} && {plan.parameters['command']}"
+        try:
+            output = run_guarded(site, plan, command, "the renewal", timeout_s=RESTART_TIMEOUT_S)
+        except (Unreachable, TimedOut):
+            return
+        self._lease_at_injection = parse_lease(site, self.target, output)
+
+    def prove_active(self, site: Site, plan: Plan) -> Proof:
+        """Confirm that the lease was renewed, or that the node has stopped answering."""
+        address, answered_at = plan.prior["address"], self._injected_at
+
+        def check_renewed() -> Proof:
+            nonlocal answered_at
+            try:
+                proof = self._confirm_over_ssh(site, plan)
+            except (Unreachable, TimedOut):
+                silent_s = site.clock.monotonic() - answered_at
+                if silent_s < LOST_S:
+                    raise
+                self._loss = f"{self.target} did not answer at {address} for {silent_s:.0f} s"
+                return Final(True, f"{self._loss} after it asked for a new lease")
+            answered_at = site.clock.monotonic()
+            return proof
+
+        bound_s = max(float(plan.parameters["bound_s"]), LOST_S + VERDICT_S)
+        late = f"{self.target} got no new DHCP lease within {bound_s:.0f} s"
+        return poll_until_proven(
+            site, check_renewed, bound_s=bound_s, host=self.target, otherwise=late
+        )
+
+    def prove_healed(self, site: Site, plan: Plan) -> Proof:
+        """Confirm that the node has a lease for its old address, before the undo restores that."""
+        address = plan.prior["address"]
+        if not self._loss:
+            held = read_current_lease(site, self.target)
+            if held is not None and held.address == address:
+                return Proof(True, f"{self.target} kept its address, {address}")
+            self._loss = f"{self.target} has {held.address if held else 'no lease'}, not {address}"
+        return Proof(False, f"{self._loss}; reserve that address for it on the DHCP server")
+
+    def revert(self, site: Site, plan: Plan) -> None:
+        """Restore the address if the node has lost it and can still be reached."""
+        PlannedUndo().revert(site, plan)
+
+    def prove_reverted(self, site: Site, plan: Plan) -> Proof:
+        """Confirm that the node has its address, waiting for its dead-man timer if need be."""
+        (undo,) = plan.undo
+        assert isinstance(undo, RestoreAddress)
+
+        def has_address() -> Proof:
+            if not site.runner.run(self.target, undo.proof(), timeout_s=LOOK_TIMEOUT_S).ok:
+                return Proof(False, f"{undo.device} does not have {undo.address}")
+            held = read_current_lease(site, self.target)
+            if held is not None and held.address == plan.prior["address"]:
+                return Proof(True, f"{self.target} has a lease for {held.address}")
+            return Proof(
+                True,
+                f"{self.target} has {undo.address} again, but without a lease, and only until it "
+                "reboots; fix the DHCP server, then restart the DHCP client",
+            )
+
+        bound_s = (plan.deadman.lease_s if plan.deadman else 0) + VERDICT_S
+        late = f"{self.target} did not get its address back within {bound_s:.0f} s"
+        return poll_until_proven(
+            site, has_address, bound_s=bound_s, host=self.target, otherwise=late
+        )
+
+
 def _find_dhcp_client_unit(site: Site, guest: str, held: Lease) -> str:
     """Return the unit that manages the lease. Raises ``Rejected`` if restarting it is unsafe."""
     units: tuple[str, ...] = DHCP_CLIENT
@@ -285,7 +448,7 @@ def _find_dhcp_client_unit(site: Site, guest: str, held: Lease) -> str:
             raise Rejected(
                 f"{guest} can renew its lease only by restarting all networking ({unit}), which "
                 f"would lose these settings: {'; '.join(foreign) or seen.stderr.strip()}; exclude "
-                "this guest, or switch it to systemd-networkd or dhcpcd, which can renew without "
+                "this host, or switch it to systemd-networkd or dhcpcd, which can renew without "
                 "a restart"
             )
     return unit
@@ -302,7 +465,10 @@ def _addresses_of_mac(interfaces: dict[str, Any], mac: str) -> tuple[str, ...]:
 
 
 def renew_lease(guest: str) -> LeaseRenewal:
-    """Make a guest's DHCP client renew its lease."""
+    """Make the DHCP client of a guest or node renew its lease.
+
+    On a node this is a network change: it needs a BMC or a waiver, and cannot be a follow-up fault.
+    """
     return LeaseRenewal(guest)
 
 

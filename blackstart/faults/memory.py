@@ -1,9 +1,9 @@
-"""The ``memory`` faults: fill memory until the kernel kills a guest, or up to a given share.
+"""The ``memory`` faults: fill memory until the kernel kills something, or up to a given share.
 
 When a hypervisor runs out of memory, the kernel kills its biggest process, usually a whole virtual
 machine. The first fault continues until the OOM killer has killed a *guest*, as confirmed by the
-kernel log; killing the filler itself would prove nothing. The second holds a share of memory
-without causing a kill.
+kernel log; killing the filler itself would prove nothing. On a host without guests, it continues
+until a service or container is killed. The second holds a share of memory without causing a kill.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import re
 import shlex
 from abc import abstractmethod
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Annotated, Any, Literal
 
@@ -20,13 +21,31 @@ from pydantic import Field
 
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, Unreachable, scenario_error
-from blackstart.faults.base import Final, Plan, Proof, manual_command, poll_until_proven
+from blackstart.faults.base import (
+    ONLY_BY_NAME,
+    Fault,
+    Final,
+    Plan,
+    Proof,
+    manual_command,
+    poll_until_proven,
+)
 from blackstart.faults.on_host import HostFault
+from blackstart.faults.oom_victims import (
+    WORKLOAD_GROUPS,
+    StartKilled,
+    find_down_command,
+    read_workloads,
+    victim_of,
+)
+from blackstart.faults.planned_undo import run_undo_actions
 from blackstart.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.model.guest_ids import matches_kernel_log_id, name_of_oom_killed_guest
 from blackstart.model.guest_tools import TOOLS, GuestId
-from blackstart.model.oom import killed_guest
+from blackstart.model.hosting import has_guests
+from blackstart.model.oom import killed_cgroup, killed_guest
 from blackstart.model.steps import Change, Simulated, Undo
+from blackstart.model.subjects import subjects_on
 from blackstart.model.undo import EndOwnUnit, StartGuest
 from blackstart.pace import paced
 
@@ -64,10 +83,19 @@ COUNT_GUESTS = f"""\
 by userspace OOM killers, which the kernel's counter misses.
 """
 
+_COUNT_ALL_KILLS = f"""\
+  while read -r name value; do [ $name != oom_kill ] || kills=$value; done </proc/vmstat
+{COUNT_GUESTS}"""
+_COUNT_SERVICE_KILLS = f"""\
+  running=0; kills=0
+  for file in {" ".join(f"/sys/fs/cgroup/{group}/memory.events" for group in WORKLOAD_GROUPS)}; do
+    [ -e "$file" ] || continue
+    while read -r name value; do [ $name != oom_kill ] || kills=$((kills+value)); done <"$file"
+  done 2>/dev/null"""
+
 _WRITER = """\
 blob=0; while [ ${{#blob}} -lt 262144 ]; do blob=$blob$blob; done
 look() {{
-  while read -r name value; do [ $name != oom_kill ] || kills=$value; done </proc/vmstat
 {count}
 }}
 killed() {{ [ "$kills" != "$before" ] || [ $running -lt $guests ]; }}
@@ -98,20 +126,21 @@ exec sleep infinity
 """
 
 
-def fill_script(path: str, mib: int) -> str:
+def fill_script(path: str, mib: int, *, services: bool = False) -> str:
     """Return a script that writes up to ``mib`` MiB below ``path``, until the first OOM kill.
 
     After a kill, or if writing 256 KiB takes 30 s, the script frees an eighth of the data (at least
-    128 MiB). That way the drill kills one guest rather than all of them.
+    128 MiB). That way the drill kills one guest rather than all of them. With ``services``, only
+    the kill of a service or container counts; those can be small, so it checks more often.
     """
     chunks = -(-mib // CHUNK_MIB)
     return _WRITER.format(
         path=path,
-        count=COUNT_GUESTS,
+        count=_COUNT_SERVICE_KILLS if services else _COUNT_ALL_KILLS,
         chunks=chunks,
         back=max(LEAST_BACK_CHUNKS, chunks // 8),
         blobs=BLOBS_PER_CHUNK,
-        look=BLOBS_PER_LOOK,
+        look=2 if services else BLOBS_PER_LOOK,
         stuck_s=STUCK_S,
         tries=TRIES,
         last_kib=max(LAST_MIB, mib // 20) * 1024,
@@ -139,12 +168,13 @@ class FillMemory(Change):
     """Fill a tmpfs until it holds ``mib`` MiB or the OOM killer has acted.
 
     A tmpfs belongs to no process, so the kernel picks another victim (proc(5): ``oom_score``), as
-    in a real shortage.
+    in a real shortage. With ``services``, it continues until a service or container is killed.
     """
 
     kind: Literal["fill-memory"] = "fill-memory"
     name: Annotated[str, Field(pattern=r"^[a-z0-9-]{1,40}$")]
     mib: Annotated[int, Field(ge=1, le=16_777_216)]
+    services: bool = Field(default=False, exclude_if=lambda declared: not declared)
 
     @property
     def path(self) -> OwnPath:
@@ -167,7 +197,8 @@ class FillMemory(Change):
         """Return the command that mounts the tmpfs and starts a unit that fills it."""
         # systemd expands $ in a unit's command line before the shell sees it; $$ is its $
         # (systemd.service(5)). systemd-run's --expand-environment=no is newer than Debian 12.
-        quoted = shlex.quote(fill_script(self.path, self.mib).replace("$", "$$"))
+        script = fill_script(self.path, self.mib, services=self.services)
+        quoted = shlex.quote(script.replace("$", "$$"))
         return (
             f"mkdir -p {self.path} && "
             f"mount -t tmpfs -o size=$(({self.mib} + {CHUNK_MIB}))M,mode=0700 "
@@ -186,7 +217,7 @@ class FillMemory(Change):
             host.run_out_of_memory()
 
 
-CHANGES = (FillMemory(name="example", mib=7351735),)
+CHANGES = tuple(FillMemory(name="example", mib=7351735, services=it) for it in (False, True))
 
 # --- Detection of userspace OOM killers.
 #
@@ -234,8 +265,8 @@ def require_no_userspace_oom_killer(site: Site, host: str) -> None:
         )
         raise Rejected(
             f"{host}: {', '.join(found)} kills processes on low memory before the kernel does, "
-            f"and could kill every guest; before the drill, run: systemctl stop {units}; start it "
-            "again afterwards"
+            "and could kill every guest or service; before the drill, run: "
+            f"systemctl stop {units}; start it again afterwards"
         )
 
 
@@ -437,8 +468,8 @@ class _MemoryFault(HostFault):
 
 
 @dataclass(frozen=True)
-class MemoryUntilOom(_MemoryFault):
-    """Fill a hypervisor's memory until its kernel kills a guest."""
+class _UntilOom(_MemoryFault):
+    """Base class of the faults that fill all memory."""
 
     target: str
     name: str = "memory"
@@ -452,6 +483,22 @@ class MemoryUntilOom(_MemoryFault):
         """Return the size of memory plus swap; the kernel kills before that much is filled."""
         memory = read_memory_use(site, self.target)
         return memory.total_mib + memory.swap_mib
+
+
+@dataclass(frozen=True)
+class MemoryUntilOom(_UntilOom):
+    """Fill a hypervisor's memory until its kernel kills a guest."""
+
+    def adapt_to_target(self, site: Site) -> Fault:
+        """Return this fault for a node with guests, and otherwise the one that kills a service."""
+        node = site.inventory.nodes.get(self.target)
+        if node is None or has_guests(site.inventory, self.target):
+            return self
+        if node.role == "hypervisor":  # the default role; it may have guests that are not declared
+            with suppress(DriverError):
+                if running_guests(site, self.target):
+                    return self
+        return MemoryUntilServiceKilled(self.target)
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
         """Return the node and all its guests, since the kernel may pick any of them."""
@@ -542,6 +589,114 @@ class MemoryUntilOom(_MemoryFault):
         )
 
 
+RETURN_S = paced(120.0)
+"""Seconds within which a killed service or container must run again, once memory is free."""
+
+
+@dataclass(frozen=True)
+class MemoryUntilServiceKilled(_UntilOom):
+    """Fill the memory of a node without guests until its kernel kills a service or container."""
+
+    def changes(self, site: Site) -> tuple[Change, ...]:
+        """Return the step that fills memory, ignoring kills in login sessions."""
+        return tuple(it.model_copy(update={"services": True}) for it in super().changes(site))
+
+    def blast_radius(self, site: Site) -> tuple[str, ...]:
+        """Return the node and all that it runs, since the kernel may pick any of it."""
+        return (self.target, *subjects_on(site.inventory, self.target), "any service or container")
+
+    def plan(self, site: Site) -> Plan:
+        """Plan the fault, with an undo that frees the memory and starts what did not return.
+
+        Raises ``Rejected`` if the node is a container, runs guests, or cannot attribute kills.
+        """
+        running, plan = read_workloads(site, self.target), super().plan(site)
+        kernel = read_oom_kills(site, self.target)
+        why = f"the kernel of {self.target} may kill any of its services"
+        return replace(
+            plan,
+            undo=(*plan.undo, running.undo),
+            rescue=(
+                *plan.rescue,
+                manual_command(site.inventory, self.target, "systemctl --failed")
+                + "  # then start these, and any container that has stopped",
+            ),
+            parameters={**plan.parameters, ONLY_BY_NAME: why},
+            prior={
+                "boot_id": kernel.boot_id,
+                "newest": kernel.newest,
+                "on_demand": running.on_demand,
+                "containers": running.containers,
+            },
+            unheard_s=UNHEARD_S,
+        )
+
+    def _read_victims(self, site: Site, plan: Plan) -> dict[str, Kill] | None:
+        """Return the first kill of each service and container; ``None`` after a reboot."""
+        kernel = read_oom_kills(site, self.target)
+        if kernel.boot_id != plan.prior["boot_id"]:
+            return None
+        victims: dict[str, Kill] = {}
+        containers, units = plan.prior["containers"], _start_killed(plan).units
+        for kill in kernel.kills:
+            victim = victim_of(killed_cgroup(kill.line) or "", units, containers)
+            if victim is not None and kill.number > plan.prior["newest"]:
+                victims.setdefault(containers.get(victim, victim), kill)
+        return victims
+
+    def prove_active(self, site: Site, plan: Plan) -> Proof:
+        """Confirm from the kernel's log that it has killed a process of a service or container."""
+        (fill,) = plan.parameters["changes"]
+        bound_s = _fill_timeout_s(int(fill["mib"]))
+
+        def check_killed() -> Proof:
+            victims = self._read_victims(site, plan)
+            if victims is None:
+                return Final(False, f"{self.target} has rebooted")
+            if not victims:
+                return Proof(False, f"no service or container was killed within {bound_s:.0f} s")
+            killed = ", ".join(f"{kill.task} of {name}" for name, kill in victims.items())
+            line = next(iter(victims.values())).line
+            return Proof(True, f"the kernel of {self.target} killed {killed}: {line}")
+
+        return poll_until_proven(site, check_killed, bound_s=bound_s, host=self.target)
+
+    def prove_healed(self, site: Site, plan: Plan) -> Proof:
+        """Free the memory, and confirm that what was killed returns before the undo starts it."""
+        undo = _start_killed(plan)
+        run_undo_actions(site, plan, (it for it in plan.undo if it is not undo))
+
+        def check_running() -> Proof:
+            victims = self._read_victims(site, plan)
+            if victims is None:
+                return Final(False, "it has rebooted")
+            units = [it for it in victims if it in undo.units and it not in plan.prior["on_demand"]]
+            containers = [it for it in victims if it in plan.prior["containers"].values()]
+            if down := self.read(site, find_down_command(units, containers)).split():
+                fixes = (
+                    f"{it} (set Restart=on-failure: systemctl edit {it})"
+                    if it in units
+                    else f"the container {it} (give it the restart policy unless-stopped)"
+                    for it in down
+                )
+                return Proof(False, f"killed and not running: {', '.join(fixes)}")
+            back = ", ".join((*units, *containers)) or "nothing that must restart was killed"
+            return Proof(True, f"{self.target}: running without help from the drill: {back}")
+
+        late = f"{self.target}, {RETURN_S:.0f} s after its memory was freed"
+        return poll_until_proven(
+            site, check_running, bound_s=RETURN_S, host=self.target, otherwise=late
+        )
+
+    def prove_lasting(self, site: Site, plan: Plan) -> Proof:
+        """Confirm nothing more: a kill cannot be undone early."""
+        return Proof(True, "the kernel's log has the kill")
+
+
+def _start_killed(plan: Plan) -> StartKilled:
+    return next(action for action in plan.undo if isinstance(action, StartKilled))
+
+
 @dataclass(frozen=True)
 class MemoryShare(_MemoryFault):
     """Raise the memory use of ``target`` to ``share`` (0 to 1) of its total, and hold it there."""
@@ -604,7 +759,11 @@ def _fill_timeout_s(mib: int) -> float:
 
 
 def memory_until_oom(node: str) -> MemoryUntilOom:
-    """Fill a hypervisor's memory until the kernel kills one of its guests."""
+    """Fill a node's memory until the kernel kills a guest; without guests, a service or container.
+
+    A killed guest is started by the drill. A service or container must return by itself, and that
+    drill runs only when its scenario is selected by name.
+    """
     return MemoryUntilOom(node)
 
 

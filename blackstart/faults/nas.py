@@ -185,7 +185,7 @@ class NasFault(HostFault):
             if mount.host == project.guest
             and any(
                 f"{place}/".startswith(f"{mount.path}/")
-                for place in (project.directory, project.sentinel)
+                for place in (project.directory, project.sentinel or project.directory)
             )
         ]
         return (*(subject("mount", name) for name in mounts), *dict.fromkeys(projects))

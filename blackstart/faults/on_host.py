@@ -24,6 +24,27 @@ CHANGE_TIMEOUT_S = paced(60.0)
 LOOK_TIMEOUT_S = paced(15.0)
 
 
+def run_guarded(
+    site: Site, plan: Plan, command: str, what: str, *, timeout_s: float = CHANGE_TIMEOUT_S
+) -> str:
+    """Run a fault's command only while its dead-man timer is armed, and return the output.
+
+    Raises ``Rejected`` if the timer has fired, or the command, called ``what``, fails.
+    """
+    if plan.deadman is None:
+        raise Rejected(
+            f"{plan.fault} on {plan.target} was not injected: no dead-man timer is armed"
+        )
+    host = plan.deadman.host
+    result = site.runner.run(host, plan.deadman.guarding(command), timeout_s=timeout_s)
+    if result.exit_code == FIRED:
+        raise Rejected(f"{host}: the dead-man timer has fired too early")
+    if not result.ok:
+        reason = result.stderr.strip() or f"exit {result.exit_code}"
+        raise Rejected(f"{host}: {what} failed: {reason}")
+    return result.stdout
+
+
 class HostFault(PlannedUndo, ABC):
     """A fault made of changes on one host, which is the target unless ``host`` is overridden."""
 
@@ -109,17 +130,7 @@ class HostFault(PlannedUndo, ABC):
 
     def apply(self, site: Site, plan: Plan, change: Change) -> None:
         """Apply one change. Raises ``Rejected`` if it fails or the dead-man timer has fired."""
-        if plan.deadman is None:
-            raise Rejected(
-                f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
-            )
-        command = plan.deadman.guarding(change.command())
-        result = site.runner.run(plan.deadman.host, command, timeout_s=CHANGE_TIMEOUT_S)
-        if result.exit_code == FIRED:
-            raise Rejected(f"{plan.deadman.host}: the dead-man timer has fired too early")
-        if not result.ok:
-            reason = result.stderr.strip() or f"exit {result.exit_code}"
-            raise Rejected(f"{plan.deadman.host}: {change.kind} failed: {reason}")
+        run_guarded(site, plan, change.command(), change.kind)
 
     make = apply
     """An alias of ``apply`` that existing subclasses may call or override."""

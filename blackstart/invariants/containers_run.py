@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
-from blackstart.model.facts import ABSENT, Container
+from blackstart.model.facts import ABSENT, ComposeFacts, Container
 from blackstart.model.inventory import ComposeProject, Inventory
 
 
@@ -32,27 +32,41 @@ class ContainersRun(ForEachDeclared[ComposeProject]):
     ) -> str:
         """Check that a project's containers and its sentinel file are the same as before."""
         before, after = evidence.before.compose.get(name), evidence.after.compose.get(name)
-        what, kept = f"the containers of {name}", f"the sentinel file {project.sentinel}"
+        what = f"the containers of {name}"
         was = findings.before(before.containers if before else None, what)
-        digest_was = findings.before(before.sentinel_sha256 if before else None, kept)
         now = findings.after(after.containers if after else None, what)
-        digest_now = findings.after(after.sentinel_sha256 if after else None, kept)
         if was is not None:
             _check_running_before(findings, project, was)
-        if digest_was == ABSENT:
-            findings.record_preexisting_problem(
-                f"{kept} did not exist before the fault; create it, so that the drill "
-                "can detect data loss"
-            )
-        intact = digest_now is not None and digest_now == digest_was
-        if digest_now == ABSENT:
-            findings.failed(f"{kept} is gone: the volume was wiped or is not mounted")
-        elif digest_now is not None and digest_was is not None and not intact:
-            findings.failed(f"{kept} has different content than before the fault")
+        intact = bool(project.sentinel) and _compare_sentinel(findings, project, before, after)
         if was is not None and now is not None:
             _compare_containers(findings, project, (was, now), intact=intact)
-        services = ", ".join(project.services)
-        return f"{services} running as before, and the sentinel file is unchanged"
+        running = f"{', '.join(project.services)} running as before"
+        if project.sentinel is None:
+            return f"{running}; no `sentinel:` is declared to check the data with"
+        return f"{running}, and the sentinel file is unchanged"
+
+
+def _compare_sentinel(
+    findings: Findings,
+    project: ComposeProject,
+    before: ComposeFacts | None,
+    after: ComposeFacts | None,
+) -> bool:
+    """Report a sentinel file that is missing or has changed; return whether it is intact."""
+    kept = f"the sentinel file {project.sentinel}"
+    digest_was = findings.before(before.sentinel_sha256 if before else None, kept)
+    digest_now = findings.after(after.sentinel_sha256 if after else None, kept)
+    if digest_was == ABSENT:
+        findings.record_preexisting_problem(
+            f"{kept} did not exist before the fault; create it, so that the drill "
+            "can detect data loss"
+        )
+    intact = digest_now is not None and digest_now == digest_was
+    if digest_now == ABSENT:
+        findings.failed(f"{kept} is gone: the volume was wiped or is not mounted")
+    elif digest_now is not None and digest_was is not None and not intact:
+        findings.failed(f"{kept} has different content than before the fault")
+    return intact
 
 
 def _count_running_by_service(containers: Iterable[Container]) -> Counter[str]:

@@ -164,7 +164,7 @@ class Here(Record):
 
         Raises ``LookupError`` if there is no route to it.
         """
-        if address in self.addresses:
+        if address in self.addresses or address.is_loopback:
             return None
         fitting = [route for route in self.routes if address in route.network]
         if not fitting:

@@ -103,7 +103,7 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
         "declare a project in `compose:` with host: {name}, or remove this consent",
     ),
     "ssh": (
-        lambda _, __, body: body.get("ssh") is True,
+        lambda document, name, body: name in section(document, "nodes") or body.get("ssh") is True,
         "{fault} is injected over ssh, but guest '{name}' has no `ssh: true`",
         "add `ssh: true` to the guest, or remove this `may_break:` entry",
     ),
@@ -121,6 +121,7 @@ def could_consent(inventory: Inventory, name: str, fault: str) -> bool:
     if row.needs is None:
         return True
     document = {
+        "nodes": dict.fromkeys(inventory.nodes),
         "mounts": {key: mount.model_dump() for key, mount in inventory.mounts.items()},
         "compose": {key: {"host": project.host} for key, project in inventory.compose.items()},
     }

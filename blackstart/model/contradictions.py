@@ -30,13 +30,13 @@ _NO_UNDO = "no fault could be undone"
 def _check_compose_paths(document: Document) -> Iterator[Problem]:
     for name, project in entries(document, "compose"):
         directory, sentinel = text(project, "directory"), text(project, "sentinel")
-        if directory is None or sentinel is None:
+        if directory is None:
             continue
-        root, file = posixpath.normpath(directory), posixpath.normpath(sentinel)
+        root, file = posixpath.normpath(directory), sentinel and posixpath.normpath(sentinel)
         if not re.fullmatch(COMPOSE_PATH, directory) or root.strip("/") == "":
             what = f"directory '{directory}' is not the absolute path of a Compose project"
             yield Problem(("compose", name, "directory"), what, "write it as /opt/project")
-        elif not file.startswith(f"{root}/"):
+        elif file is not None and not file.startswith(f"{root}/"):
             what = f"sentinel '{sentinel}' is not below '{root}'"
             remedy = "name a file in a volume of the project"
             yield Problem(("compose", name, "sentinel"), what, remedy)

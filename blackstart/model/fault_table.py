@@ -28,7 +28,7 @@ class FaultKind:
         steps: Further classes of changes and undo actions that a journal may contain.
         reboots: The machines that the fault takes down boot again.
         takes_all_down: Every machine of the site goes down, and each must consent.
-        kills: On a node, the kernel's OOM killer ends a guest.
+        kills: On a node, the kernel's OOM killer ends a guest, a service or a container.
         beside: The fault breaks nothing; it restores backups beside the running site.
         cuts_network: The fault disrupts the network, so a node without a BMC needs a waiver.
         fencing: Whether high availability may respond by resetting the node. With ``orderly``,
@@ -37,7 +37,7 @@ class FaultKind:
             undo actions of the plan revert the fault.
         runs: The commands of a custom fault.
         stays_off: Only blackstart is sure to switch the node on again, so a person must attend.
-        stops_guest: The target is a guest that is shut down or rebooted.
+        stops_guest: If the target is a guest, it is shut down or rebooted.
         has_drill: Whether a scenario can inject it; otherwise it only names a consent and an undo.
     """
 
@@ -97,11 +97,16 @@ SHIPPED: Mapping[str, FaultKind] = {
     "nas-stop": FaultKind(_NODE, module="blackstart.faults.nas", needs="mounts", fencing="never"),
     "nas-block": FaultKind(_NODE, module="blackstart.faults.nas", needs="mounts", fencing="never"),
     "nas-stale": FaultKind(_NODE, module="blackstart.faults.nas", needs="mounts", fencing="never"),
-    "memory": FaultKind(_HOST, module="blackstart.faults.memory", kills=True),
+    "memory": FaultKind(
+        _HOST,
+        module="blackstart.faults.memory",
+        steps=("blackstart.faults.oom_victims:StartKilled",),
+        kills=True,
+    ),
     "service-restart": FaultKind(_HOST),
     "service-stop": FaultKind(_HOST),
     "guest-stop": FaultKind(_GUEST, stops_guest=True, fencing="never"),
-    "containers-lost": FaultKind(_GUEST, needs="compose", stops_guest=True, fencing="never"),
+    "containers-lost": FaultKind(_HOST, needs="compose", stops_guest=True, fencing="never"),
     "guest-reboot": FaultKind(
         _GUEST,
         stops_guest=True,
@@ -109,7 +114,8 @@ SHIPPED: Mapping[str, FaultKind] = {
         reverted_by="blackstart.faults.guest_reboot:reboot_guest",
     ),
     "lease-renewal": FaultKind(
-        _GUEST,
+        _HOST,
+        steps=("blackstart.faults.address_restore:RestoreAddress",),
         needs="ssh",
         fencing="never",
         reverted_by="blackstart.faults.lease_renewal:renew_lease",

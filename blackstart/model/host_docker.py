@@ -35,6 +35,7 @@ class EngineContainer(Record):
 
     Attributes:
         files: Its Compose files.
+        directory: The directory of its Compose project.
         one_off: Whether ``compose run`` created it.
         swarm: Whether an orchestrator started it.
         paths: The host paths that are mounted into it.
@@ -63,6 +64,7 @@ class EngineContainer(Record):
     files: tuple[str, ...]
     one_off: bool
     swarm: bool
+    directory: str = ""
     paths: tuple[str, ...] = ()
     follows: tuple[str, ...] = ()
     devices: tuple[str, ...] = ()

@@ -40,6 +40,13 @@ class Listener(Record):
     port: int
 
 
+class Daemons(Record):
+    """A host's running systemd services, and the UDP ports that are bound on any address."""
+
+    units: tuple[str, ...]
+    udp_ports: tuple[int, ...]
+
+
 class HostSurvey(Record):
     """The facts that ``discover`` reads from one host.
 
@@ -57,3 +64,4 @@ class HostSurvey(Record):
     docker: Observed[DockerFacts]
     container: Observed[str]
     power: Observed[HostPower] = Observed(source="ssh", error="not asked")
+    daemons: Observed[Daemons] = Observed(source="ssh", error="not asked")

@@ -399,9 +399,9 @@ class ComposeProject(Part):
     """The absolute path of the project's directory."""
     services: Annotated[tuple[str, ...], Field(min_length=1)]
     """The Compose services that must be running."""
-    sentinel: str
+    sentinel: str | None = None
     """A file that never changes, in a bind-mounted volume below ``directory``. If its content
-    differs after a drill, data was lost."""
+    differs after a drill, data was lost. Without it, only the containers are compared."""
 
     @property
     def guest(self) -> str:

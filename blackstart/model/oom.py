@@ -21,10 +21,15 @@ _GUEST = re.compile(
 _GROUP = re.compile(r"oom-kill:\S*,task_memcg=(\S+?),task=")
 
 
+def killed_cgroup(line: str) -> str | None:
+    """Return the cgroup of the process that an OOM log line is about, if the line names it."""
+    group = _GROUP.search(line)
+    return group[1] if group is not None else None
+
+
 def killed_guest(line: str) -> GuestId | None:
     """Return the id of the guest that an OOM log line is about; ``None`` for any other process."""
-    group = _GROUP.search(line)
-    guest = _GUEST.search(group[1]) if group is not None else None
+    guest = _GUEST.search(killed_cgroup(line) or "")
     if guest is None:
         return None
     number, domain = next(filter(None, guest.groups()[:3]), None), guest[4]

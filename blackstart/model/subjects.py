@@ -121,6 +121,13 @@ def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
     return tuple(found)
 
 
+def subjects_on(inventory: Inventory, host: str) -> tuple[str, ...]:
+    """Return the DNS servers, DHCP servers and services that are declared to run on a host."""
+    names = (it.name for it in subjects_of(inventory))
+    served = (name for name in names if name.partition("/")[0] in ("dns", "dhcp", "service"))
+    return tuple(name for name in served if host_of_subject(inventory, name) == host)
+
+
 def behind_jump_hosts(inventory: Inventory) -> dict[str, str]:
     """Map each address that is reached through a jump host to the host whose ssh settings apply.
 

@@ -55,6 +55,7 @@ from blackstart.plugin.targets import (
     TARGETS,
     guests_checked,
     is_provided_by_user,
+    is_selected_by_name,
     node,
     parametrize_drill_targets,
     parametrize_servers,
@@ -317,11 +318,12 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Item]) -> list[str]:
-    """Print a plan from the inventory alone if the rack is not running."""
-    if not config.stash.get(UNASKED, False):
-        return []
-    from blackstart.plugin.targets import describe_planned_drill
+    """Print what a node's consent covers, and the whole plan if the rack is not running."""
+    from blackstart.plugin.targets import describe_drills_on_nodes, describe_planned_drill
 
+    if not config.stash.get(UNASKED, False):
+        is_plan = config.getoption("plan") and INVENTORY in config.stash
+        return describe_drills_on_nodes(items, _inventory_of(config)) if is_plan else []
     told = [describe_planned_drill(item, _inventory_of(config)) for item in items]
     return [
         "the practice rack is not running, so this plan comes from the inventory and "
@@ -486,6 +488,7 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
         attended=bool(config.getoption("attended")),
         unattended=bool(config.getoption("unattended")),
         test=request.node.nodeid,
+        named=is_selected_by_name(config, request.node.originalname),
         environment=location_of(site.inventory).describe() if simulated is None else {},
     )
     if (twins := config.stash.get(TWINS, None)) is not None:

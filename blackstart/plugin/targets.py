@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING
 
@@ -232,7 +233,29 @@ def parametrize_drill_targets(
         skipped = pytest.param(None, marks=pytest.mark.skip(reason=targets))
         metafunc.parametrize(fixture, [skipped], indirect=True)
     else:
-        metafunc.parametrize(fixture, targets or [None], indirect=True)
+        given = [_skip_unless_named(metafunc, marker, inventory(), name) for name in targets]
+        metafunc.parametrize(fixture, given or [None], indirect=True)
+
+
+def is_selected_by_name(config: pytest.Config, function: str) -> bool:
+    """Return whether the command line names a test function, with ``-k`` or as ``FILE::NAME``."""
+    given = [config.getoption("keyword"), *(it.partition("::")[2] for it in config.args)]
+    return any(function in re.findall(r"\w+", text) for text in given)
+
+
+def _skip_unless_named(
+    metafunc: pytest.Metafunc, marker: pytest.Mark, inventory: Inventory, target: str
+) -> object:
+    """Return a target, marked as skipped if it has no guests and the scenario then needs naming."""
+    name = metafunc.definition.originalname
+    if (
+        not marker.kwargs.get("named_without_guests")
+        or hosting.has_guests(inventory, target)
+        or is_selected_by_name(metafunc.config, name)
+    ):
+        return target
+    reason = f"{target} has no guests, so this drill runs only when selected by name: -k {name}"
+    return pytest.param(target, marks=pytest.mark.skip(reason=reason))
 
 
 def _targets_or_skip_reason(
@@ -249,10 +272,9 @@ def _targets_or_skip_reason(
     if serving is not None:
         if serving not in SERVING:
             raise pytest.UsageError(f"unknown serving={serving!r}; use one of {', '.join(SERVING)}")
-        providers = SERVING[serving](site)
-        found = [name for name in found if name in providers]
-        if not found:
-            return _describe_missing_provider(site, fixture, serving, providers)
+        found = [name for name in found if name in SERVING[serving](site)]
+    if not found:
+        return _describe_missing_provider(site, fixture, serving)
     if fault is not None and (missing := _missing_power_control(site, fault, twins=twins)):
         return missing
     if _is_fault_overridden(metafunc, fault):
@@ -265,25 +287,38 @@ def _targets_or_skip_reason(
     if (twins or consent_assumed) and fault is not None and not targets:
         # A twin already consents to every fault that fits it.
         able = not twins and _simulatable_targets(site, fault, found, whole=whole, serving=serving)
-        return able or NO_POSSIBLE_TARGET.format(fault=fault)
+        return able or _describe_missing_target(site, fixture, fault, found)
     if not targets and marker.kwargs.get("optional"):
         return _missing_consent_message(fixture, str(fault))
     return targets
 
 
-def _describe_missing_provider(
-    inventory: Inventory, fixture: str, serving: str, providers: list[str]
-) -> str:
-    """Explain why none of a fixture's targets provides the service that a scenario is for."""
+def _describe_missing_provider(inventory: Inventory, fixture: str, serving: str | None) -> str:
+    """Explain why a fixture has no target, or none that provides the scenario's service."""
+    if serving is None:
+        return _not_applicable("running guest")
+    providers = SERVING[serving](inventory)
     if not providers:
         return _not_applicable(serving)
     running = [name for name in providers if name in hosting.running_hosts(inventory)]
     if not running:
         return NothingDeclared(f"{', '.join(providers)} is declared with `running: false`")
     return NothingDeclared(
-        f"serving={serving!r} selects {', '.join(running)}, which the scenario's fixture "
-        f"{fixture} does not yield; willing_host yields both nodes and guests"
+        f"the scenario is for {'nodes' if fixture == 'node' else 'guests'} only, and "
+        f"{serving} runs on {', '.join(running)}"
     )
+
+
+def _describe_missing_target(
+    inventory: Inventory, fixture: str, fault: str, candidates: list[str]
+) -> str:
+    """Explain why a simulated or twin drill has no target; some faults need consent even there."""
+    from blackstart.model.consents import could_consent
+
+    nodes = (name for name in candidates if name in inventory.nodes and inventory.ssh_of(name))
+    if any(could_consent(inventory, name, fault) for name in nodes):
+        return _missing_consent_message(fixture, fault)
+    return NO_POSSIBLE_TARGET.format(fault=fault)
 
 
 def _is_fault_overridden(metafunc: pytest.Metafunc, fault: str | None) -> bool:
@@ -322,6 +357,28 @@ def describe_planned_drill(item: pytest.Item, inventory: Inventory) -> str:
     consent = inventory.may_break(target).get(fault)
     until = f" (consent until {consent.until})" if consent is not None else ""
     return f"  {item.name}: {fault} on {target or 'no target'}{until}"
+
+
+def describe_drills_on_nodes(items: Iterable[pytest.Item], inventory: Inventory) -> list[str]:
+    """List the drills that a node's consent allows, and that used to need a guest.
+
+    The consent may be older than that, and its author may not expect them.
+    """
+    lines = []
+    for item in items:
+        marker = item.get_closest_marker("drill")
+        if marker is None or item.get_closest_marker("skip") or not hasattr(item, "callspec"):
+            continue
+        target = item.callspec.params.get("willing_host")
+        if marker.kwargs.get("named_without_guests"):
+            node = str(item.callspec.params.get("node"))
+            target = None if hosting.has_guests(inventory, node) else node
+        if target in inventory.nodes and marker.kwargs.get("fault") in inventory.may_break(
+            str(target)
+        ):
+            lines.append(describe_planned_drill(item, inventory))
+    heading = "a node's consent allows these drills too; earlier versions ran them only on guests:"
+    return [heading, *lines] if lines else []
 
 
 CHECKED: Mapping[str, tuple[Callable[[Inventory], list[str]], str]] = {

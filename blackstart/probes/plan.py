@@ -61,7 +61,9 @@ def _host_probes(
         (subject("guest", name), name, it.address) for name, it in guests.items() if it.running
     ]
     for full_name, name, address in hosts:
-        if str(address) not in tunnels:
+        # A host behind a forwarded local port: a ping would be answered by this computer.
+        is_forwarded = address.is_loopback and inventory.ssh_of(name) is not None
+        if str(address) not in tunnels and not is_forwarded:
             yield IcmpProbe(f"icmp {name}", full_name, str(address), timeout_s, sockets)
             continue
         kind, request = "ssh", partial(jump.run_true, runner, name)

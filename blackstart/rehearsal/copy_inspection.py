@@ -311,7 +311,7 @@ class CopiesAsked:
                     parse_sha256,
                 )
                 for name, project in projects
-                if project.guest == copy.point.guest
+                if project.host == copy.point.guest and project.sentinel is not None
             }
             return CopyFacts(interfaces=found, running=inside, sentinels=sentinels)
         # Either the agent is not running yet, or the restore or the start failed.

@@ -82,6 +82,7 @@ class Terms:
     - ``waive``: the user's reason for overriding each waived guard.
     - ``attended``: a person is next to the machines.
     - ``unattended``: nobody is watching.
+    - ``named``: the scenario was selected by its name, not as one of many.
     """
 
     scenario: str
@@ -96,6 +97,7 @@ class Terms:
     unattended: bool = False
     test: str = ""
     environment: Mapping[str, str] = field(default_factory=dict)
+    named: bool = True
 
 
 def unused_path(directory: Path) -> Path:

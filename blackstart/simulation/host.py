@@ -34,7 +34,7 @@ class SimulatedHost:
     """The state of one simulated node or guest; memory is in MiB.
 
     ``wiped`` has the directories of Compose projects that have lost their containers. A healthy
-    site redeploys them at boot.
+    site redeploys them at boot; on a node, also when Docker starts.
     """
 
     inventory: Inventory = field(repr=False, compare=False)
@@ -106,6 +106,8 @@ class SimulatedHost:
         unit.returns_at = None
         if not unit.active:
             unit.active, unit.invocation = True, unit.invocation + 1
+            if name == "docker.service" and self.redeploys and self.name in self.inventory.nodes:
+                self.wiped.clear()
         return True
 
     def stop(self, name: str) -> bool:

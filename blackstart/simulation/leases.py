@@ -30,6 +30,7 @@ class Leases:
             for name, guest in inventory.guests.items()
             if name not in static and guest.address.version == 4
         ]
+        clients += (name for name, it in inventory.nodes.items() if "lease-renewal" in it.may_break)
         return cls(dict.fromkeys(clients, now + LEASE_S), tuple(sorted(serving)))
 
     def start_lease(self, name: str, at: float) -> None:

@@ -45,6 +45,7 @@ from blackstart.simulation.lines import (
     recognise_step,
     split_deadman_guard,
 )
+from blackstart.simulation.plain_hosts import run_plain_host_command
 from blackstart.simulation.world import SERVING, WATCHED_S, World
 
 RESTORED_AFTER_S = 20.0
@@ -108,6 +109,7 @@ class Shell:
             return self._run_under_deadman(host, *guard)
         answer = self._run_fixed_command(host, line) or self._run_unit_query(host, line)
         answer = answer or compose.run_docker_command(self.world, host, line)
+        answer = answer or run_plain_host_command(self.world, host, line)
         if answer is not None:
             return answer
         known = self.recognise_command(line)
@@ -254,15 +256,15 @@ class Shell:
 
     def _print_lease(self, guest: str) -> CommandResult:
         """Print a guest's lease as ``ip -j address show`` does, followed by its uptime."""
-        world, declared = self.world, self.world.inventory.guests[guest]
-        ends, address = world.leases.ends.get(guest), world.guests[guest].address
+        world, inventory = self.world, self.world.inventory
+        declared = inventory.guests.get(guest) or inventory.nodes[guest]
+        ends, address = world.leases.ends.get(guest), world.address_of(guest)
         family = "inet" if declared.address.version == 4 else "inet6"
         held = {"family": family, "local": address, "valid_life_time": FOR_EVER}
         if ends is not None:
             held["valid_life_time"] = int(ends - world.clock.now)
-        cards = [
-            {"ifname": "eth0", "address": declared.mac, "addr_info": [held] if address else []}
-        ]
+        mac = getattr(declared, "mac", "")
+        cards = [{"ifname": "eth0", "address": mac, "addr_info": [held] if address else []}]
         return _stdout_result(f"{json.dumps(cards)}\n{world.clock.now:.2f}\n")
 
     def _test_networkd_active(self, guest: str) -> CommandResult:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from blackstart.model.consents import could_consent
 from blackstart.model.fault_table import kind_of
+from blackstart.model.hosting import dhcp_hosts, dns_hosts, has_guests
 from blackstart.model.inventory import Inventory
 
 
@@ -22,16 +23,15 @@ def _is_suitable_target(inventory: Inventory, fault: str, name: str, serving: st
     if name not in inventory.nodes:
         # DHCP and DNS servers have static addresses.
         return fault != "lease-renewal" or name not in _servers(inventory)
-    if inventory.ssh_of(name) is None:
+    if inventory.ssh_of(name) is None or fault == "lease-renewal":
         return False
     if kind_of(fault).cuts_network and not inventory.nodes[name].controllers:
         return False
     if serving == "libvirt" and inventory.nodes[name].api != "libvirt":
         return False
-    return not kind_of(fault).kills or bool(inventory.guests_of(name))
+    is_idle_hypervisor = has_guests(inventory, name) and not inventory.guests_of(name)
+    return not (kind_of(fault).kills and is_idle_hypervisor)
 
 
-def _servers(inventory: Inventory) -> set[str | None]:
-    names = inventory.dns.servers.values() if inventory.dns is not None else ()
-    found = {server.guest for server in (*names, *inventory.dhcp.values())}
-    return found | {inventory.maas.guest if inventory.maas is not None else None}
+def _servers(inventory: Inventory) -> set[str]:
+    return {*dns_hosts(inventory), *dhcp_hosts(inventory)}

@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 from blackstart.drivers.base import CommandResult
 from blackstart.model.families import endpoint_parts
 from blackstart.model.guest_ids import cluster_members, hypervisor_of, identity
+from blackstart.model.hosting import docker_hosts, has_guests
 from blackstart.model.inventory import Guest, Inventory, NfsMount, Node
 from blackstart.model.mount_answer import PORTS, MountState
 from blackstart.model.practice_ups import Course
@@ -184,8 +185,10 @@ class World:
         yield from hypervisor_of(self.inventory, name).units if node.api else ()
         if node.role == "nas" or any(it.server == name for it in self.inventory.mounts.values()):
             yield from SERVING["nfs"]
-        if any(it.guest == name for it in self.inventory.compose.values()):
+        if name in docker_hosts(self.inventory):
             yield from SERVING["compose"]
+        if "lease-renewal" in node.may_break:
+            yield CLIENT
         yield from (unit for kind in ("dns", "dhcp") for unit in SERVING[kind])
 
     # -- the true state -------------------------------------------------------------
@@ -453,7 +456,15 @@ class World:
             self.guests[name].up_at = self.clock.now + self._guest_boot_s(name)
 
     def out_of_memory(self, node: str) -> None:
-        """Simulate a node's OOM killer, which kills the first running guest."""
+        """Simulate a node's OOM killer, which kills the first running guest, or else a service."""
+        if node in self.nodes and not has_guests(self.inventory, node):
+            host = self.hosts[node]
+            unit = next(iter(host.units))
+            host.kernel_log.append(
+                f"{200 + len(host.kernel_log)} oom-kill:constraint=CONSTRAINT_NONE,global_oom,"
+                f"task_memcg=/system.slice/{unit},task={unit.partition('.')[0]},pid=400,uid=0"
+            )
+            host.restart(unit)
         running = [n for n, g in self.guests.items() if g.node == node and g.up_at is not None]
         for guest in running[:1]:
             self.kill_guest(guest)
@@ -496,21 +507,24 @@ class World:
     def _renew_leases(self) -> None:
         """Renew every lease that is due; a client whose lease has expired loses its address."""
         for name in self.leases.clients_due_for_renewal(self.clock.now):
-            if not self.guest_up(name) or not self.hosts[name].active(CLIENT):
+            if not self.host_up(name) or not self.hosts[name].active(CLIENT):
                 continue
             if name not in self.lies.no_lease and self._is_dhcp_served():
                 self._grant_lease(name)
-            elif self.leases.ends[name] <= self.clock.now:
+            elif self.leases.ends[name] <= self.clock.now and name in self.guests:
                 self.guests[name].address = ""
 
     def _is_dhcp_served(self) -> bool:
         """Return whether a DHCP server runs. If none is declared, an unknown one always does."""
         servers = self.leases.served_by
         return not servers or any(
-            self.guest_up(name) and self.hosts[name].active(SERVER) for name in servers
+            self.host_up(name) and self.hosts[name].active(SERVER) for name in servers
         )
 
     def _grant_lease(self, guest: str) -> None:
+        if guest in self.nodes:
+            self.leases.start_lease(guest, self.clock.now)
+            return
         starts = [self.hosts[name].units[SERVER].invocation for name in self.leases.served_by]
         address = self.guests[guest].address or self.declared_address(guest)
         if max(starts, default=1) > 1:

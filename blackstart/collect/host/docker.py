@@ -162,6 +162,7 @@ def _parse_container(
         project=project or "",
         service=service or "",
         files=_absolute_compose_files(named, directory or ""),
+        directory=directory or "",
         old_compose=version.startswith("1.") if version else any(map(_is_relative, named)),
         removed=bool(removed),
         read_only=tuple(sorted({it["Source"] for it in mounts or () if it.get("RW") is False})),

@@ -17,10 +17,10 @@ from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.ups import read_power
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.hypervisors import DRIVERS
-from blackstart.drivers.sections import Answer, builtin_section, run
+from blackstart.drivers.sections import Answer, builtin_section, run, shell_section
 from blackstart.errors import Rejected
 from blackstart.model.families import parse_proc_net_address
-from blackstart.model.host_survey import HostSurvey, Kind, Listener
+from blackstart.model.host_survey import Daemons, HostSurvey, Kind, Listener
 
 MOST_LISTENERS = 500
 # Files whose presence identifies the kind of host.
@@ -47,11 +47,21 @@ for file in /proc/net/tcp /proc/net/tcp6; do
     done <"$file"
 done
 :"""
+_DAEMONS = """\
+for file in /proc/net/udp /proc/net/udp6; do
+    [ -r "$file" ] || continue
+    while read -r slot local rest; do
+        case $local in *:*) printf 'udp %s\\n' "${local#*:}" ;; esac
+    done <"$file"
+done
+[ ! -d /run/systemd/system ] ||
+    systemctl list-units --type=service --state=active --plain --no-legend --full"""
 _FILES = Subject(lambda _: {}, files={STUB: "all", BEHIND_STUB: "all", FSTAB: "table", ETAB: "all"})
 _SHARED = ("own_name", "cards", "mounted", "docker", "container", "power")
 SECTIONS = (
     builtin_section("kinds", KINDS, source="files that identify hypervisors, k3s and NAS systems"),
     builtin_section("listeners", _LISTENERS, source="/proc/net/tcp, /proc/net/tcp6"),
+    shell_section("daemons", 10, _DAEMONS, source="systemctl list-units, /proc/net/udp"),
     files_section((_FILES,)),
     *(section for section in OF_BOOTS if section.name in _SHARED),
 )
@@ -82,6 +92,7 @@ def parse_survey(host: str, answers: Mapping[str, Answer]) -> HostSurvey:
         docker=reader.fact("docker", lambda lines: read_engine(lines, (ACTIVE,))),
         container=reader.fact("container", parse_container_type),
         power=reader.fact("power", read_power),
+        daemons=reader.fact("daemons", _parse_daemons),
     )
 
 
@@ -94,6 +105,14 @@ def read_listeners(lines: Lines) -> tuple[Listener, ...]:
         if not address.is_loopback:
             found.add(("" if address.is_unspecified else str(address), int(port, 16)))
     return tuple(Listener(address=address, port=port) for address, port in sorted(found))
+
+
+def _parse_daemons(lines: Lines) -> Daemons:
+    rows = [row for line in lines if (row := line.split())]
+    return Daemons(
+        units=tuple(row[0] for row in rows if row[0] != "udp"),
+        udp_ports=tuple(sorted({int(row[1], 16) for row in rows if row[0] == "udp"})),
+    )
 
 
 def _parse_host_kinds(lines: Lines) -> tuple[Kind, ...]:

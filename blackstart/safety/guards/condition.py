@@ -14,7 +14,7 @@ from blackstart.model.families import canonical
 from blackstart.model.fault_table import kind_of
 from blackstart.model.guest_ids import identity, missing_agent_hint
 from blackstart.model.mounting import server_in
-from blackstart.model.subjects import guest_hosting_subject, mounts_to_probe
+from blackstart.model.subjects import host_of_subject, mounts_to_probe
 from blackstart.pace import paced
 from blackstart.safety.guards.base import GuardResult, Pass, Request, skipped_hosts_note
 from blackstart.safety.guards.undeclared import undeclared_problems
@@ -297,6 +297,4 @@ class NeverDownSurvives:
         if kind == "mount":
             mount = inventory.mounts[name]
             return bool({mount.host, mount.server} & falling)
-        if kind == "node":
-            return name in falling
-        return guest_hosting_subject(inventory, full_name) in falling
+        return host_of_subject(inventory, full_name) in falling

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.drivers.base import Site
+from blackstart.faults.base import ONLY_BY_NAME
 from blackstart.invocation import command_line
 from blackstart.model.quantities import format_duration
 from blackstart.safety.guards.base import GuardResult, Pass, Request
@@ -88,6 +89,9 @@ class Consented:
                     f"the consent of {target} to {plan.fault} expired on {consent.until}; extend "
                     "`until:` under its may_break in the inventory"
                 )
+        if (why := plan.parameters.get(ONLY_BY_NAME)) and not request.terms.named:
+            scenario = request.terms.scenario.partition("[")[0]
+            return f"{why}, so this drill runs only when selected by name: -k {scenario}"
         return None
 
 

@@ -18,7 +18,8 @@ import pytest
 
 from blackstart.cli import discover_hosts
 from blackstart.collect.host.survey import parse_survey, read_listeners
-from blackstart.discover.document import MaasFound, render_maas_inventory
+from blackstart.discover.compare import render_comparison
+from blackstart.discover.document import MaasFound, render_hosts_inventory, render_maas_inventory
 from blackstart.discover.entrance import parse_libvirt_url, parse_ssh_destination
 from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.drivers.names import DnsLookup
@@ -59,6 +60,7 @@ def plain(name: str, *addresses: str, **more: str) -> dict[str, str]:
         "container": "container ",
         "kinds": "",
         "power": "",
+        "daemons": "",
         "listeners": "00000000:0016",
     }
     return {**said, **more}
@@ -132,6 +134,7 @@ def test_a_site_of_a_nas_a_docker_host_and_a_name_server(
     ]
     container = [*shot, None, "/var/lib/docker/containers/1/hostname", [], [], {}, "bridge", "", ""]
     container[9] = [{"Source": "/opt/photos/data", "Name": ""}]
+    container += ["", "", "/opt/photos"]
     nas = plain("nas.lab.test", ONE)
     nas["files"] += "\nfile /var/lib/nfs/etab\n1:/srv/media\t192.0.2.0/24(rw)|"
     docker = plain(
@@ -172,12 +175,38 @@ def test_a_site_of_a_nas_a_docker_host_and_a_name_server(
     assert f"#   docker1-80:\n#     tcp: {TWO}:80\n" in text
     assert not re.search(r"\b5432\b", text), "a port of the loopback serves nobody else"
     assert "50000" not in text, "nor does a port that any program was given"
-    # What is a comment is right as soon as it is none.
-    project = text[text.index("# compose:") : text.index("# decide: these ports accept")]
-    more = parse(text + project.replace("# ", "", 1).replace("\n# ", "\n"), "more")
-    photos = more.compose["photos"]
-    assert (photos.guest, photos.services) == ("docker1", ("db",))
-    assert (photos.directory, photos.sentinel) == ("/opt/photos", "/opt/photos/data/FILE")
+    assert found.dns.servers["pihole"].host == "pihole"
+    photos = found.compose["photos"]
+    assert (photos.host, photos.services) == ("docker1", ("db",))
+    assert (photos.directory, photos.sentinel) == ("/opt/photos", None)
+
+
+def discovered(daemons):
+    answers = plain("box", ONE, daemons=daemons)
+    seen = parse_survey("box", {key: Answer(tuple(it.split("\n"))) for key, it in answers.items()})
+    return render_hosts_inventory(Hosts((HostFound("box", ONE, SshAccess(), seen),)), "today")
+
+
+@pytest.mark.parametrize(
+    ("units", "ports", "expected"),
+    [
+        ("docker unbound", "0035", ("docker", "dns")),
+        ("dnsmasq", "0035", ("dns",)),
+        ("dnsmasq", "0043", ("dhcp",)),
+        ("dnsmasq", "0035 0043", ("dns", "dhcp")),
+        ("systemd-resolved libvirtd", "0035 0043", ()),
+    ],
+)
+def test_services_are_found_by_their_unit_and_port(units, ports, expected):
+    lines = [f"udp {port}" for port in ports.split()]
+    lines += [f"{unit}.service loaded active running Text" for unit in units.split()]
+    assert parse(discovered("\n".join(lines)), "written").nodes["box"].runs == expected
+
+
+def test_comparison_names_a_service_that_the_inventory_lacks():
+    found, declared = (parse(discovered(it), "site") for it in ("docker.service loaded", ""))
+    assert "#   box: runs: [docker]" in render_comparison(found, declared, "site.yaml")
+    assert "#   box: runs: [docker]" not in render_comparison(found, found, "site.yaml")
 
 
 def test_a_name_server_that_does_not_answer_is_no_name_server(

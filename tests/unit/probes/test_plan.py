@@ -161,3 +161,11 @@ def test_mounts_of_one_host_share_its_rate() -> None:
 def test_emulated_hosts_are_asked_for_their_mounts_less_often(ca: Path) -> None:
     probes = probes_for(inventory(rack="pve"), lambda _: ca, NOT_READ)
     assert [probe.max_rate_hz for probe in probes if isinstance(probe, MountProbe)] == [0.2, 0.2]
+
+
+def test_host_behind_a_forwarded_local_port_is_probed_over_ssh() -> None:
+    site = Inventory.model_validate(
+        {"site": "home", "domain": "home.test", "nodes": {"vm": {"address": "127.0.0.1"}}}
+    )
+    (probe,) = probes_for(site, Path, NOT_READ)
+    assert (probe.subject, probe.kind) == ("node/vm", "ssh")

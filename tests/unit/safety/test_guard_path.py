@@ -84,6 +84,11 @@ def test_no_way_at_all(tmp_path: Path) -> None:
     assert "this machine has no route to 10.0.0.11" in refusal("own-path", asked)
 
 
+def test_loopback_address_needs_no_route() -> None:
+    here = Here(boot_id="one", addresses=(), routes=(), resolvers=(), mounts=())
+    assert here.gateway_to(IPv4Address("127.0.0.1")) is None
+
+
 def test_its_own_network_cannot_be_seen(tmp_path: Path) -> None:
     asked = under(request_for(tmp_path), machine=unavailable("no /proc"))
     assert "could not determine the network of this machine" in refusal("own-path", asked)

@@ -1,0 +1,170 @@
+"""The services and containers that the OOM killer may end on a host without guests.
+
+Which one the kernel picks is unknown in advance, so the undo covers all that were running.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Annotated, Literal
+
+from pydantic import Field, TypeAdapter, ValidationError
+
+from blackstart.drivers.base import Site
+from blackstart.errors import Rejected
+from blackstart.model.steps import PATIENCE_S, Undo
+from blackstart.model.undo import ENGINE_RUNS, Unit
+from blackstart.pace import paced
+
+LOOK_TIMEOUT_S = paced(60.0)
+ContainerId = Annotated[str, Field(pattern=r"^[0-9a-f]{12,64}$")]
+_UNIT: TypeAdapter[str] = TypeAdapter(Unit)
+
+WORKLOAD_GROUPS = (
+    *("system.slice", "machine.slice", "docker"),
+    *(f"user.slice/user-*.slice/user@*.service/{name}.slice" for name in ("app", "user")),
+)
+"""The cgroups of services and containers. The rest are login sessions and their managers, which the
+kernel often kills first (user@.service has ``OOMScoreAdjust=100``), and which prove nothing."""
+_WORKLOAD = re.compile("|".join(f"/{it.replace('*', '[0-9]+')}/" for it in WORKLOAD_GROUPS))
+
+RUNNING = f"""\
+! systemd-detect-virt --quiet --container || echo obstacle container
+[ -r /sys/fs/cgroup/system.slice/memory.events ] || echo obstacle cgroups
+grep -qsE '^(qemu-system|qemu-kvm|kvm$|lxc-start|libvirt_lxc)' /proc/[0-9]*/comm &&
+    echo obstacle guests
+if {ENGINE_RUNS}; then
+    docker ps --no-trunc --format 'container {{{{.ID}}}} {{{{.Names}}}}' || exit
+fi
+echo
+systemctl show --state=running --property=Id,Type,UnitFileState '*.service'"""
+"""A script that prints obstacles to the drill, the running containers and the running services."""
+_OBSTACLES = {
+    "container": "it is a container, so the memory of the machine around it would run out",
+    "cgroups": (
+        "its kernel does not report OOM kills per service; that needs cgroup v2 with the memory "
+        "controller (on a Raspberry Pi, add cgroup_enable=memory to cmdline.txt)"
+    ),
+    "guests": (
+        "it runs virtual machines or system containers, which the drill could not start again; "
+        "declare its hypervisor with `api:`"
+    ),
+}
+
+
+class StartKilled(Undo):
+    """Undo step: start the listed services that have failed, and containers that have stopped.
+
+    A service that ended cleanly, as an idle one does, is left alone, as is a removed container.
+    """
+
+    kind: Literal["start-killed"] = "start-killed"
+    units: Annotated[tuple[Unit, ...], Field(min_length=1)]
+    containers: tuple[ContainerId, ...] = ()
+
+    @property
+    def _list_failed(self) -> str:
+        return (
+            "systemctl list-units --failed --plain --no-legend -- "
+            f"{_quote_all(self.units)} | cut -d' ' -f1"
+        )
+
+    @property
+    def _list_stopped(self) -> str:
+        filters = " ".join(f"--filter id={it[:12]}" for it in self.containers)
+        return f"docker ps --quiet --filter status=exited {filters}"
+
+    def command(self) -> str:
+        """Return the command that starts them; a slow start continues in the background."""
+        patiently = f"timeout --foreground {PATIENCE_S}"
+        command = (
+            f'u=$({self._list_failed}); [ -z "$u" ] || '
+            f"{{ systemctl reset-failed $u; {patiently} systemctl start $u; }}"
+        )
+        if self.containers:
+            command += f'; c=$({self._list_stopped}); [ -z "$c" ] || docker start $c'
+        return f"{command}; true"
+
+    def proof(self) -> str:
+        """Return a test that none of the services has failed, and no container has stopped."""
+        proof = f'u=$({self._list_failed}) && [ -z "$u" ]'
+        if self.containers:
+            proof += f' && c=$({self._list_stopped}) && [ -z "$c" ]'
+        return proof
+
+
+def _quote_all(units: Iterable[str]) -> str:
+    return " ".join(f"'{unit}'" for unit in units)
+
+
+@dataclass(frozen=True, slots=True)
+class Workloads:
+    """A host's running services, and the names of its running Docker containers by id.
+
+    ``on_demand`` are the services that start when they are next needed, not when they end.
+    """
+
+    units: tuple[str, ...]
+    on_demand: tuple[str, ...]
+    containers: dict[str, str]
+
+    @property
+    def undo(self) -> StartKilled:
+        """The step that starts any of them that was killed and did not return."""
+        return StartKilled(units=self.units, containers=tuple(self.containers))
+
+
+def read_workloads(site: Site, host: str) -> Workloads:
+    """Read what the OOM killer could end. Raises ``Rejected`` if the drill cannot run there."""
+    result = site.runner.run(host, RUNNING, timeout_s=LOOK_TIMEOUT_S)
+    if not result.ok:
+        raise Rejected(f"{host}: the running services could not be listed: {result.stderr.strip()}")
+    containers = {}
+    for kind, first, *rest in (it.split() for it in result.stdout.splitlines() if " " in it):
+        if kind == "obstacle":
+            raise Rejected(f"the memory of {host} cannot be filled: {_OBSTACLES[first]}")
+        if kind == "container":
+            containers[first] = " ".join(rest)
+    blocks = (block.splitlines() for block in result.stdout.split("\n\n"))
+    shown = (dict(line.partition("=")[::2] for line in lines) for lines in blocks)
+    units = {it["Id"]: it for it in shown if _is_startable(it.get("Id", ""))}
+    if not units:
+        raise Rejected(f"{host} has no running service for the OOM killer to kill")
+    on_demand = (
+        name
+        for name, it in units.items()
+        if name.startswith("user@") or (it["Type"], it["UnitFileState"]) == ("dbus", "static")
+    )
+    return Workloads(tuple(sorted(units)), tuple(sorted(on_demand)), containers)
+
+
+def _is_startable(unit: str) -> bool:
+    try:
+        return not _UNIT.validate_python(unit).startswith("blackstart-")
+    except ValidationError:
+        return False
+
+
+def victim_of(group: str, units: Iterable[str], containers: dict[str, str]) -> str | None:
+    """Return the service or container id that a cgroup belongs to; ``None`` for a login session.
+
+    For a service or container that is not listed, return the cgroup's own name.
+    """
+    if not _WORKLOAD.match(group):
+        return None
+    parts = group.replace(r"\x5c", "\\").split("/")  # /dev/kmsg escapes backslashes
+    known = (*(it for it in containers if it in group), *(it for it in units if it in parts))
+    return next(iter(known), parts[-1])
+
+
+def find_down_command(units: Iterable[str], containers: Iterable[str]) -> str:
+    """Return the command that prints which of these services and containers are not running."""
+    tests = [f"systemctl is-active --quiet '{it}' || echo '{it}'" for it in units]
+    tests += [
+        f"{ENGINE_RUNS} && docker ps --quiet --filter status=running --filter 'name=^{it}$' "
+        f"| grep -q . || echo '{it}'"
+        for it in containers
+    ]
+    return "; ".join(["true", *tests])

@@ -1,0 +1,67 @@
+"""The undo steps of faults on a node, with a real systemd and a real network interface."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from blackstart.faults.address_restore import RestoreAddress
+from blackstart.faults.containers_lost import BOOT_JOBS, find_deployers
+from blackstart.faults.oom_victims import StartKilled, find_down_command
+from blackstart.model.undo import Redeploy
+from tests.programs import needs
+
+from .faulting import NEIGHBOUR, Bench, bench
+
+pytestmark = needs("ip")
+STATE = "ip -4 -o address show dev eno1 | cut -d' ' -f7; ip -4 route show default"
+
+
+@pytest.fixture(scope="module")
+def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bench]:
+    with bench(tmp_path_factory.mktemp("plain"), "ip") as booted:
+        if not booted.holds(NEIGHBOUR):
+            pytest.skip("this kernel has no veth")
+        yield booted
+
+
+def restore(boot_id):
+    return RestoreAddress(
+        device="eno1", address="10.0.0.11/24", gateway="10.0.0.13", boot_id=boot_id
+    )
+
+
+def test_lost_address_and_route_are_restored_except_after_a_reboot(host):
+    undo = restore(host.run("cat /proc/sys/kernel/random/boot_id").strip())
+    host.run("ip route add default via 10.0.0.13")
+    before = host.run(STATE)
+    host.run("ip address flush dev eno1 && ip link set eno1 down")
+    assert not host.holds(undo.proof())
+    host.run(restore("another-boot").command())
+    assert not host.holds(undo.proof())
+    for _ in range(2):
+        host.run(undo.command())
+        assert host.holds(undo.proof())
+        assert host.run(STATE).replace(" linkdown", "") == before.replace(" linkdown", "")
+
+
+def test_only_a_service_that_failed_is_started_again(host):
+    for name in ("killed", "ended"):
+        host.machine.unit(f"{name}.service", "[Service]", "ExecStart=/bin/sleep 600")
+    undo = StartKilled(units=("ended.service", "killed.service"))
+    host.run("systemctl start killed ended && systemctl stop ended")
+    assert host.holds(undo.proof())
+    host.run("systemctl kill -s KILL killed; until systemctl -q is-failed killed; do :; done")
+    assert not host.holds(undo.proof())
+    host.run(undo.command())
+    assert host.holds(undo.proof())
+    assert host.run(find_down_command(undo.units, ())) == "ended.service\n"
+
+
+def test_unit_that_deploys_a_project_is_found(host):
+    service = ("[Service]", "WorkingDirectory=/usr", "ExecStart=/bin/echo compose up -d")
+    host.machine.unit("pics.service", *service, "[Install]", "WantedBy=default.target")
+    host.run("systemctl enable pics")
+    project = Redeploy(guest="a1", directory="/usr", services=("web",))
+    assert find_deployers(host.run(BOOT_JOBS), project) == ["pics.service"]

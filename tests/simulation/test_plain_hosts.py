@@ -1,0 +1,169 @@
+"""Drills of services on a node without guests."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from blackstart import everything_well, lose_containers, memory_until_oom, renew_lease
+from blackstart.drill import DrillFailed
+from blackstart.errors import InventoryError, Refusal
+from blackstart.faults.base import PLAN, adapt_to_target
+from blackstart.loader.inventory import load, parse
+from blackstart.model.deadman import DeadMan
+from blackstart.model.subjects import subjects_of
+from blackstart.simulation.world import Lies, World
+
+from .drilling import Harness
+from .families import shared_site
+from .running import run
+from .test_recover_released import leave_open
+
+FILE = Path(__file__).with_name("plain-host.yaml")
+TEXT = FILE.read_text()
+
+
+def drill(tmp_path, fault, lies=None, *, inventory=None, **terms):
+    harness = Harness(tmp_path, World(inventory or load(FILE), lies))
+    made = harness.drill()
+    made.terms = replace(made.terms, **terms)
+    return harness, made, made.fault(fault)
+
+
+def run_to_end(made, block):
+    with block as plan:
+        made.recovers(*everything_well(made.inventory))
+    return plan
+
+
+@pytest.mark.parametrize("text", [TEXT, TEXT.replace("guest: box", "host: box")])
+def test_services_may_name_a_node_with_either_key(text):
+    site = parse(text, "site")
+    entries = [site.maas, site.dns.servers["main"], site.dhcp["main"], site.compose["photos"]]
+    assert {(it.host, it.guest) for it in entries} == {("box", "box")}
+    assert {it.under for it in subjects_of(site)} == {None, "node/box"}
+
+
+def test_host_and_guest_together_are_rejected():
+    with pytest.raises(InventoryError, match="'guest' is the earlier name of 'host'"):
+        parse(TEXT.replace("eth0, guest: box", "eth0, guest: box, host: box"), "site")
+
+
+def test_every_service_drill_runs_on_the_node_and_every_skip_is_true(tmp_path):
+    chosen = "docker or full_disk or memory or guest_stop"
+    ran = run(
+        tmp_path,
+        *("blackstart", "drill", "--simulated", f"--inventory={FILE}", "-k", chosen),
+        "--waive=out-of-band=a keyboard is attached",
+    )
+    passed = {it["scenario"] for it in ran.summaries if it["verdict"] == "pass"}
+    expected = (
+        *("docker_restart", "docker_is_killed"),
+        *("containers_lost", "full_disk_of_a_guest", "memory_share_of_a_node"),
+    )
+    assert {f"test_{name}[box]" for name in expected} <= passed, ran.said
+    assert "runs only when selected by name: -k test_memory_until_oom" in ran.said
+    assert "test_guest_stop" in ran.said
+    assert "the inventory declares no running guest" in ran.said
+    assert "could be injected" not in ran.said
+    assert "no Docker Compose project" not in ran.said
+
+
+def test_plan_names_the_drills_that_a_nodes_consent_allows(tmp_path):
+    words = ("--simulated", "--plan", f"--inventory={FILE}")
+    ran = run(tmp_path, "blackstart", "drill", *words, "-k", "test_memory_until_oom or full_disk")
+    assert "earlier versions ran them only on guests" in ran.said
+    assert "  test_full_disk_of_a_guest[box]: disk-fill on box (consent until" in ran.said
+    assert "  test_memory_until_oom[box]: memory on box (consent until" in ran.said
+    assert ran.code == 0, ran.said
+
+
+def test_willing_guest_never_yields_a_node(tmp_path):
+    (tmp_path / "test_own.py").write_text(
+        "import pytest\n"
+        "@pytest.mark.drill(fault='service-restart', serving='compose', budget='5m')\n"
+        "def test_own(drill, willing_guest):\n"
+        "    raise AssertionError(willing_guest)\n"
+    )
+    ran = run(tmp_path, "pytest", "--simulated", f"--inventory={FILE}", "-rs", "test_own.py")
+    assert "the scenario is for guests only, and compose runs on box" in ran.said
+
+
+def test_lost_containers_on_a_node_need_no_reboot(tmp_path):
+    harness, made, block = drill(tmp_path, lose_containers("box"))
+    run_to_end(made, block)
+    assert harness.world.bitten == ["wipe box", "restart-unit box"]
+    assert harness.world.differences_from_initial_state() == ()
+
+
+def test_node_that_does_not_redeploy_fails_and_gets_its_containers_back(tmp_path):
+    harness, made, block = drill(tmp_path, lose_containers("box"), Lies(no_redeploy=True))
+    with pytest.raises(DrillFailed, match="photos was not redeployed"):
+        run_to_end(made, block)
+    assert harness.world.differences_from_initial_state() == ()
+
+
+def test_lost_containers_on_a_guest_still_include_a_hard_stop(tmp_path):
+    harness, made, block = drill(tmp_path, lose_containers("box"), inventory=shared_site())
+    run_to_end(made, block)
+    assert harness.world.bitten == ["wipe box", "stop-guest a1"]
+
+
+def test_oom_drill_passes_when_the_killed_service_returns(tmp_path):
+    harness, made, block = drill(tmp_path, memory_until_oom("box"))
+    run_to_end(made, block)
+    (active,) = harness.journal().of("fault.active")
+    assert "killed docker of docker.service" in active.data["proof"]
+
+
+def test_oom_drill_fails_when_the_killed_service_stays_down_and_starts_it(tmp_path):
+    lies = Lies(stays_down=frozenset({"docker.service"}))
+    harness, made, block = drill(tmp_path, memory_until_oom("box"), lies)
+    with pytest.raises(DrillFailed, match=r"killed and not running: docker\.service \(set Restart"):
+        run_to_end(made, block)
+    assert harness.world.differences_from_initial_state() == ()
+
+
+def test_oom_drill_without_guests_is_refused_unless_selected_by_name(tmp_path):
+    harness, made, block = drill(tmp_path, memory_until_oom("box"), named=False)
+    with pytest.raises(Refusal, match="runs only when selected by name"):
+        run_to_end(made, block)
+    assert harness.world.bitten == []
+
+
+def test_lease_renewal_on_a_node_needs_a_bmc_or_a_waiver(tmp_path):
+    harness, made, block = drill(tmp_path, renew_lease("box"))
+    with pytest.raises(Refusal, match="out-of-band: box declares no BMC"):
+        run_to_end(made, block)
+    assert harness.world.bitten == []
+
+
+@pytest.mark.parametrize("by_dead_man", [True, False], ids=["dead-man", "recover"])
+@pytest.mark.parametrize("make", [lose_containers, memory_until_oom, renew_lease])
+def test_node_recovers_when_blackstart_dies_after_the_injection(tmp_path, make, by_dead_man):
+    lies = Lies(
+        no_redeploy=True,
+        stays_down=frozenset({"docker.service"} if make is memory_until_oom else ()),
+        deadman_idle=not by_dead_man,
+    )
+    harness = Harness(tmp_path, World(load(FILE), lies))
+    plan = run_to_open_fault(harness, make("box"))
+    assert harness.world.differences_from_initial_state()
+    if by_dead_man:
+        harness.world.clock.sleep(plan.deadman.lease_s + 10)
+    else:
+        assert [it.proof.holds for it in harness.recover()] == [True]
+    assert harness.world.differences_from_initial_state() == ()
+
+
+def run_to_open_fault(harness, fault):
+    """Plan, journal, arm and inject as a drill does, and then stop without reverting."""
+    site = harness.site
+    fault = adapt_to_target(fault, site)
+    plan = replace(fault.plan(site), deadman=DeadMan("one", fault.target, 60))
+    leave_open(harness, PLAN.dump_python(plan, mode="json"))
+    site.deadmen.arm(plan.deadman, plan.undo)
+    fault.inject(site, plan)
+    return plan

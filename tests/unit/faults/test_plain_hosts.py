@@ -1,0 +1,126 @@
+"""How the faults on a node without guests read real output, and when they refuse or fail."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from blackstart.errors import Rejected, Unreachable
+from blackstart.faults.address_restore import ROUTE_AND_BOOT
+from blackstart.faults.containers_lost import find_deployers
+from blackstart.faults.lease_renewal import FOR_EVER, LOOK, LOST_S, renew_lease
+from blackstart.faults.oom_victims import RUNNING, read_workloads, victim_of
+from blackstart.model.deadman import DeadMan
+from blackstart.model.undo import Redeploy
+
+from .scripted import scripted
+
+PROJECT = Redeploy(
+    guest="a1", directory="/srv/pics", services=("web",), files=("/srv/pics/compose.yaml",)
+)
+ID = "34cde6df74b2" + "0" * 52
+
+
+def unit(command, directory="", state="enabled"):
+    return (
+        f"ExecStart={{ path=/usr/bin/docker ; argv[]={command} ; ignore_errors=no }}\n"
+        f"WorkingDirectory={directory}\nId=pics.service\nUnitFileState={state}\n"
+    )
+
+
+@pytest.mark.parametrize(
+    ("jobs", "expected"),
+    [
+        (unit("/usr/bin/docker-compose up -d", "/srv/pics"), ["pics.service"]),
+        (unit("/usr/bin/docker compose up", "!/srv/pics/"), ["pics.service"]),
+        (unit("docker compose -f /srv/pics/compose.yaml up -d"), ["pics.service"]),
+        (unit("docker compose up -d", "/srv/pics", "disabled"), []),
+        (unit("docker compose up -d", "/srv/pics2"), []),
+        (unit("docker compose up -d", "/srv/pics/other"), []),
+        (unit("docker compose run backup", "/srv/pics"), []),
+        ("Cron=@reboot cd /srv/other && docker compose up -d", []),
+    ],
+)
+def test_only_enabled_units_that_deploy_the_project_are_restarted(jobs, expected):
+    assert find_deployers(f"Id=ssh.service\nUnitFileState=enabled\n\n{jobs}", PROJECT) == expected
+
+
+def test_project_that_only_cron_deploys_is_refused():
+    with pytest.raises(Rejected, match="only an @reboot job of cron deploys /srv/pics"):
+        find_deployers("\nCron=@reboot cd /srv/pics && docker compose up -d\n", PROJECT)
+
+
+@pytest.mark.parametrize(
+    ("group", "victim"),
+    [
+        ("/system.slice/unbound.service", "unbound.service"),
+        (
+            "/system.slice/system-postgresql.slice/postgresql@15-main.service",
+            "postgresql@15-main.service",
+        ),
+        (f"/system.slice/docker-{ID}.scope", ID),
+        (f"/docker/{ID}", ID),
+        ("/user.slice/user-1000.slice/user@1000.service/app.slice/sync.service", "sync.service"),
+        ("/user.slice/user-0.slice/user@0.service/init.scope", None),
+        ("/user.slice/user-0.slice/session-4.scope", None),
+    ],
+)
+def test_kill_in_a_login_session_is_not_a_victim(group, victim):
+    assert victim_of(group, ["unbound.service"], {ID: "pics_web_1"}) == victim
+
+
+def test_running_workloads_include_containers_and_mark_on_demand_services():
+    output = (
+        f"container {ID} pics_web_1\n\nType=dbus\nId=packagekit.service\nUnitFileState=static\n\n"
+        "Type=notify\nId=unbound.service\nUnitFileState=enabled\n\n"
+        "Type=simple\nId=blackstart-load.service\nUnitFileState=transient\n"
+    )
+    found = read_workloads(scripted({RUNNING: output})[0], "a1")
+    assert found.units == ("packagekit.service", "unbound.service")
+    assert (found.on_demand, found.containers) == (("packagekit.service",), {ID: "pics_web_1"})
+
+
+@pytest.mark.parametrize(
+    ("obstacle", "reason"),
+    [("container", "it is a container"), ("cgroups", "cgroup v2"), ("guests", "virtual machines")],
+)
+def test_oom_drill_is_refused_where_it_would_be_unsafe_or_blind(obstacle, reason):
+    with pytest.raises(Rejected, match=reason):
+        read_workloads(scripted({RUNNING: f"obstacle {obstacle}\n\n"})[0], "a1")
+
+
+def addresses(address, lifetime):
+    held = {"family": "inet", "local": address, "prefixlen": 24, "valid_life_time": lifetime}
+    return json.dumps([{"ifname": "eno1", "addr_info": [held]}]) + "\n100.0\n"
+
+
+def node_with_lease(lifetime=600):
+    site, shell = scripted({"networkctl --no-legend": 0, "is-active": 0, "InvocationID": "one\n"})
+    address = str(site.inventory.nodes["a1"].address)
+    shell.rules[ROUTE_AND_BOOT] = "boot-1\ndefault via 10.0.0.1 dev eno1 proto dhcp\n"
+    shell.rules[LOOK] = addresses(address, lifetime)
+    return site, shell, address, renew_lease("a1").adapt_to_target(site)
+
+
+def test_node_with_a_static_address_has_no_lease_to_renew():
+    site, _, _, fault = node_with_lease(FOR_EVER)
+    with pytest.raises(Rejected, match="a1 has no DHCP lease to renew"):
+        fault.plan(site)
+
+
+def test_node_that_stops_answering_fails_before_its_dead_man_fires():
+    site, shell, address, fault = node_with_lease()
+    plan = fault.plan(site)
+    (undo,) = plan.undo
+    assert (undo.address, undo.gateway, undo.device) == (f"{address}/24", "10.0.0.1", "eno1")
+    plan = replace(plan, deadman=DeadMan("one", "a1", round(plan.unheard_s)))
+    shell.rules = {"": Unreachable("a1: no route to host")}
+    began = site.clock.monotonic()
+    fault.inject(site, plan)
+    assert fault.prove_active(site, plan).holds
+    healed = fault.prove_healed(site, plan)
+    assert not healed.holds
+    assert f"did not answer at {address}" in healed.detail
+    assert LOST_S <= site.clock.monotonic() - began < plan.deadman.lease_s
