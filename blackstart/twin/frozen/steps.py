@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from blackstart.drivers.sections import ShellFile
+from blackstart.model.deadman import HOME
 from blackstart.model.steps import Change, Undo
 from blackstart.pace import paced_seconds
 
@@ -74,26 +75,41 @@ class TakeLvmSnapshot(TakeSnapshot):
         return (RemoveLvmSnapshot(group=self.group, name=self.name),)
 
 
+def _checkpoint_script(part: str, pool: str, name: str) -> str:
+    """Return a part of ``steps.sh`` that needs to identify the checkpoint of one run."""
+    timer = name.removeprefix("blackstart-")
+    shared = _SH(
+        "zfs_checkpoint",
+        POOL=shlex.quote(pool),
+        RECORD=shlex.quote(f"{HOME}/{timer}/checkpoint-{pool}"),
+        MARKER=shlex.quote(f"{pool}@{name}"),
+    )
+    return f"({_SH('prologue')}{shared}{_SH(part)})"
+
+
 class DiscardZfsCheckpoint(Undo):
-    """Undo step: discard a pool's checkpoint if blackstart's marker snapshot identifies it."""
+    """Undo step: discard a pool's checkpoint if it is the one that this run created.
+
+    The undo is confirmed only if ``zpool`` shows no checkpoint, or one that is known to be another.
+    It also destroys the snapshot ``POOL@NAME``, with which earlier releases marked the checkpoint.
+    """
 
     kind: Literal["discard-zfs-checkpoint"] = "discard-zfs-checkpoint"
     pool: Word
     name: Name
 
     def command(self) -> str:
-        return script("zfs_remove", pool=self.pool, marker=f"{self.pool}@{self.name}")
+        return _checkpoint_script("zfs_remove", self.pool, self.name)
 
     def proof(self) -> str:
-        return script("zfs_absent", pool=self.pool, marker=f"{self.pool}@{self.name}")
+        return _checkpoint_script("zfs_absent", self.pool, self.name)
 
     def by_hand(self) -> str:
-        marker = f"{self.pool}@{self.name}"
-        return f"zfs list {marker} && zpool checkpoint -d {self.pool} && zfs destroy {marker}"
+        return f"zpool checkpoint -d {self.pool}  # unless the checkpoint is your own"
 
 
 class TakeZfsCheckpoint(TakeSnapshot):
-    """Checkpoint a pool. A checkpoint has no name, so a snapshot records its creation time."""
+    """Checkpoint a pool. A checkpoint has no name, so its time is kept with the timer's files."""
 
     kind: Literal["take-zfs-checkpoint"] = "take-zfs-checkpoint"
     pool: Word
@@ -103,7 +119,7 @@ class TakeZfsCheckpoint(TakeSnapshot):
         return script("zfs_possible", pool=self.pool)
 
     def command(self) -> str:
-        return script("zfs_create", pool=self.pool, marker=f"{self.pool}@{self.name}")
+        return _checkpoint_script("zfs_create", self.pool, self.name)
 
     def undo(self) -> tuple[Undo, ...]:
         return (DiscardZfsCheckpoint(pool=self.pool, name=self.name),)

@@ -35,28 +35,56 @@ case $state in *' snapshot '[0-9]*) ;; *) echo "it is full" >&2; exit 1 ;; esac
 #: zfs_possible
 [ "$(zpool list -H -o checkpoint @POOL@)" = - ]
 
+#: zfs_checkpoint
+# Sets $created to the time of the pool's checkpoint, if it has one. A pool that is not imported
+# yet may still have a checkpoint, so that is an error.
+pool=@POOL@ record=@RECORD@ marker=@MARKER@
+read_checkpoint() {
+    status=$(zpool status "$pool") || return
+    created=$(echo "$status" | sed -n 's/^ *checkpoint: created \([^,]*\),.*/\1/p')
+}
+# Sets $owner of that checkpoint to blackstart, other or unknown. Releases that marked it with a
+# snapshot stored its time in a property, which stays in the pool's history without the snapshot.
+# shellcheck disable=SC2317,SC2329 # called by the parts below
+read_owner() {
+    owner=unknown
+    if [ -e "$record" ]; then ours=$(cat "$record") || return 0
+    elif ! ours=$(zfs get -H -o value blackstart:checkpoint "$marker" 2>/dev/null); then
+        ours=$(zpool history "$pool" | grep -F " $marker" |
+            sed -n 's/.* blackstart:checkpoint=\(.*\) [^ ]*$/\1/p' | tail -n 1)
+        [ -n "$ours" ] || return 0
+    fi
+    # Empty or "-": the creation was interrupted before it recorded the time.
+    case $ours in ''|-|"$created") owner=blackstart ;; *) owner=other ;; esac
+}
+
 #: zfs_create
-marker=@MARKER@
-zfs snapshot "$marker" || exit
-zpool checkpoint @POOL@ || { zfs destroy "$marker"; exit 1; }
-created=$(zpool status @POOL@ | sed -n 's/^ *checkpoint: created \([^,]*\),.*/\1/p')
-[ -n "$created" ] && zfs set "blackstart:checkpoint=$created" "$marker"
+# Never snapshot a dataset here: see the docstring of zfs.py.
+read_checkpoint || exit
+[ -z "$created" ] || { echo none >"$record"; echo "$pool has a checkpoint already" >&2; exit 1; }
+true >"$record" && sync "$record" "${record%/*}" || exit
+zpool checkpoint "$pool" || { echo none >"$record"; exit 1; }
+read_checkpoint && [ -n "$created" ] && echo "$created" >"$record" && exit 0
+# The timer may have fired meanwhile, and removed the record with its own files.
+zpool checkpoint -d "$pool"
+exit 1
 
 #: zfs_remove
-marker=@MARKER@
-ours=$(zfs get -H -o value blackstart:checkpoint "$marker" 2>/dev/null) || exit 0
-status=$(zpool status @POOL@) || exit
-created=$(echo "$status" | sed -n 's/^ *checkpoint: created \([^,]*\),.*/\1/p')
-# "-": the creation was interrupted before it recorded the time.
-if [ -n "$created" ] && { [ "$ours" = "$created" ] || [ "$ours" = - ]; }; then
-    zpool checkpoint -d @POOL@ || exit
+read_checkpoint || exit
+if [ -n "$created" ] && read_owner && [ "$owner" = blackstart ]; then
+    zpool checkpoint -d "$pool" || exit
 fi
-zfs destroy "$marker"
+! zfs list "$marker" >/dev/null 2>&1 || zfs destroy "$marker"
 
 #: zfs_absent
-# A pool that is not imported yet may still have the checkpoint.
-snapshots=$(zfs list -H -o name -t snapshot -d 1 @POOL@) || exit
-! echo "$snapshots" | grep -qxF @MARKER@
+read_checkpoint || exit
+if [ -n "$created" ] && read_owner && [ "$owner" != other ]; then
+    echo "ZFS pool $pool still has a checkpoint, created $created UTC;" \
+        "unless it is your own, discard it: zpool checkpoint -d $pool" >&2
+    exit 1
+fi
+snapshots=$(zfs list -H -o name -t snapshot -d 1 "$pool") || exit
+! echo "$snapshots" | grep -qxF "$marker"
 
 #: zfs_status
 state=$(zpool list -Hp -o health,capacity @POOL@) || exit

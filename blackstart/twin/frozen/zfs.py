@@ -2,6 +2,10 @@
 
 A dataset's snapshot would not do: ZFS reuses the blocks of the pool's own metadata within seconds.
 A checkpoint keeps every block that one uberblock refers to (zpool-checkpoint(8)).
+
+No dataset may be snapshotted, not even as a marker. Since OpenZFS 2.2, that changes the type of the
+dataset's directory object for good (``dsl_dir_snap_cmtime_update``). If it is the top dataset, GRUB
+before 2.12 no longer recognizes the pool (``fill_fs_info``), and a host that boots from it stops.
 """
 
 from __future__ import annotations

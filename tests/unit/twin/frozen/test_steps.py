@@ -1,66 +1,153 @@
 """The undo steps remove only what blackstart made. Scripts stand in for the ZFS commands."""
 
 import os
+import shutil
 import subprocess
 
 import pytest
 from pydantic import ValidationError
 
 from blackstart.faults.steps import read_undo
+from blackstart.model.deadman import HOME, DeadMan
 from blackstart.twin.frozen.steps import TakeZfsCheckpoint
 
 NAME = "blackstart-twin-0123456789ab"
-OURS, THEIRS = "Sat Dec 26 23:00:00 2026", "Sat Dec 26 23:30:00 2026"
+OURS, THEIRS = "Sat Dec  5 23:00:00 2026", "Sat Dec  5 23:30:00 2026"
 PROGRAMS = {
-    "zpool": f"""case $1$2 in
+    "zpool": f"""[ ! -e exported ] || exit 1
+    case $1$2 in
         status*) [ ! -e checkpoint ] || echo "checkpoint: created $(cat checkpoint), consumes 1M" ;;
-        checkpoint-d) rm checkpoint ;;
-        checkpoint*) [ ! -e checkpoint ] && echo {OURS} >checkpoint ;;
+        history*) cat history ;;
+        checkpoint-d) [ ! -e busy ] && rm checkpoint ;;
+        checkpoint*) . ./meanwhile; [ ! -e checkpoint ] && echo '{OURS}' >checkpoint ;;
     esac""",
-    "zfs": f"""case $1 in
-        snapshot) echo - >marker ;;
-        set) echo "${{2#*=}}" >marker ;;
-        get) cat marker ;;
-        destroy) rm marker ;;
-        list) [ ! -e exported ] && {{ [ ! -e marker ] || echo tank@{NAME}; }} ;;
+    "zfs": f"""echo "$1" >>zfs-calls
+    case $1$2 in
+        get*) cat marker ;;
+        destroy*) rm marker ;;
+        list-H) [ ! -e marker ] || echo tank@{NAME} ;;
+        list*) [ -e marker ] ;;
     esac""",
 }
 CHANGE = TakeZfsCheckpoint(pool="tank", name=NAME)
 (UNDO,) = CHANGE.undo()
 
 
+class Host:
+    """A pool and an armed timer's directory, as files."""
+
+    def __init__(self, root):
+        self.root, self.checkpoint, self.marker = root, root / "checkpoint", root / "marker"
+        timer = DeadMan(NAME.removeprefix("blackstart-"), "nas", 60).persistent_directory
+        self.timer = root / timer.removeprefix(f"{HOME}/")
+        self.timer.mkdir()
+        for name in ("meanwhile", "history", "zfs-calls"):
+            (root / name).touch()
+        for name, text in PROGRAMS.items():
+            (root / name).write_text(f"#!/bin/sh\n{text}\n")
+            (root / name).chmod(0o755)
+
+    def succeeds(self, command):
+        done = subprocess.run(
+            ["sh", "-c", command.replace(HOME, str(self.root))],
+            cwd=self.root,
+            env={"PATH": f"{self.root}:{os.defpath}"},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        self.stderr = done.stderr
+        return done.returncode == 0
+
+    def confirms_undo(self):
+        return self.succeeds(f"{UNDO.command()}; {UNDO.command()}; {UNDO.proof()}")
+
+
 @pytest.fixture
-def succeeds(tmp_path):
-    for name, text in PROGRAMS.items():
-        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
-        (tmp_path / name).chmod(0o755)
-    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
-    return lambda command: not subprocess.call(["sh", "-c", command], cwd=tmp_path, env=environment)
+def host(tmp_path):
+    return Host(tmp_path)
+
+
+def test_taking_a_checkpoint_touches_no_dataset(host):
+    assert host.succeeds(CHANGE.command())
+    assert host.checkpoint.exists()
+    assert (host.root / "zfs-calls").read_text() == ""
 
 
 @pytest.mark.parametrize("interrupted", [False, True])
-def test_our_checkpoint_is_discarded(succeeds, tmp_path, interrupted):
-    assert succeeds(CHANGE.command())
+def test_our_checkpoint_is_discarded(host, interrupted):
+    assert host.succeeds(CHANGE.command())
     if interrupted:
-        (tmp_path / "marker").write_text("-")
-    assert not succeeds(UNDO.proof())
-    assert succeeds(f"{UNDO.command()} && {UNDO.command()} && {UNDO.proof()}")
-    assert not (tmp_path / "checkpoint").exists()
+        (host.timer / "checkpoint-tank").write_text("")
+    assert not host.succeeds(UNDO.proof())
+    assert host.confirms_undo()
+    assert not host.checkpoint.exists()
 
 
-@pytest.mark.parametrize("theirs_is_first", [False, True])
-def test_the_owners_checkpoint_stays(succeeds, tmp_path, theirs_is_first):
-    if theirs_is_first:
-        (tmp_path / "checkpoint").write_text(THEIRS)
-    assert succeeds(CHANGE.command()) is not theirs_is_first
-    (tmp_path / "checkpoint").write_text(THEIRS)
-    assert succeeds(f"{UNDO.command()} && {UNDO.proof()}")
-    assert (tmp_path / "checkpoint").exists()
+def test_undo_is_unconfirmed_when_the_discard_fails(host):
+    assert host.succeeds(CHANGE.command())
+    (host.root / "busy").touch()
+    assert not host.confirms_undo()
 
 
-def test_a_pool_that_is_not_imported_does_not_confirm_the_undo(succeeds, tmp_path):
-    (tmp_path / "exported").touch()
-    assert not succeeds(UNDO.proof())
+@pytest.mark.parametrize("created", ["before", "meanwhile", "after"])
+def test_the_owners_checkpoint_stays(host, created):
+    if created == "before":
+        host.checkpoint.write_text(THEIRS)
+    elif created == "meanwhile":
+        (host.root / "meanwhile").write_text(f"echo '{THEIRS}' >checkpoint")
+    assert host.succeeds(CHANGE.command()) is (created == "after")
+    host.checkpoint.write_text(THEIRS)
+    assert host.confirms_undo()
+    assert host.checkpoint.exists()
+
+
+def test_undo_is_unconfirmed_while_an_unidentified_checkpoint_exists(host):
+    assert host.succeeds(CHANGE.command())
+    shutil.rmtree(host.timer)
+    assert not host.confirms_undo()
+    assert "zpool checkpoint -d tank" in host.stderr
+    assert host.succeeds(UNDO.by_hand())
+    assert host.confirms_undo()
+
+
+@pytest.mark.parametrize("fired", ["before", "meanwhile"])
+def test_no_checkpoint_outlives_a_timer_that_fires_during_its_creation(host, fired):
+    if fired == "before":
+        host.timer.rmdir()
+    (host.root / "meanwhile").write_text(f"rm -r {host.timer}")
+    assert not host.succeeds(CHANGE.command())
+    assert not host.checkpoint.exists()
+
+
+@pytest.mark.parametrize(("marked", "created"), [(OURS, OURS), ("-", OURS), (OURS, THEIRS)])
+def test_undo_removes_the_marker_snapshot_of_an_earlier_release(host, marked, created):
+    host.marker.write_text(marked)
+    if marked != "-":
+        (host.root / "history").write_text(
+            f"DATE zfs set blackstart:checkpoint={marked} tank@{NAME}"
+        )
+    host.checkpoint.write_text(created)
+    assert host.confirms_undo()
+    assert not host.marker.exists()
+    assert host.checkpoint.exists() is (created == THEIRS)
+
+
+@pytest.mark.parametrize("created", [OURS, THEIRS])
+def test_history_identifies_a_checkpoint_whose_marker_was_destroyed(host, created):
+    (host.root / "history").write_text(
+        f"2026-12-05.23:00:01 zfs set blackstart:checkpoint={OURS} tank@{NAME}\n"
+        f"2026-12-05.23:10:00 zfs destroy tank@{NAME}\n"
+        f"2026-12-05.23:30:01 zfs set blackstart:checkpoint={THEIRS} tank@blackstart-twin-other\n"
+    )
+    host.checkpoint.write_text(created)
+    assert host.confirms_undo()
+    assert host.checkpoint.exists() is (created == THEIRS)
+
+
+def test_a_pool_that_is_not_imported_does_not_confirm_the_undo(host):
+    (host.root / "exported").touch()
+    assert not host.confirms_undo()
 
 
 @pytest.mark.parametrize(
