@@ -31,8 +31,14 @@ _AS_ROOT_LOGIN = (
     '[ -z "$1" ] || export SSH_CONNECTION="$1"; '
     'export PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"; cd 2>/dev/null || cd /; '
 )
-# Should sudo not read the password, the command must not get it as input.
-_SKIP_PASSWORD = f"while IFS= read -r line && [ \"$line\" != '{END_OF_PASSWORD}' ]; do :; done; "
+# Should sudo not read the password, the command must not get it as input. Should sudo consume more
+# than the padding, the command must not run without its input.
+_SKIP_PASSWORD = (
+    f"line=; until [ \"$line\" = '{END_OF_PASSWORD}' ]; do IFS= read -r line || "
+    "{ echo 'it consumed the input of the command' >&2; exit 1; }; done; "
+)
+_PADDING = "." * 8192
+"""Follows the password. sudo-rs 0.2.5 and 0.2.6 fill a buffer of this size, and discard it."""
 _PROBE = 'if [ "$(id -u)" = 0 ]; then echo root; else LC_ALL=C sudo -n -H -- sh -c "echo sudo"; fi'
 _PASSWORD_PROBE = 'LC_ALL=C sudo -k -S -p "" -H -- sh -c "echo sudo"'  # noqa: S105 - a command
 # The messages of sudo and of sudo-rs.
@@ -117,7 +123,7 @@ class Sudo:
         options, script, first = "-n", _AS_ROOT_LOGIN + command, ""
         if privilege is Privilege.SUDO_WITH_PASSWORD:
             options, script = '-k -S -p ""', _SKIP_PASSWORD + script
-            first = f"{self.password}\n{END_OF_PASSWORD}\n"
+            first = f"{self.password}\n{_PADDING}\n{END_OF_PASSWORD}\n"
         return f'sudo {options} -H -- sh -c {shlex.quote(script)} sh "${{SSH_CONNECTION-}}"', first
 
     def run(

@@ -1,0 +1,52 @@
+"""Input reaches the command whatever sudo reads with the password. A script stands in for sudo."""
+
+import os
+import subprocess
+
+import pytest
+
+from blackstart.drivers.base import CommandResult
+from blackstart.drivers.sudo import Sudo, SudoRefused
+
+SUDO = """\
+[ "$1" != -n ] || {{ echo 'sudo: a password is required' >&2; exit 1; }}
+{reads} >/dev/null 2>&1
+while [ "$1" != -- ]; do shift; done
+shift
+exec "$@"
+"""
+
+
+def run_through_sudo(directory, reads, command, stdin):
+    for name, text in {"id": "echo 1000", "sudo": SUDO.format(reads=reads)}.items():
+        (directory / name).write_text(f"#!/bin/sh\n{text}\n")
+        (directory / name).chmod(0o755)
+
+    def run(line, timeout_s, text):
+        # A file, unlike a pipe, always fills the reader's buffer.
+        (directory / "input").write_text(text or "")
+        done = subprocess.run(
+            ["sh", "-c", f"exec <{directory}/input; {line}"],
+            env={"PATH": f"{directory}:{os.defpath}"},
+            capture_output=True,
+            text=True,
+            timeout=timeout_s,
+            check=False,
+        )
+        return CommandResult(done.returncode, done.stdout, done.stderr)
+
+    return Sudo("secret").run(run, "nas", command, 60, stdin)
+
+
+@pytest.mark.parametrize("stdin", ["", "a\nb", "line\n" * 5000], ids=["empty", "short", "long"])
+@pytest.mark.parametrize(
+    "reads", ["read -r line", "dd bs=8192 count=1", ":"], ids=["line", "buffer", "nothing"]
+)
+def test_command_gets_exactly_its_input(tmp_path, reads, stdin):
+    assert run_through_sudo(tmp_path, reads, "cat", stdin) == CommandResult(0, stdin, "")
+
+
+def test_command_does_not_run_when_sudo_consumes_its_input(tmp_path):
+    with pytest.raises(SudoRefused, match="consumed the input"):
+        run_through_sudo(tmp_path, "cat", f"touch {tmp_path}/ran; sh -s", "echo ran\n")
+    assert not (tmp_path / "ran").exists()
