@@ -300,7 +300,8 @@ def test_grub_reads_the_pool_with_the_kernels(host: str, host_boots: HostBoots) 
     """If the kernel is on ZFS, GRUB can read that pool.
 
     ``zpool upgrade`` enables features that GRUB does not support, and they cannot be disabled
-    again.
+    again. GRUB before 2.12 also cannot read a pool whose top dataset has ever had a snapshot under
+    OpenZFS 2.2 or later, if the feature ``extensible_dataset`` is enabled.
 
     Notes: Applies unless proxmox-boot-tool copies the kernels to another partition. Not checked:
     features that are enabled but not yet active.
@@ -313,6 +314,16 @@ def test_grub_reads_the_pool_with_the_kernels(host: str, host_boots: HostBoots) 
     loader = value_of(facts.loader)
     if loader.named and "GRUB" not in loader.named:
         pytest.skip(f"the boot loader is {loader.named}, not GRUB ({facts.loader.source})")
+    expect(
+        said != "too old",
+        "the installed GRUB is older than 2.12 and cannot read the ZFS pool that holds the kernel, "
+        "because the pool's top dataset has had a snapshot or a limit, so the host would not boot",
+        evidence=facts.boot_pool.source,
+        fix="do not reboot yet; the data is intact, and destroying the snapshot does not help. "
+        "Install GRUB 2.12 or later (Debian 12: from bookworm-backports), then: grub-install DISK "
+        "for each boot disk (UEFI: grub-install), and update-grub. Without such a package, copy "
+        "/boot to an ext4 partition and install GRUB there (Proxmox VE: proxmox-boot-tool init)",
+    )
     expect(
         said == "read",
         "GRUB cannot read the ZFS pool that holds the kernel, so the host would not boot",

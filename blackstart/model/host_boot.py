@@ -173,7 +173,7 @@ class VolatileUse(Record):
 Bound = Literal["", "tang", "shares", "nothing"]
 Content = Literal["something", "nothing", "no answer", "no right"]
 ClusterFile = Literal["none", "alone", "same", "differs"]
-BootPool = Literal["none", "read", "not read"]
+BootPool = Literal["none", "read", "not read", "too old"]
 LastEnd = Literal["ordered", "abrupt", "no earlier boot", "nothing kept"]
 _NOT_RECORDED: Observed[Any] = Observed(source="ssh", error="not recorded")
 
@@ -385,7 +385,7 @@ class HostBootFacts(Record):
     """IP versions (4, 6) for which, from the next boot on, programs may listen at an address that
     no interface has yet."""
     boot_pool: Observed[BootPool]
-    """Whether GRUB can read the ZFS pool with the kernels."""
+    """Whether GRUB can read the ZFS pool with the kernels; ``too old`` if a newer GRUB can."""
     built_modules: Observed[dict[str, tuple[str, ...]]]
     """Loaded drivers and modules that services need, and the kernels that have each."""
     podman: Observed[tuple[PodmanContainer, ...]]

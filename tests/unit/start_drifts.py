@@ -220,6 +220,11 @@ START_RED: list[tuple[str, Drift, str]] = [
         "a1: grub-probe",
     ),
     (
+        "grub_reads_the_pool_with_the_kernels",
+        lambda: saying("boot_pool", "too old"),
+        "the installed GRUB is older than 2.12 and cannot read the ZFS pool that holds the kernel",
+    ),
+    (
         "no_stopped_container_takes_a_port",
         lambda: engine(container("new"), container("old").replace("running", "exited")),
         "old is stopped now, but starts at boot and may take port 80/tcp from new (ssh a1: "

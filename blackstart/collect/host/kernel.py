@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, get_args
 
 from blackstart.collect.host.subject import Files, Lines, Reader, Rows, Subject
 from blackstart.drivers.sections import (
@@ -32,7 +32,7 @@ _BOOT_POOL = _SH("boot_pool", PARTITIONS=PARTITIONS)
 _LINE = re.compile(r"^(/[^:]+):(\d+):([^#]*)")
 _TIMEOUT = re.compile(r"""(?:^|[\s;])((?:set\s+)?timeout=["']?(-?\d+)["']?)(?=[\s;]|$)""")
 _SUPERUSERS = re.compile(r"""(?:^|[\s;])superusers=["']?[^\s"';]""")
-_BOOT_POOLS: dict[str, BootPool] = {"none": "none", "read": "read", "not read": "not read"}
+_BOOT_POOLS: dict[str, BootPool] = {it: it for it in get_args(BootPool)}
 # Files left by package managers, which no boot loader offers (grub-mkconfig(8)).
 _LEFT_OVER = re.compile(r"\.(dpkg-\w+|rpmsave|rpmnew|sig)$")
 _UNPRINTED = re.compile(r"[^ -~]")

@@ -109,16 +109,43 @@ exec grep -HnoE -e '^[[:space:]]*menuentry ' -e '--unrestricted' \
 #: boot_pool
 # grub-probe reads file systems with GRUB's own code, which supports fewer features of ZFS. It runs
 # only where the kernels are on ZFS and proxmox-boot-tool does not copy them elsewhere.
+#
+# GRUB before 2.12 also fails once the pool's top dataset has had a snapshot under OpenZFS 2.2 or a
+# snapshot_limit. It then takes the dataset's directory for a dataset, whose compression is "inherit".
 on=none at=''
 while read -r source target kind rest; do
     case $target in
-    /) [ "$at" = /boot ] || { at=/ on=$kind; } ;;
-    /boot) at=/boot on=$kind ;;
+    /) [ "$at" = /boot ] || { at=/ on=$kind pool=${source%%/*}; } ;;
+    /boot) at=/boot on=$kind pool=${source%%/*} ;;
     esac
 done </proc/self/mounts
 [ "$on" = zfs ] && [ ! -s @PARTITIONS@ ] && { [ -e /boot/grub ] || [ -e /boot/grub2 ]; } ||
     { echo none; exit 0; }
-if command -v grub-probe >/dev/null; then said=$(grub-probe --target=fs "$at" 2>&1)
-else said=$(grub2-probe --target=fs "$at" 2>&1); fi && { echo read; exit 0; }
-case $said in *'unknown filesystem'*) echo 'not read'; exit 0 ;; esac
-printf '%s\n' "$said" >&2; exit 1
+if command -v grub-probe >/dev/null; then
+    packaged=$(grub-probe --version); said=$(grub-probe --target=fs "$at" 2>&1)
+else packaged=$(grub2-probe --version 2>/dev/null); said=$(grub2-probe --target=fs "$at" 2>&1); fi
+status=$? packaged=${packaged##* }
+is_old() { case $1 in 1.*|2.0*|2.11*|2.12[~-]rc*) ;; *) return 1 ;; esac; }
+was_snapshotted() {
+    [ "$(zpool get -H -o value feature@extensible_dataset "$pool" 2>/dev/null)" = active ] &&
+        zfs get -Hp -o value snapshots_changed "$pool" 2>/dev/null | grep -q '^[1-9]'
+}
+# The next boot runs what grub-install last wrote, which may be older or newer than grub-probe.
+platform=i386-pc
+[ ! -e /sys/firmware/efi ] || platform='*-efi'
+# shellcheck disable=SC2086 # a pattern
+installed=$(grep -hs '^grub_package_version=' /boot/grub/$platform/modinfo.sh \
+    /boot/grub2/$platform/modinfo.sh | cut -d'"' -f2 | sort -ruV | head -n 1)
+installed=${installed:-$packaged}
+if [ $status = 0 ]; then
+    # An old grub-probe that reads the pool has the fix from its distribution.
+    if is_old "$installed" && ! is_old "$packaged" && was_snapshotted; then echo 'too old'
+    else echo read; fi
+    exit 0
+fi
+case $said in
+*'algorithm inherit not supported'*)
+    if [ "$installed" = "$packaged" ] || is_old "$installed"; then echo 'too old'; else echo read; fi ;;
+*'unknown filesystem'*) echo 'not read' ;;
+*) printf '%s\n' "$said" >&2; exit 1 ;;
+esac

@@ -82,7 +82,7 @@ ALLOWED: dict[str, str] = {
     "zfs": r"(get|list)( .*)?",
     "btrfs": r"(scrub status|device stats) \S+",
     "ceph": r"health",
-    **dict.fromkeys(("grub-probe", "grub2-probe"), r"--target=fs \S+"),
+    **dict.fromkeys(("grub-probe", "grub2-probe"), r"--target=fs \S+|--version"),
     "upsc": ANY,
     "upscmd": r"-l \S+",  # it lists the commands, and sends none
     "apcaccess": r"-p STATUS|status",
