@@ -1,6 +1,6 @@
 """Check that machines switch on when the power returns, or can be switched on through a BMC.
 
-Reads Redfish (``Systems/ID``) and IPMI (Get Chassis Status).
+Reads Redfish (``Systems/ID``), IPMI (Get Chassis Status), and the settings of smart plugs.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from blackstart.checking import expect, value_of
 from blackstart.errors import Unproven
 from blackstart.model.cause import Cause
 from blackstart.model.inventory import Inventory
-from blackstart.model.readiness import Readiness
+from blackstart.model.readiness import ControllerFacts, Readiness
 
 pytestmark = pytest.mark.check
 
@@ -63,11 +63,29 @@ def test_power_returns_by_itself(machine: str, readiness: Readiness, inventory: 
     Notes: Reads the BMC's PowerRestorePolicy. ``AlwaysOn`` passes. So does ``LastState``, unless a
     declared UPS shuts the machine down first, because the last state is then off. If the BMC
     reports no policy, a dated ``power_returns`` entry in the inventory counts. That entry also
-    covers firmware that halts for a missing keyboard or fan.
+    covers firmware that halts for a missing keyboard or fan. A Shelly or Tasmota plug must also be
+    set to switch on after an outage. Not checked: that setting of other power switches.
     """
-    node = inventory.nodes[machine]
-    attested = node.power_returns
     asked = readiness.controllers.get(machine)
+    plug = asked.plug if asked is not None else None
+    label = f"the plug of {machine}"
+    if plug is not None and plug.value is not None:
+        expect(
+            plug.value.switches_on is not False,
+            plug.value.describe(label),
+            evidence=plug.source,
+            fix=plug.value.fix,
+        )
+    _expect_firmware_starts(machine, asked, inventory)
+    if plug is not None and (setting := value_of(plug)).switches_on is None:
+        raise Unproven(f"{setting.describe(label)}; to switch it on every time: {setting.fix}")
+
+
+def _expect_firmware_starts(
+    machine: str, asked: ControllerFacts | None, inventory: Inventory
+) -> None:
+    """Fail the check unless the BMC or the inventory shows that the machine starts with power."""
+    attested = inventory.nodes[machine].power_returns
     policy = asked.restore_policy if asked is not None else None
     if policy is not None and policy.known:
         # A UPS shuts machines down cleanly, so their last state is off.

@@ -13,13 +13,14 @@ from blackstart.drivers.base import CommandRunner, PowerControl
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.switches.base import Switch
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.guest_ids import cluster_members, nodes_with_api
 from blackstart.model.guest_volumes import volumes_opened_at_start
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, propagate_unknown, unknown_fact, unknown_record
 from blackstart.model.proxmox_facts import ProxmoxFacts, unknown_proxmox_facts
-from blackstart.model.readiness import ControllerFacts, HostFiles, Readiness
+from blackstart.model.readiness import ControllerFacts, HostFiles, PowerOnSetting, Readiness
 from blackstart.pace import paced
 
 WORKERS = 16
@@ -95,20 +96,38 @@ class ReadinessCollector:
         refused = [it for it in seen if it.value is False]
         answers = next(iter([*refused, *(it for it in seen if it.known), *seen]))
         if not answers.known:
-            return ControllerFacts(answers=answers, restore_policy=propagate_unknown(answers))
+            return self._unread_controller(host, answers)
         source = self._bmc_source(host)
         try:
             policy = Observed(source=source, value=self.power.restore_policy(host))
         except DriverError as error:
             policy = unknown_fact(source, error)
-        return ControllerFacts(answers=answers, restore_policy=policy)
+        return ControllerFacts(answers=answers, restore_policy=policy, plug=self._read_plug(host))
+
+    def _read_plug(self, host: str) -> Observed[PowerOnSetting] | None:
+        """Return the power-on setting of a host's power switch, if it is a kind that has one."""
+        for kind, driver in self.power.by_protocol(host).items():
+            try:
+                if isinstance(driver, Switch) and (setting := driver.power_on_setting()):
+                    return Observed(source=f"{kind} {host}", value=setting)
+            except DriverError as error:
+                return unknown_fact(f"{kind} {host}", error)
+        return None
 
     def _bmc_source(self, host: str) -> str:
         return f"{'/'.join(self.power.by_protocol(host))} {host}"
 
     def _unreachable_bmc(self, host: str, why: DriverError) -> ControllerFacts:
-        nothing = unknown_fact(self._bmc_source(host), why)
-        return ControllerFacts(answers=nothing, restore_policy=nothing)
+        return self._unread_controller(host, unknown_fact(self._bmc_source(host), why))
+
+    def _unread_controller(self, host: str, answers: Observed[bool]) -> ControllerFacts:
+        switch = self.inventory.nodes[host].power_switch
+        has_plug = switch is not None and bool(switch.shelly or switch.tasmota)
+        return ControllerFacts(
+            answers=answers,
+            restore_policy=propagate_unknown(answers),
+            plug=propagate_unknown(answers) if has_plug else None,
+        )
 
     def _check_guest_paths(self, proxmox: ProxmoxFacts) -> dict[str, Observed[HostFiles]]:
         wanted: dict[str, set[str]] = {name: set() for name in cluster_members(self.inventory)}

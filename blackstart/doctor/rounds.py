@@ -72,6 +72,7 @@ def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
         switch.outlet_identity()
         state = switch.state(node)
         has_timer = state == "on" and switch.back_on_by(node) == "timer"
+        setting = switch.power_on_setting()
     except DriverError as error:
         return (
             result_for_error(
@@ -82,6 +83,8 @@ def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
         rescue = declared.on_by_hand(node) if declared is not None else ""
         fix = f"{rescue}  # or, if {node} is running, this is the wrong outlet: correct {key}"
         return (misconfigured_result(thing, f"{switch.label} is off", fix),)
+    if setting is not None and setting.switches_on is False:
+        return (misconfigured_result(thing, setting.describe(switch.label), setting.fix),)
     if has_timer:
         return (
             reachable_result(thing, "the outlet is on, and has a timer that restores the power"),

@@ -11,9 +11,12 @@ from blackstart.errors import DriverError, Refusal, TimedOut, Unreachable
 from blackstart.faults.base import Plan, Reversibility
 from blackstart.faults.boot_state import try_read_boot
 from blackstart.model.power_switch import PowerSwitch
+from blackstart.model.readiness import PowerOnSetting
 
 SWITCHES = "switches"
 """The plan parameter that maps each node with a power switch to the identity of that switch."""
+POWER_ON = "power_on_settings"
+"""The plan parameter with the ``PowerOnSetting`` of each switch that reports one."""
 MAINS_KINDS = ("shelly", "tasmota", "by_hand")
 """Kinds that certainly switch the mains. Others may act like the machine's power button."""
 
@@ -33,10 +36,13 @@ def add_switches(site: Site, plan: Plan, off_s: Mapping[str, float]) -> Plan:
     nodes = site.inventory.nodes
     declared = {name: it for name in plan.nodes_down if (it := nodes[name].power_switch)}
     identities, back_on_by = {}, dict(plan.parameters.get("back_on_by", {}))
+    settings = {}
     for name in declared:
         switch = switch_of(site.power, name)
         try:
             identities[name], back_on_by[name] = switch.outlet_identity(), switch.back_on_by(name)
+            if setting := switch.power_on_setting():
+                settings[name] = setting.model_dump()
         except (Unreachable, TimedOut) as error:
             raise Refusal(
                 [
@@ -59,6 +65,7 @@ def add_switches(site: Site, plan: Plan, off_s: Mapping[str, float]) -> Plan:
         parameters={
             **plan.parameters,
             SWITCHES: identities,
+            POWER_ON: settings,
             "back_on_by": back_on_by,
             "off_s": dict(off_s),
             "boot_budgets_s": {name: nodes[name].boot_budget for name in boot_ids},
@@ -93,6 +100,7 @@ class Outlet:
         cut_at: When the power was cut, or ``None`` if this process has not tried to cut it.
         due_at: When the power is to return.
         restored_at: The earliest time at which the power can have returned, once it has.
+        power_on: What the switch does after an outage, if it reports that.
         timer_failed: The outlet's timer did not restore the power, so blackstart did.
         error: The last failure of a request to the switch.
     """
@@ -102,6 +110,7 @@ class Outlet:
     kind: str
     has_timer: bool
     off_s: float
+    power_on: PowerOnSetting | None = None
     cut_at: float | None = None
     due_at: float = 0.0
     restored_at: float | None = None
@@ -147,10 +156,12 @@ def outlets_of(site: Site, plan: Plan) -> Iterator[Outlet]:
         node = site.inventory.nodes.get(name)
         if node is None or not (node.power_switch or node.controllers):
             continue
+        setting = plan.parameters.get(POWER_ON, {}).get(name)
         yield Outlet(
             node=name,
             control=switch_of(site.power, name) if node.power_switch else site.power,
             kind=node.power_switch.kind if node.power_switch else "bmc",
             has_timer=plan.parameters["back_on_by"][name] == "timer",
             off_s=plan.parameters["off_s"][name],
+            power_on=PowerOnSetting.model_validate(setting) if setting else None,
         )

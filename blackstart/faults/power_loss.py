@@ -29,8 +29,8 @@ class PowerLoss(Proof):
     """The ``Proof`` of a power cut that was made with power switches.
 
     ``off_s`` is the measured time without power, which does not count against recovery budgets.
-    ``reason`` is the failure to record if the cut did harm; it is not set if the cut merely had no
-    effect.
+    ``reason`` is the judgement to record if the cut did harm, or if a plug may stay off after a
+    real outage; it is not set if the cut merely had no effect.
     """
 
     off_s: float
@@ -68,7 +68,11 @@ class SwitchWatch:
         ):
             if detail := "; ".join(problems):
                 return PowerLoss(False, detail, off_s, reason)
-        return PowerLoss(True, "; ".join(self._describe_success()), off_s)
+        success = list(self._describe_success())
+        stay_off, may_stay_off = self._describe_plugs(False), self._describe_plugs(None)
+        doubt = Reason.POWER_ON_UNKNOWN if may_stay_off else None
+        detail = "; ".join([*stay_off, *may_stay_off, *success])
+        return PowerLoss(True, detail, off_s, Reason.NOT_HEALED if stay_off else doubt)
 
     @property
     def _now(self) -> float:
@@ -207,6 +211,14 @@ class SwitchWatch:
                     "kept running; check whether the power switch is locked"
                 )
 
+    def _describe_plugs(self, switches_on: bool | None) -> list[str]:
+        """Describe the plugs whose power-on setting has this result."""
+        return [
+            f"{setting.describe(outlet.label)}; to switch it on after every outage: {setting.fix}"
+            for outlet in self.outlets
+            if (setting := outlet.power_on) and setting.switches_on is switches_on
+        ]
+
     def _describe_success(self) -> Iterator[str]:
         for outlet in self.outlets:
             node, before = outlet.node, self.plan.prior["boot_ids"][outlet.node]
@@ -221,5 +233,9 @@ class SwitchWatch:
                 f"{node}: boot ID {before} became {self.boot_ids[node]} after {restorer} restored "
                 f"the power, and {start}"
             )
+            if outlet.power_on and outlet.power_on.switches_on:
+                yield outlet.power_on.describe(outlet.label)
+            elif not outlet.power_on and outlet.kind not in ("bmc", "by_hand"):
+                yield f"not tested: whether {outlet.label} switches on after an outage"
         if self._other_nodes:
             yield f"kept running: {', '.join(self._other_nodes)}"

@@ -94,8 +94,12 @@ class Shelly(_Plug):
 
     def on_by_hand(self) -> str:
         """Return a command that switches the plug on. It prompts for the password."""
+        return self.curl_command(f"relay/{self.channel}?turn=on")
+
+    def curl_command(self, path: str) -> str:
+        """Return a command that sends one request to the plug. It prompts for the password."""
         login = ["--anyauth", "--user", self.user] if self.password else []
-        return shlex.join(["curl", *login, f"{self.url}/relay/{self.channel}?turn=on"])
+        return shlex.join(["curl", *login, f"{self.url}/{path}"])
 
 
 class Tasmota(_Plug):
@@ -106,7 +110,11 @@ class Tasmota(_Plug):
 
     def on_by_hand(self) -> str:
         """Return a command that switches the plug on."""
-        url = f"{self.url}/cm?cmnd=Power{self.relay}%20On"
+        return self.curl_command(f"Power{self.relay}%20On")
+
+    def curl_command(self, command: str) -> str:
+        """Return a shell command that sends one URL-encoded Tasmota command to the plug."""
+        url = f"{self.url}/cm?cmnd={command}"
         if self.password is None:
             return shlex.join(["curl", url])
         curl = ["curl", "--get", "--data-urlencode", "password@-", f"{url}&user={PLUG_USER}"]

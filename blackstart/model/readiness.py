@@ -10,13 +10,31 @@ from blackstart.model.observed import Observed, Record
 from blackstart.model.proxmox_facts import ProxmoxFacts
 
 
+class PowerOnSetting(Record):
+    """What a smart plug does with its output when its own mains power returns."""
+
+    switches_on: bool | None
+    """``None`` if the setting does not decide that."""
+    setting: str
+    """The setting and its value, in the vendor's terms."""
+    fix: str
+    """How to make the plug always switch on."""
+
+    def describe(self, plug: str) -> str:
+        """Return a sentence about the plug with this name."""
+        result = {True: "switches on", False: "stays off", None: "may stay off"}[self.switches_on]
+        return f"{plug} {result} after an outage: {self.setting}"
+
+
 class ControllerFacts(Record):
-    """The facts about a machine's BMC."""
+    """The facts about a machine's BMC and power switch."""
 
     answers: Observed[bool]
     """Whether the BMC accepts the declared login; if it refuses, its message is in the source."""
     restore_policy: Observed[str]
     """What the machine does when mains power returns (Redfish, ``PowerRestorePolicy``)."""
+    plug: Observed[PowerOnSetting] | None = None
+    """The power-on setting of the machine's power switch, if blackstart can read that kind."""
 
 
 class ConfigurationCopy(Record):

@@ -51,6 +51,11 @@ class Reason(StrEnum):
         "unproven",
         "A host that the fault should not affect went down while the fault was active.",
     )
+    POWER_ON_UNKNOWN = (
+        "power-on-setting",
+        "unproven",
+        "A smart plug's settings do not show whether it switches on after an outage.",
+    )
     SCENARIO = (
         "scenario",
         "unproven or fail",

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from blackstart.drivers.base import BackOn, PowerState
 from blackstart.drivers.switches.base import Switch
 from blackstart.errors import Rejected, Unreachable
+from blackstart.model.readiness import PowerOnSetting
 
 if TYPE_CHECKING:
     from blackstart.simulation.world import World
@@ -31,12 +32,19 @@ class SimulatedSwitch(Switch):
         return "off" if self._world.clock.now < self._world.outlet_on_at.get(host, 0.0) else "on"
 
     def back_on_by(self, host: str) -> BackOn:
-        declared = self._world.inventory.nodes[host].power_switch
-        is_plug = declared is not None and declared.kind in ("shelly", "tasmota")
-        restorer = self._world.lies.back_on_by.get(host, "timer" if is_plug else "command")
+        restorer = self._world.lies.back_on_by.get(host, "timer" if self._is_plug else "command")
         if restorer == "nothing":
             raise Rejected(f"{self.label} cannot restore the power")
         return restorer
+
+    def power_on_setting(self) -> PowerOnSetting | None:
+        setting = PowerOnSetting(switches_on=True, setting="the simulation assumes that", fix="")
+        return setting if self._is_plug else None
+
+    @property
+    def _is_plug(self) -> bool:
+        declared = self._world.inventory.nodes[self.node].power_switch
+        return declared is not None and declared.kind in ("shelly", "tasmota")
 
     def off_for(self, host: str, seconds: float) -> None:
         self._cut(math.inf if host in self._world.lies.forgets_timer else seconds)

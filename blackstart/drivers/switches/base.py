@@ -10,6 +10,7 @@ from typing import ClassVar
 from blackstart.drivers.base import BackOn, PowerControl, PowerState
 from blackstart.errors import NotOffered, Rejected
 from blackstart.model.parts import Part
+from blackstart.model.readiness import PowerOnSetting
 
 CYCLE_S = 20.0
 """Seconds without power in a power cut. A power supply must drain before firmware sees a loss."""
@@ -47,6 +48,13 @@ class Switch(ABC):
     def back_on_by(self, host: str) -> BackOn:  # noqa: ARG002
         """Return whether the switch's own timer or a second command restores the power."""
         return "command"
+
+    def power_on_setting(self) -> PowerOnSetting | None:
+        """Return what the outlet does after an outage, or ``None`` if this kind cannot tell.
+
+        A drill cannot observe that, because the switch itself keeps its power.
+        """
+        return None
 
     def off_for(self, host: str, seconds: float) -> None:  # noqa: ARG002
         """Switch the outlet off, and start the timer that switches it on again."""

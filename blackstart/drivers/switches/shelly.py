@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from typing import Any
+from urllib.parse import quote
 
 from requests.auth import AuthBase, HTTPBasicAuth, HTTPDigestAuth
 
@@ -16,6 +17,11 @@ from blackstart.drivers.switches.base import Switch
 from blackstart.drivers.switches.plug_http import get_json
 from blackstart.errors import Rejected
 from blackstart.model.power_switch import PLUG_USER, Shelly
+from blackstart.model.readiness import PowerOnSetting
+
+_SWITCHES_ON = {"on": True, "last": True, "restore_last": True, "off": False}
+"""By ``default_state`` (generation 1) or ``initial_state``. A running node's last state is on."""
+_FOLLOWS_INPUT = ("switch", "match_input")
 
 
 class ShellySwitch(Switch):
@@ -49,6 +55,26 @@ class ShellySwitch(Switch):
         """Return ``timer``: every generation has one."""
         return "timer"
 
+    def power_on_setting(self) -> PowerOnSetting:
+        """Return what the output does after an outage."""
+        channel = self._declared.channel
+        if self._is_rpc_device():
+            key, config = "initial_state", self._get("rpc/Switch.GetConfig", id=channel)
+            fix = f"rpc/Switch.SetConfig?id={channel}&config=" + quote('{"initial_state":"on"}')
+        else:
+            key, config = "default_state", self._get(f"settings/relay/{channel}")
+            fix = f"settings/relay/{channel}?default_state=on"
+        value = str(config.get(key))
+        switches_on, setting = _SWITCHES_ON.get(value), f"{key} is {config.get(key)!r}"
+        if value in _FOLLOWS_INPUT and (switches_on := self._read_input()) is not None:
+            setting += f", and the input is {'on' if switches_on else 'off'}"
+        if switches_on is False and config.get("auto_on"):
+            # The documentation does not say whether this timer starts at power-on.
+            switches_on, setting = None, f"{setting}, but auto_on is set"
+        return PowerOnSetting(
+            switches_on=switches_on, setting=setting, fix=self._declared.curl_command(fix)
+        )
+
     def off_for(self, host: str, seconds: float) -> None:  # noqa: ARG002
         """Switch the output off, and start the timer that switches it on again."""
         self._set_output(on=False, flip_back_s=math.ceil(seconds))
@@ -65,6 +91,18 @@ class ShellySwitch(Switch):
         if self._is_rpc_device():
             return self._get("rpc/Switch.GetStatus", id=self._declared.channel)
         return self._get(f"relay/{self._declared.channel}")
+
+    def _read_input(self) -> bool | None:
+        """Return the position of the wall switch, or ``None`` if there is only a button or none."""
+        channel = self._declared.channel
+        try:
+            if self._is_rpc_device():
+                state = self._get("rpc/Input.GetStatus", id=channel)["state"]
+            else:
+                state = self._get("status")["inputs"][channel]["input"]
+        except (Rejected, LookupError, TypeError):
+            return None
+        return bool(state) if isinstance(state, int) else None
 
     def _set_output(self, *, on: bool, flip_back_s: int | None = None) -> None:
         channel = self._declared.channel

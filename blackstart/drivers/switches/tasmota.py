@@ -15,6 +15,11 @@ from blackstart.drivers.switches.base import Switch
 from blackstart.drivers.switches.plug_http import get_json, login_refused
 from blackstart.errors import NotOffered, Rejected
 from blackstart.model.power_switch import PLUG_USER, Tasmota
+from blackstart.model.readiness import PowerOnSetting
+
+_SAVED, _AFTER_PULSE = 3, 5
+_SWITCHES_ON = {0: False, 1: True, 2: False, _SAVED: True, 4: True}
+"""By ``PowerOnState``. 2 inverts the saved state, which is on for a running node."""
 
 
 class TasmotaSwitch(Switch):
@@ -26,6 +31,7 @@ class TasmotaSwitch(Switch):
         super().__init__(node, f"the Tasmota plug of {node} ({declared.url})")
         self._url = f"{declared.url}/cm"
         self._relay = declared.relay
+        self._power_on_fix = declared.curl_command("PowerOnState%201")
         self._login = {} if password is None else {"user": PLUG_USER, "password": password}
 
     def outlet_identity(self) -> str:
@@ -54,6 +60,23 @@ class TasmotaSwitch(Switch):
         except NotOffered:
             return "command"
         return "timer"
+
+    def power_on_setting(self) -> PowerOnSetting:
+        """Return what the relay does after an outage (``SetPowerOnState`` in Tasmota's source)."""
+        status = self._run("Status").get("Status")
+        if not isinstance(status, dict) or not isinstance(mode := status.get("PowerOnState"), int):
+            raise Rejected(f"{self.label} reports no PowerOnState")
+        switches_on, setting = _SWITCHES_ON.get(mode), f"PowerOnState is {mode}"
+        if mode == _SAVED and status.get("SaveState") == 0:
+            switches_on, setting = False, f"{setting}, but SetOption0 is off"
+        elif mode == _SAVED and status.get("SaveData") == 0:
+            switches_on, setting = None, f"{setting}, but SaveData is off"
+        elif mode == _AFTER_PULSE:
+            name = f"PulseTime{self._relay}"
+            pulse = self._run(name).get(name)
+            if isinstance(pulse, dict) and isinstance(delay := pulse.get("Set"), int):
+                switches_on, setting = delay > 0, f"{setting}, and {name} is {delay}"
+        return PowerOnSetting(switches_on=switches_on, setting=setting, fix=self._power_on_fix)
 
     def off_for(self, host: str, seconds: float) -> None:  # noqa: ARG002
         """Switch the relay off, and start the timer that switches it on again."""

@@ -1,8 +1,9 @@
 """Smart plugs on loopback that behave as their vendors describe.
 
-Shelly: https://shelly-api-docs.shelly.cloud/ (generation 1: ``/shelly`` and ``/relay/N``; later
-generations: the ``Switch`` component and "Authentication"). Tasmota: ``CmndPower``,
-``CmndTimedPower`` and ``HandleHttpCommand`` in its source.
+Shelly: https://shelly-api-docs.shelly.cloud/ (generation 1: ``/shelly``, ``/status``, ``/relay/N``
+and ``/settings/relay/N``; later generations: the ``Switch`` and ``Input`` components and
+"Authentication"). Tasmota: ``CmndPower``, ``CmndTimedPower``, ``CmndStatus``, ``CmndPowerOnState``
+and ``HandleHttpCommand`` in its source.
 """
 
 from __future__ import annotations
@@ -33,7 +34,8 @@ class Plug:
     """One relay. ``feeds`` is told of each change; ``schedule`` runs an action some seconds later.
 
     ``locked``: commands are accepted and do nothing. ``drops_off_response``: the connection closes
-    after the relay has opened, as when the plug feeds its own access point.
+    after the relay has opened, as when the plug feeds its own access point. ``settings``
+    overrides the vendor's settings, by their own names; ``input`` is the wall switch, if any.
     """
 
     password: str | None = None
@@ -43,6 +45,8 @@ class Plug:
     is_on: bool = True
     locked: bool = False
     drops_off_response: bool = False
+    settings: dict = field(default_factory=dict)
+    input: bool | None = None
     requests: list[str] = field(default_factory=list)
     port: int = 0
     _timer: object = None
@@ -70,6 +74,11 @@ class ShellyGen1(Plug):
         login = base64.b64encode(f"admin:{self.password}".encode()).decode()
         if self.password and authorization != f"Basic {login}":
             return 401, "401 Unauthorized", {"WWW-Authenticate": "Basic"}
+        if path == "/settings/relay/0":
+            self.settings |= query
+            return 200, {"ison": self.is_on, "default_state": "last", **self.settings}, {}
+        if path == "/status":
+            return 200, {} if self.input is None else {"inputs": [{"input": int(self.input)}]}, {}
         if path != "/relay/0":
             return 404, "Not Found", {}
         return self.relay(query)
@@ -93,11 +102,18 @@ class ShellyGen2(ShellyGen1):
             return 401, "", {"WWW-Authenticate": challenge}
         if path == "/relay/0":
             return self.relay(query)
-        if path not in ("/rpc/Switch.GetStatus", "/rpc/Switch.Set"):
+        if path == "/rpc/Input.GetStatus" and self.input is not None:
+            return 200, {"id": 0, "state": self.input}, {}
+        if not re.fullmatch(r"/rpc/Switch\.(GetStatus|Set|GetConfig|SetConfig)", path):
             return 404, "Not Found", {}
         if query.get("id") != "0":
             message = f"Argument 'id', value {query.get('id')} not found!"
             return 500, {"code": -105, "message": message}, {}
+        if path == "/rpc/Switch.GetConfig":
+            return 200, {"id": 0, "initial_state": "restore_last", **self.settings}, {}
+        if path == "/rpc/Switch.SetConfig":
+            self.settings |= json.loads(query["config"])
+            return 200, {"restart_required": False}, {}
         if path == "/rpc/Switch.GetStatus":
             return 200, {"id": 0, "source": "http", "output": self.is_on}, {}
         if query.get("on") not in ("true", "false"):
@@ -130,7 +146,14 @@ class Tasmota(Plug):
             return 200, {"WARNING": "Need user=<username>&password=<password>"}, {}
         return 200, self._run(*re.fullmatch(r"([A-Za-z]+)(\d*) ?(.*)", query["cmnd"]).groups()), {}
 
-    def _run(self, command, index, argument):
+    def _run(self, command, index, argument):  # noqa: PLR0911
+        if (command, argument) == ("Status", ""):
+            return {"Status": {"PowerOnState": 3, "SaveData": 1, "SaveState": 1, **self.settings}}
+        if command == "PowerOnState":
+            self.settings[command] = int(argument)
+            return {command: int(argument)}
+        if command == "PulseTime":
+            return {f"PulseTime{index}": {"Set": self.settings.get(command, 0), "Remaining": 0}}
         if (command, argument) == ("Status", "5"):
             return {"StatusNET": {"Hostname": "tasmota", "Mac": self.mac}}
         if command not in ("Power", *["TimedPower"] * self.knows_timed_power):
