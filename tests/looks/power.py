@@ -27,6 +27,7 @@ from pathlib import Path
 
 from blackstart.collect.host.boot import SECTIONS
 from blackstart.drivers.sections import Answer, run
+from tests.unit.collect.boot_script import move_access_checks
 from tests.unit.collect.local import LocalRunner, tool
 
 Parts = Mapping[str, str]
@@ -165,4 +166,5 @@ def moved(line: str, top: str) -> str:
     """A section that reads below ``top``."""
     if "within=/" not in line:
         return line.replace("/etc/", f"{top}/etc/")
-    return line.replace("within=/", f"within={top}/").replace("[ -e /", f"[ -e {top}/")
+    line = line.replace("within=/", f"within={top}/").replace("[ -e /", f"[ -e {top}/")
+    return move_access_checks(line, top)

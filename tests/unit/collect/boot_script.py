@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,6 +12,18 @@ from blackstart.drivers.sections import Answer, run
 from blackstart.model.host_boot import HostBootFacts
 
 from .local import LocalRunner
+
+_ACCESS_CHECK = re.compile(r"\bblocked ('[^']*'|\S+) (find|read) [^;\n]*")
+
+
+def move_access_checks(line: str, top: Path | str, keep: Iterable[Path] = ()) -> str:
+    """Make a section's permission checks test the paths below ``top``, not this computer's.
+
+    The checks do nothing for root, so a test that leaves them in place fails only for other users.
+    Paths below ``keep`` are not changed.
+    """
+    start = re.compile("(?<=[ '])" + "".join(f"(?!{re.escape(str(it))}/)" for it in keep) + "/")
+    return _ACCESS_CHECK.sub(lambda check: start.sub(f"{top}/", check[0]), line)
 
 
 def asked(*names: str, tools: Path | None = None, **places: Path) -> HostBootFacts:
@@ -20,6 +34,7 @@ def asked(*names: str, tools: Path | None = None, **places: Path) -> HostBootFac
             line = section.line
             for path, real in places.items():
                 line = line.replace(f"/{path}/", f"{real}/")
+            line = move_access_checks(line, "/nonexistent", keep=places.values())
             sections.append(replace(section, line=line))
     answers = {item.name: Answer(error="not asked") for item in SECTIONS}
     for name, answer in run(LocalRunner(tools), "here", sections, timeout_s=60).items():

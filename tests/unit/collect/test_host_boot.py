@@ -204,17 +204,14 @@ def test_what_is_in_a_mount(tmp_path: Path) -> None:
 
 
 def test_scripts_that_name_disks(tmp_path: Path) -> None:
-    etc, usr = tmp_path / "etc", tmp_path / "local"
+    etc, usr, var = tmp_path / "etc", tmp_path / "local", tmp_path / "var"
     (etc / "cron.d").mkdir(parents=True)
     (usr / "bin").mkdir(parents=True)
     (etc / "cron.d/job").write_text("# dd if=/dev/sda\n1 2 * * * pw=geheim mount /dev/sdb1 /x\n")
     (usr / "bin/blob").write_bytes(b"\0/dev/sda")
     (usr / "bin/good").write_text("mount /dev/disk/by-id/x /dev/mapper/sda\n")
-    section = next(item for item in SECTIONS if item.name == "device_names")
-    line = section.line.replace("/etc/", f"{etc}/").replace("/usr/local/", f"{usr}/")
-    answers = {item.name: Answer(error="not asked") for item in SECTIONS}
-    answers |= run(LocalRunner(), "here", [replace(section, line=line)], timeout_s=60)
-    found = parse_boot_facts("here", answers).device_names.value
+    places = {"var/spool": var, "etc": etc, "usr/local": usr}
+    found = asked("device_names", **places).device_names.value
     assert found is not None
     assert [(Path(item.file).name, item.line, item.text) for item in found] == [
         ("job", 2, "/dev/sdb1")

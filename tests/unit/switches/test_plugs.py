@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import shutil
+import os
 import subprocess
 
 import pytest
@@ -13,6 +13,7 @@ from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import NotOffered, Rejected, Unreachable
 from blackstart.model.power_switch import PowerSwitch
 from blackstart.model.reach import State
+from tests.programs import needs
 from tests.unit.doctoring import contacts, declared, only
 from tests.unit.switches.plugs import (
     OldTasmota,
@@ -117,13 +118,13 @@ def test_a_redirect_is_not_followed():
 
 
 @EVERY_PLUG
-@pytest.mark.skipif(shutil.which("curl") is None, reason="curl is not installed")
+@needs("curl")
 def test_the_printed_rescue_command_switches_the_plug_on(model, tmp_path):
     (tmp_path / "a secret").write_text(f"{PASSWORD}\n")
     keys = {"password": f"file:{tmp_path}/a secret"} if model is Tasmota else {}
     with serving(model(PASSWORD if keys else None, is_on=False)) as plug:
         command = PowerSwitch.model_validate(declare(plug, **keys)).on_by_hand("pve1")
-        environment = {"PATH": "/usr/bin:/bin:/usr/local/bin"}
+        environment = {"PATH": os.environ["PATH"]}
         subprocess.run(["sh", "-c", command], env=environment, check=True, capture_output=True)
     assert plug.is_on
 
