@@ -2,11 +2,12 @@
 
 ``python -m tests.programs`` unpacks their Debian packages into the cache, where tests find them.
 Nothing is installed and no service starts, so it needs no root. What is large comes only where
-``CI`` is set, as build servers do.
+``CI`` is set, as build servers do. With ``--require``, a program that stays missing is an error.
 """
 
 from __future__ import annotations
 
+import argparse
 import os
 import platform
 import shlex
@@ -220,8 +221,11 @@ def _launcher(program: str, tree: Path, place: Path) -> None:
     fresh.replace(place)
 
 
-def main(environment: Mapping[str, str]) -> None:
-    """Fetch what is missing; what cannot be had is told, and its tests are skipped."""
+def main(environment: Mapping[str, str], *, require: bool = False) -> None:
+    """Fetch the missing programs, and report those that are unavailable.
+
+    Their tests are skipped, unless ``require`` is set: then this raises ``SystemExit``.
+    """
     to_path()
     wanted = [*PACKAGES, *(LARGE if environment.get("CI") else ())]
     lacking = [it for it in wanted if shutil.which(it) is None]
@@ -237,7 +241,11 @@ def main(environment: Mapping[str, str]) -> None:
             if len(group) == 1:
                 said = (getattr(error, "stderr", None) or str(error)).strip().splitlines()
                 print(f"{group[0]} is not to be had: {said[-1]}", file=sys.stderr)
+    if require and (missing := [it for it in wanted if shutil.which(it) is None]):
+        sys.exit(f"required programs are missing: {', '.join(missing)}")
 
 
 if __name__ == "__main__":
-    main(os.environ)
+    parser = argparse.ArgumentParser(description="Fetch the programs that tests use.")
+    parser.add_argument("--require", action="store_true", help="fail if one is unavailable")
+    main(os.environ, require=parser.parse_args().require)

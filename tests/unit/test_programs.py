@@ -61,6 +61,13 @@ def test_what_can_be_had_is_found_and_the_rest_has_a_reason(
     assert "browser" not in asked
 
 
+def test_require_fails_only_while_a_program_is_missing() -> None:
+    with pytest.raises(SystemExit, match=r"required programs are missing: lost$"):
+        programs.main({}, require=True)
+    programs.PACKAGES.pop("lost")
+    programs.main({}, require=True)
+
+
 def test_what_is_large_comes_where_ci_is_set(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

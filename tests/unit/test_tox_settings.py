@@ -21,27 +21,22 @@ def test_tox_leaves_no_file_where_the_readme_creates_its_environment() -> None:
     assert settings.getboolean("tox", "venv_redirect") is False
 
 
-def test_ci_runs_the_rack_support_tests_that_the_main_command_leaves_out() -> None:
+def test_release_environment_runs_the_suites_that_ci_leaves_out() -> None:
     settings = ConfigParser(interpolation=None)
     settings.read(ROOT / "tox.ini")
-    assert "tests/rack_support" not in settings["testenv:test"]["commands"]
-    assert "tests/rack_support" in settings["testenv:rack-support"]["commands"]
-    assert "tox -qe rack-support" in (ROOT / ".ci/run").read_text()
+    assert "--suite=fast" in settings["testenv:test"]["commands"]
+    for suite in ("tests/rack_support", "--suite=integration", "blackstart drill"):
+        assert suite in settings["testenv:release"]["commands"]
 
 
 def test_the_files_that_are_scheduled_first_exist() -> None:
     assert [name for name in LONG if not (ROOT / name).is_file()] == []
 
 
-def test_ci_runs_both_suites_before_the_demo() -> None:
-    settings = ConfigParser(interpolation=None)
-    settings.read(ROOT / "tox.ini")
-    assert "--suite=fast" in settings["testenv:test"]["commands"]
-    assert "--suite=integration" in settings["testenv:integration"]["commands"]
-    first = (ROOT / ".ci/run").read_text().partition('bash -euxc "$twin"')[0]
-    for name in ("test", "integration"):
-        assert f'bash -euxc "${name}"' in first
-        assert f" .venv/bin/tox -e {name}\n" in (ROOT / "README.md").read_text()
+@pytest.mark.parametrize("name", ["test", "twin"])
+def test_readme_has_the_commands_that_ci_runs(name: str) -> None:
+    command = rf"^    python3 .* && \.venv/bin/tox -q?e {name}$"
+    assert re.search(command, (ROOT / "README.md").read_text(), re.MULTILINE)
 
 
 @pytest.mark.parametrize("entry", suites.INTEGRATION)
