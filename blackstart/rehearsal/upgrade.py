@@ -18,6 +18,8 @@ from blackstart.drivers.base import CommandResult, CommandRunner, Site
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import BlackstartError, DriverError, Rejected, Unproven
 from blackstart.faults.base import Plan, Proof
+from blackstart.hoststate.compare import StateChanges, SystemState, compare, join_first_names
+from blackstart.hoststate.read import STATE_S, STATE_SCRIPT, read_state
 from blackstart.model.host_docker import compose_inspect_script
 from blackstart.model.quantities import format_duration
 from blackstart.pace import paced
@@ -57,9 +59,7 @@ from blackstart.rehearsal.upgrade_model import (
 )
 from blackstart.upgrades.downloads import fetch_package
 from blackstart.upgrades.model import Upgrade
-from blackstart.upgrades.read_state import STATE_S, STATE_SCRIPT, read_state
 from blackstart.upgrades.registry import fetch_image
-from blackstart.upgrades.system_state import StateChanges, SystemState, compare, join_first_names
 
 SHELL = ShellFile(__file__)
 PLACES = {

@@ -7,11 +7,11 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
+from blackstart.hoststate.compare import Problem
 from blackstart.model.observed import Record
 from blackstart.model.quantities import format_duration
 from blackstart.model.restore_points import UPGRADE_JUDGEMENT
 from blackstart.upgrades.model import Upgrade
-from blackstart.upgrades.system_state import Problem
 
 JUDGEMENT = UPGRADE_JUDGEMENT
 PARTS = (

@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from blackstart.hoststate.compare import LOOP, RANDOM_PORTS, Problem, SystemState, compare
+from blackstart.hoststate.compare import PARTS as PART_NAMES
 from blackstart.twin.emulator import ARM
 from blackstart.twin.host import Host
 from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS, Lack, Loss
 from blackstart.twin.snapshot import NETWORK_FILE_SYSTEMS, Interface, Snapshot
-from blackstart.upgrades.system_state import LOOP, RANDOM_PORTS, Problem, SystemState, compare
-from blackstart.upgrades.system_state import PARTS as PART_NAMES
 
 _CHECKS: Mapping[str, str] = {
     "units": UNITS,

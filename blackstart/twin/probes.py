@@ -19,6 +19,7 @@ import dns.message
 import dns.rcode
 
 from blackstart.drivers.https import allow_private_cas
+from blackstart.hoststate.compare import RANDOM_PORTS
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, Service
 from blackstart.pace import paced
@@ -26,7 +27,6 @@ from blackstart.twin.causes import NO_NETWORK, clean
 from blackstart.twin.link import Link
 from blackstart.twin.loss import PORTS, SERVICES, Loss
 from blackstart.twin.snapshot import Snapshot
-from blackstart.upgrades.system_state import RANDOM_PORTS
 
 HOST_TIMEOUT_S = paced(3.0)
 TWIN_TIMEOUT_S = paced(15.0)

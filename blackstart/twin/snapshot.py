@@ -11,9 +11,9 @@ from typing import Any, TypeVar
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ShellFile, program_section, shell_section
+from blackstart.hoststate import read as system_state
+from blackstart.hoststate.compare import Part, SystemState
 from blackstart.twin.segments import is_comparable
-from blackstart.upgrades import read_state as system_state
-from blackstart.upgrades.system_state import Part, SystemState
 
 T = TypeVar("T")
 SH = ShellFile(__file__)

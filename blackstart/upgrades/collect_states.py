@@ -8,12 +8,12 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
+from blackstart.hoststate.compare import SystemState
+from blackstart.hoststate.read import STATE_S, run_state_script
 from blackstart.model.observed import unknown_fact, unknown_record
 from blackstart.model.subjects import AT_ONCE, host_batch_count, hosts_with_login
 from blackstart.upgrades import read_rollback
-from blackstart.upgrades.read_state import STATE_S, run_state_script
 from blackstart.upgrades.rollback import HostReading
-from blackstart.upgrades.system_state import SystemState
 
 WAY_BACK_S = sections.max_duration_s(read_rollback.SECTIONS) + sections.LOGIN_S
 HOST_S = STATE_S + sections.LOGIN_S + WAY_BACK_S

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
+from blackstart.hoststate.compare import join_first_names
 from blackstart.model.guest_ids import cluster_members
 from blackstart.model.inventory import DhcpServer, Inventory, NameServer
-from blackstart.upgrades.system_state import join_first_names
 
 QUORUM_OF_TWO = 2
 

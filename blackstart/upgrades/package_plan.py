@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from blackstart.drivers.sections import NotUnderstood
+from blackstart.hoststate.compare import module_name
 from blackstart.model.versions import version_key, without_epoch
 from blackstart.redaction import mask
 from blackstart.upgrades.pending import (
@@ -27,7 +28,6 @@ from blackstart.upgrades.pending import (
     UsedModule,
     abbreviate_names,
 )
-from blackstart.upgrades.system_state import module_name
 
 KIB = 1024
 Rows = Mapping[str, list[str]]

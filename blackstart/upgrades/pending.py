@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Literal
 
+from blackstart.hoststate.compare import join_first_names
 from blackstart.model.observed import Observed, Record
-from blackstart.upgrades.system_state import join_first_names
 
 UNMANAGED = "the host uses neither apt nor dnf"
 DAY_S = 86400

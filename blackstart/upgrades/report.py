@@ -14,6 +14,7 @@ from typing import Any, Protocol
 from pydantic import AwareDatetime
 
 from blackstart.directories import VERIFIED
+from blackstart.hoststate.compare import PARTS, Part, StateChanges, SystemState, compare
 from blackstart.invocation import command_line, program_command
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity
@@ -28,7 +29,6 @@ from blackstart.upgrades.rollback import (
     kernel_rollback,
     snapshot_rollback,
 )
-from blackstart.upgrades.system_state import PARTS, Part, StateChanges, SystemState, compare
 
 STATES = VERIFIED / "before-upgrade"
 FORMAT = 1

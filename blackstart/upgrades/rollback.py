@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from pydantic import TypeAdapter
 
+from blackstart.hoststate.compare import SystemState
 from blackstart.model.observed import Observed, Record
-from blackstart.upgrades.system_state import SystemState
 
 SNAPSHOT_MIB = range(1024, 8192 + 1)
 """The size range of a thick LVM snapshot: the minimum for an upgrade, and the most to suggest."""

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.upgrades.read_state import run_state_script
-from blackstart.upgrades.system_state import StateChanges, SystemState, compare
+from blackstart.hoststate.compare import StateChanges, SystemState, compare
+from blackstart.hoststate.read import run_state_script
 
 from .machine import Machine, machine
 

@@ -21,6 +21,7 @@ from blackstart.drill import DrillFailed, DrillUnproven
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import Rejected, Unproven
+from blackstart.hoststate.compare import SystemState
 from blackstart.model.deadman import DeadMan
 from blackstart.rehearsal import upgrade as copy_upgrade
 from blackstart.rehearsal.copy_inspection import CopiesAsked
@@ -34,7 +35,6 @@ from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.evidence.page import page
 from blackstart.simulation.world import World
 from blackstart.upgrades.model import Image, Package, Upgrade
-from blackstart.upgrades.system_state import SystemState
 
 from .copying import LiesOfCopies
 from .drilling import Harness

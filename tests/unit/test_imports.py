@@ -17,7 +17,7 @@ ROOT = Path(__file__).parents[2] / "blackstart"
 
 ORDER = """
     _moved directories installation pace redaction shipped signals invocation location
-    model errors secrets loader ui drivers probes graph collect faults invariants safety
+    model errors secrets loader ui drivers hoststate probes graph collect faults invariants safety
     upgrades forecast power checking reports rehearsal replay drill twin discover doctor
     monitoring access wiring simulation rack locate
 """.split()  # noqa: SIM905

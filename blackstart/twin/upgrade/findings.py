@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from blackstart.hoststate.compare import join_first_names
 from blackstart.model.act import UPGRADE
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict
@@ -12,7 +13,6 @@ from blackstart.rehearsal.upgrade_model import summarise_upgrade_size
 from blackstart.twin.findings import describe, evidence_of
 from blackstart.twin.loss import UPGRADE_CLAIMS, UPGRADE_INSTALLS, Loss
 from blackstart.twin.upgrade.trial import UpgradeTrial
-from blackstart.upgrades.system_state import join_first_names
 
 
 def findings(trial: UpgradeTrial, command: str) -> Iterator[Finding]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
+from blackstart.hoststate.compare import join_first_names
 from blackstart.rehearsal.copy_shell import Parcel
 from blackstart.rehearsal.upgrade import DAMAGED, PLACES, SHELL
 from blackstart.rehearsal.upgrade_model import (
@@ -19,7 +20,6 @@ from blackstart.twin.upgrade.session import Session
 from blackstart.upgrades.collect_guest import read_package_upgrade
 from blackstart.upgrades.downloads import fetch_package
 from blackstart.upgrades.model import Upgrade
-from blackstart.upgrades.system_state import join_first_names
 
 SH = ShellFile(__file__)
 DIRECTORY = PLACES["packages"]

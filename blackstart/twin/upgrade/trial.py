@@ -9,6 +9,7 @@ from dataclasses import replace
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
+from blackstart.hoststate.compare import compare
 from blackstart.pace import paced
 from blackstart.twin import snapshot
 from blackstart.twin.boot import Outcome, twin_target
@@ -27,7 +28,6 @@ from blackstart.twin.upgrade.release import codename, switch_release
 from blackstart.twin.upgrade.session import Session
 from blackstart.upgrades.model import Upgrade
 from blackstart.upgrades.pending import DEB_KERNEL, IN_PLACE_KERNEL
-from blackstart.upgrades.system_state import compare
 
 PACKAGE_S = 5.0
 """The time that each package adds to the inventory's ``upgrade_budget``."""

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.sections import ShellFile
-from blackstart.upgrades import read_state as system_state
+from blackstart.hoststate import read as system_state
 
 from .boot_script import asked
 from .test_by_hand import write

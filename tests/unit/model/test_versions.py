@@ -8,11 +8,11 @@ from itertools import pairwise
 
 import pytest
 
+from blackstart.hoststate.compare import PARTS, System, SystemState, compare
 from blackstart.model.host_boot import Kernels
 from blackstart.model.next_kernel import next_kernel
 from blackstart.model.observed import Observed
 from blackstart.model.versions import at_least, kernel_key, series, version_key
-from blackstart.upgrades.system_state import PARTS, System, SystemState, compare
 
 PACKAGES = [
     *("0.9", "1.0~~", "1.0~rc1", "1.0~rc2", "1.0~rc10", "1.0", "1.0-1~bpo12+1", "1.0-1"),

@@ -1,8 +1,6 @@
 """Snapshots of a small server, and of twins that differ from it."""
 
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.twin.snapshot import Interface, Mount, Snapshot
-from blackstart.upgrades.system_state import (
+from blackstart.hoststate.compare import (
     Listener,
     Modules,
     Ports,
@@ -11,6 +9,8 @@ from blackstart.upgrades.system_state import (
     Unit,
     Units,
 )
+from blackstart.model.observed import Observed, unknown_fact
+from blackstart.twin.snapshot import Interface, Mount, Snapshot
 
 RUNNING = Unit(active="active", sub="running", file="enabled", age_s=500)
 FAILED = Unit(active="failed", sub="failed", file="enabled")

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drivers.base import CommandResult
+from blackstart.hoststate.compare import Container, Listener, Module, Modules
 from blackstart.twin import causes, comparison
 from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS
 from blackstart.twin.snapshot import Interface, Mount
-from blackstart.upgrades.system_state import Container, Listener, Module, Modules
 from tests.unit.twin import parts
 from tests.unit.twin import states as host
 from tests.unit.twin.states import DEAD, FAILED, RUNNING, snapshot

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.hoststate.compare import PARTS, StateChanges, SystemState, compare
+from blackstart.hoststate.read import SECTIONS, STATE_SCRIPT, read_state
 from blackstart.upgrades import read_rollback as way_back
-from blackstart.upgrades.read_state import SECTIONS, STATE_SCRIPT, read_state
-from blackstart.upgrades.system_state import PARTS, StateChanges, SystemState, compare
 from tests.unit.collect.test_read_only import objections
 
 NOW = 1_800_000_000

@@ -10,6 +10,7 @@ import pytest
 from blackstart.directories import TWIN_DRILLS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unproven, Unreachable
+from blackstart.hoststate.compare import Container
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Acceptance
 from blackstart.model.observed import Observed
@@ -22,7 +23,6 @@ from blackstart.twin.causes import SLOW
 from blackstart.twin.loss import BOOTS, UNITS, Loss
 from blackstart.twin.site import catch_up, first_boot, reader_process
 from blackstart.twin.site.running import Twins
-from blackstart.upgrades.system_state import Container
 from tests.unit.twin import states
 from tests.unit.twin.site import home
 

@@ -23,10 +23,7 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.errors import TimedOut
-from blackstart.model.families import parse_proc_net_address
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.versions import version_key
-from blackstart.upgrades.system_state import (
+from blackstart.hoststate.compare import (
     NO_SYSTEMD,
     Container,
     Listener,
@@ -40,6 +37,9 @@ from blackstart.upgrades.system_state import (
     Units,
     module_name,
 )
+from blackstart.model.families import parse_proc_net_address
+from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.versions import version_key
 
 MAX_BYTES = 4 << 20
 """The output limit: a quarter of qemu-guest-agent's. A typical server prints about 300 KiB."""
