@@ -52,10 +52,11 @@ from blackstart.drivers.switches.factory import create_switch
 from blackstart.drivers.time import SystemClock, every
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import DriverError
+from blackstart.hoststate.readers import reader_for
 from blackstart.model.census import Census, with_census_additions, with_hypervisors
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, SshAccess
-from blackstart.model.subjects import hosts_to_read
+from blackstart.model.subjects import hosts_to_read, hosts_with_login
 from blackstart.pace import paced
 from blackstart.safety.deadman import DeadMen
 from blackstart.secrets import resolve, resolve_path
@@ -154,6 +155,11 @@ def connect(
             ups=_create_rack_ups(inventory, references),
             host_power=HostBoots(inventory, runner, only=tuple(inventory.nodes), sections=OF_POWER),
             poll_s=POLL_S,
+            state_readers={
+                host: reader_for(inventory, runner, host)
+                for host in hosts_with_login(inventory)
+                if inventory.rack is None  # the comparison is untested with the rack's stand-ins
+            },
             census=census,
         )
 

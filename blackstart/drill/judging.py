@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 
+from blackstart.drill.host_states import HostStates
 from blackstart.drill.log import DrillLog
 from blackstart.drill.undeclared import wait_for_undeclared, with_undeclared_guests_after
 from blackstart.drivers.base import Site
 from blackstart.errors import describe_error
 from blackstart.invariants.base import Evidence, Invariant
 from blackstart.invariants.blast_radius import outages_outside_radius
+from blackstart.invariants.came_back import HostRecord, judge_host
 from blackstart.invariants.never_down import never_all_down
 from blackstart.invariants.nobody_killed import NobodyKilled
 from blackstart.invariants.nothing_else_changed import differences_after_drill, nothing_else_changed
-from blackstart.model.differences import apply_tolerances, compare
+from blackstart.model.differences import Difference, apply_tolerances, compare
 from blackstart.model.facts import SiteFacts
+from blackstart.model.host_comparison import STEP, HostComparison
 from blackstart.model.quantities import format_duration
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict
@@ -51,6 +54,10 @@ class InvariantEvaluator:
     site: Site
     log: DrillLog
 
+    def wait_for_hosts(self, states: HostStates, deadlines: Mapping[str, float]) -> None:
+        """Wait for the hosts to return to their earlier states, and report what is missing."""
+        states.wait_until_back(deadlines, _WaitReporter(self.site, self.log).report_waiting_for)
+
     def wait_for_settled_facts(self, before: SiteFacts) -> SiteFacts:
         """Poll the site until values that recover gradually match ``before``; return its facts.
 
@@ -76,8 +83,10 @@ class InvariantEvaluator:
             )
             clock.sleep(SETTLE_POLL_S)
 
-    def judge(self, invariants: Sequence[Invariant], evidence: Evidence) -> None:
-        """Evaluate the invariants, the ``never_down`` groups, and any unexpected changes."""
+    def judge(
+        self, invariants: Sequence[Invariant], evidence: Evidence, hosts: Mapping[str, HostRecord]
+    ) -> None:
+        """Evaluate the invariants, the ``never_down`` groups, the hosts and all other changes."""
         if not invariants:
             self.log.record_unproven(
                 Reason.NO_INVARIANTS, evidence.target, "the scenario declares no invariant"
@@ -85,10 +94,19 @@ class InvariantEvaluator:
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
         found = differences_after_drill(evidence)
         noted = apply_tolerances(found, evidence.inventory.tolerate, today)
+        judged = [
+            judge_host(evidence.inventory, name, record, today, twin=evidence.twin)
+            for name, record in hosts.items()
+        ]
+        noted += tuple(it for _, table in judged for it in _as_differences(table))
+        if judged:
+            self.log.write(STEP, hosts=[table.model_dump(mode="json") for _, table in judged])
         self.log.write("differences", differences=[item.model_dump(mode="json") for item in noted])
         for invariant in invariants:
             for judgement in self._evaluate_invariant(invariant, evidence):
                 self._report_judgement(judgement)
+        for judgement in (it for judgements, _ in judged for it in judgements):
+            self._report_judgement(judgement)
         for own in (never_all_down(), nothing_else_changed(today)):
             for judgement in own.judge(evidence):
                 self._report_judgement(judgement)
@@ -134,3 +152,18 @@ class InvariantEvaluator:
         self.log.note(
             f"{judgement.verdict} {judgement.name} [{judgement.target}] {judgement.reason}"
         )
+
+
+def _as_differences(table: HostComparison) -> list[Difference]:
+    """Return a host's losses in the form in which a drill lists the site's other changes."""
+    return [
+        Difference(
+            path=row.path,
+            before=row.before,
+            after=row.after,
+            klass="converging",
+            tolerated=row.details if row.result == "tolerated" else None,
+        )
+        for row in table.rows
+        if row.result != "warning"
+    ]

@@ -17,6 +17,7 @@ from blackstart.drill.forecasting import (
     describe_drill_for_forecast,
     record_forecast,
 )
+from blackstart.drill.host_states import HostStates
 from blackstart.drill.log import DrillLog
 from blackstart.drill.steady_state import RecoveryWait
 from blackstart.drill.undeclared import add_running_guests_to_plan, with_undeclared_guests_before
@@ -161,6 +162,7 @@ class Admitted:
     then: FollowUpFaults
     before: SiteFacts
     watch: ProbeRecording
+    states: HostStates
     has_forecast: bool = False
 
 
@@ -223,6 +225,8 @@ class Admission:
             fault, *others = self.faults
             then = FollowUpFaults(self.site, self.log, tuple(zip(others, plans, strict=True)))
             end_forecast = self._begin_forecast(plan, before)
+            states = HostStates(self.site, self.log)
+            states.read_baselines()  # before the probes, which its load could disturb
             watch = ProbeRecording(self.site.probes(), self.log)
             watch.session.start()
             try:
@@ -237,7 +241,7 @@ class Admission:
                 self.log.rolling_back = True
                 watch.stop()
                 raise
-        return Admitted(fault, plan, then, before, watch, self.forecaster is not None)
+        return Admitted(fault, plan, then, before, watch, states, self.forecaster is not None)
 
     def _begin_forecast(self, plan: Plan, before: SiteFacts) -> Callable[[], None]:
         """Start the forecast, and return a function that finishes it and writes it down."""

@@ -71,6 +71,7 @@ class Run:
         self._fault, self._plan = admitted.fault, admitted.plan
         self._follow_ups = admitted.then
         self._before, self._watch = admitted.before, admitted.watch
+        self._states = admitted.states
         self._has_forecast = admitted.has_forecast
         self._log = log
         self._halted, self._recorded = stop_conditions(site, terms, log)
@@ -339,12 +340,13 @@ class Run:
         self._stop_probes()
         with self._log.phase("judge", "checking the invariants and looking for unexpected changes"):
             judging = InvariantEvaluator(self._site, self._log)
+            bit = bit and self._wait_for_host_states(judging)
             after = judging.wait_for_settled_facts(self._before)
             if bit:
                 after = with_test_leases(self._site, self._log, after)
             self._log.save_facts("facts-after.json", after)
             if bit:
-                judging.judge(invariants, self._build_evidence(after))
+                judging.judge(invariants, self._build_evidence(after), self._states.records)
                 self._judge_unrecovered()
             elif self._injecting:
                 judging.judge_harm(invariants, self._build_evidence(after))
@@ -352,6 +354,27 @@ class Run:
             score_forecast(self._log)
         self.close()
         return tuple(self._log.verdicts)
+
+    def _wait_for_host_states(self, judging: InvariantEvaluator) -> bool:
+        """Give each host until the end of its budget to come back; return false if halted."""
+        plan, counted_from = self._plan, self._began_at + (self._withheld_s or 0.0)
+        if self._site.twin:
+            counted_from = self._ended_at
+        deadlines = {
+            item.name.partition("/")[2]: counted_from
+            + plan.later_s.get(item.name, 0.0)
+            + item.budget_s
+            for item in subjects_of(self._site.inventory)
+            if item.name.startswith(("node/", "guest/"))
+        }
+        try:
+            with self._clock.watching_abort_conditions(self._halted):
+                judging.wait_for_hosts(self._states, deadlines)
+        except DrillAborted as error:
+            self.record_error(error)
+            self._report_errors()
+            return False
+        return True
 
     def _judge_unrecovered(self) -> None:
         """Mark the drill as unproven if all invariants passed but a target did not recover."""
@@ -428,4 +451,7 @@ class Run:
             later_s=plan.later_s,
             rebooted=self._follow_ups.rebooted_nodes,
             twin=self._site.twin,
+            compared_hosts=frozenset(
+                it for it, record in self._states.records.items() if record.after
+            ),
         )

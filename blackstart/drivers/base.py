@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal, Protocol
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from blackstart.drivers.reachability import Reachability
 from blackstart.model.site_kind import SiteKind
@@ -471,6 +471,8 @@ class Site:
     """Reads only what nodes do when mains power fails; a much faster ``host_boots``."""
     poll_s: float = 1.0
     """Seconds between polls of the probes near the end of a wait for steady state."""
+    state_readers: Mapping[str, Any] | None = None
+    """A ``hoststate.read.StateReader`` for each host that drills compare; ``None`` if simulated."""
     census: Census | None = None
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
 

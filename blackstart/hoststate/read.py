@@ -1,334 +1,269 @@
-"""Read the state of a system with one read-only script.
-
-The script needs a POSIX shell and the usual utilities, starts about 25 processes, and runs both on
-hosts and inside restored copies. Parsing needs only its standard output.
-"""
+"""Read the state of a host: one read-only shell script, and then the agent."""
 
 from __future__ import annotations
 
-import json
 import re
-import shlex
-from collections.abc import Callable, Iterator, Mapping
-from datetime import UTC, datetime
-from typing import Any, TypeVar
+import time
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.sections import (
-    Answer,
-    NotUnderstood,
-    ShellFile,
-    builtin_section,
-    shell_section,
-)
+from blackstart.drivers.sections import Section, builtin_section
 from blackstart.errors import TimedOut
-from blackstart.hoststate.compare import (
-    NO_SYSTEMD,
-    Container,
-    Listener,
-    Module,
-    Modules,
-    Packages,
-    Ports,
-    System,
-    SystemState,
-    Unit,
-    Units,
-    module_name,
-)
-from blackstart.model.families import parse_proc_net_address
+from blackstart.hoststate import remote
+from blackstart.hoststate.compare import without_variation
+from blackstart.hoststate.model import NOT_READ, Exchange, HostState
+from blackstart.hoststate.outside import Outside
+from blackstart.hoststate.subject import Output, Subject, Unknown
+from blackstart.hoststate.subjects import PARTS, SOFTWARE, SUBJECTS
+from blackstart.hoststate.subjects.answers import is_comparable
+from blackstart.hoststate.subjects.custom import custom_subject
+from blackstart.hoststate.subjects.previous_boot import killed_section
+from blackstart.model.comparing import Comparing
 from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.versions import version_key
+from blackstart.pace import paced
+from blackstart.secrets import resolve_path
 
 MAX_BYTES = 4 << 20
 """The output limit: a quarter of qemu-guest-agent's. A typical server prints about 300 KiB."""
-DIGEST_DIGITS = 12
-Lines = tuple[str, ...]
-T = TypeVar("T")
-
-_PROPERTIES = (
-    "Id,Names,LoadState,ActiveState,SubState,UnitFileState,Type,Transient,Triggers,WantedBy,"
-    "RequiredBy,NRestarts,ActiveEnterTimestamp,ConditionResult,ConditionTimestampMonotonic"
-)
-_LABELS = (
-    *("com.docker.compose.project", "com.docker.compose.service"),
-    *("com.docker.compose.container-number", "com.docker.compose.oneoff"),
-    *("com.docker.swarm.service.name", "io.kubernetes.pod.name"),
-)
-# Only these fields: others contain a container's environment and its health check output.
-_FIELDS = (
-    *(".Name", ".Config.Image", ".Image", ".State.Status", ".State.StartedAt", ".RestartCount"),
-    "(and .Config.AttachStdout (or .HostConfig.AutoRemove .Config.OpenStdin))",
-    *(f'(index .Config.Labels "{label}")' for label in _LABELS),
-)
-_FORMAT = (
-    f"[{','.join(f'{{{{json {field}}}}}' for field in _FIELDS)},"
-    '{{with .State.Health}}{{json .Status}}{{else}}""{{end}}]'
-)
-_SH = ShellFile(__file__)
-SECTIONS = (
-    builtin_section("system", _SH("system"), source="/proc/sys/kernel, /etc/os-release, /boot"),
-    shell_section(
-        "units",
-        60,
-        _SH("units", PROPERTIES=_PROPERTIES, NO_SYSTEMD=NO_SYSTEMD),
-        source="systemctl show",
-    ),
-    shell_section("ports", 30, _SH("ports"), source="/proc/net, ss"),
-    shell_section(
-        "containers", 60, _SH("containers", FORMAT=shlex.quote(_FORMAT)), source="docker ps"
-    ),
-    shell_section("packages", 60, _SH("packages"), source="dpkg-query -W, rpm -qa"),
-    shell_section("modules", 30, _SH("modules"), source="/proc/modules, /sys/bus, modules.dep"),
-    shell_section(
-        "files", 90, _SH("files"), statuses=(0, 1), source="sha256sum of the files in /etc"
-    ),
-)
 TOKEN = "system-state"  # noqa: S105 - it marks sections
-STATE_SCRIPT = (
-    'timeout -k 1 9 true 2>/dev/null </dev/null || timeout() { shift 3; "$@"; }\n'
-    f"{{\n{sections.build_script(SECTIONS, TOKEN)}}} 2>/dev/null | head -c {MAX_BYTES}\n"
-)
-"""The script that prints a system's state; run it as root with ``sh -s`` or ``sh -c``."""
+REQUEST_S = paced(4.0)
+PAUSE_S = 2.0
+"""The least time between the two reads of a baseline."""
+EVERYTHING = frozenset(subject.name for subject in SUBJECTS)
+RUNNING = EVERYTHING - {subject.name for subject in SOFTWARE}
+"""The parts that a fault or a boot can change."""
+_CLOCK = builtin_section("clock", "date +%s")
+SECTIONS = tuple(section for it in SUBJECTS if it.name in PARTS for section in it.sections)
 STATE_S = sections.max_duration_s(SECTIONS)
-"""The script's timeout; on an idle machine it takes about a second."""
-
-_SOCKET = re.compile(r"(tcp|udp)6?: *\d+: ([0-9A-F]+):([0-9A-F]{4}) \S+ (0A|07) ")
-_DIGEST = re.compile(r"\\?([0-9a-f]{64})  (/.*)")
-_TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d")
+"""The timeout of ``STATE_SCRIPT``."""
+READ_S = sections.max_duration_s(it for own in SUBJECTS for it in own.sections) + remote.TIMEOUT_S
+"""The longest that one read can take; on an idle machine it takes about a second."""
 _UNPRINTABLE = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029]")
-_ABSENT = ("not-installed", "config-files")
-_WORKING = ("installed", "triggers-pending", "triggers-awaited")
-_HELPERS = ("kernel/arch/", "kernel/crypto/", "kernel/lib/")
 
 
-class _Unknown(Exception):
-    """A part of the state cannot be read, for the reason in the message."""
-
-
-def run_state_script(runner: CommandRunner, host: str) -> SystemState:
-    """Read the state of a host. Raises the runner's error if there is no output at all."""
-    try:
-        bound_s = STATE_S + sections.LOGIN_S
-        return read_state(
-            runner.run(host, "exec sh -s", stdin=STATE_SCRIPT, timeout_s=bound_s).stdout
-        )
-    except TimedOut as error:
-        if not error.stdout:
-            raise
-        return read_state(error.stdout)
-
-
-def read_state(text: str) -> SystemState:
-    """Parse the output of ``STATE_SCRIPT``; a missing, truncated or malformed part is unknown."""
-    text = _UNPRINTABLE.sub("?", text.replace("\r\n", "\n"))
-    answers = sections.split_output(SECTIONS, TOKEN, text, "")
-    sources = {section.name: section.source for section in SECTIONS}
-
-    def parse_part(name: str, parse: Callable[[Lines], T]) -> Observed[T]:
-        return _parse_section(sources[name], answers[name], parse)
-
-    return SystemState(
-        system=parse_part("system", _parse_system),
-        packages=parse_part("packages", _parse_packages),
-        modules=parse_part("modules", _parse_modules),
-        units=parse_part("units", _parse_units),
-        ports=parse_part("ports", _parse_ports),
-        containers=parse_part("containers", _parse_containers),
-        files=parse_part("files", _parse_file_digests),
+def build_script(wanted: Sequence[Section]) -> str:
+    """Return the script that prints these sections; run it as root with ``sh -s``."""
+    return (
+        'timeout -k 1 9 true 2>/dev/null </dev/null || timeout() { shift 3; "$@"; }\n'
+        f"{{\n{sections.build_script(wanted, TOKEN)}}} 2>/dev/null | head -c {MAX_BYTES}\n"
     )
 
 
-def _parse_section(source: str, answer: Answer, parse: Callable[[Lines], T]) -> Observed[T]:
-    if answer.error is not None:
-        return unknown_fact(source, answer.error)
-    if answer.lines and answer.lines[0].startswith("unknown "):
-        return unknown_fact(source, answer.lines[0].removeprefix("unknown "))
+STATE_SCRIPT = build_script(SECTIONS)
+"""The script that prints the parts which are compared around an upgrade."""
+
+
+def read_state(text: str) -> HostState:
+    """Parse the output of ``STATE_SCRIPT``; a missing, truncated or malformed part is unknown."""
+    return HostState(**_parse([it for it in SUBJECTS if it.name in PARTS], _split(SECTIONS, text)))
+
+
+def run_state_script(runner: CommandRunner, host: str) -> HostState:
+    """Run ``STATE_SCRIPT`` on a host. Raises the runner's error if there is no output at all."""
+    return read_state(_run(runner, host, SECTIONS))
+
+
+def _run(runner: CommandRunner, host: str, wanted: Sequence[Section]) -> str:
+    timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
     try:
-        return Observed(source=source, value=parse(answer.lines))
-    except _Unknown as error:
+        return runner.run(
+            host, "exec sh -s", stdin=build_script(wanted), timeout_s=timeout_s
+        ).stdout
+    except TimedOut as error:
+        if not error.stdout:
+            raise
+        return error.stdout
+
+
+def unreadable_state(why: str | Exception) -> HostState:
+    """Return what ``run_state_script`` knows about a host that did not answer."""
+    unknown: dict[str, Any] = dict.fromkeys(PARTS, unknown_fact("ssh", why))
+    return HostState(**unknown)
+
+
+def _split(wanted: Sequence[Section], text: str) -> Output:
+    text = _UNPRINTABLE.sub("?", text.replace("\r\n", "\n"))
+    return Output(sections.split_output(wanted, TOKEN, text, ""))
+
+
+def _parse(subjects: Sequence[Subject], output: Output) -> dict[str, Any]:
+    return {subject.name: _parse_subject(subject, output) for subject in subjects}
+
+
+def _parse_subject(subject: Subject, output: Output) -> Observed[Any]:
+    source = subject.sections[0].source if subject.sections else "python3"
+    try:
+        return Observed(source=source, value=subject.parse(output))
+    except Unknown as error:
         return unknown_fact(source, error)
     except (ValueError, LookupError, TypeError) as error:
         return unknown_fact(source, f"could not parse the output: {str(error)[:80]}")
 
 
-def _lines_with_tag(lines: Lines, tag: str) -> list[str]:
-    return [line.removeprefix(f"{tag} ") for line in lines if line.startswith(f"{tag} ")]
+def load_custom_scripts(options: Comparing) -> dict[str, str]:
+    """Return the scripts of the inventory's own subjects. Raises ``UsageError``."""
+    return {
+        name: resolve_path(file, None, private=False).read_text("utf-8-sig", "replace")
+        for name, file in options.subjects.items()
+    }
 
 
-def _parse_system(lines: Lines) -> System:
-    return System(
-        kernel=_lines_with_tag(lines, "kernel")[0],
-        boot_id=_lines_with_tag(lines, "boot")[0],
-        release="".join(_lines_with_tag(lines, "release")[:1]).strip("\"'"),
-        container=bool(_lines_with_tag(lines, "container")),
-        kernels=tuple(sorted({*_lines_with_tag(lines, "image")})),
-        wants_reboot=bool(_lines_with_tag(lines, "reboot")),
-    )
+@dataclass
+class StateReader:
+    """Reads one host's state, as often as needed, without repeating a refused request.
 
+    Attributes:
+        parts: The names of the subjects to read.
+        outside: The way to the host's ports from this computer, if there is a direct one.
+        slowness: A factor for the timeouts of requests, for an emulated machine.
+    """
 
-def _parse_packages(lines: Lines) -> Packages:
-    versions: dict[str, set[str]] = {}
-    unfinished = set()
-    for line in lines:
-        status, name, *version = line.split()
-        if status in _ABSENT or name == "gpg-pubkey":
-            continue
-        versions.setdefault(name, set()).update(version)
-        if status not in _WORKING:
-            unfinished.add(name)
-    if not versions:
-        raise _Unknown("the package manager lists no packages")
-    return Packages(
-        versions={
-            name: ", ".join(sorted(each, key=version_key)) for name, each in versions.items()
-        },
-        unfinished=tuple(sorted(unfinished)),
-    )
+    runner: CommandRunner
+    host: str
+    options: Comparing = field(default_factory=Comparing)
+    parts: Collection[str] = RUNNING
+    outside: Outside | None = None
+    slowness: float = 1.0
+    _refused: dict[str, Exchange] = field(default_factory=dict)
+    _baseline: HostState | None = None
 
+    def read_baseline(self, first: HostState | None = None) -> HostState:
+        """Read the state twice, and mark what varies by itself. Raises ``DriverError``.
 
-def _parse_modules(lines: Lines) -> Modules:
-    paths = {module_name(line): line for line in lines if " " not in line}
-    loaded = {}
-    for line in _lines_with_tag(lines, "loaded"):
-        name, _, _, users, *rest = line.split()
-        taints = rest[-1] if rest and rest[-1].startswith("(") else ""
-        loaded[name] = Module(
-            foreign="O" in taints,
-            helper=users.strip("-,") not in ("", "[permanent]")
-            or paths.get(name, "").startswith(_HELPERS),
+        ``first`` is the first of the two reads, if the caller has made it already.
+        """
+        if first is None:
+            first = self.read()
+            time.sleep(PAUSE_S)
+        return without_variation(first, self._read(None, first, self._refused))
+
+    def read(self, baseline: HostState | None = None, *, last: bool = False) -> HostState:
+        """Read the state, asking what ``baseline`` asked. Raises ``DriverError``.
+
+        A request that is refused is sent once for each baseline. If it was not refused in the
+        baseline, the ``last`` read sends it once more, because its server may have been starting.
+        """
+        if baseline is not self._baseline:
+            self._baseline = baseline
+            self._refused = {} if baseline is not None else self._refused
+        earlier = (baseline.answers.value or {}) if baseline else {}
+        held = {
+            key: it
+            for key, it in self._refused.items()
+            if not (last and key in earlier and not earlier[key].answer.refused)
+        }
+        return self._read(baseline, baseline, held)
+
+    def _read(
+        self, baseline: HostState | None, earlier: HostState | None, held: Mapping[str, Exchange]
+    ) -> HostState:
+        state = self._run_script(baseline)
+        deep = [it for it in SUBJECTS if it.name in self.parts and not it.sections]
+        if not deep:
+            return state
+        request = self._request(state, baseline, earlier, held)
+        report = remote.run_agent(self.runner, self.host, request)
+        parts = _parse(deep, Output({}, report))
+        if (answers := parts.get("answers")) is not None and answers.known:
+            found = answers.value | self._ask_from_outside(state, answers.value, baseline, held)
+            found |= {key: it for key, it in held.items() if key in found}
+            # A host answers 404 while a proxy is still finding its routes, so that is asked again.
+            self._refused |= {
+                key: it
+                for key, it in found.items()
+                if it.answer.refused or (it.answer.final == 404 and baseline is None)
+            }
+            parts["answers"] = answers.model_copy(update={"value": found})
+        if (servers := parts.get("databases")) is not None and servers.known and earlier:
+            old = earlier.databases.value or {}
+            parts["databases"] = servers.model_copy(
+                update={
+                    "value": {
+                        key: it.model_copy(update={"refused": True})
+                        if key in old and old[key].refused
+                        else it
+                        for key, it in servers.value.items()
+                    }
+                }
+            )
+        gaps = {} if isinstance(report, str) else report["gaps"]
+        return HostState(**{**dict(state), **parts, "gaps": gaps})
+
+    def _run_script(self, baseline: HostState | None) -> HostState:
+        custom = {
+            name: custom_subject(name, script)
+            for name, script in load_custom_scripts(self.options).items()
+        }
+        subjects = [it for it in SUBJECTS if it.name in self.parts and it.sections]
+        wanted = [_CLOCK, *(it for own in (*subjects, *custom.values()) for it in own.sections)]
+        if baseline is not None and baseline.taken_at:
+            wanted = [
+                killed_section(baseline.taken_at) if it.name == "killed" else it for it in wanted
+            ]
+        output = _split(wanted, _run(self.runner, self.host, wanted))
+        clock = "".join(output.sections["clock"].lines)
+        return HostState(
+            **_parse(subjects, output),
+            custom={name: _parse_subject(it, output) for name, it in custom.items()},
+            taken_at=int(clock) if clock.isdecimal() else 0,
         )
-    devices: dict[str, str] = {}
-    for line in _lines_with_tag(lines, "device"):
-        alias, _, driver = line.partition(" ")
-        devices[alias] = devices.get(alias) or driver
-    return Modules(
-        loaded=loaded,
-        wanted=tuple(sorted({*map(module_name, _lines_with_tag(lines, "wanted"))})),
-        built_in=tuple(sorted({*map(module_name, _lines_with_tag(lines, "builtin"))})),
-        available=tuple(sorted(paths)) if paths else None,
-        devices=devices,
-    )
 
+    def _request(
+        self,
+        state: HostState,
+        baseline: HostState | None,
+        earlier: HostState | None,
+        held: Mapping[str, Exchange],
+    ) -> dict[str, Any]:
+        units = state.units.value.units if state.units.value else {}
+        sockets = [it.listens for it in units.values() if it.is_up and it.listens]
+        asked = baseline.answers.value if baseline and baseline.answers.error != NOT_READ else None
+        paths: dict[str, dict[str, str]] = {}
+        for directory in (baseline.directories.value or {}).values() if baseline else ():
+            if directory.kind != "missing":
+                paths.setdefault(directory.owner, {})[directory.role] = directory.path
+        servers = (earlier.databases.value or {}) if earlier else {}
+        containers = (state.containers.value or {}).items()
+        return {
+            **self.options.model_dump(include={"requests", "exclude_ports", "exclude_paths"}),
+            "timeout_s": REQUEST_S * self.slowness,
+            "containers": {
+                it.name: key
+                for key, it in containers
+                if it.status == "running" and not it.temporary
+            },
+            "addresses": [it.partition("/")[0] for it in state.addresses.value or ()],
+            "activated": [
+                it if it.startswith("/") else f":{it.rpartition(':')[2]}" for it in sockets
+            ],
+            "questions": None
+            if asked is None
+            else {
+                key: it.question.model_dump()
+                for key, it in asked.items()
+                if is_comparable(it.answer) and not it.question.outside
+            },
+            "hold": [*held, *(key for key, it in servers.items() if it.refused)],
+            "refused": [key for key, it in held.items() if it.answer.refused],
+            "paths": paths,
+        }
 
-def _seconds_since(now: int, timestamp: str) -> int | None:
-    """Return the seconds from a UTC timestamp to ``now``, or ``None`` if it has no valid time."""
-    match = _TIME.search(timestamp)
-    if match is None:
-        return None
-    return now - int(datetime.fromisoformat(match[0]).replace(tzinfo=UTC).timestamp())
-
-
-def _parse_property_blocks(lines: Lines) -> Iterator[dict[str, str]]:
-    for block in "\n".join(lines).split("\n\n"):
-        if block.strip():
-            yield dict(line.split("=", 1) for line in block.strip().splitlines())
-
-
-def _split_unit_names(text: str) -> tuple[str, ...]:
-    """Split a list of unit names; systemctl quotes the names that contain a backslash."""
-    return tuple(
-        word[1:-1].replace("\\\\", "\\") if word.startswith('"') else word for word in text.split()
-    )
-
-
-def _parse_unit(shown: Mapping[str, str], now: int) -> Unit:
-    checked = shown.get("ConditionTimestampMonotonic", "0") != "0"
-    restarts = shown.get("NRestarts", "")
-    return Unit(
-        active=shown["ActiveState"],
-        sub=shown["SubState"],
-        file="transient" if shown.get("Transient") == "yes" else shown.get("UnitFileState", ""),
-        type=shown.get("Type", ""),
-        aliases=tuple(
-            name for name in _split_unit_names(shown.get("Names", "")) if name != shown["Id"]
-        ),
-        triggers=_split_unit_names(shown.get("Triggers", "")),
-        wanted_by=_split_unit_names(f"{shown.get('WantedBy', '')} {shown.get('RequiredBy', '')}"),
-        restarts=int(restarts) if restarts.isdecimal() else 0,
-        age_s=_seconds_since(now, shown.get("ActiveEnterTimestamp", "")),
-        skipped=checked and shown.get("ConditionResult") == "no",
-    )
-
-
-def _parse_units(lines: Lines) -> Units:
-    manager, *shown = _parse_property_blocks(lines)
-    if not shown:
-        raise _Unknown("systemd lists no units")
-    now = int(manager["Now"])
-    return Units(
-        state=manager["SystemState"],
-        started=manager.get("UserspaceTimestampMonotonic", ""),
-        age_s=_seconds_since(now, manager.get("UserspaceTimestamp", "")) or 0,
-        installed=tuple(sorted({*manager.get("Files", "").split()})),
-        units={
-            it["Id"]: _parse_unit(it, now)
-            for it in shown
-            if (it["LoadState"], it["ActiveState"]) != ("not-found", "inactive")
-        },
-    )
-
-
-def _parse_ports(lines: Lines) -> Ports:
-    owners: dict[str, tuple[str, str]] = {}
-    loopback: dict[str, bool] = {}
-    for line in lines:
-        if line.startswith("owner\t"):
-            _, protocol, port, rest = line.split("\t", 3)
-            program, _, group = rest.rpartition("\t")
-            units = (it for it in group.split("/") if it.endswith((".service", ".scope")))
-            owners.setdefault(f"{port}/{protocol}", (program, next(units, "")))
-        elif match := _SOCKET.match(line):
-            if (match[1], match[4]) != ("tcp", "07"):
-                key = f"{int(match[3], 16)}/{match[1]}"
-                loopback[key] = (
-                    loopback.get(key, True) and parse_proc_net_address(match[2]).is_loopback
-                )
-        elif not line.startswith("range "):
-            raise NotUnderstood(line)
-    listeners = {}
-    for key, local in loopback.items():
-        program, unit = owners.get(key, ("", ""))
-        listeners[key] = Listener(loopback=local, program=program, unit=unit)
-    return Ports(
-        listeners=listeners, random_from=int([*_lines_with_tag(lines, "range"), "32768"][0])
-    )
-
-
-def _parse_containers(lines: Lines) -> dict[str, Container]:
-    """Parse the containers, keyed by a stable name, as Compose and Swarm rename recreated ones."""
-    containers: dict[str, Container] = {}
-    for line in filter(None, lines[1:]):
-        row: list[Any] = json.loads(line)
-        name, image, image_id, status, started, restarts, temporary, *labels, health = row
-        project, service, number, oneoff, swarm, pod = labels
-        key = swarm or (f"{project}/{service}" if project and service else name.lstrip("/"))
-        key += f"/{number}" if project and number not in ("1", "", None) else ""
-        if pod or oneoff == "True" or (key in containers and status != "running"):
-            continue
-        containers[key] = Container(
-            name=name.lstrip("/"),
-            image=image,
-            image_id=image_id.rpartition(":")[2][:DIGEST_DIGITS],
-            status=status,
-            health=health,
-            restarts=restarts,
-            age_s=_seconds_since(int(lines[0]), started),
-            temporary=bool(temporary),
-        )
-    return containers
-
-
-def _parse_file_digests(lines: Lines) -> dict[str, str]:
-    digests = {}
-    for line in lines:
-        if match := _DIGEST.fullmatch(line):
-            digests[match[2]] = match[1][:DIGEST_DIGITS]
-        elif "Permission denied" in line:
-            raise _Unknown("reading all of /etc requires root")
-        elif "No such file" not in line:
-            raise _Unknown(line[:80])
-    if not digests:
-        raise _Unknown("no file in /etc could be read")
-    return digests
+    def _ask_from_outside(
+        self,
+        state: HostState,
+        inside: Mapping[str, Exchange],
+        baseline: HostState | None,
+        held: Collection[str],
+    ) -> dict[str, Exchange]:
+        """Repeat questions from this computer, unless the address leads somewhere else (NAT)."""
+        own = {it.partition("/")[0] for it in (baseline or state).addresses.value or ()}
+        if self.outside is None or self.outside.address not in own:
+            return {}
+        if baseline is None:
+            questions = self.outside.choose(inside)
+        else:
+            questions = self.outside.follow(baseline.answers.value or {}, inside)
+        return self.outside.send(questions, held, REQUEST_S * self.slowness)

@@ -48,6 +48,8 @@ class Evidence:
     """The nodes that follow-up faults rebooted."""
     twin: bool = False
     """Whether the drill ran on twins, whose recovery times say nothing about the real site."""
+    compared_hosts: frozenset[str] = frozenset()
+    """The hosts whose whole state ``came-back`` compares."""
 
 
 class Invariant(Protocol):

@@ -13,6 +13,7 @@ from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings
 from blackstart.model.closed import is_nas_without_login
 from blackstart.model.differences import (
+    HANGS,
     Difference,
     compare,
     describe_uncompared_facts,
@@ -84,9 +85,22 @@ def differences_after_drill(evidence: Evidence) -> tuple[Difference, ...]:
     was, now = (
         without_virtual(evidence.inventory, facts) for facts in (evidence.before, evidence.after)
     )
-    return compare(
-        was, now, rebooted=rebooted_hosts(evidence), filled=hosts_with_expected_oom_kill(evidence)
+    rebooted = rebooted_hosts(evidence)
+    found = compare(was, now, rebooted=rebooted, filled=hosts_with_expected_oom_kill(evidence))
+    # ``came-back`` judges these, and knows which of their changes are harmless.
+    judged = tuple(
+        path
+        for host in evidence.compared_hosts
+        for path in (
+            *(
+                f"hosts/{host}/{it}"
+                for it in ("failed_units", "system_state", "mounts", "addresses")
+            ),
+            *[f"hosts/{host}/kernel"] * (host in rebooted),
+            f"undeclared/{host}/containers",
+        )
     )
+    return tuple(it for it in found if not it.path.startswith(judged) or it.after.endswith(HANGS))
 
 
 def _unaffected_nas_without_login(evidence: Evidence) -> tuple[str, ...]:

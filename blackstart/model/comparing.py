@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from blackstart.model.parts import Part, Path, Port
+from blackstart.model.parts import FileReference, Label, Part, Path, Port
 
 
 class Comparing(Part):
-    """What blackstart leaves alone when it compares a host before and after a fault or a boot."""
+    """What blackstart reads to compare a host before and after a fault or a boot."""
 
     requests: bool = True
     """Whether to send read-only requests to the services and databases that it has identified."""
@@ -14,3 +14,5 @@ class Comparing(Part):
     """The ports that never get a request or a connection."""
     exclude_paths: tuple[Path, ...] = ()
     """The directories that are never read, with everything below them."""
+    subjects: dict[Label, FileReference] = {}  # noqa: RUF012 - pydantic copies defaults
+    """Your own subjects: shell scripts that run on each host and print ``KEY VALUE`` lines."""

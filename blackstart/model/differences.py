@@ -351,7 +351,7 @@ def apply_tolerances(
 
     def tolerance_reason(difference: Difference) -> str | None:
         for item in in_force:
-            if not difference.unread and _tolerance_covers(item, difference.path):
+            if not difference.unread and tolerance_covers(item, difference.path):
                 return item.reason
         return None
 
@@ -360,18 +360,19 @@ def apply_tolerances(
 
 def is_tolerated(path: str, tolerate: Iterable[Tolerance], today: date) -> bool:
     """Return whether a tolerance covers a path today."""
-    return any(today <= item.until and _tolerance_covers(item, path) for item in tolerate)
+    return any(today <= item.until and tolerance_covers(item, path) for item in tolerate)
 
 
 def find_expired_tolerance(
     path: str, tolerate: Iterable[Tolerance], today: date
 ) -> Tolerance | None:
     """Return an expired tolerance that covered a path, if there is one."""
-    gone = (item for item in tolerate if today > item.until and _tolerance_covers(item, path))
+    gone = (item for item in tolerate if today > item.until and tolerance_covers(item, path))
     return next(gone, None)
 
 
-def _tolerance_covers(tolerance: Tolerance, path: str) -> bool:
+def tolerance_covers(tolerance: Tolerance, path: str) -> bool:
+    """Return whether a tolerance names a path or one above it, whatever its date."""
     return fnmatchcase(path, tolerance.path) or fnmatchcase(path, f"{tolerance.path}/*")
 
 

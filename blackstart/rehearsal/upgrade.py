@@ -18,7 +18,9 @@ from blackstart.drivers.base import CommandResult, CommandRunner, Site
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import BlackstartError, DriverError, Rejected, Unproven
 from blackstart.faults.base import Plan, Proof
-from blackstart.hoststate.compare import StateChanges, SystemState, compare, join_first_names
+from blackstart.hoststate.changes import StateChanges, join_first_names
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.model import HostState
 from blackstart.hoststate.read import STATE_S, STATE_SCRIPT, read_state
 from blackstart.model.host_docker import compose_inspect_script
 from blackstart.model.quantities import format_duration
@@ -121,7 +123,7 @@ class _Inspection:
     unseen: list[str] = field(default_factory=list)
     final: bool = False
     answers: bool = True
-    state: SystemState | None = None
+    state: HostState | None = None
     changes: StateChanges | None = None
     projects: dict[str, tuple[Container, ...]] = field(default_factory=dict)
     logs: dict[str, tuple[str, str]] = field(default_factory=dict)

@@ -7,7 +7,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from blackstart.hoststate.compare import Problem
+from blackstart.hoststate.changes import Problem
 from blackstart.model.observed import Record
 from blackstart.model.quantities import format_duration
 from blackstart.model.restore_points import UPGRADE_JUDGEMENT

@@ -6,8 +6,10 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from blackstart.hoststate.compare import LOOP, RANDOM_PORTS, Problem, SystemState, compare
-from blackstart.hoststate.compare import PARTS as PART_NAMES
+from blackstart.hoststate.changes import Problem
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.model import LOOP, HostState
+from blackstart.hoststate.subjects import PARTS as PART_NAMES
 from blackstart.twin.emulator import ARM
 from blackstart.twin.host import Host
 from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS, Lack, Loss
@@ -32,7 +34,6 @@ def losses(host: Host, before: Snapshot, after: Snapshot) -> list[Loss]:
     found = [
         *_unread(before, after),
         *_of_state(before.state, _within_boot_time(after.state)),
-        *_session_ports(before.state, after.state),
         *_podman(before, after),
         *_mounts(before, after),
         *_network(host, before, after),
@@ -45,7 +46,7 @@ def losses(host: Host, before: Snapshot, after: Snapshot) -> list[Loss]:
     return _fold(list({loss.key: loss for loss in reversed(found)}.values())[::-1], before)
 
 
-def _within_boot_time(state: SystemState) -> SystemState:
+def _within_boot_time(state: HostState) -> HostState:
     """Hide the age of the boot: a twin that is slow to finish it has not failed."""
     if state.units.value is None:
         return state
@@ -81,7 +82,7 @@ def _unread(before: Snapshot, after: Snapshot) -> Iterator[Loss]:
         yield Loss(UNITS, "host boot", "the host itself has not finished booting", lack=lack)
 
 
-def _of_state(before: SystemState, after: SystemState) -> Iterator[Loss]:
+def _of_state(before: HostState, after: HostState) -> Iterator[Loss]:
     changes = compare(before, after)
     for pending, problems in ((False, changes.lost), (True, changes.pending)):
         for problem in problems:
@@ -90,14 +91,14 @@ def _of_state(before: SystemState, after: SystemState) -> Iterator[Loss]:
                 yield _refine(loss, problem, before, after)
 
 
-def _is_hardware(problem: Problem, after: SystemState) -> bool:
+def _is_hardware(problem: Problem, after: HostState) -> bool:
     """Report whether a module or driver is merely unused, because the twin has other devices."""
     modules = after.modules.value
     available = modules.available or () if modules else ()
     return problem.part == "modules" and (not problem.subject or problem.subject in available)
 
 
-def _refine(loss: Loss, problem: Problem, before: SystemState, after: SystemState) -> Loss:
+def _refine(loss: Loss, problem: Problem, before: HostState, after: HostState) -> Loss:
     """Add the unit behind a loss, and whether waiting can help."""
     units = after.units.value
     if problem.part == "units" and problem.subject and units is not None:
@@ -114,24 +115,8 @@ def _refine(loss: Loss, problem: Problem, before: SystemState, after: SystemStat
         owner = before.ports.value.listeners[problem.subject].unit
         if units is not None and units.triggers.get(owner, "").endswith(".timer"):
             loss = replace(loss, lack=Lack(f"a timer starts {owner} later"))
-        return replace(loss, unit=owner)
+        return replace(loss, unit=owner, fix=problem.fix * problem.fix.startswith("start "))
     return replace(loss, final=problem.part == "modules")
-
-
-def _session_ports(before: SystemState, after: SystemState) -> Iterator[Loss]:
-    """Yield the servers that somebody started in a login session, such as in tmux."""
-    if before.ports.value is None or after.ports.value is None:
-        return
-    for key, listener in before.ports.value.listeners.items():
-        port, _, protocol = key.partition("/")
-        serves = protocol == "tcp" and not listener.loopback and int(port) < RANDOM_PORTS
-        in_session = listener.unit.startswith(("session-", "user@"))
-        if serves and in_session and key not in after.ports.value.listeners:
-            text = (
-                f"port {key} ({listener.program}) is closed after the boot: it was started "
-                "by hand in a login session"
-            )
-            yield Loss(PORTS, key, text, fix=f"start {listener.program} from a systemd unit")
 
 
 def _podman(before: Snapshot, after: Snapshot) -> Iterator[Loss]:

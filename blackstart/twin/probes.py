@@ -19,7 +19,7 @@ import dns.message
 import dns.rcode
 
 from blackstart.drivers.https import allow_private_cas
-from blackstart.hoststate.compare import RANDOM_PORTS
+from blackstart.hoststate.model import RANDOM_PORTS
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, Service
 from blackstart.pace import paced

@@ -12,12 +12,12 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ShellFile, program_section, shell_section
 from blackstart.hoststate import read as system_state
-from blackstart.hoststate.compare import Part, SystemState
+from blackstart.hoststate.model import HostState
 from blackstart.twin.segments import is_comparable
 
 T = TypeVar("T")
 SH = ShellFile(__file__)
-PARTS: tuple[Part, ...] = ("system", "units", "ports", "containers", "modules")
+PARTS: tuple[str, ...] = ("system", "units", "ports", "containers", "modules")
 """The parts of the state that a boot decides. Packages and files are the same on both."""
 BOOT_ENDED = ("systemctl", "is-active", "default.target")
 """systemd calls itself starting for as long as any job is queued, as in a restart loop."""
@@ -71,7 +71,7 @@ class Snapshot:
         podman: The systemd service, if any, of each running Podman container.
     """
 
-    state: SystemState
+    state: HostState
     addresses: Mapping[str, Interface] | None = None
     routes: Mapping[str, str] | None = None
     mounts: Mapping[str, Mount] | None = None
@@ -84,7 +84,7 @@ class Snapshot:
 
 
 def _unpickle(state: str, *parts: Any) -> Snapshot:
-    return Snapshot(SystemState.model_validate_json(state), *parts)
+    return Snapshot(HostState.model_validate_json(state), *parts)
 
 
 def take(

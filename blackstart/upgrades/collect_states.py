@@ -8,9 +8,8 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
-from blackstart.hoststate.compare import SystemState
-from blackstart.hoststate.read import STATE_S, run_state_script
-from blackstart.model.observed import unknown_fact, unknown_record
+from blackstart.hoststate.read import STATE_S, run_state_script, unreadable_state
+from blackstart.model.observed import unknown_fact
 from blackstart.model.subjects import AT_ONCE, host_batch_count, hosts_with_login
 from blackstart.upgrades import read_rollback
 from blackstart.upgrades.rollback import HostReading
@@ -36,7 +35,7 @@ def read_hosts(site: Site) -> dict[str, HostReading]:
 def unreadable_host_reading(why: str | Exception) -> HostReading:
     """Return a reading in which every fact is unknown for this reason."""
     return HostReading(
-        state=unknown_record(SystemState, "ssh", why),
+        state=unreadable_state(why),
         menu=unknown_fact("ssh", why),
         root=unknown_fact("ssh", why),
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from blackstart.hoststate.compare import join_first_names
+from blackstart.hoststate.changes import join_first_names
 from blackstart.model.guest_ids import cluster_members
 from blackstart.model.inventory import DhcpServer, Inventory, NameServer
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from blackstart.drivers.sections import NotUnderstood
-from blackstart.hoststate.compare import module_name
+from blackstart.hoststate.model import module_name
 from blackstart.model.versions import version_key, without_epoch
 from blackstart.redaction import mask
 from blackstart.upgrades.pending import (

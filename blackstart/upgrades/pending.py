@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Literal
 
-from blackstart.hoststate.compare import join_first_names
+from blackstart.hoststate.changes import join_first_names
 from blackstart.model.observed import Observed, Record
 
 UNMANAGED = "the host uses neither apt nor dnf"

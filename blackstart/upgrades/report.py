@@ -14,7 +14,10 @@ from typing import Any, Protocol
 from pydantic import AwareDatetime
 
 from blackstart.directories import VERIFIED
-from blackstart.hoststate.compare import PARTS, Part, StateChanges, SystemState, compare
+from blackstart.hoststate.changes import StateChanges
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.model import HostState
+from blackstart.hoststate.subjects import PARTS
 from blackstart.invocation import command_line, program_command
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity
@@ -31,7 +34,8 @@ from blackstart.upgrades.rollback import (
 )
 
 STATES = VERIFIED / "before-upgrade"
-FORMAT = 1
+FORMAT = 2
+"""Format 1 lacks some fields, which all have defaults."""
 SAME_EVENING = timedelta(hours=12)
 """How long the pre-upgrade state is kept after an upgrade has passed the comparison."""
 STALE = timedelta(days=7)
@@ -39,7 +43,7 @@ STALE = timedelta(days=7)
 
 KEPT, WAY_BACK, NEW_KERNEL = "state_is_kept", "way_back_is_open", "new_kernel_runs"
 GUEST_RUNS = "guest_is_running"
-SURVIVES: Mapping[Part, str] = {
+SURVIVES: Mapping[str, str] = {
     part: f"{'modules' if part == 'system' else part}_survive_the_upgrade" for part in PARTS
 }
 CLAIMS: Mapping[str, str] = {
@@ -74,7 +78,7 @@ class KeptState(Record):
     format: int
     taken_at: AwareDatetime
     passed_at: AwareDatetime | None = None
-    state: SystemState
+    state: HostState
 
 
 class Unreadable(Exception):
@@ -85,7 +89,7 @@ def _load_state(file: Path) -> KeptState | None:
     """Load a saved state, or return ``None`` if there is no file. Raises ``Unreadable``."""
     try:
         document = json.loads(file.read_bytes())
-        if document["format"] != FORMAT:
+        if document["format"] not in (1, FORMAT):
             raise Unreadable(f"{file} has format {document['format']!r}, not {FORMAT}")
         return KeptState.model_validate(document)
     except (FileNotFoundError, NotADirectoryError):
@@ -99,15 +103,15 @@ def _load_state(file: Path) -> KeptState | None:
 def _save_state(file: Path, kept: KeptState) -> None:
     for directory in (STATES, file.parent):
         private_directory(directory)
-    write_private(file, kept.model_dump_json() + "\n")
+    write_private(file, kept.model_dump_json(exclude_defaults=True) + "\n")
 
 
-def _incomplete_parts(state: SystemState) -> set[str]:
+def _incomplete_parts(state: HostState) -> set[str]:
     booting = state.units.value is not None and state.units.value.booting
     return {*state.unread, *(["boot"] if booting else [])}
 
 
-def _is_wholly_unreadable(state: SystemState) -> bool:
+def _is_wholly_unreadable(state: HostState) -> bool:
     return len(state.unread) == len(PARTS)
 
 
@@ -223,7 +227,7 @@ class Upgrading:
         finding = Finding(check=check, target=host, verdict=verdict, claim=CLAIMS[check], **more)
         self.findings.append(finding)
 
-    def _report_unreadable_host(self, host: str, state: SystemState, severity: Severity) -> None:
+    def _report_unreadable_host(self, host: str, state: HostState, severity: Severity) -> None:
         problem = f"the state of {host} could not be read: {state.system.error}"
         again = self.command(f"--{self.document['when']} upgrade")
         because = Cause(f"state of {host}", problem, f"try again: {again}")
@@ -233,7 +237,7 @@ class Upgrading:
 
     # --- Before.
 
-    def _save_host_state(self, host: str, state: SystemState) -> str:
+    def _save_host_state(self, host: str, state: HostState) -> str:
         """Save a host's pre-upgrade state, and return a remark for the user, or "".
 
         An existing saved state is kept if it is the better baseline for the comparison.
@@ -272,7 +276,7 @@ class Upgrading:
         return text
 
     def _why_keep_old_state(
-        self, file: Path, old: KeptState, state: SystemState, changes: StateChanges
+        self, file: Path, old: KeptState, state: HostState, changes: StateChanges
     ) -> str:
         passed = old.passed_at is not None and self.now - old.passed_at > SAME_EVENING
         if passed or self.now - old.taken_at > STALE:
@@ -397,7 +401,7 @@ class Upgrading:
         unproven = changes.lost or changes.describe_unknowns or changes.waiting_kernel
         if changes.has_version_changes and not unproven and kept.passed_at is None:
             with suppress(OSError):  # the state then stays until it is stale
-                _save_state(file, kept.model_copy(update={"passed_at": self.now}))
+                _save_state(file, kept.model_copy(update={"passed_at": self.now, "format": FORMAT}))
 
     def _add_comparison_findings(
         self, host: str, changes: StateChanges, evidence: tuple[str, ...]

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from pydantic import TypeAdapter
 
-from blackstart.hoststate.compare import SystemState
+from blackstart.hoststate.model import HostState
 from blackstart.model.observed import Observed, Record
 
 SNAPSHOT_MIB = range(1024, 8192 + 1)
@@ -48,7 +48,7 @@ class Root(Record):
 class HostReading(Record):
     """Everything that ``verify`` reads from a host before and after an upgrade."""
 
-    state: SystemState
+    state: HostState
     menu: Observed[BootMenu]
     root: Observed[Root]
 

@@ -11,7 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.hoststate.compare import StateChanges, SystemState, compare
+from blackstart.hoststate.changes import StateChanges
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.model import HostState
 from blackstart.hoststate.read import run_state_script
 
 from .machine import Machine, machine
@@ -64,7 +66,7 @@ def host(tmp_path: Path) -> Iterator[Machine]:
         yield booted
 
 
-def since(before: SystemState, host: Machine) -> StateChanges:
+def since(before: HostState, host: Machine) -> StateChanges:
     return compare(before, run_state_script(host, "any"))
 
 

@@ -21,7 +21,7 @@ from blackstart.drill import DrillFailed, DrillUnproven
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import Rejected, Unproven
-from blackstart.hoststate.compare import SystemState
+from blackstart.hoststate.model import HostState
 from blackstart.model.deadman import DeadMan
 from blackstart.rehearsal import upgrade as copy_upgrade
 from blackstart.rehearsal.copy_inspection import CopiesAsked
@@ -141,7 +141,7 @@ class Told:
 def tried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., dict[str, Outcome]]:
     """Upgrades ``box`` and, if it is told, ``dns1``; ``drilled``: in a whole drill."""
     monkeypatch.setattr(CopiesAsked, "_mark_check_prefix", lambda *_: "")
-    monkeypatch.setattr(copy_upgrade, "read_state", SystemState.model_validate_json)
+    monkeypatch.setattr(copy_upgrade, "read_state", HostState.model_validate_json)
     monkeypatch.setattr(copy_upgrade, "fetch_package", lambda _: io.BytesIO(b"deb"))
     monkeypatch.setattr(copy_upgrade, "fetch_image", lambda _: io.BytesIO(b"tar"))
 

@@ -15,6 +15,7 @@ from urllib.parse import quote
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.invocation import command_line
+from blackstart.model.host_comparison import COLUMNS
 from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS
 from blackstart.model.verdict import Verdict, worst
@@ -171,6 +172,7 @@ def _add_drill_card(body: Element, drill: Drill, allure: Allure, *, brief: bool)
     if details.timeline is not None:
         right = SubElement(card, "div")
         track.draw(right, details.timeline, brief=brief and drill.verdict is Verdict.PASS)
+    table(card, "", COLUMNS, [row for host in summary.hosts for row in host.table])
     unmeasured = [it.distrusted for it in summary.probes if it.distrusted is not None]
     if unmeasured:
         paragraph(card, f"Not measured: {join_first(unmeasured, MOST, '; ')}", "faint")

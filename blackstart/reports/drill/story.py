@@ -14,6 +14,7 @@ from html import escape
 from pathlib import Path
 
 from blackstart.forecast.report import format_score
+from blackstart.model.host_comparison import COLUMNS, STEP
 from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import RECOVERY, TIMELINE, Recorded, read_directory
@@ -30,7 +31,7 @@ WORLD = "world"
 """The Allure parameter that marks a twin or simulated drill; it sorts after pytest's own."""
 DRILL_LABEL = "drill"
 """The Allure label with the name of the drill's directory."""
-QUIET = {"phase.begin", "phase.end", "judgement", "differences", "drill.begin", "drill.end"}
+QUIET = {"phase.begin", "phase.end", "judgement", "differences", STEP, "drill.begin", "drill.end"}
 
 
 @dataclass
@@ -185,6 +186,9 @@ def html_description(summary: Summary, directory: Path) -> str:
     if gist.to_do:
         items = "".join(f"<li>{escape(item)}</li>" for item in gist.to_do)
         text.append(f"<p><b>What to do</b></p><ul>{items}</ul>")
+    if rows := [row for host in summary.hosts for row in host.table]:
+        cells = ("".join(f"<td>{escape(it)}</td>" for it in row) for row in (COLUMNS, *rows))
+        text.append(f"<table>{''.join(f'<tr>{it}</tr>' for it in cells)}</table>")
     if summary.score is not None and summary.score.returns:
         text.append(f"<p><b>Forecast</b>: {escape(format_score(summary.score))}</p>")
     if summary.proof:

@@ -21,6 +21,7 @@ from pydantic import (
 
 from blackstart.forecast.expectation import SCORED
 from blackstart.forecast.model import STEP, Forecast, Score
+from blackstart.model import host_comparison
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import Recorded, read_directory
@@ -100,6 +101,7 @@ class Summary(Record):
         stop_s: The time from the shutdown command until the target was off.
         forecast: The forecast that was made before the fault.
         score: How accurate that forecast was.
+        hosts: What was compared on each host, and what differed.
     """
 
     id: str
@@ -135,6 +137,7 @@ class Summary(Record):
     stop_s: float | None = None
     forecast: Forecast | None = None
     score: Score | None = None
+    hosts: tuple[host_comparison.HostComparison, ...] = ()
 
     @model_serializer(mode="wrap")
     def _omit_unused_new_fields(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
@@ -142,6 +145,8 @@ class Summary(Record):
         written: dict[str, Any] = write(self)
         if not self.simulated:
             del written["simulated"], written["not_permitted"]
+        if not self.hosts:
+            del written["hosts"]
         if not self.twin:
             del written["twin"]
         for name in ("stop_s", "forecast", "score"):
@@ -232,6 +237,7 @@ def summary_of(recorded: Recorded) -> Summary:
         probes=outcomes,
         compared=bool(recorded.journal.of("differences")),
         differences=_non_volatile_changes(recorded),
+        hosts=recorded.first_entry_data(host_comparison.STEP).get("hosts", ()),
         parts=Parts.model_validate(begin.data.get("parts", {})),
         environment=_drill_environment(recorded),
         open_faults=tuple(f"{item['fault']} on {item['target']}" for item in open_now),

@@ -76,6 +76,7 @@ def lines(summary: Summary, directory: Path) -> Iterator[Line]:
         yield Line("shutdown", f"{off} after its shutdown command", brief=True)
     yield from (replace(line, brief=True) for line in _problem_lines(summary))
     yield from _passed_lines(summary)
+    yield from _host_lines(summary)
     if injected:
         yield Line("guests", _describe_guests(summary), brief=bool(summary.guests))
         yield Line("outages", _describe_outages(summary))
@@ -147,6 +148,22 @@ def _passed_lines(summary: Summary) -> Iterator[Line]:
             counts[item.name] = counts.get(item.name, 0) + 1
     if counts:
         yield Line("passed", ", ".join(f"{name} ({number})" for name, number in counts.items()))
+
+
+def _host_lines(summary: Summary) -> Iterator[Line]:
+    """Yield what came back on each host, its warnings, and what was not compared."""
+    for item in summary.judgements_with(Verdict.PASS):
+        if item.name == "came-back":
+            yield Line(
+                "hosts", f"{item.target}: {item.reason}", brief=item.target in summary.targets
+            )
+    for host in summary.hosts:
+        warnings = [row.details for row in host.rows if row.result == "warning"]
+        if warnings:
+            yield Line("warning", _with_details(host.host, warnings), brief=True)
+        if host.uncompared:
+            text = _with_details(f"not compared on {host.host}", [*host.uncompared])
+            yield Line("hosts", text, brief=host.host in summary.targets)
 
 
 def _describe_guests(summary: Summary) -> str:

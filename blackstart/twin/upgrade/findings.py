@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from blackstart.hoststate.compare import join_first_names
+from blackstart.hoststate.changes import join_first_names
 from blackstart.model.act import UPGRADE
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict

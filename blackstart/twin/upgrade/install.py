@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
-from blackstart.hoststate.compare import join_first_names
+from blackstart.hoststate.changes import join_first_names
 from blackstart.rehearsal.copy_shell import Parcel
 from blackstart.rehearsal.upgrade import DAMAGED, PLACES, SHELL
 from blackstart.rehearsal.upgrade_model import (

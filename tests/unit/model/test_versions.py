@@ -8,7 +8,9 @@ from itertools import pairwise
 
 import pytest
 
-from blackstart.hoststate.compare import PARTS, System, SystemState, compare
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.model import HostState, System
+from blackstart.hoststate.subjects import PARTS
 from blackstart.model.host_boot import Kernels
 from blackstart.model.next_kernel import next_kernel
 from blackstart.model.observed import Observed
@@ -68,7 +70,7 @@ def test_only_a_newer_kernel_waits_for_a_reboot(older, newer):
     def state(running, *installed):
         parts = dict.fromkeys(PARTS, Observed(source="test", error="not read"))
         system = System(kernel=running, boot_id="1", kernels=(running, *installed))
-        return SystemState(**parts | {"system": Observed(source="test", value=system)})
+        return HostState(**parts | {"system": Observed(source="test", value=system)})
 
     assert compare(state(older), state(older, newer)).waiting_kernel == newer
     assert compare(state(newer), state(newer, older)).waiting_kernel == ""

@@ -1,14 +1,6 @@
 """Snapshots of a small server, and of twins that differ from it."""
 
-from blackstart.hoststate.compare import (
-    Listener,
-    Modules,
-    Ports,
-    System,
-    SystemState,
-    Unit,
-    Units,
-)
+from blackstart.hoststate.model import HostState, Listener, Modules, Ports, System, Unit, Units
 from blackstart.model.observed import Observed, unknown_fact
 from blackstart.twin.snapshot import Interface, Mount, Snapshot
 
@@ -26,7 +18,7 @@ def snapshot(units=UNITS, listeners=LISTENERS, state="running", containers=None,
 
     no_systemd = unknown_fact("test", "it does not run systemd")
     modules = changes.pop("modules", Modules())
-    system = SystemState(
+    system = HostState(
         system=seen(System(kernel="6.1.0", boot_id=changes.pop("boot_id", "host"))),
         packages=unknown_fact("test", "not read"),
         files=unknown_fact("test", "not read"),

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.hoststate.compare import Container, Listener, Module, Modules
+from blackstart.hoststate.model import Container, Listener, Module, Modules
 from blackstart.twin import causes, comparison
 from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS
 from blackstart.twin.snapshot import Interface, Mount

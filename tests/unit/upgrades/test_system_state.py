@@ -12,8 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.hoststate.compare import PARTS, StateChanges, SystemState, compare
+from blackstart.hoststate.changes import StateChanges
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.model import HostState
 from blackstart.hoststate.read import SECTIONS, STATE_SCRIPT, read_state
+from blackstart.hoststate.subjects import PARTS
 from blackstart.upgrades import read_rollback as way_back
 from tests.unit.collect.test_read_only import objections
 
@@ -77,7 +80,7 @@ def output(**parts):
     )
 
 
-def state(**parts) -> SystemState:
+def state(**parts) -> HostState:
     return read_state(output(**parts))
 
 
@@ -120,6 +123,7 @@ LOSSES = {
     "port 80/tcp no longer listens": (port("80/tcp", "::"), port("8080/tcp")),
     "port 80/tcp now listens on loopback only": (port("80/tcp"), port("80/tcp", "::1")),
     "5432/tcp (postgres)": (port("5432/tcp", "127.0.0.1", "postgres"), {}),
+    "started by hand": (port("8000/tcp", program="python3", group="/u/session-4.scope"), {}),
     "port 53/udp": (port("53/udp"), port("53/tcp")),
     "port 51820/udp": (port("51820/udp"), {}),
     "module vxlan is missing": (loaded("vxlan"), modules()),
@@ -175,7 +179,7 @@ HARMLESS = {
     "a random port below 1024": (port("812/udp", program="rpcbind"), {}),
     "a resolver's query": (port("7311/udp", program="dnsmasq"), {}),
     "a DHCP client": (port("68/udp", program="systemd-network"), {}),
-    "a session's port": (port("8000/tcp", program="python3", group="/u/session-4.scope"), {}),
+    "a session's local port": (port("8000/tcp", "::1", "python3", "/u/session-4.scope"), {}),
     "a console": (port("5901/tcp", "127.0.0.1", "qemu-system-x86"), {}),
     "an unknown loopback port": (port("9000/tcp", "::ffff:127.0.0.1"), {}),
     "another address": (port("80/tcp", "192.0.2.7"), port("80/tcp", "::")),

@@ -10,7 +10,7 @@ import pytest
 from blackstart.directories import TWIN_DRILLS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unproven, Unreachable
-from blackstart.hoststate.compare import Container
+from blackstart.hoststate.model import Container
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Acceptance
 from blackstart.model.observed import Observed

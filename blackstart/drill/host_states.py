@@ -1,0 +1,146 @@
+"""Read each host's state before a fault, and wait for it to come back afterwards."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from functools import partial
+
+from blackstart.drill.log import DrillLog
+from blackstart.drivers.base import Site
+from blackstart.drivers.bounded import gather
+from blackstart.errors import DriverError
+from blackstart.hoststate.causes import owner_of
+from blackstart.hoststate.logs import read_logs
+from blackstart.hoststate.model import YOUNG_S, HostState
+from blackstart.hoststate.read import PAUSE_S, READ_S, StateReader
+from blackstart.invariants.came_back import HostRecord, open_problems
+from blackstart.model.quantities import format_duration
+from blackstart.model.subjects import AT_ONCE
+from blackstart.redaction import without_secrets
+
+FORMAT = 1
+FILE = "host-states.json"
+POLL_S = 3.0
+LONGEST_POLL_S = 15.0
+
+
+@dataclass
+class HostStates:
+    """The states of a site's hosts during one drill."""
+
+    site: Site
+    log: DrillLog
+    _records: dict[str, HostRecord] = field(default_factory=dict)
+
+    @property
+    def _readers(self) -> Mapping[str, StateReader]:
+        return self.site.state_readers or {}
+
+    def read_baselines(self) -> None:
+        """Read each host twice. A host that does not answer is recorded with its error."""
+        if not self._readers:
+            return
+        first = self._each({name: it.read for name, it in self._readers.items()})
+        self.site.clock.sleep(PAUSE_S)
+        second = self._each(
+            {
+                name: partial(self._readers[name].read_baseline, state)
+                for name, state in first.items()
+                if isinstance(state, HostState)
+            }
+        )
+        for name, state in (first | second).items():
+            if isinstance(state, HostState):
+                self._records[name] = HostRecord(state)
+            else:
+                self._records[name] = HostRecord(None, error=str(state))
+        self._save()
+
+    def wait_until_back(
+        self, deadlines: Mapping[str, float], report: Callable[[str], None]
+    ) -> None:
+        """Read each host until it has lost nothing, or until its deadline has passed.
+
+        A loss must persist for the inventory's ``settle`` time, even after the deadline.
+        """
+        clock, settle_s = self.site.clock, self.site.inventory.settle
+        began, poll_s = clock.monotonic(), POLL_S
+        waiting = [name for name, it in self._records.items() if it.before is not None]
+        last: set[str] = set()
+        while waiting:
+            self._read(waiting, last)
+            now, texts = clock.monotonic(), []
+            for name in tuple(waiting):
+                lost, pending = self._open(name)
+                final = bool(lost) and all(it[1] for it in lost) and not pending
+                until = max(began + settle_s, 0.0 if final else deadlines.get(name, 0.0))
+                until = max(until, began + YOUNG_S + settle_s) if pending and not lost else until
+                if name in last or not (lost or pending):
+                    waiting.remove(name)
+                    continue
+                last |= {name} if now + poll_s >= until else set()
+                left = format_duration(max(until - now, 0.0))
+                texts.append(f"{name} to come back (at most {left}): {[*lost, *pending][0][0]}")
+            if waiting:
+                report("; ".join(texts))
+                clock.sleep(poll_s)
+                poll_s = min(poll_s * 1.3, LONGEST_POLL_S)
+        self._explain()
+        self._save()
+
+    @property
+    def records(self) -> Mapping[str, HostRecord]:
+        """Return what was recorded; nothing on a simulated site, which has no host to read."""
+        return self._records
+
+    def _each(
+        self, reads: Mapping[str, Callable[[], HostState]]
+    ) -> dict[str, HostState | DriverError]:
+        batches = -(-len(reads) // AT_ONCE)
+        return dict(gather(reads, workers=AT_ONCE, timeout_s=2 * READ_S * max(batches, 1)))
+
+    def _read(self, names: list[str], last: set[str]) -> None:
+        reads = {
+            name: partial(self._readers[name].read, self._records[name].before, last=name in last)
+            for name in names
+        }
+        for name, state in self._each(reads).items():
+            if isinstance(state, HostState):
+                self._records[name] = replace(self._records[name], after=state, error="")
+            else:
+                self.site.runner.forget(name)
+                self._records[name] = replace(self._records[name], after=None, error=str(state))
+
+    def _open(self, name: str) -> tuple[list[tuple[str, bool]], list[tuple[str, bool]]]:
+        """Return a host's losses and what is still pending, each with whether it is final."""
+        record = self._records[name]
+        if record.after is None:
+            return [(record.error, False)], []
+        today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
+        lost, pending = open_problems(self.site.inventory, name, record, today)
+        return [(it.text, it.final) for it in lost], [(it.text, False) for it in pending]
+
+    def _explain(self) -> None:
+        """Add the logs of the units and containers that have lost something."""
+        today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
+        for name, record in self._records.items():
+            if record.before is not None and record.after is not None:
+                lost, pending = open_problems(self.site.inventory, name, record, today)
+                owners = [*dict.fromkeys(map(owner_of, (*lost, *pending)))]
+                logs = read_logs(self._readers[name].runner, name, owners, record.before)
+                self._records[name] = replace(record, logs=logs)
+
+    def _save(self) -> None:
+        hosts = {
+            name: {
+                when: state.model_dump(mode="json", exclude_defaults=True)
+                for when, state in (("before", it.before), ("after", it.after))
+                if state is not None
+            }
+            for name, it in self._records.items()
+        }
+        if hosts:
+            self.log.save(FILE, json.dumps({"format": FORMAT, "hosts": without_secrets(hosts)}))

@@ -1,0 +1,12 @@
+"""The program that reads a host's answers, databases and directories, on the host itself.
+
+``hoststate.remote`` sends these modules over the login's standard input, so nothing is installed or
+written. They need Python 3.9 and only its standard library, and print counts and digests as JSON.
+
+- ``main`` runs the steps, each as ``jobs`` in child processes with a timeout.
+- ``services`` finds what runs, with ``processes``, ``containers`` and ``mounts``.
+- ``asking``: ``listeners`` and ``web_servers`` identify each listener and choose its requests,
+  which ``web`` and ``protocols`` send.
+- ``data``: ``directories`` finds the directories in use, ``walk`` counts their files, ``disks``
+  spares sleeping disks, and ``databases`` measures the database servers.
+"""

@@ -1,0 +1,94 @@
+"""Read the images, ports and volumes of the running Docker and Podman containers."""
+
+from __future__ import annotations
+
+import http.client
+import json
+import os
+import pwd
+import socket
+import subprocess
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from functools import partial
+from typing import Any
+
+from blackstart.hoststate.agent.jobs import Job, Json
+from blackstart.hoststate.agent.processes import Process
+
+DOCKER_SOCKET = "/var/run/docker.sock"
+
+
+def engine_jobs(processes: Sequence[Process], keys: Mapping[str, str]) -> dict[str, Job]:
+    """Return a job for each running engine. ``keys`` maps Docker's names to their stable keys.
+
+    An engine without a running container is not queried, because that could start it.
+    """
+    jobs: dict[str, Job] = {"docker": partial(_inspect_docker, keys)} if keys else {}
+    monitors: dict[tuple[int, int], set[str]] = {}
+    for process in processes:
+        if process.name == "conmon" and "podman" in process.option("--exit-command"):
+            monitors.setdefault(process.owner_ids, set()).add(process.option("-c", "--cid"))
+    for owner, ids in monitors.items():
+        jobs[f"podman {owner[0]}"] = partial(_inspect_podman, owner, sorted(ids))
+    return jobs
+
+
+def _inspect_docker(keys: Mapping[str, str]) -> Json:
+    with closing(http.client.HTTPConnection("docker")) as connection:
+        connection.sock = socket.socket(socket.AF_UNIX)
+        connection.sock.connect(DOCKER_SOCKET)
+        found = {}
+        for name, key in keys.items():
+            connection.request("GET", f"/containers/{name}/json")
+            response = connection.getresponse()
+            document = json.load(response)
+            if response.status == 200 and document["State"]["Running"]:
+                found[key] = _describe(document, "docker")
+        return found
+
+
+def _inspect_podman(owner: tuple[int, int], ids: Sequence[str]) -> Json:
+    environment = {"PATH": os.environ["PATH"], "HOME": pwd.getpwuid(owner[0]).pw_dir}
+    if owner[0]:
+        environment["XDG_RUNTIME_DIR"] = f"/run/user/{owner[0]}"
+    if owner[0] != os.geteuid():
+        os.setgid(owner[1])
+        os.setuid(owner[0])
+    command = ["podman", "container", "inspect", "--", *ids]
+    output = subprocess.run(command, capture_output=True, check=False, env=environment, cwd="/")
+    documents = json.loads(output.stdout)
+    return {it["Name"]: _describe(it, "podman") for it in documents if not it.get("IsInfra")}
+
+
+def _describe(document: Mapping[str, Any], engine: str) -> Json:
+    network = document.get("NetworkSettings") or {}
+    labels = document["Config"].get("Labels") or {}
+    return {
+        "engine": engine,
+        "id": document["Id"],
+        "name": document["Name"].lstrip("/"),
+        "image": document["Config"].get("Image") or "",
+        "pid": document["State"]["Pid"],
+        "published": {
+            port: [[it.get("HostIp") or "0.0.0.0", int(it["HostPort"])] for it in bindings]  # noqa: S104
+            for port, bindings in (network.get("Ports") or {}).items()
+            if bindings
+        },
+        "addresses": {
+            it["IPAddress"]: it.get("Gateway", "")
+            for it in (network.get("Networks") or {}).values()
+            if it.get("IPAddress")
+        },
+        "volumes": {
+            it["Destination"]: it.get("Source", "")
+            for it in document.get("Mounts") or ()
+            if it.get("Type") in ("bind", "volume")
+        },
+        "routes": [
+            value
+            for key, value in labels.items()
+            if key.startswith("traefik.http.routers.") and key.endswith(".rule")
+        ],
+        "on_demand": "sablier" in json.dumps(labels).lower(),
+    }

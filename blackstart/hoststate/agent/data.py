@@ -1,0 +1,124 @@
+"""Read the databases and directories of every service and container."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from blackstart.hoststate.agent.databases import ENGINES, read_server
+from blackstart.hoststate.agent.directories import (
+    MOST_PER_OWNER,
+    WORKING_DIRECTORY,
+    Reader,
+    is_data_volume,
+    is_owner_with_data,
+    used_paths,
+)
+from blackstart.hoststate.agent.disks import Disks, read_disks
+from blackstart.hoststate.agent.jobs import TIMED_OUT, Job, Json, run_jobs
+from blackstart.hoststate.agent.mounts import is_below
+from blackstart.hoststate.agent.services import Services
+from blackstart.hoststate.agent.shares import (
+    read_kernel_exports,
+)
+
+
+def read_databases(services: Services) -> Json:
+    """Return each database server with the sizes of its databases."""
+    jobs: dict[str, Job] = {}
+    servers = {}
+    for owner, processes in services.owners.items():
+        pids = {it.pid for it in processes if it.name in ENGINES}
+        for process in (it for it in processes if it.pid in pids and it.parent not in pids):
+            key = f"{owner} {ENGINES[process.name]}"
+            own = [it for it in services.endpoints if it.process is process and "tcp" in it.inner]
+            container = services.container_of(owner)
+            inside = [*container.get("addresses", ())]
+            address = inside[0] if inside else own[0].address if own else ""
+            excluded = {it.port for it in own} & {*services.request["exclude_ports"]}
+            allowed = services.request["requests"] and key not in services.request["hold"]
+            servers[key] = {"owner": owner, "engine": ENGINES[process.name]}
+            servers[key]["path"] = process.link("cwd")
+            may_connect = allowed and not excluded
+            if any(is_below(process.link("cwd"), it) for it in services.request["exclude_paths"]):
+                servers[key]["skipped"] = "compare.exclude_paths"
+            else:
+                jobs[key] = partial(read_server, process, address, may_connect=may_connect)
+    results = run_jobs(jobs, 3 * services.timeout_s)
+    return {key: it | results.get(key, {}) for key, it in servers.items()}
+
+
+def _wanted_paths(services: Services) -> Iterator[Json]:
+    """Yield each path to read with its ``owner``, ``role`` and ``pid``."""
+    for name, share in read_kernel_exports().items():
+        role = name.partition(" to ")[0]
+        yield {"owner": "nfs-server.service", "role": role, "path": share["path"], "pid": 1}
+    for owner, processes in services.owners.items():
+        container = services.container_of(owner)
+        if not container and not is_owner_with_data(owner):
+            continue
+        found, first = services.configured.get(owner, {}), processes[0].pid
+        volumes = container["volumes"] if container else {}
+        paths = [
+            {"role": f"volume {target}", "path": target, "pid": first, "source": source}
+            for target, source in volumes.items()
+            if is_data_volume(target, source)
+        ]
+        named = [(name, it["path"], first) for name, it in found.get("shares", {}).items()]
+        named += [(f"web root {it}", it, first) for it in found.get("roots", ())]
+        for role, path, pid in (*named, *used_paths(processes)):
+            covered = (*volumes, *(it["path"] for it in paths))
+            inferred = role.startswith(("open files", "state in"))
+            known = any(is_below(path, it) if inferred else path == it for it in covered)
+            inside = any(is_below(path, it) for it in volumes)
+            if path.startswith("/") and not (known or inside or re.search(r"[$%]", path)):
+                paths.append({"role": role, "path": path, "pid": pid})
+        paths = paths[: MOST_PER_OWNER + len(volumes)]
+        # A directory that the service has stopped using, or has not opened yet, is still read.
+        roles = {it["role"] for it in paths}
+        earlier = services.request["paths"].get(owner, {})
+        paths += [
+            {"role": role, "path": path, "pid": first, "unused": True}
+            for role, path in earlier.items()
+            if role not in roles and not role.startswith(WORKING_DIRECTORY)
+        ]
+        yield from ({"owner": owner, **it} for it in paths)
+
+
+def read_directories(services: Services) -> Json:
+    """Return what each owner sees at each of its paths."""
+    known = run_jobs({"disks": read_disks}, 2 * services.timeout_s)["disks"]
+    disks = Disks(known.get("uuids", {}), known.get("asleep", []))
+    wanted = {f"{it['owner']} {it['role']}": it for it in _wanted_paths(services)}
+
+    def job(keys: Sequence[str], *, remote: bool) -> Job:
+        pid, excluded = wanted[keys[0]]["pid"], services.request["exclude_paths"]
+        paths = {wanted[key]["role"]: wanted[key] for key in keys}
+        return partial(Reader(pid, disks, excluded).read, paths, remote=remote)
+
+    groups: dict[str, list[str]] = {}
+    for key, item in wanted.items():
+        # Entering a working directory can hang like any read, so each has a job of its own.
+        alone = item["role"].startswith(WORKING_DIRECTORY)
+        groups.setdefault(key if alone else f"{item['owner']} {item['pid']}", []).append(key)
+    jobs = {name: job(keys, remote=False) for name, keys in groups.items()}
+    results = run_jobs(jobs, 3 * services.timeout_s)
+    found = {
+        key: results[name].get(wanted[key]["role"]) or _failure(results[name])
+        for name, keys in groups.items()
+        for key in keys
+    }
+    jobs = {key: job([key], remote=True) for key, it in found.items() if it.get("remote")}
+    for key, result in run_jobs(jobs, services.timeout_s).items():
+        found[key] = result.get(wanted[key]["role"]) or _failure(result) | {"is_remote": True}
+    for item in wanted.values():
+        del item["pid"]
+    return {key: wanted[key] | it for key, it in found.items()}
+
+
+def _failure(result: Json) -> Json:
+    reason = result["failed"]
+    if reason == TIMED_OUT:
+        return {"error": "a read hangs"}
+    return {"error": reason.lower()} if "tale" in reason else {"skipped": reason.lower()}

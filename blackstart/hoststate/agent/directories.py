@@ -1,0 +1,191 @@
+"""Find the directories that a service or container uses, and read them as it sees them."""
+
+from __future__ import annotations
+
+import errno
+import os
+import posixpath
+import re
+import stat
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from blackstart.hoststate.agent.disks import Disks
+from blackstart.hoststate.agent.jobs import Json, describe_error, enter_root
+from blackstart.hoststate.agent.mounts import Mount, is_below, mount_at, mounts_of, resolve
+from blackstart.hoststate.agent.processes import Process
+from blackstart.hoststate.agent.walk import SCRATCH, count_files, sqlite_bytes
+
+MOST_PER_OWNER = 24
+WORKING_DIRECTORY = "working directory"
+_SYSTEM = re.compile(
+    r"/(root|home|tmp|var|var/(lib|tmp|run)|run|srv|opt|mnt|media|dev/shm)?"
+    r"|/(proc|sys|dev(?!/shm/)|etc|boot|s?bin|lib\w*|snap|nix|var/(log|cache|spool|backups)"
+    r"|usr(?!/share/nginx/html|/local/apache2/htdocs|/src/)|run/(systemd|udev|user|credentials)"
+    r"|(var/lib|(var/)?run)/(systemd|docker|containerd|containers|kubelet|rancher|dpkg|apt|snapd"
+    r"|lx[cd]|lxcfs|incus|libvirt|machines|vz|dhcp|nfs|samba|sss|NetworkManager|rrdcached|cni))"
+    r"(/.*)?|.*/(systemd-private-.*|site-packages.*|\.local/share/containers.*)"
+)
+_SYSTEM_UNITS = re.compile(
+    r"(systemd-|user@|blackstart-|(serial-|container-|console-)?getty|dbus|polkit|docker\.|ssh"
+    r"|containerd|podman|k3s|kubelet|snapd|lx[cd]|incus|libvirt|qemu|pve-?(container|guests))"
+)
+_PATH_VARIABLE = re.compile(r"(DIR(ECTORY)?|PATH|FOLDER|ROOT|DATA|HOME)$")
+_THROWAWAY_VARIABLES = ("RUNTIME_DIRECTORY", "CACHE_DIRECTORY", "LOGS_DIRECTORY", "TMPDIR")
+_VOLATILE = re.compile(r"/(tmp|var/tmp|run|var/run|dev/shm)/")
+
+
+def is_owner_with_data(unit: str) -> bool:
+    """Return whether a unit is a service whose directories may hold the owner's data."""
+    return unit.endswith(".service") and not _SYSTEM_UNITS.match(unit)
+
+
+def used_paths(processes: Sequence[Process]) -> Iterator[tuple[str, str, int]]:
+    """Yield the role, path and process of each directory that a service may use.
+
+    The role says how the service names it, so that a directory is still found after it has moved.
+    Nothing is read here, so a path may turn out to be no directory.
+    """
+    first = processes[0]
+    throwaway = [
+        path
+        for name in _THROWAWAY_VARIABLES
+        for path in first.environment.get(name, "").split(":")
+        if path not in ("", "/tmp")  # noqa: S108
+    ]
+    for role, path, pid in _named_paths(processes):
+        scratch = SCRATCH.search(f"{role.partition(' /')[0]} {_VOLATILE.sub('/', path, 1)}")
+        if not (scratch or _SYSTEM.fullmatch(path) or any(is_below(path, it) for it in throwaway)):
+            yield role, path, pid
+
+
+def _named_paths(processes: Sequence[Process]) -> Iterator[tuple[str, str, int]]:
+    distinct = list({(it.name, it.link("cwd")): it for it in reversed(processes)}.values())[::-1]
+    for number, process in enumerate(distinct[:8]):
+        of = f" of {process.name}" if number else ""
+        if not process.unit.startswith("cron"):
+            yield WORKING_DIRECTORY + of, process.link("cwd"), process.pid
+        for before, word in zip(process.arguments, process.arguments[1:]):
+            match = re.fullmatch(r"(?:(--?[\w.-]+)=)?(/[^\s:,]*[^\s:,/])/?", word)
+            if match:
+                option = match[1] or (before if re.fullmatch(r"--?[\w.-]+", before) else "")
+                yield f"option {option or match[2]}{of}", match[2], process.pid
+    first = processes[0]
+    for name, value in first.environment.items():
+        if _PATH_VARIABLE.search(name) and re.fullmatch(r"/[^:\s]+", value) and name != "HOME":
+            yield f"variable {name}", value.rstrip("/"), first.pid
+    state = f"/var/lib/{re.split('[@.]', first.unit)[0]}"
+    for process in distinct[:8]:
+        files = [it for it in process.descriptors if it[:1] == "/" and it[-1] != ")"]
+        lasting = [it for it in files if not _VOLATILE.match(it) or it.endswith((".db", ".sqlite"))]
+        for path in sorted({posixpath.dirname(it) for it in lasting}, key=len)[:4]:
+            yield f"open files in {path}", path, process.pid
+    if not first.container:
+        yield f"state in {state}", state, first.pid
+
+
+def is_data_volume(target: str, source: str) -> bool:
+    """Return whether a container's volume holds data, rather than the host's system or a cache."""
+    system = re.fullmatch(r"/|/(proc|sys|dev(?!/shm/)|var/log|usr|lib|boot)(/.*)?", source)
+    runtime = re.fullmatch(r"/(etc|tmp|(var/)?run(/udev|/dbus)?|var/lib/docker(/\w+)?)/?", source)
+    named = f"{target} {_VOLATILE.sub('/', source, 1) if '/volumes/' not in source else ''}"
+    return not (system or runtime or SCRATCH.search(named))
+
+
+@dataclass(frozen=True)
+class Reader:
+    """Reads the paths of one process in a child process. ``excluded`` paths are the host's."""
+
+    pid: int
+    disks: Disks
+    excluded: Sequence[str]
+
+    def read(self, paths: Mapping[str, Json], *, remote: bool) -> Json:
+        """Return what is at each ``path``, by role. ``source`` is a volume's path on the host.
+
+        Unless ``remote`` is set, a path on a network mount is only marked as such, so that each can
+        be read by a job of its own.
+        """
+        mounts, on_host = mounts_of(self.pid), mounts_of("self")
+        sources = {role: _stat_source(it.get("source", ""), on_host) for role, it in paths.items()}
+        descriptors = os.open("/proc/self/fdinfo", os.O_RDONLY)
+        if any(role.startswith(WORKING_DIRECTORY) for role in paths):
+            os.chdir(f"/proc/{self.pid}/cwd")
+        enter_root(self.pid)
+        found: Json = {}
+        for role, wanted in paths.items():
+            path = resolve(wanted["path"], mounts)
+            mount = mount_at(path, mounts)
+            if any(is_below(wanted.get("source") or path, it) for it in self.excluded):
+                found[role] = {"skipped": "compare.exclude_paths"}
+            elif mount is not None and mount.type == "autofs":
+                found[role] = {"skipped": "its automount is idle"}
+            elif mount is not None and self.disks.may_wake(mount):
+                found[role] = {"skipped": "its disk may be asleep"}
+            elif mount is not None and mount.is_remote and not remote:
+                found[role] = {"remote": True}
+            else:
+                # A process that entered a directory before a late mount still sees what is beneath.
+                start = "." if role.startswith(WORKING_DIRECTORY) else path
+                place = _Place(start, path, wanted.get("source") or path, sources[role])
+                found[role] = self._read_place(place, mounts, descriptors)
+        return found
+
+    def _read_place(self, place: _Place, mounts: Sequence[Mount], descriptors: int) -> Json:
+        try:
+            opened = os.open(place.start, os.O_PATH)
+            status = os.fstat(opened)
+            with open(os.open(str(opened), os.O_RDONLY, dir_fd=descriptors)) as info:
+                number = re.findall(r"mnt_id:\s*(\d+)", info.read())
+            mount = next((it for it in mounts if [it.id] == number), None)
+            found: Json = {
+                "kind": _kind(status.st_mode),
+                "file_system": self.disks.identity(mount) if mount else "",
+                "is_remote": bool(mount and mount.is_remote),
+                "writable": mount.writable if mount else True,
+                "detached": place.inode not in (None, (status.st_dev, status.st_ino)),
+            }
+            if found["kind"] == "file" and not found["is_remote"]:
+                size = sqlite_bytes(place.start)
+                found |= {"files": 1, "empty": int(not status.st_size)}
+                found |= {"sqlite": {"": size}} if size else {}
+            elif found["kind"] == "directory":
+                skipped = {it.path for it in mounts}
+
+                def is_excluded(name: str) -> bool:
+                    on_host = posixpath.join(place.on_host, name)
+                    return posixpath.join(place.path, name) in skipped or on_host in self.excluded
+
+                found |= count_files(place.start, is_excluded, shallow=found["is_remote"])
+        except OSError as error:
+            if error.errno in (errno.EACCES, errno.EPERM) and os.geteuid():
+                return {"skipped": "reading it requires root"}
+            missing = error.errno in (errno.ENOENT, errno.ENOTDIR)
+            return {"kind": "missing"} if missing else {"error": describe_error(error).lower()}
+        return found
+
+
+@dataclass(frozen=True)
+class _Place:
+    start: str
+    path: str
+    on_host: str
+    inode: tuple[int, int] | None
+
+
+def _stat_source(source: str, mounts: Sequence[Mount]) -> tuple[int, int] | None:
+    """Return the host's device and inode at a volume's source, if that is safe to read."""
+    path = resolve(source, mounts) if source else ""
+    mount = mount_at(path, mounts)
+    if mount is None or mount.type == "autofs" or mount.is_remote:
+        return None
+    with suppress(OSError):
+        status = os.stat(path)
+        return status.st_dev, status.st_ino
+    return None
+
+
+def _kind(mode: int) -> str:
+    kinds = {stat.S_IFDIR: "directory", stat.S_IFREG: "file", stat.S_IFSOCK: "socket"}
+    return kinds.get(stat.S_IFMT(mode), "device")

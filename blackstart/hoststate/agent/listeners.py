@@ -1,0 +1,224 @@
+"""Identify listeners by their process, configuration or image, and choose harmless requests.
+
+A port number alone identifies nothing: port 9100 may be a metrics exporter or a printer. Each
+function here runs in the process's own view of the files.
+"""
+
+from __future__ import annotations
+
+import glob
+import posixpath
+import re
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from blackstart.hoststate.agent.jobs import Json, read_text
+from blackstart.hoststate.agent.processes import Process
+from blackstart.hoststate.agent.web_servers import (
+    Site,
+    WebServer,
+    is_host_name,
+    read_apache,
+    read_caddy,
+    read_nginx,
+)
+
+MOST_NAMES = 48
+MOST_NAMES_WITH_RATE_LIMIT = 8
+"""AdGuard Home answers 20 queries a second to each client."""
+DNS_SERVERS = re.compile(
+    r"unbound|named|dnsmasq|pihole-FTL|AdGuardHome|coredns|pdns_(server|recursor)|kresd|blocky"
+)
+_APPLICATIONS = {
+    # A program or image, and its HTTP ports; negative ones use TLS.
+    r"pveproxy": (-8006,),
+    r"proxmox-backup-": (-8007,),
+    r"home-?assistant|hass": (8123,),
+    r"jellyfin|emby": (8096,),
+    r"plex": (32400,),
+    r"grafana|gitea|forgejo|homepage|AdGuardHome": (3000, 80),
+    r"pihole": (80,),
+    r"portainer": (9000, -9443),
+    r"uptime-kuma": (3001,),
+    r"immich[-_]server": (2283,),
+    r"paperless": (8000,),
+    r"vaultwarden": (80,),
+    r"prometheus": (9090, 9100),
+    r"node[-_]exporter": (9100,),
+    r"navidrome": (4533,),
+    r"node-red": (1880,),
+    r"sonarr|radarr|lidarr|prowlarr": (8989, 7878, 8686, 9696),
+    r"zigbee2mqtt": (8080,),
+}
+_STATUS_PAGES = {
+    # What an identified application publishes without a login: a path, and fields of its JSON.
+    "nextcloud": ("/status.php", ["installed", "maintenance", "needsDbUpgrade"]),
+    "jellyfin": ("/System/Info/Public", ["StartupWizardCompleted", "Id"]),
+    "immich": ("/api/server/config", ["isInitialized"]),
+    "gitea|forgejo": ("/api/healthz", ["checks"]),
+    "grafana": ("/api/health", []),
+    "portainer": ("/api/users/admin/check", []),
+}
+_HTTP_COMMAND = re.compile(
+    r"(^|/)(busybox httpd|httpd|lighttpd|darkhttpd|mini_httpd|thttpd|gunicorn|uvicorn|hypercorn"
+    r"|daphne|waitress-serve)\b|/(gunicorn|uvicorn) | -m (http\.server|flask|uvicorn|gunicorn)\b"
+    r"|php[\d.]* .*-S |manage\.py runserver"
+)
+_HTTP_SOURCE = re.compile(
+    r"\bhttp\.server\b|\b(flask|fastapi|bottle|aiohttp|tornado\.web|cherrypy)\b"
+    r"|[\"'](node:)?(http|express|fastify|koa)[\"']"
+)
+_SERVES = re.compile(r"HTTPServer\(|RequestHandler|\.run(_app)?\(|\.listen\(|quickstart\(")
+_OTHER_SERVER = re.compile(
+    r"socket\.(socket|create_server)\(|start_server\(|(Base|Stream)RequestHandler"
+    r"|[\"'](node:)?(net|tls|https)[\"']|wrap_socket|ssl_context"
+)
+
+
+def read_web_server(process: Process) -> WebServer | None:
+    """Return the configuration of a web server that has virtual hosts."""
+    if process.name in ("nginx", "openresty"):
+        return read_nginx(process)
+    if process.name in ("apache2", "httpd") and process.link("exe")[-7:] != "busybox":
+        server = read_apache(process)
+        return server if server.only_http else None
+    return read_caddy(process) if process.name == "caddy" else None
+
+
+def questions_for(
+    process: Process, port: str, *, image: str, tcp_ports: int, routes: Sequence[str]
+) -> list[Json]:
+    """Return the requests for a listener such as ``80/tcp``; none if it is not identified.
+
+    ``tcp_ports`` is the number of ports that the process listens on, and ``routes`` are the Traefik
+    rules of the host's containers.
+    """
+    number, _, transport = port.partition("/")
+    if transport == "udp":
+        is_dns = DNS_SERVERS.fullmatch(process.name) and int(number) in _dns_ports(process)
+        return list(_dns_questions(process)) if is_dns else []
+    if process.name == "mosquitto":
+        return list(_mqtt_questions(process, int(number)))
+    if (process.name, number) in (("smbd", "445"), ("ganesha.nfsd", "2049")):
+        return [{"protocol": "smb" if process.name == "smbd" else "nfs"}]
+    # A proxy inside an image may serve any protocol, so its own configuration decides.
+    about = f"{process.name} {image} {' '.join(process.arguments[:3])}"
+    server = read_web_server(process) or _simple_server(process, about, tcp_ports, routes)
+    questions = list(_http_questions(server, int(number)))
+    about += " ".join(server.roots if len(server.sites) == 1 else ())
+    for pattern, (path, fields) in _STATUS_PAGES.items():
+        if questions and re.search(pattern, about, re.IGNORECASE):
+            questions.append({**questions[0], "path": path, "fields": fields})
+    return questions
+
+
+def _simple_server(
+    process: Process, about: str, tcp_ports: int, routes: Sequence[str]
+) -> WebServer:
+    if process.name == "traefik":
+        names = [it for rule in routes for it in re.findall(r"Host\(`([^`]+)`\)$", rule)]
+        names = [*filter(is_host_name, names)]
+        ports = (80, 443) if names else ()
+        return WebServer([Site(it, it == 443, names, {"/": []}) for it in ports])
+    for pattern, numbers in _APPLICATIONS.items():
+        if re.search(rf"(?<![a-z])({pattern})", about, re.IGNORECASE):
+            return WebServer([Site(abs(it), it < 0, [], {"/": []}) for it in numbers])
+    command = " ".join(process.arguments)
+    plain = not re.search(r"--(ssl-)?certfile", command)
+    serves = _HTTP_COMMAND.search(command) or _script_serves_http(process)
+    return WebServer(only_http=bool(serves) and plain and tcp_ports == 1)
+
+
+def _script_serves_http(process: Process) -> bool:
+    """Return whether an interpreter runs a script that starts an HTTP server and no other."""
+    if not re.match(r"python|node", posixpath.basename(process.arguments[0])):
+        return False
+    script = next((it for it in process.arguments[1:] if not it.startswith("-")), "")
+    text = script if "-c" in process.arguments else read_text(script, 1 << 18)
+    return bool(_HTTP_SOURCE.search(text) and _SERVES.search(text)) and not _OTHER_SERVER.search(
+        text
+    )
+
+
+def _http_questions(server: WebServer, port: int) -> Iterator[Json]:
+    sites = [it for it in server.sites if it.port == port]
+    if port in server.other_ports:
+        return
+    if not sites and server.only_http:
+        sites = [Site(port, port in (443, 8443), [], {"/": []})]
+    tls = any(it.tls for it in sites)
+    seen: set[tuple[str, str]] = set()
+    for site in sites:
+        for name in site.names[:4] or [""]:
+            for path, upstreams in site.paths.items():
+                if (name, path) not in seen and len(seen) < MOST_NAMES:
+                    seen.add((name, path))
+                    question = {"name": name, "path": path, "tls": tls, "upstreams": upstreams}
+                    yield {"protocol": "http", **question}
+
+
+def _configuration(*patterns: str) -> str:
+    texts = (read_text(it, 1 << 18) for pattern in patterns for it in sorted(glob.glob(pattern)))
+    return re.sub(r"(?m)^\s*(#|//).*", "", "\n".join(texts))
+
+
+def _mqtt_questions(process: Process, port: int) -> Iterator[Json]:
+    text = _configuration(process.option("-c", "--config-file"))
+    text += _configuration(*(f"{it}/*.conf" for it in re.findall(r"include_dir +(\S+)", text)))
+    blocks = re.split(r"(?m)^\s*listener +", text)
+    own = next((it for it in blocks[1:] if it.split()[:1] == [str(port)]), None)
+    if own is None and port != 1883:
+        return
+    if not re.search(r"protocol +websockets|require_certificate +true|psk_hint", own or ""):
+        yield {"protocol": "mqtt", "tls": "certfile" in (own or "")}
+
+
+def _dns_text(process: Process) -> str:
+    patterns = {
+        "unbound": ("/etc/unbound/*.conf", "/etc/unbound/*.d/*.conf"),
+        "dnsmasq": ("/etc/dnsmasq.conf", "/etc/dnsmasq.d/*"),
+        "pihole-FTL": ("/etc/dnsmasq.d/*", "/etc/pihole/pihole.toml"),
+        "named": ("/etc/bind/named.conf.local", "/etc/named.conf"),
+        "AdGuardHome": ("/opt/AdGuardHome/AdGuardHome.yaml", "AdGuardHome.yaml"),
+    }.get(process.name, ())
+    given = process.option("-c", "-C", "--config", "--conf-file")
+    options = "\n".join(it.lstrip("-") for it in process.arguments if it.startswith("--"))
+    files = (given,) if given and process.name == "dnsmasq" else (given, *patterns)
+    return f"{_configuration(*files)}\n{options}"
+
+
+def _dns_ports(process: Process) -> set[int]:
+    """Return the DNS ports. The other UDP ports are those of DHCP, or of outgoing queries."""
+    text = f"{_dns_text(process)}\nport={process.option('-p')}"
+    configured = re.findall(r"(?m)(?:^\s*port *[:=] *|interface: *\S+@|listen-on port )(\d+)", text)
+    return {53, *map(int, configured)}
+
+
+def _dns_questions(process: Process) -> Iterator[Json]:
+    text = _dns_text(process)
+    if process.name == "unbound" and not process.container:
+        with suppress(OSError, subprocess.SubprocessError):  # records added at run time
+            command = ["unbound-control", "list_local_data"]
+            listed = subprocess.run(command, capture_output=True, timeout=5, check=False).stdout
+            lines = listed.decode(errors="replace").splitlines()[:2000]
+            text += "".join(f"\nlocal-data: {it}" for it in lines)
+    records = re.findall(r"""local-data: *["']?(\S+)\s+(?:\d+\s+)?(?:IN\s+)?(A|AAAA)\s""", text)
+    records += [(it, "SOA") for it in re.findall(r'(?m)^\s*zone +"([^"]+)"', text)]
+    pairs = re.findall(r"(?m)^(?:address=/|host-record=)([^/,\s]+)\S*[/,]([\da-f.:]+)$", text)
+    pairs += re.findall(r"domain: *(\S+)\s+answer: *([\da-f.:]+)$", text, re.MULTILINE)
+    pairs += [(it, "") for it in re.findall(r"(?m)^cname=([^,\s]+)", text)]
+    if process.name in ("dnsmasq", "pihole-FTL"):
+        files = [*re.findall(r"(?m)^addn-hosts=(\S+)", text), "/etc/pihole/custom.list"]
+        files += ["/etc/hosts"] * (not process.container and "no-hosts" not in text)
+        hosts = _configuration(*files) + "\n" + "\n".join(re.findall(r'"([\d.]+ \S+)"', text))
+        pairs += [(name, at) for at, name in re.findall(r"(?m)^([\da-f.:]+)\s+(\S+)", hosts)]
+    blocked = ("0.0.0.0", "::")  # noqa: S104 - the addresses of a blocklist
+    records += [(it, "AAAA" if ":" in at else "A") for it, at in pairs if at not in blocked]
+    local = ((name.rstrip(".").lower(), kind) for name, kind in records)
+    wanted = [it for it in dict.fromkeys(local) if is_host_name(it[0])]
+    wanted = [it for it in wanted if not re.match(r"localhost|ip6-", it[0])]
+    limit = MOST_NAMES_WITH_RATE_LIMIT if process.name == "AdGuardHome" else MOST_NAMES
+    for name, kind in wanted[:limit] or [("localhost", "A")]:
+        yield {"protocol": "dns", "name": name, "path": kind}
+    yield {"protocol": "dns", "name": ".", "path": "NS", "upstreams": ["its upstream resolver"]}

@@ -1,0 +1,29 @@
+"""The agent's entry point."""
+
+from __future__ import annotations
+
+from blackstart.hoststate.agent.asking import read_answers
+from blackstart.hoststate.agent.data import read_databases, read_directories
+from blackstart.hoststate.agent.jobs import Json
+from blackstart.hoststate.agent.services import Services
+from blackstart.hoststate.agent.shares import read_kernel_exports
+
+
+def read(request: Json) -> Json:
+    """Return the host's containers, answers, shares, databases and directories."""
+    services = Services(request)
+    shares = read_kernel_exports()
+    for found in services.configured.values():
+        shares |= found.get("shares", {})
+    return {
+        "containers": {
+            key: {name: it[name] for name in ("engine", "name", "image", "published")}
+            | {"addresses": [*it["addresses"]]}
+            for key, it in services.containers.items()
+        },
+        "answers": read_answers(services),
+        "shares": {name: it["access"] for name, it in shares.items()},
+        "databases": read_databases(services),
+        "directories": read_directories(services),
+        "gaps": services.gaps,
+    }

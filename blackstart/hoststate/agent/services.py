@@ -1,0 +1,161 @@
+"""Find the services and containers of a host, with their listeners and configuration."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from functools import partial
+
+from blackstart.hoststate.agent.containers import engine_jobs
+from blackstart.hoststate.agent.jobs import Json, enter_root, run_jobs
+from blackstart.hoststate.agent.listeners import questions_for, read_web_server
+from blackstart.hoststate.agent.processes import Process, list_processes, listening_sockets
+from blackstart.hoststate.agent.shares import (
+    read_ganesha_exports,
+    read_smb_shares,
+)
+
+LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104
+_FORWARDERS = re.compile(r"docker-proxy|conmon|rootlessport.*|pasta.*|slirp4netns|exe")
+
+
+@dataclass
+class Endpoint:
+    """A listener. ``inner`` is its port as its process knows it, and ``port`` that on the host."""
+
+    key: str
+    owner: str
+    process: Process
+    inner: str
+    port: int
+    addresses: list[str] = field(default_factory=list)
+    is_published: bool = True
+
+    @property
+    def address(self) -> str:
+        """Return the address at which the host reaches it, preferring IPv4 and the loopback."""
+        reachable = (LOOPBACK.get(it, it) for it in self.addresses)
+        return min(reachable, key=lambda it: (":" in it, not it.startswith("127."), it))
+
+
+class Services:
+    """What runs on the host. An *owner* is a systemd unit, or ``container KEY``.
+
+    Attributes:
+        owners: The processes of each owner.
+        configured: The questions, shares and web roots of each owner that listens.
+        gaps: The reason for each thing that is not read.
+    """
+
+    def __init__(self, request: Json) -> None:
+        self.request, self.timeout_s = request, request["timeout_s"]
+        self._processes = list_processes()
+        engines = run_jobs(engine_jobs(self._processes, request["containers"]), 4 * self.timeout_s)
+        self.gaps: dict[str, str] = {}
+        self.containers: dict[str, Json] = {}
+        for engine, found in engines.items():
+            if isinstance(found.get("failed"), str):
+                self.gaps[f"the inside of the containers of {engine}"] = found["failed"]
+            else:
+                self.containers |= found
+        self.owners = self._group_by_owner()
+        self.endpoints = list(self._endpoints())
+        jobs = {it.owner: partial(self._configure, it.owner) for it in self.endpoints}
+        self.configured = run_jobs(jobs, 4 * self.timeout_s)
+        for owner, found in self.configured.items():
+            if "failed" in found:
+                self.gaps[f"the configuration of {owner}"] = found["failed"]
+        if os.geteuid():
+            self.gaps["the answers and data of other users' services"] = (
+                "reading them requires root"
+            )
+
+    def container_of(self, owner: str) -> Json:
+        """Return the details of an owner that is a container; none for a unit."""
+        return self.containers.get(owner[10:], {}) if owner.startswith("container ") else {}
+
+    def _group_by_owner(self) -> dict[str, list[Process]]:
+        """Group the processes by ``container KEY`` or by unit."""
+        spaces = {
+            _namespace(it["pid"]): key
+            for key, it in self.containers.items()
+            if _namespace(it["pid"]) not in ("", _namespace("self"))
+        }
+        owners: dict[str, list[Process]] = {}
+        for process in self._processes:
+            key = spaces.get(process.link("ns/mnt"), "") if spaces else ""
+            if key:
+                process.container = self.containers[key]["id"]
+            if key or not process.container:
+                owners.setdefault(f"container {key}" if key else process.unit, []).append(process)
+        return owners
+
+    def _endpoints(self) -> Iterator[Endpoint]:
+        """Yield the listeners on the host's network, and those inside containers."""
+        here = os.readlink("/proc/self/ns/net")
+        spaces = {here: list(listening_sockets("self"))}
+        found: dict[str, Endpoint] = {}
+        for owner, processes in self.owners.items():
+            container = self.container_of(owner)
+            space = processes[0].link("ns/net")
+            if space not in spaces:
+                spaces[space] = list(listening_sockets(processes[0].pid)) if container else []
+            held = {link: it for it in reversed(processes[:64]) for link in it.descriptors}
+            for socket in (it for it in spaces[space] if it.inode in held):
+                process, inner = held[socket.inode], f"{socket.port}/{socket.transport}"
+                if space == here and not _FORWARDERS.fullmatch(process.name):
+                    endpoint = Endpoint(inner, owner, process, inner, socket.port)
+                    # Two servers may share a port, each on its own address.
+                    if inner in found and found[inner].owner not in (owner, "init.scope"):
+                        endpoint.key = f"{inner} on {socket.address}"
+                    found.setdefault(endpoint.key, endpoint).addresses.append(socket.address)
+                elif space != here and socket.address not in ("127.0.0.1", "::1", "127.0.0.11"):
+                    endpoint = Endpoint(f"{owner} {inner}", owner, process, inner, socket.port)
+                    found[endpoint.key] = self._publish(endpoint, container)
+        yield from (it for it in found.values() if it.addresses)
+
+    def _publish(self, endpoint: Endpoint, container: Json) -> Endpoint:
+        """Set the address at which the host reaches a listener in a container."""
+        bindings = container["published"].get(endpoint.inner, ())
+        if bindings:
+            endpoint.port, endpoint.addresses = bindings[0][1], [at for at, _ in bindings]
+        else:
+            own = self.request["addresses"]
+            endpoint.addresses = [at for at, via in container["addresses"].items() if via in own]
+            endpoint.is_published = False
+        return endpoint
+
+    def _configure(self, owner: str) -> Json:
+        """Read the configuration of one service, in a child process."""
+        own = [it for it in self.endpoints if it.owner == owner]
+        processes = list({it.process.pid: it.process for it in own}.values())
+        for process in processes:  # /proc may be another one after entering the root
+            _ = process.arguments, process.environment
+        image = self.container_of(owner).get("image", "")
+        awake = (it for it in self.containers.values() if not it["on_demand"])
+        routes = [rule for it in awake for rule in it["routes"]]
+        os.chdir(f"/proc/{processes[0].pid}/cwd")
+        enter_root(processes[0].pid)
+        found: Json = {"questions": {}, "shares": {}, "roots": []}
+        for endpoint in own:
+            ports = sum(it.process is endpoint.process and "tcp" in it.inner for it in own)
+            found["questions"][endpoint.key] = questions_for(
+                endpoint.process, endpoint.inner, image=image, tcp_ports=ports, routes=routes
+            )
+        for process in processes:
+            server = read_web_server(process)
+            found["roots"] += server.roots if server else []
+            if process.name == "smbd":
+                found["shares"] |= read_smb_shares(process)
+            elif process.name == "ganesha.nfsd":
+                found["shares"] |= read_ganesha_exports(process)
+        return found
+
+
+def _namespace(pid: int | str) -> str:
+    try:
+        return os.readlink(f"/proc/{pid}/ns/mnt")
+    except OSError:
+        return ""

@@ -1,0 +1,215 @@
+"""Read the virtual hosts of nginx, Apache and Caddy from their configuration."""
+
+from __future__ import annotations
+
+import glob
+import json
+import posixpath
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from blackstart.hoststate.agent.jobs import read_text
+from blackstart.hoststate.agent.processes import Process
+
+MOST_DEPTH = 6
+_LEXEME = re.compile(r"""#[^\n]*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[{};]|(?:\$\{|[^\s{};])+""")
+_NAME = re.compile(r"(?i)[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
+_APPLICATION_PATH = re.compile(r"/[\w-]+/")
+
+
+@dataclass
+class Site:
+    """A virtual host on one port. ``paths`` maps each application's path to its upstreams."""
+
+    port: int
+    tls: bool = False
+    names: list[str] = field(default_factory=list)
+    paths: dict[str, list[str]] = field(default_factory=dict)
+
+
+@dataclass
+class WebServer:
+    """A web server's configuration.
+
+    ``roots`` are the directories that it serves. ``only_http`` means that a port which the files no
+    longer name speaks HTTP too. ``other_ports`` must not get a request.
+    """
+
+    sites: list[Site] = field(default_factory=list)
+    roots: list[str] = field(default_factory=list)
+    only_http: bool = False
+    other_ports: set[int] = field(default_factory=set)
+
+
+Directive = tuple[list[str], list[Any]]
+
+
+def is_host_name(text: str) -> bool:
+    """Return whether a configured name is one host's name, not a pattern or an address."""
+    return _NAME.fullmatch(text) is not None and not re.fullmatch(r"[\d.]+", text)
+
+
+def _port_of(address: str, default: int) -> int:
+    match = re.search(r"(?:^|:)(\d+)$", address)
+    return int(match[1]) if match else default
+
+
+# --- nginx
+
+
+def read_nginx(process: Process) -> WebServer:
+    """Read nginx's configuration, with the sites that were disabled after it had loaded them."""
+    given = re.search(r" -c +(\S+)", " ".join(process.arguments))
+    usual = ("/etc/nginx", "/usr/local/openresty/nginx/conf", "/usr/local/nginx/conf")
+    files = [given[1]] if given else [f"{it}/nginx.conf" for it in usual]
+    file = next((it for it in files if read_text(it)), "")
+    base = posixpath.dirname(file)
+    top = _parse_nginx(file, base) if file else []
+    server = WebServer(only_http=bool(top) and not [*_find(top, "stream"), *_find(top, "mail")])
+    web = [it for _, block in _find(top, "http") for it in block]
+    if not given:
+        web += [
+            it for name in glob.glob(f"{base}/sites-available/*") for it in _parse_nginx(name, base)
+        ]
+    groups = {
+        words[0]: [it[0] for it, _ in _find(block, "server") if it]
+        for words, block in _find(web, "upstream")
+        if words
+    }
+    for _, block in _find(web, "server"):
+        _add_nginx_server(server, block, groups)
+    for name in ("stream", "mail"):
+        listens = (it for _, block in _find(top, name) for it in _find(block, "listen", deep=True))
+        server.other_ports |= {_port_of(words[0], 0) for words, _ in listens if words}
+    return server
+
+
+def _add_nginx_server(
+    server: WebServer, block: list[Directive], groups: dict[str, list[str]]
+) -> None:
+    def upstreams(inside: list[Directive]) -> list[str]:
+        found = []
+        for words, _ in inside:
+            if len(words) > 1 and (words[0].endswith("_pass") or "sablier" in " ".join(words)):
+                host = re.sub(r"^\w+://", "", words[-1])
+                found += groups.get(host.partition("/")[0], [host])
+            elif words[:1] == ["auth_request"]:
+                found.append(" ".join(words))
+        return found
+
+    paths = {"/": upstreams(block)}
+    for words, inside in _find(block, "location"):
+        path = words[-1] if words else ""
+        if path == "/" or (_APPLICATION_PATH.fullmatch(path) and upstreams(inside)):
+            paths[path] = [*paths["/"] * (path == "/"), *upstreams(inside)]
+    server.roots += [it[0] for it, _ in _find(block, "root", deep=True) if it]
+    names = [it for words, _ in _find(block, "server_name") for it in words if is_host_name(it)]
+    for words in [it for it, _ in _find(block, "listen") if it] or [["80"]]:
+        port = _port_of(words[0], 80)
+        if "proxy_protocol" in words or ("http2" in words and "ssl" not in words):
+            server.other_ports.add(port)
+        elif not words[0].startswith("unix:") and "quic" not in words:
+            server.sites.append(Site(port, "ssl" in words, names, paths))
+
+
+def _parse_nginx(file: str, base: str, depth: int = 0) -> list[Directive]:
+    stack: list[list[Directive]] = [[]]
+    words: list[str] = []
+    for lexeme in _LEXEME.findall(read_text(file)):
+        if lexeme == "{":
+            stack[-1].append((words, []))
+            stack.append(stack[-1][-1][1])
+        elif lexeme == "}" and len(stack) > 1:
+            stack.pop()
+        elif lexeme == ";" and words[:1] == ["include"] and depth < MOST_DEPTH:
+            for name in sorted(glob.glob(posixpath.join(base, words[-1]))):
+                stack[-1] += _parse_nginx(name, base, depth + 1)
+        elif lexeme == ";":
+            stack[-1].append((words, []))
+        elif not lexeme.startswith("#"):
+            words = [*words, lexeme.strip("\"'")]
+        words = [] if lexeme in "{};" else words
+    return stack[0]
+
+
+def _find(block: list[Directive], name: str, *, deep: bool = False) -> Iterator[Directive]:
+    for words, inside in block:
+        if words[:1] == [name]:
+            yield words[1:], inside
+        elif deep:
+            yield from _find(inside, name, deep=True)
+
+
+# --- Apache
+
+
+def read_apache(process: Process) -> WebServer:
+    """Read the virtual hosts of Apache httpd."""
+    usual = ("/etc/apache2/apache2.conf", "/etc/httpd/conf/httpd.conf")
+    files = (process.option("-f"), *usual, "/usr/local/apache2/conf/httpd.conf")
+    file = next((it for it in files if read_text(it)), "")
+    server = WebServer(only_http=bool(file))
+    site = main = Site(0, paths={"/": []})
+    for key, *values in _apache_lines(file, posixpath.dirname(file).removesuffix("/conf")):
+        if key == "<virtualhost":
+            site = Site(_port_of(values[0].rstrip(">"), 80), paths={"/": []})
+            server.sites.append(site)
+        elif key == "</virtualhost>":
+            site = main
+        elif key in ("servername", "serveralias"):
+            site.names += filter(is_host_name, (it.partition(":")[0] for it in values))
+        elif key == "sslengine":
+            site.tls = values[0].lower() == "on"
+        elif key == "documentroot":
+            server.roots.append(values[0])
+        elif key == "proxypass" and (values[0] == "/" or _APPLICATION_PATH.fullmatch(values[0])):
+            site.paths[values[0]] = [re.sub(r"^\w+://", "", it) for it in values[1:2]]
+        elif key == "remoteipproxyprotocol":
+            server.other_ports.add(site.port)
+    return server
+
+
+def _apache_lines(file: str, base: str, depth: int = 0) -> Iterator[list[str]]:
+    for line in read_text(file).splitlines():
+        key, *values = [it.strip('"') for it in line.split()] or ["#"]
+        if key.lower() in ("include", "includeoptional") and values and depth < MOST_DEPTH:
+            for name in sorted(glob.glob(posixpath.join(base, values[0]))):
+                yield from _apache_lines(name, base, depth + 1)
+        elif values or key.startswith("</"):
+            yield [key.lower(), *values]
+
+
+# --- Caddy
+
+
+def read_caddy(process: Process) -> WebServer:
+    """Read the configuration that Caddy runs, from the copy that it saves at each load.
+
+    Over TLS only names that already have a certificate are used, because on-demand TLS would order
+    one for any other.
+    """
+    home, given = process.environment.get("HOME", "/root"), process.environment.get
+    saved = read_text(f"{given('XDG_CONFIG_HOME', f'{home}/.config')}/caddy/autosave.json")
+    storage = f"{given('XDG_DATA_HOME', f'{home}/.local/share')}/caddy/certificates"
+    certified = {posixpath.basename(it) for it in glob.glob(f"{storage}/*/*")}
+    apps = (json.loads(saved or "null") or {}).get("apps", {})
+    on_demand = '"on_demand"' in saved
+    web, server = apps.get("http", {}), WebServer()
+    for declared in web.get("servers", {}).values():
+        automatic = declared.get("automatic_https", {})
+        for route in declared.get("routes", ()):
+            text = json.dumps(route)
+            names = [it for match in route.get("match", ()) for it in match.get("host", ())]
+            upstreams = re.findall(r'"dial": "([^"]+)"', text) + ["sablier"] * ("sablier" in text)
+            server.roots += re.findall(r'"root": "(/[^"{]*)"', text)
+            managed = not automatic.get("disable") and bool({*names} - {*automatic.get("skip", ())})
+            for port in (_port_of(it, 0) for it in declared.get("listen", ())):
+                secure = managed or "tls_connection_policies" in declared or port == 443
+                tls = secure and port != web.get("http_port", 80)
+                usable = [it for it in names if is_host_name(it) or it in certified]
+                usable = [it for it in usable if it in certified or not (tls and on_demand)]
+                if usable or not (tls or names):
+                    server.sites.append(Site(port, tls, usable, {"/": upstreams}))
+    return server

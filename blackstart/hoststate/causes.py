@@ -1,0 +1,98 @@
+"""Group the losses of a comparison by cause, so that one failure is reported once."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from blackstart.hoststate.agent.mounts import is_below
+from blackstart.hoststate.changes import ANY_CONTAINER, Problem
+from blackstart.hoststate.model import HostState
+from blackstart.hoststate.outside import SUFFIX
+
+_CONTAINER_PARTS = ("containers", "podman")
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """A loss that follows from no other, and the losses that follow from it."""
+
+    problem: Problem
+    consequences: tuple[Problem, ...] = ()
+
+
+def owner_of(problem: Problem) -> str:
+    """Return the unit, or ``container KEY``, whose log may explain a problem."""
+    if problem.part in _CONTAINER_PARTS:
+        return f"container {problem.subject}"
+    return problem.subject if problem.part == "units" else problem.owner
+
+
+def group_by_cause(problems: Sequence[Problem], before: HostState) -> list[Cause]:
+    """Return the causes among these problems, in their order, each with its consequences."""
+    distinct = list({it.key: it for it in reversed(problems)}.values())[::-1]
+    providers: dict[str, Problem] = {}
+    for problem in distinct:
+        for name in _provides(problem):
+            providers.setdefault(name, problem)
+
+    def root_of(problem: Problem) -> Problem:
+        chain = [problem]
+        while True:
+            needed = (providers.get(name) for name in _needs(chain[-1], before, distinct))
+            parent = next((it for it in needed if it is not None and it is not chain[-1]), None)
+            if parent is None:
+                return chain[-1]
+            if parent in chain:  # two units that require each other
+                return min(chain[chain.index(parent) :], key=distinct.index)
+            chain.append(parent)
+
+    groups: dict[str, list[Problem]] = {}
+    for problem in distinct:
+        groups.setdefault(root_of(problem).key, []).append(problem)
+    return [
+        Cause(it, tuple(other for other in groups[it.key] if other is not it))
+        for it in distinct
+        if it.key in groups
+    ]
+
+
+def _provides(problem: Problem) -> Iterator[str]:
+    """Yield the names under which other problems can refer to this one."""
+    yield problem.key
+    if problem.part in ("units", "user_units", "killed", *_CONTAINER_PARTS) and owner_of(problem):
+        yield owner_of(problem)
+    if problem.part in _CONTAINER_PARTS:
+        yield ANY_CONTAINER
+    if problem.part == "units" and (instance := re.search(r"@(.+)\.service", problem.subject)):
+        yield f"interface {instance[1]}"
+    if problem.part == "addresses":
+        yield f"interface {problem.subject.partition('/')[0]}"
+    if problem.part in ("ports", "firewall") and problem.port:
+        yield problem.port if problem.part == "ports" else f"filter {problem.port}"
+    if problem.part in ("ports", "answers", "databases", "directories") and problem.owner:
+        yield f"{problem.part} of {problem.owner}"
+
+
+def _needs(problem: Problem, before: HostState, others: Sequence[Problem]) -> Iterator[str]:
+    """Yield the names of what would explain a problem, the most direct first."""
+    part, owner = problem.part, problem.owner
+    if part == "units":
+        units = before.units.value.units if before.units.value else {}
+        yield from units[problem.subject].requires if problem.subject in units else ()
+    elif part == "containers":
+        yield "docker.service"
+    elif part == "addresses" and problem.subject.startswith("docker0/"):
+        yield "docker.service"
+    elif part != "user_units" and owner:
+        yield owner
+    for need in problem.needs:
+        mounts = (it for it in others if it.part == "mounts" and it.subject != "/")
+        holding = [it.key for it in mounts if is_below(need.removeprefix("path "), it.subject)]
+        yield from holding if need.startswith("path ") else (need,)
+    if part == "answers":
+        yield from (problem.port, f"filter {problem.port}", problem.key.replace(SUFFIX, ""))
+        yield from (f"{it} of {owner}" for it in ("databases", "directories", "answers"))
+    elif part in ("ports", "databases", "directories"):
+        yield from (f"{it} of {owner}" for it in ("ports", "databases")[: 1 + (part != "ports")])

@@ -1,0 +1,148 @@
+"""The result of comparing two states of a host."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Literal
+
+from pydantic import Field
+
+from blackstart.model.observed import Record
+
+NAMED = 8
+"""The maximum number of names in one line of the summary."""
+OFFERED = (".dpkg-dist", ".dpkg-new", ".ucf-dist", ".ucf-new", ".rpmnew")
+SET_ASIDE = (".dpkg-old", ".dpkg-bak", ".ucf-old", ".rpmsave", ".rpmorig")
+ANY_CONTAINER = "a container"
+"""The owner of a published port whose container is not known."""
+
+
+class Problem(Record):
+    """Something that worked before and does not now, or that could not be compared.
+
+    Attributes:
+        part: The part of the state, such as ``units``.
+        fix: A command to run on the host itself.
+        subject: The affected item, such as a unit, a port (``53/udp``) or a container's key.
+        owner: The unit, or ``container KEY``, that it belongs to and whose log may explain it.
+        needs: Other units, containers or ports whose loss would explain it.
+        port: The listener that it is about.
+        final: Whether waiting cannot bring it back.
+        looping: Whether it is in a restart loop, which may still end.
+        external: Whether it depends on another machine.
+    """
+
+    part: str
+    text: str
+    fix: str = ""
+    subject: str = Field(default="", exclude=True)
+    before: str = Field(default="", exclude=True)
+    after: str = Field(default="", exclude=True)
+    owner: str = Field(default="", exclude=True)
+    needs: tuple[str, ...] = Field(default=(), exclude=True)
+    port: str = Field(default="", exclude=True)
+    final: bool = Field(default=False, exclude=True)
+    looping: bool = Field(default=False, exclude=True)
+    external: bool = Field(default=False, exclude=True)
+
+    @property
+    def key(self) -> str:
+        """Return its identity across comparisons."""
+        return f"{self.part}/{self.subject}".rstrip("/")
+
+
+class StateChanges(Record):
+    """The differences between a system's state before and after an upgrade or reboot.
+
+    - ``lost``: what worked before and does not now.
+    - ``unread``: what could not be compared.
+    - ``pending``: what is still starting, so that only a later comparison can decide.
+    - ``changed``: the old and new versions of packages.
+    - ``questions``: new versions of configuration files that packages left next to the old ones.
+    - ``warnings``: differences that may be intended.
+    - ``compared``: how many units, answers and so on were compared; ``uncompared`` lists the rest.
+    - ``notes``: all other differences.
+    - ``waiting_kernel``: a kernel that was installed but is not running yet.
+    """
+
+    added: dict[str, str] = Field(default_factory=dict)
+    removed: dict[str, str] = Field(default_factory=dict)
+    changed: dict[str, tuple[str, str]] = Field(default_factory=dict)
+    kernel: tuple[str, str] | None = None
+    waiting_kernel: str = ""
+    wants_reboot: bool = False
+    rebooted: bool = False
+    images: dict[str, tuple[str, str]] = Field(default_factory=dict)
+    files: dict[str, Literal["changed", "new", "removed"]] = Field(default_factory=dict)
+    questions: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+    lost: tuple[Problem, ...] = ()
+    unread: tuple[Problem, ...] = ()
+    pending: tuple[Problem, ...] = ()
+    warnings: tuple[Problem, ...] = ()
+    compared: dict[str, int] = Field(default_factory=dict)
+    uncompared: tuple[str, ...] = ()
+
+    @property
+    def describe_compared(self) -> str:
+        """Return what was compared, as in "41 units, 14 answers and 3 databases"."""
+        plural = {"directory": "directories", "address": "addresses"}
+        counts = [
+            f"{number} {noun if number == 1 else plural.get(noun, f'{noun}s')}"
+            for noun, number in self.compared.items()
+        ]
+        return " and ".join(filter(None, (", ".join(counts[:-1]), *counts[-1:]))) or "nothing"
+
+    @property
+    def describe_regressions(self) -> tuple[str, ...]:
+        """Return a sentence for each thing that worked before and does not now."""
+        return tuple(item.text for item in self.lost)
+
+    @property
+    def describe_unknowns(self) -> tuple[str, ...]:
+        """Return a sentence for each thing that could not be compared or is still starting."""
+        return tuple(item.text for item in (*self.unread, *self.pending))
+
+    @property
+    def has_version_changes(self) -> bool:
+        """Return whether any package, the kernel or an image has changed."""
+        return bool(self.added or self.removed or self.changed or self.kernel or self.images)
+
+    def summary_lines(self, most: int | None = NAMED) -> tuple[str, ...]:
+        """Summarise the changes, except losses and unknowns, with up to ``most`` names a line."""
+        listed = {
+            "packages upgraded": [f"{name} {a} → {b}" for name, (a, b) in self.changed.items()],
+            "packages added": [f"{name} {version}" for name, version in self.added.items()],
+            "packages removed": [f"{name} {version}" for name, version in self.removed.items()],
+            "images": [f"{name} {a} → {b}" for name, (a, b) in self.images.items()],
+        }
+        for kind in ("changed", "new", "removed"):
+            listed[f"files {kind}"] = [path for path, how in self.files.items() if how == kind]
+        lines = [f"kernel: {self.kernel[0]} → {self.kernel[1]}"] if self.kernel else []
+        if self.waiting_kernel:
+            lines.append(f"kernel {self.waiting_kernel} is installed but not booted yet")
+        elif self.wants_reboot:
+            lines.append("a package requires a reboot")
+        lines += [
+            f"{what} ({len(it)}): {join_first_names(it, most)}" for what, it in listed.items() if it
+        ]
+        lines += [_describe_leftover_config(path) for path in self.questions[:most]]
+        if rest := len(self.questions) - len(self.questions[:most]):
+            lines.append(
+                f"{rest} more configuration files have an old or new version saved beside them"
+            )
+        return (*lines, *self.notes, *(it.text for it in self.warnings))
+
+
+def join_first_names(names: Iterable[str], most: int | None = NAMED) -> str:
+    """Join the first ``most`` names, followed by "and N more" if there are others."""
+    every = list(names)
+    rest = len(every) - len(every[:most])
+    return ", ".join(every[:most]) + (f" and {rest} more" if rest else "")
+
+
+def _describe_leftover_config(path: str) -> str:
+    file = path.rpartition(".")[0]
+    if path.endswith(OFFERED):
+        return f"your {file} was kept; the package's new version is {path}"
+    return f"{file} was replaced or removed; your version is {path}"

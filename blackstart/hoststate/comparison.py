@@ -1,0 +1,125 @@
+"""The accumulator to which each subject adds its differences."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Any
+
+from blackstart.hoststate.changes import ANY_CONTAINER, Problem, join_first_names
+from blackstart.hoststate.model import LONGEST_BOOT_S, HostState
+from blackstart.model.inventory import Inventory
+
+
+@dataclass(frozen=True, slots=True)
+class Rules:
+    """The circumstances of a comparison.
+
+    Attributes:
+        isolated: Whether the later state is that of a copy without a network.
+        older: Whether the later state is that of a backup, which may hold less data.
+        omit: The parts that the caller judges in another way.
+        floating: The addresses that move between hosts.
+    """
+
+    isolated: bool = False
+    older: bool = False
+    omit: frozenset[str] = frozenset()
+    floating: frozenset[str] = frozenset()
+
+
+@dataclass
+class Comparison:
+    """Accumulates the result of a comparison; ``fields`` are passed to ``StateChanges``.
+
+    The keyword arguments of the methods are fields of ``Problem``.
+    """
+
+    before: HostState
+    after: HostState
+    rules: Rules = field(default_factory=Rules)
+    fields: dict[str, Any] = field(default_factory=dict)
+    notes: list[str] = field(default_factory=list)
+    lost: list[Problem] = field(default_factory=list)
+    unread: list[Problem] = field(default_factory=list)
+    pending: list[Problem] = field(default_factory=list)
+    warnings: list[Problem] = field(default_factory=list)
+    uncompared: list[str] = field(default_factory=list)
+
+    @property
+    def rebooted(self) -> bool:
+        """Return whether the two states are from different boots."""
+        old, new = self.before.system.value, self.after.system.value
+        first, second = self.before.units.value, self.after.units.value
+        return bool(old and new and old.boot_id != new.boot_id) or bool(
+            first and second and first.started != second.started
+        )
+
+    @property
+    def booting(self) -> bool:
+        """Return whether the later state was read during a boot that may still finish."""
+        units = self.after.units.value
+        return units is not None and units.booting and units.age_s < LONGEST_BOOT_S
+
+    def add_loss(self, part: str, text: str, fix: str, subject: str = "", **more: Any) -> None:
+        """Record a loss."""
+        self.lost.append(Problem(part=part, text=text, fix=fix, subject=subject, **more))
+
+    def add_restart_loop(self, part: str, text: str, fix: str, subject: str) -> None:
+        """Record a unit or container that restarts in a loop."""
+        self.add_loss(part, text, fix, subject, looping=True, after="restarts in a loop")
+
+    def add_pending(self, part: str, text: str, subject: str = "", **more: Any) -> None:
+        """Record something that only a later comparison can decide."""
+        self.pending.append(Problem(part=part, text=text, subject=subject, **more))
+
+    def add_missing(self, part: str, text: str, fix: str, subject: str = "", **more: Any) -> None:
+        """Record something as missing: a loss, or pending while the system is booting."""
+        if self.booting:
+            more["final"] = False
+            self.add_pending(part, f"{text}, but the system is still booting", subject, **more)
+        else:
+            self.add_loss(part, text, fix, subject, **more)
+
+    def add_warning(self, part: str, text: str, subject: str, **more: Any) -> None:
+        """Record a difference that may be intended."""
+        self.warnings.append(Problem(part=part, text=text, subject=subject, **more))
+
+    def add_note(self, what: str, names: Iterable[str]) -> None:
+        """Record a list of harmless differences, unless it is empty."""
+        if text := join_first_names(names):
+            self.notes.append(f"{what}: {text}")
+
+    def container_command(self, owner: str, verb: str) -> str:
+        """Return an engine's command for ``container KEY``, such as ``docker restart``."""
+        key = owner.removeprefix("container ")
+        known = (self.after.engines.value or {}).get(key) or (self.before.engines.value or {}).get(
+            key
+        )
+        engine, name = (known.engine, known.name) if known else ("docker", key)
+        return f"{engine} {verb} {shlex.quote(name)}"
+
+    def log_command(self, owner: str) -> str:
+        """Return the command that shows the log of a unit or container."""
+        if owner.startswith("container "):
+            return self.container_command(owner, "logs --tail 50")
+        is_unit = owner.endswith(".service") and owner != ANY_CONTAINER
+        return f"journalctl -b -n 50 -u {shlex.quote(owner)}" if is_unit else "ss -lntup"
+
+
+def display_name(owner: str) -> str:
+    """Return the name of a unit or container for the start of a message."""
+    return owner.removesuffix(".service") or "the host"
+
+
+def rules_for(inventory: Inventory, host: str) -> Rules:
+    """Return the rules for a host that stays where it is, as in a drill or an upgrade.
+
+    A hypervisor's API judges its guests, because they may move to another node.
+    """
+    node = inventory.nodes.get(host)
+    return Rules(
+        omit=frozenset({"guests"} if node is not None and node.api is not None else ()),
+        floating=frozenset(str(it.address) for it in inventory.virtual_addresses.values()),
+    )

@@ -1,0 +1,392 @@
+"""The records of a host's state. They hold names, counts and digests, never content or secrets."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pydantic import Field
+
+from blackstart.model.observed import Observed, Record
+
+NO_SYSTEMD = "does not run systemd"
+"""The marker in the error of ``units`` on such a system; saved states contain it."""
+YOUNG_S = 30
+"""A unit or container that restarted less than this long ago may be about to crash again."""
+LOOP = 5
+"""The number of restarts that counts as a loop; a service waiting for another often needs a few."""
+LONGEST_BOOT_S = 900
+RANDOM_PORTS = 32768
+DIGEST_DIGITS = 12
+UNAVAILABLE = "not available: "
+"""The start of the error of a part that this host cannot provide, however often it is read."""
+NOT_READ = f"{UNAVAILABLE}not read"
+
+
+class System(Record):
+    """The kernel and OS release of a system.
+
+    ``kernel`` is running and ``kernels`` are installed. A ``container`` uses its host's kernel.
+    """
+
+    kernel: str
+    boot_id: str
+    release: str = ""
+    container: bool = False
+    kernels: tuple[str, ...] = ()
+    wants_reboot: bool = False
+
+
+class Packages(Record):
+    """Installed package versions by name; ``unfinished`` ones are unpacked or half configured."""
+
+    versions: dict[str, str]
+    unfinished: tuple[str, ...] = ()
+
+
+class Module(Record):
+    """A loaded kernel module.
+
+    A ``foreign`` module was built out of tree (DKMS). A ``helper`` is a dependency of other
+    modules; new kernels often rename or merge those.
+    """
+
+    foreign: bool = False
+    helper: bool = False
+
+
+class Modules(Record):
+    """The modules of the running kernel.
+
+    ``wanted`` are listed in modules-load.d(5), and ``available`` could be loaded (``None`` if
+    unknown). ``devices`` maps each device's modalias to its driver.
+    """
+
+    loaded: dict[str, Module] = Field(default_factory=dict)
+    wanted: tuple[str, ...] = ()
+    built_in: tuple[str, ...] = ()
+    available: tuple[str, ...] | None = None
+    devices: dict[str, str] = Field(default_factory=dict)
+
+
+class Unit(Record):
+    """A systemd unit, as ``systemctl show`` reports it.
+
+    ``file`` is its ``UnitFileState``, and ``age_s`` the time since it last became active. A
+    ``skipped`` unit has a condition that was not met. A socket ``listens`` at an address or path.
+    """
+
+    active: str
+    sub: str
+    file: str = ""
+    type: str = ""
+    aliases: tuple[str, ...] = ()
+    triggers: tuple[str, ...] = ()
+    wanted_by: tuple[str, ...] = ()
+    requires: tuple[str, ...] = ()
+    listens: str = ""
+    restarts: int = 0
+    age_s: int | None = None
+    skipped: bool = False
+
+    @property
+    def is_up(self) -> bool:
+        """Return whether the unit is active."""
+        return self.active in ("active", "reloading", "refreshing")
+
+
+class Units(Record):
+    """The state of systemd and its units.
+
+    ``state`` is the output of ``systemctl is-system-running``, and ``started`` distinguishes boots.
+    ``units`` are the loaded units, and ``installed`` the names of all unit files.
+    """
+
+    state: str
+    started: str = ""
+    age_s: int = 0
+    units: dict[str, Unit]
+    installed: tuple[str, ...] = ()
+
+    @property
+    def triggers(self) -> dict[str, str]:
+        """Map each on-demand unit to the active socket, timer or path that starts it."""
+        return {it: name for name, unit in self.units.items() if unit.is_up for it in unit.triggers}
+
+    @property
+    def booting(self) -> bool:
+        """Return whether the system is still booting."""
+        return self.state in ("initializing", "starting")
+
+
+class Listener(Record):
+    """A listening port. ``loopback`` means loopback only; an unknown ``program`` or ``unit`` is
+    empty.
+    """
+
+    loopback: bool = False
+    program: str = ""
+    unit: str = ""
+    addresses: tuple[str, ...] = ()
+
+
+class Ports(Record):
+    """The listeners by port (``53/udp``), and the start of the kernel's ephemeral port range."""
+
+    listeners: dict[str, Listener]
+    random_from: int = RANDOM_PORTS
+
+
+class Container(Record):
+    """A Docker container; a ``temporary`` one is a command that runs in the foreground."""
+
+    name: str
+    image: str
+    image_id: str
+    status: str
+    health: str = ""
+    restarts: int = 0
+    age_s: int | None = None
+    temporary: bool = False
+    restart: str = ""
+
+
+class EngineContainer(Record):
+    """A running container. ``published`` has the host's addresses and ports for each of its own."""
+
+    engine: str
+    name: str
+    image: str
+    published: dict[str, tuple[tuple[str, int], ...]] = {}
+    addresses: tuple[str, ...] = ()
+
+
+class Interface(Record):
+    """The interface of an address. ``kind`` is empty for a NIC; a ``dynamic`` address is leased."""
+
+    name: str
+    kind: str = ""
+    dynamic: bool = False
+
+
+class Mount(Record):
+    """A mounted file system. ``identity`` names its source across boots, if that is possible."""
+
+    source: str
+    type: str
+    writable: bool = True
+    identity: str = ""
+
+
+class Firewall(Record):
+    """The packet filter, without ban lists, counters and comments.
+
+    Attributes:
+        chains: The owner's rules by chain, as text.
+        nat_of: The programs, such as Docker, that have added NAT rules of their own.
+        nft: The rules in the JSON of nft(8), for evaluation.
+        iptables: The filter table of iptables-save(8), by IP version, for evaluation.
+    """
+
+    chains: dict[str, tuple[str, ...]] = {}
+    nat_of: tuple[str, ...] = ()
+    nft: str = ""
+    iptables: dict[int, tuple[str, ...]] = {}
+
+
+class Question(Record):
+    """A read-only request to an identified listener.
+
+    Attributes:
+        endpoint: The listener: ``80/tcp``, or ``container web 80/tcp``.
+        owner: Its unit, or ``container KEY``.
+        listens_on: The host's addresses at which it listens.
+        name: The virtual host, or the DNS name.
+        path: The HTTP path, or the type of the DNS record.
+        fields: The fields of an application's status page to record.
+        upstreams: Where the server passes the request.
+        outside: Whether the harness sends it, rather than the host.
+    """
+
+    id: str
+    protocol: str
+    endpoint: str
+    owner: str
+    port: int
+    address: str = ""
+    listens_on: tuple[str, ...] = ()
+    container: bool = False
+    tls: bool = False
+    name: str = ""
+    path: str = ""
+    fields: tuple[str, ...] = ()
+    upstreams: tuple[str, ...] = ()
+    outside: bool = False
+
+
+class Certificate(Record):
+    """A server's certificate; ``valid`` means that it is within its period of validity."""
+
+    names: tuple[str, ...]
+    valid: bool
+    self_signed: bool
+
+
+class Answer(Record):
+    """The reply to a ``Question``, or its ``error``, or why it was ``skipped``.
+
+    Attributes:
+        status: The first HTTP status; ``final`` is that after redirects within the site.
+        page: The kind of a page that stands in for an application, such as a set-up page.
+        digest: A digest of a page's title, or of the addresses in a DNS reply.
+        result: The reply in protocols other than HTTP.
+        refused: Whether a ban tool may count the request, so that it must not be repeated.
+    """
+
+    status: int = 0
+    final: int = 0
+    redirect: str = ""
+    page: str = ""
+    digest: str = ""
+    values: dict[str, str] = {}
+    result: str = ""
+    certificate: Certificate | None = None
+    error: str = ""
+    skipped: str = ""
+    refused: bool = False
+
+
+class Exchange(Record):
+    """A question with its answer."""
+
+    question: Question
+    answer: Answer
+
+
+class Database(Record):
+    """A database's tables, its ``filled`` ones and its bytes, or its keys that never expire."""
+
+    tables: int = 0
+    filled: int = 0
+    size: int = 0
+    keys: int = 0
+
+
+class DatabaseServer(Record):
+    """A database server with its data directory. A ``cache`` saves nothing."""
+
+    owner: str
+    engine: str
+    path: str = ""
+    databases: dict[str, Database] = {}
+    cache: bool = False
+    refused: bool = False
+    skipped: str = ""
+    failed: str = ""
+
+
+class Directory(Record):
+    """What a service or container sees at a path that it uses.
+
+    Attributes:
+        role: How the owner names the path, such as ``volume /data`` or ``option --root``.
+        source: The host's path of a volume.
+        kind: ``directory``, ``file``, ``socket``, ``device`` or ``missing``.
+        detached: Whether the host has something else at ``source`` than the container sees.
+        complete: Whether the count ended within its limit.
+        sqlite: The bytes in use of each SQLite database.
+        unused: Whether it was read only because an earlier state has it.
+    """
+
+    owner: str
+    role: str
+    path: str
+    source: str = ""
+    kind: str = ""
+    file_system: str = ""
+    is_remote: bool = False
+    writable: bool = True
+    detached: bool = False
+    files: int = 0
+    bytes: int = 0
+    empty: int = 0
+    complete: bool = True
+    sqlite: dict[str, int] = {}
+    unused: bool = False
+    error: str = ""
+    skipped: str = ""
+
+
+_NOT_READ: Observed[Any] = Observed(source="", error=NOT_READ)
+
+
+class HostState(Record):
+    """One host at one moment, with one part for each subject in ``hoststate.subjects``.
+
+    ``gaps`` has the reason for each item that was not read. ``varying`` lists the items that
+    changed by themselves between two reads, as ``PART/SUBJECT``; they are not compared.
+    """
+
+    system: Observed[System] = _NOT_READ
+    packages: Observed[Packages] = _NOT_READ
+    modules: Observed[Modules] = _NOT_READ
+    units: Observed[Units] = _NOT_READ
+    ports: Observed[Ports] = _NOT_READ
+    containers: Observed[dict[str, Container]] = _NOT_READ
+    files: Observed[dict[str, str]] = _NOT_READ
+    user_units: Observed[dict[str, Units]] = _NOT_READ
+    podman: Observed[dict[str, str]] = _NOT_READ
+    engines: Observed[dict[str, EngineContainer]] = _NOT_READ
+    workloads: Observed[dict[str, tuple[int, int]]] = _NOT_READ
+    guests: Observed[tuple[str, ...]] = _NOT_READ
+    mounts: Observed[dict[str, Mount]] = _NOT_READ
+    addresses: Observed[dict[str, Interface]] = _NOT_READ
+    routes: Observed[dict[str, str]] = _NOT_READ
+    answers: Observed[dict[str, Exchange]] = _NOT_READ
+    shares: Observed[dict[str, str]] = _NOT_READ
+    databases: Observed[dict[str, DatabaseServer]] = _NOT_READ
+    directories: Observed[dict[str, Directory]] = _NOT_READ
+    killed: Observed[tuple[str, ...]] = _NOT_READ
+    firewall: Observed[Firewall] = _NOT_READ
+    sysctls: Observed[dict[str, str]] = _NOT_READ
+    wireguard: Observed[dict[str, str]] = _NOT_READ
+    edited: Observed[tuple[str, ...]] = _NOT_READ
+    custom: dict[str, Observed[dict[str, str]]] = {}
+    taken_at: int = 0
+    gaps: dict[str, str] = {}
+    varying: tuple[str, ...] = ()
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """Pickle the state as JSON, because pickle cannot name pydantic's generic classes."""
+        return _unpickle, (self.model_dump_json(),)
+
+    @property
+    def runs_systemd(self) -> bool:
+        """Return false only if the system is known not to run systemd."""
+        return NO_SYSTEMD not in (self.units.error or "")
+
+    @property
+    def unread(self) -> dict[str, str]:
+        """Return the parts whose reading failed, each with the reason."""
+        errors = {name: part.error for name, part in self if isinstance(part, Observed)}
+        return {name: it for name, it in errors.items() if it and not it.startswith(UNAVAILABLE)}
+
+    @property
+    def uplink_addresses(self) -> tuple[str, ...]:
+        """Return the addresses of the interfaces with a default route, without prefix lengths."""
+        routes, addresses = self.routes.value or {}, self.addresses.value or {}
+        uplinks = {name for route, name in routes.items() if route.startswith("default")}
+        return tuple(it.partition("/")[0] for it, at in addresses.items() if at.name in uplinks)
+
+
+def _unpickle(text: str) -> HostState:
+    return HostState.model_validate_json(text)
+
+
+def started_recently(age_s: int | None) -> bool:
+    """Return whether a unit or container of this age may be about to crash again."""
+    return age_s is not None and age_s < YOUNG_S
+
+
+def module_name(file: str) -> str:
+    """Return the name under which the kernel lists the module in this file."""
+    return file.rpartition("/")[2].partition(".ko")[0].replace("-", "_")

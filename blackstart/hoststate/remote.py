@@ -1,0 +1,63 @@
+"""Run the agent on a host, with its source and its request on standard input."""
+
+from __future__ import annotations
+
+import base64
+import json
+import zlib
+from collections.abc import Mapping
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from blackstart.drivers.base import CommandRunner
+from blackstart.errors import DriverError
+from blackstart.hoststate.model import UNAVAILABLE
+from blackstart.pace import paced
+
+TIMEOUT_S = paced(240.0)
+_PACKAGE = "blackstart.hoststate.agent"
+_MODULES = (
+    *("jobs", "processes", "mounts", "containers", "disks", "web", "protocols", "web_servers"),
+    *("shares", "listeners", "walk", "directories", "databases", "services", "asking", "data"),
+    "main",
+)
+"""In an order in which each imports only earlier ones."""
+_MARK = "@@report "
+_NO_PYTHON = "no python"
+_BOOTSTRAP = f"""\
+import base64, json, sys, types, zlib
+if sys.version_info < (3, 9): sys.exit(print("{_NO_PYTHON}"))
+for name, source in json.loads(zlib.decompress(base64.b64decode(sys.stdin.readline()))):
+    module = sys.modules[name] = types.ModuleType(name)
+    exec(compile(source, name, "exec"), module.__dict__)
+print("{_MARK}" + json.dumps(module.read(json.loads(sys.stdin.readline()))))
+"""
+COMMAND = (
+    "PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin; cd /; "
+    f"command -v python3 >/dev/null || exec echo {_NO_PYTHON}; exec python3 -BISc '{_BOOTSTRAP}'"
+)
+
+
+@cache
+def _sources() -> str:
+    directory = Path(__file__).with_name("agent")
+    sources = [(f"{_PACKAGE}.{it}", (directory / f"{it}.py").read_text("utf-8")) for it in _MODULES]
+    return base64.b64encode(zlib.compress(json.dumps(sources).encode())).decode()
+
+
+def run_agent(runner: CommandRunner, host: str, request: Mapping[str, Any]) -> dict[str, Any] | str:
+    """Return the agent's report, or why there is none."""
+    stdin = f"{_sources()}\n{json.dumps(request)}\n"
+    try:
+        result = runner.run(host, COMMAND, stdin=stdin, timeout_s=TIMEOUT_S)
+    except DriverError as error:
+        return str(error).removeprefix(f"{host}: ")
+    if _NO_PYTHON in result.stdout.splitlines():
+        return f"{UNAVAILABLE}the host has no Python 3.9 or newer"
+    try:
+        report: dict[str, Any] = json.loads(result.stdout.rpartition(_MARK)[2])
+    except ValueError:
+        last = "".join(result.stderr.strip().splitlines()[-1:])[:200]
+        return f"the reader failed: {last or f'exit {result.exit_code}'}"
+    return report

@@ -1,0 +1,28 @@
+"""The subjects of a host's state. To add one, write a file, list it here and add its field."""
+
+from blackstart.hoststate.subjects.addresses import ADDRESSES, ROUTES
+from blackstart.hoststate.subjects.answers import ANSWERS, SHARES
+from blackstart.hoststate.subjects.containers import CONTAINERS, ENGINES, PODMAN
+from blackstart.hoststate.subjects.databases import DATABASES
+from blackstart.hoststate.subjects.directories import DIRECTORIES
+from blackstart.hoststate.subjects.files import FILES
+from blackstart.hoststate.subjects.firewall import FIREWALL
+from blackstart.hoststate.subjects.kernel_settings import SYSCTLS, WIREGUARD
+from blackstart.hoststate.subjects.modules import MODULES
+from blackstart.hoststate.subjects.mounts import MOUNTS
+from blackstart.hoststate.subjects.packages import PACKAGES
+from blackstart.hoststate.subjects.ports import PORTS
+from blackstart.hoststate.subjects.previous_boot import EDITED, KILLED
+from blackstart.hoststate.subjects.system import SYSTEM
+from blackstart.hoststate.subjects.units import UNITS, USER_UNITS
+from blackstart.hoststate.subjects.workloads import GUESTS, WORKLOADS
+
+RUNS = (UNITS, USER_UNITS, PORTS, CONTAINERS, PODMAN, WORKLOADS, GUESTS, MOUNTS, ADDRESSES, ROUTES)
+SERVES = (ANSWERS, SHARES)
+DATA = (DATABASES, DIRECTORIES, KILLED)
+NETWORK = (FIREWALL, SYSCTLS, WIREGUARD)
+SOFTWARE = (PACKAGES, MODULES, FILES)
+"""These are costly to read, and differ only after an upgrade or in a twin."""
+SUBJECTS = (SYSTEM, *RUNS, *SERVES, *DATA, *NETWORK, *SOFTWARE, ENGINES, EDITED)
+PARTS = {it.name: it.title for it in (SYSTEM, PACKAGES, MODULES, UNITS, PORTS, CONTAINERS, FILES)}
+"""The titles of the parts that are compared around an upgrade, by name."""

@@ -1,0 +1,176 @@
+"""The addresses, routes and policy routing rules."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from ipaddress import ip_interface
+from typing import Any
+
+from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.hoststate.comparison import Comparison
+from blackstart.hoststate.model import Interface
+from blackstart.hoststate.subject import Lines, Subject
+
+TRANSIENT_INTERFACE = re.compile(
+    r"veth|tap|fwbr|fwpr|fwln|vnet|vb-|ve-|br-[0-9a-f]{12}|mac[0-9a-f]{8}$|cali|cni|flannel|lxc\w{12}"
+    r"|podman\d|kube-ipvs"
+)
+"""Matches the interfaces that a hypervisor or container engine names anew at each start."""
+IPV6_DEFAULT = "default (IPv6)"
+_CONFIGURED = (None, "boot", "static")
+_TAILSCALE_TABLE = "52"
+_SH = ShellFile(__file__)
+
+
+def _parse_addresses(lines: Lines) -> dict[str, Interface]:
+    """Parse the global addresses, without temporary ones and those that are being phased out."""
+    return {
+        f"{entry['local']}/{entry['prefixlen']}": Interface(
+            name=link["ifname"],
+            kind=link.get("linkinfo", {}).get("info_kind", ""),
+            dynamic=bool(entry.get("dynamic")),
+        )
+        for link in json.loads("\n".join(lines))
+        for entry in link.get("addr_info", ())
+        if entry.get("scope") == "global" and "local" in entry
+        if not (entry.get("temporary") or entry.get("dadfailed"))
+        if not (entry.get("deprecated") and entry.get("dynamic"))
+    }
+
+
+def _compare_addresses(
+    comparison: Comparison, old: Mapping[str, Interface], new: Mapping[str, Interface]
+) -> None:
+    def is_lasting(address: str, interface: Interface) -> bool:
+        floats = address.partition("/")[0] in comparison.rules.floating
+        return not (floats or TRANSIENT_INTERFACE.match(interface.name))
+
+    present = {address.partition("/")[0] for address in new}
+    added = {it: at for it, at in new.items() if it not in old and is_lasting(it, at)}
+    for address, interface in old.items():
+        advertised = interface.dynamic and ":" in address
+        if not is_lasting(address, interface) or (advertised and comparison.rules.isolated):
+            continue
+        subject = f"{interface.name}/{address}"
+        successor = next(
+            (it for it, at in added.items() if _succeeds(address, it, interface, at)), ""
+        )
+        if address in new:
+            continue
+        if address.partition("/")[0] in present:
+            text = f"address {address} on {interface.name} has another prefix length"
+            comparison.add_warning("addresses", text, subject, before=address)
+        elif successor and _is_assigned_by_provider(address, successor):
+            what = "a new prefix was delegated" if advertised else "the provider assigned another"
+            text = f"address {address} on {interface.name} is now {successor}: {what}"
+            comparison.add_warning("addresses", text, subject, before=address, after=successor)
+        else:
+            text = f"address {address} on {interface.name} is missing"
+            text += f", and it has {successor} instead" * bool(successor)
+            text += ": no configuration adds it at boot" * _is_unsaved(
+                comparison, interface, successor
+            )
+            comparison.add_missing(
+                "addresses",
+                text,
+                f"ip address show dev {interface.name}",
+                subject,
+                before=address,
+                after=successor,
+                needs=(f"interface {interface.name}",),
+            )
+        added.pop(successor, None)
+    for address, interface in added.items():
+        text = f"address {address} on {interface.name} is new"
+        comparison.add_warning("addresses", text, f"{interface.name}/{address}", after=address)
+
+
+def _is_unsaved(comparison: Comparison, interface: Interface, successor: str) -> bool:
+    """Return whether a static address is missing from an interface that has come up otherwise."""
+    names = {it.name for it in (comparison.after.addresses.value or {}).values()}
+    return comparison.rebooted and interface.name in names and not (interface.dynamic or successor)
+
+
+def _succeeds(old: str, new: str, was: Interface, now: Interface) -> bool:
+    first, second = ip_interface(old), ip_interface(new)
+    local = [it.version == 6 and it.packed[0] & 0xFE == 0xFC for it in (first, second)]
+    return was == now and was.dynamic and first.version == second.version and local[0] == local[1]
+
+
+def _is_assigned_by_provider(old: str, new: str) -> bool:
+    """Return whether a leased address changed because of the internet provider."""
+    first, second = ip_interface(old), ip_interface(new)
+    if first.version == 6:
+        return first.packed[:8] != second.packed[:8]
+    return first.ip.is_global or first.packed[0] == 100
+
+
+def _parse_routes(lines: Lines) -> dict[str, str]:
+    """Return the interface of each configured route. A policy rule has none."""
+    routes4, routes6, rules4, rules6 = (json.loads(line or "[]") for line in lines)
+    found = dict(_routes([*routes4, *routes6]))
+    for version, rules in ((4, rules4), (6, rules6)):
+        for rule in (it for it in rules if 0 < it["priority"] < 32766):
+            # A rule without a priority gets the next free one, which depends on the start order.
+            words = (f"{key} {value}".removesuffix(" None") for key, value in rule.items())
+            text = " ".join(it for it in words if not it.startswith(("priority", "protocol")))
+            found[f"rule (IPv{version}) {text}"] = ""
+    return found
+
+
+def _routes(routes: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
+    for route in routes:
+        gateway, table, kind = (route.get(key, "") for key in ("gateway", "table", "type"))
+        if kind in ("local", "broadcast", "multicast", "anycast") or table == _TAILSCALE_TABLE:
+            continue
+        name = f"{kind} {route['dst']}".strip() + f" via {gateway}" * bool(gateway)
+        name += f" in table {table}" * bool(table)
+        is_default = route["dst"] == "default" and bool(gateway)
+        # A DHCP client adds routes to its servers, and a router may change its link-local address.
+        if route.get("protocol") in _CONFIGURED or (is_default and "." in gateway):
+            yield name, route.get("dev", "")
+        elif is_default:
+            yield IPV6_DEFAULT, route.get("dev", "")
+
+
+def _compare_routes(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    leased = {it.name for it in (comparison.after.addresses.value or {}).values() if it.dynamic}
+    defaults = {name for route, name in new.items() if route.startswith("default via")}
+    for route, name in old.items():
+        advertised = route == IPV6_DEFAULT and comparison.rules.isolated
+        if route in new or advertised or TRANSIENT_INTERFACE.match(name):
+            continue
+        is_rule = route.startswith("rule ")
+        what = f"the policy {route}" if is_rule else f"route {route}" + f" on {name}" * bool(name)
+        subject = f"{name}/{route}".lstrip("/")
+        if route.startswith("default via") and name in leased & defaults:
+            comparison.add_warning("routes", f"{what} has another gateway", subject, before=route)
+        else:
+            fix = "ip rule" if is_rule else "ip route show table all"
+            needs = (f"interface {name}",)
+            comparison.add_missing(
+                "routes", f"{what} is missing", fix, subject, before=route, needs=needs
+            )
+
+
+ADDRESSES = Subject(
+    "addresses",
+    "addresses",
+    _compare_addresses,
+    lambda output: _parse_addresses(output.lines("addresses")),
+    (shell_section("addresses", 30, _SH("addresses"), source="ip address"),),
+    counts=(
+        "address",
+        lambda found: sum(not TRANSIENT_INTERFACE.match(it.name) for it in found.values()),
+    ),
+)
+ROUTES = Subject(
+    "routes",
+    "routes",
+    _compare_routes,
+    lambda output: _parse_routes(output.lines("routes")),
+    (shell_section("routes", 30, _SH("routes"), source="ip route, ip rule"),),
+    counts=("route", len),
+)

@@ -1,0 +1,234 @@
+"""The answers of identified listeners, and the SMB shares and NFS exports."""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime
+from fnmatch import fnmatchcase
+from typing import Any
+
+from blackstart.hoststate.agent.web import SETUP_PATH
+from blackstart.hoststate.comparison import Comparison, display_name
+from blackstart.hoststate.model import Answer, Certificate, Exchange, HostState, Question
+from blackstart.hoststate.subject import Output, Subject
+
+_RANDOM_NAME = re.compile(r"[0-9a-f]{12,}")
+_LOCAL_UPSTREAM = re.compile(r"unix[:/]|(localhost|127\.[\d.]+|\[::1\])?(:|$|/)|auth_request")
+_WORKING = ("NOERROR", "accepted")
+
+
+def parse_answer(reply: Mapping[str, Any]) -> Answer:
+    """Build an answer from the agent's reply, keeping only a summary of its certificate."""
+    fields = {key: value for key, value in reply.items() if key != "der"}
+    der = base64.b64decode(reply.get("der", ""))
+    return Answer(**fields, certificate=_read_certificate(der) if der else None)
+
+
+def _read_certificate(der: bytes) -> Certificate | None:
+    from cryptography import x509  # noqa: PLC0415 - slow to import, and often not needed
+
+    try:
+        certificate = x509.load_der_x509_certificate(der)
+        alternative = [
+            str(name.value)
+            for extension in certificate.extensions
+            if isinstance(extension.value, x509.SubjectAlternativeName)
+            for name in extension.value
+        ]
+    except (ValueError, x509.InvalidVersion, x509.DuplicateExtension):
+        return None
+    common = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
+    names = alternative or [str(it.value) for it in common]
+    return Certificate(
+        # Traefik, and images that make a certificate at each start, choose a random name.
+        names=tuple(sorted({_RANDOM_NAME.sub("*", it.lower()) for it in names})),
+        valid=certificate.not_valid_before_utc
+        <= datetime.now(UTC)
+        <= certificate.not_valid_after_utc,
+        self_signed=certificate.issuer == certificate.subject,
+    )
+
+
+def _parse_exchanges(output: Output) -> dict[str, Exchange]:
+    return {
+        key: Exchange(question=Question(**it["question"]), answer=parse_answer(it["answer"]))
+        for key, it in output.agent("answers").items()
+    }
+
+
+def is_comparable(answer: Answer) -> bool:
+    """Return whether a service gave an answer that it should give again."""
+    return not (
+        answer.error or answer.skipped or answer.final >= 500 or answer.result == "SERVFAIL"
+    )
+
+
+def describe_answer(answer: Answer) -> str:
+    """Return an answer in a few words, such as "302 to /login"."""
+    if not answer.status:
+        return answer.error or answer.result
+    text = str(answer.status) + f" to {answer.redirect}" * bool(answer.redirect)
+    text += f", then {answer.final}" * (answer.final >= 400 and answer.final != answer.status)
+    return text + f" with {answer.page}" * bool(answer.page)
+
+
+def _describe_question(question: Question) -> str:
+    port = f"port {question.port}" + " from the network" * question.outside
+    if question.protocol == "dns":
+        return f"the query for {question.name} ({question.path}) to {port}"
+    page = f"{question.name}{question.path}".removesuffix("/" * (question.path == "/"))
+    return port + f" ({page})" * bool(page)
+
+
+def _compare_answers(
+    comparison: Comparison, old: Mapping[str, Exchange], new: Mapping[str, Exchange]
+) -> None:
+    for key, before in old.items():
+        question, was = before.question, before.answer
+        now = new[key].answer if key in new else Answer(error="no server of that kind listens")
+        what = f"{display_name(question.owner)}: {_describe_question(question)}"
+        if question.name == "." and (comparison.rules.isolated or was.result != "NOERROR"):
+            continue
+        if not is_comparable(was) or now.skipped:
+            reason = was.skipped or now.skipped or f"it failed before ({describe_answer(was)})"
+            comparison.uncompared.append(f"{what}: {reason}")
+            continue
+        local, external = _upstreams(comparison.before, question)
+        about = {
+            "owner": question.owner,
+            "port": f"{question.port}/{'udp' if question.protocol == 'dns' else 'tcp'}",
+            "needs": local,
+            "external": external,
+        }
+        differences = [*_differences(question, was, now)]
+        if _shows_another_site(key, old, new) and not any(it[0] for it in differences):
+            differences = [
+                (True, "#page", "with its own page", "with that of another virtual host")
+            ]
+        for is_loss, aspect, first, second in differences:
+            text = f"{what} answered {first}, and now {second}"
+            states = {"before": first, "after": second.removeprefix("fails: ")}
+            if is_loss:
+                fix = comparison.log_command(question.owner)
+                comparison.add_missing("answers", text, fix, key + aspect, **about, **states)
+            else:
+                comparison.add_warning(
+                    "answers", text, f"{key}{aspect or '#reply'}", **about, **states
+                )
+
+
+Difference = tuple[bool, str, str, str]
+"""Whether it is a loss, the aspect that differs, and the descriptions of before and after."""
+
+
+def _differences(question: Question, was: Answer, now: Answer) -> Iterator[Difference]:
+    first, second = describe_answer(was), describe_answer(now)
+    if now.error:
+        yield True, "", first, f"fails: {second}"
+        return
+    if question.protocol == "http":
+        yield from _http_differences(was, now)
+    elif was.result != now.result:
+        # A broker or resolver that stops refusing has become open to anyone.
+        yield was.result in _WORKING or was.refused or now.refused, "", first, second
+    elif was.digest != now.digest and question.name != ".":
+        yield True, "#records", first, "with other addresses"
+    if was.certificate and now.certificate:
+        yield from _certificate_differences(question.name, was.certificate, now.certificate)
+
+
+def _http_differences(was: Answer, now: Answer) -> Iterator[Difference]:
+    first, second = describe_answer(was), describe_answer(now)
+    to_setup = bool(SETUP_PATH.search(now.redirect)) and not SETUP_PATH.search(was.redirect)
+    sites = ["".join(re.findall(r"^\w+://([^/]*)", it.redirect)) for it in (was, now)]
+    if was.final >= 400 and was.final != now.final:
+        is_open = was.final in (401, 403) and now.final < 300 and not now.redirect
+        yield is_open or now.final >= 500 or (was.final, now.final) == (401, 404), "", first, second
+    elif now.final >= 400 > was.final or to_setup or (now.page and now.page != was.page):
+        yield True, "", first, second
+    elif (was.status, was.redirect) != (now.status, now.redirect):
+        yield all(sites) and sites[0] != sites[1], "", first, second
+    elif changed := [name for name, value in was.values.items() if now.values.get(name) != value]:
+        before, after = (f"{changed[0]}: {it.values.get(changed[0])}" for it in (was, now))
+        yield True, "#status", before, after
+    elif was.digest != now.digest:
+        yield False, "#page", first, f"{second} with another page"
+
+
+def _shows_another_site(key: str, old: Mapping[str, Exchange], new: Mapping[str, Exchange]) -> bool:
+    """Return whether a virtual host now shows the page of another one, as when it is missing."""
+    was, now = old[key], new.get(key)
+    return bool(now and was.question.name and now.answer.digest != was.answer.digest) and any(
+        now and other.answer.digest == now.answer.digest != ""
+        for other in old.values()
+        if other.question.endpoint == was.question.endpoint and other.question.protocol == "http"
+    )
+
+
+def _certificate_differences(name: str, was: Certificate, now: Certificate) -> Iterator[Difference]:
+    def covers(certificate: Certificate, wanted: str) -> bool:
+        return any(fnmatchcase(wanted, it) for it in certificate.names)
+
+    first, second = (
+        f"with a certificate for {', '.join(it.names) or 'no name'}" for it in (was, now)
+    )
+    if was.valid and not now.valid:
+        yield (
+            True,
+            "#certificate",
+            "with a valid certificate",
+            "with one that is expired or not yet valid",
+        )
+    elif now.self_signed and not was.self_signed:
+        yield True, "#certificate", "with a certificate from a CA", "with a self-signed one"
+    elif dropped := [it for it in was.names if not covers(now, it)]:
+        is_needed = not covers(now, name) if covers(was, name) else len(dropped) == len(was.names)
+        yield is_needed, "#certificate", first, second
+
+
+def _upstreams(state: HostState, question: Question) -> tuple[tuple[str, ...], bool]:
+    """Return the host's own ports to which a request is passed, and whether it leaves the host."""
+    own = {it.partition("/")[0] for it in state.addresses.value or ()}
+    own |= {at for it in (state.engines.value or {}).values() for at in (*it.addresses, it.name)}
+    ports, external = [], False
+    for upstream in question.upstreams:
+        host, _, port = upstream.partition("/")[0].rpartition(":")
+        ports += [f"{port}/tcp"] * port.isdecimal()
+        is_single_label = re.fullmatch(r"[\w-]+", host or port) is not None
+        external |= not (_LOCAL_UPSTREAM.match(upstream) or host in own or is_single_label)
+    return tuple(ports), external
+
+
+def _compare_shares(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    for name, was in old.items():
+        now = new.get(name)
+        if now is None or (was, now) == ("rw", "ro"):
+            is_smb = name.startswith("SMB")
+            text = f"the {name} is {'read-only' if now else 'no longer offered'}"
+            needs = (
+                ("smbd.service", "smb.service")
+                if is_smb
+                else ("nfs-server.service", "nfs-ganesha.service")
+            )
+            fix = "testparm -s" if is_smb else "exportfs -v"
+            comparison.add_missing(
+                "shares", text, fix, name, before="offered", after=now or "", needs=needs
+            )
+
+
+ANSWERS = Subject(
+    "answers",
+    "answers",
+    _compare_answers,
+    _parse_exchanges,
+    counts=("answer", lambda found: sum(is_comparable(it.answer) for it in found.values())),
+)
+SHARES = Subject(
+    "shares",
+    "shares",
+    _compare_shares,
+    lambda output: dict(output.agent("shares")),
+    counts=("share", len),
+)

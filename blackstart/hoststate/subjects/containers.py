@@ -1,0 +1,186 @@
+"""The containers of Docker and Podman, with their images."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Mapping
+from typing import Any
+
+from blackstart.drivers.sections import (
+    ShellFile,
+    only_if_installed,
+    shell_section,
+)
+from blackstart.hoststate.comparison import Comparison
+from blackstart.hoststate.model import (
+    DIGEST_DIGITS,
+    LOOP,
+    Container,
+    EngineContainer,
+    started_recently,
+)
+from blackstart.hoststate.subject import (
+    Lines,
+    Subject,
+    seconds_since,
+    status_command,
+)
+
+_SH = ShellFile(__file__)
+_LABELS = (
+    *("com.docker.compose.project", "com.docker.compose.service"),
+    *("com.docker.compose.container-number", "com.docker.compose.oneoff"),
+    *("com.docker.swarm.service.name", "io.kubernetes.pod.name"),
+)
+# Only these fields: others contain a container's environment and its health check output.
+_FIELDS = (
+    *(".Name", ".Config.Image", ".Image", ".State.Status", ".State.StartedAt", ".RestartCount"),
+    "(and .Config.AttachStdout (or .HostConfig.AutoRemove .Config.OpenStdin))",
+    ".HostConfig.RestartPolicy.Name",
+    *(f'(index .Config.Labels "{label}")' for label in _LABELS),
+)
+_FORMAT = (
+    f"[{','.join(f'{{{{json {field}}}}}' for field in _FIELDS)},"
+    '{{with .State.Health}}{{json .Status}}{{else}}""{{end}}]'
+)
+
+
+def _parse_containers(lines: Lines) -> dict[str, Container]:
+    """Parse the containers, keyed by a stable name, as Compose and Swarm rename recreated ones."""
+    containers: dict[str, Container] = {}
+    for line in filter(None, lines[1:]):
+        row: list[Any] = json.loads(line)
+        name, image, image_id, status, started, restarts, temporary, *labels, health = row
+        *policy, project, service, number, oneoff, swarm, pod = labels
+        key = swarm or (f"{project}/{service}" if project and service else name.lstrip("/"))
+        key += f"/{number}" if project and number not in ("1", "", None) else ""
+        if pod or oneoff == "True" or (key in containers and status != "running"):
+            continue
+        containers[key] = Container(
+            name=name.lstrip("/"),
+            image=image,
+            image_id=image_id.rpartition(":")[2][:DIGEST_DIGITS],
+            status=status,
+            health=health,
+            restarts=restarts,
+            age_s=seconds_since(int(lines[0]), started),
+            temporary=bool(temporary),
+            restart="".join(it or "no" for it in policy),
+        )
+    return containers
+
+
+def _parse_podman(lines: Lines) -> dict[str, str]:
+    """Return the systemd service, if any, of each running Podman container."""
+    rows = (line.partition(" ") for line in lines)
+    return {
+        name: next((it for it in group.split("/")[::-1] if it.endswith(".service")), "")
+        for name, _, group in rows
+        if group and not name.endswith("-infra")
+    }
+
+
+def _compare_containers(
+    comparison: Comparison, old: Mapping[str, Container], new: Mapping[str, Container]
+) -> None:
+    images = comparison.fields["images"] = {}
+    for key, was in sorted(old.items()):
+        now = new.get(key)
+        if now is not None and now.image_id != was.image_id:
+            same = was.image == now.image
+            images[key] = (was.image_id, now.image_id) if same else (was.image, now.image)
+            if not same:
+                _warn_of_image(comparison, "containers", key, was.image, now.image)
+        looped = was.restarts >= LOOP and started_recently(was.age_s)
+        if was.status != "running" or was.temporary or looped:
+            continue
+        if now is None:
+            text = f"container {key} is missing{'' if new else ', or Docker is stopped'}"
+            comparison.add_missing(
+                "containers",
+                text,
+                "docker ps -a" if new else status_command("docker.service"),
+                key,
+            )
+        else:
+            _check_container_health(comparison, key, was, now)
+    started = (key for key, it in new.items() if it.status == "running" and not it.temporary)
+    comparison.add_note("new containers", sorted(key for key in started if key not in old))
+
+
+def _check_container_health(
+    comparison: Comparison, key: str, was: Container, now: Container
+) -> None:
+    name = shlex.quote(now.name)
+    fix = f"docker logs --tail 50 {name}"
+    kept = not comparison.rebooted and was.image_id == now.image_id and was.restarts <= now.restarts
+    restarts = now.restarts - (was.restarts if kept else 0)
+    unsteady = now.status == "restarting" or (restarts > 0 and started_recently(now.age_s))
+    if now.status not in ("running", "restarting"):
+        text = f"container {key} no longer runs: it is {now.status}"
+        if now.restart in ("no", "on-failure"):
+            text += f", and its restart policy is `{now.restart}`"
+            fix = f"docker update --restart unless-stopped {name} && docker start {name}"
+        comparison.add_missing("containers", text, fix, key, after=now.status)
+    elif unsteady and restarts >= LOOP:
+        comparison.add_restart_loop(
+            "containers", f"container {key} restarts in a loop ({now.restarts} times)", fix, key
+        )
+    elif unsteady:
+        comparison.add_pending(
+            "containers", f"container {key} has just been restarted by Docker", key
+        )
+    elif was.health == "healthy" and now.health == "unhealthy":
+        comparison.add_missing("containers", f"container {key} is unhealthy", fix, key)
+    elif was.health == "healthy" and now.health == "starting":
+        comparison.add_pending(
+            "containers", f"container {key} has not passed its health check yet", key
+        )
+
+
+def _compare_podman(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    had, has = (it.engines.value or {} for it in (comparison.before, comparison.after))
+    for name, unit in old.items():
+        if name not in new:
+            text = f"Podman container {name} no longer runs"
+            service = unit if not unit.startswith(("user@", "ssh", "podman")) else ""
+            text += ": no systemd unit starts it" * (not unit)
+            fix = f"podman logs --tail 50 {shlex.quote(name)}"
+            comparison.add_missing("podman", text, fix, name, needs=(service,) * bool(service))
+        elif name in had and name in has and had[name].image != has[name].image:
+            _warn_of_image(comparison, "podman", name, had[name].image, has[name].image)
+
+
+def _warn_of_image(comparison: Comparison, part: str, key: str, old: str, new: str) -> None:
+    text = f"container {key} ran the image {old}, and now runs {new}"
+    comparison.add_warning(part, text, f"{key}/image", before=old, after=new)
+
+
+CONTAINERS = Subject(
+    "containers",
+    "containers",
+    _compare_containers,
+    lambda output: _parse_containers(output.lines("containers")),
+    (
+        shell_section(
+            "containers", 60, _SH("containers", FORMAT=shlex.quote(_FORMAT)), source="docker ps"
+        ),
+    ),
+    counts=("container", lambda found: sum(it.status == "running" for it in found.values())),
+)
+PODMAN = Subject(
+    "podman",
+    "Podman containers",
+    _compare_podman,
+    lambda output: _parse_podman(output.lines("podman")),
+    (only_if_installed(shell_section("podman", 60, _SH("podman"), source="/proc"), "podman", ":"),),
+    counts=("container", len),
+)
+ENGINES = Subject(
+    "engines",
+    "ports and addresses of containers",
+    lambda *_: None,
+    lambda output: {key: EngineContainer(**it) for key, it in output.agent("containers").items()},
+)
+"""Not compared itself: other subjects use it to name the container behind a port or an address."""

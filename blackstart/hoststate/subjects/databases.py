@@ -1,0 +1,102 @@
+"""The databases of PostgreSQL, MySQL, MariaDB and Redis, with their approximate sizes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from blackstart.hoststate.changes import Problem
+from blackstart.hoststate.comparison import Comparison, display_name
+from blackstart.hoststate.model import Database, DatabaseServer
+from blackstart.hoststate.subject import Subject
+
+LEAST_KEYS = 5
+"""Fewer keys may be locks or queue entries."""
+LEAST_BYTES = 256 << 10
+
+
+def describe_bytes(size: int) -> str:
+    """Return a size in the largest unit that leaves at least one."""
+    for unit, shift in (("GiB", 30), ("MiB", 20), ("KiB", 10)):
+        if size >> shift:
+            return f"{size / (1 << shift):.0f} {unit}"
+    return f"{size} bytes"
+
+
+def _describe(database: Database) -> str:
+    if not database.tables:
+        return f"{database.keys} keys that never expire" if database.keys else "no data"
+    return (
+        f"data in {database.filled} of {database.tables} tables ({describe_bytes(database.size)})"
+    )
+
+
+def _has_data(database: Database) -> bool:
+    return database.tables > 0 or database.keys >= LEAST_KEYS
+
+
+def _has_lost_data(was: Database, now: Database, *, older: bool) -> bool:
+    if not was.tables:
+        return was.keys >= LEAST_KEYS and now.keys < (1 if older or was.keys < 50 else was.keys / 2)
+    if not now.tables or (was.filled and not now.filled):
+        return True
+    if older:  # a backup has only what existed then, but hardly this little
+        return was.size >= LEAST_BYTES and 10 * now.filled <= was.filled
+    shrunk = was.size >= LEAST_BYTES and 2 * now.size < was.size
+    return shrunk or 2 * now.tables <= was.tables or 2 * now.filled <= was.filled > 0
+
+
+def _compare_servers(
+    comparison: Comparison, old: Mapping[str, DatabaseServer], new: Mapping[str, DatabaseServer]
+) -> None:
+    for key, was in old.items():
+        now, title = new.get(key), f"{was.engine} of {display_name(was.owner)}"
+        if reason := was.skipped or was.failed or "it is a cache and saves nothing" * was.cache:
+            comparison.uncompared.append(f"{title}: {reason}")
+        elif now is None or now.failed:
+            text = (
+                f"{title} does not run" if now is None else f"{title} cannot be read: {now.failed}"
+            )
+            fix = comparison.log_command(was.owner)
+            comparison.add_missing("databases", text, fix, key, owner=was.owner)
+        elif now.skipped or now.refused != was.refused:
+            text = f"{title} now requires a password, so its data was not compared"
+            comparison.unread.append(Problem(part="databases", text=text, subject=key, final=True))
+        else:
+            _compare_server(comparison, key, was, now)
+
+
+def _compare_server(
+    comparison: Comparison, key: str, was: DatabaseServer, now: DatabaseServer
+) -> None:
+    older = comparison.rules.older
+    moved = f": its data directory was {was.path}, and is now {now.path}" * (was.path != now.path)
+    for name, had in was.databases.items():
+        has = now.databases.get(name)
+        subject = f"{key}/{name}"
+        start = f"{display_name(was.owner)}: the {was.engine} database {name}"
+        about = {
+            "owner": was.owner,
+            "before": _describe(had),
+            "after": _describe(has) if has else "",
+        }
+        text = f"{start} had {_describe(had)}, and "
+        text += f"now has {_describe(has)}{moved}" if has else f"is now missing{moved}"
+        is_newer = has is None and older and any(it.filled for it in now.databases.values())
+        if _has_data(had) and _has_lost_data(had, has or Database(), older=older) and not is_newer:
+            fix = "stop the services that write to it, then restore its data directory or a backup"
+            comparison.add_missing("databases", text, fix, subject, **about)
+        elif has is None and not had.keys:
+            comparison.add_warning("databases", text, subject, **about)
+
+
+def _count(servers: Mapping[str, DatabaseServer]) -> int:
+    return sum(len(it.databases) for it in servers.values() if not it.cache)
+
+
+DATABASES = Subject(
+    "databases",
+    "databases",
+    _compare_servers,
+    lambda output: {key: DatabaseServer(**it) for key, it in output.agent("databases").items()},
+    counts=("database", _count),
+)

@@ -1,0 +1,214 @@
+"""The directories, volumes and SQLite files that each service and container sees."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from blackstart.hoststate.agent.mounts import is_below
+from blackstart.hoststate.comparison import Comparison, display_name
+from blackstart.hoststate.model import Directory
+from blackstart.hoststate.subject import Output, Subject
+from blackstart.hoststate.subjects.databases import describe_bytes
+
+LEAST_FILES = 3
+"""Fewer files may be a lock and a socket."""
+LEAST_BYTES = 1 << 20
+LEAST_EMPTIED = 5
+_VOLATILE = re.compile(r"/(tmp|var/tmp|run|var/run|dev/shm)(?=/)")
+_RESTORE = "restore the files from a backup"
+
+
+@dataclass(frozen=True, slots=True)
+class _Loss:
+    before: str
+    after: str
+    reason: str = ""
+    fix: str = _RESTORE
+
+
+def _parse_directories(output: Output) -> dict[str, Directory]:
+    found = {key: Directory(**it) for key, it in output.agent("directories").items()}
+    return {key: it for key, it in found.items() if it.kind != "device"}
+
+
+def _is_compared(directory: Directory) -> bool:
+    exists = directory.kind in ("directory", "socket") or (
+        directory.kind == "file" and _is_volume(directory)
+    )
+    return (exists or bool(directory.sqlite)) and not (directory.unused or directory.error)
+
+
+def _is_volume(directory: Directory) -> bool:
+    return directory.role.startswith("volume ")
+
+
+def _describe(directory: Directory) -> str:
+    if directory.kind != "directory":
+        return directory.error or (
+            "nothing" if directory.kind == "missing" else f"a {directory.kind}"
+        )
+    files = f"{directory.files} file" + "s" * (directory.files != 1)
+    if directory.is_remote or not directory.files:
+        return files if directory.files else "no files"
+    return f"{'' if directory.complete else 'at least '}{files} ({describe_bytes(directory.bytes)})"
+
+
+def _compare_directories(
+    comparison: Comparison, old: Mapping[str, Directory], new: Mapping[str, Directory]
+) -> None:
+    reported = set()
+    for key, was in old.items():
+        now, name = new.get(key), f"{was.path} of {display_name(was.owner)}"
+        if reason := was.skipped or was.error or (now.skipped if now and _is_compared(was) else ""):
+            comparison.uncompared.append(f"{name}: {reason}")
+        elif now is not None and _is_compared(was) and (was.owner, was.path) not in reported:
+            reported.add((was.owner, was.path))
+            _compare_directory(comparison, was, now)
+
+
+def _compare_directory(comparison: Comparison, was: Directory, now: Directory) -> None:
+    subject = f"{was.owner}{was.path}"
+    where = (
+        f"{was.path} (the host's {was.source})" if was.source not in ("", was.path) else was.path
+    )
+    start = f"{display_name(was.owner)}: {where}"
+    if was.is_remote and comparison.rules.isolated:
+        comparison.uncompared.append(f"{start}: it is on a file server")
+        return
+    loss = _lost_view(comparison, was, now) or _lost_files(comparison, was, now)
+    if loss is not None:
+        text = f"{start} had {loss.before}, and now {loss.after}" + f": {loss.reason}" * bool(
+            loss.reason
+        )
+        comparison.add_missing(
+            "directories",
+            text,
+            loss.fix,
+            subject,
+            owner=was.owner,
+            before=loss.before,
+            after=loss.after.removeprefix("has "),
+            needs=(f"path {was.source or was.path}",),
+            external=was.is_remote,
+        )
+    elif now.kind == "directory" and now.empty > was.empty and now.files <= was.files:
+        text = f"{start} has {now.empty - was.empty} more empty files"
+        comparison.add_warning("directories", text, f"{subject}#empty", owner=was.owner)
+
+
+def _lost_view(comparison: Comparison, was: Directory, now: Directory) -> _Loss | None:
+    """Return a loss if the owner cannot use the path, or sees another file system there."""
+    is_container = was.owner.startswith("container ")
+    restart = f"systemctl restart {shlex.quote(was.owner)}"
+    restart = comparison.container_command(was.owner, "restart") if is_container else restart
+    if now.error:
+        stale = "stale" in now.error
+        reason = "it still uses the mount from before the outage" * stale
+        after = "has a stale file handle" if stale else f"cannot be read ({now.error})"
+        return _Loss(_describe(was), after, reason, restart)
+    detached = now.detached and not was.detached
+    if was.kind == "socket":
+        if now.kind == "socket" and not detached:
+            return None
+        reason = "the host has replaced the socket; mount its directory instead"
+        after = (
+            "has one that nothing listens on" if now.kind == "socket" else f"has {_describe(now)}"
+        )
+        return _Loss("a working socket", after, reason, restart)
+    moved = was.path != now.path or was.source != now.source
+    if (
+        was.file_system != now.file_system
+        and now.file_system
+        and not (moved or comparison.rules.older)
+    ):
+        reason = f"it sees {now.file_system} instead of {was.file_system}"
+        fix = f"mount {was.source or was.path} again, then: {restart}"
+        if detached or _is_mounted_on_host(comparison, was):
+            unit = "docker.service" if is_container else was.owner
+            reason = f"it started before {was.source or was.path} was mounted"
+            reason += ", and sees the folder beneath"
+            fix = f"{restart}; then order {unit} after the mount (RequiresMountsFor= or After=)"
+        return _Loss(_describe(was), f"has {_describe(now)}", reason, fix)
+    if was.writable and not now.writable:
+        return _Loss(
+            "write access", "is read-only", fix=f"findmnt -T {shlex.quote(was.source or was.path)}"
+        )
+    return None
+
+
+def _is_mounted_on_host(comparison: Comparison, directory: Directory) -> bool:
+    """Return whether the host itself has the mount that holds a directory, as before."""
+    old, new = (it.mounts.value or {} for it in (comparison.before, comparison.after))
+    holding = [it for it in old if it != "/" and is_below(directory.source or directory.path, it)]
+    return bool(holding) and all(it in new and new[it].type == old[it].type for it in holding)
+
+
+def _lost_files(comparison: Comparison, was: Directory, now: Directory) -> _Loss | None:
+    """Return a loss if most files or bytes are gone, or many files have become empty."""
+    older, reason, fix = comparison.rules.older, "", _RESTORE
+    if was.path != now.path or was.source != now.source:
+        reason = f"it now uses {now.source or now.path}"
+        fix = f"its data may still be in {was.source or was.path}"
+    elif volatile := _VOLATILE.match(was.source or was.path) or was.file_system == "tmpfs":
+        place = volatile[0] if isinstance(volatile, re.Match) else "a tmpfs"
+        reason, fix = f"a boot empties {place}", f"{_RESTORE}, to a directory that a boot keeps"
+    for name, size in was.sqlite.items():
+        left = now.sqlite.get(name, 0)
+        if (
+            size
+            and (now.complete or left)
+            and left * (10 if older else 2) <= size
+            and not (older and left > 64 << 10)
+        ):
+            database = f"the SQLite database {name}".strip()
+            after = f"it has {describe_bytes(left)}" if left else "it is missing or empty"
+            return _Loss(f"{database} of {describe_bytes(size)}", after, reason, fix)
+    if was.kind == "file" and (now.kind != "file" or now.empty > was.empty):
+        return _Loss(
+            "a file", "it is empty" if now.kind == "file" else f"has {_describe(now)}", reason, fix
+        )
+    if _is_database_directory(comparison, was):
+        return None
+    inferred = was.role.startswith(("open files", "state in")) or was.file_system == "tmpfs"
+    least = LEAST_FILES if inferred or _VOLATILE.match(was.source or was.path) else 1
+    filled, still = was.files - was.empty, now.files - now.empty
+    emptied = min(now.empty - was.empty, filled - still)
+    if (
+        now.complete
+        and was.complete
+        and emptied >= min(LEAST_EMPTIED, max(filled / 2, 1))
+        and not older
+    ):
+        return _Loss(_describe(was), f"{emptied} of them are empty", reason, fix)
+    gone = filled >= least and not still
+    fewer = not older and now.complete and filled >= 2 * LEAST_FILES and 2 * still < filled
+    smaller = not older and now.complete and was.bytes >= LEAST_BYTES and 2 * now.bytes < was.bytes
+    if (gone and now.complete) or fewer or smaller:
+        return _Loss(_describe(was), f"has {_describe(now)}", reason, fix)
+    return None
+
+
+def _is_database_directory(comparison: Comparison, directory: Directory) -> bool:
+    """Return whether a directory's files belong to a database server that is compared itself."""
+    return any(
+        server.owner == directory.owner
+        and not (server.skipped or server.failed)
+        and (is_below(directory.path, server.path) or is_below(server.path, directory.path))
+        for server in (comparison.before.databases.value or {}).values()
+    )
+
+
+def _count(directories: Mapping[str, Directory]) -> int:
+    return len({(it.owner, it.path) for it in directories.values() if _is_compared(it)})
+
+
+DIRECTORIES = Subject(
+    "directories",
+    "directories",
+    _compare_directories,
+    _parse_directories,
+    counts=("directory", _count),
+)

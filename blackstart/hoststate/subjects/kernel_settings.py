@@ -1,0 +1,127 @@
+"""The sysctls and WireGuard peers, which are lost at a boot unless a file restores them."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+
+from blackstart.drivers.sections import ShellFile, only_if_installed, shell_section
+from blackstart.hoststate.comparison import Comparison
+from blackstart.hoststate.model import RANDOM_PORTS
+from blackstart.hoststate.subject import Lines, Subject
+from blackstart.hoststate.subjects.addresses import TRANSIENT_INTERFACE
+
+_SWITCHES = {
+    "net/ipv4/ip_forward": "0",
+    "net/ipv6/conf/all/forwarding": "0",
+    "net/ipv[46]/ip_nonlocal_bind": "0",
+    "net/ipv4/conf/*/proxy_arp": "0",
+    "net/ipv6/conf/*/proxy_ndp": "0",
+    "net/ipv4/conf/all/route_localnet": "0",
+    "net/ipv4/conf/all/src_valid_mark": "0",
+    "net/ipv4/conf/all/arp_ignore": "0",
+    "net/ipv6/conf/all/disable_ipv6": "0",
+    "net/ipv4/ip_unprivileged_port_start": "1024",
+}
+"""Settings that turn a function on, with the kernel's defaults. A return to those is a loss."""
+_TUNING = (
+    *("net/core/somaxconn", "net/core/[rw]mem_max", "net/core/default_qdisc"),
+    *("net/ipv4/tcp_congestion_control", "net/ipv4/ip_local_port_range"),
+    *("net/ipv4/ping_group_range", "net/ipv4/conf/all/rp_filter", "net/ipv4/conf/all/*_redirects"),
+    *("net/bridge/bridge-nf-call-iptables", "fs/inotify/max_user_instances"),
+    *("vm/max_map_count", "vm/nr_hugepages", "vm/overcommit_memory", "vm/swappiness"),
+)
+"""Settings whose change is a warning."""
+_DEFAULTS = {path.rpartition("/")[2]: default for path, default in _SWITCHES.items()}
+_USUAL_WIREGUARD_PORTS = range(51820, 51840)
+_SH = ShellFile(__file__)
+
+
+def _parse_sysctls(lines: Lines) -> dict[str, str]:
+    rows = (line.partition(":") for line in lines)
+    return {
+        path: " ".join(value.split())
+        for path, _, value in rows
+        if not any(map(TRANSIENT_INTERFACE.match, path.split("/")))
+    }
+
+
+def _compare_sysctls(
+    comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]
+) -> None:
+    for path, was in old.items():
+        name, now = path.replace("/", "."), new.get(path, was)
+        if now == was:
+            continue
+        text, states = f"{name} was {was}, and is now {now}", {"before": was, "after": now}
+        if _DEFAULTS.get(path.rpartition("/")[2]) == now:
+            line = shlex.quote(f"{path} = {was}")
+            file = "/etc/sysctl.d/90-local.conf"
+            fix = f"echo {line} >>{file} && sysctl -p {file}"
+            comparison.add_missing(
+                "sysctls", f"{text}: no file sets it at boot", fix, name, **states
+            )
+        else:
+            comparison.add_warning("sysctls", text, name, **states)
+
+
+def _parse_wireguard(lines: Lines) -> dict[str, str]:
+    """Return the allowed addresses by ``INTERFACE/PEER``, and the port by ``INTERFACE/port``."""
+    found = {}
+    for interface, *fields in (line.split("\t") for line in lines if "\t" in line):
+        if len(fields) == 1:
+            port = int(fields[0])
+            if port < RANDOM_PORTS or port in _USUAL_WIREGUARD_PORTS:
+                found[f"{interface}/port"] = fields[0]
+        else:
+            found[f"{interface}/{fields[0][:8]}"] = fields[1].replace("(none)", "")
+    return found
+
+
+def _compare_wireguard(
+    comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]
+) -> None:
+    for key, was in old.items():
+        interface, _, peer = key.partition("/")
+        now = new.get(key)
+        if now is not None and {*was.split()} <= {*now.split()}:
+            continue
+        text = f"WireGuard peer {peer}... ({was}) of {interface} "
+        text += "is missing" if now is None else f"is now allowed only {now or 'nothing'}"
+        text += f": the configuration of {interface} does not have it" * comparison.rebooted
+        if peer == "port":
+            text = f"WireGuard interface {interface} no longer listens on port {was}"
+        fix = f"add it to /etc/wireguard/{interface}.conf" * (peer != "port")
+        needs = (f"interface {interface}",)
+        comparison.add_missing(
+            "wireguard", text, fix, key, before=was, after=now or "", needs=needs
+        )
+
+
+SYSCTLS = Subject(
+    "sysctls",
+    "sysctls",
+    _compare_sysctls,
+    lambda output: _parse_sysctls(output.lines("sysctls")),
+    (
+        shell_section(
+            "sysctls",
+            30,
+            _SH("sysctls", PATHS=" ".join([*_SWITCHES, *_TUNING])),
+            statuses=(0, 1, 2),
+            source="/proc/sys",
+        ),
+    ),
+)
+WIREGUARD = Subject(
+    "wireguard",
+    "WireGuard peers",
+    _compare_wireguard,
+    lambda output: _parse_wireguard(output.lines("wireguard")),
+    (
+        only_if_installed(
+            shell_section("wireguard", 30, _SH("wireguard"), source="wg show"), "wg", ":"
+        ),
+    ),
+    counts=("WireGuard peer", lambda found: sum(not it.endswith("/port") for it in found)),
+)

@@ -1,0 +1,108 @@
+"""The mounted file systems, with their sources."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping
+
+from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS, is_below, parse_mountinfo
+from blackstart.hoststate.comparison import Comparison
+from blackstart.hoststate.model import Mount
+from blackstart.hoststate.subject import Lines, Subject
+
+_LASTING_TYPES = re.compile(
+    r"ext[234]|xfs|btrfs|bcachefs|zfs|f2fs|vfat|exfat|ntfs3?|fuseblk|iso9660|udf|tmpfs|autofs"
+    r"|fuse(\.(?!lxcfs|gvfs|portal|snapfuse|fuse-overlayfs).*)?"
+)
+_MANAGED = re.compile(
+    r"/(run|proc|sys|dev|snap|tmp/.*|var/snap|var/lib/(docker|containers|containerd|kubelet|rancher"
+    r"|snapd|lxd|lxc|incus|machines)/.*)(/.*)?|.*/(\.local/share/(containers|docker)|\.zfs)/.*"
+)
+"""Matches the mount points that a program makes and names anew each time."""
+KERNEL_NAME = re.compile(r"/dev/(sd|vd|xvd|nvme|mmcblk|loop|md|zd|dm-|nbd|sr|root)[a-z0-9]*")
+"""Matches the device names that can swap at a boot."""
+
+
+def is_lasting_mount(path: str, kind: str) -> bool:
+    """Return whether a mount is one of the owner's, rather than the kernel's or a program's."""
+    is_real = _LASTING_TYPES.fullmatch(kind) or NETWORK_FILE_SYSTEMS.fullmatch(kind)
+    return bool(is_real) and not _MANAGED.fullmatch(path)
+
+
+def mount_unit(path: str) -> str:
+    """Return the name of a mount point's unit, as systemd-escape(1) does."""
+    escaped = re.sub(
+        r"^\.|[^A-Za-z0-9:_./]",
+        lambda match: "".join(f"\\x{byte:02x}" for byte in match[0].encode()),
+        path.strip("/"),
+    )
+    return f"{escaped.replace('/', '-') or '-'}.mount"
+
+
+def _parse_mounts(lines: Lines) -> dict[str, Mount]:
+    links = (re.search(r"(\S+) -> \.\./\.\./(\S+)$", line) for line in lines)
+    uuids = {f"/dev/{link[2]}": f"UUID={link[1]}" for link in links if link}
+    found = {}
+    for mount in parse_mountinfo(line for line in lines if " - " in line):
+        if is_lasting_mount(mount.path, mount.type):
+            named = "" if KERNEL_NAME.fullmatch(mount.source) else mount.source
+            identity = uuids.get(mount.source, named)
+            identity += f"[{mount.root}]" * (mount.root != "/" and mount.path != "/")
+            found[mount.path] = Mount(
+                source=mount.source,
+                type=mount.type,
+                writable=mount.writable,
+                identity=""
+                if mount.type in ("tmpfs", "autofs") or mount.type[:4] == "fuse"
+                else identity,
+            )
+    return found
+
+
+def _compare_mounts(
+    comparison: Comparison, old: Mapping[str, Mount], new: Mapping[str, Mount]
+) -> None:
+    automatic = [path for path, it in new.items() if it.type == "autofs"]
+    remote = [path for path, it in old.items() if NETWORK_FILE_SYSTEMS.fullmatch(it.type)]
+    for path, was in old.items():
+        now, fix = new.get(path), f"findmnt {shlex.quote(path)}"
+        owner = mount_unit(path) * comparison.before.runs_systemd
+        about = {"owner": owner, "before": _describe(was), "external": path in remote}
+        # An automount, and a file system inside an NFS export, are mounted at their first use.
+        on_demand = any(is_below(path, it) for it in (*automatic, *{*remote} - {path}))
+        if now is None or now.type == "autofs":
+            if not on_demand or (path in remote and comparison.rules.isolated):
+                text = f"{path} ({was.source}, {was.type}) is not mounted"
+                comparison.add_missing("mounts", text, fix, path, **about)
+        elif was.writable and not now.writable:
+            text = f"{path} is mounted read-only"
+            comparison.add_missing("mounts", text, fix, path, after="read-only", **about)
+        elif was.type != "autofs" and _is_another(was, now, comparison):
+            text = f"{path} was {_describe(was)}, and is now {_describe(now)}"
+            comparison.add_missing("mounts", text, fix, path, after=_describe(now), **about)
+    for path in new.keys() - old.keys():
+        if not any(is_below(path, it) for it, was in old.items() if was.type == "autofs"):
+            text = f"{path} ({_describe(new[path])}) is newly mounted"
+            comparison.add_warning("mounts", text, path, after=_describe(new[path]))
+
+
+def _is_another(was: Mount, now: Mount, comparison: Comparison) -> bool:
+    named = bool(was.identity and now.identity) and not comparison.rules.older
+    same_type = was.type.rstrip("234") == now.type.rstrip("234")
+    return not same_type or (named and was.identity != now.identity)
+
+
+def _describe(mount: Mount) -> str:
+    return f"{mount.type} of {mount.identity or mount.source}"
+
+
+MOUNTS = Subject(
+    "mounts",
+    "mounts",
+    _compare_mounts,
+    lambda output: _parse_mounts(output.lines("mounts")),
+    (shell_section("mounts", 30, ShellFile(__file__)("mounts"), source="/proc/1/mountinfo"),),
+    counts=("mount", len),
+)

@@ -1,0 +1,58 @@
+"""What the previous boot leaves to the next one: killed services, and files edited meanwhile."""
+
+from __future__ import annotations
+
+import re
+
+from blackstart.drivers.sections import Section, ShellFile, builtin_section, shell_section
+from blackstart.hoststate.comparison import Comparison, display_name
+from blackstart.hoststate.subject import Lines, Subject
+
+_KILLED = re.compile(r"(\S+\.service): State '(stop|final)(-sigterm)?' timed out")
+_SH = ShellFile(__file__)
+
+
+def killed_section(since: int) -> Section:
+    """Return the section that lists what the previous boot's shutdown killed after a Unix time."""
+    return shell_section("killed", 60, _SH("killed", SINCE=since), source="journalctl -b -1")
+
+
+def _parse_killed(lines: Lines) -> tuple[str, ...]:
+    return tuple(sorted({match[1] for match in map(_KILLED.match, lines) if match}))
+
+
+def _compare_killed(comparison: Comparison, _old: tuple[str, ...], new: tuple[str, ...]) -> None:
+    """Report a killed service as a loss if it was writing its files, and otherwise as a warning."""
+    had, has = (it.directories.value or {} for it in (comparison.before, comparison.after))
+    has_database = {it.owner for it in (comparison.before.databases.value or {}).values()}
+    for unit in new if comparison.rebooted else ():
+        text = f"{display_name(unit)} did not stop within its timeout, and the shutdown killed it"
+        written = [
+            it.path
+            for key, it in has.items()
+            if it.owner == unit and key in had and it.empty > had[key].empty
+        ]
+        about = {"owner": unit, "before": "running", "after": "killed"}
+        if written and unit not in has_database:
+            fix = f"raise TimeoutStopSec= with: systemctl edit {unit}"
+            text += f" while it was writing to {written[0]}"
+            comparison.add_loss("killed", text, fix, unit, final=True, **about)
+        else:
+            comparison.add_warning("killed", text, unit, **about)
+
+
+KILLED = Subject(
+    "killed",
+    "log of the previous shutdown",
+    _compare_killed,
+    lambda output: _parse_killed(output.lines("killed")),
+    (builtin_section("killed", ":", source="journalctl -b -1"),),
+)
+EDITED = Subject(
+    "edited",
+    "names of edited files",
+    lambda *_: None,
+    lambda output: tuple(sorted(output.lines("edited"))),
+    (shell_section("edited", 30, _SH("edited"), source="find /etc"),),
+)
+"""Not compared itself: a file that changed during a boot may explain a loss at the next one."""

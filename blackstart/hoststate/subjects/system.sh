@@ -1,0 +1,18 @@
+# shellcheck shell=sh
+
+#: system
+read -r value </proc/sys/kernel/osrelease && printf 'kernel %s\n' "$value"
+read -r value </proc/sys/kernel/random/boot_id && printf 'boot %s\n' "$value"
+[ ! -r /etc/os-release ] || while read -r value; do
+    case $value in PRETTY_NAME=*) printf 'release %s\n' "${value#*=}" ;; esac
+done </etc/os-release
+for file in /run/systemd/container /run/.containerenv /.dockerenv /dev/.lxc-boot-id; do
+    [ ! -e $file ] || echo 'container yes'
+done
+for file in /boot/vmlinuz-* /boot/vmlinux-* /lib/modules/*/vmlinuz; do
+    [ -s "$file" ] || continue
+    file=${file#/boot/vmlinu?-}; file=${file#/lib/modules/}
+    [ ! -e "/lib/modules/${file%/vmlinuz}/modules.dep" ] || printf 'image %s\n' "${file%/vmlinuz}"
+done
+[ ! -e /run/reboot-required ] || echo 'reboot yes'
+:

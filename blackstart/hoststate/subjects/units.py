@@ -1,0 +1,304 @@
+"""The units of the system and of lingering users."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator, Mapping
+
+from blackstart.drivers.sections import (
+    ShellFile,
+    only_if_path_exists,
+    shell_section,
+)
+from blackstart.hoststate.changes import Problem
+from blackstart.hoststate.comparison import Comparison
+from blackstart.hoststate.model import (
+    LONGEST_BOOT_S,
+    LOOP,
+    NO_SYSTEMD,
+    Unit,
+    Units,
+    started_recently,
+)
+from blackstart.hoststate.subject import (
+    Lines,
+    Subject,
+    Unknown,
+    seconds_since,
+    status_command,
+)
+
+_SH = ShellFile(__file__)
+_PROPERTIES = (
+    "Id,Names,LoadState,ActiveState,SubState,UnitFileState,Type,Transient,Triggers,WantedBy,"
+    "RequiredBy,NRestarts,ActiveEnterTimestamp,ConditionResult,ConditionTimestampMonotonic,"
+    "Requires,BindsTo,Listen"
+)
+_SESSIONS = re.compile(
+    r"(user|user-runtime-dir|autovt|(serial-|container-)?getty|systemd-coredump)@.*"
+    r"|blackstart-.*|console-getty\.service|run-user-\d+\.mount|(var-lib-snapd-)?snap-.*\.mount"
+    # A connection's number is followed by an address or a pid, unlike in postgresql@15-main.
+    r"|.*@\d+-(\d|.*:).*\.service"
+)
+"""Matches units of login sessions, single socket connections, snap revisions and faults."""
+_ENABLED = ("enabled", "enabled-runtime", "generated")
+
+
+def _parse_property_blocks(lines: Lines) -> Iterator[dict[str, str]]:
+    for block in "\n".join(lines).split("\n\n"):
+        if block.strip():
+            yield dict(line.split("=", 1) for line in block.strip().splitlines())
+
+
+def _split_unit_names(text: str) -> tuple[str, ...]:
+    """Split a list of unit names; systemctl quotes the names that contain a backslash."""
+    return tuple(
+        word[1:-1].replace("\\\\", "\\") if word.startswith('"') else word for word in text.split()
+    )
+
+
+def _parse_unit(shown: Mapping[str, str], now: int) -> Unit:
+    checked = shown.get("ConditionTimestampMonotonic", "0") != "0"
+    restarts = shown.get("NRestarts", "")
+    return Unit(
+        active=shown["ActiveState"],
+        sub=shown["SubState"],
+        file="transient" if shown.get("Transient") == "yes" else shown.get("UnitFileState", ""),
+        type=shown.get("Type", ""),
+        aliases=tuple(
+            name for name in _split_unit_names(shown.get("Names", "")) if name != shown["Id"]
+        ),
+        triggers=_split_unit_names(shown.get("Triggers", "")),
+        wanted_by=_split_unit_names(f"{shown.get('WantedBy', '')} {shown.get('RequiredBy', '')}"),
+        requires=tuple(
+            it
+            for it in _split_unit_names(f"{shown.get('Requires', '')} {shown.get('BindsTo', '')}")
+            if it.endswith((".service", ".mount")) and it != "-.mount"
+        ),
+        listens=shown.get("Listen", "").rpartition(" (")[0],
+        restarts=int(restarts) if restarts.isdecimal() else 0,
+        age_s=seconds_since(now, shown.get("ActiveEnterTimestamp", "")),
+        skipped=checked and shown.get("ConditionResult") == "no",
+    )
+
+
+def _parse_units(lines: Lines) -> Units:
+    manager, *shown = _parse_property_blocks(lines)
+    if not shown:
+        raise Unknown("systemd lists no units")
+    now, state = int(manager["Now"]), manager["SystemState"]
+    # systemd calls itself starting for as long as any job is queued, as in a restart loop.
+    targets = [it["ActiveState"] for it in shown if it["Id"].endswith(".target")]
+    shown = [it for it in shown if not it["Id"].endswith(".target")]
+    return Units(
+        state="running" if (state, targets) == ("starting", ["active"]) else state,
+        started=manager.get("UserspaceTimestampMonotonic", ""),
+        age_s=seconds_since(now, manager.get("UserspaceTimestamp", "")) or 0,
+        installed=tuple(sorted({*manager.get("Files", "").split()})),
+        units={
+            it["Id"]: _parse_unit(it, now)
+            for it in shown
+            if (it["LoadState"], it["ActiveState"]) != ("not-found", "inactive")
+        },
+    )
+
+
+def _parse_user_units(lines: Lines) -> dict[str, Units]:
+    _, *parts = re.split(r"(?m)^User=(.*)\n", "\n".join(lines))
+    return {
+        user: _parse_units(tuple(text.splitlines()))
+        for user, text in zip(parts[::2], parts[1::2], strict=True)
+    }
+
+
+def _compare_boots(comparison: Comparison, old: Units, new: Units) -> None:
+    if old.booting and old.age_s < LONGEST_BOOT_S:
+        text = "the earlier state was read while the system was still booting"
+        comparison.unread.append(Problem(part="units", text=text))
+    if comparison.booting:
+        comparison.add_pending("units", "the system is still booting")
+    elif new.state == "stopping":
+        comparison.add_pending("units", "the system is shutting down")
+    elif new.booting and not old.booting:
+        text = f"the boot has not finished after {new.age_s // 60} minutes"
+        comparison.add_loss("units", text, "systemctl list-jobs")
+    elif new.state == "maintenance" != old.state:
+        comparison.add_loss(
+            "units", "the system booted into emergency mode", "journalctl -b -p err"
+        )
+
+
+def _is_looping(unit: Unit, earlier: int = 0) -> bool:
+    restarts = unit.restarts - earlier
+    if unit.sub.startswith("auto-restart"):
+        return restarts > 1
+    return restarts >= LOOP and (unit.active == "activating" or started_recently(unit.age_s))
+
+
+def should_stay_active(name: str, units: Mapping[str, Unit]) -> bool:
+    """Return whether an active unit is meant to stay active, rather than started on demand."""
+    unit = units[name]
+    if unit.file == "transient" or unit.type == "idle":
+        return False
+    if name.endswith(".mount"):
+        return unit.file in _ENABLED and bool(unit.wanted_by)
+    if unit.sub != "running" or not name.endswith(".service"):
+        return unit.file in _ENABLED or (name.endswith(".timer") and unit.file == "disabled")
+    if unit.file in (*_ENABLED, "masked"):
+        return True
+    if any(
+        it.endswith(".target") or (it in units and units[it].file in _ENABLED)
+        for it in unit.wanted_by
+    ):
+        return True
+    return unit.file == "disabled" and unit.type != "dbus" and "@" not in name
+
+
+def _find_renamed_unit(name: str, old: Mapping[str, Unit], new: Mapping[str, Unit]) -> Unit | None:
+    """Find an old unit in the new state: by name, by alias, or with another version in its name."""
+    if name in new:
+        return new[name]
+
+    def strip_version(text: str) -> str:
+        return text if "@" in text else re.sub(r"[\d.]*\d", "", text)
+
+    return next(
+        (
+            unit
+            for other, unit in new.items()
+            if name in unit.aliases
+            or (other not in old and strip_version(other) == strip_version(name))
+        ),
+        None,
+    )
+
+
+def _compare_units(comparison: Comparison, old: Mapping[str, Unit], after: Units) -> None:
+    new, triggers = after.units, after.triggers
+    for name, unit in sorted(new.items()):
+        was = next((old[it] for it in (name, *unit.aliases) if it in old), None)
+        if not _SESSIONS.fullmatch(name) and unit.file != "transient":
+            _check_unit_health(comparison, name, was, unit, triggers.get(name, ""))
+    ended = []
+    for name, was in sorted(old.items()):
+        if not was.is_up or _is_looping(was) or _SESSIONS.fullmatch(name) or name in triggers:
+            continue
+        now = _find_renamed_unit(name, old, new)
+        if (now and now.active != "inactive") or not should_stay_active(name, old):
+            continue
+        lasting = was.sub in ("running", "mounted")
+        installed = now is not None or re.sub(r"@.*\.", "@.", name) in after.installed
+        retired = not installed and not comparison.fields.get("removed")
+        if not lasting and (retired or (now is not None and now.skipped)):
+            ended.append(name)
+        elif (file := (now or was).file) not in ("disabled", "masked"):
+            what = "is no longer mounted" if name.endswith(".mount") else "no longer runs"
+            comparison.add_missing("units", f"{name} {what}", status_command(name), name)
+        else:
+            verb = "unmask" if file == "masked" else "enable --now"
+            text = f"{name} no longer runs: its unit file is {file}"
+            comparison.add_missing(
+                "units", text, f"systemctl {verb} -- {shlex.quote(name)}", name, final=True
+            )
+    comparison.add_note("units that were retired or are now skipped", ended)
+
+
+def _check_unit_health(
+    comparison: Comparison, name: str, was: Unit | None, unit: Unit, trigger: str
+) -> None:
+    """Record a unit that has failed, is in a restart loop or is starting, unless it was before."""
+    if was and (was.active in ("failed", "activating") or _is_looping(was)):
+        return
+    earlier = (
+        was.restarts if was and not comparison.rebooted and was.restarts <= unit.restarts else 0
+    )
+    ran = was is not None and was.is_up
+    if trigger.endswith(".timer") and not ran:
+        if unit.active == "failed":
+            comparison.notes.append(f"the timer job {name} has failed")
+    elif unit.active == "failed":
+        comparison.add_loss(
+            "units", f"{name} has failed", status_command(name), name, after="failed", final=True
+        )
+    elif _is_looping(unit, earlier):
+        comparison.add_restart_loop(
+            "units",
+            f"{name} restarts in a loop ({unit.restarts} times)",
+            status_command(name),
+            name,
+        )
+    elif ran and unit.active in ("activating", "deactivating"):
+        comparison.add_pending("units", f"{name} is still {unit.active}", name)
+    elif unit.is_up and unit.restarts > earlier and started_recently(unit.age_s):
+        comparison.add_pending("units", f"{name} has just been restarted by systemd", name)
+
+
+def _compare_system_units(comparison: Comparison, old: Units, new: Units) -> None:
+    _compare_boots(comparison, old, new)
+    _compare_units(comparison, old.units, new)
+
+
+def _compare_user_units(
+    comparison: Comparison, old: Mapping[str, Units], new: Mapping[str, Units]
+) -> None:
+    for user, was in old.items():
+        name = shlex.quote(user)
+        if user not in new:
+            text = f"the services of the user {user} no longer run"
+            comparison.add_missing("user_units", text, f"loginctl enable-linger {name}", user)
+            continue
+        own = Comparison(comparison.before, comparison.after, comparison.rules)
+        _compare_units(own, was.units, new[user])
+        for found, kept in ((own.lost, comparison.lost), (own.pending, comparison.pending)):
+            for problem in found:
+                update = {
+                    "part": "user_units",
+                    "text": f"{problem.text} (a unit of the user {user})",
+                    "subject": f"{user}/{problem.subject}",
+                    "owner": problem.subject,
+                    "fix": problem.fix.replace("systemctl", f"systemctl --user -M {name}@", 1),
+                }
+                kept.append(problem.model_copy(update=update))
+
+
+def _count_lasting(units: Units) -> int:
+    return sum(
+        unit.is_up and should_stay_active(name, units.units) and not _SESSIONS.fullmatch(name)
+        for name, unit in units.units.items()
+    )
+
+
+UNITS = Subject(
+    "units",
+    "units",
+    _compare_system_units,
+    lambda output: _parse_units(output.lines("units")),
+    (
+        shell_section(
+            "units",
+            60,
+            _SH("units", PROPERTIES=_PROPERTIES, NO_SYSTEMD=NO_SYSTEMD),
+            source="systemctl show",
+        ),
+    ),
+    counts=("unit", _count_lasting),
+)
+USER_UNITS = Subject(
+    "user_units",
+    "units of users",
+    _compare_user_units,
+    lambda output: _parse_user_units(output.lines("user_units")),
+    (
+        only_if_path_exists(
+            shell_section(
+                "user_units",
+                60,
+                _SH("user_units", PROPERTIES=_PROPERTIES),
+                source="systemctl --user show",
+            ),
+            "/var/lib/systemd/linger",
+        ),
+    ),
+    counts=("unit", lambda users: sum(map(_count_lasting, users.values()))),
+)

@@ -1,0 +1,33 @@
+# shellcheck shell=sh
+# shellcheck disable=SC2015 # any failed test skips the user
+
+#: units
+[ -d /run/systemd/system ] || { echo 'unknown the system @NO_SYSTEMD@'; exit 0; }
+TZ=UTC; export TZ
+date +Now=%s || exit
+# systemd unloads a unit that is neither enabled nor active; its file shows that it still exists.
+printf Files=
+for file in /etc/systemd/system/*.* /usr/lib/systemd/system/*.* /lib/systemd/system/*.*; do
+    [ ! -f "$file" ] || printf '%s ' "${file##*/}"
+done
+echo
+systemctl show -p SystemState -p UserspaceTimestamp -p UserspaceTimestampMonotonic || exit
+echo
+exec systemctl show --all -p @PROPERTIES@ -- '*.service' '*.socket' '*.timer' '*.path' '*.mount' \
+    '*.automount' default.target
+
+#: user_units
+# Only a lingering user's services start at boot. setpriv, unlike runuser, opens no session.
+TZ=UTC; export TZ
+for file in /var/lib/systemd/linger/*; do
+    user=${file##*/}
+    [ -e "$file" ] && id=$(id -u -- "$user" 2>/dev/null) && [ -S "/run/user/$id/systemd/private" ] || continue
+    set --
+    if [ ! -O "/run/user/$id" ]; then
+        [ -O / ] || { echo 'unavailable reading the units of other users requires root'; exit 0; }
+        set -- setpriv --reuid "$id" --regid "$(id -g -- "$user")" --clear-groups
+    fi
+    printf '\nUser=%s\nNow=%s\nSystemState=running\n\n' "$user" "$(date +%s)"
+    XDG_RUNTIME_DIR=/run/user/$id "$@" systemctl --user show --all -p @PROPERTIES@ -- '*.service' \
+        '*.timer' || exit
+done

@@ -1,0 +1,206 @@
+"""Each loss of answers, data and network behaviour, beside a harmless difference like it."""
+
+from datetime import date
+
+import pytest
+
+from blackstart.hoststate.compare import compare, without_variation
+from blackstart.hoststate.model import (
+    Answer,
+    Certificate,
+    Database,
+    DatabaseServer,
+    Directory,
+    Exchange,
+    HostState,
+    Interface,
+    Listener,
+    Mount,
+    Ports,
+    Question,
+    Unit,
+    Units,
+)
+from blackstart.hoststate.subjects.firewall_rules import parse_firewall
+from blackstart.invariants.came_back import HostRecord, judge_host
+from blackstart.loader.inventory import parse
+from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.verdict import Verdict
+
+TODAY = date(2026, 1, 1)
+SITE = "site: home\ndomain: home.arpa\nnodes: {box: {address: 192.0.2.10, role: host}}\n"
+LISTENER = Listener(program="nginx", unit="nginx.service", addresses=("0.0.0.0",))
+
+
+def state(**parts):
+    return HostState(**{key: Observed(source="test", value=it) for key, it in parts.items()})
+
+
+def answer(protocol="http", **fields):
+    question = Question(
+        id="q", protocol=protocol, endpoint="80/tcp", owner="nginx.service", port=80, path="/"
+    )
+    return {"answers": {"q": Exchange(question=question, answer=Answer(**fields))}}
+
+
+def page(status=200, **fields):
+    return answer(status=status, **{"final": status, **fields})
+
+
+def tls(name="a.lan", valid=True):
+    return page(certificate=Certificate(names=(name,), valid=valid, self_signed=False))
+
+
+def database(engine="PostgreSQL", cache=False, **fields):
+    server = DatabaseServer(
+        owner="db.service", engine=engine, cache=cache, databases={"notes": Database(**fields)}
+    )
+    return {"databases": {"db": server}}
+
+
+def volume(**fields):
+    usual = {
+        "kind": "directory",
+        "files": 60,
+        "file_system": "nfs nas:/media",
+        "source": "/mnt/media",
+    }
+    return {
+        "directories": {
+            "d": Directory(
+                owner="container player", role="volume /films", path="/films", **usual | fields
+            )
+        }
+    }
+
+
+def address(text):
+    return {"addresses": {text: Interface(name="eth0", dynamic=True)}}
+
+
+def rules(*lines, table="filter"):
+    return {
+        "firewall": parse_firewall(
+            ("iptables:", f"*{table}", ":INPUT ACCEPT [0:0]", *lines, "COMMIT")
+        ),
+        "ports": Ports(listeners={"80/tcp": LISTENER}),
+        **address("192.0.2.10/24"),
+    }
+
+
+def nginx(active):
+    unit = Unit(active=active, sub="running" if active == "active" else active, file="enabled")
+    return {"units": Units(state="running", units={"nginx.service": unit})}
+
+
+def judge(before, after, site=SITE, **record):
+    return judge_host(parse(site, "site"), "box", HostRecord(before, after, **record), TODAY)[0]
+
+
+LOSSES = {
+    "answered 200, and now 502": (page(), page(502)),
+    "answered 401, and now 200": (page(401), page()),
+    "now 302 to /onboarding.html": (page(), page(302, final=200, redirect="/onboarding.html")),
+    "with a set-up page": (page(), page(page="a set-up page")),
+    "installed: false": (page(values={"installed": "true"}), page(values={"installed": "false"})),
+    "expired": (tls(), tls(valid=False)),
+    "certificate for b.lan": (tls(), tls("b.lan")),
+    "now REFUSED": (answer("dns", result="NOERROR"), answer("dns", result="REFUSED", refused=True)),
+    "data in 0 of 4 tables": (database(tables=4, filled=4), database(tables=4)),
+    "500 keys": (database("Redis", keys=500), database("Redis")),
+    "stale file handle": (volume(), volume(kind="", error="stale file handle")),
+    "sees the folder beneath": (volume(), volume(files=0, file_system="ext4", detached=True)),
+    "replaced the socket": (volume(kind="socket"), volume(kind="socket", detached=True)),
+    "40 of them are empty": (volume(), volume(empty=40)),
+    "SQLite database a.db": (volume(sqlite={"a.db": 90000}), volume(sqlite={"a.db": 8192})),
+    "was blocked for 192.0.2.1": (rules("-A INPUT -p tcp --dport 80 -j DROP"), rules()),
+    "was open for 192.0.2.1": (rules(), rules("-A INPUT -p tcp --dport 80 -j DROP")),
+    "NAT rule": (rules("-A POSTROUTING -o eth0 -j MASQUERADE", table="nat"), rules(table="nat")),
+    "ip_forward was 1": (
+        {"sysctls": {"net/ipv4/ip_forward": "1"}},
+        {"sysctls": {"net/ipv4/ip_forward": "0"}},
+    ),
+    "WireGuard peer": ({"wireguard": {"wg0/abc": "198.51.100.7/32"}}, {"wireguard": {}}),
+    "2001:db8::5/64 on eth0 is missing": (address("2001:db8::5/64"), address("2001:db8::6/64")),
+    "route default": ({"routes": {"default via 192.0.2.1": "eth0"}}, {"routes": {}}),
+    "is not mounted": ({"mounts": {"/srv": Mount(source="/dev/sdb", type="xfs")}}, {"mounts": {}}),
+    "had 2 ready pods": (
+        {"workloads": {"a/deployment/b": (2, 2)}},
+        {"workloads": {"a/deployment/b": (1, 2)}},
+    ),
+    "guest container 101": ({"guests": ("container 101",)}, {"guests": ()}),
+    "SMB share films": ({"shares": {"SMB share films": ""}}, {"shares": {}}),
+}
+HARMLESS = {
+    "another page": (page(digest="a"), page(digest="b")),
+    "broken before": (page(502), page(503)),
+    "renewed certificate": (tls(valid=False), tls()),
+    "emptied cache": (database("Redis", cache=True, keys=500), database("Redis", cache=True)),
+    "a few files fewer": (volume(), volume(files=50)),
+    "ban list": (rules("-A INPUT -j f2b-sshd", "-A f2b-sshd -s 192.0.2.1/32 -j REJECT"), rules()),
+    "rule without effect": (rules("-A INPUT -p tcp --dport 81 -j ACCEPT"), rules()),
+    "new delegated prefix": (address("2001:db8:1::5/64"), address("2001:db8:2::5/64")),
+    "swapped disk letters": (
+        {"mounts": {"/srv": Mount(source="/dev/sda", type="xfs", identity="UUID=1")}},
+        {"mounts": {"/srv": Mount(source="/dev/sdb", type="xfs", identity="UUID=1")}},
+    ),
+}
+
+
+@pytest.mark.parametrize("text", LOSSES)
+def test_loss_is_reported_once_with_its_reason(text):
+    (loss,) = compare(*(state(**it) for it in LOSSES[text])).lost
+    assert text in loss.text
+
+
+@pytest.mark.parametrize("name", HARMLESS)
+def test_harmless_difference_is_no_loss(name):
+    assert compare(*(state(**it) for it in HARMLESS[name])).lost == ()
+
+
+def test_item_that_varies_between_two_reads_is_listed_and_not_compared():
+    baseline = without_variation(state(**volume(files=5)), state(**volume()))
+    changes = compare(baseline, state(**volume(files=0)))
+    assert changes.lost == ()
+    assert "varies by itself" in changes.uncompared[0]
+
+
+def test_failed_unit_is_one_failure_with_its_log_line_and_its_answer():
+    before, after = (
+        state(**nginx("active"), **page()),
+        state(**nginx("failed"), **answer(error="refused")),
+    )
+    (result,) = judge(before, after, logs={"nginx.service": ["nginx: [emerg] unknown directive"]})
+    assert result.verdict is Verdict.FAIL
+    assert (
+        "has failed: nginx: [emerg] unknown directive; as a result, nginx: port 80" in result.reason
+    )
+
+
+@pytest.mark.parametrize(
+    ("until", "verdict"), [("2026-01-01", Verdict.PASS), ("2025-12-31", Verdict.FAIL)]
+)
+def test_tolerated_unit_covers_its_answers_until_the_date(until, verdict):
+    site = f"{SITE}tolerate: [{{path: hosts/box/failed_units, reason: known, until: {until}}}]"
+    before, after = (
+        state(**nginx("active"), **page()),
+        state(**nginx("failed"), **answer(error="refused")),
+    )
+    assert [it.verdict for it in judge(before, after, site)] == [verdict]
+
+
+def test_pass_says_what_was_compared_and_that_requests_were_off():
+    same = state(**nginx("active"), **volume())
+    (result,) = judge(same, same, f"{SITE}compare: {{requests: false}}")
+    assert result.reason.startswith("1 unit and 1 directory came back, but no request was sent")
+
+
+def test_part_that_cannot_be_read_again_is_unproven():
+    (result,) = judge(state(**page()), HostState(answers=unknown_fact("test", "timed out")))
+    assert result.verdict is Verdict.UNPROVEN
+
+
+def test_lost_login_fails_and_names_the_edited_file():
+    (result,) = judge(state(edited=("/etc/motd", "/etc/ssh/sshd_config")), None, error="refused")
+    assert result.verdict is Verdict.FAIL
+    assert result.reason.endswith("edited since the previous boot: /etc/ssh/sshd_config")
