@@ -14,16 +14,16 @@ DNS_AWAY_S = 60.0
 
 
 @pytest.mark.drill(fault="service-stop", serving="dhcp", budget="10m")
-def test_dhcp_away_for_longer_than_a_lease(drill: Drill, willing_guest: str) -> None:
+def test_dhcp_away_for_longer_than_a_lease(drill: Drill, willing_host: str) -> None:
     """DHCP is down until every lease has expired; afterwards each guest gets its old address."""
-    with drill.fault(stop_service(willing_guest, *DHCP, *MAAS)):
+    with drill.fault(stop_service(willing_host, *DHCP, *MAAS)):
         drill.recovers(*everything_well(drill.inventory))
-        drill.hold(longest_lease_s(drill.before, willing_guest) + MARGIN_S)
+        drill.hold(longest_lease_s(drill.before, willing_host) + MARGIN_S)
 
 
 @pytest.mark.drill(fault="service-stop", serving="dns", budget="8m")
-def test_name_server_away(drill: Drill, willing_guest: str) -> None:
+def test_name_server_away(drill: Drill, willing_host: str) -> None:
     """While one name server is down, every other one resolves every declared name."""
-    with drill.fault(stop_service(willing_guest, *DNS, *MAAS)):
+    with drill.fault(stop_service(willing_host, *DNS, *MAAS)):
         drill.recovers(*everything_well(drill.inventory), others_resolve())
         drill.hold(DNS_AWAY_S)

@@ -23,10 +23,10 @@ from blackstart import (
 
 
 @pytest.mark.drill(fault="service-restart", serving="maas", budget="10m")
-def test_maas_restart(drill: Drill, willing_guest: str) -> None:
+def test_maas_restart(drill: Drill, willing_host: str) -> None:
     """Guests keep their addresses when all of MAAS restarts: region, rack, DHCP and DNS."""
     renewals = everyone_renews(drill.inventory)
-    with drill.fault(restart_service(willing_guest, *MAAS), *renewals):
+    with drill.fault(restart_service(willing_host, *MAAS), *renewals):
         drill.recovers(*everything_well(drill.inventory))
 
 
@@ -39,23 +39,23 @@ def test_maas_guest_reboot(drill: Drill, willing_guest: str) -> None:
 
 
 @pytest.mark.drill(fault="service-restart", serving="dhcp", budget="10m")
-def test_dhcp_restart(drill: Drill, willing_guest: str) -> None:
+def test_dhcp_restart(drill: Drill, willing_host: str) -> None:
     """Guests keep their addresses when a restart of dhcpd discards its run-time host entries."""
     renewals = everyone_renews(drill.inventory)
-    with drill.fault(restart_service(willing_guest, *DHCP, *MAAS), *renewals):
+    with drill.fault(restart_service(willing_host, *DHCP, *MAAS), *renewals):
         drill.recovers(*everything_well(drill.inventory))
 
 
 @pytest.mark.drill(fault="service-restart", serving="dns", budget="10m")
-def test_dns_restart(drill: Drill, willing_guest: str) -> None:
+def test_dns_restart(drill: Drill, willing_host: str) -> None:
     """After a DNS server restarts, every name resolves again and leases are still renewed."""
     renewals = everyone_renews(drill.inventory)
-    with drill.fault(restart_service(willing_guest, *DNS, *MAAS), *renewals):
+    with drill.fault(restart_service(willing_host, *DNS, *MAAS), *renewals):
         drill.recovers(*everything_well(drill.inventory))
 
 
 @pytest.mark.drill(fault="lease-renewal", budget="6m")
-def test_lease_renewal(drill: Drill, willing_guest: str) -> None:
+def test_lease_renewal(drill: Drill, willing_host: str) -> None:
     """A guest that renews its DHCP lease keeps its address; a DHCP offer cannot prove this."""
-    with drill.fault(renew_lease(willing_guest)):
+    with drill.fault(renew_lease(willing_host)):
         drill.recovers(*everything_well(drill.inventory))

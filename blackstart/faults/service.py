@@ -23,8 +23,13 @@ from blackstart.model.steps import Change
 from blackstart.model.undo import Unit
 from blackstart.pace import paced
 
-DHCP = ("maas-dhcpd.service", "isc-dhcp-server.service", "kea-dhcp4-server.service")
-DNS = ("named.service", "bind9.service")
+DHCP = (
+    "maas-dhcpd.service",
+    "isc-dhcp-server.service",
+    "kea-dhcp4-server.service",
+    "dnsmasq.service",
+)
+DNS = ("named.service", "bind9.service", "unbound.service", "dnsmasq.service")
 MAAS = ("snap.maas.pebble.service", "snap.maas.supervisor.service", "maas-regiond.service")
 DOCKER = ("docker.service", "snap.docker.dockerd.service")
 COROSYNC = ("corosync.service",)

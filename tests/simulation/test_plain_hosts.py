@@ -52,7 +52,7 @@ def test_host_and_guest_together_are_rejected():
 
 
 def test_every_service_drill_runs_on_the_node_and_every_skip_is_true(tmp_path):
-    chosen = "docker or full_disk or memory or guest_stop"
+    chosen = "dns_restart or dhcp_restart or docker or full_disk or memory or guest_stop"
     ran = run(
         tmp_path,
         *("blackstart", "drill", "--simulated", f"--inventory={FILE}", "-k", chosen),
@@ -60,7 +60,7 @@ def test_every_service_drill_runs_on_the_node_and_every_skip_is_true(tmp_path):
     )
     passed = {it["scenario"] for it in ran.summaries if it["verdict"] == "pass"}
     expected = (
-        *("docker_restart", "docker_is_killed"),
+        *("docker_restart", "docker_is_killed", "dns_restart", "dhcp_restart"),
         *("containers_lost", "full_disk_of_a_guest", "memory_share_of_a_node"),
     )
     assert {f"test_{name}[box]" for name in expected} <= passed, ran.said
