@@ -47,7 +47,12 @@ FROM_PROGRAMS = {
         "dpkg-query -S": "diversion local",
         "dnf and rpm": "gpg-pubkey install kernel kmod-",
     },
-    "upgrades/read_state.py": {"dpkg-query": _DPKG_STATES},
+    "hoststate/subjects/firewall.py": {"nft list ruleset": "accept"},
+    "hoststate/subjects/firewall_rules.py": {
+        "nft list ruleset": "chain table",
+        "the headings, which a loop prints": "iptables ip6tables",
+    },
+    "hoststate/subjects/packages.py": {"dpkg-query": _DPKG_STATES},
 }
 """Words that a script passes on without naming them: by parser, and by where they come from."""
 PASSED_ON = {"arrays", "docker", "files", "firewalld", "mounted", "own_name"}
