@@ -122,7 +122,8 @@ def explain(problem: Problem, log: Sequence[str], before: HostState) -> str:
     """Return a problem's text with the log line and the edited files that may give its reason."""
     # A service that runs has logged many errors, so only the newest can be about an answer.
     has_stopped = problem.part in ("units", "user_units", "containers", "podman", "mounts", "ports")
-    line = best_line(log if has_stopped else log[-2:] * (problem.part == "answers"))
+    newest = log[-2:] if problem.part == "answers" else ()
+    line = best_line(log if has_stopped else newest)
     text = problem.text + f": {line}" * bool(line)
     files = _edited_files(owner_of(problem), before) if problem.part != "killed" else []
     return text + f" (edited since the previous boot: {join_first_names(files, 3)})" * bool(files)

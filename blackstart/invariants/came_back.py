@@ -61,7 +61,8 @@ class _Judge:
     def causes(self) -> tuple[list[Cause], list[Problem]]:
         """Return the causes that no ``tolerate:`` entry covers, and the problems that one does."""
         found = group_by_cause((*self.changes.lost, *self.changes.pending), self.before)
-        remaining, tolerated = [], []
+        remaining: list[Problem] = []
+        tolerated: list[Problem] = []
         for cause in found:
             # A tolerated unit covers what follows from it, but not other units that require it.
             covers = self.is_tolerated(cause.problem)
