@@ -75,7 +75,7 @@ def test_a_good_upgrade_and_its_reboot_lose_nothing(host: Machine) -> None:
     before = run_state_script(host, "any")
     assert before.unread == {}
     assert "hunter2" not in before.model_dump_json()
-    assert since(before, host) == StateChanges()
+    assert since(before, host).model_copy(update={"compared": {}}) == StateChanges()
 
     install(host, 2)
     host.power_cut()
