@@ -206,10 +206,10 @@ echo 'manager dnf'
 cache=/var/cache/dnf
 case $(readlink -f "$(command -v dnf)") in *dnf5) cache=/var/cache/libdnf5 ;; esac
 stat -c 'updated %Y' $cache/*/repodata/* 2>/dev/null | sort -u | tail -n 1
-[ ! -d $cache ] || cp -rs $cache /tmp/cache || exit
+[ ! -d $cache ] || cp -Rs $cache /tmp/cache || exit
 for place in /usr/lib/sysimage/libdnf5 /var/lib/dnf; do
     [ -d $place ] || continue
-    cp -rL $place "/tmp/state_${place##*/}" && mount -n --rbind "/tmp/state_${place##*/}" $place || exit
+    cp -RL $place "/tmp/state_${place##*/}" && mount -n --rbind "/tmp/state_${place##*/}" $place || exit
 done
 rpm -qa --qf 'have %{NAME} %{ARCH} %{EVR}\n' || exit
 # dnf keeps several versions of whatever provides one of these names (installonlypkgs, dnf.conf(5)).
