@@ -12,11 +12,12 @@ from blackstart.drill.log import DrillLog
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
-from blackstart.hoststate.causes import owner_of
+from blackstart.hoststate.assessment import Assessment
+from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.logs import read_logs
 from blackstart.hoststate.model import YOUNG_S, HostState
 from blackstart.hoststate.read import PAUSE_S, READ_S, StateReader
-from blackstart.invariants.came_back import HostRecord, open_problems
+from blackstart.invariants.came_back import HostRecord
 from blackstart.model.quantities import format_duration
 from blackstart.model.subjects import AT_ONCE
 from blackstart.redaction import without_secrets
@@ -75,7 +76,7 @@ class HostStates:
             now, texts = clock.monotonic(), []
             for name in tuple(waiting):
                 lost, pending = self._open(name)
-                final = bool(lost) and all(it[1] for it in lost) and not pending
+                final = bool(lost) and all(it.final for it in lost) and not pending
                 until = max(began + settle_s, 0.0 if final else deadlines.get(name, 0.0))
                 until = max(until, began + YOUNG_S + settle_s) if pending and not lost else until
                 if name in last or not (lost or pending):
@@ -83,7 +84,7 @@ class HostStates:
                     continue
                 last |= {name} if now + poll_s >= until else set()
                 left = format_duration(max(until - now, 0.0))
-                texts.append(f"{name} to come back (at most {left}): {[*lost, *pending][0][0]}")
+                texts.append(f"{name} to come back (at most {left}): {[*lost, *pending][0].text}")
             if waiting:
                 report("; ".join(texts))
                 clock.sleep(poll_s)
@@ -114,23 +115,24 @@ class HostStates:
                 self.site.runner.forget(name)
                 self._records[name] = replace(self._records[name], after=None, error=str(state))
 
-    def _open(self, name: str) -> tuple[list[tuple[str, bool]], list[tuple[str, bool]]]:
-        """Return a host's losses and what is still pending, each with whether it is final."""
-        record = self._records[name]
-        if record.after is None:
-            return [(record.error, False)], []
+    def _assess(self, name: str) -> Assessment | None:
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
-        lost, pending = open_problems(self.site.inventory, name, record, today)
-        return [(it.text, it.final) for it in lost], [(it.text, False) for it in pending]
+        return self._records[name].assess(self.site.inventory, name, today)
+
+    def _open(self, name: str) -> tuple[list[Problem], list[Problem]]:
+        """Return a host's losses, and what is still starting or could not be read just now."""
+        result = self._assess(name)
+        if result is None:
+            return [Problem(part="login", text=self._records[name].error)], []
+        lost = [it.problem for it in result.losses if not it.is_pending]
+        pending = [it.problem for it in result.losses if it.is_pending]
+        return lost, [*pending, *(it for it in result.unread if not it.final)]
 
     def _explain(self) -> None:
         """Add the logs of the units and containers that have lost something."""
-        today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
         for name, record in self._records.items():
-            if record.before is not None and record.after is not None:
-                lost, pending = open_problems(self.site.inventory, name, record, today)
-                owners = [*dict.fromkeys(map(owner_of, (*lost, *pending)))]
-                logs = read_logs(self._readers[name].runner, name, owners, record.before)
+            if result := self._assess(name):
+                logs = read_logs(self._readers[name].runner, name, result.owners, result.before)
                 self._records[name] = replace(record, logs=logs)
 
     def _save(self) -> None:

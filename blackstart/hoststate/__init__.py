@@ -1,12 +1,11 @@
 """One definition of "came back": read a host's state, and compare two states.
 
-The host before a fault is the specification. Drills compare every subject; twins and upgrades use
-those in ``subjects.PARTS``. docs/came-back.md lists the rules.
+The host before a fault is the specification. docs/came-back.md lists the rules.
 
 - ``model`` has the records of a state, and ``changes`` those of a comparison.
 - ``subjects/`` has one file for each subject, with its script, its parser and its rules.
 - ``read`` reads a state. ``remote`` runs ``agent/`` on the host, and ``outside`` repeats the
   agent's requests from this computer.
-- ``compare`` is the pure comparison. ``causes`` groups its losses, ``tolerances`` applies the
-  inventory's ``tolerate:``, and ``logs`` finds the reasons.
+- ``compare`` is the pure comparison, and ``assessment`` turns it into findings: ``causes`` groups
+  the losses, ``tolerances`` applies the inventory's ``tolerate:``, and ``logs`` finds the reasons.
 """

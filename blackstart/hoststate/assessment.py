@@ -1,0 +1,190 @@
+"""Turn a comparison into findings: one for each cause, with its reason, unless it is tolerated."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import date
+from typing import Literal
+
+from blackstart.hoststate.causes import group_by_cause, owner_of
+from blackstart.hoststate.changes import Problem, StateChanges, join_first_names
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.comparison import Rules
+from blackstart.hoststate.logs import explain
+from blackstart.hoststate.model import HostState
+from blackstart.hoststate.tolerances import find_tolerance, path_of
+from blackstart.model.comparing import Comparing
+from blackstart.model.host_comparison import HostComparison, Row
+from blackstart.model.inventory import Tolerance
+
+EVIDENCE_LINES = 12
+_PROCESSES = ("units", "user_units", "containers", "podman")
+_EXPLANATORY = ("edited", "killed")
+"""The parts that only explain other losses."""
+
+
+@dataclass(frozen=True, slots=True)
+class Loss:
+    """One cause, and the problems that follow from it.
+
+    Attributes:
+        path: Its name in ``tolerate:``.
+        explanation: The problem's text, with the log line and the edited files that explain it.
+        is_pending: Whether it is still starting, so that only a later read can decide.
+        expired: The ``tolerate:`` entry that covered it until it expired.
+    """
+
+    problem: Problem
+    consequences: tuple[Problem, ...]
+    path: str
+    explanation: str
+    is_pending: bool
+    expired: Tolerance | None
+    log: tuple[str, ...] = ()
+
+    @property
+    def reason(self) -> str:
+        """Return the explanation and the first consequence as one sentence, without the fix."""
+        results = join_first_names((it.text for it in self.consequences), 1)
+        reason = self.explanation + (f"; as a result, {results}" if results else "")
+        return f"{reason} (tolerated until {self.expired.until})" if self.expired else reason
+
+    @property
+    def evidence(self) -> tuple[str, ...]:
+        """Return all consequences, the end of the log, and how to tolerate the loss."""
+        return (
+            *(f"as a result: {it.text}" for it in self.consequences),
+            *(f"log: {line}" for line in self.log[-EVIDENCE_LINES:]),
+            f"if it is intended, add to `tolerate:` the path '{self.path}'",
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Assessment:
+    """Whether a host came back: it did if there are no ``losses`` and nothing is ``unread``.
+
+    ``tolerated`` pairs each tolerated problem with the reason that its entry gives.
+    """
+
+    host: str
+    before: HostState = field(repr=False)
+    changes: StateChanges
+    losses: tuple[Loss, ...]
+    unread: tuple[Problem, ...]
+    warnings: tuple[Problem, ...]
+    tolerated: tuple[tuple[Problem, str], ...]
+
+    @property
+    def owners(self) -> list[str]:
+        """Return the units and containers whose logs may explain the losses, for ``read_logs``."""
+        return [*dict.fromkeys(owner_of(it.problem) for it in self.losses)]
+
+    def with_logs(self, logs: Mapping[str, Sequence[str]]) -> Assessment:
+        """Return this assessment with each loss explained by its owner's log."""
+
+        def explained(loss: Loss) -> Loss:
+            log = tuple(logs.get(owner_of(loss.problem), ()))
+            return replace(loss, log=log, explanation=explain(loss.problem, log, self.before))
+
+        return replace(self, losses=tuple(map(explained, self.losses)))
+
+    @property
+    def uncompared(self) -> tuple[str, ...]:
+        """Return everything that was not compared, each with the reason."""
+        return (*self.changes.uncompared, *(it.text for it in self.changes.unread))
+
+    def describe_pass(self, options: Comparing) -> str:
+        """Return what came back, and what the inventory or the host has excluded."""
+        return ", ".join([f"{self.changes.describe_compared} came back", *self._limits(options)])
+
+    def _limits(self, options: Comparing) -> Iterator[str]:
+        if not options.requests:
+            yield "but no request was sent (`compare.requests: false`)"
+        if excluded := [*map(str, options.exclude_ports), *options.exclude_paths]:
+            yield f"without {join_first_names(excluded)} (excluded in `compare:`)"
+        answers = self.before.answers
+        if answers.source and not answers.known:
+            yield f"but answers and data were not compared ({answers.error})"
+        if self.tolerated:
+            yield f"except {len(self.tolerated)} tolerated"
+
+    @property
+    def table(self) -> HostComparison:
+        """Return the differences as reports show them."""
+        rows = []
+        for loss in self.losses:
+            rows.append(self._row("lost", loss.problem, loss.explanation))
+            rows += [self._row("consequence", it, it.text) for it in loss.consequences]
+        rows += [self._row("warning", it, it.text) for it in self.warnings]
+        rows += [self._row("tolerated", it, reason) for it, reason in self.tolerated]
+        return HostComparison(
+            host=self.host,
+            compared=self.changes.describe_compared,
+            rows=tuple(rows),
+            uncompared=self.uncompared,
+        )
+
+    def _row(
+        self,
+        result: Literal["lost", "consequence", "warning", "tolerated"],
+        problem: Problem,
+        details: str,
+    ) -> Row:
+        return Row(
+            result=result,
+            path=path_of(self.host, problem),
+            before=problem.before or ("running" if problem.part in _PROCESSES else "absent"),
+            after=problem.after or "absent",
+            details=details,
+        )
+
+
+def assess(  # noqa: PLR0913
+    host: str,
+    before: HostState,
+    after: HostState,
+    rules: Rules | None = None,
+    *,
+    tolerate: Sequence[Tolerance] = (),
+    today: date = date.max,
+) -> Assessment:
+    """Compare two states of a host, and apply the ``tolerate:`` entries that are valid today."""
+    changes = compare(before, after, rules)
+
+    def valid_entry(problem: Problem) -> Tolerance | None:
+        entry = find_tolerance(host, problem, tolerate, today)
+        return entry if entry is not None and today <= entry.until else None
+
+    remaining, tolerated = [], []
+    for cause in group_by_cause((*changes.lost, *changes.pending), before):
+        for problem in (cause.problem, *cause.consequences):
+            # A tolerated unit covers what follows from it, but not other units that require it.
+            inherited = None if problem.part in _PROCESSES else valid_entry(cause.problem)
+            if entry := valid_entry(problem) or inherited:
+                tolerated.append((problem, entry.reason))
+            else:
+                remaining.append(problem)
+    losses = (
+        Loss(
+            problem=it.problem,
+            consequences=it.consequences,
+            path=path_of(host, it.problem),
+            explanation=explain(it.problem, (), before),
+            is_pending=it.problem in changes.pending,
+            expired=find_tolerance(host, it.problem, tolerate, today),
+        )
+        for it in group_by_cause(remaining, before)
+    )
+    optional = _EXPLANATORY if before.runs_systemd else (*_EXPLANATORY, "units", "containers")
+    return Assessment(
+        host=host,
+        before=before,
+        changes=changes,
+        losses=tuple(losses),
+        unread=tuple(
+            it for it in changes.unread if it.part not in optional and not valid_entry(it)
+        ),
+        warnings=tuple(it for it in changes.warnings if not valid_entry(it)),
+        tolerated=tuple(tolerated),
+    )
