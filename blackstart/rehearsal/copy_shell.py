@@ -15,12 +15,12 @@ from dataclasses import dataclass
 from typing import IO
 
 from blackstart.drivers.base import CommandResult, CommandRunner
+from blackstart.drivers.guest_shell import GuestRunner
 from blackstart.errors import Rejected
 from blackstart.pace import paced_seconds
 from blackstart.rehearsal.model import MIB, Copy
 from blackstart.rehearsal.steps import NOT_STARTED
 from blackstart.rehearsal.undo import DestroyCopy, claim_file_path, has_mark_test
-from blackstart.upgrades.guest_shell import GuestRunner
 
 ANSWER_S = paced_seconds(100)
 NOT_OURS = 97

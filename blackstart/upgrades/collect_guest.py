@@ -17,6 +17,7 @@ from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from blackstart.drivers.base import CommandRunner, Site
+from blackstart.drivers.guest_shell import GuestRunner
 from blackstart.drivers.sections import (
     LOGIN_S,
     Answer,
@@ -27,7 +28,6 @@ from blackstart.drivers.sections import (
 )
 from blackstart.errors import DriverError, Unproven, Untrusted
 from blackstart.upgrades.downloads import LOGIN_WANTED, NOT_FOUND, HttpError, fetch_mirror_list
-from blackstart.upgrades.guest_shell import GuestRunner
 from blackstart.upgrades.model import Image, Package, Upgrade
 from blackstart.upgrades.pending import DAY_S
 from blackstart.upgrades.registry import Engine, Manifest, Reference, Repository, remedy_for

@@ -17,12 +17,12 @@ from urllib.parse import unquote
 import pytest
 
 from blackstart.drivers.base import CommandResult
+from blackstart.drivers.guest_shell import GuestRunner
 from blackstart.errors import Rejected, TimedOut, Unproven
 from blackstart.model.inventory import ComposeProject, Guest, Inventory, Node
 from blackstart.upgrades import collect_guest as due_upgrade
 from blackstart.upgrades.collect_guest import read_guest_upgrade
 from blackstart.upgrades.downloads import fetch_package
-from blackstart.upgrades.guest_shell import GuestRunner
 from blackstart.upgrades.model import Upgrade
 from tests.unit.collect.local import LocalRunner, ScriptedRunner, tool
 from tests.unit.drivers.tls_server import Reply
