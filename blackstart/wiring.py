@@ -52,7 +52,7 @@ from blackstart.drivers.switches.factory import create_switch
 from blackstart.drivers.time import SystemClock, every
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import DriverError
-from blackstart.hoststate.readers import reader_for
+from blackstart.hoststate.readers import guest_readers, reader_for
 from blackstart.model.census import Census, with_census_additions, with_hypervisors
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, SshAccess
@@ -156,10 +156,9 @@ def connect(
             host_power=HostBoots(inventory, runner, only=tuple(inventory.nodes), sections=OF_POWER),
             poll_s=POLL_S,
             state_readers={
-                host: reader_for(inventory, runner, host)
-                for host in hosts_with_login(inventory)
-                if inventory.rack is None  # the comparison is untested with the rack's stand-ins
+                host: reader_for(inventory, runner, host) for host in hosts_with_login(inventory)
             },
+            guest_readers=guest_readers(inventory, runner),
             census=census,
         )
 

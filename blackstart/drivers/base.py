@@ -473,6 +473,8 @@ class Site:
     """Seconds between polls of the probes near the end of a wait for steady state."""
     state_readers: Mapping[str, Any] | None = None
     """A ``hoststate.read.StateReader`` for each host that drills compare; ``None`` if simulated."""
+    guest_readers: Mapping[str, Any] | None = None
+    """The same for guests without an ssh login, which are compared only if they can be entered."""
     census: Census | None = None
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
 

@@ -1,4 +1,4 @@
-"""Run shell commands as root inside a Proxmox VE guest, through its host (pct(1), qm(1)).
+"""Run shell commands as root inside a guest, through its host: pct(1), qm(1) or incus(1).
 
 This needs no network and no login in the guest; a virtual machine needs its guest agent.
 """
@@ -8,55 +8,60 @@ from __future__ import annotations
 import json
 import math
 import shlex
+import threading
 from base64 import b64encode
 from dataclasses import dataclass
 
 from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.drivers.bounded import KILL_AFTER_S
-from blackstart.errors import Rejected, TimedOut
+from blackstart.errors import DriverError, Rejected, TimedOut
+from blackstart.model.guest_ids import cluster_members, hypervisor_of, identity
+from blackstart.model.guest_tools import GuestId
+from blackstart.model.incus_guests import INCUS_CLI, MAY_ASK, split_id
+from blackstart.model.inventory import Inventory
 from blackstart.pace import paced_seconds
 
 HOST_S = paced_seconds(15)
 """The time allowed for ``pct`` or ``qm`` itself, on top of the command's timeout."""
 _TIMED_OUT = 124  # timeout(1)
 _RAN = "blackstart-exit-status:"
-_INPUT = 'printf %s "$3" | '
+AT_ONCE = 4
+"""The most commands in the guests of one node at a time; each ``qm`` takes about 100 MB."""
+_ELSEWHERE = "does not exist"
+"""Part of Proxmox VE's error for a guest that is on another node."""
 # pct(1) exits with either the command's status or its own, so the command's is printed separately.
 _WRAPPER = (
     "export HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH; "
-    f'{_INPUT}timeout -k {KILL_AFTER_S} "$1" sh -c "$2"; echo {_RAN}$? >&2'
+    f'timeout -k {KILL_AFTER_S} "$1" sh -c "$2"; echo {_RAN}$? >&2'
 )
 
 
 @dataclass(frozen=True, slots=True)
 class GuestRunner:
-    """A ``CommandRunner`` for the guest ``vmid`` (``kind``: ``lxc`` or ``qemu``) on ``node``.
+    """A ``CommandRunner`` for the guest ``vmid`` on ``node``.
 
-    The command and ``stdin`` are passed as arguments, so keep them to a few tens of kilobytes.
-    ``data`` replaces ``stdin`` and is streamed; qm(1) accepts at most 1 MiB.
+    ``kind`` is ``lxc`` or ``qemu`` on Proxmox VE, or ``incus``. The command is passed as an
+    argument, so keep it to a few tens of kilobytes. ``stdin`` or ``data`` is streamed; qm(1)
+    accepts at most 1 MiB.
     """
 
     runner: CommandRunner
     node: str
-    vmid: int
+    vmid: GuestId
     kind: str
 
-    def line(
-        self, command: str, *, timeout_s: float, stdin: str | None = None, data: bytes | None = None
-    ) -> str:
+    def line(self, command: str, *, timeout_s: float, has_input: bool = False) -> str:
         """Return the command line that the node runs to execute ``command`` in the guest."""
         seconds = math.ceil(max(timeout_s, 1))
-        wrapper, decode, passed = _WRAPPER, "", ""
-        if data is not None:
-            wrapper, decode, passed = (
-                _WRAPPER.replace(_INPUT, ""),
-                "base64 -d | ",
-                " --pass-stdin 1",
-            )
-        words = shlex.join(["sh", "-c", wrapper, "sh", str(seconds), command, stdin or ""])
+        decode = "base64 -d | " if has_input else ""
+        wrapper = _WRAPPER if has_input else f"exec </dev/null; {_WRAPPER}"
+        words = shlex.join(["sh", "-c", wrapper, "sh", str(seconds), command])
+        if self.kind == "incus":
+            project, name = map(shlex.quote, split_id(self.vmid))
+            return f"{MAY_ASK}\n{decode}{INCUS_CLI} exec {name} --project {project} -T -- {words}"
         if self.kind == "lxc":
             return f"{decode}pct exec {self.vmid} -- {words}"
-        options = f"--timeout {seconds + 2 * KILL_AFTER_S}{passed}"
+        options = f"--timeout {seconds + 2 * KILL_AFTER_S}" + " --pass-stdin 1" * has_input
         return f"{decode}qm guest exec {self.vmid} {options} -- {words}"
 
     def run(
@@ -74,12 +79,13 @@ class GuestRunner:
         answer) or its exit was not seen. Also raises ``TimedOut`` and the errors of the node's
         runner.
         """
-        line = self.line(command, timeout_s=timeout_s, stdin=stdin, data=data)
+        data = stdin.encode() if stdin else data
+        line = self.line(command, timeout_s=timeout_s, has_input=data is not None)
         encoded = None if data is None else b64encode(data).decode()
         result = self.runner.run(self.node, line, timeout_s=timeout_s + HOST_S, stdin=encoded)
         late = f"{host}: the command timed out after {timeout_s:.0f} s"
         stdout, stderr = result.stdout, result.stderr
-        if self.kind != "lxc" and result.ok:
+        if self.kind == "qemu" and result.ok:
             stdout, stderr = _parse_agent_output(host, result.stdout, late)
         before, ran, after = stderr.rpartition(_RAN)
         status = after.partition("\n")[0].strip()
@@ -92,6 +98,58 @@ class GuestRunner:
 
     def forget(self, host: str) -> None:
         """Do nothing, because there is no connection to the guest to drop."""
+
+
+class HypervisorRunner:
+    """A ``CommandRunner`` for the guests of an inventory, which follows a guest that migrates."""
+
+    def __init__(self, inventory: Inventory, runner: CommandRunner) -> None:
+        self._inventory, self._runner = inventory, runner
+        self._last_node = {name: it.node for name, it in inventory.guests.items()}
+        self._slots = {name: threading.BoundedSemaphore(AT_ONCE) for name in inventory.nodes}
+
+    def run(
+        self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
+    ) -> CommandResult:
+        """Run ``command`` in the guest ``host``. Raises ``DriverError``."""
+        errors: list[DriverError] = []
+        for shell in self._shells(host):
+            try:
+                with self._slots[shell.node]:
+                    result = shell.run(host, command, timeout_s=timeout_s, stdin=stdin)
+            except TimedOut:
+                raise
+            except DriverError as error:
+                if isinstance(error, Rejected) and _ELSEWHERE not in str(error):
+                    raise
+                errors.append(error)
+            else:
+                self._last_node[host] = shell.node
+                return result
+        raise errors[0]
+
+    def forget(self, host: str) -> None:
+        """Do nothing, because there is no connection to the guest to drop."""
+
+    def _shells(self, name: str) -> list[GuestRunner]:
+        """Return a runner for each node that may have the guest. Raises ``Rejected`` for none."""
+        inventory, guest = self._inventory, self._inventory.guests[name]
+        api = hypervisor_of(inventory, guest.node).api
+        if not inventory.compare.enter_guests:
+            why = "`compare.enter_guests` is false"
+        elif api not in ("proxmox", "incus"):
+            why = f"blackstart cannot run commands through {api}"
+        elif inventory.ssh_of(guest.node) is None:
+            why = f"neither has {guest.node}"
+        elif not guest.agent:
+            why = "no guest agent"
+        else:
+            own = identity(inventory, name)
+            kind = "incus" if api == "incus" else str(own.tool.kind)
+            others = cluster_members(inventory) if api == "proxmox" else ()
+            nodes = filter(inventory.ssh_of, dict.fromkeys((self._last_node[name], *others)))
+            return [GuestRunner(self._runner, node, own.id, kind) for node in nodes]
+        raise Rejected(f"{name}: the guest has no ssh login, and {why}")
 
 
 def _parse_agent_output(host: str, text: str, late: str) -> tuple[str, str]:

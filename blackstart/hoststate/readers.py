@@ -1,23 +1,92 @@
-"""Set up the comparison for a host of an inventory."""
+"""Set up the readers for the hosts of an inventory: over ssh, or through a guest's hypervisor."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import dataclass
 
 from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.guest_shell import HypervisorRunner
+from blackstart.errors import Rejected
 from blackstart.hoststate.agent.protocols import Direct
+from blackstart.hoststate.model import UNAVAILABLE, HostState
 from blackstart.hoststate.outside import Outside
 from blackstart.hoststate.read import RUNNING, StateReader, load_custom_scripts
+from blackstart.model.census import is_undeclared
 from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import behind_jump_hosts
+from blackstart.model.observed import unknown_fact
+from blackstart.model.subjects import behind_jump_hosts, hosts_with_login
+from blackstart.pace import paced
+
+_IDENTIFY_S = paced(20.0)
+
+
+@dataclass
+class HostReader(StateReader):
+    """A reader that keeps its latest baseline, so that a rehearsal can reuse that of its drill."""
+
+    latest_baseline: HostState | None = None
+
+    def read_baseline(self, first: HostState | None = None) -> HostState:
+        """Read the state twice, and keep the result. Raises ``DriverError``."""
+        self.latest_baseline = super().read_baseline(first)
+        return self.latest_baseline
+
+    def read(self, baseline: HostState | None = None, *, last: bool = False) -> HostState:
+        """Read the state; a read without a baseline discards the kept one."""
+        if baseline is None:
+            self.latest_baseline = None
+        return super().read(baseline, last=last)
+
+
+@dataclass
+class GuestReader(HostReader):
+    """Reads a guest without a login, which may be an appliance that lacks the usual programs.
+
+    Whatever cannot be read for the baseline is listed as not compared, and affects no verdict.
+    """
+
+    def read_baseline(self, first: HostState | None = None) -> HostState:
+        """Read the state twice, and mark the unreadable parts as unavailable."""
+        state = super().read_baseline(first)
+        unavailable = {
+            part: unknown_fact(getattr(state, part).source, UNAVAILABLE + why)
+            for part, why in state.unread.items()
+        }
+        custom = {name: it for name, it in state.custom.items() if it.known}
+        self.latest_baseline = state.model_copy(update={**unavailable, "custom": custom})
+        return self.latest_baseline
+
+    def read(self, baseline: HostState | None = None, *, last: bool = False) -> HostState:
+        """Read the state. Raises ``DriverError``, also if the guest does not run Linux."""
+        if baseline is None:
+            self.latest_baseline = None
+            system = self.runner.run(self.host, "uname -s", timeout_s=_IDENTIFY_S).stdout.strip()
+            if system != "Linux":
+                raise Rejected(f"{self.host}: the guest does not run Linux")
+        return super().read(baseline, last=last)
 
 
 def reader_for(
     inventory: Inventory, runner: CommandRunner, host: str, parts: Collection[str] = RUNNING
-) -> StateReader:
+) -> HostReader:
     """Return a host's reader. Raises ``UsageError`` if a script of ``compare:`` is missing."""
     load_custom_scripts(inventory.compare)
+    return HostReader(runner, host, inventory.compare, parts, _outside(inventory, host))
+
+
+def guest_readers(
+    inventory: Inventory, runner: CommandRunner, parts: Collection[str] = RUNNING
+) -> dict[str, GuestReader]:
+    """Return a reader for each declared guest that should be running and has no ssh login."""
+    inside, logins = HypervisorRunner(inventory, runner), hosts_with_login(inventory)
+    return {
+        name: GuestReader(inside, name, inventory.compare, parts, _outside(inventory, name))
+        for name, guest in inventory.guests.items()
+        if guest.running and name not in logins and not is_undeclared(guest)
+    }
+
+
+def _outside(inventory: Inventory, host: str) -> Outside | None:
     address = str((inventory.nodes.get(host) or inventory.guests[host]).address)
-    is_direct = address not in behind_jump_hosts(inventory)
-    outside = Outside(Direct(), address) if is_direct else None
-    return StateReader(runner, host, inventory.compare, parts, outside)
+    return None if address in behind_jump_hosts(inventory) else Outside(Direct(), address)

@@ -10,6 +10,8 @@ class Comparing(Part):
 
     requests: bool = True
     """Whether to send read-only requests to the services and databases that it has identified."""
+    enter_guests: bool = True
+    """Whether to read guests without ``ssh: true`` through their hypervisor, where possible."""
     exclude_ports: tuple[Port, ...] = ()
     """The ports that never get a request or a connection."""
     exclude_paths: tuple[Path, ...] = ()

@@ -9,5 +9,4 @@ Entry point: ``report.Upgrading``, used by ``verify --before upgrade`` and ``--a
 - ``collect_states``: read the state and rollback options of all hosts. ``order`` sorts the nodes.
 - ``collect_guest``: find a guest's pending packages and images (``model``), for ``rehearse``.
 - ``downloads``, ``registry``: download and verify those packages and images.
-- ``guest_shell``: run commands in a Proxmox VE guest through its host.
 """

@@ -1,0 +1,107 @@
+"""Guests without an ssh login are read through their hypervisor, if they can be entered."""
+
+from __future__ import annotations
+
+import subprocess
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pytest
+
+from blackstart.drivers.base import CommandResult
+from blackstart.drivers.guest_shell import HypervisorRunner
+from blackstart.errors import Rejected
+from blackstart.hoststate.assessment import assess
+from blackstart.hoststate.readers import guest_readers
+from blackstart.model.inventory import Inventory
+
+ENTER = 'while [ "$1" != -- ]; do shift; done; shift; exec "$@"'
+ELSEWHERE = "echo \"Configuration file 'lxc/101.conf' does not exist\" >&2; exit 2"
+
+
+def site(api="proxmox", compare=None, **guest) -> Inventory:
+    guest |= {"node": "a", "address": "192.0.2.9", "mac": "bc:24:11:00:00:01"}
+    if api == "proxmox":
+        guest = {"vmid": 101, "kind": "lxc"} | guest
+    nodes = {
+        name: {"address": f"192.0.2.{number}", "role": "hypervisor", "api": api}
+        for number, name in enumerate("ab", 1)
+    }
+    document = {"site": "home", "domain": "home.test", "ssh": {}, "compare": compare or {}}
+    return Inventory.model_validate(document | {"nodes": nodes, "guests": {"web": guest}})
+
+
+@dataclass
+class Nodes:
+    """Runs each node's commands in a local shell, with a script in place of its hypervisor."""
+
+    directory: Path
+    scripts: dict[str, str]
+    asked: list[str] = field(default_factory=list)
+
+    def run(self, host, command, *, timeout_s, stdin=None) -> CommandResult:
+        self.asked.append(host)
+        tools = "".join(f"{it}() ( {self.scripts[host]} )\n" for it in ("pct", "incus"))
+        script = f"{tools}systemctl() {{ :; }}; id() {{ echo 0; }}\n{command}"
+        done = subprocess.run(
+            ["sh", "-c", script],
+            input=stdin or "",
+            capture_output=True,
+            text=True,
+            check=False,
+            cwd=self.directory,
+        )
+        return CommandResult(done.returncode, done.stdout, done.stderr)
+
+
+@pytest.mark.parametrize("api", ["proxmox", "incus"])
+def test_input_larger_than_an_argument_reaches_the_guest(tmp_path, api) -> None:
+    runner = HypervisorRunner(site(api), Nodes(tmp_path, {"a": ENTER}))
+    result = runner.run("web", "wc -c; exit 3", timeout_s=60, stdin="x" * 200_000)
+    assert (result.exit_code, result.stdout.strip()) == (3, "200000")
+
+
+def test_migrated_guest_is_found_on_another_node(tmp_path) -> None:
+    nodes = Nodes(tmp_path, {"a": ELSEWHERE, "b": ENTER})
+    runner = HypervisorRunner(site(), nodes)
+    assert [runner.run("web", "echo hi", timeout_s=60).stdout for _ in "12"] == ["hi\n"] * 2
+    assert nodes.asked == ["a", "b", "b"]
+
+
+@pytest.mark.parametrize(
+    ("inventory", "reason"),
+    [
+        (site(compare={"enter_guests": False}), "enter_guests"),
+        (site("libvirt"), "through libvirt"),
+        (site(kind="qemu", agent=False), "no guest agent"),
+    ],
+)
+def test_guest_that_cannot_be_entered_gets_no_command(tmp_path, inventory, reason) -> None:
+    nodes = Nodes(tmp_path, {})
+    with pytest.raises(Rejected, match=reason):
+        guest_readers(inventory, nodes)["web"].read()
+    assert not nodes.asked
+
+
+def always_prints(text: str) -> dict[str, str]:
+    return {"a": f"cat >/dev/null; echo {text}; echo blackstart-exit-status:0 >&2"}
+
+
+def test_other_operating_system_gets_no_script(tmp_path) -> None:
+    nodes = Nodes(tmp_path, always_prints("FreeBSD"))
+    with pytest.raises(Rejected, match="does not run Linux"):
+        guest_readers(site(), nodes)["web"].read()
+    assert len(nodes.asked) == 1
+
+
+def test_unreadable_parts_of_an_appliance_are_listed_and_not_unproven(tmp_path) -> None:
+    reader = guest_readers(site(), Nodes(tmp_path, always_prints("Linux")))["web"]
+    before = reader.read_baseline(reader.read())
+    result = assess("web", before, reader.read(before))
+    assert (result.losses, result.unread) == ((), ())
+    assert any("listening ports" in it for it in result.uncompared)
+
+
+def test_guest_with_a_login_or_meant_to_be_off_is_not_entered(tmp_path) -> None:
+    for inventory in (site(ssh=True), site(running=False)):
+        assert guest_readers(inventory, Nodes(tmp_path, {})) == {}
