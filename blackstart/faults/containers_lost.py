@@ -27,7 +27,8 @@ from blackstart.faults.guest_stop import REDEPLOY_S, GuestStop, wipe_command
 from blackstart.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
 from blackstart.faults.planned_undo import PlannedUndo, run_undo_actions
 from blackstart.faults.redeploying import plan_redeployment, run_on_guest
-from blackstart.faults.service import BITE_S, DOCKER, first_active_unit, read_invocation_id
+from blackstart.faults.service import BITE_S, DOCKER
+from blackstart.faults.units import first_active_unit, read_invocation_id
 from blackstart.model.changes import RestartUnit
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import subjects_on

@@ -32,7 +32,7 @@ from blackstart.faults.base import (
 )
 from blackstart.faults.on_host import run_guarded
 from blackstart.faults.planned_undo import PlannedUndo
-from blackstart.faults.service import first_active_unit, read_invocation_id
+from blackstart.faults.units import first_active_unit, read_invocation_id
 from blackstart.model.changes import RestartUnit
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import subject

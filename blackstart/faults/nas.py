@@ -20,7 +20,7 @@ from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected
 from blackstart.faults.base import Plan, Proof, poll_until_proven
 from blackstart.faults.on_host import LOOK_TIMEOUT_S, HostFault
-from blackstart.faults.service import stop_steps_for_unit
+from blackstart.faults.units import stop_steps_for_unit
 from blackstart.model.inventory import NfsMount
 from blackstart.model.mount_answer import (
     PORTS,

@@ -14,9 +14,9 @@ from blackstart.drivers.base import Site
 from blackstart.errors import scenario_error
 from blackstart.faults.base import Plan, Proof, Reversibility, poll_until_proven
 from blackstart.faults.on_host import HostFault
-from blackstart.faults.service import (
+from blackstart.faults.service import first_restartable_unit
+from blackstart.faults.units import (
     find_dependent_units,
-    first_restartable_unit,
     full_unit_names,
     read_invocation_id,
     read_unit_states,

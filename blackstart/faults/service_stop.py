@@ -12,14 +12,8 @@ from dataclasses import dataclass
 from blackstart.drivers.base import Site
 from blackstart.faults.base import Plan, Proof, poll_until_proven
 from blackstart.faults.on_host import HostFault
-from blackstart.faults.service import (
-    BITE_S,
-    STOPPED,
-    first_restartable_unit,
-    full_unit_names,
-    read_unit_states,
-    stop_steps_for_unit,
-)
+from blackstart.faults.service import BITE_S, first_restartable_unit
+from blackstart.faults.units import STOPPED, full_unit_names, read_unit_states, stop_steps_for_unit
 from blackstart.model.steps import Change
 
 

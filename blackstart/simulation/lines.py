@@ -15,8 +15,8 @@ from functools import cache
 
 from pydantic import ValidationError
 
-from blackstart.faults.service import unit_state_command as units_question
 from blackstart.faults.steps import example_steps, simulated_answers
+from blackstart.faults.units import unit_state_command as units_question
 from blackstart.model.changes import RestartUnit, RunOwn, StopGuest, StopUnit
 from blackstart.model.deadman import RUN, DeadMan
 from blackstart.model.fault_table import faults

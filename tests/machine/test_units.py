@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.faults.service import stop_steps_for_unit
+from blackstart.faults.units import stop_steps_for_unit
 from blackstart.model import undo
 from blackstart.model.changes import undo_of
 from blackstart.model.undo import StartUnit

@@ -8,8 +8,9 @@ import pytest
 
 from blackstart.errors import Rejected, Unreachable
 from blackstart.faults.base import Lasting, Reversibility
-from blackstart.faults.service import DNS, MAAS, find_dependent_units
+from blackstart.faults.service import DNS, MAAS
 from blackstart.faults.service_stop import stop_service
+from blackstart.faults.units import find_dependent_units
 from blackstart.model.undo import StartUnit
 
 from .scripted import Answer, Rule, scripted
