@@ -10,34 +10,38 @@ import re
 import shlex
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
-from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface, ip_network
-from itertools import islice, permutations
+from ipaddress import ip_address, ip_interface
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
+from blackstart.model.firewall.connections import (
+    EPHEMERAL,
+    MOST_SOURCES,
+    Interface,
+    Network,
+    Server,
+    named_addresses,
+)
 from blackstart.model.firewall.iptables import read_iptables
 from blackstart.model.firewall.nft import read_nft
 from blackstart.model.firewall.rules import (
     ACCEPT,
     DROP,
-    Address,
     Packet,
     Ruleset,
     Verdict,
     combine_verdicts,
     possible_verdicts,
+    ruleset_verdicts,
     tables_for,
 )
 from blackstart.model.host_access import SavedFirewall
 from blackstart.model.observed import Observed
 
-EPHEMERAL = 32768
-"""The first ephemeral port; these are assigned at random and differ after a boot."""
 WIREGUARD = 51820
-MOST_INTERFACES, MOST_SOURCES = 8, 8
+MOST_INTERFACES = 8
 _NOT_SERVED = {("udp", 68), ("udp", 546)}
 """The ports of DHCP clients, which are not services."""
 _FORWARDERS = ("docker-proxy", "conmon")
@@ -45,11 +49,7 @@ _FORWARDERS = ("docker-proxy", "conmon")
 _SHARED = (("ip", "filter"), ("ip6", "filter"))
 """The iptables tables to which Docker, libvirt, Tailscale and others add rules at each boot."""
 _SOURCE = re.compile(r'(?: -s |"saddr"\}\}, "right": (?:\{"prefix": \{"addr": )?")([0-9a-f.:]+)')
-_ELSEWHERE = ip_address("203.0.113.1")
-"""An example address beyond the router, for evaluating rules. Nothing is ever sent to it."""
 _SH = ShellFile(__file__)
-
-Interface = IPv4Interface | IPv6Interface
 
 
 @dataclass
@@ -73,31 +73,17 @@ class _HostNetwork:
                     return Packet("input", "tcp", source, own.ip, int(client_port), int(port), via)
         return None
 
-    def listeners(self, own: Interface, interface: str) -> Iterator[tuple[str, int, str]]:
-        """Yield the protocol, port and program of each server listening on ``own``."""
-        wildcards = ("*", "0.0.0.0" if own.version == 4 else "::", str(own.ip))  # noqa: S104
+    def network(self) -> Network:
+        """Return the addresses, and the servers that will have the same port after a boot."""
+        servers = []
         for protocol, place, *program in map(str.split, self.lines["listen"]):
             address, _, text = place.rpartition(":")
             address, _, device = address.partition("%")
             port, name = int(text), " ".join(program)
             lasting = port < EPHEMERAL or port == WIREGUARD
-            served = lasting and (protocol, port) not in _NOT_SERVED and name not in _FORWARDERS
-            if served and address.strip("[]") in wildcards and device in ("", interface):
-                yield protocol, port, name
-
-
-def _example_neighbour(own: Interface) -> Address | None:
-    candidates = (ip_address(str(it)) for it in islice(own.network.hosts(), 3))
-    return next((it for it in candidates if it != own.ip), None)
-
-
-def _named_sources(rules: str) -> list[Address]:
-    """Return the source addresses that are named in these firewall rules."""
-    found = []
-    for text in dict.fromkeys(_SOURCE.findall(rules)):
-        with suppress(ValueError):
-            found.append(ip_network(text).network_address)
-    return [it for it in found if not (it.is_loopback or it.is_unspecified or it.is_multicast)]
+            if lasting and (protocol, port) not in _NOT_SERVED and name not in _FORWARDERS:
+                servers.append(Server(protocol, port, address.strip("[]"), name, device))
+        return Network(self.addresses()[:MOST_INTERFACES], self.lines["uplink"], servers)
 
 
 def _test_connections(
@@ -111,27 +97,17 @@ def _test_connections(
     login = host.login_packet()
     if login is not None:
         yield f"this ssh login (tcp/{login.port} from {login.source})", login
-    uplinks, addresses = host.lines["uplink"], host.addresses()[:MOST_INTERFACES]
-    others = [*([login.source] if login else []), *_named_sources(live)[:MOST_SOURCES]]
-    for name, own in addresses:
-        if shared and name not in uplinks:
-            continue
-        place = f" on {name}" * (name not in uplinks and bool(uplinks))
-        foreign = [it for it in others if not any(it in at.network for _, at in addresses)]
-        sources = [_example_neighbour(own), *(it for it in others if it in own.network)]
-        sources += foreign if name in uplinks else []
-        for protocol, port, program in host.listeners(own, name):
-            for source in (it for it in sources if it and it.version == own.version):
-                packet = Packet("input", protocol, source, own.ip, EPHEMERAL, port, name)
-                if login is None or (protocol, port) != ("tcp", login.port):
-                    yield f"{protocol}/{port}{f' ({program})' * bool(program)}{place}", packet
-    if shared or "forwarding" not in host.lines:
-        return
-    for (inner, own), (outer, _) in permutations(addresses, 2):
-        client = _example_neighbour(own)
-        if client and own.version == 4 and outer in uplinks and inner not in uplinks:
-            packet = Packet("forward", "tcp", client, _ELSEWHERE, EPHEMERAL, 443, inner, outer)
-            yield f"forwarding from {inner} to {outer}", packet
+    network = host.network()
+    named = named_addresses(_SOURCE.findall(live))[:MOST_SOURCES]
+    for server, packet in network.inbound([*([login.source] if login else []), *named]):
+        is_inner = packet.incoming not in network.uplinks
+        is_login = login is not None and (server.protocol, server.port) == ("tcp", login.port)
+        if not (is_login or (shared and is_inner)):
+            place = f" on {packet.incoming}" if is_inner and network.uplinks else ""
+            yield f"{server}{place}", packet
+    if not shared and "forwarding" in host.lines:
+        for packet in network.forwarded():
+            yield f"forwarding from {packet.incoming} to {packet.outgoing}", packet
 
 
 def _is_blocked_after_boot(
@@ -143,11 +119,6 @@ def _is_blocked_after_boot(
     connection is already ``established``, tables that exist only in ``live`` are known to allow it.
     """
 
-    def verdicts_after_boot(packet: Packet) -> frozenset[Verdict]:
-        return combine_verdicts(
-            possible_verdicts(table, packet) for table in tables_for(saved, packet).values()
-        )
-
     def verdicts_now(packet: Packet) -> frozenset[Verdict]:
         return combine_verdicts(
             possible_verdicts(table, packet, saved.get(key) if key in _SHARED else None)
@@ -157,7 +128,7 @@ def _is_blocked_after_boot(
 
     reply = first.reply()
     return (
-        DROP in (verdicts_after_boot(first), verdicts_after_boot(reply))
+        DROP in (ruleset_verdicts(saved, first), ruleset_verdicts(saved, reply))
         and verdicts_now(first) == ACCEPT
         and verdicts_now(reply) != DROP
     )

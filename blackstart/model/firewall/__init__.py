@@ -1,1 +1,4 @@
-"""Parse nftables and iptables rules (``nft``, ``iptables``) and evaluate them (``rules``)."""
+"""Parse firewall rules (``nft``, ``iptables``, ``listing``) and evaluate them (``rules``).
+
+``connections`` chooses the packets for which ``verify`` and drills compare two sets of rules.
+"""

@@ -148,3 +148,9 @@ def tables_for(ruleset: Ruleset, packet: Packet) -> Ruleset:
     """Return the tables that see packets of this IP version."""
     families = ("inet", "ip" if packet.source.version == 4 else "ip6")
     return {key: table for key, table in ruleset.items() if key[0] in families}
+
+
+def ruleset_verdicts(ruleset: Ruleset, packet: Packet) -> frozenset[Verdict]:
+    """Return the verdicts that all tables together might give a packet."""
+    tables = tables_for(ruleset, packet).values()
+    return combine_verdicts(possible_verdicts(table, packet) for table in tables)
