@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 import json
-import re
 import shlex
-import subprocess
 import sys
-import tempfile
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
 from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Any
@@ -24,20 +20,17 @@ from blackstart.cli.options import (
     json_option,
     prompt_before_pytest,
 )
-from blackstart.cli.progress import last_step, showing_progress
 from blackstart.cli.site import Fallback, adopt_as_default, is_given
-from blackstart.cli.verify_hosts import RECORDS, Named, read_named
+from blackstart.cli.verify_hosts import read_named
 from blackstart.cli.verify_twin import TWIN_CHECKS, boot_twins, take_twin_options, twin_options
 from blackstart.directories import VERIFIED
-from blackstart.errors import Unproven, UsageError
-from blackstart.forecast.expectation import Expectation
-from blackstart.invocation import command_line, program_command, pytest_command
+from blackstart.errors import UsageError
+from blackstart.invocation import command_line, program_command
 from blackstart.loader.inventory import load
 from blackstart.model.act import ACTS, UPGRADE, Act, parse_act
 from blackstart.model.applicability import apply_not_applicable
-from blackstart.model.census import Census, with_census_additions
+from blackstart.model.census import with_census_additions
 from blackstart.model.finding import (
-    FINDINGS,
     Decision,
     Finding,
     decide,
@@ -46,43 +39,32 @@ from blackstart.model.finding import (
     expired_acceptance_findings,
 )
 from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import host_batch_count, hosts_with_login
 from blackstart.model.verdict import Verdict
 from blackstart.monitoring import publish as monitoring
-from blackstart.pace import paced
 from blackstart.reports import verify as result
 from blackstart.reports.drill.terminal import label_style
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.reports.findings.update import save_findings
 from blackstart.safety.private import private_directory, write_private
-from blackstart.shipped import PACKAGE, is_source_copy, short_path
-from blackstart.signals import child_environment
+from blackstart.shipped import short_path
 from blackstart.twin.loss import UPGRADE_CLAIMS
 from blackstart.ui.console import Console
 from blackstart.ui.output import console, free_name, new_file, write_atomically, write_new
-from blackstart.ui.terminal import count, echo, print_line
+from blackstart.ui.terminal import echo, print_line
 from blackstart.upgrades.report import CLAIMS, Upgrading
-from blackstart.upgrades.rollback import READINGS, HostReading
+from blackstart.verification.checks import (
+    AFTER,
+    BEFORE,
+    NOT_BY_WORKERS,
+    Target,
+    describe_own_checks,
+    find_checks,
+    run_checks,
+)
+from blackstart.verification.named import RECORDS, Named
 
-CHECKS = (Path("checks"), PACKAGE / "checks")
-"""The directory of the user's checks, and that of the shipped checks, which run with them."""
-BOUND_S = paced(600.0)
-"""The timeout for the whole run of checks. Each query in it has a shorter timeout of its own."""
 ONLY_OWN = "own"
 """The subdirectory for results of ``--only-own``, which monitoring must not see."""
-BEFORE, AFTER = "before", "after"
-NOT_BY_WORKERS = "the Dask workers of --engine cannot record the state of hosts"
-INCOMPLETE = (
-    "there is no result, because pytest did not run all checks. If it deselected some, "
-    "remove -k, -m and --deselect from PYTEST_ADDOPTS and from addopts. Its output ends with:"
-)
-MOST_COPIES_NAMED = 2
-_SETUP_ERROR = re.compile(
-    r"^_+ ERROR at setup of .* _+\n(.+(?:\n(?!_+ ERROR at |[_=]{3}).+)*)", re.MULTILINE
-)
-_NOT_COLLECTED = re.compile(
-    r"^_+ ERROR collecting (\S+) _+\n((?:(?!_+ ERROR |=+ ).*\n)*)", re.MULTILINE
-)
 
 
 @click.command()
@@ -168,12 +150,12 @@ def verify(  # noqa: PLR0913 - an option each
     """
     when = _upgrade_stage(before, after, engine)
     twin = take_twin_options(given, upgrade=when == BEFORE)
-    checks, own = _find_checks(only_own=only_own)
+    checks, own = find_checks(only_own=only_own)
     site = _load_site(hosts, inventory_file, engine, given)
     inventory, named = site.inventory, site.named
     act = _parse_operation(before or after or (named.act if named is not None else None), inventory)
     today = datetime.now(UTC).date()
-    read = _run_checks(checks, site, engine, when, act=act, drills=drills, only_own=only_own)
+    read = run_checks(checks, site, engine, when, act=act, drills=drills, only_own=only_own)
     inventory = with_census_additions(inventory, read.census)
     asked, now = read.findings, datetime.now(UTC)
     upgrade = Upgrading(inventory, named, now, everything)
@@ -204,7 +186,7 @@ def verify(  # noqa: PLR0913 - an option each
         read.expected,
         new,
         own if only_own else None,
-        beside=_describe_own_checks(asked) if own is not None and not only_own else "",
+        beside=describe_own_checks(asked) if own is not None and not only_own else "",
         down=act.takes_down(inventory) if act else (),
         inventory=short_path(site.file) if site.file else "",
         possible=None if act or only_own else _find_safe_reboot(found, decision, inventory, today),
@@ -264,15 +246,6 @@ def _write_allure_results(
         write_findings(report.findings, report.site, now, directory, screenshots)
     except OSError as error:
         echo(f"cannot write the Allure results to {directory}: {error.strerror}", err=True)
-
-
-def _find_checks(*, only_own: bool) -> tuple[Path, str | None]:
-    """Return the directory to run, and its full path if it is the user's. Raises ``UsageError``."""
-    checks = checks_directory(CHECKS)
-    own = own_checks(checks)
-    if only_own and own is None:
-        raise UsageError("--only-own needs your own checks, but there are none in checks/")
-    return checks, own
 
 
 def _with_declarations(
@@ -335,39 +308,9 @@ def _without_idle_exceptions(inventory: Inventory, findings: Iterable[Finding]) 
     return inventory.model_copy(update={"not_applicable": entries})
 
 
-@dataclass(frozen=True, slots=True)
-class _CheckResults:
-    """The findings of the checks and, for an upgrade, each host's state and pending packages."""
-
-    findings: tuple[Finding, ...]
-    hosts: Mapping[str, HostReading]
-    due: Mapping[str, str]
-    expected: Expectation | None
-    census: Census
-    changed: result.ChangedServices
-
-
-@dataclass(frozen=True, slots=True)
-class _Site:
-    """The site to verify: an inventory ``file``, or hosts ``named`` on the command line."""
-
-    inventory: Inventory
-    file: str = ""
-    named: Named | None = None
-
-    def pytest_options(self, scratch: Path) -> Iterator[str]:
-        """Yield the options that select the site; a temporary inventory goes into ``scratch``."""
-        file = self.file
-        if self.named is not None:
-            file = str(scratch / "inventory.yaml")
-            Path(file).write_text(self.named.text, "utf-8")
-            yield from (word for host in self.named.here for word in ("--here", host))
-        yield from ("--inventory", file)
-
-
 def _load_site(
     hosts: tuple[str, ...], inventory_file: str, engine: str | None, given: Mapping[str, str | None]
-) -> _Site:
+) -> Target:
     """Load the inventory, or discover the hosts on the command line. Raises ``UsageError``."""
     if not hosts:
         alone = next((f"--{name.replace('_', '-')}" for name, it in given.items() if it), None)
@@ -377,7 +320,7 @@ def _load_site(
             )
         inventory = load(Path(inventory_file))
         prompt_before_pytest(inventory)
-        return _Site(inventory, inventory_file)
+        return Target(inventory, inventory_file)
     if is_given("inventory_file"):
         what = f"give {' '.join(hosts)} or --inventory {inventory_file}, not both"
         raise UsageError(f"{what}: to check one host of an inventory, use --before reboot:NAME")
@@ -391,7 +334,7 @@ def _load_site(
         echo(f"wrote {saved}; {adopt_as_default(saved)}", err=True)
         if named.here:
             echo("run real drills from another computer: a host cannot drill itself", err=True)
-    return _Site(named.inventory, save or "", named)
+    return Target(named.inventory, save or "", named)
 
 
 @click.command()
@@ -454,163 +397,6 @@ def _find_safe_reboot(
         ),
         None,
     )
-
-
-def _describe_own_checks(asked: Iterable[Finding]) -> str:
-    """Say that the user's checks ran too, and name files that duplicate shipped checks."""
-    found = tuple(asked)
-    shipped = {item.check for item in found if item.own is None}
-    yours = [item for item in found if item.own is not None]
-    text = f"ran the built-in checks and yours in checks/ ({count(len(yours), 'result')})"
-    twice = [*dict.fromkeys(str(item.own) for item in yours if item.check in shipped)]
-    if not twice:
-        return text
-    more = f" and {len(twice) - MOST_COPIES_NAMED} more" * (len(twice) > MOST_COPIES_NAMED)
-    files = f"{', '.join(twice[:MOST_COPIES_NAMED])}{more}"
-    return f"{text}; duplicates of built-in checks count once, and can be deleted ({files})"
-
-
-def _run_checks(  # noqa: PLR0913 - a keyword each
-    checks: Path,
-    site: _Site,
-    engine: str | None,
-    when: str,
-    *,
-    act: Act | None,
-    drills: Path,
-    only_own: bool,
-) -> _CheckResults:
-    """Run the checks in a pytest child, and return their findings and the downtime forecast.
-
-    Raises ``UsageError`` if they could not run, and ``Unproven`` if they gave no result.
-    """
-    with tempfile.TemporaryDirectory() as scratch:
-        file, states, due = (Path(scratch, f"{it}.json") for it in ("findings", "states", "due"))
-        words = [str(checks), *site.pytest_options(Path(scratch)), "--findings", str(file)]
-        # pytest's longer traceback styles take quadratic time in the number of findings.
-        words += ["-q", "--no-header", "--tb=line", "--color=no", "--together"]
-        # An empty cache keeps --lf and --ff valid, and without effect.
-        words += ["-o", f"cache_dir={Path(scratch, 'cache')}"]
-        if own_checks(checks) is None:  # the user's settings are for other tests
-            words += ["-o", "addopts=", "-o", "python_files=test_*.py"]
-        changed = Path(scratch, "changed.json")
-        words.append(f"--changed-services={changed}")
-        words += ["--engine", engine] if engine is not None else []
-        words += [f"--drills={drills}", "--keep-forecast"] if site.named is None else []
-        words.append(f"--shipped={'none' if only_own else 'checks'}")
-        listed = Path(scratch, "census.json")
-        words += ["-p", "blackstart.plugin.census", f"--census-file={listed}"]
-        timeout_s = BOUND_S
-        if when:
-            from blackstart.upgrades.collect import LONGEST_S as DUE_S
-            from blackstart.upgrades.collect_states import HOST_S, unreadable_host_reading
-        if when and engine is None:
-            words += ["-p", "blackstart.plugin.states", f"--states={states}"]
-            timeout_s += HOST_S
-        if when == BEFORE:
-            words += ["--due", f"--due-lines={due}"]
-            timeout_s += DUE_S
-        forecast = Path(scratch, "forecast.json")
-        ahead = act if when != AFTER else None
-        if ahead is not None:
-            words += ["-p", "blackstart.plugin.forecast", f"--forecast-of={ahead}"]
-            words += [f"--forecast={forecast}", *([f"--drills={drills}"] if site.named else [])]
-        timeout_s *= host_batch_count(site.inventory)
-        done = _run_pytest(words, Path(scratch, "progress"), timeout_s)
-        if done.returncode == UsageError.exit_code:
-            said = _collection_errors(done.stdout) or _setup_errors(done.stdout)
-            raise UsageError(said or done.stderr.strip() or done.stdout.strip())
-        if not file.exists():
-            raise Unproven(f"{INCOMPLETE}\n{(done.stdout + done.stderr)[-2000:].strip()}")
-        hosts = {}
-        if states.exists():
-            hosts = READINGS.validate_json(states.read_bytes())
-        elif when:
-            unread = unreadable_host_reading(
-                NOT_BY_WORKERS if engine else "no check connected to the site"
-            )
-            hosts = dict.fromkeys(hosts_with_login(site.inventory), unread)
-        lines = json.loads(due.read_bytes()) if due.exists() else {}
-        expected = None if ahead is None else _read_forecast(forecast)
-        census = Census.model_validate_json(listed.read_bytes() if listed.exists() else "{}")
-        findings = FINDINGS.validate_json(file.read_bytes())
-        services = _read_changed_services(
-            changed, act, with_census_additions(site.inventory, census)
-        )
-        return _CheckResults(findings, hosts, lines, expected, census, services)
-
-
-def _read_changed_services(
-    file: Path, act: Act | None, inventory: Inventory
-) -> result.ChangedServices:
-    """Read the changed services of the hosts that the operation affects."""
-    hosts = json.loads(file.read_bytes()) if file.exists() else {}
-    scope = act.touches(inventory) if act else None
-    return {host: services for host, services in hosts.items() if scope is None or host in scope}
-
-
-def _run_pytest(
-    arguments: Iterable[str], progress: Path, timeout_s: float
-) -> subprocess.CompletedProcess[str]:
-    """Run pytest and show its progress. Raises ``Unproven`` after the timeout."""
-    plugin = ("-p", "blackstart.plugin.verify", f"--progress-file={progress}")
-    try:
-        with showing_progress(progress):
-            return subprocess.run(
-                pytest_command(*arguments, *plugin),
-                env=child_environment(),
-                stdin=subprocess.DEVNULL,
-                capture_output=True,
-                text=True,
-                errors="replace",
-                timeout=timeout_s,
-                check=False,
-            )
-    except subprocess.TimeoutExpired:
-        step = last_step(progress)
-        raise Unproven(f"the checks timed out after {timeout_s:.0f} s, while {step}") from None
-
-
-def _read_forecast(file: Path) -> Expectation:
-    try:
-        return Expectation.model_validate_json(file.read_bytes())
-    except (OSError, ValueError):
-        return Expectation(error="the checks ran but wrote no forecast of the recovery")
-
-
-def _collection_errors(output: str) -> str:
-    """Extract from pytest's output each check file that failed to load, with line and reason."""
-    errors = []
-    for file, text in _NOT_COLLECTED.findall(output):
-        places = re.findall(rf"^{re.escape(file)}:\d+|(?<=line )\d+$", text, re.MULTILINE) or [file]
-        place = places[-1] if not places[-1].isdigit() else f"{file}:{places[-1]}"
-        reasons = re.findall(r"^E +(\w.*)$", text, re.MULTILINE) or ["the file cannot be loaded"]
-        errors.append(f"{place}: {reasons[-1]}; correct the file, or remove it from checks/")
-    return "\n".join(errors)
-
-
-def _setup_errors(output: str) -> str:
-    """Extract each setup error once from pytest's output, which repeats it for every check."""
-    return "\n".join(dict.fromkeys(_SETUP_ERROR.findall(output)))
-
-
-def checks_directory(candidates: Iterable[Path]) -> Path:
-    """Return the first existing directory that is no source checkout's copy of the shipped one.
-
-    Raises ``UsageError`` if there is none.
-    """
-    for directory in candidates:
-        if directory.is_dir() and not is_source_copy(directory):
-            return directory
-    raise UsageError(
-        "no checks/ directory was found; run verify in the directory that contains checks/"
-    )
-
-
-def own_checks(directory: Path) -> str | None:
-    """Return the absolute path of a directory of the user's checks; ``None`` if it is shipped."""
-    shipped = {other.resolve() for other in CHECKS[1:]}
-    return None if directory.resolve() in shipped else str(directory.resolve())
 
 
 def _result_file(site: str, *, only_own: bool) -> Path:

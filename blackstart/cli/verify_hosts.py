@@ -2,72 +2,27 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 import shutil
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-from blackstart.directories import VERIFIED
 from blackstart.discover.hosts import HostFound
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.invocation import program_command
 from blackstart.model.act import REBOOT, UPGRADE
-from blackstart.model.cause import Cause, needs_root_cause, no_systemd_cause
+from blackstart.model.cause import Cause, no_systemd_cause
 from blackstart.model.families import bracket_ipv6
 from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
+from blackstart.verification.named import Named
 
-RECORDS = VERIFIED / "hosts"
-"""The directory of the latest results for hosts without an inventory."""
 FILES = (".yaml", ".yml", ".json", ".ini")
-DOCTOR = re.compile(r"doctor --inventory (?:'[^']*'|\S+)")
-"""Matches a ``doctor`` command for the temporary inventory, which is deleted after the run."""
 OR_SUDO = "or allow the user to run sudo, and pass its password with --sudo-password env:NAME"
 SUDO_FINDS = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 """The PATH that sudo uses instead of the user's (secure_path in sudoers(5))."""
-
-
-@dataclass(frozen=True, slots=True)
-class Named:
-    """The hosts given to ``blackstart verify HOST...``, with the inventory generated for them.
-
-    - ``typed``: the host arguments and ssh options, as on the command line.
-    - ``text``: the inventory as YAML.
-    - ``here``: the hosts that are this computer.
-    - ``act``: the operation to decide on by default, such as a reboot.
-    - ``unseen``: unproven findings about what discovery could not read.
-    - ``as_root``: for each host, the command that verifies it as root.
-    """
-
-    typed: str
-    text: str
-    inventory: Inventory
-    here: tuple[str, ...]
-    act: str
-    unseen: tuple[Finding, ...]
-    as_root: Mapping[str, str]
-
-    @property
-    def record(self) -> Path:
-        """Return the file that stores the latest result for these hosts."""
-        names = "+".join(sorted(self.inventory.nodes))
-        return RECORDS / f"{names[:200]}.json"
-
-    def adapt_findings(self, found: Iterable[Finding]) -> Iterator[Finding]:
-        """Yield the findings, including those of discovery, with fixes that need no inventory."""
-        remedies = {needs_root_cause(name).name: fix for name, fix in self.as_root.items()}
-        for item in (*found, *self.unseen):
-            if item.because is None:
-                yield item
-            else:
-                fix = remedies.get(item.because.name, item.because.fix)
-                fix = DOCTOR.sub(lambda _: f"verify {self.typed}", fix)
-                yield item.model_copy(update={"because": replace(item.because, fix=fix)})
 
 
 def read_named(

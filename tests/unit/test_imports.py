@@ -19,7 +19,7 @@ ORDER = """
     _moved directories installation pace redaction shipped signals invocation location
     model errors secrets loader ui drivers hoststate probes graph collect faults invariants safety
     upgrades forecast power checking reports rehearsal replay drill twin discover doctor
-    monitoring access wiring simulation rack locate
+    verification monitoring access wiring simulation rack locate
 """.split()  # noqa: SIM905
 """Each package or module may import only those before it."""
 PURE = {"model", "graph", "invariants", "checking"}

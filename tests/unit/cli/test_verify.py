@@ -17,15 +17,7 @@ from unittest.mock import patch
 
 import pytest
 
-from blackstart.cli import progress
 from blackstart.cli.main import main
-from blackstart.cli.verify import (
-    CHECKS,
-    _describe_own_checks,
-    _setup_errors,
-    checks_directory,
-    own_checks,
-)
 from blackstart.cli.verify_twin import Twins
 from blackstart.errors import UsageError
 from blackstart.faults.reboot import reboot
@@ -34,6 +26,14 @@ from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.simulation.world import World
+from blackstart.ui import progress
+from blackstart.verification.checks import (
+    CHECKS,
+    _setup_errors,
+    checks_directory,
+    describe_own_checks,
+    own_checks,
+)
 from tests import preloaded
 from tests.simulation.drilling import Harness
 from tests.simulation.inventories import small_site
@@ -435,10 +435,10 @@ def test_it_says_whose_checks_were_asked_and_what_is_a_copy() -> None:
     own = shipped.model_copy(update={"check": "own", "own": "checks/test_own.py"})
     copied = shipped.model_copy(update={"own": "checks/test_old.py"})
     assert (
-        _describe_own_checks([shipped, own])
+        describe_own_checks([shipped, own])
         == "ran the built-in checks and yours in checks/ (1 result)"
     )
-    assert _describe_own_checks([shipped, own, copied]).endswith(
+    assert describe_own_checks([shipped, own, copied]).endswith(
         "can be deleted (checks/test_old.py)"
     )
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.cli import progress
+from blackstart.ui import progress
 from tests.unit import inner
 from tests.unit.cli.test_verify import Home
 from tests.unit.plugin.test_plugin import CONFTEST
@@ -162,6 +162,6 @@ def test_a_long_run_reports_its_step_on_standard_error(home, monkeypatch):
 
 
 def test_a_timeout_names_the_step(home, monkeypatch):
-    monkeypatch.setattr("blackstart.cli.verify.BOUND_S", 0.001)
+    monkeypatch.setattr("blackstart.verification.checks.BOUND_S", 0.001)
     done = home.verify()
     assert (done.returncode, done.stderr.endswith(", while loading checks\n")) == (3, True)

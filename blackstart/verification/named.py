@@ -1,0 +1,56 @@
+"""Hosts that are named on the command line, without an inventory."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from blackstart.directories import VERIFIED
+from blackstart.model.cause import needs_root_cause
+from blackstart.model.finding import Finding
+from blackstart.model.inventory import Inventory
+
+RECORDS = VERIFIED / "hosts"
+"""The directory of the latest results for hosts without an inventory."""
+DOCTOR = re.compile(r"doctor --inventory (?:'[^']*'|\S+)")
+"""Matches a ``doctor`` command for the temporary inventory, which is deleted after the run."""
+
+
+@dataclass(frozen=True, slots=True)
+class Named:
+    """The hosts given to ``blackstart verify HOST...``, with the inventory generated for them.
+
+    - ``typed``: the host arguments and ssh options, as on the command line.
+    - ``text``: the inventory as YAML.
+    - ``here``: the hosts that are this computer.
+    - ``act``: the operation to decide on by default, such as a reboot.
+    - ``unseen``: unproven findings about what discovery could not read.
+    - ``as_root``: for each host, the command that verifies it as root.
+    """
+
+    typed: str
+    text: str
+    inventory: Inventory
+    here: tuple[str, ...]
+    act: str
+    unseen: tuple[Finding, ...]
+    as_root: Mapping[str, str]
+
+    @property
+    def record(self) -> Path:
+        """Return the file that stores the latest result for these hosts."""
+        names = "+".join(sorted(self.inventory.nodes))
+        return RECORDS / f"{names[:200]}.json"
+
+    def adapt_findings(self, found: Iterable[Finding]) -> Iterator[Finding]:
+        """Yield the findings, including those of discovery, with fixes that need no inventory."""
+        remedies = {needs_root_cause(name).name: fix for name, fix in self.as_root.items()}
+        for item in (*found, *self.unseen):
+            if item.because is None:
+                yield item
+            else:
+                fix = remedies.get(item.because.name, item.because.fix)
+                fix = DOCTOR.sub(lambda _: f"verify {self.typed}", fix)
+                yield item.model_copy(update={"because": replace(item.because, fix=fix)})
