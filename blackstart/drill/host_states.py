@@ -65,12 +65,14 @@ class HostStates:
     ) -> None:
         """Read each host until it has lost nothing, or until its deadline has passed.
 
-        A loss must persist for the inventory's ``settle`` time, even after the deadline.
+        A loss must persist for the inventory's ``settle`` time, even after the deadline. A host
+        that had a loss must be complete in two reads in a row, because a service may be flapping.
         """
         clock, settle_s = self.site.clock, self.site.inventory.settle
         began, poll_s = clock.monotonic(), POLL_S
         waiting = [name for name, it in self._records.items() if it.before is not None]
         last: set[str] = set()
+        incomplete: set[str] = set()
         while waiting:
             self._read(waiting, last)
             now, texts = clock.monotonic(), []
@@ -79,9 +81,14 @@ class HostStates:
                 final = bool(lost) and all(it.final for it in lost) and not pending
                 until = max(began + settle_s, 0.0 if final else deadlines.get(name, 0.0))
                 until = max(until, began + YOUNG_S + settle_s) if pending and not lost else until
-                if name in last or not (lost or pending):
+                if name in last or not (lost or pending or name in incomplete):
                     waiting.remove(name)
                     continue
+                if not (lost or pending):
+                    incomplete.remove(name)
+                    texts.append(f"{name} to stay healthy")
+                    continue
+                incomplete.add(name)
                 last |= {name} if now + poll_s >= until else set()
                 left = format_duration(max(until - now, 0.0))
                 texts.append(f"{name} to come back (at most {left}): {[*lost, *pending][0].text}")

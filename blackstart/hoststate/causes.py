@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from blackstart.hoststate.agent.mounts import is_below
 from blackstart.hoststate.changes import ANY_CONTAINER, Problem
 from blackstart.hoststate.model import HostState
-from blackstart.hoststate.outside import SUFFIX
+from blackstart.hoststate.subjects.answers import FROM_OUTSIDE
 
 _CONTAINER_PARTS = ("containers", "podman")
 
@@ -92,7 +92,7 @@ def _needs(problem: Problem, before: HostState, others: Sequence[Problem]) -> It
         holding = [it.key for it in mounts if is_below(need.removeprefix("path "), it.subject)]
         yield from holding if need.startswith("path ") else (need,)
     if part == "answers":
-        yield from (problem.port, f"filter {problem.port}", problem.key.replace(SUFFIX, ""))
+        yield from (problem.port, f"filter {problem.port}", problem.key.replace(FROM_OUTSIDE, ""))
         yield from (f"{it} of {owner}" for it in ("databases", "directories", "answers"))
     elif part in ("ports", "databases", "directories"):
         yield from (f"{it} of {owner}" for it in ("ports", "databases")[: 1 + (part != "ports")])

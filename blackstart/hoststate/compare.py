@@ -35,6 +35,8 @@ def compare(before: HostState, after: HostState, rules: Rules | None = None) -> 
     ]
     counts: Counter[str] = Counter()
     unavailable: dict[str, list[str]] = {}
+    for what, why in before.gaps.items():
+        unavailable.setdefault(why, []).append(what)
     for subject, old, new in parts:
         if subject.name in comparison.rules.omit or NOT_READ in (old.error, new.error):
             continue
@@ -46,6 +48,13 @@ def compare(before: HostState, after: HostState, rules: Rules | None = None) -> 
             unavailable.setdefault(old.error.removeprefix(UNAVAILABLE), []).append(subject.title)
         else:
             comparison.unread.append(_unread(subject, old, new))
+
+    for what, why in (after.failures | before.failures).items():
+        when = "before" if what in before.failures else "now"
+        text = f"{what} could not be read {when}: {why}"
+        comparison.unread.append(
+            Problem(part="unread", text=text, subject=what.split()[-1], final=when == "before")
+        )
 
     def steady(problems: Iterable[Problem]) -> tuple[Problem, ...]:
         return tuple(it for it in problems if it.key not in before.varying)
@@ -61,7 +70,6 @@ def compare(before: HostState, after: HostState, rules: Rules | None = None) -> 
         compared=+counts,
         uncompared=(
             *(f"{', '.join(titles)}: {why}" for why, titles in unavailable.items()),
-            *(f"{what}: {why}" for what, why in before.gaps.items()),
             *comparison.uncompared,
             *(f"{key}: it varies by itself" for key in before.varying if "#" not in key),
         ),

@@ -6,6 +6,7 @@ import re
 import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import pairwise
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
@@ -115,14 +116,21 @@ def best_line(log: Sequence[str]) -> str:
     specific = [line for line in errors if not _BOILERPLATE.search(line.partition(": ")[2] or line)]
     exceptions = [line for line in specific if re.search(r"\w(Error|Exception): ", line)]
     from_kernel = filter(_SYSTEM_ERROR.search, specific)
-    return next(iter([*reversed(exceptions), *from_kernel, *specific, *errors]), "")
+    before_exit = [
+        line
+        for line, then in pairwise(log)
+        if "process exited" in then and not line.startswith("systemd: ")
+    ]
+    return next(iter([*reversed(exceptions), *from_kernel, *specific, *before_exit, *errors]), "")
 
 
 def explain(problem: Problem, log: Sequence[str], before: HostState) -> str:
     """Return a problem's text with the log line and the edited files that may give its reason."""
     # A service that runs has logged many errors, so only the newest can be about an answer.
     has_stopped = problem.part in ("units", "user_units", "containers", "podman", "mounts", "ports")
-    newest = log[-2:] if problem.part == "answers" else ()
+    upstreams = [f":{it.partition('/')[0]}" for it in problem.needs]
+    of_upstream = [line for line in log if any(it in line for it in upstreams)]
+    newest = (of_upstream or log)[-2:] if problem.part == "answers" else ()
     line = best_line(log if has_stopped else newest)
     text = problem.text + f": {line}" * bool(line)
     files = _edited_files(owner_of(problem), before) if problem.part != "killed" else []

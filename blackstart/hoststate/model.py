@@ -73,6 +73,7 @@ class Unit(Record):
 
     ``file`` is its ``UnitFileState``, and ``age_s`` the time since it last became active. A
     ``skipped`` unit has a condition that was not met. A socket ``listens`` at an address or path.
+    A ``local`` unit has its file in /etc, so no package provides it.
     """
 
     active: str
@@ -87,6 +88,7 @@ class Unit(Record):
     restarts: int = 0
     age_s: int | None = None
     skipped: bool = False
+    local: bool = False
 
     @property
     def is_up(self) -> bool:
@@ -151,13 +153,21 @@ class Container(Record):
 
 
 class EngineContainer(Record):
-    """A running container. ``published`` has the host's addresses and ports for each of its own."""
+    """A running container.
+
+    Attributes:
+        published: The host's addresses and ports for each of its own ports.
+        one_off: Whether it looks like a job: it publishes nothing, and is not meant to be kept.
+        on_demand: Whether a proxy starts it for a request, and stops it when it is idle.
+    """
 
     engine: str
     name: str
     image: str
     published: dict[str, tuple[tuple[str, int], ...]] = {}
     addresses: tuple[str, ...] = ()
+    one_off: bool = False
+    on_demand: bool = False
 
 
 class Interface(Record):
@@ -204,6 +214,8 @@ class Question(Record):
         path: The HTTP path, or the type of the DNS record.
         fields: The fields of an application's status page to record.
         upstreams: Where the server passes the request.
+        roots: The directories from which the server answers it.
+        guarded: Whether the server has access rules for it.
         outside: Whether the harness sends it, rather than the host.
     """
 
@@ -220,6 +232,8 @@ class Question(Record):
     path: str = ""
     fields: tuple[str, ...] = ()
     upstreams: tuple[str, ...] = ()
+    roots: tuple[str, ...] = ()
+    guarded: bool = False
     outside: bool = False
 
 
@@ -322,8 +336,9 @@ _NOT_READ: Observed[Any] = Observed(source="", error=NOT_READ)
 class HostState(Record):
     """One host at one moment, with one part for each subject in ``hoststate.subjects``.
 
-    ``gaps`` has the reason for each item that was not read. ``varying`` lists the items that
-    changed by themselves between two reads, as ``PART/SUBJECT``; they are not compared.
+    ``gaps`` has the reason for each item that is never read, and ``failures`` the error of each
+    that could not be read this time. ``varying`` lists the items that changed by themselves between
+    two reads, as ``PART/SUBJECT``; they are not compared.
     """
 
     system: Observed[System] = _NOT_READ
@@ -353,6 +368,7 @@ class HostState(Record):
     custom: dict[str, Observed[dict[str, str]]] = {}
     taken_at: int = 0
     gaps: dict[str, str] = {}
+    failures: dict[str, str] = {}
     varying: tuple[str, ...] = ()
 
     def __reduce__(self) -> tuple[object, ...]:

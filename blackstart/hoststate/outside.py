@@ -8,9 +8,8 @@ from dataclasses import dataclass
 
 from blackstart.hoststate.agent.protocols import Transport, ask
 from blackstart.hoststate.model import Answer, Exchange, Question
-from blackstart.hoststate.subjects.answers import is_comparable, parse_answer
+from blackstart.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable, parse_answer
 
-SUFFIX = " from the network"
 MOST_REFUSALS = 4
 """The refusals that one host may give this computer in a run. fail2ban bans at the fifth."""
 MOST_PER_LISTENER = 4
@@ -36,7 +35,7 @@ class Outside:
             if listens and usable and question.name != "." and not question.fields:
                 chosen.setdefault(question.endpoint, []).append(question)
         return [
-            self._redirect(it, it.port).model_copy(update={"id": it.id + SUFFIX})
+            self._redirect(it, it.port).model_copy(update={"id": it.id + FROM_OUTSIDE})
             for questions in chosen.values()
             for it in questions[:MOST_PER_LISTENER]
         ]
@@ -49,7 +48,7 @@ class Outside:
             self._redirect(it.question, now.question.port)
             for key, it in earlier.items()
             if it.question.outside and is_comparable(it.answer)
-            if (now := inside.get(key.removesuffix(SUFFIX))) is not None
+            if (now := inside.get(key.removesuffix(FROM_OUTSIDE))) is not None
         ]
 
     def _redirect(self, question: Question, port: int) -> Question:

@@ -128,6 +128,7 @@ class StateReader:
     outside: Outside | None = None
     slowness: float = 1.0
     _refused: dict[str, Exchange] = field(default_factory=dict)
+    _locked: set[str] = field(default_factory=set)
     _baseline: HostState | None = None
 
     def read_baseline(self, first: HostState | None = None) -> HostState:
@@ -148,7 +149,8 @@ class StateReader:
         """
         if baseline is not self._baseline:
             self._baseline = baseline
-            self._refused = {} if baseline is not None else self._refused
+            if baseline is not None:
+                self._refused, self._locked = {}, set()
         earlier = (baseline.answers.value or {}) if baseline else {}
         held = {
             key: it
@@ -177,20 +179,11 @@ class StateReader:
                 if it.answer.refused or (it.answer.final == 404 and baseline is None)
             }
             parts["answers"] = answers.model_copy(update={"value": found})
-        if (servers := parts.get("databases")) is not None and servers.known and earlier:
-            old = earlier.databases.value or {}
-            parts["databases"] = servers.model_copy(
-                update={
-                    "value": {
-                        key: it.model_copy(update={"refused": True})
-                        if key in old and old[key].refused
-                        else it
-                        for key, it in servers.value.items()
-                    }
-                }
-            )
-        gaps = {} if isinstance(report, str) else report["gaps"]
-        return HostState(**{**dict(state), **parts, "gaps": gaps})
+        if (servers := parts.get("databases")) is not None and servers.known:
+            self._locked |= {key for key, it in servers.value.items() if it.refused}
+        if not isinstance(report, str):
+            parts |= {"gaps": report["gaps"], "failures": report["failures"]}
+        return HostState(**{**dict(state), **parts})
 
     def _run_script(self, baseline: HostState | None) -> HostState:
         custom = {
@@ -225,16 +218,11 @@ class StateReader:
         for directory in (baseline.directories.value or {}).values() if baseline else ():
             if directory.kind != "missing":
                 paths.setdefault(directory.owner, {})[directory.role] = directory.path
-        servers = (earlier.databases.value or {}) if earlier else {}
         containers = (state.containers.value or {}).items()
         return {
             **self.options.model_dump(include={"requests", "exclude_ports", "exclude_paths"}),
             "timeout_s": REQUEST_S * self.slowness,
-            "containers": {
-                it.name: key
-                for key, it in containers
-                if it.status == "running" and not it.temporary
-            },
+            "containers": {it.name: key for key, it in containers if it.status == "running"},
             "addresses": [it.partition("/")[0] for it in state.addresses.value or ()],
             "activated": [
                 it if it.startswith("/") else f":{it.rpartition(':')[2]}" for it in sockets
@@ -246,8 +234,13 @@ class StateReader:
                 for key, it in asked.items()
                 if is_comparable(it.answer) and not it.question.outside
             },
-            "hold": [*held, *(key for key, it in servers.items() if it.refused)],
+            "hold": [*held, *self._locked],
             "refused": [key for key, it in held.items() if it.answer.refused],
+            "answered": [
+                key
+                for key, it in ((earlier.answers.value or {}) if earlier else {}).items()
+                if is_comparable(it.answer) and not it.answer.refused
+            ],
             "paths": paths,
         }
 

@@ -63,7 +63,8 @@ def _check_tolerated_paths(document: Document) -> Iterator[Problem]:
 
 
 def _declared_names(document: Document, part: str) -> Document:
-    return section(document, *_NAMED_IN[part])
+    names = section(document, *_NAMED_IN[part])
+    return {**names, **section(document, "guests")} if part == "hosts" else names
 
 
 def _may_match_a_name(below: str, names: Document) -> bool:

@@ -3,85 +3,113 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from functools import partial
 
+from blackstart.hoststate.agent.databases import ENGINES
 from blackstart.hoststate.agent.jobs import TIMED_OUT, Job, Json, read_text, run_jobs
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct, ask
 from blackstart.hoststate.agent.services import LOOPBACK, Endpoint, Services
 
 MOST_REFUSALS = 2
-"""After this many refusals, a service gets no further request."""
+"""The refusals that a service may give before a fault, and again after it. Bans start at five."""
 MOST_TIMEOUTS = 2
+_ACTIVATORS = re.compile(r"systemd|x?inetd|inetutils-inetd")
 
 
 def read_answers(services: Services) -> Json:
     """Send the requests. With a baseline, its questions replace those found now."""
-    request, earlier = services.request, services.request["questions"]
-    activated = {f":{it.port}" for it in services.endpoints if it.process.pid == 1}
-    activated |= {*request["activated"], "sablier"}
+    activated = {
+        f":{it.port}" for it in services.endpoints if _ACTIVATORS.fullmatch(it.process.name)
+    }
+    activated |= {*services.request["activated"], "sablier"}
+    exchanges: Json = {}
     planned: dict[str, list[Json]] = {}
+    for endpoint, question in _questions(services):
+        exchanges[question["id"]] = exchange = {"question": question}
+        if reason := _reason_to_skip(services, endpoint, question, activated):
+            exchange["answer"] = {"skipped": reason}
+        else:
+            planned.setdefault(endpoint.owner, []).append(question)
+    jobs: dict[str, Job] = {
+        owner: partial(send_in_turn, questions, services.request)
+        for owner, questions in planned.items()
+    }
+    longest = max(map(len, planned.values()), default=0)
+    results = run_jobs(jobs, min(MOST_TIMEOUTS + 3 + longest / 2, 25) * services.timeout_s)
+    for owner, questions in planned.items():
+        for key in (it["id"] for it in questions):
+            exchanges[key]["answer"] = results[owner].get(key, {"error": TIMED_OUT})
+    return exchanges
+
+
+def _questions(services: Services) -> Iterator[tuple[Endpoint, Json]]:
+    """Yield the questions of each identified listener, and record the other listeners as gaps."""
+    earlier = services.request["questions"]
     for endpoint in services.endpoints:
-        questions = services.configured[endpoint.owner].get("questions", {}).get(endpoint.key, [])
-        what = f"port {endpoint.inner} ({endpoint.process.name})"
-        why = _reason_to_skip(services, endpoint, activated) or (
-            "" if questions else "no harmless request is known"
+        of_owner = services.configured[endpoint.owner].get("questions", {})
+        questions = of_owner.get(endpoint.key, [])
+        is_covered = endpoint.process.name in (*ENGINES, "sshd", "containerd") or of_owner.get(
+            endpoint.key.replace("/tcp", "/udp")
         )
-        if why:
-            if questions or endpoint.inner.endswith("tcp"):
-                services.gaps[f"the answer of {what}"] = why
-            continue
-        if earlier is not None:
+        if not (questions or is_covered) and endpoint.inner.endswith("tcp"):
+            what = f"the answer of port {endpoint.inner} ({endpoint.process.name})"
+            services.gaps[what] = "no harmless request is known"
+        if questions and earlier is not None:
             kept = [it for it in earlier.values() if it["endpoint"] == endpoint.key]
             questions = [it for it in kept if it["protocol"] == questions[0]["protocol"]]
-        for question in (_address(it, endpoint) for it in questions):
-            if any(_leads_to(it, activated) for it in question.get("upstreams", ())):
-                services.gaps[f"the answer of {question['id']}"] = "it starts a service on demand"
-            else:
-                planned.setdefault(endpoint.owner, []).append(question)
-    if read_text("/proc/fs/nfsd/threads").strip() not in ("", "0") and request["requests"]:
+        yield from ((endpoint, _address(it, endpoint)) for it in questions)
+    if read_text("/proc/fs/nfsd/threads").strip() not in ("", "0"):
         kernel = Process(0, 0, "nfsd", "", "")
         nfs = Endpoint("2049/tcp", "nfs-server.service", kernel, "2049/tcp", 2049, [*LOOPBACK])
-        if nfs.port not in request["exclude_ports"]:
-            planned[nfs.owner] = [_address({"protocol": "nfs"}, nfs)]
-    jobs: dict[str, Job] = {name: partial(_send, services, it) for name, it in planned.items()}
-    results = run_jobs(jobs, (MOST_TIMEOUTS + 3) * services.timeout_s)
-    return {
-        it["id"]: {"question": it, "answer": results[owner].get(it["id"], {"error": TIMED_OUT})}
-        for owner, questions in planned.items()
-        for it in questions
-    }
+        yield nfs, _address({"protocol": "nfs"}, nfs)
 
 
-def _reason_to_skip(services: Services, endpoint: Endpoint, activated: set[str]) -> str:
-    container = services.container_of(endpoint.owner)
-    ports = {endpoint.port, int(endpoint.inner.partition("/")[0])}
+def _reason_to_skip(
+    services: Services, endpoint: Endpoint, question: Json, activated: set[str]
+) -> str:
+    excluded = {f":{it}" for it in services.request["exclude_ports"]}
+    own = {f":{endpoint.port}", f":{endpoint.inner.partition('/')[0]}"}
+    upstreams = question.get("upstreams", ())
+    dormant = services.configured.get(endpoint.owner, {}).get("dormant", {})
     if not services.request["requests"]:
         return "requests are off"
-    if ports & {*services.request["exclude_ports"]}:
+    if own & excluded or _leads_to(upstreams, excluded):
         return "compare.exclude_ports"
-    on_demand = f":{endpoint.port}" in activated and endpoint.is_published
-    return "it starts on demand" if on_demand or container.get("on_demand") else ""
+    is_activated = f":{endpoint.port}" in activated and endpoint.is_published
+    if is_activated or services.container_of(endpoint.owner).get("on_demand"):
+        return "it starts on demand"
+    if _leads_to(upstreams, activated):
+        return "it starts a service on demand"
+    return next((dormant[it] for it in question.get("roots", ()) if it in dormant), "")
 
 
-def _send(services: Services, questions: Sequence[Json]) -> Json:
-    """Send one service's requests in turn, except those that it has refused before."""
+def send_in_turn(questions: Sequence[Json], request: Json) -> Json:
+    """Send one service's requests, except those that it has refused before.
+
+    Once it has refused ``MOST_REFUSALS``, it gets only the requests that it has answered before. If
+    it refuses as many of those, it gets none.
+    """
     answers: Json = {}
-    refusals = sum(it["id"] in services.request["refused"] for it in questions)
+    answered = {*request["answered"]}
+    refusals = Counter(it["id"] in answered for it in questions if it["id"] in request["refused"])
     timeouts = 0
-    for question in questions:
-        if question["id"] in services.request["hold"]:
-            answers[question["id"]] = {"skipped": "not repeated"}
-        elif refusals >= MOST_REFUSALS:
-            answers[question["id"]] = {"skipped": "the service refused earlier requests"}
+    for question in sorted(questions, key=lambda it: (it["id"] not in answered, it["guarded"])):
+        key = question["id"]
+        spent = refusals[True] if key in answered else refusals[True] + refusals[False]
+        if key in request["hold"]:
+            answers[key] = {"skipped": "not repeated"}
+        elif spent >= MOST_REFUSALS:
+            answers[key] = {"skipped": "the service refused earlier requests"}
         elif timeouts >= MOST_TIMEOUTS:
-            answers[question["id"]] = {"error": TIMED_OUT}
+            answers[key] = {"error": TIMED_OUT}
         else:
             # Without its upstream, a resolver often gives no answer at all.
-            timeout_s = services.timeout_s / (4 if question.get("name") == "." else 1)
-            answers[question["id"]] = answer = ask(question, Direct(), timeout_s)
-            refusals += bool(answer.get("refused"))
+            timeout_s = request["timeout_s"] / (4 if question.get("name") == "." else 1)
+            answers[key] = answer = ask(question, Direct(), timeout_s)
+            refusals[key in answered] += bool(answer.get("refused"))
             timeouts += answer.get("error") == TIMED_OUT
     return answers
 
@@ -97,9 +125,10 @@ def _address(question: Json, endpoint: Endpoint) -> Json:
         "address": endpoint.address,
         "port": endpoint.port,
         "listens_on": sorted(endpoint.addresses) if endpoint.is_published else [],
+        "guarded": question.get("guarded", False),
     }
 
 
-def _leads_to(upstream: str, activated: set[str]) -> bool:
-    """Return whether an upstream is a socket of systemd, given as ``:PORT`` or as a path."""
-    return any(re.search(rf"{re.escape(it)}(?!\d)", upstream) for it in activated)
+def _leads_to(upstreams: Sequence[str], targets: set[str]) -> bool:
+    """Return whether an upstream is one of these, given as ``:PORT`` or as the path of a socket."""
+    return any(re.search(rf"{re.escape(it)}(?!\d)", to) for to in upstreams for it in targets)

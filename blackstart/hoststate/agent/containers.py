@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import http.client
+import itertools
 import json
 import os
 import pwd
+import re
 import socket
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from contextlib import closing
 from functools import partial
 from typing import Any
@@ -17,6 +19,7 @@ from blackstart.hoststate.agent.jobs import Job, Json
 from blackstart.hoststate.agent.processes import Process
 
 DOCKER_SOCKET = "/var/run/docker.sock"
+RANDOM_NAME = re.compile(r"[a-z]+_[a-z]+\d?")
 
 
 def engine_jobs(processes: Sequence[Process], keys: Mapping[str, str]) -> dict[str, Job]:
@@ -58,7 +61,26 @@ def _inspect_podman(owner: tuple[int, int], ids: Sequence[str]) -> Json:
     command = ["podman", "container", "inspect", "--", *ids]
     output = subprocess.run(command, capture_output=True, check=False, env=environment, cwd="/")
     documents = json.loads(output.stdout)
-    return {it["Name"]: _describe(it, "podman") for it in documents if not it.get("IsInfra")}
+    found: Json = {}
+    for document in (it for it in documents if not it.get("IsInfra")):
+        key, given = document["Name"], document["Config"].get("CreateCommand") or ["--name"]
+        container = _describe(document, "podman")
+        if RANDOM_NAME.fullmatch(key) and not any(it.startswith("--name") for it in given):
+            key = key_by_image(container["image"], found)
+        is_managed = "PODMAN_SYSTEMD_UNIT" in json.dumps(document["Config"]) or (
+            document["HostConfig"].get("RestartPolicy") or {}
+        ).get("Name") in ("always", "unless-stopped")
+        is_throwaway = key != document["Name"] or document["HostConfig"].get("AutoRemove")
+        one_off = is_throwaway and not (is_managed or container["published"])
+        found[key] = container | {"one_off": bool(one_off)}
+    return found
+
+
+def key_by_image(image: str, taken: Container[str]) -> str:
+    """Return a stable key for a container whose name its engine chooses anew at each start."""
+    stem = f"unnamed-{re.split('[:@]', image.rpartition('/')[2])[0]}"
+    keys = (f"{stem}-{number}" for number in itertools.count(1))
+    return next(it for it in keys if it not in taken)
 
 
 def _describe(document: Mapping[str, Any], engine: str) -> Json:
@@ -90,5 +112,7 @@ def _describe(document: Mapping[str, Any], engine: str) -> Json:
             for key, value in labels.items()
             if key.startswith("traefik.http.routers.") and key.endswith(".rule")
         ],
+        "one_off": bool(document["HostConfig"].get("AutoRemove"))
+        and not document["HostConfig"].get("PortBindings"),
         "on_demand": "sablier" in json.dumps(labels).lower(),
     }

@@ -15,19 +15,16 @@ from blackstart.hoststate.agent.directories import (
     is_owner_with_data,
     used_paths,
 )
-from blackstart.hoststate.agent.disks import Disks, read_disks
 from blackstart.hoststate.agent.jobs import TIMED_OUT, Job, Json, run_jobs
-from blackstart.hoststate.agent.mounts import is_below
+from blackstart.hoststate.agent.mounts import is_below, mount_at, mounts_of
 from blackstart.hoststate.agent.services import Services
-from blackstart.hoststate.agent.shares import (
-    read_kernel_exports,
-)
+from blackstart.hoststate.agent.shares import read_kernel_exports
 
 
 def read_databases(services: Services) -> Json:
     """Return each database server with the sizes of its databases."""
     jobs: dict[str, Job] = {}
-    servers = {}
+    servers: dict[str, Json] = {}
     for owner, processes in services.owners.items():
         pids = {it.pid for it in processes if it.name in ENGINES}
         for process in (it for it in processes if it.pid in pids and it.parent not in pids):
@@ -37,12 +34,17 @@ def read_databases(services: Services) -> Json:
             inside = [*container.get("addresses", ())]
             address = inside[0] if inside else own[0].address if own else ""
             excluded = {it.port for it in own} & {*services.request["exclude_ports"]}
-            allowed = services.request["requests"] and key not in services.request["hold"]
+            is_locked = key in services.request["hold"]
             servers[key] = {"owner": owner, "engine": ENGINES[process.name]}
             servers[key]["path"] = process.link("cwd")
-            may_connect = allowed and not excluded
+            servers[key]["refused"] = is_locked
+            may_connect = services.request["requests"] and not (is_locked or excluded)
             if any(is_below(process.link("cwd"), it) for it in services.request["exclude_paths"]):
                 servers[key]["skipped"] = "compare.exclude_paths"
+            elif reason := services.disks.reason_to_spare(
+                mount_at(process.link("cwd"), mounts_of(process.pid))
+            ):
+                servers[key]["skipped"] = reason
             else:
                 jobs[key] = partial(read_server, process, address, may_connect=may_connect)
     results = run_jobs(jobs, 3 * services.timeout_s)
@@ -69,7 +71,7 @@ def _wanted_paths(services: Services) -> Iterator[Json]:
         named += [(f"web root {it}", it, first) for it in found.get("roots", ())]
         for role, path, pid in (*named, *used_paths(processes)):
             covered = (*volumes, *(it["path"] for it in paths))
-            inferred = role.startswith(("open files", "state in"))
+            inferred = role.startswith(("open files", "state in", "setting"))
             known = any(is_below(path, it) if inferred else path == it for it in covered)
             inside = any(is_below(path, it) for it in volumes)
             if path.startswith("/") and not (known or inside or re.search(r"[$%]", path)):
@@ -88,14 +90,12 @@ def _wanted_paths(services: Services) -> Iterator[Json]:
 
 def read_directories(services: Services) -> Json:
     """Return what each owner sees at each of its paths."""
-    known = run_jobs({"disks": read_disks}, 2 * services.timeout_s)["disks"]
-    disks = Disks(known.get("uuids", {}), known.get("asleep", []))
     wanted = {f"{it['owner']} {it['role']}": it for it in _wanted_paths(services)}
 
     def job(keys: Sequence[str], *, remote: bool) -> Job:
         pid, excluded = wanted[keys[0]]["pid"], services.request["exclude_paths"]
         paths = {wanted[key]["role"]: wanted[key] for key in keys}
-        return partial(Reader(pid, disks, excluded).read, paths, remote=remote)
+        return partial(Reader(pid, services.disks, excluded).read, paths, remote=remote)
 
     groups: dict[str, list[str]] = {}
     for key, item in wanted.items():
@@ -114,7 +114,13 @@ def read_directories(services: Services) -> Json:
         found[key] = result.get(wanted[key]["role"]) or _failure(result) | {"is_remote": True}
     for item in wanted.values():
         del item["pid"]
-    return {key: wanted[key] | it for key, it in found.items()}
+    # An argument that only looks like a path may be a secret, so it does not leave the host.
+    return {
+        key: wanted[key] | it
+        for key, it in found.items()
+        if it.get("kind") != "missing"
+        or wanted[key]["role"] in services.request["paths"].get(wanted[key]["owner"], ())
+    }
 
 
 def _failure(result: Json) -> Json:

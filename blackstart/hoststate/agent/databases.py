@@ -54,7 +54,8 @@ def read_server(process: Process, address: str, *, may_connect: bool) -> Json:
     if may_connect:
         with suppress(LoginRequired):
             return {"databases": _query_postgres(ids, user)}
-    return {"databases": _read_postgres_files(), "refused": may_connect}
+        return {"databases": _read_postgres_files(), "refused": True}
+    return {"databases": _read_postgres_files()}
 
 
 # --- PostgreSQL

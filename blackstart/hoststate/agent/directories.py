@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import glob
 import os
 import posixpath
 import re
@@ -12,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from blackstart.hoststate.agent.disks import Disks
-from blackstart.hoststate.agent.jobs import Json, describe_error, enter_root
+from blackstart.hoststate.agent.jobs import Json, describe_error, enter_root, read_text
 from blackstart.hoststate.agent.mounts import Mount, is_below, mount_at, mounts_of, resolve
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.walk import SCRATCH, count_files, sqlite_bytes
@@ -31,7 +32,16 @@ _SYSTEM_UNITS = re.compile(
     r"(systemd-|user@|blackstart-|(serial-|container-|console-)?getty|dbus|polkit|docker\.|ssh"
     r"|containerd|podman|k3s|kubelet|snapd|lx[cd]|incus|libvirt|qemu|pve-?(container|guests))"
 )
-_PATH_VARIABLE = re.compile(r"(DIR(ECTORY)?|PATH|FOLDER|ROOT|DATA|HOME)$")
+_PATH_VARIABLE = re.compile(
+    r"(DIR(ECTORY)?|PATH|FOLDER|ROOT|DATA|HOME|DB|DATABASE|STORAGE|LOCATION)$"
+)
+_PATH_SETTING = re.compile(
+    r"""(?im)(?:^|[{,])[ \t]*["']?([\w.-]{0,30}(?:data|storage|store|persist|library|media|upload"""
+    r"""|state|db)[\w.-]{0,30})["']?[ \t]*[:= \t][ \t]*(?:[\w.]*Path\()?["']?(/[\w./@+-]*\w)/?"""
+    r"""(?=["';,\s]|$)"""
+)
+"""Matches a setting such as ``data_dir = /srv/wiki`` in INI, JSON, TOML, YAML or a script."""
+_SETTINGS_FILE = re.compile(r"/(etc|opt|usr/local)/.*\.(conf|cfg|ini|json|toml|ya?ml|py|js|sh)")
 _THROWAWAY_VARIABLES = ("RUNTIME_DIRECTORY", "CACHE_DIRECTORY", "LOGS_DIRECTORY", "TMPDIR")
 _VOLATILE = re.compile(r"/(tmp|var/tmp|run|var/run|dev/shm)/")
 
@@ -45,7 +55,7 @@ def used_paths(processes: Sequence[Process]) -> Iterator[tuple[str, str, int]]:
     """Yield the role, path and process of each directory that a service may use.
 
     The role says how the service names it, so that a directory is still found after it has moved.
-    Nothing is read here, so a path may turn out to be no directory.
+    No path is entered here, so it may turn out to be no directory.
     """
     first = processes[0]
     throwaway = [
@@ -83,6 +93,21 @@ def _named_paths(processes: Sequence[Process]) -> Iterator[tuple[str, str, int]]
             yield f"open files in {path}", path, process.pid
     if not first.container:
         yield f"state in {state}", state, first.pid
+        for name, path in _configured_paths(first):
+            yield f"setting {name}", path, first.pid
+
+
+def _configured_paths(process: Process) -> Iterator[tuple[str, str]]:
+    """Yield the data paths in the files that a service's command line names, or in /etc/NAME."""
+    name = glob.escape(re.split("[@.]", process.unit)[0])
+    files = [it.rpartition("=")[2] for it in process.arguments[1:]]
+    files += sorted([*glob.glob(f"/etc/{name}.*"), *glob.glob(f"/etc/{name}/*")])
+    files = [*dict.fromkeys(filter(_SETTINGS_FILE.fullmatch, files))][:4]
+    mounts = mounts_of("self") if files else []
+    for file in files:
+        # A file on any other mount could hang the read, or wake a disk.
+        if mount_at(resolve(file, mounts), mounts) is mount_at("/etc", mounts):
+            yield from _PATH_SETTING.findall(read_text(file, 1 << 15))[:4]
 
 
 def is_data_volume(target: str, source: str) -> bool:
@@ -119,10 +144,8 @@ class Reader:
             mount = mount_at(path, mounts)
             if any(is_below(wanted.get("source") or path, it) for it in self.excluded):
                 found[role] = {"skipped": "compare.exclude_paths"}
-            elif mount is not None and mount.type == "autofs":
-                found[role] = {"skipped": "its automount is idle"}
-            elif mount is not None and self.disks.may_wake(mount):
-                found[role] = {"skipped": "its disk may be asleep"}
+            elif reason := self.disks.reason_to_spare(mount):
+                found[role] = {"skipped": reason}
             elif mount is not None and mount.is_remote and not remote:
                 found[role] = {"remote": True}
             else:

@@ -32,10 +32,16 @@ class Disks:
         uuid = self.uuids.get(mount.device) or self.uuids.get(mount.source)
         return f"{mount.type} {uuid}" if uuid else mount.type
 
-    def may_wake(self, mount: Mount) -> bool:
-        """Return whether reading a mount could spin up a disk. A pool's disks are not known."""
-        pooled = mount.path != "/" and _POOLED.fullmatch(mount.type) is not None
-        return mount.device in self.asleep or (pooled and bool(self.asleep))
+    def reason_to_spare(self, mount: Mount | None) -> str:
+        """Return why a read of a mount would wake something, or nothing if it would not."""
+        if mount is None:
+            return ""
+        if mount.type == "autofs":
+            return "its automount is idle"
+        # The disks of a pool are not known, so any that sleeps may be one of them.
+        pooled = _POOLED.fullmatch(mount.type) is not None
+        is_asleep = mount.device in self.asleep or (pooled and self.asleep)
+        return "its disk may be asleep" if is_asleep and mount.path != "/" else ""
 
 
 def read_disks() -> Json:

@@ -60,11 +60,14 @@ _STATUS_PAGES = {
     "grafana": ("/api/health", []),
     "portainer": ("/api/users/admin/check", []),
 }
-_HTTP_COMMAND = re.compile(
-    r"(^|/)(busybox httpd|httpd|lighttpd|darkhttpd|mini_httpd|thttpd|gunicorn|uvicorn|hypercorn"
-    r"|daphne|waitress-serve)\b|/(gunicorn|uvicorn) | -m (http\.server|flask|uvicorn|gunicorn)\b"
-    r"|php[\d.]* .*-S |manage\.py runserver"
+_INTERPRETERS = re.compile(r"(python|node(js)?|dotnet|mono|ruby|perl|java|busybox)[\d.]*")
+_RELAYS = re.compile(r"socat|ser2net|p910\w+|n(et)?c(at)?|sshd?|stunnel\d?|haproxy")
+"""Programs that pass any bytes on, whatever their image or their arguments mention."""
+_HTTP_PROGRAM = re.compile(
+    r"(httpd|lighttpd|darkhttpd|mini_httpd|thttpd|gunicorn|uvicorn|hypercorn|daphne|waitress-serve"
+    r"|http\.server|flask)($|[: ])"
 )
+_HTTP_COMMAND = re.compile(r"\S*php[\d.]* .*-S |\S*python.* \S*manage\.py runserver")
 _HTTP_SOURCE = re.compile(
     r"\bhttp\.server\b|\b(flask|fastapi|bottle|aiohttp|tornado\.web|cherrypy)\b"
     r"|[\"'](node:)?(http|express|fastify|koa)[\"']"
@@ -80,19 +83,25 @@ def read_web_server(process: Process) -> WebServer | None:
     """Return the configuration of a web server that has virtual hosts."""
     if process.name in ("nginx", "openresty"):
         return read_nginx(process)
-    if process.name in ("apache2", "httpd") and process.link("exe")[-7:] != "busybox":
+    if process.name in ("apache2", "httpd") and not process.program.startswith("busybox"):
         server = read_apache(process)
         return server if server.only_http else None
     return read_caddy(process) if process.name == "caddy" else None
 
 
-def questions_for(
-    process: Process, port: str, *, image: str, tcp_ports: int, routes: Sequence[str]
+def questions_for(  # noqa: PLR0913
+    process: Process,
+    port: str,
+    *,
+    image: str,
+    tcp_ports: int,
+    routes: Sequence[str],
+    server: WebServer | None,
 ) -> list[Json]:
     """Return the requests for a listener such as ``80/tcp``; none if it is not identified.
 
     ``tcp_ports`` is the number of ports that the process listens on, and ``routes`` are the Traefik
-    rules of the host's containers.
+    rules of the host's containers. ``server`` is the result of ``read_web_server``.
     """
     number, _, transport = port.partition("/")
     if transport == "udp":
@@ -103,14 +112,24 @@ def questions_for(
     if (process.name, number) in (("smbd", "445"), ("ganesha.nfsd", "2049")):
         return [{"protocol": "smb" if process.name == "smbd" else "nfs"}]
     # A proxy inside an image may serve any protocol, so its own configuration decides.
-    about = f"{process.name} {image} {' '.join(process.arguments[:3])}"
-    server = read_web_server(process) or _simple_server(process, about, tcp_ports, routes)
+    about = f"{process.name} {image.rpartition(':')[0] or image} {_program_of(process)}"
+    if _RELAYS.fullmatch(process.name):
+        return []
+    server = server or _simple_server(process, about, tcp_ports, routes)
     questions = list(_http_questions(server, int(number)))
     about += " ".join(server.roots if len(server.sites) == 1 else ())
     for pattern, (path, fields) in _STATUS_PAGES.items():
         if questions and re.search(pattern, about, re.IGNORECASE):
             questions.append({**questions[0], "path": path, "fields": fields})
     return questions
+
+
+def _program_of(process: Process) -> str:
+    """Return the name of the program, or of the script or module that an interpreter runs."""
+    first, *rest = process.arguments
+    if _INTERPRETERS.fullmatch(posixpath.basename(first)):
+        return next((it for it in rest if not it.startswith("-")), "")
+    return posixpath.basename(first.partition(" -")[0])
 
 
 def _simple_server(
@@ -126,7 +145,11 @@ def _simple_server(
             return WebServer([Site(abs(it), it < 0, [], {"/": []}) for it in numbers])
     command = " ".join(process.arguments)
     plain = not re.search(r"--(ssl-)?certfile", command)
-    serves = _HTTP_COMMAND.search(command) or _script_serves_http(process)
+    serves = (
+        _HTTP_PROGRAM.match(posixpath.basename(_program_of(process)))
+        or _HTTP_COMMAND.match(command)
+        or _script_serves_http(process)
+    )
     return WebServer(only_http=bool(serves) and plain and tcp_ports == 1)
 
 
@@ -134,8 +157,8 @@ def _script_serves_http(process: Process) -> bool:
     """Return whether an interpreter runs a script that starts an HTTP server and no other."""
     if not re.match(r"python|node", posixpath.basename(process.arguments[0])):
         return False
-    script = next((it for it in process.arguments[1:] if not it.startswith("-")), "")
-    text = script if "-c" in process.arguments else read_text(script, 1 << 18)
+    script = _program_of(process)
+    text = script if script == process.option("-c", "-e") else read_text(script, 1 << 18)
     return bool(_HTTP_SOURCE.search(text) and _SERVES.search(text)) and not _OTHER_SERVER.search(
         text
     )
@@ -147,7 +170,7 @@ def _http_questions(server: WebServer, port: int) -> Iterator[Json]:
         return
     if not sites and server.only_http:
         sites = [Site(port, port in (443, 8443), [], {"/": []})]
-    tls = any(it.tls for it in sites)
+    tls = any(it.tls for it in [it for it in sites if it.is_enabled] or sites)
     seen: set[tuple[str, str]] = set()
     for site in sites:
         for name in site.names[:4] or [""]:
@@ -155,7 +178,8 @@ def _http_questions(server: WebServer, port: int) -> Iterator[Json]:
                 if (name, path) not in seen and len(seen) < MOST_NAMES:
                     seen.add((name, path))
                     question = {"name": name, "path": path, "tls": tls, "upstreams": upstreams}
-                    yield {"protocol": "http", **question}
+                    roots = [] if upstreams else site.roots
+                    yield {"protocol": "http", "roots": roots, "guarded": site.guarded, **question}
 
 
 def _configuration(*patterns: str) -> str:
@@ -195,6 +219,16 @@ def _dns_ports(process: Process) -> set[int]:
     return {53, *map(int, configured)}
 
 
+def _zone_records(configuration: str) -> Iterator[tuple[str, str]]:
+    """Yield the names with an address in BIND's zone files, except those that clients update."""
+    for block in re.split(r"(?m)^\s*zone +", configuration)[1:]:
+        match = re.match(r'(?s)"([^"]+)".*?\bfile +"([^"]+)"', block)
+        if match and not re.search(r"allow-update *\{ *(?! |none)|update-policy", block):
+            pattern = r"(?m)^([\w.-]+)\s+(?:\d+\w?\s+)?(?:IN\s+)?(A|AAAA)\s"
+            for name, kind in re.findall(pattern, read_text(match[2], 1 << 16)):
+                yield name if name.endswith(".") else f"{name}.{match[1]}", kind
+
+
 def _dns_questions(process: Process) -> Iterator[Json]:
     text = _dns_text(process)
     if process.name == "unbound" and not process.container:
@@ -205,6 +239,7 @@ def _dns_questions(process: Process) -> Iterator[Json]:
             text += "".join(f"\nlocal-data: {it}" for it in lines)
     records = re.findall(r"""local-data: *["']?(\S+)\s+(?:\d+\s+)?(?:IN\s+)?(A|AAAA)\s""", text)
     records += [(it, "SOA") for it in re.findall(r'(?m)^\s*zone +"([^"]+)"', text)]
+    records += _zone_records(text) if process.name == "named" else ()
     pairs = re.findall(r"(?m)^(?:address=/|host-record=)([^/,\s]+)\S*[/,]([\da-f.:]+)$", text)
     pairs += re.findall(r"domain: *(\S+)\s+answer: *([\da-f.:]+)$", text, re.MULTILINE)
     pairs += [(it, "") for it in re.findall(r"(?m)^cname=([^,\s]+)", text)]
@@ -219,6 +254,8 @@ def _dns_questions(process: Process) -> Iterator[Json]:
     wanted = [it for it in dict.fromkeys(local) if is_host_name(it[0])]
     wanted = [it for it in wanted if not re.match(r"localhost|ip6-", it[0])]
     limit = MOST_NAMES_WITH_RATE_LIMIT if process.name == "AdGuardHome" else MOST_NAMES
-    for name, kind in wanted[:limit] or [("localhost", "A")]:
+    # One name shows whether a blocklist is still loaded.
+    sample = [(it, "A") for it, at in pairs if at == blocked[0] and is_host_name(it)][:1]
+    for name, kind in [*(wanted[:limit] or [("localhost", "A")]), *sample]:
         yield {"protocol": "dns", "name": name, "path": kind}
     yield {"protocol": "dns", "name": ".", "path": "NS", "upstreams": ["its upstream resolver"]}

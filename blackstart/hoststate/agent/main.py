@@ -17,7 +17,10 @@ def read(request: Json) -> Json:
         shares |= found.get("shares", {})
     return {
         "containers": {
-            key: {name: it[name] for name in ("engine", "name", "image", "published")}
+            key: {
+                name: it[name]
+                for name in ("engine", "name", "image", "published", "one_off", "on_demand")
+            }
             | {"addresses": [*it["addresses"]]}
             for key, it in services.containers.items()
         },
@@ -26,4 +29,5 @@ def read(request: Json) -> Json:
         "databases": read_databases(services),
         "directories": read_directories(services),
         "gaps": services.gaps,
+        "failures": services.failures,
     }

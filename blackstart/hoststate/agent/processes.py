@@ -36,6 +36,11 @@ class Process:
         return read_text(f"/proc/{self.pid}/cmdline", 8192).rstrip("\0").split("\0")
 
     @cached_property
+    def program(self) -> str:
+        """Return the file name of the executable."""
+        return os.path.basename(self.link("exe"))
+
+    @cached_property
     def environment(self) -> dict[str, str]:
         """Return the environment. It holds secrets, so no value but a path may leave the host."""
         entries = read_text(f"/proc/{self.pid}/environ", 1 << 16).split("\0")

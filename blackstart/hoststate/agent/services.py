@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
 from blackstart.hoststate.agent.containers import engine_jobs
+from blackstart.hoststate.agent.disks import Disks, read_disks
 from blackstart.hoststate.agent.jobs import Json, enter_root, run_jobs
 from blackstart.hoststate.agent.listeners import questions_for, read_web_server
+from blackstart.hoststate.agent.mounts import mount_at, mounts_of, resolve
 from blackstart.hoststate.agent.processes import Process, list_processes, listening_sockets
 from blackstart.hoststate.agent.shares import (
     read_ganesha_exports,
@@ -18,6 +21,8 @@ from blackstart.hoststate.agent.shares import (
 )
 
 LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104
+_EPHEMERAL = range(32768, 61000)
+_WEB_SERVERS = ("nginx", "apache2", "caddy")
 _FORWARDERS = re.compile(r"docker-proxy|conmon|rootlessport.*|pasta.*|slirp4netns|exe")
 
 
@@ -47,26 +52,31 @@ class Services:
         owners: The processes of each owner.
         configured: The questions, shares and web roots of each owner that listens.
         gaps: The reason for each thing that is not read.
+        failures: The error of each read that failed, and may succeed the next time.
     """
 
     def __init__(self, request: Json) -> None:
         self.request, self.timeout_s = request, request["timeout_s"]
         self._processes = list_processes()
         engines = run_jobs(engine_jobs(self._processes, request["containers"]), 4 * self.timeout_s)
+        disks = run_jobs({"disks": read_disks}, 2 * self.timeout_s)["disks"]
+        self.disks = Disks(disks.get("uuids", {}), disks.get("asleep", []))
         self.gaps: dict[str, str] = {}
+        self.failures: dict[str, str] = {}
         self.containers: dict[str, Json] = {}
         for engine, found in engines.items():
             if isinstance(found.get("failed"), str):
-                self.gaps[f"the inside of the containers of {engine}"] = found["failed"]
+                self.failures[f"the inside of the containers of {engine}"] = found["failed"]
             else:
                 self.containers |= found
         self.owners = self._group_by_owner()
         self.endpoints = list(self._endpoints())
+        _name_random_ports(self.endpoints)
         jobs = {it.owner: partial(self._configure, it.owner) for it in self.endpoints}
         self.configured = run_jobs(jobs, 4 * self.timeout_s)
         for owner, found in self.configured.items():
             if "failed" in found:
-                self.gaps[f"the configuration of {owner}"] = found["failed"]
+                self.failures[f"the configuration of {owner}"] = found["failed"]
         if os.geteuid():
             self.gaps["the answers and data of other users' services"] = (
                 "reading them requires root"
@@ -132,26 +142,53 @@ class Services:
         own = [it for it in self.endpoints if it.owner == owner]
         processes = list({it.process.pid: it.process for it in own}.values())
         for process in processes:  # /proc may be another one after entering the root
-            _ = process.arguments, process.environment
+            _ = process.arguments, process.environment, process.program
         image = self.container_of(owner).get("image", "")
         awake = (it for it in self.containers.values() if not it["on_demand"])
         routes = [rule for it in awake for rule in it["routes"]]
+        mounts = mounts_of(processes[0].pid)
         os.chdir(f"/proc/{processes[0].pid}/cwd")
         enter_root(processes[0].pid)
         found: Json = {"questions": {}, "shares": {}, "roots": []}
+        servers = {it.pid: read_web_server(it) for it in processes}
         for endpoint in own:
             ports = sum(it.process is endpoint.process and "tcp" in it.inner for it in own)
             found["questions"][endpoint.key] = questions_for(
-                endpoint.process, endpoint.inner, image=image, tcp_ports=ports, routes=routes
+                endpoint.process,
+                endpoint.inner,
+                image=image,
+                tcp_ports=ports,
+                routes=routes,
+                server=servers[endpoint.process.pid],
             )
         for process in processes:
-            server = read_web_server(process)
+            server = servers[process.pid]
             found["roots"] += server.roots if server else []
             if process.name == "smbd":
                 found["shares"] |= read_smb_shares(process)
             elif process.name == "ganesha.nfsd":
                 found["shares"] |= read_ganesha_exports(process)
+        # A request makes a web server read its root, which would wake what the agent spares.
+        holding = {it: mount_at(resolve(it, mounts), mounts) for it in found["roots"]}
+        found["dormant"] = {
+            root: reason
+            for root, mount in holding.items()
+            if (reason := self.disks.reason_to_spare(mount))
+        }
         return found
+
+
+def _name_random_ports(endpoints: Sequence[Endpoint]) -> None:
+    """Name each port that the kernel may have chosen after its owner, so that a boot keeps it."""
+    numbers: Counter[str] = Counter()
+    for endpoint in sorted(endpoints, key=lambda it: it.port):
+        port, _, transport = endpoint.inner.partition("/")
+        process = endpoint.process
+        if int(port) in _EPHEMERAL and transport == "tcp" and process.name not in _WEB_SERVERS:
+            given = " ".join([*process.arguments, *process.environment.values()])
+            if not re.search(rf"\b{port}\b", given):
+                numbers[endpoint.owner] += 1
+                endpoint.key = f"{endpoint.owner} random port {numbers[endpoint.owner]}"
 
 
 def _namespace(pid: int | str) -> str:

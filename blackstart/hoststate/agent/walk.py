@@ -21,7 +21,10 @@ SCRATCH = re.compile(
     r"|incomplete|trash|previews?|segments?|hls|staging|pg_wal|pg_stat(_tmp)?|wal)($|[^a-z])"
 )
 """Matches the names of directories, options and variables whose files are not worth keeping."""
-_SCRATCH_FILE = re.compile(r"(-wal|-shm|-journal|\.(pid|lock|te?mp|part|swp|log(\.\w+)*))$")
+_SCRATCH_FILE = re.compile(
+    r"(-wal|-shm|-journal|\.(pid|lock|te?mp|part|swp|cache|log(\.\w+)*))$"
+    r"|^(sess_|te?mp[\w.-]{6,8}$|scratch)|(cache|session|thumb|queue).*\.(db|sqlite3?)$"
+)
 _SQLITE_FILE = re.compile(r"\.(db|sqlite3?|db3)$")
 
 
@@ -43,9 +46,11 @@ def count_files(path: str, is_excluded: Callable[[str], bool], *, shallow: bool 
                 raise
             continue
         left -= len(entries)
+        if any(it.name == "CACHEDIR.TAG" for it in entries):
+            continue
         for entry in entries:
             name = os.path.join(relative, entry.name)
-            if is_excluded(name) or _SCRATCH_FILE.search(name):
+            if is_excluded(name) or _SCRATCH_FILE.search(entry.name):
                 continue
             if shallow:
                 counts["files"] += 1
@@ -58,7 +63,7 @@ def count_files(path: str, is_excluded: Callable[[str], bool], *, shallow: bool 
                     counts["empty"] += status.st_size == 0
                     if not _SQLITE_FILE.search(name):  # those are compared without free pages
                         counts["bytes"] += status.st_size
-                    elif len(databases) < MOST_DATABASES and not SCRATCH.search(entry.name):
+                    elif len(databases) < MOST_DATABASES:
                         databases[name] = sqlite_bytes(entry.path)
     return {**counts, "complete": left > 0, "sqlite": databases}
 

@@ -51,6 +51,7 @@ def get(connect: Callable[[], socket.socket], question: Json) -> Json:
     authority = host if question["port"] in (80, 443) else f"{host}:{question['port']}"
     url = f"{scheme}://{authority}{quote(question.get('path') or '/')}"
     answer: Json = {}
+    visited: list[str] = []
     for hop in range(MOST_REDIRECTS + 1):
         status, location, body = _request(connect, url)
         target = urlsplit(urljoin(url, location))
@@ -63,7 +64,11 @@ def get(connect: Callable[[], socket.socket], question: Json) -> Json:
         answer["redirect"] = site + re.sub(r"[\w-]{24,}|;[^/]*", "*", target.path)[:120]
         if not same_site:
             break
+        visited.append(url)
         url = target.geturl()
+        if url in visited:
+            answer["page"] = "a redirect loop"
+            break
     answer["refused"] = status in REFUSALS
     if 200 <= status < 300:
         answer |= describe_page(body.decode(errors="replace"), question.get("fields") or ())

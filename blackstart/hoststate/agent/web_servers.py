@@ -16,17 +16,25 @@ from blackstart.hoststate.agent.processes import Process
 MOST_DEPTH = 6
 _LEXEME = re.compile(r"""#[^\n]*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[{};]|(?:\$\{|[^\s{};])+""")
 _NAME = re.compile(r"(?i)[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
+_NGINX_GUARD = re.compile(r"auth_(basic|request) |deny all|return 4|ssl_verify_client on")
 _APPLICATION_PATH = re.compile(r"/[\w-]+/")
 
 
 @dataclass
 class Site:
-    """A virtual host on one port. ``paths`` maps each application's path to its upstreams."""
+    """A virtual host on one port. ``paths`` maps each application's path to its upstreams.
+
+    A ``guarded`` one has access rules, so it may refuse a request. One that is not enabled may
+    still be loaded.
+    """
 
     port: int
     tls: bool = False
     names: list[str] = field(default_factory=list)
     paths: dict[str, list[str]] = field(default_factory=dict)
+    roots: list[str] = field(default_factory=list)
+    guarded: bool = False
+    is_enabled: bool = True
 
 
 @dataclass
@@ -69,17 +77,23 @@ def read_nginx(process: Process) -> WebServer:
     top = _parse_nginx(file, base) if file else []
     server = WebServer(only_http=bool(top) and not [*_find(top, "stream"), *_find(top, "mail")])
     web = [it for _, block in _find(top, "http") for it in block]
-    if not given:
-        web += [
-            it for name in glob.glob(f"{base}/sites-available/*") for it in _parse_nginx(name, base)
-        ]
+    leftovers = [] if given else [*glob.glob(f"{base}/sites-available/*")]
+    leftovers += [] if given else glob.glob(f"{base}/conf.d/*.conf?*")
+    disabled = [
+        it for name in sorted(leftovers) for it in _parse_nginx(name, base) if it not in web
+    ]
     groups = {
         words[0]: [it[0] for it, _ in _find(block, "server") if it]
-        for words, block in _find(web, "upstream")
+        for words, block in _find([*disabled, *web], "upstream")
         if words
     }
     for _, block in _find(web, "server"):
         _add_nginx_server(server, block, groups)
+    enabled = len(server.sites)
+    for _, block in _find(disabled, "server"):
+        _add_nginx_server(server, block, groups)
+    for site in server.sites[enabled:]:
+        site.is_enabled = False
     for name in ("stream", "mail"):
         listens = (it for _, block in _find(top, name) for it in _find(block, "listen", deep=True))
         server.other_ports |= {_port_of(words[0], 0) for words, _ in listens if words}
@@ -104,14 +118,18 @@ def _add_nginx_server(
         path = words[-1] if words else ""
         if path == "/" or (_APPLICATION_PATH.fullmatch(path) and upstreams(inside)):
             paths[path] = [*paths["/"] * (path == "/"), *upstreams(inside)]
-    server.roots += [it[0] for it, _ in _find(block, "root", deep=True) if it]
+    for directive in ("root", "alias"):
+        server.roots += [it[0] for it, _ in _find(block, directive, deep=True) if it]
+    top = [*block, *(it for at, inside in _find(block, "location") if at == ["/"] for it in inside)]
+    roots = [it[0] for it, _ in _find(top, "root") if it]
+    guarded = any(_NGINX_GUARD.match(" ".join(words)) for words, _ in top)
     names = [it for words, _ in _find(block, "server_name") for it in words if is_host_name(it)]
     for words in [it for it, _ in _find(block, "listen") if it] or [["80"]]:
         port = _port_of(words[0], 80)
         if "proxy_protocol" in words or ("http2" in words and "ssl" not in words):
             server.other_ports.add(port)
         elif not words[0].startswith("unix:") and "quic" not in words:
-            server.sites.append(Site(port, "ssl" in words, names, paths))
+            server.sites.append(Site(port, "ssl" in words, names, paths, roots, guarded))
 
 
 def _parse_nginx(file: str, base: str, depth: int = 0) -> list[Directive]:
@@ -164,6 +182,9 @@ def read_apache(process: Process) -> WebServer:
             site.tls = values[0].lower() == "on"
         elif key == "documentroot":
             server.roots.append(values[0])
+            site.roots.append(values[0])
+        elif key == "authtype":
+            site.guarded = True
         elif key == "proxypass" and (values[0] == "/" or _APPLICATION_PATH.fullmatch(values[0])):
             site.paths[values[0]] = [re.sub(r"^\w+://", "", it) for it in values[1:2]]
         elif key == "remoteipproxyprotocol":
@@ -203,7 +224,9 @@ def read_caddy(process: Process) -> WebServer:
             text = json.dumps(route)
             names = [it for match in route.get("match", ()) for it in match.get("host", ())]
             upstreams = re.findall(r'"dial": "([^"]+)"', text) + ["sablier"] * ("sablier" in text)
-            server.roots += re.findall(r'"root": "(/[^"{]*)"', text)
+            roots = re.findall(r'"root": "(/[^"{]*)"', text)
+            server.roots += roots
+            guarded = '"authentication"' in text
             managed = not automatic.get("disable") and bool({*names} - {*automatic.get("skip", ())})
             for port in (_port_of(it, 0) for it in declared.get("listen", ())):
                 secure = managed or "tls_connection_policies" in declared or port == 443
@@ -211,5 +234,5 @@ def read_caddy(process: Process) -> WebServer:
                 usable = [it for it in names if is_host_name(it) or it in certified]
                 usable = [it for it in usable if it in certified or not (tls and on_demand)]
                 if usable or not (tls or names):
-                    server.sites.append(Site(port, tls, usable, {"/": upstreams}))
+                    server.sites.append(Site(port, tls, usable, {"/": upstreams}, roots, guarded))
     return server

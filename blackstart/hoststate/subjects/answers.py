@@ -13,9 +13,14 @@ from blackstart.hoststate.agent.web import SETUP_PATH
 from blackstart.hoststate.comparison import Comparison, display_name
 from blackstart.hoststate.model import Answer, Certificate, Exchange, HostState, Question
 from blackstart.hoststate.subject import Output, Subject
+from blackstart.hoststate.subjects.owners import may_be_stopped
 
+FROM_OUTSIDE = " from the network"
+"""Ends the id of a question that this computer sends."""
 _RANDOM_NAME = re.compile(r"[0-9a-f]{12,}")
 _LOCAL_UPSTREAM = re.compile(r"unix[:/]|(localhost|127\.[\d.]+|\[::1\])?(:|$|/)|auth_request")
+_PROTECTING = re.compile(r"(?i)^https:|log-?in|sign-?in|auth")
+"""Matches a redirect without which a page is open to anyone, or unencrypted."""
 _WORKING = ("NOERROR", "accepted")
 
 
@@ -75,7 +80,7 @@ def describe_answer(answer: Answer) -> str:
 
 
 def _describe_question(question: Question) -> str:
-    port = f"port {question.port}" + " from the network" * question.outside
+    port = f"port {question.port}" + FROM_OUTSIDE * question.outside
     if question.protocol == "dns":
         return f"the query for {question.name} ({question.path}) to {port}"
     page = f"{question.name}{question.path}".removesuffix("/" * (question.path == "/"))
@@ -89,10 +94,12 @@ def _compare_answers(
         question, was = before.question, before.answer
         now = new[key].answer if key in new else Answer(error="no server of that kind listens")
         what = f"{display_name(question.owner)}: {_describe_question(question)}"
+        if question.outside and key not in new and key.removesuffix(FROM_OUTSIDE) in new:
+            continue  # the later reader has no way to the host's ports
         if question.name == "." and (comparison.rules.isolated or was.result != "NOERROR"):
             continue
-        if not is_comparable(was) or now.skipped:
-            reason = was.skipped or now.skipped or f"it failed before ({describe_answer(was)})"
+        is_stopped = key not in new and may_be_stopped(comparison.before, question.owner)
+        if reason := _reason_to_omit(was, now, is_stopped=is_stopped):
             comparison.uncompared.append(f"{what}: {reason}")
             continue
         local, external = _upstreams(comparison.before, question)
@@ -103,10 +110,10 @@ def _compare_answers(
             "external": external,
         }
         differences = [*_differences(question, was, now)]
-        if _shows_another_site(key, old, new) and not any(it[0] for it in differences):
-            differences = [
-                (True, "#page", "with its own page", "with that of another virtual host")
-            ]
+        other = _former_source_of_page(before, now, old)
+        if other is not None and not any(it[0] for it in differences):
+            page = f"with that of {_describe_question(other)}"
+            differences = [(True, "#page", "with its own page", page)]
         for is_loss, aspect, first, second in differences:
             text = f"{what} answered {first}, and now {second}"
             states = {"before": first, "after": second.removeprefix("fails: ")}
@@ -119,6 +126,15 @@ def _compare_answers(
                 )
 
 
+def _reason_to_omit(was: Answer, now: Answer, *, is_stopped: bool) -> str:
+    """Return why two answers cannot be compared, or nothing if they can."""
+    if not is_comparable(was):
+        return was.skipped or f"it failed before ({describe_answer(was)})"
+    if 429 in (was.final, now.final):
+        return "it limits the rate of requests"
+    return "it runs only on demand" if is_stopped else now.skipped
+
+
 Difference = tuple[bool, str, str, str]
 """Whether it is a loss, the aspect that differs, and the descriptions of before and after."""
 
@@ -129,7 +145,7 @@ def _differences(question: Question, was: Answer, now: Answer) -> Iterator[Diffe
         yield True, "", first, f"fails: {second}"
         return
     if question.protocol == "http":
-        yield from _http_differences(was, now)
+        yield from _http_differences(question, was, now)
     elif was.result != now.result:
         # A broker or resolver that stops refusing has become open to anyone.
         yield was.result in _WORKING or was.refused or now.refused, "", first, second
@@ -139,17 +155,21 @@ def _differences(question: Question, was: Answer, now: Answer) -> Iterator[Diffe
         yield from _certificate_differences(question.name, was.certificate, now.certificate)
 
 
-def _http_differences(was: Answer, now: Answer) -> Iterator[Difference]:
+def _http_differences(question: Question, was: Answer, now: Answer) -> Iterator[Difference]:
     first, second = describe_answer(was), describe_answer(now)
     to_setup = bool(SETUP_PATH.search(now.redirect)) and not SETUP_PATH.search(was.redirect)
-    sites = ["".join(re.findall(r"^\w+://([^/]*)", it.redirect)) for it in (was, now)]
+    own = question.name or question.address
+    sites = ["".join(re.findall(r"^\w+://([^/]*)", it.redirect)) or own for it in (was, now)]
     if was.final >= 400 and was.final != now.final:
         is_open = was.final in (401, 403) and now.final < 300 and not now.redirect
         yield is_open or now.final >= 500 or (was.final, now.final) == (401, 404), "", first, second
     elif now.final >= 400 > was.final or to_setup or (now.page and now.page != was.page):
         yield True, "", first, second
     elif (was.status, was.redirect) != (now.status, now.redirect):
-        yield all(sites) and sites[0] != sites[1], "", first, second
+        # A container's address changes with a boot, and so does a redirect to it.
+        moved = sites[0] != sites[1] and not (question.container and not question.listens_on)
+        unprotected = _PROTECTING.search(was.redirect) and not now.redirect
+        yield moved or bool(unprotected), "", first, second
     elif changed := [name for name, value in was.values.items() if now.values.get(name) != value]:
         before, after = (f"{changed[0]}: {it.values.get(changed[0])}" for it in (was, now))
         yield True, "#status", before, after
@@ -157,13 +177,19 @@ def _http_differences(was: Answer, now: Answer) -> Iterator[Difference]:
         yield False, "#page", first, f"{second} with another page"
 
 
-def _shows_another_site(key: str, old: Mapping[str, Exchange], new: Mapping[str, Exchange]) -> bool:
-    """Return whether a virtual host now shows the page of another one, as when it is missing."""
-    was, now = old[key], new.get(key)
-    return bool(now and was.question.name and now.answer.digest != was.answer.digest) and any(
-        now and other.answer.digest == now.answer.digest != ""
-        for other in old.values()
-        if other.question.endpoint == was.question.endpoint and other.question.protocol == "http"
+def _former_source_of_page(
+    was: Exchange, now: Answer, old: Mapping[str, Exchange]
+) -> Question | None:
+    """Return the other request that used to get this page.
+
+    A missing virtual host shows the page of the default one, and a proxy with a wrong upstream
+    shows that of another application.
+    """
+    if was.question.protocol != "http" or not was.answer.digest:
+        return None
+    is_changed = now.digest not in ("", was.answer.digest)
+    return next(
+        (it.question for it in old.values() if is_changed and it.answer.digest == now.digest), None
     )
 
 

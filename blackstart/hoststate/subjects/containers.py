@@ -12,6 +12,7 @@ from blackstart.drivers.sections import (
     only_if_installed,
     shell_section,
 )
+from blackstart.hoststate.agent.containers import RANDOM_NAME, key_by_image
 from blackstart.hoststate.comparison import Comparison
 from blackstart.hoststate.model import (
     DIGEST_DIGITS,
@@ -26,6 +27,7 @@ from blackstart.hoststate.subject import (
     seconds_since,
     status_command,
 )
+from blackstart.hoststate.subjects.owners import may_be_stopped
 
 _SH = ShellFile(__file__)
 _LABELS = (
@@ -37,7 +39,7 @@ _LABELS = (
 _FIELDS = (
     *(".Name", ".Config.Image", ".Image", ".State.Status", ".State.StartedAt", ".RestartCount"),
     "(and .Config.AttachStdout (or .HostConfig.AutoRemove .Config.OpenStdin))",
-    ".HostConfig.RestartPolicy.Name",
+    '(or (and .HostConfig.AutoRemove "remove") .HostConfig.RestartPolicy.Name)',
     *(f'(index .Config.Labels "{label}")' for label in _LABELS),
 )
 _FORMAT = (
@@ -55,6 +57,8 @@ def _parse_containers(lines: Lines) -> dict[str, Container]:
         *policy, project, service, number, oneoff, swarm, pod = labels
         key = swarm or (f"{project}/{service}" if project and service else name.lstrip("/"))
         key += f"/{number}" if project and number not in ("1", "", None) else ""
+        if policy == ["remove"] and RANDOM_NAME.fullmatch(key):
+            key = key_by_image(image, containers)
         if pod or oneoff == "True" or (key in containers and status != "running"):
             continue
         containers[key] = Container(
@@ -95,8 +99,12 @@ def _compare_containers(
         looped = was.restarts >= LOOP and started_recently(was.age_s)
         if was.status != "running" or was.temporary or looped:
             continue
-        if now is None:
+        is_stopped = now is None or now.status == "exited"
+        if is_stopped and may_be_stopped(comparison.before, f"container {key}"):
+            _warn_of_ended_job(comparison, "containers", key)
+        elif now is None:
             text = f"container {key} is missing{'' if new else ', or Docker is stopped'}"
+            text += ": it was started with --rm" if was.restart == "remove" else ""
             comparison.add_missing(
                 "containers",
                 text,
@@ -141,15 +149,25 @@ def _check_container_health(
 
 def _compare_podman(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
     had, has = (it.engines.value or {} for it in (comparison.before, comparison.after))
+    keys = {it.name: key for key, it in had.items() if it.engine == "podman"}
     for name, unit in old.items():
-        if name not in new:
+        key = keys.get(name, name)
+        is_stopped = name not in new and (key == name or key not in has)
+        if is_stopped and may_be_stopped(comparison.before, f"container {key}"):
+            _warn_of_ended_job(comparison, "podman", key)
+        elif is_stopped:
             text = f"Podman container {name} no longer runs"
             service = unit if not unit.startswith(("user@", "ssh", "podman")) else ""
             text += ": no systemd unit starts it" * (not unit)
             fix = f"podman logs --tail 50 {shlex.quote(name)}"
-            comparison.add_missing("podman", text, fix, name, needs=(service,) * bool(service))
-        elif name in had and name in has and had[name].image != has[name].image:
-            _warn_of_image(comparison, "podman", name, had[name].image, has[name].image)
+            comparison.add_missing("podman", text, fix, key, needs=(service,) * bool(service))
+        elif key in had and key in has and had[key].image != has[key].image:
+            _warn_of_image(comparison, "podman", key, had[key].image, has[key].image)
+
+
+def _warn_of_ended_job(comparison: Comparison, part: str, key: str) -> None:
+    text = f"container {key} no longer runs; it was a one-off job, or is started on demand"
+    comparison.add_warning(part, text, key)
 
 
 def _warn_of_image(comparison: Comparison, part: str, key: str, old: str, new: str) -> None:

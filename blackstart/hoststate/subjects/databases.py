@@ -8,10 +8,12 @@ from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.comparison import Comparison, display_name
 from blackstart.hoststate.model import Database, DatabaseServer
 from blackstart.hoststate.subject import Subject
+from blackstart.hoststate.subjects.owners import may_be_stopped
 
 LEAST_KEYS = 5
 """Fewer keys may be locks or queue entries."""
 LEAST_BYTES = 256 << 10
+"""A smaller database can lose half of its size in an ordinary vacuum."""
 
 
 def describe_bytes(size: int) -> str:
@@ -45,13 +47,36 @@ def _has_lost_data(was: Database, now: Database, *, older: bool) -> bool:
     return shrunk or 2 * now.tables <= was.tables or 2 * now.filled <= was.filled > 0
 
 
+def _is_smaller(now: Database | None, was: Database) -> bool:
+    """Return whether a database in another data directory is an outdated copy."""
+    return now is None or now.filled < was.filled or now.size < was.size or now.keys < was.keys
+
+
+def _reason_to_omit(server: DatabaseServer) -> str:
+    if server.skipped and server.refused:
+        return "it requires a password"
+    return "it is a cache and saves nothing" if server.cache else server.skipped or server.failed
+
+
 def _compare_servers(
     comparison: Comparison, old: Mapping[str, DatabaseServer], new: Mapping[str, DatabaseServer]
 ) -> None:
     for key, was in old.items():
         now, title = new.get(key), f"{was.engine} of {display_name(was.owner)}"
-        if reason := was.skipped or was.failed or "it is a cache and saves nothing" * was.cache:
+        if (
+            now
+            and was.engine == "Redis"
+            and was.refused != now.refused
+            and not (was.failed or now.failed)
+        ):
+            first, second = ("refused", "accepts") if was.refused else ("accepted", "refuses")
+            text = f"{title} {first} clients without a password, and now {second} them"
+            fix = comparison.log_command(was.owner)
+            comparison.add_missing("databases", text, fix, key, owner=was.owner, final=True)
+        elif reason := _reason_to_omit(was):
             comparison.uncompared.append(f"{title}: {reason}")
+        elif now is None and may_be_stopped(comparison.before, was.owner):
+            comparison.uncompared.append(f"{title}: it runs only on demand")
         elif now is None or now.failed:
             text = (
                 f"{title} does not run" if now is None else f"{title} cannot be read: {now.failed}"
@@ -59,7 +84,8 @@ def _compare_servers(
             fix = comparison.log_command(was.owner)
             comparison.add_missing("databases", text, fix, key, owner=was.owner)
         elif now.skipped or now.refused != was.refused:
-            text = f"{title} now requires a password, so its data was not compared"
+            reason = now.skipped or "its login rules have changed"
+            text = f"the data of {title} was not compared: {reason}"
             comparison.unread.append(Problem(part="databases", text=text, subject=key, final=True))
         else:
             _compare_server(comparison, key, was, now)
@@ -82,7 +108,8 @@ def _compare_server(
         text = f"{start} had {_describe(had)}, and "
         text += f"now has {_describe(has)}{moved}" if has else f"is now missing{moved}"
         is_newer = has is None and older and any(it.filled for it in now.databases.values())
-        if _has_data(had) and _has_lost_data(had, has or Database(), older=older) and not is_newer:
+        is_lost = _has_data(had) and _has_lost_data(had, has or Database(), older=older)
+        if (is_lost and not is_newer) or (moved and not older and _is_smaller(has, had)):
             fix = "stop the services that write to it, then restore its data directory or a backup"
             comparison.add_missing("databases", text, fix, subject, **about)
         elif has is None and not had.keys:

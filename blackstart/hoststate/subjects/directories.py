@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.hoststate.agent.mounts import is_below
+from blackstart.hoststate.agent.walk import MOST_DATABASES
 from blackstart.hoststate.comparison import Comparison, display_name
 from blackstart.hoststate.model import Directory
 from blackstart.hoststate.subject import Output, Subject
@@ -66,7 +67,21 @@ def _compare_directories(
             comparison.uncompared.append(f"{name}: {reason}")
         elif now is not None and _is_compared(was) and (was.owner, was.path) not in reported:
             reported.add((was.owner, was.path))
-            _compare_directory(comparison, was, now)
+            _compare_directory(comparison, was, _replacement(was, now, old, new))
+
+
+def _replacement(
+    was: Directory, now: Directory, old: Mapping[str, Directory], new: Mapping[str, Directory]
+) -> Directory:
+    """Return the directory that an owner uses in place of one that it has left, or else ``now``."""
+    is_argument = was.role.startswith("option /")
+    known = {it.path for it in old.values() if it.owner == was.owner}
+    for other in new.values() if now.unused else ():
+        if other.owner == was.owner and other.path not in known and other.kind == was.kind:
+            same_files = was.sqlite.keys() & other.sqlite.keys()
+            if same_files or (is_argument and other.role.startswith("option /")):
+                return other
+    return now
 
 
 def _compare_directory(comparison: Comparison, was: Directory, now: Directory) -> None:
@@ -149,45 +164,56 @@ def _is_mounted_on_host(comparison: Comparison, directory: Directory) -> bool:
 def _lost_files(comparison: Comparison, was: Directory, now: Directory) -> _Loss | None:
     """Return a loss if most files or bytes are gone, or many files have become empty."""
     older, reason, fix = comparison.rules.older, "", _RESTORE
-    if was.path != now.path or was.source != now.source:
+    moved = was.path != now.path or was.source != now.source
+    if moved and all(_VOLATILE.match(it.source or it.path) for it in (was, now)):
+        return None  # a temporary directory with a new name at each start
+    if moved:
         reason = f"it now uses {now.source or now.path}"
         fix = f"its data may still be in {was.source or was.path}"
     elif volatile := _VOLATILE.match(was.source or was.path) or was.file_system == "tmpfs":
         place = volatile[0] if isinstance(volatile, re.Match) else "a tmpfs"
         reason, fix = f"a boot empties {place}", f"{_RESTORE}, to a directory that a boot keeps"
+    found = _lost_sqlite(was, now, older=older, moved=moved)
+    if found is None and not _is_database_directory(comparison, was):
+        found = _lost_contents(was, now, older=older)
+    return _Loss(*found, reason, fix) if found else None
+
+
+def _lost_sqlite(
+    was: Directory, now: Directory, *, older: bool, moved: bool
+) -> tuple[str, str] | None:
+    """Describe, before and after, an SQLite database that has lost most of its pages."""
     for name, size in was.sqlite.items():
         left = now.sqlite.get(name, 0)
-        if (
-            size
-            and (now.complete or left)
-            and left * (10 if older else 2) <= size
-            and not (older and left > 64 << 10)
-        ):
+        if older:
+            is_lost = 10 * left <= size and left <= 64 << 10
+        else:
+            is_lost = 2 * left <= size or (moved and left < size)
+        is_known = left or (now.complete and len(now.sqlite) < MOST_DATABASES)
+        if size and is_lost and is_known:
             database = f"the SQLite database {name}".strip()
             after = f"it has {describe_bytes(left)}" if left else "it is missing or empty"
-            return _Loss(f"{database} of {describe_bytes(size)}", after, reason, fix)
+            return f"{database} of {describe_bytes(size)}", after
+    return None
+
+
+def _lost_contents(was: Directory, now: Directory, *, older: bool) -> tuple[str, str] | None:
+    """Describe, before and after, a path whose files are mostly gone or have become empty."""
     if was.kind == "file" and (now.kind != "file" or now.empty > was.empty):
-        return _Loss(
-            "a file", "it is empty" if now.kind == "file" else f"has {_describe(now)}", reason, fix
-        )
-    if _is_database_directory(comparison, was):
-        return None
+        return "a file", "it is empty" if now.kind == "file" else f"has {_describe(now)}"
     inferred = was.role.startswith(("open files", "state in")) or was.file_system == "tmpfs"
     least = LEAST_FILES if inferred or _VOLATILE.match(was.source or was.path) else 1
     filled, still = was.files - was.empty, now.files - now.empty
     emptied = min(now.empty - was.empty, filled - still)
-    if (
-        now.complete
-        and was.complete
-        and emptied >= min(LEAST_EMPTIED, max(filled / 2, 1))
-        and not older
-    ):
-        return _Loss(_describe(was), f"{emptied} of them are empty", reason, fix)
+    # Two walks that stopped at their limit may not have seen the same files.
+    run = min(LEAST_EMPTIED, filled / 2) if was.complete and now.complete else filled / 10
+    if emptied >= max(run, 1) and not older:
+        return _describe(was), f"{emptied} of them are empty"
     gone = filled >= least and not still
-    fewer = not older and now.complete and filled >= 2 * LEAST_FILES and 2 * still < filled
-    smaller = not older and now.complete and was.bytes >= LEAST_BYTES and 2 * now.bytes < was.bytes
-    if (gone and now.complete) or fewer or smaller:
-        return _Loss(_describe(was), f"has {_describe(now)}", reason, fix)
+    fewer = filled >= 2 * LEAST_FILES and 2 * still < filled
+    smaller = was.bytes >= LEAST_BYTES and 2 * now.bytes < was.bytes
+    if now.complete and (gone or (not older and (fewer or smaller))):
+        return _describe(was), f"has {_describe(now)}"
     return None
 
 

@@ -36,7 +36,14 @@ UNITS = (
 )
 _ELSEWHERE = IPv4Address("203.0.113.1")
 """An example address beyond the router, for evaluating rules. Nothing is ever sent to it."""
-_SINGLE_BAN = re.compile(r"(?i)(-s|ip6? saddr) [\da-f.:]+(/32|/128)? (-j )?(drop|reject).*")
+_SINGLE_BAN = re.compile(
+    r"(?i)(-s|ip6? saddr) [\da-f.:]+(/32|/128)? (.*dports? (22|0:65535) )?(-j )?(drop|reject).*"
+)
+_DOCKER_POLICY = (
+    ("iptables filter FORWARD", "policy drop"),
+    ("ip6tables filter FORWARD", "policy drop"),
+)
+"""Docker sets this only if it finds forwarding off, which depends on the start order."""
 _NO_EFFECT = re.compile(r"hook \w+ policy accept|.*(-j (NF)?LOG\b.*|\blog( prefix \"[^\"]*\")?)")
 _ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+(?:/\d+)?|[\da-f]+:[\da-f:]*:[\da-f]*(?:/\d+)?")
 _LIST = "nft list ruleset; iptables-save"
@@ -68,6 +75,7 @@ def _compare_firewalls(comparison: Comparison, old: Firewall, new: Firewall) -> 
         comparison.add_missing(
             "firewall", text, fix, program, needs=needs, external=program == "Tailscale"
         )
+    _compare_forwards_to_containers(comparison, old, new)
     if (old.nft, old.iptables, old.chains) == (new.nft, new.iptables, new.chains):
         return
     had, has = _rules(comparison.before, old), _rules(comparison.after, new)
@@ -82,9 +90,13 @@ def _compare_firewalls(comparison: Comparison, old: Firewall, new: Firewall) -> 
         text = (
             f"the {'NAT' if NAT.search(rule) else 'firewall'} rule `{rule}` of {chain} is missing"
         )
-        replaced = any(it[0] == chain for it in added) and not NAT.search(rule)
+        # Such as a rule that has gained a port. A rule with another verdict replaces nothing.
+        replaced = not NAT.search(rule) and any(
+            (at, it.split()[-1:]) == (chain, rule.split()[-1:]) for at, it in added
+        )
         about = {"before": rule, "needs": UNITS}
-        if (chain, rule) in bans or replaced or _only_filters_input(old, chain, rule):
+        is_managed = (chain, rule) in (*bans, *_DOCKER_POLICY * ("Docker" in old.nat_of))
+        if is_managed or replaced or _only_filters_input(old, chain, rule):
             comparison.add_warning("firewall", text, f"{chain}/{rule}", **about)
         else:
             text += ": nothing restores it at boot" * comparison.rebooted
@@ -99,10 +111,38 @@ def _compare_firewalls(comparison: Comparison, old: Firewall, new: Firewall) -> 
             comparison.add_warning("firewall", text, f"{chain}/{rule}", after=rule)
 
 
+def _compare_forwards_to_containers(comparison: Comparison, old: Firewall, new: Firewall) -> None:
+    """Report each saved port forward whose container has got another address."""
+    had, has = (it.engines.value or {} for it in (comparison.before, comparison.after))
+    moved = {
+        address: key
+        for key, container in had.items()
+        for address in container.addresses
+        if key in has and address not in has[key].addresses
+    }
+    for chain, rules in new.chains.items():
+        for rule in (it for it in rules if it in old.chains.get(chain, ())):
+            target = "".join(re.findall(r"(?i)dnat\b.*?(\d+\.\d+\.\d+\.\d+)", rule))
+            if target in moved:
+                text = f"the NAT rule `{rule}` of {chain} led to container {moved[target]}, "
+                text += "which now has another address"
+                fix = "publish the container's port, or give it a fixed address"
+                comparison.add_missing("firewall", text, fix, f"{chain}/{rule}", before=rule)
+
+
 def _only_filters_input(firewall: Firewall, chain: str, rule: str) -> bool:
     """Return whether a rule can only matter through its effect on the host's own ports."""
-    hooks = " ".join(it for it in firewall.chains[chain] if it.startswith("hook "))
-    passing = re.search(r"(?i)forward|output|routing|DOCKER-USER", f"{chain} {hooks}")
+    users, words = [chain], []
+    for used in users:  # the chain or set, and each chain that leads to it
+        table = used.split()[:2]
+        reference = re.compile(rf"(-[jg] |jump |goto |@){re.escape(used.split()[-1])}(?![\w-])")
+        words += [used, *(it for it in firewall.chains[used] if it.startswith("hook "))]
+        users += [
+            name
+            for name, rules in firewall.chains.items()
+            if name not in users and name.split()[:2] == table and any(map(reference.search, rules))
+        ]
+    passing = re.search(r"(?i)forward|output|routing|DOCKER-USER", " ".join(words))
     return not (passing or NAT.search(rule))
 
 

@@ -113,7 +113,7 @@ def _nft_rules(lines: list[str], omitted: set[tuple[str, str]]) -> Iterator[tupl
 
 
 def _set_elements(objects: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
-    for body in (it["set"] for it in objects if "set" in it):
+    for body in (it[kind] for it in objects for kind in ("set", "map") if kind in it):
         elements = body.get("elem", ())
         for element in elements if len(elements) <= MOST_ELEMENTS else ():
             prefix = element.get("prefix") if isinstance(element, dict) else None

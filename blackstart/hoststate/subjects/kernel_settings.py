@@ -13,11 +13,12 @@ from blackstart.hoststate.subjects.addresses import TRANSIENT_INTERFACE
 
 _SWITCHES = {
     "net/ipv4/ip_forward": "0",
-    "net/ipv6/conf/all/forwarding": "0",
+    "net/ipv[46]/conf/*/forwarding": "0",
     "net/ipv[46]/ip_nonlocal_bind": "0",
     "net/ipv4/conf/*/proxy_arp": "0",
     "net/ipv6/conf/*/proxy_ndp": "0",
-    "net/ipv4/conf/all/route_localnet": "0",
+    "net/ipv4/conf/*/route_localnet": "0",
+    "net/ipv4/icmp_echo_ignore_all": "0",
     "net/ipv4/conf/all/src_valid_mark": "0",
     "net/ipv4/conf/all/arp_ignore": "0",
     "net/ipv6/conf/all/disable_ipv6": "0",
@@ -27,12 +28,16 @@ _SWITCHES = {
 _TUNING = (
     *("net/core/somaxconn", "net/core/[rw]mem_max", "net/core/default_qdisc"),
     *("net/ipv4/tcp_congestion_control", "net/ipv4/ip_local_port_range"),
-    *("net/ipv4/ping_group_range", "net/ipv4/conf/all/rp_filter", "net/ipv4/conf/all/*_redirects"),
+    *("net/ipv4/ping_group_range", "net/ipv4/conf/*/rp_filter", "net/ipv4/conf/all/*_redirects"),
+    *("net/ipv6/conf/*/accept_ra", "net/ipv4/conf/all/arp_announce", "net/ipv4/ip_default_ttl"),
+    *("net/ipv4/tcp_mtu_probing", "net/ipv4/tcp_syncookies", "net/ipv4/tcp_keepalive_time"),
     *("net/bridge/bridge-nf-call-iptables", "fs/inotify/max_user_instances"),
     *("vm/max_map_count", "vm/nr_hugepages", "vm/overcommit_memory", "vm/swappiness"),
 )
 """Settings whose change is a warning."""
 _DEFAULTS = {path.rpartition("/")[2]: default for path, default in _SWITCHES.items()}
+_MASTER_SWITCHES = {"net/ipv4": "net/ipv4/ip_forward", "net/ipv6": "net/ipv6/conf/all/forwarding"}
+"""The settings that set the forwarding of every interface."""
 _USUAL_WIREGUARD_PORTS = range(51820, 51840)
 _SH = ShellFile(__file__)
 
@@ -51,7 +56,8 @@ def _compare_sysctls(
 ) -> None:
     for path, was in old.items():
         name, now = path.replace("/", "."), new.get(path, was)
-        if now == was:
+        master = _MASTER_SWITCHES.get(path[:8], path) if path.endswith("/forwarding") else path
+        if now == was or (master != path and old.get(master) != new.get(master)):
             continue
         text, states = f"{name} was {was}, and is now {now}", {"before": was, "after": now}
         if _DEFAULTS.get(path.rpartition("/")[2]) == now:
@@ -59,17 +65,24 @@ def _compare_sysctls(
             file = "/etc/sysctl.d/90-local.conf"
             fix = f"echo {line} >>{file} && sysctl -p {file}"
             comparison.add_missing(
-                "sysctls", f"{text}: no file sets it at boot", fix, name, **states
+                "sysctls",
+                f"{text}: no file sets it at boot",
+                fix,
+                name,
+                needs=("docker.service",) * ("forward" in path),
+                **states,
             )
         else:
             comparison.add_warning("sysctls", text, name, **states)
 
 
 def _parse_wireguard(lines: Lines) -> dict[str, str]:
-    """Return the allowed addresses by ``INTERFACE/PEER``, and the port by ``INTERFACE/port``."""
+    """Return the allowed addresses by ``INTERFACE/PEER``, and ``INTERFACE/port`` and ``/key``."""
     found = {}
     for interface, *fields in (line.split("\t") for line in lines if "\t" in line):
-        if len(fields) == 1:
+        if len(fields) == 1 and not fields[0].isdecimal():
+            found[f"{interface}/key"] = fields[0][:8]
+        elif len(fields) == 1:
             port = int(fields[0])
             if port < RANDOM_PORTS or port in _USUAL_WIREGUARD_PORTS:
                 found[f"{interface}/port"] = fields[0]
@@ -84,14 +97,16 @@ def _compare_wireguard(
     for key, was in old.items():
         interface, _, peer = key.partition("/")
         now = new.get(key)
-        if now is not None and {*was.split()} <= {*now.split()}:
+        if (peer, now) == ("key", None) or (now is not None and {*was.split()} <= {*now.split()}):
             continue
         text = f"WireGuard peer {peer}... ({was}) of {interface} "
         text += "is missing" if now is None else f"is now allowed only {now or 'nothing'}"
         text += f": the configuration of {interface} does not have it" * comparison.rebooted
         if peer == "port":
             text = f"WireGuard interface {interface} no longer listens on port {was}"
-        fix = f"add it to /etc/wireguard/{interface}.conf" * (peer != "port")
+        elif peer == "key":
+            text = f"WireGuard interface {interface} has another key, which its peers do not know"
+        fix = f"correct /etc/wireguard/{interface}.conf"
         needs = (f"interface {interface}",)
         comparison.add_missing(
             "wireguard", text, fix, key, before=was, after=now or "", needs=needs
@@ -123,5 +138,8 @@ WIREGUARD = Subject(
             shell_section("wireguard", 30, _SH("wireguard"), source="wg show"), "wg", ":"
         ),
     ),
-    counts=("WireGuard peer", lambda found: sum(not it.endswith("/port") for it in found)),
+    counts=(
+        "WireGuard peer",
+        lambda found: sum(not it.endswith(("/port", "/key")) for it in found),
+    ),
 )

@@ -134,21 +134,59 @@ def _owner(state: HostState, key: str, listener: Listener) -> str:
     return ANY_CONTAINER
 
 
+def _is_of_idle_container(state: HostState, key: str, listener: Listener) -> bool:
+    """Return whether a port belongs to a container that is stopped whenever it is idle."""
+    name = _owner(state, key, listener).removeprefix("container ")
+    container = (state.engines.value or {}).get(name)
+    return container is not None and container.on_demand
+
+
 def _compare_ports(comparison: Comparison, old: Ports, new: Ports) -> None:
     closed, lasting = [], lasting_listeners(comparison.before)
     triggers = comparison.after.units.value.triggers if comparison.after.units.value else {}
     for key, was in sorted(old.listeners.items(), key=lambda item: version_key(item[0])):
         now = new.listeners.get(key)
+        if _is_of_idle_container(comparison.before, key, was):
+            continue
         if key in lasting and not triggers.get(was.unit, "").endswith(".timer"):
             _compare_listener(comparison, key, was, now)
+        elif _serves_on_high_port(comparison.before, key, was):
+            _compare_listener(comparison, key, was, now or _high_port_of(new, was))
         elif now is None and key.endswith("/tcp") and int(key[:-4]) < RANDOM_PORTS:
             closed.append(_format_port(key, was))
     opened = [
         key for key in new.listeners if key not in old.listeners and _is_stable_port(key, new)
     ]
     opened.sort(key=version_key)
+    for key in (it for it in opened if not new.listeners[it].loopback and comparison.rebooted):
+        listener = new.listeners[key]
+        text = f"port {_format_port(key, listener)} was closed, and now listens on the network"
+        comparison.add_warning("ports", text, key, after="listens", owner=listener.unit)
     comparison.add_note("new ports", (_format_port(key, new.listeners[key]) for key in opened))
     comparison.add_note("closed ports (temporary or loopback only)", closed)
+
+
+def _serves_on_high_port(state: HostState, key: str, listener: Listener) -> bool:
+    """Return whether an identified server offers the network a port in the kernel's range."""
+    asked = {f"{it.question.port}/tcp" for it in (state.answers.value or {}).values()}
+    return (
+        key in asked
+        and int(key[:-4]) >= RANDOM_PORTS
+        and not (listener.loopback or is_forwarded(listener))
+    )
+
+
+def _high_port_of(ports: Ports, was: Listener) -> Listener | None:
+    """Return the same server's listener on another port, which the kernel may have chosen."""
+    return next(
+        (
+            it
+            for key, it in ports.listeners.items()
+            if (it.program, it.unit) == (was.program, was.unit)
+            if key.endswith("/tcp") and int(key[:-4]) >= RANDOM_PORTS
+        ),
+        None,
+    )
 
 
 def _compare_listener(

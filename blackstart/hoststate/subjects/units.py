@@ -33,7 +33,7 @@ _SH = ShellFile(__file__)
 _PROPERTIES = (
     "Id,Names,LoadState,ActiveState,SubState,UnitFileState,Type,Transient,Triggers,WantedBy,"
     "RequiredBy,NRestarts,ActiveEnterTimestamp,ConditionResult,ConditionTimestampMonotonic,"
-    "Requires,BindsTo,Listen"
+    "Requires,BindsTo,Listen,FragmentPath"
 )
 _SESSIONS = re.compile(
     r"(user|user-runtime-dir|autovt|(serial-|container-)?getty|systemd-coredump)@.*"
@@ -80,6 +80,7 @@ def _parse_unit(shown: Mapping[str, str], now: int) -> Unit:
         restarts=int(restarts) if restarts.isdecimal() else 0,
         age_s=seconds_since(now, shown.get("ActiveEnterTimestamp", "")),
         skipped=checked and shown.get("ConditionResult") == "no",
+        local=shown.get("FragmentPath", "").startswith("/etc/"),
     )
 
 
@@ -152,7 +153,8 @@ def should_stay_active(name: str, units: Mapping[str, Unit]) -> bool:
         for it in unit.wanted_by
     ):
         return True
-    return unit.file == "disabled" and unit.type != "dbus" and "@" not in name
+    is_standalone = unit.local and not unit.wanted_by
+    return unit.type != "dbus" and (is_standalone or (unit.file == "disabled" and "@" not in name))
 
 
 def _find_renamed_unit(name: str, old: Mapping[str, Unit], new: Mapping[str, Unit]) -> Unit | None:
@@ -192,8 +194,14 @@ def _compare_units(comparison: Comparison, old: Mapping[str, Unit], after: Units
         retired = not installed and not comparison.fields.get("removed")
         if not lasting and (retired or (now is not None and now.skipped)):
             ended.append(name)
+        elif (now or was).file == "static" and was.local and not was.wanted_by:
+            text = f"{name} no longer runs: its unit file has no [Install] section"
+            quoted = shlex.quote(name)
+            fix = f"systemctl add-wants multi-user.target {quoted} && systemctl start {quoted}"
+            comparison.add_missing("units", text, fix, name)
         elif (file := (now or was).file) not in ("disabled", "masked"):
             what = "is no longer mounted" if name.endswith(".mount") else "no longer runs"
+            what += ": a condition in its unit file is not met" if now and now.skipped else ""
             comparison.add_missing("units", f"{name} {what}", status_command(name), name)
         else:
             verb = "unmask" if file == "masked" else "enable --now"
@@ -219,7 +227,12 @@ def _check_unit_health(
             comparison.notes.append(f"the timer job {name} has failed")
     elif unit.active == "failed":
         comparison.add_loss(
-            "units", f"{name} has failed", status_command(name), name, after="failed", final=True
+            "units",
+            f"{name} has failed",
+            status_command(name),
+            name,
+            after="failed",
+            final=not trigger,
         )
     elif _is_looping(unit, earlier):
         comparison.add_restart_loop(

@@ -63,7 +63,10 @@ def _compare_guests(comparison: Comparison, old: tuple[str, ...], new: tuple[str
         else:
             text = f"the guest {guest} no longer runs"
             fix = "start it, and make it start at boot"
-            comparison.add_missing("guests", text, fix, guest.rpartition(" ")[2], before="running")
+            name = guest.rpartition(" ")[2]
+            starters = (f"pve-container@{name}", f"lxc@{name}", "pve-guests", "libvirtd", "incus")
+            needs = tuple(f"{it}.service" for it in starters)
+            comparison.add_missing("guests", text, fix, name, before="running", needs=needs)
 
 
 WORKLOADS = Subject(

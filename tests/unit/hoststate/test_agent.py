@@ -13,7 +13,7 @@ import pytest
 
 from blackstart.hoststate import agent, remote
 from blackstart.hoststate.agent.jobs import TIMED_OUT
-from blackstart.hoststate.agent.listeners import questions_for
+from blackstart.hoststate.agent.listeners import questions_for, read_web_server
 from blackstart.hoststate.agent.mounts import parse_mountinfo, resolve
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct, ask
@@ -50,7 +50,9 @@ def server():
 def questions(name, arguments, port):
     process = Process(1, 0, name, "x.service", "")
     process.__dict__["arguments"] = arguments
-    return questions_for(process, port, image="", tcp_ports=1, routes=())
+    return questions_for(
+        process, port, image="", tcp_ports=1, routes=(), server=read_web_server(process)
+    )
 
 
 @pytest.mark.parametrize(
