@@ -3,41 +3,29 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
-from contextlib import suppress
-from ipaddress import IPv4Address, ip_address, ip_interface, ip_network
-from itertools import islice
+from ipaddress import ip_interface
 
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.hoststate.comparison import Comparison
-from blackstart.hoststate.model import RANDOM_PORTS, Firewall, HostState
+from blackstart.hoststate.model import Firewall, HostState
 from blackstart.hoststate.subject import Subject
 from blackstart.hoststate.subjects.addresses import TRANSIENT_INTERFACE
 from blackstart.hoststate.subjects.firewall_rules import NAT, parse_firewall
 from blackstart.hoststate.subjects.ports import is_forwarded, lasting_listeners
-from blackstart.model.firewall.iptables import read_iptables
-from blackstart.model.firewall.nft import read_nft
-from blackstart.model.firewall.rules import (
-    ACCEPT,
-    DROP,
-    Address,
-    Packet,
-    Ruleset,
-    Verdict,
-    combine_verdicts,
-    possible_verdicts,
-    tables_for,
+from blackstart.model.firewall.connections import (
+    ANY_ADDRESS,
+    INTERNET,
+    MOST_SOURCES,
+    Network,
+    Server,
+    named_addresses,
 )
+from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
+from blackstart.model.firewall.rules import ACCEPT, DROP, ruleset_verdicts
 
-MOST_SOURCES = 8
 UNITS = (
     *("nftables.service", "netfilter-persistent.service", "iptables.service", "ufw.service"),
     *("firewalld.service", "pve-firewall.service"),
-)
-_ELSEWHERE = IPv4Address("203.0.113.1")
-"""An example address beyond the router, for evaluating rules. Nothing is ever sent to it."""
-_SINGLE_BAN = re.compile(
-    r"(?i)(-s|ip6? saddr) [\da-f.:]+(/32|/128)? (.*dports? (22|0:65535) )?(-j )?(drop|reject).*"
 )
 _DOCKER_POLICY = (
     ("iptables filter FORWARD", "policy drop"),
@@ -45,7 +33,6 @@ _DOCKER_POLICY = (
 )
 """Docker sets this only if it finds forwarding off, which depends on the start order."""
 _NO_EFFECT = re.compile(r"hook \w+ policy accept|.*(-j (NF)?LOG\b.*|\blog( prefix \"[^\"]*\")?)")
-_ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+(?:/\d+)?|[\da-f]+:[\da-f:]*:[\da-f]*(?:/\d+)?")
 _LIST = "nft list ruleset; iptables-save"
 _SAVE = "add it again, and to the file that the firewall loads at boot"
 Rule = tuple[str, str]
@@ -84,7 +71,7 @@ def _compare_firewalls(comparison: Comparison, old: Firewall, new: Firewall) -> 
     kept = {*has} | {*_rules(comparison.before, new)}
     missing = [it for it in dict.fromkeys(had) if it not in kept | literal]
     added = [it for it in dict.fromkeys(has) if it not in {*had, *_rules(comparison.after, old)}]
-    bans = [it for it in (*missing, *added) if _SINGLE_BAN.fullmatch(it[1])]
+    bans = [it for it in (*missing, *added) if SINGLE_BAN.fullmatch(it[1])]
     explained = _compare_effects(comparison, old, new, missing, added)
     for chain, rule in (it for it in missing if it not in explained):
         text = (
@@ -132,41 +119,32 @@ def _compare_forwards_to_containers(comparison: Comparison, old: Firewall, new: 
 
 def _only_filters_input(firewall: Firewall, chain: str, rule: str) -> bool:
     """Return whether a rule can only matter through its effect on the host's own ports."""
-    users, words = [chain], []
+    users = [chain]
     for used in users:  # the chain or set, and each chain that leads to it
         table = used.split()[:2]
         reference = re.compile(rf"(-[jg] |jump |goto |@){re.escape(used.split()[-1])}(?![\w-])")
-        words += [used, *(it for it in firewall.chains[used] if it.startswith("hook "))]
         users += [
             name
             for name, rules in firewall.chains.items()
             if name not in users and name.split()[:2] == table and any(map(reference.search, rules))
         ]
-    passing = re.search(r"(?i)forward|output|routing|DOCKER-USER", " ".join(words))
-    return not (passing or NAT.search(rule))
-
-
-def _ruleset(firewall: Firewall) -> Ruleset:
-    tables = dict(read_nft(firewall.nft)) if firewall.nft else {}
-    for version, lines in firewall.iptables.items():
-        tables |= {(key[0], "iptables"): it for key, it in read_iptables(lines, version).items()}
-    return tables
-
-
-def _verdicts(ruleset: Ruleset, packet: Packet) -> frozenset[Verdict]:
-    tables = tables_for(ruleset, packet).values()
-    return combine_verdicts(possible_verdicts(table, packet) for table in tables)
+    return all(filters_input(it, firewall.chains[it]) for it in users) and not NAT.search(rule)
 
 
 def _compare_effects(
     comparison: Comparison, old: Firewall, new: Firewall, missing: list[Rule], added: list[Rule]
 ) -> set[Rule]:
     """Report each port whose reachability has changed, and return the rules that explain it."""
-    rulesets, explained, reported = (_ruleset(old), _ruleset(new)), set(), set()
-    banned = _named_addresses(it for it in (*missing, *added) if _SINGLE_BAN.fullmatch(it[1]))
-    named = [it for it in _named_addresses([*missing, *added]) if it not in banned]
-    for key, program, packet in _connections(comparison.before, named[:MOST_SOURCES]):
-        was, now = (_verdicts(it, packet) for it in rulesets)
+    rulesets = [read_ruleset(it.nft, it.iptables) for it in (old, new)]
+    explained, reported = set(), set()
+    changed = [rule for _, rule in (*missing, *added)]
+    banned = named_addresses(filter(SINGLE_BAN.fullmatch, changed))
+    named = [it for it in named_addresses(changed) if it not in banned][:MOST_SOURCES]
+    for server, packet in _network(comparison.before).inbound([*named, INTERNET]):
+        if re.match("docker|virbr", packet.incoming) or TRANSIENT_INTERFACE.match(packet.incoming):
+            continue
+        key, program = f"{server.port}/{server.protocol}", server.program
+        was, now = (ruleset_verdicts(it, packet) for it in rulesets)
         if key in reported or packet.source in banned or {was, now} != {ACCEPT, DROP}:
             continue
         reported.add(key)
@@ -186,56 +164,31 @@ def _compare_effects(
     return explained
 
 
-def _named_addresses(rules: Iterable[Rule]) -> list[Address]:
-    found: list[Address] = []
-    for text in (it for _, rule in rules for it in _ADDRESS.findall(rule)):
-        with suppress(ValueError):
-            network = ip_network(text, strict=False)
-            found.append(network[min(2, network.num_addresses - 1)])
-    return [it for it in dict.fromkeys(found) if not (it.is_loopback or it.is_multicast)]
-
-
-def _connections(state: HostState, named: list[Address]) -> Iterator[tuple[str, str, Packet]]:
-    """Yield the first packet of a connection to each listener, from each neighbouring network."""
-    listeners = lasting_listeners(state)
-    for text, interface in (state.addresses.value or {}).items():
-        own = ip_interface(text)
-        if (
-            interface.name == "lo"
-            or re.match("docker|virbr", interface.name)
-            or TRANSIENT_INTERFACE.match(interface.name)
-        ):
-            continue
-        is_uplink = str(own.ip) in state.uplink_addresses
-        neighbours = (ip_address(str(it)) for it in islice(own.network.hosts(), 4))
-        sources = [*islice((it for it in neighbours if it != own.ip), 2)]
-        sources += [it for it in (*named, _ELSEWHERE) if it in own.network or is_uplink]
-        for key, listener in listeners.items():
-            port, _, protocol = key.partition("/")
-            wildcards = {str(own.ip), "::", *["0.0.0.0"] * (own.version == 4)}  # noqa: S104
-            if is_forwarded(listener) or not wildcards & {*listener.addresses}:
-                continue
-            for source in (it for it in sources if it.version == own.version):
-                packet = Packet(
-                    "input", protocol, source, own.ip, RANDOM_PORTS, int(port), interface.name
-                )
-                yield key, listener.program, packet
+def _network(state: HostState) -> Network:
+    """Return the host's addresses and servers."""
+    addresses = [
+        (it.name, ip_interface(text))
+        for text, it in (state.addresses.value or {}).items()
+        if it.name != "lo"
+    ]
+    servers = [
+        Server(protocol, int(port), ANY_ADDRESS if address == "::" else address, listener.program)
+        for key, listener in lasting_listeners(state).items()
+        if not is_forwarded(listener)
+        for port, protocol in [key.split("/")]
+        for address in listener.addresses
+    ]
+    uplinks = {name for name, own in addresses if str(own.ip) in state.uplink_addresses}
+    return Network(addresses, uplinks, servers)
 
 
 def _stops_forwarding(state: HostState, old: Firewall, new: Firewall) -> bool:
     """Return whether clients on an inner network could reach the uplink, and no longer can."""
-    addresses = {ip_interface(it): at.name for it, at in (state.addresses.value or {}).items()}
-    uplinks = {name for own, name in addresses.items() if str(own.ip) in state.uplink_addresses}
-    packets = [
-        Packet("forward", "tcp", own.ip + 1, _ELSEWHERE, RANDOM_PORTS, 443, inner, outer)
-        for own, inner in addresses.items()
-        for outer in uplinks
-        if own.version == 4 and inner not in uplinks and inner != "lo"
-    ]
+    was, now = (read_ruleset(it.nft, it.iptables) for it in (old, new))
     forwards = (state.sysctls.value or {}).get("net/ipv4/ip_forward") == "1"
     return forwards and any(
-        (_verdicts(_ruleset(old), it), _verdicts(_ruleset(new), it)) == (ACCEPT, DROP)
-        for it in packets
+        (ruleset_verdicts(was, it), ruleset_verdicts(now, it)) == (ACCEPT, DROP)
+        for it in _network(state).forwarded()
     )
 
 
