@@ -38,7 +38,7 @@ class HostStates:
 
     @property
     def _readers(self) -> Mapping[str, StateReader]:
-        return self.site.state_readers or {}
+        return {**(self.site.state_readers or {}), **(self.site.guest_readers or {})}
 
     def read_baselines(self) -> None:
         """Read each host twice. A host that does not answer is recorded with its error."""
@@ -57,7 +57,8 @@ class HostStates:
             if isinstance(state, HostState):
                 self._records[name] = HostRecord(state)
             else:
-                self._records[name] = HostRecord(None, error=str(state))
+                is_optional = name in (self.site.guest_readers or {})
+                self._records[name] = HostRecord(None, error=str(state), is_optional=is_optional)
         self._save()
 
     def wait_until_back(

@@ -25,12 +25,14 @@ class HostRecord:
     Attributes:
         error: Why the state that is ``None`` could not be read.
         logs: The log of each unit or container that has lost something.
+        is_optional: Whether it is a guest without a login, which need not be readable.
     """
 
     before: HostState | None
     after: HostState | None = None
     error: str = ""
     logs: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    is_optional: bool = False
 
     def assess(self, inventory: Inventory, host: str, today: date) -> Assessment | None:
         """Compare the two states; return ``None`` if one of them could not be read."""
@@ -71,6 +73,8 @@ def _judge_unreadable(
     host: str, record: HostRecord, *, twin: bool
 ) -> tuple[list[Judgement], HostComparison]:
     error = record.error.removeprefix(f"{host}: ") or "the drill ended first"
+    if record.before is None and record.is_optional:
+        return [], HostComparison(host=host, uncompared=(f"the inside of the guest: {error}",))
     if record.before is None:
         reason, verdict = f"its state could not be read before the fault: {error}", Verdict.UNPROVEN
     else:
