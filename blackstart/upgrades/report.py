@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
@@ -11,9 +10,6 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, Protocol
 
-from pydantic import AwareDatetime
-
-from blackstart.directories import VERIFIED
 from blackstart.hoststate.changes import StateChanges
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import HostState
@@ -22,9 +18,7 @@ from blackstart.invocation import command_line, program_command
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
 from blackstart.model.verdict import Verdict
-from blackstart.safety.private import private_directory, write_private
 from blackstart.upgrades.order import upgrade_order
 from blackstart.upgrades.rollback import (
     HostReading,
@@ -32,10 +26,16 @@ from blackstart.upgrades.rollback import (
     kernel_rollback,
     snapshot_rollback,
 )
+from blackstart.upgrades.store import (
+    FORMAT,
+    STATES,
+    KeptState,
+    Unreadable,
+    load_state,
+    save_state,
+    state_files,
+)
 
-STATES = VERIFIED / "before-upgrade"
-FORMAT = 2
-"""Format 1 lacks some fields, which all have defaults."""
 SAME_EVENING = timedelta(hours=12)
 """How long the pre-upgrade state is kept after an upgrade has passed the comparison."""
 STALE = timedelta(days=7)
@@ -70,40 +70,6 @@ class NamedHosts(Protocol):
     @property
     def here(self) -> tuple[str, ...]:
         """Return the hosts that are this computer."""
-
-
-class KeptState(Record):
-    """The saved pre-upgrade state of one host. ``passed_at`` is when a comparison first passed."""
-
-    format: int
-    taken_at: AwareDatetime
-    passed_at: AwareDatetime | None = None
-    state: HostState
-
-
-class Unreadable(Exception):
-    """A saved state file exists but cannot be used."""
-
-
-def _load_state(file: Path) -> KeptState | None:
-    """Load a saved state, or return ``None`` if there is no file. Raises ``Unreadable``."""
-    try:
-        document = json.loads(file.read_bytes())
-        if document["format"] not in (1, FORMAT):
-            raise Unreadable(f"{file} has format {document['format']!r}, not {FORMAT}")
-        return KeptState.model_validate(document)
-    except (FileNotFoundError, NotADirectoryError):
-        return None
-    except OSError as error:
-        raise Unreadable(f"{file}: {error.strerror}") from None
-    except (ValueError, LookupError, TypeError):
-        raise Unreadable(f"{file} is damaged") from None
-
-
-def _save_state(file: Path, kept: KeptState) -> None:
-    for directory in (STATES, file.parent):
-        private_directory(directory)
-    write_private(file, kept.model_dump_json(exclude_defaults=True) + "\n")
 
 
 def _incomplete_parts(state: HostState) -> set[str]:
@@ -174,7 +140,7 @@ class Upgrading:
                 (it for it in self._state_files(host) if it.exists()), self._state_files(host)[0]
             )
             try:
-                kept = _load_state(file)
+                kept = load_state(file)
             except Unreadable as error:
                 self._report_missing_state(host, str(error), f"{self._rm_command(file)}, then ")
                 continue
@@ -205,18 +171,7 @@ class Upgrading:
         return f"{program_command()} verify {self.named.typed} {words}"
 
     def _state_files(self, host: str) -> tuple[Path, ...]:
-        """Return the paths at which a host's saved state may be, the one to write to first.
-
-        A declared host may have been saved earlier as a host named on the command line, before
-        ``--save`` put it into an inventory.
-        """
-        declared = self.inventory.nodes.get(host) or self.inventory.guests[host]
-        access = self.inventory.ssh_of(host)
-        port = f":{access.port}" if access is not None and access.port != 22 else ""
-        alone = STATES / f"{host}@{declared.address}{port}.json"
-        if self.named is None:
-            return STATES / self.inventory.site / f"{host}.json", alone
-        return (STATES / f"{host}@localhost.json",) if host in self.named.here else (alone,)
+        return state_files(self.inventory, host, self.named.here if self.named else None)
 
     @staticmethod
     def _rm_command(file: Path) -> str:
@@ -247,7 +202,7 @@ class Upgrading:
             self._report_unreadable_host(host, state, Severity.WARNING)
             return "could not be read" + "; the earlier saved state is kept" * file.exists()
         try:
-            old = _load_state(file)
+            old = load_state(file)
             changes = compare(old.state, state) if old else StateChanges()
             text = self._why_keep_old_state(file, old, state, changes) if old else ""
             if old is None or not text:
@@ -257,7 +212,7 @@ class Upgrading:
                 ):
                     text = self._archive_old_state(file, old)
                 old = KeptState(format=FORMAT, taken_at=self.now, state=state)
-                _save_state(file, old)
+                save_state(file, old)
         except Unreadable as error:
             self._add_finding(
                 KEPT, host, Verdict.FAIL, problem=str(error), fix=self._rm_command(file)
@@ -295,7 +250,7 @@ class Upgrading:
     @staticmethod
     def _archive_old_state(file: Path, old: KeptState) -> str:
         previous = file.with_name(f"{file.name}.previous")
-        _save_state(previous, old)
+        save_state(previous, old)
         return f"the state saved on {_format_time(old.taken_at)} was moved to {previous}"
 
     def _snapshot_option(self, reading: HostReading) -> RollbackOption:
@@ -401,7 +356,7 @@ class Upgrading:
         unproven = changes.lost or changes.describe_unknowns or changes.waiting_kernel
         if changes.has_version_changes and not unproven and kept.passed_at is None:
             with suppress(OSError):  # the state then stays until it is stale
-                _save_state(file, kept.model_copy(update={"passed_at": self.now, "format": FORMAT}))
+                save_state(file, kept.model_copy(update={"passed_at": self.now, "format": FORMAT}))
 
     def _add_comparison_findings(
         self, host: str, changes: StateChanges, evidence: tuple[str, ...]

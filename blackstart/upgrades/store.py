@@ -1,0 +1,70 @@
+"""The files in which ``verify --before upgrade`` saves the state of each host."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from pathlib import Path
+
+from pydantic import AwareDatetime
+
+from blackstart.directories import VERIFIED
+from blackstart.hoststate.model import HostState
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Record
+from blackstart.safety.private import private_directory, write_private
+
+STATES = VERIFIED / "before-upgrade"
+FORMAT = 2
+"""Format 1 lacks some fields, which all have defaults."""
+
+
+class KeptState(Record):
+    """The saved pre-upgrade state of one host. ``passed_at`` is when a comparison first passed."""
+
+    format: int
+    taken_at: AwareDatetime
+    passed_at: AwareDatetime | None = None
+    state: HostState
+
+
+class Unreadable(Exception):
+    """A saved state file exists but cannot be used."""
+
+
+def load_state(file: Path) -> KeptState | None:
+    """Load a saved state, or return ``None`` if there is no file. Raises ``Unreadable``."""
+    try:
+        document = json.loads(file.read_bytes())
+        if document["format"] not in (1, FORMAT):
+            raise Unreadable(f"{file} has format {document['format']!r}, not {FORMAT}")
+        return KeptState.model_validate(document)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    except OSError as error:
+        raise Unreadable(f"{file}: {error.strerror}") from None
+    except (ValueError, LookupError, TypeError):
+        raise Unreadable(f"{file} is damaged") from None
+
+
+def save_state(file: Path, kept: KeptState) -> None:
+    """Write a state to a file that only its owner can read. Raises ``OSError``."""
+    for directory in (STATES, file.parent):
+        private_directory(directory)
+    write_private(file, kept.model_dump_json(exclude_defaults=True) + "\n")
+
+
+def state_files(inventory: Inventory, host: str, here: Collection[str] | None) -> tuple[Path, ...]:
+    """Return the paths at which a host's saved state may be, the one to write to first.
+
+    A declared host may have been saved earlier as a host named on the command line, before
+    ``--save`` put it into an inventory. ``here`` is ``None`` for an inventory; for hosts on
+    the command line, it has those that are this computer.
+    """
+    declared = inventory.nodes.get(host) or inventory.guests[host]
+    access = inventory.ssh_of(host)
+    port = f":{access.port}" if access is not None and access.port != 22 else ""
+    alone = STATES / f"{host}@{declared.address}{port}.json"
+    if here is None:
+        return STATES / inventory.site / f"{host}.json", alone
+    return (STATES / f"{host}@localhost.json",) if host in here else (alone,)
