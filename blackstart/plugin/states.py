@@ -14,11 +14,17 @@ from blackstart.plugin.verify import report_step
 from blackstart.safety.private import write_private
 from blackstart.upgrades.collect_states import read_hosts
 from blackstart.upgrades.rollback import READINGS
+from blackstart.upgrades.store import saved_states
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the option that names the file for the hosts' states."""
+    """Add the options that name the files of the hosts' states."""
     parser.addoption("--states", metavar="FILE", help="write the state of each host as JSON")
+    parser.addoption(
+        "--saved-states",
+        choices=("site", "hosts"),
+        help="after an upgrade: whether the states were saved for a site or for named hosts",
+    )
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -26,4 +32,7 @@ def _record_host_states(request: pytest.FixtureRequest) -> Iterator[None]:
     site = request.getfixturevalue("site")
     yield
     report_step(request.config, "reading the state of each host")
-    write_private(Path(request.config.getoption("states")), READINGS.dump_json(read_hosts(site)))
+    option = request.config.getoption
+    here = option("here") if option("saved_states") == "hosts" else None
+    saved = saved_states(site.inventory, here) if option("saved_states") else None
+    write_private(Path(option("states")), READINGS.dump_json(read_hosts(site, saved)))

@@ -5,6 +5,7 @@ Entry point: ``report.Upgrading``, used by ``verify --before upgrade`` and ``--a
 - ``collect``, ``package_plan``: read a host's apt or dnf plan into the records in ``pending``.
 - ``releases``: which distribution releases an upgrade must not skip.
 - ``store``: the saved states, which ``hoststate`` reads and compares.
+- ``comparison``: turn the result into findings.
 - ``read_rollback``, ``rollback``: read and describe the rollback options (boot menu, snapshots).
 - ``collect_states``: read the state and rollback options of all hosts. ``order`` sorts the nodes.
 - ``collect_guest``: find a guest's pending packages and images (``model``), for ``rehearse``.

@@ -10,15 +10,18 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, Protocol
 
+from blackstart.hoststate.assessment import Assessment
 from blackstart.hoststate.changes import StateChanges
 from blackstart.hoststate.compare import compare
-from blackstart.hoststate.model import HostState
-from blackstart.hoststate.subjects import PARTS
+from blackstart.hoststate.model import NOT_READ, HostState
+from blackstart.hoststate.subjects import SUBJECTS
 from blackstart.invocation import command_line, program_command
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
+from blackstart.model.subjects import hosts_with_login
 from blackstart.model.verdict import Verdict
+from blackstart.upgrades import comparison
 from blackstart.upgrades.order import upgrade_order
 from blackstart.upgrades.rollback import (
     HostReading,
@@ -43,19 +46,11 @@ STALE = timedelta(days=7)
 
 KEPT, WAY_BACK, NEW_KERNEL = "state_is_kept", "way_back_is_open", "new_kernel_runs"
 GUEST_RUNS = "guest_is_running"
-SURVIVES: Mapping[str, str] = {
-    part: f"{'modules' if part == 'system' else part}_survive_the_upgrade" for part in PARTS
-}
 CLAIMS: Mapping[str, str] = {
     KEPT: "The host's state from before the upgrade is saved.",
     WAY_BACK: "The running kernel can still be booted after the upgrade.",
     NEW_KERNEL: "The host runs the kernel that the upgrade installed.",
-    SURVIVES["packages"]: "The upgrade is complete, and has not removed Proxmox's own packages.",
-    SURVIVES["modules"]: "The kernel has the modules and drivers that the host used before.",
-    SURVIVES["units"]: "Every unit that ran before the upgrade still runs, and no other failed.",
-    SURVIVES["ports"]: "Every service listens on the same ports as before the upgrade.",
-    SURVIVES["containers"]: "Every container that ran before the upgrade still runs.",
-    SURVIVES["files"]: "The files in /etc could be compared before and after the upgrade.",
+    **comparison.CLAIMS,
 }
 """The descriptions of the checks that exist only before or after an upgrade."""
 
@@ -78,7 +73,7 @@ def _incomplete_parts(state: HostState) -> set[str]:
 
 
 def _is_wholly_unreadable(state: HostState) -> bool:
-    return len(state.unread) == len(PARTS)
+    return not any(part.known for part in (state.system, state.units, state.ports))
 
 
 def _format_time(moment: datetime) -> str:
@@ -103,6 +98,7 @@ class Upgrading:
 
     def before(self, hosts: Mapping[str, HostReading], due: Mapping[str, str]) -> None:
         """Save each host's state, and report the rollback options and the upgrade order."""
+        hosts = self._without_closed_guests(hosts)
         self.document = {"when": "before", "hosts": {host: {} for host in hosts}}
         self.lines += [("pending", f"{host}: {text}") for host, text in due.items()]
         kept = {host: self._save_host_state(host, reading.state) for host, reading in hosts.items()}
@@ -129,6 +125,7 @@ class Upgrading:
 
     def after(self, hosts: Mapping[str, HostReading]) -> None:
         """Compare each host with its saved pre-upgrade state."""
+        hosts = self._without_unsaved_guests(hosts)
         self.document = {"when": "after", "hosts": {host: {} for host in hosts}}
         if not hosts:
             problem = "no host has an ssh login, so no state can be compared"
@@ -192,6 +189,16 @@ class Upgrading:
 
     # --- Before.
 
+    def _without_closed_guests(self, hosts: Mapping[str, HostReading]) -> dict[str, HostReading]:
+        """List and omit the guests that have no login and could not be entered."""
+        remaining, logins = dict(hosts), hosts_with_login(self.inventory)
+        for host, reading in hosts.items():
+            is_optional = host in self.inventory.guests and host not in logins
+            if is_optional and _is_wholly_unreadable(reading.state):
+                why = (remaining.pop(host).state.system.error or "").removeprefix(f"{host}: ")
+                self.lines.append(("skipped", f"{host} will not be compared: {why}"))
+        return remaining
+
     def _save_host_state(self, host: str, state: HostState) -> str:
         """Save a host's pre-upgrade state, and return a remark for the user, or "".
 
@@ -224,7 +231,8 @@ class Upgrading:
             self._add_finding(KEPT, host, Verdict.FAIL, problem=problem, fix=fix)
             return f"state not saved: {problem}"
         self.document["hosts"][host] |= {"file": str(file), "taken_at": old.taken_at.isoformat()}
-        gaps = [f"{PARTS[part]}: {why}" for part, why in old.state.unread.items()]
+        unread = old.state.unread
+        gaps = [f"{it.title}: {unread[it.name]}" for it in SUBJECTS if it.name in unread]
         gaps += ["the host is still booting"] * ("boot" in _incomplete_parts(old.state))
         problem = f"the saved state is incomplete ({'; '.join(gaps)})" if gaps else ""
         self._add_finding(KEPT, host, Verdict.UNPROVEN if gaps else Verdict.PASS, problem=problem)
@@ -320,6 +328,15 @@ class Upgrading:
 
     # --- After.
 
+    def _without_unsaved_guests(self, hosts: Mapping[str, HostReading]) -> dict[str, HostReading]:
+        """List and omit the guests that have neither a login nor a saved state."""
+        optional = (hosts.keys() & self.inventory.guests) - {*hosts_with_login(self.inventory)}
+        unsaved = sorted(it for it in optional if not any(map(Path.exists, self._state_files(it))))
+        if unsaved:
+            text = f"not compared, without an ssh login or a saved state: {', '.join(unsaved)}"
+            self.lines.append(("skipped", text))
+        return {host: it for host, it in hosts.items() if host not in unsaved}
+
     def _report_missing_state(self, host: str, problem: str, first: str = "") -> None:
         fix = f"{first}before the next upgrade: {self.command('--before upgrade')}"
         because = Cause(f"state of {host}", problem, fix)
@@ -331,12 +348,16 @@ class Upgrading:
     def _compare_with_saved_state(
         self, host: str, file: Path, kept: KeptState, reading: HostReading
     ) -> None:
-        changes = compare(kept.state, reading.state)
-        back = self._rollback_options_after(host, reading, changes) if changes.lost else []
+        result = comparison.assess_upgrade(
+            self.inventory, host, kept.state, reading.state, self.now.date()
+        ).with_logs(reading.logs)
+        changes, has_failed = result.changes, not all(it.is_pending for it in result.losses)
+        back = self._rollback_options_after(host, reading, changes) if has_failed else []
         self._add_finding(KEPT, host, Verdict.PASS)
-        self._add_comparison_findings(
-            host, changes, (f"compared with {file}", *(f"rollback: {it}" for it in back))
-        )
+        evidence = (f"compared with {file}", *(f"rollback: {it}" for it in back))
+        retry = self.command("--after upgrade")
+        self.findings += comparison.comparison_findings(result, evidence, retry)
+        self._report_waiting_kernel(host, changes)
         if changes.has_version_changes:
             title = f"upgraded since {_format_time(kept.taken_at)}"
         elif any(item.part == "packages" for item in changes.unread):
@@ -346,6 +367,7 @@ class Upgrading:
         rebooted = "rebooted" if changes.rebooted else "not rebooted"
         self.lines.append(("changed", f"{host}: {title}; {rebooted}"))
         lines = changes.summary_lines(None) if self.everything else changes.summary_lines(4)
+        lines += tuple(self._describe_coverage(result))
         self.lines += [("", f"  {text}") for text in (*lines, *(f"rollback: {it}" for it in back))]
         self.document["hosts"][host] = {
             "taken_at": kept.taken_at.isoformat(),
@@ -353,30 +375,24 @@ class Upgrading:
             **changes.model_dump(mode="json"),
             "way_back": back,
         }
-        unproven = changes.lost or changes.describe_unknowns or changes.waiting_kernel
+        unproven = result.losses or result.unread or changes.waiting_kernel
         if changes.has_version_changes and not unproven and kept.passed_at is None:
             with suppress(OSError):  # the state then stays until it is stale
                 save_state(file, kept.model_copy(update={"passed_at": self.now, "format": FORMAT}))
 
-    def _add_comparison_findings(
-        self, host: str, changes: StateChanges, evidence: tuple[str, ...]
-    ) -> None:
-        critical = {"severity": Severity.CRITICAL, "breaks": Breaks.BOOT, "evidence": evidence}
-        for item in changes.lost:
-            fix = f"on {host}: {item.fix}"
-            self._add_finding(
-                SURVIVES[item.part], host, Verdict.FAIL, problem=item.text, fix=fix, **critical
-            )
-        again = f"wait a minute, then run: {self.command('--after upgrade')}"
-        for item in (*changes.unread, *changes.pending):
-            # Changed files are only listed, so being unable to read them hides no regression.
-            weight = {} if item.part == "files" else critical
-            fix = again if item in changes.pending else ""
-            check = SURVIVES[item.part]
-            self._add_finding(check, host, Verdict.UNPROVEN, problem=item.text, fix=fix, **weight)
-        wrong = {item.check for item in self.findings if item.target == host}
-        for check in sorted({*SURVIVES.values()} - wrong):
-            self._add_finding(check, host, Verdict.PASS, **critical)
+    def _describe_coverage(self, result: Assessment) -> Iterator[str]:
+        """Yield what came back, what was tolerated, and what was not compared."""
+        if not (result.losses or result.unread):
+            yield result.describe_pass(self.inventory.compare)
+        yield from (f"tolerated: {it.text} ({reason})" for it, reason in result.tolerated)
+        if result.before.answers.error == NOT_READ:
+            yield "not compared: answers, data and network, which the saved state does not have"
+        if self.everything:
+            yield from (f"not compared: {it}" for it in result.changes.uncompared)
+        elif count := len(result.changes.uncompared):
+            yield f"not compared: {count} item{'s' * (count > 1)}, which --all lists"
+
+    def _report_waiting_kernel(self, host: str, changes: StateChanges) -> None:
         if changes.waiting_kernel:
             problem = f"kernel {changes.waiting_kernel} is installed but has not been booted yet"
             fix = (

@@ -51,6 +51,8 @@ class HostReading(Record):
     state: HostState
     menu: Observed[BootMenu]
     root: Observed[Root]
+    logs: dict[str, list[str]] = {}  # noqa: RUF012 - pydantic copies it
+    """The log of each unit or container that has lost something in the upgrade."""
 
 
 READINGS: TypeAdapter[dict[str, HostReading]] = TypeAdapter(dict[str, HostReading])

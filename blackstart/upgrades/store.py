@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection
+from contextlib import suppress
 from pathlib import Path
 
 from pydantic import AwareDatetime
@@ -68,3 +69,15 @@ def state_files(inventory: Inventory, host: str, here: Collection[str] | None) -
     if here is None:
         return STATES / inventory.site / f"{host}.json", alone
     return (STATES / f"{host}@localhost.json",) if host in here else (alone,)
+
+
+def saved_states(inventory: Inventory, here: Collection[str] | None) -> dict[str, HostState]:
+    """Return the saved state of each host that has a usable one. See ``state_files``."""
+    states = {}
+    for host in (*inventory.nodes, *inventory.guests):
+        with suppress(Unreadable):
+            if kept := next(
+                filter(None, map(load_state, state_files(inventory, host, here))), None
+            ):
+                states[host] = kept.state
+    return states

@@ -157,6 +157,7 @@ def run_checks(  # noqa: PLR0913 - a keyword each
             from blackstart.upgrades.collect_states import HOST_S, unreadable_host_reading
         if when and engine is None:
             words += ["-p", "blackstart.plugin.states", f"--states={states}"]
+            words += [f"--saved-states={'hosts' if site.named else 'site'}"] * (when == AFTER)
             timeout_s += HOST_S
         if when == BEFORE:
             words += ["--due", f"--due-lines={due}"]

@@ -14,7 +14,7 @@ import pytest
 from blackstart.hoststate.changes import StateChanges
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import HostState
-from blackstart.hoststate.read import run_state_script
+from blackstart.hoststate.read import EVERYTHING, StateReader
 
 from .machine import Machine, machine
 
@@ -67,12 +67,12 @@ def host(tmp_path: Path) -> Iterator[Machine]:
 
 
 def since(before: HostState, host: Machine) -> StateChanges:
-    return compare(before, run_state_script(host, "any"))
+    return compare(before, StateReader(host, "any", parts=EVERYTHING).read(before))
 
 
 def test_a_good_upgrade_and_its_reboot_lose_nothing(host: Machine) -> None:
     shell(host, "echo 'password = hunter2' >>/etc/web.conf; systemd-run --unit=by-hand sleep 1d")
-    before = run_state_script(host, "any")
+    before = StateReader(host, "any", parts=EVERYTHING).read_baseline()
     assert before.unread == {}
     assert "hunter2" not in before.model_dump_json()
     assert since(before, host).model_copy(update={"compared": {}}) == StateChanges()
@@ -94,7 +94,7 @@ def test_a_good_upgrade_and_its_reboot_lose_nothing(host: Machine) -> None:
 
 
 def test_a_unit_that_restarts_in_a_loop_is_lost(host: Machine) -> None:
-    before = run_state_script(host, "any")
+    before = StateReader(host, "any", parts=EVERYTHING).read_baseline()
     install(host, 2, start="/bin/false\\nRestart=always\\nRestartSec=50ms\\nStartLimitInterval=0")
     end = time.monotonic() + BOUND_S
     while int(shell(host, "systemctl show -p NRestarts --value web")) < 5:

@@ -9,17 +9,21 @@ import json
 import subprocess
 from ipaddress import ip_address
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from blackstart.drivers.base import CommandResult
 from blackstart.hoststate.changes import StateChanges
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import HostState
-from blackstart.hoststate.read import SECTIONS, STATE_SCRIPT, read_state
-from blackstart.hoststate.subjects import PARTS
+from blackstart.hoststate.read import StateReader
+from blackstart.hoststate.subjects import SUBJECTS
 from blackstart.upgrades import read_rollback as way_back
 from tests.unit.collect.test_read_only import objections
 
+PARTS = ("system", "packages", "modules", "units", "ports", "containers", "files")
+SECTIONS = [section for it in SUBJECTS if it.name in PARTS for section in it.sections]
 NOW = 1_800_000_000
 OLD, YOUNG = "2027-01-15 07:00:00", "2027-01-15 07:59:55"
 
@@ -78,6 +82,16 @@ def output(**parts):
         "\n".join([f"@@system-state begin {name}", *lines, "", f"@@system-state end {name} 0\n"])
         for name, lines in (usual | parts).items()
     )
+
+
+def read_with(shell) -> HostState:
+    """Read a host on which the script's output is ``shell(script)``."""
+    runner = SimpleNamespace(run=lambda *_, stdin, **__: CommandResult(0, shell(stdin), ""))
+    return StateReader(runner, "box", parts=PARTS).read()
+
+
+def read_state(text: str) -> HostState:
+    return read_with(lambda _: text)
 
 
 def state(**parts) -> HostState:
@@ -241,7 +255,7 @@ def test_what_is_unread_or_unsettled_is_unknown(text: str) -> None:
 def test_output_that_is_cut_off_is_unknown_and_not_empty() -> None:
     text = output()
     assert read_state(text[: text.index("end files")]).unread.keys() == {"files"}
-    assert read_state("sh: not found").unread.keys() == PARTS.keys()
+    assert read_state("sh: not found").unread.keys() == {*PARTS}
     assert read_state(text.replace("end ports 0", "end ports 124")).unread.keys() == {"ports"}
 
 
@@ -270,16 +284,18 @@ def test_the_script_ends_well_with_hardly_any_tool(tmp_path: Path) -> None:
     for tool in ("sh", "head"):
         found = subprocess.run(["sh", "-c", f"command -v {tool}"], capture_output=True, check=True)
         (tmp_path / tool).symlink_to(found.stdout.decode().strip())
-    script = STATE_SCRIPT.replace(":/usr/local/sbin:/usr/sbin:/sbin", "")
-    done = subprocess.run(
-        [tmp_path / "sh", "-c", script],
-        env={"PATH": str(tmp_path)},
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=True,
-    )
-    unread = read_state(done.stdout).unread
+
+    def shell(script: str) -> str:
+        return subprocess.run(
+            [tmp_path / "sh", "-c", script.replace(":/usr/local/sbin:/usr/sbin:/sbin", "")],
+            env={"PATH": str(tmp_path)},
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=True,
+        ).stdout
+
+    unread = read_with(shell).unread
     assert "system" not in unread
     assert {"packages", "units", "ports", "files"} <= unread.keys()
 
