@@ -23,8 +23,8 @@ from blackstart import (
 def test_node_lost(drill: Drill, rehearsal_turn: Turn) -> None:
     """A lost host's guests run on another host within the time budget; data loss is reported."""
     rehearsal = rehearse(rehearsal_turn)
-    asked = CopiesAsked(drill.site, rehearsal)
     with drill.fault(rehearsal):
+        asked = CopiesAsked(drill.site, rehearsal, runner=drill.runner)
         drill.recovers(
             copies_well(rehearsal_turn, asked.facts),
             copies_cut_off(rehearsal_turn, asked.network),

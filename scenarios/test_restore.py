@@ -19,8 +19,8 @@ from blackstart import (
 def test_restore(drill: Drill, rehearsal_turn: Turn) -> None:
     """Restored copies of guests match the inventory, and the running site is unaffected."""
     rehearsal = rehearse(rehearsal_turn)
-    asked = CopiesAsked(drill.site, rehearsal)
     with drill.fault(rehearsal):
+        asked = CopiesAsked(drill.site, rehearsal, runner=drill.runner)
         drill.recovers(
             copies_well(rehearsal_turn, asked.facts),
             copies_cut_off(rehearsal_turn, asked.network),

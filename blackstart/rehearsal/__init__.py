@@ -6,6 +6,7 @@ Entry points: ``planner`` assigns guests to batches (``Turn``); ``faults.rehears
 - ``steps``, ``undo``: the commands that isolate, restore, start and destroy the copies.
 - ``copy_options``: the configuration options that a copy may keep.
 - ``copy_inspection``: read ``copy_facts`` from the running copies. ``invariants`` judges them.
+- ``copy_state``: compare a copy with its original. ``backup_losses`` judges the differences.
 - ``upgrade``, ``upgrade_model``: test a pending upgrade on a copy, which ``copy_shell`` reaches.
 - ``file_restore``, ``file_steps``, ``file_invariants``: restore files with the user's own command.
 """

@@ -10,6 +10,7 @@ from blackstart.model.families import canonical, endpoint_parts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, Record
 from blackstart.model.stopped_boot import find_boot_stop_line, waits_for_login
+from blackstart.rehearsal.copy_options import MAY_BE_NEEDED
 from blackstart.rehearsal.model import Copy, Turn
 from blackstart.rehearsal.steps import NOT_STARTED
 
@@ -134,6 +135,20 @@ class Isolation(Record):
         return not (self.strangers or self.capture.kept)
 
 
+class CopyComparison(Record):
+    """The result of comparing a copy with its original.
+
+    It passes, with its ``summary``, if ``failed`` and ``unproven`` are empty. ``is_final`` means
+    that waiting will not change it.
+    """
+
+    failed: tuple[str, ...] = ()
+    unproven: tuple[str, ...] = ()
+    summary: str = ""
+    notes: tuple[str, ...] = ()
+    is_final: bool = False
+
+
 class CopyFacts(Record):
     """What was read from a restored copy through its guest agent.
 
@@ -143,6 +158,7 @@ class CopyFacts(Record):
     - ``stayed``: whether it was still healthy after the hold time.
     - ``console``: the last serial output, for a copy without an agent.
     - ``never_ran``: its restore or start failed.
+    - ``comparison``: ``None`` until the hold time is over, and on a simulated site.
     """
 
     interfaces: Observed[dict[str, tuple[str, ...]]]
@@ -152,6 +168,7 @@ class CopyFacts(Record):
     stayed: bool = False
     console: str = ""
     never_ran: bool = False
+    comparison: CopyComparison | None = None
 
     @property
     def has_no_agent(self) -> bool:
@@ -240,6 +257,24 @@ def find_copy_problems(inventory: Inventory, guest: str, facts: CopyFacts) -> tu
         if running.read_only:
             found.append("the copy's root file system is read-only")
     return tuple(found)
+
+
+def explain_by_rehearsal(
+    inventory: Inventory, turn: Turn, copy: Copy, facts: CopyFacts
+) -> str | None:
+    """Return what the rehearsal withholds from a copy that could explain its problems."""
+    return explain_by_isolation(inventory, turn, copy, facts) or _describe_removed_options(copy)
+
+
+def _describe_removed_options(copy: Copy) -> str | None:
+    """Name the host resources that were removed from a copy, if a service may need them."""
+    names = [name for name in copy.point.left_out if MAY_BE_NEEDED.fullmatch(name)]
+    return (
+        f"the guest may need {', '.join(names)}, which a restored copy may not use "
+        "(host devices or host-specific options)"
+        if names
+        else None
+    )
 
 
 def explain_by_isolation(

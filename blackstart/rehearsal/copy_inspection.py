@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from blackstart.drivers.base import CommandResult, Site
+from blackstart.drivers.base import CommandResult, CommandRunner, Site
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.facts import ABSENT
@@ -27,9 +27,12 @@ from blackstart.rehearsal.copy_facts import (
     Listening,
     Running,
     explain_by_isolation,
+    explain_by_rehearsal,
     explain_restore_failure,
     find_copy_problems,
 )
+from blackstart.rehearsal.copy_shell import InsideCopy
+from blackstart.rehearsal.copy_state import OriginalComparison
 from blackstart.rehearsal.faults import Rehearsal
 from blackstart.rehearsal.model import Copy
 from blackstart.rehearsal.steps import failure_log_command, isolation_status_command
@@ -182,6 +185,7 @@ class CopiesAsked:
     - ``network``: the observed isolation, by host. The first sign of a leak is kept, and ends the
       wait.
     - ``guarded``: each command first checks that the guest with the copy's id is still our copy.
+    - ``runner``: ``drill.runner``, so that a slow read of a copy's state counts as progress.
     """
 
     site: Site
@@ -189,6 +193,8 @@ class CopiesAsked:
     facts: dict[str, CopyFacts] = field(default_factory=dict)
     network: dict[str, Observed[Isolation]] = field(default_factory=dict)
     guarded: bool = False
+    runner: CommandRunner | None = None
+    _comparisons: dict[str, OriginalComparison] = field(default_factory=dict)
     _up_at: dict[str, float] = field(default_factory=dict)
 
     def settled(self) -> bool:
@@ -212,14 +218,18 @@ class CopiesAsked:
         if error := facts.interfaces.error or facts.running.error:
             return f"to boot ({error})"
         problems = find_copy_problems(self.site.inventory, guest, facts)
+        if facts.comparison is not None:
+            problems += (*facts.comparison.failed, *facts.comparison.unproven)[:1]
         return f"to be ready ({'; '.join(problems)})" if problems else "to stay up"
 
     def poll_all(self) -> bool:
         """Poll the unfinished copies, and return whether all are finished."""
         copies = self.rehearsal.turn.copies
         for copy in copies:
-            if not self.is_done_polling(copy):
+            if not self._has_settled(copy):
                 self._poll_copy(copy)
+            if self._needs_comparison(copy):
+                self._compare_with_original(copy)
         return all(map(self.is_done_polling, copies))
 
     def was_ever_healthy(self, guest: str) -> bool:
@@ -234,7 +244,31 @@ class CopiesAsked:
         return any(map(self._has_final_state, once))
 
     def is_done_polling(self, copy: Copy) -> bool:
-        """Return whether there is no need to keep polling a copy.
+        """Return whether there is no need to keep polling a copy."""
+        return self._has_settled(copy) and not self._needs_comparison(copy)
+
+    def _needs_comparison(self, copy: Copy) -> bool:
+        """Return whether a copy has settled, can be entered, and is still to be compared."""
+        guest = copy.point.guest
+        facts, comparison = self.facts.get(guest), self._comparisons.get(guest)
+        if self.site.state_readers is None or facts is None or not self._has_settled(copy):
+            return False
+        return facts.running.known and (comparison is None or not comparison.is_done)
+
+    def _compare_with_original(self, copy: Copy) -> None:
+        guest, rehearsal = copy.point.guest, self.rehearsal
+        if guest not in self._comparisons:
+            runner = self.runner or self.site.runner
+            shell = InsideCopy(runner, rehearsal.target, copy, rehearsal.mark_of(copy))
+            self._comparisons[guest] = OriginalComparison(self.site, shell)
+        comparison, facts = self._comparisons[guest], self.facts[guest]
+        comparison.poll(
+            explain_by_rehearsal(self.site.inventory, rehearsal.turn, copy, facts) or ""
+        )
+        self.facts[guest] = facts.model_copy(update={"comparison": comparison.result})
+
+    def _has_settled(self, copy: Copy) -> bool:
+        """Return whether a copy's address and declared ports need no more polling.
 
         That is so if it never ran, has stayed healthy, or cannot work because a guest that it needs
         was not restored.

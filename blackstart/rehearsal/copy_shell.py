@@ -122,6 +122,11 @@ class InsideCopy:
     copy: Copy
     mark: str
 
+    @property
+    def guest_runner(self) -> GuestRunner:
+        """Return a ``CommandRunner`` for the inside of the copy."""
+        return GuestRunner(self._guarded_runner, self.host, self.copy.vmid, self.copy.point.kind)
+
     def run(
         self, script: str, *arguments: str, data: bytes | None = None, timeout_s: float = ANSWER_S
     ) -> CommandResult:
@@ -129,9 +134,10 @@ class InsideCopy:
 
         Raises ``NotOurs``, or another ``DriverError`` if the script could not be run.
         """
-        inside = GuestRunner(self._guarded_runner, self.host, self.copy.vmid, self.copy.point.kind)
         command = f"{shlex.join(['set', '--', *arguments])}\n{script}"
-        return inside.run(f"copy {self.copy.vmid}", command, timeout_s=timeout_s, data=data)
+        return self.guest_runner.run(
+            f"copy {self.copy.vmid}", command, timeout_s=timeout_s, data=data
+        )
 
     def start_reboot(self, within_s: int) -> None:
         """Begin to reboot the copy in the background, logging errors to its claim file.

@@ -16,13 +16,13 @@ from blackstart.model.verdict import Judgement
 from blackstart.rehearsal.copy_facts import (
     SAYS_NOTHING,
     Capture,
+    CopyComparison,
     CopyFacts,
     Isolation,
     declared_ports,
-    explain_by_isolation,
+    explain_by_rehearsal,
     find_copy_problems,
 )
-from blackstart.rehearsal.copy_options import MAY_BE_NEEDED
 from blackstart.rehearsal.model import Copy, Turn
 from blackstart.rehearsal.upgrade_model import JUDGEMENT, Trial, summarise_upgrade_size
 
@@ -75,9 +75,7 @@ class CopiesWell:
             findings.after(facts.interfaces, f"the addresses of the copy of {guest}")
             findings.after(facts.running, f"the listening ports of the copy of {guest}")
             problems = find_copy_problems(inventory, guest, facts)
-            missing = explain_by_isolation(
-                inventory, self.turn, copy, facts
-            ) or _describe_removed_options(copy)
+            missing = explain_by_rehearsal(inventory, self.turn, copy, facts)
             for problem in problems:
                 if missing is not None:
                     findings.unproven(f"{problem}; {missing}")
@@ -95,6 +93,7 @@ class CopiesWell:
         # Name the services that users would notice, if there are any.
         noticed = [name for name in promised if not name.startswith("dhcp/")] or promised
         served = f"serves {', '.join(noticed)}" if noticed else "has no declared services"
+        served += _add_comparison(findings, facts.comparison if facts else None)
         if self.turn.lost is None or copy.needed_by:
             return findings.judgement(f"the copy booted with the declared address and {served}")
         return findings.judgement(
@@ -103,15 +102,17 @@ class CopiesWell:
         )
 
 
-def _describe_removed_options(copy: Copy) -> str | None:
-    """Name the host resources that were removed from a copy, if a service may need them."""
-    names = [name for name in copy.point.left_out if MAY_BE_NEEDED.fullmatch(name)]
-    return (
-        f"the guest may need {', '.join(names)}, which a restored copy may not use "
-        "(host devices or host-specific options)"
-        if names
-        else None
-    )
+def _add_comparison(findings: Findings, comparison: CopyComparison | None) -> str:
+    """Add the differences from the original, and return what to append to a passing verdict."""
+    if comparison is None:
+        return ""
+    for reason in comparison.failed:
+        findings.failed(reason)
+    for reason in comparison.unproven:
+        findings.unproven(reason)
+    for note in comparison.notes:
+        findings.seen(note)
+    return f"; {comparison.summary}"
 
 
 def _check_restore_time(
@@ -259,5 +260,5 @@ def copies_cut_off(turn: Turn, network: Mapping[str, Observed[Isolation]]) -> Co
 
 
 def copies_well(turn: Turn, facts: Mapping[str, CopyFacts]) -> CopiesWell:
-    """Require that every copy in a batch boots, has its declared address and serves its ports."""
+    """Require that every copy in a batch boots, serves what is declared, and has its data."""
     return CopiesWell(turn, facts)

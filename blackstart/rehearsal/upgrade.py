@@ -12,16 +12,19 @@ import shlex
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Protocol, Self, TypeVar
 
 from blackstart.drivers.base import CommandResult, CommandRunner, Site
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import BlackstartError, DriverError, Rejected, Unproven
 from blackstart.faults.base import Plan, Proof
+from blackstart.hoststate.assessment import Assessment
 from blackstart.hoststate.changes import StateChanges, join_first_names
-from blackstart.hoststate.compare import compare
+from blackstart.hoststate.compare import without_variation
+from blackstart.hoststate.logs import read_logs
 from blackstart.hoststate.model import HostState
-from blackstart.hoststate.read import STATE_S, STATE_SCRIPT, read_state
+from blackstart.hoststate.read import EVERYTHING, StateReader
 from blackstart.model.host_docker import compose_inspect_script
 from blackstart.model.quantities import format_duration
 from blackstart.pace import paced
@@ -39,6 +42,7 @@ from blackstart.rehearsal.copy_shell import (
     NotOurs,
     Parcel,
 )
+from blackstart.rehearsal.copy_state import assess_copy
 from blackstart.rehearsal.faults import Rehearsal
 from blackstart.rehearsal.model import MIB, Copy, Turn
 from blackstart.rehearsal.steps import NOT_STARTED
@@ -50,6 +54,7 @@ from blackstart.rehearsal.upgrade_model import (
     Installed,
     Log,
     Trial,
+    describe_loss,
     deviations_from_plan,
     is_permanent_loss,
     join_last_lines,
@@ -124,10 +129,10 @@ class _Inspection:
     final: bool = False
     answers: bool = True
     state: HostState | None = None
-    changes: StateChanges | None = None
+    result: Assessment | None = None
     projects: dict[str, tuple[Container, ...]] = field(default_factory=dict)
-    logs: dict[str, tuple[str, str]] = field(default_factory=dict)
-    """For each problem with a log, the script part that prints the log, and its argument."""
+    logs: dict[str, str] = field(default_factory=dict)
+    """For each problem of a declared Compose service, the container whose log may explain it."""
 
     @property
     def booting(self) -> bool:
@@ -151,6 +156,7 @@ class _CopyUpgrade:
         """
         self._before = _Inspection()
         self._changes: StateChanges | None = None
+        self._previous_state: HostState | None = None
         self._containers: dict[str, Container] = {}
         self._failed: list[str] = []
         self._removed_manual: list[str] = []
@@ -164,6 +170,11 @@ class _CopyUpgrade:
     def _copy_shell(self) -> InsideCopy:
         rehearsal, copy = self._batch.rehearsal, self._copy
         return InsideCopy(self._batch.site.runner, rehearsal.target, copy, rehearsal.mark_of(copy))
+
+    @cached_property
+    def _reader(self) -> StateReader:
+        runner = self._copy_shell.guest_runner
+        return StateReader(runner, self._guest, self._inventory.compare, EVERYTHING)
 
     def download_files(self) -> None:
         """Download and verify the upgrade's files. Raises ``BlackstartError`` and ``OSError``."""
@@ -357,8 +368,9 @@ class _CopyUpgrade:
             raise _UpgradeEnded(
                 *(f"after the upgrade, {it}" for it in inspection.unseen), proven=False
             )
-        if inspection.changes is None or not inspection.changes.rebooted:
+        if inspection.result is None or not inspection.result.changes.rebooted:
             raise _UpgradeEnded("the copy's reboot could not be confirmed", proven=False)
+        self._notes.append(inspection.result.describe_pass(self._inventory.compare))
         self._came_back = True
 
     def _failure_after_reboot(self, inspection: _Inspection) -> _UpgradeEnded:
@@ -513,17 +525,13 @@ class _CopyUpgrade:
                 inspection.unseen.append(f"could not read sentinel {file}: {now.error}")
             elif was.known and now.value != was.value:
                 inspection.problems.append(f"sentinel {file} changed during the upgrade")
-        if inspection.changes is not None and inspection.state is not None:
-            inspection.problems += inspection.changes.describe_regressions
-            inspection.final |= any(map(is_permanent_loss, inspection.changes.lost))
-            # Anything that is still starting when the budget runs out has not recovered.
-            waiting = inspection.unseen if self._before.booting else inspection.problems
-            waiting += [it.text for it in inspection.changes.pending]
-            inspection.unseen += [it.text for it in inspection.changes.unread]
-            units = inspection.state.units.value.units if inspection.state.units.value else {}
-            for loss in inspection.changes.lost:
-                if loss.part == "units" and loss.subject in units:
-                    inspection.logs[loss.text] = ("journal", loss.subject)
+        if inspection.result is not None:
+            for loss in inspection.result.losses:
+                # Anything that is still starting when the budget runs out has not recovered.
+                is_open = loss.is_pending and self._before.booting
+                (inspection.unseen if is_open else inspection.problems).append(loss.problem.text)
+                inspection.final |= not loss.is_pending and is_permanent_loss(loss.problem)
+            inspection.unseen += [it.text for it in inspection.result.unread]
         return inspection
 
     def _inspect_containers(self) -> _Inspection:
@@ -552,40 +560,43 @@ class _CopyUpgrade:
                 for container in own:
                     if trouble := container.health_problem(self._containers):
                         inspection.problems.append(f"compose/{name}: {service} {trouble}")
-                        inspection.logs[inspection.problems[-1]] = ("logs", container.id)
+                        inspection.logs[inspection.problems[-1]] = container.id
                         inspection.final |= container.status in ("exited", "dead")
             self._containers |= {it.id: it for it in containers}
         return inspection
 
     def _read_state(self, inspection: _Inspection) -> None:
         try:
-            inspection.state = read_state(
-                self._copy_shell.run(STATE_SCRIPT, timeout_s=STATE_S).stdout
-            )
+            # No ban in a copy outlives it, so a refused request is sent again.
+            state = self._reader.read(self._before.state, last=True)
         except NotOurs:
             raise
         except DriverError as error:
             inspection.unseen.append(f"could not read the copy's state: {error}")
             return
-        if self._before.state is None:
-            inspection.unseen += inspection.state.unread.values()
+        if (before := self._before.state) is None:
+            previous, self._previous_state = self._previous_state or state, state
+            inspection.state = without_variation(previous, state)
+            inspection.unseen += state.unread.values()
         else:
-            inspection.changes = self._changes = compare(self._before.state, inspection.state)
+            result = assess_copy(self._batch.site, self._guest, before, state, older=False)
+            inspection.state, inspection.result, self._changes = state, result, result.changes
 
     def _problems_with_logs(self, inspection: _Inspection) -> tuple[list[str], list[str]]:
-        """Return the problems of units and containers with their last log lines, and all others."""
-        causes = []
-        for problem, (part, name) in list(inspection.logs.items())[:MOST_LOGS]:
+        """Return the problems that the state or a log explains, and all others."""
+        causes = {}
+        for problem, container in list(inspection.logs.items())[:MOST_LOGS]:
             try:
-                words = join_last_lines(
-                    self._copy_shell.run(_script_with_prologue(part), name).stdout.splitlines()
-                )
+                log = self._copy_shell.run(_script_with_prologue("logs"), container).stdout
             except DriverError:
-                words = ""
-            causes.append(f"{problem}: {words}" if words else problem)
-        return causes, [
-            it for it in inspection.problems if it not in list(inspection.logs)[:MOST_LOGS]
-        ]
+                log = ""
+            causes[problem] = ": ".join(filter(None, (problem, join_last_lines(log.splitlines()))))
+        if (result := inspection.result) is not None:
+            logs = read_logs(self._reader.runner, self._guest, result.owners, result.before)
+            for loss in result.with_logs(logs).losses:
+                if loss.problem.text in inspection.problems and not loss.is_pending:
+                    causes[loss.problem.text] = describe_loss(loss)
+        return [*causes.values()], [it for it in inspection.problems if it not in causes]
 
     # -- waiting --------------------------------------------------------------------
 

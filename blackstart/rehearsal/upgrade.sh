@@ -13,9 +13,6 @@ command -v dpkg-query >/dev/null || exit 0
 dpkg-query -W -f '${db:Status-Status}\t${Package}:${Architecture}\t${Version}\t${Section}\t${Provides}, ${Replaces}\n' || exit
 apt-mark showmanual
 
-#: journal
-journalctl -b -q -n 5 -o cat "_SYSTEMD_UNIT=$1" | cut -c-1000
-
 #: logs
 docker logs --tail 5 "$1" 2>&1 | cut -c-1000
 

@@ -7,6 +7,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
+from blackstart.hoststate.assessment import Loss
 from blackstart.hoststate.changes import Problem
 from blackstart.model.observed import Record
 from blackstart.model.quantities import format_duration
@@ -95,12 +96,21 @@ def join_last_lines(lines: Iterable[str]) -> str:
     )
 
 
+def describe_loss(loss: Loss) -> str:
+    """Return a loss with its reason, or with the end of its log if no line looks like an error."""
+    has_stopped = loss.problem.part in ("units", "containers")
+    own = [it for it in loss.log if not it.startswith("systemd: ")]
+    if has_stopped and own and not any(it in loss.reason for it in own):
+        return f"{loss.reason}; its log ends with: {join_last_lines(own)}"
+    return loss.reason
+
+
 def is_permanent_loss(loss: Problem) -> bool:
     """Return whether something that stopped working after an upgrade cannot recover by waiting.
 
     A port may still open, and a restart loop may still end.
     """
-    return loss.part in ("packages", "modules", "units") and not loss.looping
+    return loss.final or (loss.part in ("packages", "modules", "units") and not loss.looping)
 
 
 @dataclass(frozen=True, slots=True)

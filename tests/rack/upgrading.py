@@ -40,7 +40,7 @@ T = TypeVar("T")
 STEPS: Mapping[str, tuple[str, ...]] = {
     "fetching": (),
     "restoring": ("systemd-run .*(qm create|pct restore) ",),
-    "handing in": ("base64 -d",),
+    "handing in": ("base64 -d.*blackstart-upgrade",),
     "installing": ("mkfifo",),
     "rebooting": ("systemd-run .*(qm|pct) shutdown ",),
     "judging": ("systemd-run .*(qm|pct) shutdown ", "/proc/net/tcp"),

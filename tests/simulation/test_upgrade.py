@@ -64,6 +64,8 @@ WEB = Image(
     size=3,
 )
 HAD = {"app:all": "1", "tool:all": "1"}
+POSTGRES = {"owner": "app.service", "engine": "PostgreSQL"}
+DATA = {"tables": 9, "filled": 9, "size": 1 << 20}
 RUNNING = {"active": "active", "sub": "running", "file": "enabled"}
 
 
@@ -91,7 +93,7 @@ class Told:
         return value(self.world.clock.now - self.at("start")) if callable(value) else value
 
     def run(self, script: str, *_: str, timeout_s: float = 0, **__: Any) -> CommandResult:
-        part = "state" if script == copy_upgrade.STATE_SCRIPT else "containers"
+        part = "state" if script == "state" else "containers"
         for name, text in copy_upgrade.SHELL.parts.items():
             part = name if script.endswith(text) else part
         self.done.append((part, self.world.clock.now))
@@ -109,9 +111,20 @@ class Told:
             "poll": self.job,
             "report": self.log,
             "logs": self.after.get("words", ""),
-            "journal": self.after.get("words", ""),
         }
         return CommandResult(0, said.get(part, ""), "")
+
+    @property
+    def guest_runner(self) -> Told:
+        return self
+
+    runner = guest_runner
+
+    def read(self, *_: Any, **__: Any) -> HostState:
+        return HostState.model_validate_json(self.run("state").stdout)
+
+    def read_logs(self, _: str, owners: list[str], __: HostState) -> dict[str, list[str]]:
+        return dict.fromkeys(owners, self.after.get("words", "").splitlines())
 
     def _state(self, packages: dict[str, str]) -> dict[str, Any]:
         rebooted = self.boots_anew and self.at("reboot") is not None
@@ -127,6 +140,7 @@ class Told:
             "ports": {"listeners": self._now("ports", {"80/tcp": {}}, {"80/tcp": {}})},
             "containers": {},
             "files": {},
+            "databases": {"pg": POSTGRES | {"databases": {"app": self._now("data", DATA, DATA)}}},
         }
         return {name: {"source": "told", "value": it} for name, it in parts.items()}
 
@@ -141,7 +155,8 @@ class Told:
 def tried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., dict[str, Outcome]]:
     """Upgrades ``box`` and, if it is told, ``dns1``; ``drilled``: in a whole drill."""
     monkeypatch.setattr(CopiesAsked, "_mark_check_prefix", lambda *_: "")
-    monkeypatch.setattr(copy_upgrade, "read_state", HostState.model_validate_json)
+    monkeypatch.setattr(copy_upgrade, "StateReader", lambda told, *_: told)
+    monkeypatch.setattr(copy_upgrade, "read_logs", Told.read_logs)
     monkeypatch.setattr(copy_upgrade, "fetch_package", lambda _: io.BytesIO(b"deb"))
     monkeypatch.setattr(copy_upgrade, "fetch_image", lambda _: io.BytesIO(b"tar"))
 
@@ -239,9 +254,19 @@ def taken() -> CommandResult:
 
 CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "failed unit": (
-        {"after": {"unit": {"active": "failed"}, "words": "bad option\npassword=hunter22"}},
+        {"after": {"unit": {"active": "failed"}, "words": "bad option password=hunter22"}},
         {},
-        "fail: app.service has failed: bad option | password=<secret>",
+        "fail: app.service has failed: bad option password=<secret>",
+    ),
+    "failed unit without an error in its log": (
+        {"after": {"unit": {"active": "failed"}, "words": "old format"}},
+        {},
+        "fail: app.service has failed; its log ends with: old format",
+    ),
+    "emptied database": (
+        {"after": {"data": {}}},
+        {},
+        "fail: app: the PostgreSQL database app had data in 9 of 9 tables",
     ),
     "late port": (
         {"after": {"ports": lambda age_s: {"80/tcp": {}} if age_s > 40 else {}}},
