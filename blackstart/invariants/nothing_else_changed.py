@@ -11,9 +11,9 @@ from datetime import date
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings
+from blackstart.invariants.host_facts import host_differences
 from blackstart.model.closed import is_nas_without_login
 from blackstart.model.differences import (
-    HANGS,
     Difference,
     compare,
     describe_uncompared_facts,
@@ -87,20 +87,19 @@ def differences_after_drill(evidence: Evidence) -> tuple[Difference, ...]:
     )
     rebooted = rebooted_hosts(evidence)
     found = compare(was, now, rebooted=rebooted, filled=hosts_with_expected_oom_kill(evidence))
+    for host in sorted((was.hosts.keys() & now.hosts.keys()) - evidence.compared_hosts):
+        found += tuple(host_differences(host, was.hosts[host], now.hosts[host]))
     # ``came-back`` judges these, and knows which of their changes are harmless.
     judged = tuple(
         path
         for host in evidence.compared_hosts
         for path in (
-            *(
-                f"hosts/{host}/{it}"
-                for it in ("failed_units", "system_state", "mounts", "addresses")
-            ),
+            f"hosts/{host}/system_state",
             *[f"hosts/{host}/kernel"] * (host in rebooted),
             f"undeclared/{host}/containers",
         )
     )
-    return tuple(it for it in found if not it.path.startswith(judged) or it.after.endswith(HANGS))
+    return tuple(it for it in found if not it.path.startswith(judged))
 
 
 def _unaffected_nas_without_login(evidence: Evidence) -> tuple[str, ...]:

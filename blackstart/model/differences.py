@@ -43,12 +43,6 @@ from blackstart.model.subjects import mounts_to_probe
 
 # --- Site facts, flattened for comparison.
 
-# Interface names that change at each start: docker's and libvirt's veth pairs,
-# Proxmox' taps and firewall bridges (qemu-server, pve-container), nspawn's, CNI plugins',
-# macvtap ports of Incus.
-_TRANSIENT_INTERFACE = re.compile(
-    r"(veth|tap|fwbr|fwpr|fwln|vnet|vb-|ve-|br-[0-9a-f]{12}|mac[0-9a-f]{8}$|cali|cni|flannel|lo$)"
-)
 _TRANSIENT_MOUNT = re.compile(
     r"/(proc|sys|dev|run|tmp|snap|var/lib/(docker|containerd|kubelet))(/|$)"
 )
@@ -128,9 +122,10 @@ def _host_readings(host: HostFacts) -> Iterator[tuple[str, Reading]]:
     yield "uptime_s", to_reading(host.uptime_s, "volatile", single_member)
     yield "kernel", to_reading(host.kernel, "identity", single_member)
     yield "system_state", to_reading(host.system_state, "converging", single_member)
-    yield "failed_units", to_reading(host.failed_units, "set", presence_members)
+    # ``hoststate`` compares these three. Here they must only be readable, and no mount may hang.
+    yield "failed_units", to_reading(host.failed_units, "set", lambda _: {})
+    yield "addresses", to_reading(host.addresses, "set", lambda _: {})
     yield "mounts", to_reading(host.mounts, "set", _mount_members)
-    yield "addresses", to_reading(host.addresses, "set", _interface_members)
     yield "memory_available_kib", to_reading(host.memory_available_kib, "volatile", single_member)
     # The kernel's log begins anew with every boot: only new lines are a difference.
     yield "oom_lines", to_reading(host.oom_lines, "set", presence_members, only_new=True)
@@ -143,15 +138,6 @@ def _mount_members(mounts: Iterable[Mount]) -> Members:
         + ("" if mount.answers else HANGS)
         for mount in mounts
         if mount.fstype not in _TRANSIENT_FSTYPE and not _TRANSIENT_MOUNT.match(mount.target)
-    }
-
-
-def _interface_members(addresses: Mapping[str, Iterable[str]]) -> Members:
-    """List each lasting interface's IPv4 addresses; IPv6 privacy addresses change on their own."""
-    return {
-        name: _join_ipv4_addresses(items)
-        for name, items in addresses.items()
-        if not _TRANSIENT_INTERFACE.match(name)
     }
 
 
@@ -245,7 +231,6 @@ def _k3s_node_members(nodes: Iterable[K3sNode]) -> Members:
 NOTHING = "absent"
 UNREAD = "not read"
 _RECOVERIES = (
-    ("hosts/*/failed_units/*", ("present",), NOTHING),
     ("hosts/*/system_state", ("degraded", "starting"), "running"),
     ("maas/racks/*", ("dead", "degraded"), "running"),
     ("maas/images/*", ("incomplete",), "complete"),
@@ -324,11 +309,13 @@ def _compare_readings(path: str, was: Reading | None, now: Reading | None) -> It
         if known.only_old and one == NOTHING:
             continue
         whole = f"{path}/{member}" if member else path
-        if not _has_recovered(whole, one, other):
+        if not _is_harmless(whole, one, other):
             yield Difference(path=whole, before=one, after=other, klass=known.klass)
 
 
-def _has_recovered(path: str, before: str, after: str) -> bool:
+def _is_harmless(path: str, before: str, after: str) -> bool:
+    if fnmatchcase(path, "hosts/*/mounts/*"):
+        return not after.endswith(HANGS)
     return before == f"{after}{HANGS}" or any(
         before in ill and after == well and fnmatchcase(path, paths)
         for paths, ill, well in _RECOVERIES

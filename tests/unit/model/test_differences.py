@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from blackstart.invariants.nothing_else_changed import differences_after_drill
 from blackstart.model.dhcp_facts import AddressRange, DhcpFacts, HostEntry, Lease
 from blackstart.model.differences import (
     Difference,
@@ -24,7 +25,7 @@ TODAY = date(2026, 6, 15)
 
 def found(path: str, was: Any, now: Any) -> list[Difference]:
     evidence = put(put(good(), "before", path, was), "after", path, now)
-    differences = compare(evidence.before, evidence.after, rebooted=frozenset({"a1"}))
+    differences = differences_after_drill(evidence)
     return [item for item in differences if item.path != "hosts/a1/boot_id"]
 
 
@@ -48,7 +49,7 @@ def found(path: str, was: Any, now: Any) -> list[Difference]:
 )
 def test_every_fact_has_its_class(path: str, now: Any, klass: str) -> None:
     evidence = put(good(), "after", path, seen(now))
-    differences = compare(evidence.before, evidence.after, rebooted=frozenset({"a1"}))
+    differences = differences_after_drill(evidence)
     assert [item.klass for item in differences if item.path != "hosts/a1/boot_id"] == [klass]
 
 
@@ -120,7 +121,7 @@ def test_mounts_that_are_the_same_or_passing(was: Mount, now: Mount) -> None:
         (
             mounted("/dev/sda1", "/srv"),
             mounted("/dev/sda1", "/srv", "xfs"),
-            "hosts/a1/mounts//srv: ext4 of a local disk -> xfs of a local disk",
+            "hosts/a1/mounts//srv: ext4 of /dev/sda1 -> xfs of /dev/sda1",
         ),
     ],
     ids=["stale", "another server", "another file system"],
