@@ -15,25 +15,23 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Sudo
 from blackstart.errors import DriverError
 from blackstart.pace import paced
-from blackstart.twin import comparison, overlay, probes, snapshot
+from blackstart.twin import comparison, judge, overlay, probes, snapshot
 from blackstart.twin.causes import (
     EVIDENCE_LINES,
-    OTHER_KERNEL,
-    SLOW,
     Examiner,
     best_line,
     clean,
     console_cause,
 )
 from blackstart.twin.console import LOGIN_PROMPT, Console
+from blackstart.twin.judge import CALM_S, DEAD_END_S, IDLE_S, Hold, Observation, Sample, no_login
 from blackstart.twin.loss import (
     BOOTS,
-    CONTAINERS,
     LOGIN,
     NETWORK,
-    PORTS,
     REBOOTS,
     SERVICES,
+    SLOW,
     Lack,
     Loss,
 )
@@ -43,20 +41,11 @@ from blackstart.twin.snapshot import Snapshot
 POLL_S = 1.0
 CONNECT_S = paced(4.0)
 COMMAND_S = paced(120.0)
-DEAD_END_S = 8.0
-"""How long a dead end must stay on the console. The UEFI shell counts down for five seconds."""
-IDLE_AT_PROMPT_S = paced(40.0)
-IDLE_S = paced(150.0)
-"""Longer than systemd waits for a device or for the network."""
-AT_PROMPT_S = paced(240.0)
-LOADER_SILENCE_S = paced(60.0)
 LOADER_BYTES = 4 << 20
 """A twin that has read less has not loaded a kernel."""
 MOST_RESETS = 2
 """fsck and SELinux's relabelling each reboot once."""
 LOOK_INTERVAL_S = 15.0
-CALM_S = 10.0
-STILL_STARTING = Lack("the service or container was still starting in the twin", transient=True)
 _WAIT_FOR_SYSTEMD = (
     f"timeout 15 systemctl is-system-running --wait; {shlex.join(snapshot.BOOT_ENDED)}"
 )
@@ -192,7 +181,7 @@ class Boot:
             self._console.update()
             if time.monotonic() > self._deadline or self._console.idle_s > 2 * IDLE_S:
                 lack = Lack("the shutdown may be waiting for something that the twin lacks")
-                loss = self._stuck(REBOOTS, "the shutdown does not end", lack).loss
+                loss = self._stuck(no_login(REBOOTS, "the shutdown does not end", lack)).loss
                 return Outcome((loss,), False, self._console.screenshot)
             time.sleep(POLL_S)
         self._machine.restart()
@@ -205,7 +194,9 @@ class Boot:
         until = time.monotonic() + seconds
         while True:
             if self._machine.has_stopped():
-                raise self._stuck(BOOTS, f"the twin {self._how_it_stopped()} after its boot")
+                raise self._stuck(
+                    no_login(BOOTS, f"the twin {self._how_it_stopped()} after its boot")
+                )
             self._console.update()
             if time.monotonic() >= until:
                 return
@@ -227,7 +218,7 @@ class Boot:
                 if self._resets > MOST_RESETS or machine.shutdown_reason == "guest-shutdown":
                     dead_end = console.dead_end()
                     how = f"the twin {self._how_it_stopped()} during its boot"
-                    raise self._stuck(BOOTS, dead_end.text if dead_end else how)
+                    raise self._stuck(no_login(BOOTS, dead_end.text if dead_end else how))
                 machine.restart()
             console.update()
             if machine.network.resolve(self._expected.address, POLL_S):
@@ -266,7 +257,7 @@ class Boot:
         prompt, serial = clean(found[0]), found[1]
         automatic = self._machine.plan.host.unlocks_itself
         lack = Lack("the twin has no TPM, token or key server") if automatic else None
-        stuck = self._stuck(BOOTS, "the boot waits for a passphrase", lack)
+        stuck = self._stuck(no_login(BOOTS, "the boot waits for a passphrase", lack))
         fix = (
             "type the passphrase at the console at each boot, or set up remote or "
             "automatic unlocking"
@@ -281,96 +272,74 @@ class Boot:
         self._deadline += self._typed_at - asked_at
 
     def _raise_if_stuck(self) -> None:
-        console, now = self._console, time.monotonic()
-        dead_end = console.dead_end()
-        if dead_end is not None and console.silent_s > DEAD_END_S:
-            if self._machine.plan.kernel is not None and dead_end.before_init:
-                raise self._stuck(BOOTS, dead_end.text, OTHER_KERNEL)
-            disks = self._machine.plan.devices.other_controllers
-            drivers = sorted({disk.driver or disk.name for disk in disks})
-            lack = Lack(f"QEMU lacks the disk controller ({', '.join(drivers)})")
-            raise self._stuck(
-                BOOTS, dead_end.text, lack if dead_end.finds_no_disk and disks else None
-            )
-        if self._machine.bytes_read() - self._read_before < LOADER_BYTES:
-            plan = self._machine.plan
-            # OVMF is silent until it starts a boot entry.
-            started = plan.firmware is None or b"BdsDxe" in self._machine.serial_output()
-            started = started and plan.kernel is None
-            if started and console.silent_s > (LOADER_SILENCE_S if plan.emulator.kvm else IDLE_S):
-                raise self._stuck(BOOTS, "the boot loader hangs")
-            if now > self._deadline:
-                raise self._stuck(BOOTS, "no kernel was loaded", SLOW)
-            return
+        # Resolving the address takes time, and matters only once the twin is stuck.
+        if judge.classify_boot(self._observe(0)) and (
+            loss := judge.classify_boot(self._observe(CONNECT_S))
+        ):
+            raise self._stuck(loss)
+
+    def _observe(self, resolve_s: float) -> Observation:
+        machine, console, expected = self._machine, self._console, self._expected
+        plan, now = machine.plan, time.monotonic()
+        prompt_s = None
         if console.shows(LOGIN_PROMPT):
             self._prompt_since = self._prompt_since or now
-            if console.idle_s > IDLE_AT_PROMPT_S:
-                raise self._unreachable(None)
-            if now - self._prompt_since > AT_PROMPT_S:
-                raise self._unreachable(None if console.calm_s > CALM_S else SLOW)
-        # A boot loader that waits for a key keeps the processor busy.
-        if console.idle_s > IDLE_S or (
-            console.silent_s > 2 * IDLE_S and not self._machine.network.frames
-        ):
-            raise self._unreachable(None)
-        if now > self._deadline:
-            raise self._unreachable(SLOW)
-
-    def _unreachable(self, lack: Lack | None) -> Stuck:
-        expected, machine = self._expected, self._machine
-        if not expected.same_path:
-            lack = lack or Lack(
-                "ssh reaches the real host through a VPN or NAT that the twin lacks"
-            )
-        if machine.network.resolve(expected.address, CONNECT_S):
-            reason = re.sub(r"^\S+( \(\S+\))?: ", "", str(self._refusal or "no answer"))
-            if isinstance(self._refusal, ConnectTimeout):
-                reason = "no answer, as when a firewall drops the packets"
-            text = f"ssh to {expected.address} port {expected.port} fails: {reason}"
-            return self._stuck(LOGIN, clean(text), lack)
-        if not machine.network.frames and not self._console.shows(LOGIN_PROMPT):
-            return self._stuck(BOOTS, "the boot stops before the network is up", lack)
-        if renamed := ", ".join(nic.name for nic in machine.plan.devices.other_names):
-            lack = lack or Lack(
-                f"the twin cannot give a NIC the name {renamed}, which it has on the host"
-            )
-        if drivers := ", ".join(nic.driver for nic in machine.plan.devices.other_drivers):
-            lack = lack or Lack(
-                f"the host selects NICs by driver, and the twin lacks the drivers {drivers}"
-            )
-        interface = next(
-            segment.interface
-            for segment in machine.plan.host.segments
-            if any(str(own.ip) == expected.address for own in segment.addresses)
+            prompt_s = now - self._prompt_since
+        refusal = re.sub(r"^\S+( \(\S+\))?: ", "", str(self._refusal or "no answer"))
+        if isinstance(self._refusal, ConnectTimeout):
+            refusal = "no answer, as when a firewall drops the packets"
+        interfaces = {
+            str(own.ip): it.interface for it in plan.host.segments for own in it.addresses
+        }
+        return Observation(
+            address=expected.address,
+            port=expected.port,
+            interface=interfaces[expected.address],
+            dead_end=console.dead_end(),
+            silent_s=console.silent_s,
+            idle_s=console.idle_s,
+            calm_s=console.calm_s,
+            prompt_s=prompt_s,
+            timed_out=now > self._deadline,
+            # OVMF is silent until it starts a boot entry.
+            has_loader=plan.kernel is None
+            and (plan.firmware is None or b"BdsDxe" in machine.serial_output()),
+            has_kernel=machine.bytes_read() - self._read_before >= LOADER_BYTES,
+            has_sent_frames=machine.network.frames > 0,
+            has_address=resolve_s > 0 and machine.network.resolve(expected.address, resolve_s),
+            refusal=clean(refusal),
+            same_path=expected.same_path,
+            kvm=plan.emulator.kvm,
+            generic_kernel=plan.kernel is not None,
+            missing_controllers=sorted(
+                {it.driver or it.name for it in plan.devices.other_controllers}
+            ),
+            renamed_nics=[nic.name for nic in plan.devices.other_names],
+            missing_nic_drivers=[nic.driver for nic in plan.devices.other_drivers],
         )
-        text = f"address {expected.address} does not come up on {interface}, so ssh is lost"
-        return self._stuck(NETWORK, text, lack)
 
-    def _stuck(self, check: str, text: str, lack: Lack | None = None) -> Stuck:
+    def _stuck(self, loss: Loss) -> Stuck:
         """Describe a twin without a login by its console and by the journal in its overlay."""
         self._console.read(thoroughly=True)
         seen = [clean(line) for line in self._console.history]
         written = (it for file in self._machine.overlays for it in overlay.journal_messages(file))
         journal = [clean(line) for line in dict.fromkeys(written) if _TROUBLE.search(line)]
-        relevant = [*filter(_RELEVANT.get(check, _TROUBLE).search, journal)]
+        relevant = [*filter(_RELEVANT.get(loss.check, _TROUBLE).search, journal)]
         trouble = [*filter(_TROUBLE.search, seen)]
         panics = [line for line in trouble if re.search("Kernel panic|ALERT|unpacking", line)]
         last = [clean(line) for line in self._console.lines[-EVIDENCE_LINES:]]
         shown = dict.fromkeys([*panics, *trouble[-EVIDENCE_LINES // 2 :], *last])
         cause = best_line(relevant)
-        if check == BOOTS:
+        if loss.check == BOOTS:
             cause = next(iter(panics), "") or cause or console_cause(trouble, last)
-        loss = Loss(
-            check,
-            "no login",
-            text,
-            final=True,
+        loss = replace(
+            loss,
             cause=cause,
             evidence=(
                 *(f"console: {line}" for line in shown),
                 *(f"journal: {line}" for line in relevant[:EVIDENCE_LINES]),
             ),
-            lack=lack or self._examiner.lack_of_machine("\n".join([*seen, *journal])),
+            lack=loss.lack or self._examiner.lack_of_machine("\n".join([*seen, *journal])),
         )
         return Stuck(loss)
 
@@ -407,42 +376,48 @@ class Boot:
         ]
 
     def _hold(self) -> list[Loss]:
-        """Look at the twin until the same things have worked, and not worked, for the hold time."""
-        hold_s = self._expected.hold_s
-        deadline = time.monotonic() + hold_s + self._expected.timeout_s / 2
-        state: object = None
-        since = time.monotonic()
+        """Compare the twin with its host until the result has been the same for the hold time."""
+        hold_s, start = self._expected.hold_s, time.monotonic()
+        timeout_s = hold_s + self._expected.timeout_s / 2
+        samples: list[Sample] = []
         while True:
-            began = time.monotonic()
+            began_s = time.monotonic() - start
             try:
                 losses = self._look()
             except DriverError as error:
-                self._refusal, state = error, None
-                if began > deadline:
-                    raise self._unreachable(SLOW) from None
+                self._refusal, samples = error, []
+                if began_s > timeout_s:
+                    loss = judge.classify_unreachable(self._observe(CONNECT_S), SLOW)
+                    raise self._stuck(loss) from None
                 self.wait_for_login()
                 continue
             self._report(f"comparing ({len(losses) or 'nothing'} missing)")
-            if state != (state := {(loss.key, loss.pending) for loss in losses}):
-                since = time.monotonic()
-                if losses and all(loss.final for loss in losses):
-                    explained = self._explain(losses)
-                    if any(loss.lack is None for loss in explained):
-                        return explained  # holding cannot lead to a pass
-            steady = began - since >= hold_s
-            if steady and not any(loss.pending for loss in losses) and not self._is_busy(losses):
-                return self._explain(losses)
-            if began > deadline or began - since > hold_s + IDLE_S:
-                if not steady:
-                    text = f"the twin's services did not stay stable for {hold_s:.0f} s"
-                    losses.append(Loss(BOOTS, "hold", text, lack=SLOW))
-                return self._explain(losses, slow=not steady or self._is_busy(losses))
-            left_s = since + hold_s - time.monotonic()
+            samples.append(Sample(began_s, time.monotonic() - start, losses))
+            if (result := self._conclude(samples, timeout_s)) is not None:
+                return result
+            left_s = start + judge.stable_since(samples) + hold_s - time.monotonic()
             self._pause(min(LOOK_INTERVAL_S, left_s) if left_s > 0 else CALM_S)
+
+    def _conclude(self, samples: Sequence[Sample], timeout_s: float) -> list[Loss] | None:
+        """Return the explained losses of the last sample, or ``None`` if another one is needed."""
+        hold_s, losses = self._expected.hold_s, samples[-1].losses
+        is_new = judge.stable_since(samples) == samples[-1].ended_s
+        if is_new and losses and all(loss.final for loss in losses):
+            explained = self._explain(losses)
+            if any(loss.lack is None for loss in explained):
+                return explained  # holding cannot lead to a pass
+        hold = judge.judge_hold(samples, hold_s, timeout_s)
+        if hold is Hold.WAIT:
+            return None
+        if hold is Hold.UNSTABLE:
+            text = f"the twin's services did not stay stable for {hold_s:.0f} s"
+            return self._explain([*losses, Loss(BOOTS, "hold", text, lack=SLOW)], slow=True)
+        is_busy = self._is_busy(losses)
+        return None if is_busy and hold is Hold.STABLE else self._explain(losses, slow=is_busy)
 
     def _is_busy(self, losses: Sequence[Loss]) -> bool:
         """Report whether the twin may still be starting a server that is missing."""
-        if not any(map(_may_be_late, losses)) or any(loss.looping for loss in losses):
+        if not any(map(judge.may_be_late, losses)) or any(loss.looping for loss in losses):
             return False
         self._pause(CALM_S + 5)
         return self._console.calm_s < CALM_S / 2
@@ -450,14 +425,4 @@ class Boot:
     def _explain(self, losses: Sequence[Loss], *, slow: bool = False) -> list[Loss]:
         explained = self._examiner.explain(losses, self._runner, self._expected.name)
         self._machine.has_stopped()  # raises if the disks have failed meanwhile
-        for index, loss in enumerate(explained):
-            if loss.pending and loss.lack is None:
-                explained[index] = replace(loss, lack=STILL_STARTING)
-            elif slow and _may_be_late(loss):
-                explained[index] = replace(loss, lack=SLOW)
-        return explained
-
-
-def _may_be_late(loss: Loss) -> bool:
-    """Report whether it can be missing in a busy twin although systemd has finished the boot."""
-    return loss.check in (PORTS, SERVICES, CONTAINERS) and not loss.final and loss.lack is None
+        return [judge.excuse_late(loss, slow=slow) for loss in explained]

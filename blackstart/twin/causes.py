@@ -12,19 +12,24 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 from blackstart.redaction import redact
-from blackstart.twin.comparison import NO_NAS
-from blackstart.twin.loss import CONTAINERS, UNITS, Lack, Loss
+from blackstart.twin.loss import (
+    CONTAINERS,
+    NO_HARDWARE,
+    NO_NAS,
+    NO_NETWORK,
+    OTHER_KERNEL,
+    SLOW,
+    TORN,
+    UNITS,
+    Lack,
+    Loss,
+)
 from blackstart.twin.machine import Machine
 from blackstart.twin.screen import printable
 from blackstart.twin.snapshot import NETWORK_FILE_SYSTEMS, SH, Snapshot
 
 EVIDENCE_LINES = 12
 MOST_EXPLAINED = 40
-TORN = Lack("the host changed disk blocks while the twin read them", transient=True)
-SLOW = Lack("this computer may be too slow for the twin", transient=True)
-NO_NETWORK = Lack("the twin cannot reach the internet or other machines")
-NO_HARDWARE = Lack("the twin lacks the host's hardware")
-OTHER_KERNEL = Lack("the twin runs a generic kernel, not the host's")
 
 _KERNEL_TROUBLE = (
     "EXT4-fs error|XFS .*([Cc]orrupt|Metadata)|BTRFS.*(error|critical)|JBD2: .*(Invalid|error)"

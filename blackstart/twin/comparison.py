@@ -12,7 +12,18 @@ from blackstart.hoststate.model import LOOP, HostState
 from blackstart.hoststate.subjects import PARTS as PART_NAMES
 from blackstart.twin.emulator import ARM
 from blackstart.twin.host import Host
-from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS, Lack, Loss
+from blackstart.twin.loss import (
+    CONTAINERS,
+    MODULES,
+    MOUNTS,
+    NETWORK,
+    NO_NAS,
+    NO_PEERS,
+    PORTS,
+    UNITS,
+    Lack,
+    Loss,
+)
 from blackstart.twin.snapshot import NETWORK_FILE_SYSTEMS, Interface, Snapshot
 
 _CHECKS: Mapping[str, str] = {
@@ -21,8 +32,6 @@ _CHECKS: Mapping[str, str] = {
     "containers": CONTAINERS,
     "modules": MODULES,
 }
-NO_NAS = Lack("the twin cannot reach a file server")
-NO_PEERS = Lack("the twin has no Wi-Fi, no VPN peer and no cluster")
 _LOCAL_INTERFACES = ("bridge", "dummy", "wireguard", "vlan", "bond", "macvlan")
 _CLUSTER_INTERFACES = re.compile(r"(cni|cali|flannel|cilium|kube|lxc|docker_gwbridge).*")
 _CONTAINER_INTERFACES = re.compile(r"(docker0|br-[0-9a-f]{12}|podman\d+|cni-podman\d+)")

@@ -47,6 +47,15 @@ class Lack:
     minor: bool = False
 
 
+TORN = Lack("the host changed disk blocks while the twin read them", transient=True)
+SLOW = Lack("this computer may be too slow for the twin", transient=True)
+NO_NETWORK = Lack("the twin cannot reach the internet or other machines")
+NO_HARDWARE = Lack("the twin lacks the host's hardware")
+OTHER_KERNEL = Lack("the twin runs a generic kernel, not the host's")
+NO_NAS = Lack("the twin cannot reach a file server")
+NO_PEERS = Lack("the twin has no Wi-Fi, no VPN peer and no cluster")
+
+
 @dataclass(frozen=True, slots=True)
 class Loss:
     """Something that works on the host and not in its twin.

@@ -23,9 +23,9 @@ from blackstart.hoststate.model import RANDOM_PORTS
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, Service
 from blackstart.pace import paced
-from blackstart.twin.causes import NO_NETWORK, clean
+from blackstart.twin.causes import clean
 from blackstart.twin.link import Link
-from blackstart.twin.loss import PORTS, SERVICES, Loss
+from blackstart.twin.loss import NO_NETWORK, PORTS, SERVICES, Loss
 from blackstart.twin.snapshot import Snapshot
 
 HOST_TIMEOUT_S = paced(3.0)

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import re
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
@@ -22,6 +21,7 @@ from blackstart.twin import (
     emulator,
     generic_kernel,
     hardware,
+    judge,
     probes,
     screen,
     snapshot,
@@ -52,11 +52,6 @@ SYNC_S = paced(120.0)
 CONNECT_S = paced(60.0)
 LEAST_BOOT_S = 600.0
 EMULATION_FACTOR = 3
-MOST_BOOTS = 3
-"""Of each kind: one to find a loss, one to confirm it, and one if the twin spoilt the first."""
-_LEFT_BY_A_POWER_CUT = re.compile(
-    r"\bpid|\block|stale|already (running|exists)|unclean|not (cleanly|properly)", re.IGNORECASE
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -225,7 +220,7 @@ class Trial:
     # --- The boots.
 
     def _try(self) -> None:
-        self.losses = confirm(self._power_on)
+        self.losses = boot_until_confirmed(self._power_on)
         if not self.last.logged_in:
             self.compared = {BOOTS} if all(it.check != BOOTS for it in self.losses) else set()
             return
@@ -236,21 +231,12 @@ class Trial:
             self.compared.remove(SERVICES)
         if not comparison.has_systemd(self.expected.snapshot):
             self.compared -= {UNITS, CONTAINERS}
-        failures = [loss for loss in self.losses if loss.lack is None and loss.check != BOOTS]
-        if failures and not all(_LEFT_BY_A_POWER_CUT.search(loss.cause) for loss in failures):
-            return
-        after_cut = {loss.key: loss for loss in self.losses}
-        after_reboot = {loss.key: loss for loss in confirm(self.reboot, known=after_cut)}
-        self.compared.add(REBOOTS)
-        self.losses = [
-            replace(loss, power_cut_only=self.last.logged_in and key not in after_reboot)
-            for key, loss in after_cut.items()
-        ]
-        self.losses += [
-            replace(loss, text=f"after a clean reboot, {loss.text}")
-            for key, loss in after_reboot.items()
-            if key not in after_cut or (after_cut[key].lack and not loss.lack)
-        ]
+        if judge.needs_clean_reboot(self.losses):
+            after_reboot = boot_until_confirmed(self.reboot, known=self.losses)
+            self.compared.add(REBOOTS)
+            self.losses = judge.judge_trial(
+                self.losses, after_reboot, logged_in=self.last.logged_in
+            )
 
     def _try_change(self) -> None:
         """Change the running twin and add what that loses. A subclass overrides this."""
@@ -337,32 +323,10 @@ def boot_order(cache: BlockCache) -> list[int]:
     return sorted(range(len(cache.disks)), key=rank)
 
 
-def confirm(
-    boot: Callable[[], Outcome], known: Mapping[tuple[str, str], Loss] | None = None
-) -> list[Loss]:
-    """Boot until two boots agree on the losses, and return them.
-
-    A loss that only one boot showed is unproven. Those in ``known`` are confirmed already.
-    """
-    earlier: Sequence[Loss] = ()
-    vanished: dict[tuple[str, str], Loss] = {}
-    losses: Sequence[Loss] = ()
-    confirmed = {key for key, loss in (known or {}).items() if loss.lack is None}
-    for number in range(1, MOST_BOOTS + 1):
-        losses = boot().losses
-        failures = {loss.key for loss in losses if loss.lack is None}
-        before = {loss.key: loss for loss in earlier if loss.lack is None}
-        # In a race, such as for a port, each boot may lose something else.
-        confirmed |= failures if before.keys() - failures else failures & before.keys()
-        vanished |= before
-        spoilt = any(loss.lack and loss.lack.transient for loss in losses)
-        if failures & confirmed and number > 1:
-            break
-        if failures <= confirmed and not (spoilt and number == 1):
-            break
-        earlier = losses
-    once = Lack("this failure happened in only one of the twin's boots", transient=True)
-    found = {key: replace(loss, lack=once) for key, loss in vanished.items()}
-    for loss in losses:
-        found[loss.key] = loss if loss.lack or loss.key in confirmed else replace(loss, lack=once)
-    return list(found.values())
+def boot_until_confirmed(boot: Callable[[], Outcome], known: Sequence[Loss] = ()) -> list[Loss]:
+    """Boot until two boots agree, and return the losses. ``known`` failures need only one boot."""
+    confirmed = {loss.key for loss in known if loss.lack is None}
+    boots: list[dict[tuple[str, str], Loss]] = []
+    while not boots or judge.needs_another_boot(boots, confirmed):
+        boots.append({loss.key: loss for loss in boot().losses})
+    return [*judge.confirm(boots, confirmed).values()]

@@ -24,7 +24,7 @@ from blackstart.faults.running_guests import running_guests
 from blackstart.model.deadman import UNIT_PREFIX, DeadMan
 from blackstart.pace import paced
 from blackstart.twin import comparison, snapshot
-from blackstart.twin.causes import NO_NETWORK, SLOW, Examiner
+from blackstart.twin.causes import Examiner
 from blackstart.twin.frozen import CONSENT as SNAPSHOTS
 from blackstart.twin.loss import (
     COMPLETE,
@@ -32,7 +32,10 @@ from blackstart.twin.loss import (
     LOGIN,
     MOUNTS,
     NETWORK,
+    NO_NAS,
+    NO_NETWORK,
     PORTS,
+    SLOW,
     UNITS,
     Lack,
     Loss,
@@ -243,7 +246,7 @@ class CatchUp:
             unit = loss.unit or comparison.mount_unit(loss.subject)
             return replace(loss, unit=unit, lack=None)
         mounted = self._originals[name].mount_servers and not self._plan.substituted_mounts(name)
-        if loss.lack is comparison.NO_NAS and mounted:
+        if loss.lack is NO_NAS and mounted:
             return replace(loss, lack=None)
         if loss.lack is NO_NETWORK and loss.unit.endswith(".mount") and mounted:
             return replace(loss, lack=None)

@@ -7,12 +7,13 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from blackstart.rehearsal import upgrade_model
-from blackstart.twin.causes import NO_NETWORK, SLOW
 from blackstart.twin.loss import (
     BOOTS,
     LOGIN,
+    NO_NETWORK,
     REBOOTS,
     RESEMBLES,
+    SLOW,
     UPGRADE_BOOTS,
     UPGRADE_KEEPS,
     Lack,

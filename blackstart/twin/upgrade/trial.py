@@ -13,8 +13,9 @@ from blackstart.hoststate.compare import compare
 from blackstart.pace import paced
 from blackstart.twin import snapshot
 from blackstart.twin.boot import Outcome, twin_target
-from blackstart.twin.causes import OTHER_KERNEL, Examiner, clean
+from blackstart.twin.causes import Examiner, clean
 from blackstart.twin.loss import (
+    OTHER_KERNEL,
     RESEMBLES,
     UPGRADE_BOOTS,
     UPGRADE_INSTALLS,
@@ -22,7 +23,7 @@ from blackstart.twin.loss import (
     Lack,
     Loss,
 )
-from blackstart.twin.trial import EMULATION_FACTOR, Settings, Trial, confirm
+from blackstart.twin.trial import EMULATION_FACTOR, Settings, Trial, boot_until_confirmed
 from blackstart.twin.upgrade import attribution, devices, install
 from blackstart.twin.upgrade.release import codename, switch_release
 from blackstart.twin.upgrade.session import Session
@@ -133,7 +134,7 @@ class UpgradeTrial(Trial):
             return replace(outcome, losses=(*attribution.new_losses(outcome.losses, before),))
 
         self._rebooting = True
-        losses, logged_in = confirm(reboot), self.last.logged_in
+        losses, logged_in = boot_until_confirmed(reboot), self.last.logged_in
         self.losses += (attribution.as_upgrade_loss(it, logged_in=logged_in) for it in losses)
         if logged_in:
             self.losses += [*self._examine_kernel()]

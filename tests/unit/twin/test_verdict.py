@@ -13,11 +13,10 @@ from blackstart.model.act import parse_act
 from blackstart.model.finding import decide
 from blackstart.model.inventory import Inventory
 from blackstart.twin.boot import Outcome
-from blackstart.twin.causes import NO_HARDWARE, NO_NETWORK, SLOW
 from blackstart.twin.findings import findings
-from blackstart.twin.loss import BOOTS, CLAIMS, COMPLETE, UNITS, Loss
+from blackstart.twin.loss import BOOTS, CLAIMS, COMPLETE, NO_HARDWARE, NO_NETWORK, SLOW, UNITS, Loss
 from blackstart.twin.resources import Resources
-from blackstart.twin.trial import confirm
+from blackstart.twin.trial import boot_until_confirmed
 from tests.unit.twin import parts
 
 NGINX, APACHE, CRON = (Loss(UNITS, it, f"{it} has failed") for it in ("nginx", "apache", "cron"))
@@ -43,7 +42,7 @@ SITE = {"site": "home", "domain": "lan", "nodes": {"nas": {"address": parts.ADDR
 )
 def test_a_failure_needs_two_boots(boots, failures, unproven):
     outcomes = iter(Outcome(tuple(losses)) for losses in boots)
-    found = confirm(lambda: next(outcomes))
+    found = boot_until_confirmed(lambda: next(outcomes))
     assert sorted(loss.subject for loss in found if loss.lack is None) == failures
     assert [loss.subject for loss in found if loss.lack] == unproven
     assert next(outcomes, None) is None
@@ -97,7 +96,10 @@ def test_accepting_a_lack_hides_no_failure():
 def test_accepting_a_lack_hides_no_loss_that_one_boot_showed():
     accept = [{"check": COMPLETE, "target": "nas", "reason": "no NAS", "until": "2031-01-01"}]
     outcomes = iter([Outcome((NGINX,)), Outcome()])
-    assert decision(findings_of(*confirm(lambda: next(outcomes))), accept=accept) == "unproven"
+    assert (
+        decision(findings_of(*boot_until_confirmed(lambda: next(outcomes))), accept=accept)
+        == "unproven"
+    )
 
 
 def test_a_stuck_boot_has_its_console_and_screenshot():

@@ -19,8 +19,7 @@ from blackstart.plugin.display import DISPLAY
 from blackstart.reports.drill.twin_drills import read_twin_drills
 from blackstart.safety.deadman import DeadMen
 from blackstart.twin import snapshot
-from blackstart.twin.causes import SLOW
-from blackstart.twin.loss import BOOTS, UNITS, Loss
+from blackstart.twin.loss import BOOTS, SLOW, UNITS, Loss
 from blackstart.twin.site import catch_up, first_boot, reader_process
 from blackstart.twin.site.running import Twins
 from tests.unit.twin import states

@@ -15,11 +15,12 @@ from blackstart.model.verdict import Verdict
 from blackstart.rehearsal.upgrade_model import Log
 from blackstart.twin import findings as usual
 from blackstart.twin.boot import Outcome
-from blackstart.twin.causes import NO_HARDWARE, NO_NETWORK
 from blackstart.twin.emulator import OLDEST, Emulator
 from blackstart.twin.loss import (
     BOOTS,
     COMPLETE,
+    NO_HARDWARE,
+    NO_NETWORK,
     RESEMBLES,
     UNITS,
     UPGRADE_BOOTS,

@@ -1,0 +1,250 @@
+"""Decide what a twin's boots show. These functions use no clock, no ssh and no QEMU."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Hashable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from itertools import takewhile
+from typing import TypeVar
+
+from blackstart.pace import paced
+from blackstart.twin.console import DeadEnd
+from blackstart.twin.loss import (
+    BOOTS,
+    CONTAINERS,
+    LOGIN,
+    NETWORK,
+    OTHER_KERNEL,
+    PORTS,
+    SERVICES,
+    SLOW,
+    Lack,
+    Loss,
+)
+
+K = TypeVar("K", bound=Hashable)
+DEAD_END_S = 8.0
+"""How long a dead end must stay on the console. The UEFI shell counts down for five seconds."""
+IDLE_AT_PROMPT_S = paced(40.0)
+IDLE_S = paced(150.0)
+"""Longer than systemd waits for a device or for the network."""
+AT_PROMPT_S = paced(240.0)
+LOADER_SILENCE_S = paced(60.0)
+CALM_S = 10.0
+MOST_BOOTS = 3
+"""Of each kind: one to find a loss, one to confirm it, and one if the twin spoilt the first."""
+NO_LOGIN = "no login"
+ONCE = Lack("this failure happened in only one of the twin's boots", transient=True)
+STILL_STARTING = Lack("the service or container was still starting in the twin", transient=True)
+_LEFT_BY_A_POWER_CUT = re.compile(
+    r"\bpid|\block|stale|already (running|exists)|unclean|not (cleanly|properly)", re.IGNORECASE
+)
+
+
+# --- Until the login.
+
+
+@dataclass(frozen=True, slots=True)
+class Observation:
+    """A twin that accepts no login yet. ``Console`` defines the durations.
+
+    Attributes:
+        prompt_s: How long the console has shown a login prompt; ``None`` if it shows none.
+        has_loader: Whether the firmware has started a boot loader.
+        has_address: Whether the twin answers ARP or neighbour discovery for ``address``.
+        refusal: Why the last login failed.
+        same_path: Whether ssh reaches the real host at ``address``, too.
+        missing_controllers: The drivers of the host's disk controllers that QEMU lacks.
+        renamed_nics: The NICs that have another name in the twin.
+        missing_nic_drivers: The drivers that QEMU lacks, if the host selects NICs by driver.
+    """
+
+    address: str
+    port: int
+    interface: str
+    dead_end: DeadEnd | None = None
+    silent_s: float = 0.0
+    idle_s: float = 0.0
+    calm_s: float = 0.0
+    prompt_s: float | None = None
+    timed_out: bool = False
+    has_loader: bool = True
+    has_kernel: bool = True
+    has_sent_frames: bool = True
+    has_address: bool = True
+    refusal: str = "no answer"
+    same_path: bool = True
+    kvm: bool = True
+    generic_kernel: bool = False
+    missing_controllers: Sequence[str] = ()
+    renamed_nics: Sequence[str] = ()
+    missing_nic_drivers: Sequence[str] = ()
+
+
+def no_login(check: str, text: str, lack: Lack | None = None) -> Loss:
+    """Return the loss of a twin that will not accept a login."""
+    return Loss(check, NO_LOGIN, text, final=True, lack=lack)
+
+
+def classify_boot(twin: Observation) -> Loss | None:
+    """Return why a boot will not lead to a login, or ``None`` while it still may."""
+    if twin.dead_end is not None and twin.silent_s > DEAD_END_S:
+        return no_login(BOOTS, twin.dead_end.text, _lack_at_dead_end(twin, twin.dead_end))
+    if not twin.has_kernel:
+        if twin.has_loader and twin.silent_s > (LOADER_SILENCE_S if twin.kvm else IDLE_S):
+            return no_login(BOOTS, "the boot loader hangs")
+        return no_login(BOOTS, "no kernel was loaded", SLOW) if twin.timed_out else None
+    is_idle = twin.idle_s > (IDLE_S if twin.prompt_s is None else IDLE_AT_PROMPT_S)
+    if not is_idle and (twin.prompt_s or 0) > AT_PROMPT_S:
+        return classify_unreachable(twin, None if twin.calm_s > CALM_S else SLOW)
+    # A boot loader that waits for a key keeps the processor busy.
+    if is_idle or (twin.silent_s > 2 * IDLE_S and not twin.has_sent_frames):
+        return classify_unreachable(twin, None)
+    return classify_unreachable(twin, SLOW) if twin.timed_out else None
+
+
+def _lack_at_dead_end(twin: Observation, dead_end: DeadEnd) -> Lack | None:
+    if twin.generic_kernel and dead_end.before_init:
+        return OTHER_KERNEL
+    if dead_end.finds_no_disk and twin.missing_controllers:
+        return Lack(f"QEMU lacks the disk controller ({', '.join(twin.missing_controllers)})")
+    return None
+
+
+def classify_unreachable(twin: Observation, lack: Lack | None) -> Loss:
+    """Return whether a twin without a login has lost ssh, its address or the whole boot."""
+    if not twin.same_path:
+        lack = lack or Lack("ssh reaches the real host through a VPN or NAT that the twin lacks")
+    if twin.has_address:
+        text = f"ssh to {twin.address} port {twin.port} fails: {twin.refusal}"
+        return no_login(LOGIN, text, lack)
+    if not twin.has_sent_frames and twin.prompt_s is None:
+        return no_login(BOOTS, "the boot stops before the network is up", lack)
+    if names := ", ".join(twin.renamed_nics):
+        lack = lack or Lack(
+            f"the twin cannot give a NIC the name {names}, which it has on the host"
+        )
+    if drivers := ", ".join(twin.missing_nic_drivers):
+        lack = lack or Lack(
+            f"the host selects NICs by driver, and the twin lacks the drivers {drivers}"
+        )
+    text = f"address {twin.address} does not come up on {twin.interface}, so ssh is lost"
+    return no_login(NETWORK, text, lack)
+
+
+# --- After the login.
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """One comparison of a twin with its host. Times count from the start of the first one."""
+
+    began_s: float
+    ended_s: float
+    losses: Sequence[Loss] = ()
+
+    @property
+    def state(self) -> set[tuple[tuple[str, str], bool]]:
+        """Return what must stay the same for the hold time."""
+        return {(loss.key, loss.pending) for loss in self.losses}
+
+
+class Hold(Enum):
+    """The result of the comparisons so far."""
+
+    WAIT = auto()
+    STABLE = auto()
+    """The result has been the same for the hold time, and nothing is starting."""
+    EXPIRED = auto()
+    """The result has been the same for the hold time, and no time is left to wait for more."""
+    UNSTABLE = auto()
+    """The result kept changing until the timeout."""
+
+
+def stable_since(samples: Sequence[Sample]) -> float:
+    """Return the time from which all samples have the result of the last one."""
+    same = takewhile(lambda it: it.state == samples[-1].state, reversed(samples))
+    return min(it.ended_s for it in same)
+
+
+def judge_hold(samples: Sequence[Sample], hold_s: float, timeout_s: float) -> Hold:
+    """Decide whether the last sample is the result of the boot."""
+    last = samples[-1]
+    stable_s = last.began_s - stable_since(samples)
+    is_steady = stable_s >= hold_s
+    if last.began_s > timeout_s or stable_s > hold_s + IDLE_S:
+        return Hold.EXPIRED if is_steady else Hold.UNSTABLE
+    is_starting = any(loss.pending for loss in last.losses)
+    return Hold.STABLE if is_steady and not is_starting else Hold.WAIT
+
+
+def may_be_late(loss: Loss) -> bool:
+    """Return whether a loss may end in a busy twin although systemd has finished the boot."""
+    return loss.check in (PORTS, SERVICES, CONTAINERS) and not loss.final and loss.lack is None
+
+
+def excuse_late(loss: Loss, *, slow: bool) -> Loss:
+    """Make a loss unproven if it was still starting, or may have been in a ``slow`` twin."""
+    if loss.pending and loss.lack is None:
+        return replace(loss, lack=STILL_STARTING)
+    return replace(loss, lack=SLOW) if slow and may_be_late(loss) else loss
+
+
+# --- Several boots.
+
+
+def _failures(boot: Mapping[K, Loss]) -> set[K]:
+    return {key for key, loss in boot.items() if loss.lack is None}
+
+
+def _confirmed(boots: Sequence[Mapping[K, Loss]], known: Collection[K]) -> set[K]:
+    failures = _failures(boots[-1])
+    earlier = _failures(boots[-2]) if len(boots) > 1 else set()
+    # In a race, such as for a port, each boot may lose something else.
+    return failures if earlier - failures else failures & {*earlier, *known}
+
+
+def needs_another_boot(boots: Sequence[Mapping[K, Loss]], known: Collection[K] = ()) -> bool:
+    """Return whether a failure is not confirmed yet, or the twin spoilt its only boot."""
+    confirmed = _confirmed(boots, known)
+    if len(boots) == 1:
+        is_spoilt = any(loss.lack and loss.lack.transient for loss in boots[0].values())
+        return is_spoilt or _failures(boots[0]) != confirmed
+    return len(boots) < MOST_BOOTS and bool(_failures(boots[-1])) and not confirmed
+
+
+def confirm(boots: Sequence[Mapping[K, Loss]], known: Collection[K] = ()) -> dict[K, Loss]:
+    """Return the losses of several boots. A failure that only one of them showed is unproven.
+
+    The failures in ``known`` are confirmed already.
+    """
+    confirmed = _confirmed(boots, known)
+    earlier = {key: it for boot in boots[:-1] for key, it in boot.items() if it.lack is None}
+    return {
+        key: loss if loss.lack or key in confirmed else replace(loss, lack=ONCE)
+        for key, loss in {**earlier, **boots[-1]}.items()
+    }
+
+
+def needs_clean_reboot(power_cut: Sequence[Loss]) -> bool:
+    """Return whether a clean reboot can change the verdict that these losses lead to."""
+    failures = (loss for loss in power_cut if loss.lack is None and loss.check != BOOTS)
+    return all(_LEFT_BY_A_POWER_CUT.search(loss.cause) for loss in failures)
+
+
+def judge_trial(
+    power_cut: Sequence[Loss], reboot: Sequence[Loss], *, logged_in: bool
+) -> list[Loss]:
+    """Combine the losses of both kinds of boot; ``logged_in`` refers to the clean reboot."""
+    after_cut = {loss.key: loss for loss in power_cut}
+    after_reboot = {loss.key for loss in reboot}
+    losses = [
+        replace(it, power_cut_only=logged_in and it.key not in after_reboot) for it in power_cut
+    ]
+    return losses + [
+        replace(loss, text=f"after a clean reboot, {loss.text}")
+        for loss in reboot
+        if loss.key not in after_cut or (after_cut[loss.key].lack and not loss.lack)
+    ]
