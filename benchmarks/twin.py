@@ -29,12 +29,15 @@ import results
 
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.hoststate.read import StateReader
+from blackstart.model.inventory import Inventory
 from blackstart.rack.phases import Phases
 from blackstart.rack.twin_demo import host as demo
 from blackstart.rack.twin_demo.tour import prepare
-from blackstart.twin import hardware, snapshot
+from blackstart.twin import hardware
 from blackstart.twin.blocks import BlockCache, Key
 from blackstart.twin.boot import Boot, Expected, twin_target
+from blackstart.twin.comparison import Baseline
 from blackstart.twin.host import describe
 from blackstart.twin.machine import Machine, Plan
 from blackstart.twin.reader import Reader
@@ -128,7 +131,9 @@ def main() -> None:
         TemporaryDirectory(dir="/var/tmp") as scratch,
     ):
         live.wait_until_booted()
-        host, state = describe(live.runner, demo.NAME), snapshot.take(live.runner, demo.NAME)
+        host, state = describe(live.runner, demo.NAME), StateReader(live.runner, demo.NAME).read()
+        nodes = {demo.NAME: {"address": host.login.server}}
+        inventory = Inventory.model_validate({"site": "demo", "domain": "lan", "nodes": nodes})
         live.process.kill()
         plan = Plan(host, emulator, hardware.devices(host, [0]), demo.MEMORY_MIB)
         expected = Expected(
@@ -137,7 +142,7 @@ def main() -> None:
             address=host.login.server,
             port=host.login.port,
             same_path=True,
-            snapshot=state,
+            baseline=Baseline(demo.NAME, state, host, inventory),
             probes=(),
             hold_s=0,
             timeout_s=TIMEOUT_S,

@@ -225,6 +225,5 @@ def _acceptance_hint(machines: Iterable[str]) -> Iterator[str]:
 
 
 def _describe(machine: str, loss: Loss) -> str:
-    cause = f" ({loss.cause})" if loss.cause else ""
     lack = f"; {loss.lack.reason}" if loss.lack else ""
-    return f"{machine}: {loss.text}{cause}{lack}"
+    return f"{machine}: {loss.explanation}{lack}"

@@ -2,12 +2,14 @@
 
 The entry point is ``trial.Trial``, which ``cli/verify_twin.py`` runs for each host.
 
-- Reading the host: ``host`` and ``segments`` (hardware and network), ``snapshot`` (what runs).
+- Reading the host: ``host`` and ``segments`` (hardware and network), ``states`` (what runs).
 - Disks: ``reader`` (over ssh), ``blocks`` (cache), ``nbd`` (export), ``overlay``, ``stored``.
 - QEMU: ``emulator`` and ``debian`` (find or fetch it), ``hardware``, ``nvram``, ``machine``,
   ``generic_kernel`` (arm64), ``resources``.
 - The isolated network: ``network``, ``packets``, ``tcp``, ``probes``.
-- Judging a boot: ``boot``, ``console``, ``screen``, ``comparison``, ``causes``, ``loss``.
+- Following a boot: ``boot``, ``console``, ``screen``.
+- Judging it: ``comparison`` (``hoststate`` and the checks), ``lacks`` and ``causes`` (whether the
+  twin itself causes a ``loss``), ``judge`` (the pure verdicts).
 - Output: ``findings``, and ``shell`` for ``--shell``.
 - ``upgrade/`` installs the pending packages in the twin, for ``--before upgrade``.
 """

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -14,15 +13,18 @@ from blackstart.drivers.ssh.link import REFUSED_PAUSE_S
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Sudo
 from blackstart.errors import DriverError
+from blackstart.hoststate.assessment import EVIDENCE_LINES, Assessment
+from blackstart.hoststate.logs import best_line
+from blackstart.hoststate.outside import Outside
+from blackstart.hoststate.read import StateReader
 from blackstart.pace import paced
-from blackstart.twin import comparison, judge, overlay, probes, snapshot
+from blackstart.twin import judge, overlay, probes
 from blackstart.twin.causes import (
-    EVIDENCE_LINES,
     Examiner,
-    best_line,
     clean,
     console_cause,
 )
+from blackstart.twin.comparison import Baseline
 from blackstart.twin.console import LOGIN_PROMPT, Console
 from blackstart.twin.judge import CALM_S, DEAD_END_S, IDLE_S, Hold, Observation, Sample, no_login
 from blackstart.twin.loss import (
@@ -30,13 +32,12 @@ from blackstart.twin.loss import (
     LOGIN,
     NETWORK,
     REBOOTS,
-    SERVICES,
     SLOW,
     Lack,
     Loss,
 )
 from blackstart.twin.machine import Machine
-from blackstart.twin.snapshot import Snapshot
+from blackstart.twin.states import TWIN_PARTS, States
 
 POLL_S = 1.0
 CONNECT_S = paced(4.0)
@@ -45,10 +46,13 @@ LOADER_BYTES = 4 << 20
 """A twin that has read less has not loaded a kernel."""
 MOST_RESETS = 2
 """fsck and SELinux's relabelling each reboot once."""
-LOOK_INTERVAL_S = 15.0
+COMPARE_INTERVAL_S = 15.0
+REQUEST_FACTOR_KVM, REQUEST_FACTOR_EMULATED = 2, 4
+"""The factors for the timeouts of requests. Even with KVM, a twin's disks are behind ssh."""
 _WAIT_FOR_SYSTEMD = (
-    f"timeout 15 systemctl is-system-running --wait; {shlex.join(snapshot.BOOT_ENDED)}"
+    "timeout 15 systemctl is-system-running --wait; systemctl is-active default.target"
 )
+"""systemd calls itself starting for as long as any job is queued, as in a restart loop."""
 _REBOOT = "(sleep 1; systemctl reboot || reboot) >/dev/null 2>&1 </dev/null &"
 _RELEVANT = {
     LOGIN: re.compile(r"ssh|nftables|firewall|ufw|iptables", re.IGNORECASE),
@@ -77,10 +81,11 @@ class Expected:
     address: str
     port: int
     same_path: bool
-    snapshot: Snapshot
+    baseline: Baseline
     probes: Sequence[probes.Probe]
     hold_s: float
     timeout_s: float
+    warm_up_s: float = judge.WARM_UP_S
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +95,7 @@ class Outcome:
     losses: tuple[Loss, ...] = ()
     logged_in: bool = True
     screenshot: bytes = b""
+    assessment: Assessment | None = None
 
 
 class Stuck(Exception):
@@ -133,13 +139,24 @@ class Boot:
         self._machine, self._expected = machine, expected
         self._report, self._passphrase = report, passphrase
         self._console = Console(machine)
-        self._examiner = Examiner(machine, expected.snapshot)
+        self._examiner = Examiner(machine, expected.baseline.state)
         self._runner = self._new_runner()
         self._deadline = time.monotonic() + expected.timeout_s
         self._read_before = machine.bytes_read()
         self._refusal: DriverError | None = None
         self._prompts: dict[str, Loss] = {}
-        self._latest: Snapshot | None = None
+        self._states = States(
+            StateReader(
+                self._runner,
+                expected.name,
+                expected.baseline.inventory.compare,
+                TWIN_PARTS,
+                Outside(machine.network, expected.address),
+                REQUEST_FACTOR_KVM if machine.plan.emulator.kvm else REQUEST_FACTOR_EMULATED,
+            )
+        )
+        self._assessment: Assessment | None = None
+        self._has_retried = False
         self._resets = 0
         self._prompt_since: float | None = None
         self._typed_at = 0.0
@@ -155,7 +172,7 @@ class Boot:
             found = {it.key: it for it in (*self._prompts.values(), stuck.loss)}
             return Outcome(tuple(found.values()), False, self._console.screenshot)
         else:
-            return Outcome((*self._prompts.values(), *losses))
+            return Outcome((*self._prompts.values(), *losses), assessment=self._assessment)
         finally:
             self._runner.close()
 
@@ -244,7 +261,7 @@ class Boot:
         if isinstance(self._refusal, LoginRefused):
             time.sleep(REFUSED_PAUSE_S)  # sshd penalises an address that fails more often
         self._runner.close()
-        self._runner = self._new_runner()
+        self._runner = self._states.reader.runner = self._new_runner()
         return False
 
     def _answer_prompt(self) -> None:
@@ -348,7 +365,7 @@ class Boot:
     def _wait_for_systemd(self) -> None:
         self._report("starting services")
         calm_since = time.monotonic()
-        while comparison.has_systemd(self._expected.snapshot):
+        while self._expected.baseline.state.runs_systemd:
             with suppress(DriverError):
                 result = self._runner.run(
                     self._expected.name, _WAIT_FOR_SYSTEMD, timeout_s=COMMAND_S
@@ -360,20 +377,15 @@ class Boot:
             if time.monotonic() > min(self._deadline, calm_since + 3 * IDLE_S):
                 return
 
-    def _look(self) -> list[Loss]:
-        expected = self._expected
-        now = self._latest = snapshot.take(self._runner, expected.name, self._latest)
-        losses = comparison.losses(self._machine.plan.host, expected.snapshot, now)
-        listening = now.state.ports.value.listeners if now.state.ports.value else {}
-        known = {loss.key for loss in losses}
-        # A port that does not listen has a loss of its own.
-        due = [it for it in expected.probes if it.check == SERVICES or it.port in listening]
-        failed = probes.failures(due, self._machine.network, expected.snapshot)
-        dead = {loss.unit for loss in losses if loss.final} - {""}
-        return [
-            *losses,
-            *(replace(it, final=it.unit in dead) for it in failed if it.key not in known),
-        ]
+    def _compare(self, now_s: float) -> list[Loss]:
+        expected, baseline = self._expected, self._expected.baseline
+        # A refused request can earn a ban, so it is repeated only once, when the warm-up is over.
+        retry = not self._has_retried and now_s >= expected.warm_up_s
+        state = self._states.read(baseline.state, last=retry)
+        self._has_retried |= retry
+        losses, self._assessment = baseline.compare(state)
+        failed = probes.failures(expected.probes, self._machine.network, baseline.state)
+        return probes.merge(losses, failed)
 
     def _hold(self) -> list[Loss]:
         """Compare the twin with its host until the result has been the same for the hold time."""
@@ -383,7 +395,7 @@ class Boot:
         while True:
             began_s = time.monotonic() - start
             try:
-                losses = self._look()
+                losses = self._compare(began_s)
             except DriverError as error:
                 self._refusal, samples = error, []
                 if began_s > timeout_s:
@@ -396,7 +408,7 @@ class Boot:
             if (result := self._conclude(samples, timeout_s)) is not None:
                 return result
             left_s = start + judge.stable_since(samples) + hold_s - time.monotonic()
-            self._pause(min(LOOK_INTERVAL_S, left_s) if left_s > 0 else CALM_S)
+            self._pause(min(COMPARE_INTERVAL_S, left_s) if left_s > 0 else CALM_S)
 
     def _conclude(self, samples: Sequence[Sample], timeout_s: float) -> list[Loss] | None:
         """Return the explained losses of the last sample, or ``None`` if another one is needed."""
@@ -406,7 +418,7 @@ class Boot:
             explained = self._explain(losses)
             if any(loss.lack is None for loss in explained):
                 return explained  # holding cannot lead to a pass
-        hold = judge.judge_hold(samples, hold_s, timeout_s)
+        hold = judge.judge_hold(samples, hold_s, timeout_s, self._expected.warm_up_s)
         if hold is Hold.WAIT:
             return None
         if hold is Hold.UNSTABLE:

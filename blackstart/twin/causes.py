@@ -4,20 +4,29 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from ipaddress import ip_address
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
-from blackstart.redaction import redact
+from blackstart.hoststate import logs
+from blackstart.hoststate.assessment import EVIDENCE_LINES
+from blackstart.hoststate.causes import owner_of
+from blackstart.hoststate.changes import Problem, join_first_names
+from blackstart.hoststate.model import HostState
+from blackstart.twin.lacks import inherit_lacks, may_need_backend, remote_mounts
 from blackstart.twin.loss import (
     CONTAINERS,
+    DATA,
+    GUESTS,
     NO_HARDWARE,
     NO_NAS,
     NO_NETWORK,
     OTHER_KERNEL,
+    SERVICES,
     SLOW,
     TORN,
     UNITS,
@@ -26,9 +35,8 @@ from blackstart.twin.loss import (
 )
 from blackstart.twin.machine import Machine
 from blackstart.twin.screen import printable
-from blackstart.twin.snapshot import NETWORK_FILE_SYSTEMS, SH, Snapshot
 
-EVIDENCE_LINES = 12
+SH = sections.ShellFile(__file__)
 MOST_EXPLAINED = 40
 
 _KERNEL_TROUBLE = (
@@ -75,31 +83,16 @@ _HARDWARE_HELPERS = re.compile(
     r"|systemd-(backlight@.*|rfkill|pcr\w+|tpm2\S*|boot-random-seed))\.(service|socket)"
 )
 _UPS_DRIVERS = re.compile(r"(nut-driver(@.+)?|apcupsd)\.service")
-_ERROR = re.compile(
-    r"error|fail|fatal|emerg|cannot|can't|could not|couldn't|unable|denied|invalid|no such"
-    r"|not found|bad |unknown|refus|in use|no space|cycle|exception|missing|timed out|not exist"
-    r"|unavailable",
-    re.IGNORECASE,
-)
-_SYSTEM_ERROR = re.compile(
-    r"Address already in use|Cannot assign requested address|No space left|Permission denied"
-    r"|No such file or directory|Read-only file system"
-)
-"""Texts of errno(3). They name a cause more often than a warning that was logged before them."""
-_BOILERPLATE = re.compile(
-    r"Failed to start|Failed with result|Start request repeated|restart job|process exited"
-    r"|Traceback|^(Start|Stopp)(ing|ed) "
-)
-_JOURNAL_LINE = re.compile(r"\[ *[\d.]+\] (\S+?)(?:\[\d+\])?: +(.*)")
+_TIMED_OUT = re.compile(r"timed out|a read hangs|within its timeout|statement timeout")
 _DEPENDENCIES = ("Requires=", "Requisite=", "BindsTo=")
 
 
 @dataclass(frozen=True, slots=True)
 class Examiner:
-    """Explains the losses of one boot; ``before`` is the host's snapshot."""
+    """Explains the losses of one boot; ``before`` is the host's state."""
 
     machine: Machine
-    before: Snapshot
+    before: HostState
 
     def explain(self, losses: Sequence[Loss], runner: CommandRunner, name: str) -> list[Loss]:
         """Add the evidence and the cause to each loss, and the twin's lack if there is one."""
@@ -108,29 +101,33 @@ class Examiner:
         queries = {f"loss{n}": self._query(it) for n, it in enumerate(losses[:MOST_EXPLAINED])}
         queries["kernel"] = SH("kernel", PATTERN=shlex.quote(_KERNEL_TROUBLE))
         wanted = [sections.shell_section(key, 60, text) for key, text in queries.items() if text]
-        logs: dict[str, list[str]] = {}
+        output: dict[str, list[str]] = {}
         with suppress(DriverError):
             answers = sections.run(runner, name, wanted, timeout_s=sections.max_duration_s(wanted))
-            logs = {key: [*map(clean, answer.lines)] for key, answer in answers.items()}
-        kernel = logs.get("kernel", [])
+            output = {key: [*map(clean, answer.lines)] for key, answer in answers.items()}
+        kernel = output.get("kernel", [])
         general = self.lack_of_machine("\n".join(kernel))
         explained, needs = [], {}
         for number, loss in enumerate(losses):
-            lines = logs.get(f"loss{number}", [])
+            lines = output.get(f"loss{number}", [])
             needs[loss.key] = _dependencies(lines)
-            log = _log(lines, of_unit=bool(loss.unit))
+            log = logs.messages(lines, of_unit=bool(loss.unit) or loss.check == GUESTS)
             lack = loss.lack or self._lack(loss, lines, log) or general
             evidence = (*log[-EVIDENCE_LINES:], *loss.evidence, *(kernel if general else ()))
-            explained.append(replace(loss, cause=best_line(log), evidence=evidence, lack=lack))
-        return _inherit_lacks(explained, needs)
+            cause = self._cause(loss.problem, log)
+            explained.append(replace(loss, cause=cause, evidence=evidence, lack=lack))
+        return inherit_lacks(explained, needs, self.before)
+
+    def _cause(self, problem: Problem | None, log: Sequence[str]) -> str:
+        if problem is None or problem.part == "guests":
+            return logs.best_line(log)
+        return logs.explain(problem, log, self.before).removeprefix(problem.text).lstrip(": ")
 
     def _query(self, loss: Loss) -> str:
-        if loss.unit:
-            return SH("unit", UNIT=shlex.quote(loss.unit))
-        if loss.check == CONTAINERS:
-            docker = (self.before.state.containers.value or {}).get(loss.subject)
-            engine, name = ("docker", docker.name) if docker else ("podman", loss.subject)
-            return SH("container", ENGINE=engine, NAME=shlex.quote(name))
+        if loss.problem is not None and loss.check == GUESTS:
+            return SH("guest", NAME=shlex.quote(loss.subject))
+        if owner := owner_of(loss.problem) if loss.problem else loss.unit:
+            return logs.log_script(owner, self.before)
         return "systemctl list-jobs --no-legend | grep running" if loss.check == UNITS else ""
 
     def lack_of_machine(self, text: str) -> Lack | None:
@@ -154,17 +151,19 @@ class Examiner:
 
     def _lack(self, loss: Loss, lines: Sequence[str], log: Sequence[str]) -> Lack | None:
         if _HARDWARE_HELPERS.fullmatch(loss.unit):
-            return replace(NO_HARDWARE, minor=True)
-        if loss.fix:  # it is disabled, or was started by hand
+            is_required = any(
+                it.part == "units" and not _HARDWARE_HELPERS.fullmatch(it.subject)
+                for it in loss.consequences
+            )
+            return replace(NO_HARDWARE, minor=not is_required)
+        if loss.problem is not None and loss.check in (SERVICES, DATA):
+            return self._lack_of_running_service(loss.problem, log)
+        if loss.fix and loss.check != CONTAINERS:  # it is disabled, or was started by hand
             return None
-        text, errors = "\n".join(lines), "\n".join(filter(_ERROR.search, log))
+        text, errors = "\n".join(lines), "\n".join(filter(logs.ERROR.search, log))
         if "Dependency failed" in text:
             errors += "\n" + " ".join(it for it in _dependencies(lines) if it.endswith(".device"))
-        remote = [
-            re.escape(path)
-            for path, mount in (self.before.mounts or {}).items()
-            if NETWORK_FILE_SYSTEMS.fullmatch(mount.type)
-        ]
+        remote = [*map(re.escape, remote_mounts(self.before))]
         skipped = "ConditionResult=no" in lines and re.search(
             r"^Condition(Virtualization|Security|ACPower|Firmware|Path\w+=[|!]*/(dev|sys))",
             text,
@@ -184,10 +183,29 @@ class Examiner:
         lack = next((lack for applies, lack in rules if applies), None)
         return lack or self.lack_of_machine(text)
 
+    def _lack_of_running_service(self, problem: Problem, log: Sequence[str]) -> Lack | None:
+        """Return why an answer or data may be lost only in the twin.
+
+        A running service logs many errors in a twin, so they excuse only a server error.
+        """
+        text = "\n".join(log)
+        if may_need_backend(problem, self.before):
+            others = self.machine.network.unanswered - {*self.machine.plan.host.name_servers}
+            if local := sorted(it for it in others if not ip_address(it).is_global):
+                return Lack(f"the twin cannot reach {join_first_names(local, 3)}")
+            if _NEEDS_NETWORK.search(text):
+                return NO_NETWORK
+            if _NEEDS_HARDWARE.search("\n".join(filter(logs.ERROR.search, log))):
+                return NO_HARDWARE
+        if _DAMAGED_DATA.search(text) and self.machine.cache.changed():
+            return TORN
+        is_emulated = not self.machine.plan.emulator.kvm
+        return SLOW if is_emulated and _TIMED_OUT.search(problem.text) else None
+
 
 def clean(line: str) -> str:
     """Make a line of the twin's output fit to print and to store."""
-    return redact(printable(line).strip())[:300]
+    return logs.clean(printable(line))
 
 
 def _dependencies(lines: Iterable[str]) -> set[str]:
@@ -195,42 +213,7 @@ def _dependencies(lines: Iterable[str]) -> set[str]:
     return {name.strip('"').replace("\\\\", "\\") for text in listed for name in text.split()}
 
 
-def _log(lines: Sequence[str], *, of_unit: bool) -> list[str]:
-    """Return each distinct message once: a unit that restarts repeats them."""
-
-    def messages() -> Iterator[str]:
-        for line in lines:
-            if match := _JOURNAL_LINE.fullmatch(line):
-                if "restart job" not in line:
-                    yield f"{match[1]}: {match[2]}"
-            elif not of_unit and "OOMKilled=" in line:
-                yield line.partition("OOMKilled=")[0].strip()
-            elif not of_unit:
-                yield line
-
-    return [*filter(None, dict.fromkeys(messages()))]
-
-
-def best_line(log: Sequence[str]) -> str:
-    """Return the line that most likely names the cause, or nothing."""
-    errors = [line for line in log if _ERROR.search(line)]
-    specific = [line for line in errors if not _BOILERPLATE.search(line.partition(": ")[2] or line)]
-    exceptions = [line for line in specific if re.search(r"\w(Error|Exception): ", line)]
-    from_kernel = filter(_SYSTEM_ERROR.search, specific)
-    return next(iter([*reversed(exceptions), *from_kernel, *specific, *errors]), "")
-
-
 def console_cause(errors: Sequence[str], last_lines: Sequence[str]) -> str:
     """Return the console line that best explains a stuck boot: systemd's first failure, if any."""
     failed = [line for line in errors if re.search(r"\[ ?(FAILED|TIME) ?\]", line)]
     return next(iter(failed or errors[-1:] or last_lines[-1:]), "")
-
-
-def _inherit_lacks(losses: list[Loss], needs: dict[tuple[str, str], set[str]]) -> list[Loss]:
-    """Pass a unit's lack on to the units that require it."""
-    for _ in losses:
-        lacks = {loss.unit: loss.lack for loss in losses if loss.unit and loss.lack}
-        for index, loss in enumerate(losses):
-            if loss.lack is None and (needed := sorted(needs[loss.key] & lacks.keys())):
-                losses[index] = replace(loss, lack=replace(lacks[needed[0]], minor=False))
-    return losses

@@ -5,17 +5,22 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from blackstart.hoststate.changes import join_first_names
 from blackstart.model.act import COLD_START
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict
-from blackstart.twin.loss import BOOTS, CLAIMS, COMPLETE, RESEMBLES, Loss
+from blackstart.twin.comparison import check_of
+from blackstart.twin.loss import BOOTS, CLAIMS, COMPLETE, RESEMBLES, UNCHANGED, Loss
 from blackstart.twin.trial import Trial
 
 
 def describe(loss: Loss) -> str:
     """Return a loss in one line, with its cause and with why it is unproven."""
-    text = loss.text + " after a power cut, but not after a clean reboot" * loss.power_cut_only
-    text += f" ({loss.cause})" if loss.cause else ""
+    text = loss.explanation
+    if loss.power_cut_only:
+        text = f"after a power cut, but not after a clean reboot, {text}"
+    if loss.consequences:
+        text += f"; as a result, {join_first_names((it.text for it in loss.consequences), 1)}"
     return f"{text}; unproven, because {loss.lack.reason}" if loss.lack else text
 
 
@@ -33,7 +38,7 @@ def findings(trial: Trial, command: str) -> Iterator[Finding]:
     """
 
     def finding(check: str, verdict: Verdict, **more: Any) -> Finding:
-        minor = more.pop("minor", check == RESEMBLES)
+        minor = more.pop("minor", check in (RESEMBLES, UNCHANGED))
         return Finding(
             check=check,
             target=trial.name,
@@ -44,11 +49,13 @@ def findings(trial: Trial, command: str) -> Iterator[Finding]:
             **more,
         )
 
-    affected = set()
+    affected: set[str] = set()
     for loss in trial.losses:
         if loss.check not in CLAIMS:  # upgrade/findings.py reports those of an upgrade
             continue
         common = {"problem": describe(loss), "evidence": evidence_of(loss, trial)}
+        if loss.lack is None or not loss.lack.minor:
+            affected.update(map(check_of, loss.consequences))
         if loss.lack is None:
             affected.add(loss.check)
             fix = f"try a fix in the twin: {command} --shell"
@@ -63,9 +70,16 @@ def findings(trial: Trial, command: str) -> Iterator[Finding]:
         check = RESEMBLES if loss.lack.minor else COMPLETE if lasting else loss.check
         affected |= {check, *(() if loss.lack.minor else (loss.check,))}
         yield finding(check, Verdict.UNPROVEN, **common)
+    if trial.assessment is not None and (texts := [it.text for it in trial.assessment.warnings]):
+        affected.add(UNCHANGED)
+        problem = f"after a boot, {join_first_names(texts, 2)}"
+        fix = f"if that is not intended, examine the twin: {command} --shell"
+        yield finding(UNCHANGED, Verdict.FAIL, problem=problem, fix=fix, evidence=tuple(texts))
+    uncompared = trial.assessment.uncompared if trial.assessment else ()
     for check in CLAIMS:
         if check in trial.compared - affected:
-            yield finding(check, Verdict.PASS, evidence=(summary(trial),))
+            gaps = (f"not compared: {it}" for it in uncompared if check == BOOTS)
+            yield finding(check, Verdict.PASS, evidence=(summary(trial), *gaps))
 
 
 def summary(trial: Trial) -> str:
@@ -77,5 +91,13 @@ def summary(trial: Trial) -> str:
     kernel = " with a generic kernel, not its own" if trial.kernel else ""
     return (
         f"a twin of {trial.name} was booted {times} ({', '.join(trial.boots)}){kernel}: "
-        f"{trial.cache.fetched >> 20} MiB read in {minutes}:{seconds:02}"
+        f"{trial.cache.fetched >> 20} MiB read in {minutes}:{seconds:02}{_compared(trial)}"
     )
+
+
+def _compared(trial: Trial) -> str:
+    if trial.assessment is None:
+        return ""
+    if any(loss.lack is None or not loss.lack.minor for loss in trial.losses):
+        return f"; {trial.assessment.changes.describe_compared} were compared"
+    return f"; {trial.assessment.describe_pass(trial.expected.baseline.inventory.compare)}"

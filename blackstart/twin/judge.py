@@ -14,6 +14,7 @@ from blackstart.twin.console import DeadEnd
 from blackstart.twin.loss import (
     BOOTS,
     CONTAINERS,
+    GUESTS,
     LOGIN,
     NETWORK,
     OTHER_KERNEL,
@@ -33,6 +34,8 @@ IDLE_S = paced(150.0)
 AT_PROMPT_S = paced(240.0)
 LOADER_SILENCE_S = paced(60.0)
 CALM_S = 10.0
+WARM_UP_S = 180.0
+"""The longest time for which a service in an idle twin may answer with an error."""
 MOST_BOOTS = 3
 """Of each kind: one to find a loss, one to confirm it, and one if the twin spoilt the first."""
 NO_LOGIN = "no login"
@@ -169,20 +172,32 @@ def stable_since(samples: Sequence[Sample]) -> float:
     return min(it.ended_s for it in same)
 
 
-def judge_hold(samples: Sequence[Sample], hold_s: float, timeout_s: float) -> Hold:
+def judge_hold(
+    samples: Sequence[Sample], hold_s: float, timeout_s: float, warm_up_s: float
+) -> Hold:
     """Decide whether the last sample is the result of the boot."""
     last = samples[-1]
     stable_s = last.began_s - stable_since(samples)
     is_steady = stable_s >= hold_s
-    if last.began_s > timeout_s or stable_s > hold_s + IDLE_S:
+    if last.began_s > timeout_s or stable_s > max(hold_s + IDLE_S, warm_up_s):
         return Hold.EXPIRED if is_steady else Hold.UNSTABLE
-    is_starting = any(loss.pending for loss in last.losses)
+    is_early = last.began_s < warm_up_s
+    is_starting = any(it.pending or (is_early and may_warm_up(it)) for it in last.losses)
     return Hold.STABLE if is_steady and not is_starting else Hold.WAIT
 
 
 def may_be_late(loss: Loss) -> bool:
     """Return whether a loss may end in a busy twin although systemd has finished the boot."""
-    return loss.check in (PORTS, SERVICES, CONTAINERS) and not loss.final and loss.lack is None
+    is_server = loss.check in (PORTS, SERVICES, CONTAINERS, GUESTS)
+    if loss.problem is not None and loss.problem.part in ("firewall", "databases"):
+        is_server = not loss.problem.before  # otherwise it was read, and differs
+    return is_server and not loss.final and loss.lack is None
+
+
+def may_warm_up(loss: Loss) -> bool:
+    """Return whether a loss may end even in an idle twin, because its service is starting."""
+    part = loss.problem.part if loss.problem else ""
+    return part == "workloads" or (part in ("answers", "guests") and may_be_late(loss))
 
 
 def excuse_late(loss: Loss, *, slow: bool) -> Loss:

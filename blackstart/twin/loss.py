@@ -4,11 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from blackstart.hoststate.changes import Problem
 
 BOOTS, LOGIN, REBOOTS = "twin_boots", "twin_accepts_login", "twin_reboots"
 UNITS, PORTS, CONTAINERS = "twin_runs_units", "twin_opens_ports", "twin_runs_containers"
 MOUNTS, NETWORK, MODULES = "twin_has_mounts", "twin_has_addresses", "twin_has_modules"
 SERVICES, COMPLETE, RESEMBLES = "twin_serves", "twin_lacks_nothing", "twin_resembles_host"
+GUESTS, DATA, RULES = "twin_runs_guests", "twin_has_data", "twin_has_network_settings"
+CUSTOM, UNCHANGED = "twin_matches_custom_subjects", "twin_has_no_other_changes"
 CLAIMS: Mapping[str, str] = {
     BOOTS: "A twin boots from the host's disks, as after a power cut.",
     LOGIN: "The twin accepts blackstart's ssh login at the host's address, with the host's key.",
@@ -18,7 +24,12 @@ CLAIMS: Mapping[str, str] = {
     MOUNTS: "The twin mounts the host's file systems.",
     NETWORK: "The twin has the host's addresses and routes.",
     MODULES: "The kernel that the twin boots has the modules that the host uses.",
-    SERVICES: "The inventory's services and DNS names on this host answer in its twin.",
+    GUESTS: "Every LXC guest that runs on the host runs in its twin.",
+    SERVICES: "The twin's services answer as the host's do, and as the inventory declares.",
+    DATA: "The twin's services and containers have the host's databases and files.",
+    RULES: "The twin has the host's firewall and NAT rules, sysctls and WireGuard peers.",
+    CUSTOM: "The scripts of `compare.subjects` print the same on the host and in its twin.",
+    UNCHANGED: "The twin has no other difference from its host, such as another page or image.",
     REBOOTS: "The twin shuts down and boots again.",
     COMPLETE: "The twin has everything that the host's services need.",
     RESEMBLES: "The twin has the host's kind of hardware and firmware.",
@@ -69,6 +80,7 @@ class Loss:
         cause: The line of the evidence that best explains it.
         lack: Why it proves nothing about the host.
         power_cut_only: Whether a clean reboot brought it back.
+        problem: What the comparison of the states found, with its ``consequences``.
     """
 
     check: str
@@ -83,8 +95,18 @@ class Loss:
     evidence: tuple[str, ...] = ()
     lack: Lack | None = None
     power_cut_only: bool = False
+    problem: Problem | None = None
+    consequences: tuple[Problem, ...] = ()
 
     @property
     def key(self) -> tuple[str, str]:
         """Its identity across boots."""
         return self.check, self.subject
+
+    @property
+    def explanation(self) -> str:
+        """Its text, followed by the cause."""
+        if self.cause and self.problem is None:
+            return f"{self.text} ({self.cause})"
+        separator = " " if self.cause.startswith("(") else ": "
+        return f"{self.text}{separator}{self.cause}" if self.cause else self.text

@@ -1,4 +1,4 @@
-"""Use a twin as its clients would: connect to its ports, its services and its DNS server."""
+"""Send a twin the requests for the inventory's services and DNS names."""
 
 from __future__ import annotations
 
@@ -19,16 +19,15 @@ import dns.message
 import dns.rcode
 
 from blackstart.drivers.https import allow_private_cas
-from blackstart.hoststate.model import RANDOM_PORTS
+from blackstart.hoststate.changes import Problem
+from blackstart.hoststate.model import HostState
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, Service
 from blackstart.pace import paced
 from blackstart.twin.causes import clean
 from blackstart.twin.link import Link
-from blackstart.twin.loss import NO_NETWORK, PORTS, SERVICES, Loss
-from blackstart.twin.snapshot import Snapshot
+from blackstart.twin.loss import NO_NETWORK, SERVICES, Loss
 
-HOST_TIMEOUT_S = paced(3.0)
 TWIN_TIMEOUT_S = paced(15.0)
 AT_ONCE = 16
 
@@ -43,19 +42,18 @@ class WrongAnswer(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Probe:
-    """One request to a twin. ``port`` is as in the listeners of a snapshot, such as ``53/udp``."""
+    """One request to a twin. ``port`` is as in the listeners of a state, such as ``53/udp``."""
 
-    check: str
     subject: str
     port: str
     ask: Callable[[Link], None]
 
 
-def failures(probes: Sequence[Probe], network: Link, before: Snapshot) -> list[Loss]:
-    """Run the probes, and return a loss for each that fails."""
-    listeners = before.state.ports.value.listeners if before.state.ports.value else {}
+def failures(probes: Sequence[Probe], network: Link, before: HostState) -> list[tuple[str, Loss]]:
+    """Run the probes, and return the port and the loss of each that fails."""
+    listeners = before.ports.value.listeners if before.ports.value else {}
 
-    def run(probe: Probe) -> Loss | None:
+    def run(probe: Probe) -> tuple[str, Loss] | None:
         try:
             probe.ask(network)
         except (
@@ -64,48 +62,37 @@ def failures(probes: Sequence[Probe], network: Link, before: Snapshot) -> list[L
             dns.exception.DNSException,
             WrongAnswer,
         ) as error:
-            if probe.check == PORTS:
-                text = (
-                    f"port {probe.port} listens, but is not reachable from this computer: {error}"
-                )
-                return Loss(PORTS, probe.subject, clean(text))
             unit = listeners[probe.port].unit if probe.port in listeners else ""
-            loss = Loss(probe.check, probe.subject, clean(f"{probe.subject}: {error}"), unit=unit)
             upstream = isinstance(error, WrongAnswer) and error.upstream and network.unanswered
-            return replace(loss, lack=NO_NETWORK) if upstream else loss
+            text, lack = clean(f"{probe.subject}: {error}"), NO_NETWORK if upstream else None
+            return probe.port, Loss(SERVICES, probe.subject, text, unit=unit, lack=lack)
         return None
 
     with ThreadPoolExecutor(AT_ONCE) as pool:
         return [*filter(None, pool.map(run, probes))]
 
 
-def reachable_ports(address: str, before: Snapshot, ssh_port: int) -> list[Probe]:
-    """Return a probe for each TCP port of the live host that accepts a connection from here.
+def merge(losses: Sequence[Loss], failed: Sequence[tuple[str, Loss]]) -> list[Loss]:
+    """Add each failed probe to the loss that explains its port, or else as a loss of its own."""
 
-    sshd is left out, because it penalises connections without a login.
-    """
-    listeners = before.state.ports.value.listeners if before.state.ports.value else {}
-    ports = [
-        port
-        for key, listener in listeners.items()
-        if key.endswith("/tcp") and not listener.loopback
-        if (port := int(key.removesuffix("/tcp"))) < RANDOM_PORTS and port not in (22, ssh_port)
-        if not listener.program.startswith(("sshd", "dropbear", "rpc"))
-    ]
-
-    def accepts(port: int) -> bool:
-        try:
-            socket.create_connection((address, port), HOST_TIMEOUT_S).close()
-        except OSError:
+    def explains(loss: Loss, port: str) -> bool:
+        # What the twin lacks for one virtual host says nothing about another one.
+        if loss.problem is None or (loss.check == SERVICES and loss.lack is not None):
             return False
-        return True
+        return any(it.port == port for it in (loss.problem, *loss.consequences))
 
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        open_ports = [port for port, ok in zip(ports, pool.map(accepts, ports), strict=True) if ok]
-    return [
-        Probe(PORTS, f"{port}/tcp", f"{port}/tcp", partial(_connect, address, port))
-        for port in open_ports
-    ]
+    merged = list(losses)
+    for port, failure in failed:
+        index = next((index for index, it in enumerate(losses) if explains(it, port)), None)
+        if index is None:
+            merged.append(failure)
+            continue
+        cause, result = merged[index], Problem(part="answers", text=failure.text)
+        evidence = (f"as a result: {failure.text}", *cause.evidence)
+        merged[index] = replace(
+            cause, consequences=(result, *cause.consequences), evidence=evidence
+        )
+    return merged
 
 
 def declared(
@@ -126,18 +113,18 @@ def declared(
             host, port = endpoint_parts(service.tcp)
             if address := own(host):
                 ask = partial(_connect, address, port)
-                yield Probe(SERVICES, f"service {label}", f"{port}/tcp", ask)
+                yield Probe(f"service {label}", f"{port}/tcp", ask)
         elif service.http is not None:
             url = urlsplit(service.http)
             port = url.port or (443 if url.scheme == "https" else 80)
             if address := own(url.hostname or ""):
                 get = partial(_get, address, port, service, authorities.get(label))
-                yield Probe(SERVICES, f"service {label}", f"{port}/tcp", get)
+                yield Probe(f"service {label}", f"{port}/tcp", get)
     for label, server in inventory.dns.servers.items() if inventory.dns else ():
         if str(server.address) in addresses:
             for name, entry in names.items():
                 resolve = partial(_resolve, str(server.address), name, {*map(str, entry.addresses)})
-                yield Probe(SERVICES, f"name {name} on {label}", "53/udp", resolve)
+                yield Probe(f"name {name} on {label}", "53/udp", resolve)
 
 
 def _lookup(host: str) -> list[str]:

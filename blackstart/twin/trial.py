@@ -13,39 +13,43 @@ from pathlib import Path
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
+from blackstart.hoststate.agent.protocols import Direct
+from blackstart.hoststate.assessment import Assessment
+from blackstart.hoststate.model import UNAVAILABLE
+from blackstart.hoststate.outside import Outside
+from blackstart.hoststate.read import StateReader
 from blackstart.model.inventory import Inventory
 from blackstart.pace import paced
 from blackstart.safety.private import private_directory, write_private
 from blackstart.twin import (
-    comparison,
     emulator,
     generic_kernel,
     hardware,
     judge,
     probes,
     screen,
-    snapshot,
     stored,
 )
 from blackstart.twin.blocks import BlockCache
 from blackstart.twin.boot import Boot, Expected, Outcome
+from blackstart.twin.comparison import Baseline
 from blackstart.twin.emulator import ARM, Emulator
 from blackstart.twin.host import Host, describe
 from blackstart.twin.loss import (
     BOOTS,
-    CLAIMS,
-    CONTAINERS,
-    MODULES,
+    COMPLETE,
+    LOGIN,
     REBOOTS,
     RESEMBLES,
     SERVICES,
-    UNITS,
+    UNCHANGED,
     Lack,
     Loss,
 )
 from blackstart.twin.machine import Machine, Plan
 from blackstart.twin.reader import Reader
 from blackstart.twin.resources import Resources
+from blackstart.twin.states import States
 
 DEFAULT_LIMIT = 4 << 30
 SYNC_S = paced(120.0)
@@ -88,6 +92,7 @@ class Trial:
         losses: What is lost or unproven, after ``run``.
         compared: The checks that were carried out.
         logged_in: Whether the unchanged twin accepted a login in its last boot.
+        assessment: The comparison of that boot.
         screenshot: The screen of a twin that got stuck.
         kernel: The generic kernel of an arm64 twin.
     """
@@ -99,6 +104,7 @@ class Trial:
         self.losses: list[Loss] = []
         self.compared: set[str] = set()
         self.logged_in = False
+        self.assessment: Assessment | None = None
         self.screenshot: Path | None = None
         self.emulator: Emulator | None = None
         self.kernel: generic_kernel.GenericKernel | None = None
@@ -153,7 +159,7 @@ class Trial:
                 kernel=self.kernel,
             )
             self._try()
-            self.logged_in = self.last.logged_in
+            self.logged_in, self.assessment = self.last.logged_in, self.last.assessment
             self._try_change()
             self.losses += self._differences()
             self._ended = time.monotonic()
@@ -171,15 +177,17 @@ class Trial:
 
     def _read_host(self, host: Host) -> Expected:
         inventory, login = self._settings.inventory, host.login
-        before = snapshot.take(
-            self._runner, self.name, self.expected.snapshot if self.boots else None
-        )
         addresses = [str(own.ip) for segment in host.segments for own in segment.addresses]
         same_path = login is not None and login.server in addresses
         ipv4_first = sorted(addresses, key=lambda address: ":" in address)
         address = login.server if login and same_path else ipv4_first[0]
         port = login.port if login else self._target.port
-        direct = self._target.jump is None and self._target.address == address
+        if not self.boots:  # later reads must remember which requests the host has refused
+            is_direct = self._target.jump is None and self._target.address == address
+            outside = Outside(Direct(), address) if is_direct else None
+            self._states = States(
+                StateReader(self._runner, self.name, inventory.compare, outside=outside)
+            )
         node = inventory.nodes.get(self.name)
         budget_s = max(LEAST_BOOT_S, 2 * node.boot_budget if node else 0)
         kvm = self.emulator is not None and self.emulator.kvm
@@ -189,11 +197,9 @@ class Trial:
             address=address,
             port=port,
             same_path=same_path,
-            snapshot=before,
-            probes=[
-                *(probes.reachable_ports(address, before, port) if direct else ()),
-                *probes.declared(inventory, addresses, self._settings.authorities),
-            ],
+            baseline=Baseline(self.name, self._states.read_baseline(), host, inventory),
+            probes=[*probes.declared(inventory, addresses, self._settings.authorities)],
+            warm_up_s=min(judge.WARM_UP_S, node.boot_budget if node else judge.WARM_UP_S),
             hold_s=inventory.hold,
             timeout_s=paced(budget_s) * (1 if kvm else EMULATION_FACTOR),
         )
@@ -224,13 +230,10 @@ class Trial:
         if not self.last.logged_in:
             self.compared = {BOOTS} if all(it.check != BOOTS for it in self.losses) else set()
             return
-        self.compared = {*CLAIMS} - {REBOOTS}
-        if self.kernel is not None:
-            self.compared.remove(MODULES)
-        if not any(probe.check == SERVICES for probe in self.expected.probes):
-            self.compared.remove(SERVICES)
-        if not comparison.has_systemd(self.expected.snapshot):
-            self.compared -= {UNITS, CONTAINERS}
+        self.compared = {BOOTS, LOGIN, COMPLETE, RESEMBLES, UNCHANGED}
+        self.compared |= self.expected.baseline.checks
+        if self.expected.probes:
+            self.compared.add(SERVICES)
         if judge.needs_clean_reboot(self.losses):
             after_reboot = boot_until_confirmed(self.reboot, known=self.losses)
             self.compared.add(REBOOTS)
@@ -305,6 +308,10 @@ class Trial:
         if self._target.jump is not None or self._target.address != self.expected.address:
             gaps["whether the host's ports are reachable"] = (
                 "this computer has no direct route to the host"
+            )
+        if (error := self.expected.baseline.state.answers.error or "").startswith(UNAVAILABLE):
+            gaps["whether the services keep their answers and data"] = error.removeprefix(
+                UNAVAILABLE
             )
         for what, reason in gaps.items():
             yield Loss(RESEMBLES, what, f"{what} was not tested", lack=Lack(reason, minor=True))

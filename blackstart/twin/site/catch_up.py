@@ -21,20 +21,22 @@ from functools import partial
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
 from blackstart.faults.running_guests import running_guests
+from blackstart.hoststate.assessment import Assessment
+from blackstart.hoststate.readers import reader_for
+from blackstart.hoststate.subjects.mounts import mount_unit
 from blackstart.model.deadman import UNIT_PREFIX, DeadMan
 from blackstart.pace import paced
-from blackstart.twin import comparison, snapshot
 from blackstart.twin.causes import Examiner
 from blackstart.twin.frozen import CONSENT as SNAPSHOTS
+from blackstart.twin.judge import WARM_UP_S, may_warm_up
 from blackstart.twin.loss import (
     COMPLETE,
-    CONTAINERS,
+    GUESTS,
     LOGIN,
     MOUNTS,
     NETWORK,
     NO_NAS,
     NO_NETWORK,
-    PORTS,
     SLOW,
     UNITS,
     Lack,
@@ -42,8 +44,8 @@ from blackstart.twin.loss import (
 )
 from blackstart.twin.site.running import Twins
 from blackstart.twin.site.selection import node_of
+from blackstart.twin.states import TWIN_PARTS
 
-GUESTS = "twin_runs_guests"
 LEAST_BOOT_S = paced(300.0)
 COMMAND_S = paced(60.0)
 POLL_S = 5.0
@@ -53,8 +55,6 @@ GIVE_UP_S = paced(20.0)
 """How long nothing may change before what is still missing is reported."""
 MOST_ATTEMPTS = 3
 NOT_LISTED = Lack("the guests of host and twin could not be compared", transient=True)
-_CHECKS = (UNITS, PORTS, CONTAINERS, MOUNTS)
-"""What is compared on every machine. A node's addresses and routes are compared, too."""
 Key = tuple[str, str, str]
 """A machine, a check and its subject."""
 
@@ -93,6 +93,11 @@ class CatchUp:
     def __init__(self, twins: Twins, site: Site, report: Callable[[str], None]) -> None:
         self._twins, self._site, self._report = twins, site, report
         self._plan, self._originals = twins.plan, twins.plan.survey.originals
+        self._readers = {
+            name: reader_for(site.inventory, site.runner, name, TWIN_PARTS)
+            for name in self._originals
+        }
+        self._assessments: dict[str, Assessment] = {}
         self._substituted: set[str] = set()
         self._missing_since: dict[Key, float] = {}
         self._attempts: Counter[Key] = Counter()
@@ -117,13 +122,20 @@ class CatchUp:
             busy = self._start_missing(losses) or any(it.pending for it in losses.values())
             if busy or earlier != losses.keys():
                 changed_at, earlier = time.monotonic(), losses.keys()
-            if now > deadline or now - changed_at > GIVE_UP_S:
+            warms_up = any(map(may_warm_up, losses.values()))
+            if now > deadline or now - changed_at > max(GIVE_UP_S, WARM_UP_S if warms_up else 0):
+                if warms_up:  # a request that was refused has not been repeated so far
+                    losses = self._without_hopeless(self._compare(last=True))
                 break
             time.sleep(POLL_S)
             self._twins.check_machines()
         result = self._judge(losses | self._hopeless)
+        for name, assessment in sorted(self._assessments.items()):
+            self._report(f"{name}: {assessment.changes.describe_compared} were compared")
+            for warning in assessment.warnings:
+                self._report(f"{name}: {warning.text}; that may be intended")
         for name, original in self._originals.items():
-            if comparison.has_systemd(original.snapshot):
+            if original.state.runs_systemd:
                 self._run(name, "systemctl reset-failed '*'")
         return result
 
@@ -175,10 +187,10 @@ class CatchUp:
 
     # --- Comparing.
 
-    def _compare(self) -> dict[Key, Loss]:
+    def _compare(self, *, last: bool = False) -> dict[Key, Loss]:
         """Return the losses. A machine that has matched once is skipped, to spare its processor."""
         due = [name for name in self._originals if name not in self._matching]
-        tasks = [(name, partial(self._compare_system, name)) for name in due]
+        tasks = [(name, partial(self._compare_system, name, last=last)) for name in due]
         tasks += [(name, partial(self._missing_guests, name)) for name in self._plan.machines]
         pool = ThreadPoolExecutor(len(tasks))
         try:
@@ -192,7 +204,7 @@ class CatchUp:
         losses = {key: it for key, it in losses.items() if key[0] not in {*stopped, *moved}}
         return losses | {(name, *loss.key): loss for name, loss in moved.items()}
 
-    def _compare_system(self, name: str) -> list[Loss]:
+    def _compare_system(self, name: str, *, last: bool) -> list[Loss]:
         original, runner = self._originals[name], self._site.runner
         substituted = self._plan.substituted_mounts(name)
         try:
@@ -202,16 +214,15 @@ class CatchUp:
                 self._substituted.add(name)
             for path in original.mount_servers.keys() - substituted:  # to trigger automounts
                 runner.run(name, f"timeout -k 1 10 stat {shlex.quote(path)}/.", timeout_s=COMMAND_S)
-            now = snapshot.take(runner, name, with_modules=False)
+            now = self._readers[name].read(original.state, last=last)
         except DriverError as error:
             runner.forget(name)
             return [Loss(LOGIN, "no login", f"ssh fails: {str(error).removeprefix(f'{name}: ')}")]
-        host = self._plan.survey.hosts[node_of(self._plan.inventory, name)]
+        losses, self._assessments[name] = self._plan.baseline(name).compare(now)
         return [
             self._without_false_lack(name, loss)
-            for loss in comparison.losses(host, original.snapshot, now)
-            if (loss.check in _CHECKS or (loss.check == NETWORK and original.host is not None))
-            and not (loss.check == MOUNTS and loss.subject in substituted)
+            for loss in losses
+            if not (loss.check == MOUNTS and loss.subject in substituted)
         ]
 
     def _missing_guests(self, node: str) -> list[Loss]:
@@ -243,7 +254,7 @@ class CatchUp:
     def _without_false_lack(self, name: str, loss: Loss) -> Loss:
         """Clear the excuses of a twin that is alone, because here the file server has one too."""
         if loss.check == MOUNTS and loss.subject in self._originals[name].mount_servers:
-            unit = loss.unit or comparison.mount_unit(loss.subject)
+            unit = loss.unit or mount_unit(loss.subject)
             return replace(loss, unit=unit, lack=None)
         mounted = self._originals[name].mount_servers and not self._plan.substituted_mounts(name)
         if loss.lack is NO_NAS and mounted:
@@ -257,7 +268,7 @@ class CatchUp:
         if name not in self._originals or any(it.check == LOGIN for it in losses):
             return losses
         machine = self._twins.machines[node_of(self._plan.inventory, name)]
-        examiner = Examiner(machine, self._originals[name].snapshot)
+        examiner = Examiner(machine, self._originals[name].state)
         explained = examiner.explain(losses, self._site.runner, name)
         found = (self._without_false_lack(name, loss) for loss in explained)
         found = (self._with_name_dependency(name, loss) for loss in found)
@@ -267,12 +278,8 @@ class CatchUp:
         """Add to the cause of a lost mount that it needs DNS, which its log rarely says."""
         original = self._originals[name]
         for path, address in original.mount_servers.items():
-            mount = (original.snapshot.mounts or {}).get(path)
-            if (
-                mount
-                and loss.unit == comparison.mount_unit(path)
-                and str(address) not in mount.source
-            ):
+            mount = (original.state.mounts.value or {}).get(path)
+            if mount and loss.unit == mount_unit(path) and str(address) not in mount.source:
                 needs = f"{mount.source} names its server, so the name must resolve during the boot"
                 return replace(loss, cause="; ".join(filter(None, (loss.cause, needs))))
         return loss
@@ -294,16 +301,22 @@ class CatchUp:
         return tried
 
     def _start_command(self, name: str, loss: Loss) -> str:
-        if loss.check == GUESTS:
+        part = loss.problem.part if loss.problem else ""
+        if loss.check == GUESTS and not part:
             return self._originals[name].guests[loss.subject].start.command()
-        if loss.check == CONTAINERS and not loss.unit:
-            docker = (self._originals[name].snapshot.state.containers.value or {}).get(loss.subject)
+        if part == "user_units":
+            user, _, unit = loss.subject.partition("/")
+            start = ["systemctl", "--user", "-M", f"{user}@", "start", "--no-block", "--", unit]
+            return shlex.join(start) if unit else ""
+        if part in ("containers", "podman"):
+            docker = (self._originals[name].state.containers.value or {}).get(loss.subject)
             engine, container = ("docker", docker.name) if docker else ("podman", loss.subject)
             return shlex.join([engine, "start", "--", container])
-        if loss.unit and not loss.unit.endswith(".scope"):  # a scope cannot be started
+        has_stopped = part in ("units", "ports", "mounts")
+        if has_stopped and loss.unit and not loss.unit.endswith(".scope"):  # a scope cannot start
             unit = shlex.quote(loss.unit)
             return f"systemctl reset-failed -- {unit}; systemctl start --no-block -- {unit}"
-        return shlex.join(["mount", "--", loss.subject]) if loss.check == MOUNTS else ""
+        return shlex.join(["mount", "--", loss.subject]) if part == "mounts" else ""
 
     def _mask(self, name: str, loss: Loss) -> None:
         """Keep a unit that cannot run in a twin from failing again in every drill."""
@@ -319,7 +332,7 @@ class CatchUp:
 
 def _empty_directory(path: str) -> str:
     """Return the command that replaces a network mount with a tmpfs, also for later boots."""
-    unit = comparison.mount_unit(path)
+    unit = mount_unit(path)
     text = f"[Mount]\nWhat=tmpfs\nWhere={path.replace('%', '%%')}\nType=tmpfs\n"
     file, name = shlex.quote(f"/etc/systemd/system/{unit}"), shlex.quote(unit)
     return (

@@ -11,14 +11,12 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.pace import paced
 from blackstart.twin.boot import Boot, Expected
+from blackstart.twin.judge import confirm
 from blackstart.twin.loss import (
-    Lack,
     Loss,
 )
 from blackstart.twin.site.catch_up import LEAST_BOOT_S, CatchUp, FirstBoot
 from blackstart.twin.site.running import Twins
-
-ONCE = Lack("this happened in only one of two boots", transient=True)
 
 
 def boot_site(
@@ -30,7 +28,7 @@ def boot_site(
     """Follow the twins' boot, and start what is missing. Raises ``Unproven`` if QEMU fails.
 
     A slow computer can spoil a boot. So after a failure new twins boot, without the changes made in
-    the first ones, and only what fails again is a failure.
+    the first ones, and ``judge.confirm`` decides what has failed.
     """
 
     def boot() -> FirstBoot:
@@ -50,13 +48,13 @@ def boot_site(
     report(f"{name}: {loss.text}; booting new twins to confirm that")
     twins.start()
     second = boot()
-    before, after = ({(name, it.key): it for name, it in run.failures} for run in (first, second))
-    once = {key: it for key, it in (before | after).items() if key not in before.keys() & after}
+    boots = [{(name, it.key): it for name, it in run.failures} for run in (first, second)]
+    judged = [(name, loss) for (name, _), loss in confirm(boots).items()]
     return replace(
         second,
-        failures=[(key[0], it) for key, it in after.items() if key in before],
-        lacking=[*second.lacking, *((key[0], replace(it, lack=ONCE)) for key, it in once.items())],
-        is_usable=second.is_usable and not after,
+        failures=[it for it in judged if it[1].lack is None],
+        lacking=[*second.lacking, *(it for it in judged if it[1].lack)],
+        is_usable=second.is_usable and not second.failures,
     )
 
 
@@ -74,7 +72,7 @@ def wait_for_logins(twins: Twins, targets: Mapping[str, SshTarget]) -> list[tupl
             address=target.address,
             port=target.port,
             same_path=True,
-            snapshot=twins.plan.survey.originals[name].snapshot,
+            baseline=twins.plan.baseline(name),
             probes=(),
             hold_s=0,
             timeout_s=max(LEAST_BOOT_S, paced(2 * node.boot_budget)),

@@ -24,7 +24,7 @@ from blackstart.twin.site.survey import Survey
 
 KEPT_AS_IS = frozenset(
     {"site", "domain", "dead_man", "tolerate", "accept", "not_applicable", "probing", "hold"}
-    | {"settle", "real", "stand_ins"}
+    | {"settle", "real", "stand_ins", "compare"}
 )
 """The keys that are copied. Any key that is neither here nor derived gets its default, so that a
 new way to contact something real is left out until someone decides otherwise."""

@@ -122,7 +122,7 @@ def _virtual_addresses(inventory: Inventory, survey: Survey) -> set[Ip]:
     found = {it.address for it in declared if not it.held_by or present & {*it.held_by}}
     for original in survey.originals.values():
         if original.host is None:
-            found |= {ip_interface(it).ip for it in original.snapshot.addresses or ()}
+            found |= {ip_interface(it).ip for it in original.state.addresses.value or ()}
     return found
 
 
@@ -132,7 +132,7 @@ def _router(inventory: Inventory, survey: Survey, guest: str) -> Ip | None:
     node = survey.originals[declared.node]
     assert node.host is not None
     if not any(
-        declared.address in ip_interface(it).network for it in node.snapshot.addresses or ()
+        declared.address in ip_interface(it).network for it in node.state.addresses.value or ()
     ):
         return None
     wired = (it.ip for segment in node.host.segments for it in segment.addresses)

@@ -12,12 +12,13 @@ from blackstart.errors import Unproven
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import subjects_of
 from blackstart.twin import emulator, generic_kernel, hardware
+from blackstart.twin.comparison import Baseline
 from blackstart.twin.host import Host
 from blackstart.twin.machine import Plan
 from blackstart.twin.resources import OVERHEAD_MIB, USUAL_MIB, Resources, available_mib
 from blackstart.twin.site.inventory import twin_inventory
 from blackstart.twin.site.layout import Layout, lay_out
-from blackstart.twin.site.selection import select_nodes
+from blackstart.twin.site.selection import node_of, select_nodes
 from blackstart.twin.site.survey import Survey, nested_kvm_enabled, survey_site
 
 
@@ -66,6 +67,17 @@ class SitePlan:
     def uses_kvm(self) -> bool:
         """Whether all twins run with hardware virtualisation."""
         return all(it.emulator.kvm for it in self.machines.values())
+
+    def baseline(self, name: str) -> Baseline:
+        """Return what a machine's twin is compared with.
+
+        The hypervisor lists a node's guests, and reports a guest's address.
+        """
+        original = self.survey.originals[name]
+        omit = ["addresses", "routes"] if original.host is None else []
+        omit += ["guests"] if original.guests else []
+        host = self.survey.hosts[node_of(self.inventory, name)]
+        return Baseline(name, original.state, host, self.real, omit)
 
     def require_memory(self) -> None:
         """Raise ``Unproven`` if the twins do not fit into this computer."""

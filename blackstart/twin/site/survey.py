@@ -15,15 +15,16 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.errors import Unproven
 from blackstart.faults.running_guests import RunningGuest, list_running_guests
+from blackstart.hoststate.model import HostState
+from blackstart.hoststate.read import READ_S
+from blackstart.hoststate.readers import reader_for
 from blackstart.model.guest_ids import declared_guest
 from blackstart.model.guest_tools import TOOLS
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import AT_ONCE
-from blackstart.twin import snapshot
 from blackstart.twin.host import SECTIONS as HARDWARE
 from blackstart.twin.host import Host, describe
 from blackstart.twin.site.lans import Ip
-from blackstart.twin.snapshot import Snapshot
 
 _EXTRAS = (sections.shell_section("extras", 30, sections.ShellFile(__file__)("extras")),)
 NO_LOGIN = "the inventory has no ssh login for it"
@@ -35,7 +36,7 @@ class Original:
     """A real node or guest, as it runs now.
 
     Attributes:
-        snapshot: Its units, ports, containers, mounts and addresses.
+        state: What it runs, answers, stores and filters.
         has_kvm: Whether its virtual machines can use KVM.
         is_leased: Whether it has an address from DHCP.
         mount_servers: The server's address for each NFS or SMB mount point.
@@ -43,7 +44,7 @@ class Original:
         guests: The running guests of a node by name, whether declared or not.
     """
 
-    snapshot: Snapshot
+    state: HostState
     has_kvm: bool = False
     is_leased: bool = False
     mount_servers: Mapping[str, Ip] = field(default_factory=dict)
@@ -94,7 +95,7 @@ def survey_site(
         if guest.node not in originals:
             missing[name] = f"its node {guest.node} has no twin"
         elif inventory.ssh_of(name) is not None:
-            readers[name] = partial(_read_system, runner, name)
+            readers[name] = partial(_read_system, inventory, runner, name)
     # A guest that cannot be read still runs in its node's twin, where the drills' guards find it.
     return Survey(originals | _read_all(readers, {}), missing)
 
@@ -110,7 +111,7 @@ def _read_all(
         except Unproven as error:
             return error
 
-    timeout_s = 2 * sections.max_duration_s((*HARDWARE, *snapshot.SECTIONS, *_EXTRAS))
+    timeout_s = 2 * (sections.max_duration_s((*HARDWARE, *_EXTRAS)) + READ_S)
     attempts = {name: partial(attempt, read) for name, read in readers.items()}
     found = gather(attempts, workers=AT_ONCE, timeout_s=timeout_s)
     for name, result in found.items():
@@ -128,11 +129,11 @@ def _read_node(inventory: Inventory, runner: CommandRunner, name: str) -> Origin
         for guest in list_running_guests(inventory, runner, name):
             declared = declared_guest(inventory, name, *guest.ids)
             guests[declared or guest.name or str(guest.id)] = guest
-    return replace(_read_system(runner, name), host=host, guests=guests)
+    return replace(_read_system(inventory, runner, name), host=host, guests=guests)
 
 
-def _read_system(runner: CommandRunner, name: str) -> Original:
-    state = snapshot.take(runner, name, with_modules=False)
+def _read_system(inventory: Inventory, runner: CommandRunner, name: str) -> Original:
+    state = reader_for(inventory, runner, name).read_baseline()
     answers = sections.run(runner, name, _EXTRAS, timeout_s=sections.max_duration_s(_EXTRAS))
     lines, servers = answers["extras"].output(), {}
     for line in lines:

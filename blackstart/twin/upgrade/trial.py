@@ -10,8 +10,8 @@ from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
 from blackstart.hoststate.compare import compare
+from blackstart.hoststate.read import StateReader
 from blackstart.pace import paced
-from blackstart.twin import snapshot
 from blackstart.twin.boot import Outcome, twin_target
 from blackstart.twin.causes import Examiner, clean
 from blackstart.twin.loss import (
@@ -93,7 +93,7 @@ class UpgradeTrial(Trial):
                 switch_release(session, self.release, paced(budget_s) * session.slowness)
             upgrade = self.upgrade = install.plan(session)
             if not upgrade.is_empty:
-                modules = self.expected.snapshot.state.modules.value
+                modules = self.expected.baseline.state.modules.value
                 self._supported = devices.supported(session, modules.devices if modules else {})
                 timeout_s = paced(budget_s + PACKAGE_S * len(upgrade.packages)) * session.slowness
                 result = install.install(session, upgrade, timeout_s)
@@ -117,7 +117,7 @@ class UpgradeTrial(Trial):
     def _failed_package(self, result: install.Installation, before: Sequence[Loss]) -> Loss:
         package, last = str(result.log.package), result.log.words.split(" | ")
         output = "\n".join([*result.output, *last])
-        examiner = Examiner(self.machine, self.expected.snapshot)
+        examiner = Examiner(self.machine, self.expected.baseline.state)
         lack = attribution.lack_of_script(output, before, self.machine.plan)
         return Loss(
             UPGRADE_INSTALLS,
@@ -151,7 +151,7 @@ class UpgradeTrial(Trial):
                     yield Loss(UPGRADE_BOOTS, package.name, text, lack=OTHER_KERNEL)
             return
         with self._session() as session:
-            now = snapshot.take(session.runner, self.name, self.expected.snapshot).state
+            now = StateReader(session.runner, self.name, parts=("system",)).read()
             supported = devices.supported(session, self._supported)
         if now.system.value is None:
             raise Unproven(f"the upgraded twin's kernel could not be read: {now.system.error}")
@@ -160,6 +160,6 @@ class UpgradeTrial(Trial):
             if alias not in supported:
                 text = f"the kernel has no driver for the host's {driver} device ({alias[:22]})"
                 yield Loss(UPGRADE_KEEPS, alias, f"after the upgrade, {text}")
-        if waiting := clean(compare(self.expected.snapshot.state, now).waiting_kernel):
+        if waiting := clean(compare(self.expected.baseline.state, now).waiting_kernel):
             lack = Lack(f"the boot loader still starts {self.booted_kernel}", minor=True)
             yield Loss(RESEMBLES, waiting, f"the new kernel {waiting} was not booted", lack=lack)

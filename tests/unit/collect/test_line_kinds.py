@@ -41,7 +41,6 @@ FROM_PROGRAMS = {
     "monitoring/watch/fingerprint.py": {"dpkg-query": _DPKG_STATES},
     "rehearsal/upgrade_model.py": {"dpkg-query": _DPKG_STATES, "apt log": "dpkg", "sed": "file"},
     "twin/host.py": {"/etc/resolv.conf": "nameserver", "lsblk": "nvme"},
-    "twin/snapshot.py": {"/proc/self/mounts": "autofs tmpfs", "systemctl is-active": "active"},
     "upgrades/collect_guest.py": {"dpkg-query": _DPKG_STATES, "docker compose config": "services"},
     "upgrades/package_plan.py": {
         "dpkg-query -S": "diversion local",

@@ -6,19 +6,20 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.hoststate.model import Container, Listener, Module, Modules
-from blackstart.twin import causes, comparison
+from blackstart.hoststate.logs import best_line
+from blackstart.hoststate.model import Container, Interface, Listener, Module, Modules, Mount
+from blackstart.hoststate.subjects.mounts import mount_unit
+from blackstart.twin import causes
 from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS
-from blackstart.twin.snapshot import Interface, Mount
 from tests.unit.twin import parts
 from tests.unit.twin import states as host
 from tests.unit.twin.states import DEAD, FAILED, RUNNING, snapshot
 
-NFS = {**host.MOUNTS, "/mnt/media": Mount("nas:/media", "nfs4")}
+NFS = {**host.MOUNTS, "/mnt/media": Mount(source="nas:/media", type="nfs4")}
 
 
 def losses(before=None, **twin):
-    return comparison.losses(parts.host(), before or snapshot(), snapshot(boot_id="twin", **twin))
+    return host.baseline(before).compare(snapshot(boot_id="twin", **twin))[0]
 
 
 def keys(found):
@@ -32,7 +33,10 @@ def test_an_equal_twin_has_lost_nothing():
 def test_a_failed_unit_is_one_loss_with_its_port():
     (loss,) = losses(units={**host.UNITS, "nginx.service": FAILED}, listeners={})
     assert (loss.key, loss.final) == ((UNITS, "nginx.service"), True)
-    assert loss.evidence == ("as a result: port 80/tcp (nginx) no longer listens",)
+    assert loss.evidence == (
+        "as a result: port 80/tcp (nginx) no longer listens",
+        "if it is intended, add to `tolerate:` the path 'hosts/nas/units/nginx.service'",
+    )
 
 
 def test_nothing_is_lost_before_the_boot_has_ended():
@@ -58,15 +62,20 @@ def test_a_container_takes_its_published_port_along():
 def test_addresses_routes_and_mounts_are_compared_without_systemd():
     before = snapshot(
         units=None,
-        addresses={"192.0.2.10/24": Interface("eth0"), "192.0.2.53/24": Interface("lo")},
-        mounts={**host.MOUNTS, "/srv": Mount("/dev/vdb", "xfs")},
+        addresses={"192.0.2.10/24": Interface(name="eth0"), "192.0.2.53/24": Interface(name="lo")},
+        mounts={**host.MOUNTS, "/srv": Mount(source="/dev/vdb", type="xfs")},
     )
-    found = losses(before, units=None, routes={}, mounts={"/": Mount("/dev/vda1", "ext4", False)})
+    found = losses(
+        before,
+        units=None,
+        routes={},
+        mounts={"/": Mount(source="/dev/vda1", type="ext4", writable=False)},
+    )
     assert keys(found) == [
         (MOUNTS, "/"),
         (MOUNTS, "/srv"),
-        (NETWORK, "192.0.2.53/24 on lo"),
-        (NETWORK, "default via 192.0.2.1 on eth0"),
+        (NETWORK, "lo/192.0.2.53/24"),
+        (NETWORK, "eth0/default via 192.0.2.1"),
     ]
     assert {loss.lack for loss in found} == {None}
 
@@ -75,8 +84,8 @@ def test_addresses_routes_and_mounts_are_compared_without_systemd():
     "before",
     [
         snapshot(mounts=NFS),
-        snapshot(addresses={"100.64.0.7/32": Interface("tailscale0", "tun")}),
-        snapshot(addresses={"192.0.2.11/24": Interface("wlan0")}),
+        snapshot(addresses={"100.64.0.7/32": Interface(name="tailscale0", kind="tun")}),
+        snapshot(addresses={"192.0.2.11/24": Interface(name="wlan0")}),
         snapshot(mounts=None),
         snapshot(state="starting"),
     ],
@@ -97,7 +106,7 @@ def test_a_module_is_lost_only_if_the_kernel_lacks_it():
     ("path", "unit"), [("/", "-.mount"), ("/srv/my-data/ä", r"srv-my\x2ddata-\xc3\xa4.mount")]
 )
 def test_mount_units_are_named_as_by_systemd(path, unit):
-    assert comparison.mount_unit(path) == unit
+    assert mount_unit(path) == unit
 
 
 class Twin:
@@ -112,6 +121,8 @@ class Twin:
             "journalctl": 'for last; do :; done; cat -- "$last"',
             "systemctl": '[ "$2" = --value ] || cat shown',
             "dmesg": "cat kernel",
+            "find": ":",
+            "sed": ":",
         }
         for name, text in programs.items():
             (directory / name).write_text(f"#!/bin/sh\n{text}\n")
@@ -151,7 +162,7 @@ def test_the_cause_is_the_programs_own_error(tmp_path):
     ]
     (loss,) = explain(tmp_path, {"app.service": journal * 3})
     assert loss.cause == "python: json.decoder.JSONDecodeError: Expecting value"
-    assert (len(loss.evidence), loss.lack) == (5, None)
+    assert (len(loss.evidence), loss.lack) == (len(journal) + 1, None)
 
 
 @pytest.mark.parametrize(
@@ -215,7 +226,7 @@ def test_a_system_error_explains_more_than_an_earlier_warning():
         "apachectl: AH00558: Could not reliably determine the server's name",
         "apachectl: (98)Address already in use: AH00072: could not bind to address",
     ]
-    assert causes.best_line(log) == log[1]
+    assert best_line(log) == log[1]
 
 
 def test_the_failed_mount_explains_an_emergency_shell():

@@ -10,7 +10,10 @@ import pytest
 from blackstart.drivers import sections
 from blackstart.drivers.sections import Answer
 from blackstart.errors import Unproven
-from blackstart.twin import host, nvram, snapshot
+from blackstart.hoststate.model import Mount
+from blackstart.hoststate.subject import Output
+from blackstart.hoststate.subjects.mounts import MOUNTS
+from blackstart.twin import host, nvram
 from blackstart.twin.segments import Wire, segments_of
 
 MACHINE = """uid 0
@@ -103,7 +106,7 @@ def test_a_host_that_cannot_have_a_twin_is_unproven(machine, reason):
 
 
 def test_the_scripts_run_on_this_computer():
-    wanted = [*host.SECTIONS[:3], *(it for it in snapshot.SECTIONS if it.name == "mounts")]
+    wanted = [*host.SECTIONS[:3], *MOUNTS.sections]
     script = sections.build_script(wanted, "test")
     done = subprocess.run(["sh", "-s"], input=script, capture_output=True, text=True, check=True)
     answers = sections.split_output(wanted, "test", done.stdout, done.stderr)
@@ -157,7 +160,5 @@ def test_only_mounts_that_a_boot_repeats_are_compared():
         "2 1 0:9 / /var/lib/docker/btrfs rw - btrfs /dev/sda2 rw",
         "3 1 0:9 / /run/user/0 rw - tmpfs tmpfs rw",
     )
-    output = "\n".join(["@@system-state begin mounts", *rows, "@@system-state end mounts 0"])
-    parsed = snapshot.parse(output)
-    assert parsed.mounts == {"/srv/my data": snapshot.Mount("/dev/sda1", "ext4", writable=False)}
-    assert parsed.addresses is None
+    parsed = MOUNTS.parse(Output({"mounts": sections.Answer(rows)}))
+    assert parsed == {"/srv/my data": Mount(source="/dev/sda1", type="ext4", writable=False)}

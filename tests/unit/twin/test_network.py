@@ -121,7 +121,7 @@ def test_declared_services_and_names_are_asked_in_the_twin(peer):
     )
     wanted = list(probes.declared(inventory, [ADDRESS], {}))
     assert len(wanted) == 5
-    assert [loss.text for loss in probes.failures(wanted, peer[0], snapshot())] == [
+    assert [loss.text for _, loss in probes.failures(wanted, peer[0], snapshot())] == [
         "service wrong: status 404 instead of 200",
         "service closed: [Errno 111] Connection refused",
         "name tv.lan on nas: 192.0.2.10 instead of 192.0.2.20",

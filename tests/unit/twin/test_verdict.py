@@ -18,10 +18,10 @@ from blackstart.twin.loss import BOOTS, CLAIMS, COMPLETE, NO_HARDWARE, NO_NETWOR
 from blackstart.twin.resources import Resources
 from blackstart.twin.trial import boot_until_confirmed
 from tests.unit.twin import parts
+from tests.unit.twin.states import SITE
 
 NGINX, APACHE, CRON = (Loss(UNITS, it, f"{it} has failed") for it in ("nginx", "apache", "cron"))
 TIMED_OUT, OFFLINE = replace(NGINX, lack=SLOW), replace(NGINX, lack=NO_NETWORK)
-SITE = {"site": "home", "domain": "lan", "nodes": {"nas": {"address": parts.ADDRESS}}}
 
 
 @pytest.mark.parametrize(
@@ -58,6 +58,7 @@ def findings_of(*losses, logged_in=True, kernel=None):
         boots=["power cut"],
         seconds=61,
         kernel=kernel,
+        assessment=None,
         cache=SimpleNamespace(fetched=300 << 20),
     )
     return list(findings(trial, "blackstart verify nas --twin"))

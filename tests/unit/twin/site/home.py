@@ -50,7 +50,7 @@ metrics: /var/lib/prometheus/home.prom
 ups: {host: nas, name: ups}
 """
 HOME = parse(TEXT, "home.yaml")
-MEDIA = {**states.MOUNTS, "/mnt/media": states.Mount("192.0.2.20:/media", "nfs4")}
+MEDIA = {**states.MOUNTS, "/mnt/media": states.Mount(source="192.0.2.20:/media", type="nfs4")}
 
 
 def segment(address, vlan=0, nic="eth0", router=None, leased=False):

@@ -11,6 +11,7 @@ from blackstart.directories import TWIN_DRILLS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unproven, Unreachable
 from blackstart.hoststate.model import Container
+from blackstart.hoststate.read import StateReader
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Acceptance
 from blackstart.model.observed import Observed
@@ -18,12 +19,12 @@ from blackstart.plugin import twin_session
 from blackstart.plugin.display import DISPLAY
 from blackstart.reports.drill.twin_drills import read_twin_drills
 from blackstart.safety.deadman import DeadMen
-from blackstart.twin import snapshot
 from blackstart.twin.loss import BOOTS, SLOW, UNITS, Loss
 from blackstart.twin.site import catch_up, first_boot, reader_process
 from blackstart.twin.site.running import Twins
 from tests.unit.twin import states
 from tests.unit.twin.site import home
+from tests.unit.twin.test_lacks import site as web_site
 
 APP = Container(name="app", image="app", image_id="1", status="running", age_s=500)
 SMARTD = {**states.UNITS, "smartd.service": states.RUNNING}
@@ -48,9 +49,9 @@ class Booted:
     def forget(self, _host):
         pass
 
-    def take(self, _runner, name, **_):
+    def read(self, name):
         self.commands.append((name, "compare"))
-        state = self.broken.get(name, self.plan.survey.originals[name].snapshot)
+        state = self.broken.get(name, self.plan.survey.originals[name].state)
         if isinstance(state, Exception):
             raise state
         return state
@@ -89,9 +90,9 @@ class Booted:
         session = twin_session.TwinSession(plan, {})
         session._site = site
         for module, name, value in (
-            (snapshot, "take", self.take),
+            (StateReader, "read", lambda reader, *_, **__: self.read(reader.host)),
             (catch_up, "running_guests", self.running_guests),
-            *((catch_up, it, 0) for it in ("POLL_S", "PATIENCE_S")),
+            *((catch_up, it, 0) for it in ("POLL_S", "PATIENCE_S", "WARM_UP_S")),
             (catch_up, "GIVE_UP_S", 0.05),
             (twin_session, "running_twins", lambda *_: nullcontext(twins)),
             (first_boot, "wait_for_logins", lambda *_: self.stuck),
@@ -126,7 +127,7 @@ def booted(monkeypatch, tmp_path):
 
 
 def with_hv(state, **options):
-    return home.plan(hv=replace(home.originals()["hv"], snapshot=state), **options)
+    return home.plan(hv=replace(home.originals()["hv"], state=state), **options)
 
 
 def without_budgets(plan):
@@ -171,7 +172,7 @@ def test_a_mount_from_a_twin_that_cannot_be_started_fails(booted):
 def test_a_failure_that_a_second_boot_does_not_repeat_is_unproven(booted):
     booted.broken["hv"], booted.fixes["new"] = states.snapshot(), "hv"
     assert booted.drill(home.plan()) == (True, Unproven.exit_code)
-    assert "only one of two boots" in booted.output
+    assert "only one of the twin's boots" in booted.output
 
 
 @pytest.mark.parametrize(("lack", "code"), [(None, 1), (SLOW, Unproven.exit_code)])
@@ -203,7 +204,7 @@ def test_only_a_drill_that_ran_and_did_not_pass_is_followed_by_new_twins(booted)
 
 def test_a_lost_mount_whose_server_has_a_name_points_to_dns(booted):
     booted.broken["hv"] = states.snapshot()
-    named = {**states.MOUNTS, "/mnt/media": states.Mount("files:/media", "nfs4")}
+    named = {**states.MOUNTS, "/mnt/media": states.Mount(source="files:/media", type="nfs4")}
     booted.drill(with_hv(states.snapshot(mounts=named)))
     assert "files:/media names its server" in booted.output
 
@@ -254,7 +255,7 @@ def test_guests_that_cannot_be_listed_are_unproven_and_not_started(booted, monke
 def test_a_missing_guest_is_unproven_if_its_node_was_too_slow(booted, monkeypatch, is_slow, code):
     booted.broken["guest web"] = None
     slow = [Loss(UNITS, "a.service", "a.service timed out", lack=SLOW)] * is_slow
-    monkeypatch.setattr(catch_up.comparison, "losses", lambda *_: slow)
+    monkeypatch.setattr(catch_up.CatchUp, "_compare_system", lambda *_, **__: slow)
     assert booted.drill(home.plan()) == (is_slow, code)
     assert "guest web does not run" in booted.output
 
@@ -303,3 +304,27 @@ def test_damage_after_the_host_changed_blocks_makes_the_run_unproven(booted, cha
     booted.kernel_log, booted.changed_blocks = "EXT4-fs error (device vda1): bad inode", changed
     assert booted.drill(home.plan()) == (True, code)
     assert ("the results above prove nothing" in booted.output) is bool(changed)
+
+
+def test_race_in_which_each_boot_loses_another_unit_fails(booted, monkeypatch):
+    def read(name, usual=booted.read):
+        unit = "cron.service" if ("all", "new") in booted.commands else "nginx.service"
+        booted.broken["nas"] = states.snapshot({**states.UNITS, unit: states.FAILED})
+        return usual(name)
+
+    monkeypatch.setattr(booted, "read", read)
+    assert booted.drill(home.plan()) == (False, 1)
+    assert "FAIL after a cold start of the twins, nas: cron.service has failed" in booted.output
+    assert "UNPROVEN nas: nginx.service has failed" in booted.output
+
+
+def test_lost_answer_fails_the_first_boot_without_a_restart(booted):
+    booted.broken["hv"] = states.snapshot(answers=web_site(404))
+    assert booted.drill(with_hv(states.snapshot(answers=web_site(200)))) == (False, 1)
+    assert "answered 200, and now 404" in booted.output
+    assert not [it for _, it in booted.commands if "systemctl start" in it]
+
+
+def test_drills_on_twins_keep_the_inventorys_compare_section():
+    inventory = parse(f"{home.TEXT}compare: {{exclude_ports: [9100]}}\n", "home.yaml")
+    assert home.plan(inventory).inventory.compare.exclude_ports == (9100,)

@@ -6,6 +6,7 @@ from ipaddress import ip_address, ip_interface, ip_network
 import pytest
 
 from blackstart.errors import Unproven, UsageError
+from blackstart.hoststate.model import Interface
 from blackstart.loader.inventory import parse
 from blackstart.twin.site import plan as planning
 from blackstart.twin.site import survey
@@ -13,7 +14,6 @@ from blackstart.twin.site.lans import find_lans
 from blackstart.twin.site.layout import GUEST_VLANS
 from blackstart.twin.site.selection import select_nodes
 from blackstart.twin.site.survey import Original
-from blackstart.twin.snapshot import Interface
 from tests.unit.twin import states
 from tests.unit.twin.site import home
 from tests.unit.twin.site.home import HOME, host, segment
@@ -137,8 +137,8 @@ def test_a_guest_outside_the_hosts_subnets_is_routed_or_gets_a_guessed_network()
     )
     layout = home.plan(inventory).layout
     assert layout.interface_to(ip_address("203.0.113.80")) == GUEST_VLANS
-    bridged = states.snapshot(addresses={"203.0.113.1/24": Interface("virbr0", "bridge")})
-    layout = home.plan(inventory, hv=replace(home.originals()["hv"], snapshot=bridged)).layout
+    bridged = states.snapshot(addresses={"203.0.113.1/24": Interface(name="virbr0", kind="bridge")})
+    layout = home.plan(inventory, hv=replace(home.originals()["hv"], state=bridged)).layout
     assert layout.routes == {ip_address("203.0.113.80"): ip_address("192.0.2.10")}
     assert layout.assumed == ()
 
@@ -173,7 +173,7 @@ def test_a_virtual_machine_runs_in_a_twin_unless_it_would_lose_kvm(
     guests = {**known["hv"].guests, "web": replace(known["hv"].guests["web"], tool="virsh")}
     known["hv"] = replace(known["hv"], guests=guests, has_kvm=host_has_kvm)
     monkeypatch.setattr(survey, "_read_node", lambda _inventory, _runner, name: known[name])
-    monkeypatch.setattr(survey, "_read_system", lambda _runner, name: known[name])
+    monkeypatch.setattr(survey, "_read_system", lambda _inventory, _runner, name: known[name])
     found = survey.survey_site(HOME, None, ["hv"], lambda _host: nested)
     assert found.missing == ({"web": survey.NO_NESTED_KVM} if left_out else {})
     assert ("web" in found.originals["hv"].guests) is not left_out

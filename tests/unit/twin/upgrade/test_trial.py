@@ -10,6 +10,7 @@ import pytest
 from blackstart.cli.verify_twin import take_twin_options
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.errors import DriverError, Unproven, UsageError
+from blackstart.hoststate.model import System
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.rehearsal.upgrade_model import Log
@@ -76,11 +77,8 @@ def run(monkeypatch):
             trial.last = outcomes.pop(0)
             return trial.last
 
-        now = states.snapshot()
-        system = now.state.system.value.model_copy(update={"kernels": kernels})
-        seen = now.state.system.model_copy(update={"value": system})
-        now = replace(now, state=now.state.model_copy(update={"system": seen}))
-        monkeypatch.setattr(module.snapshot, "take", lambda *_: now)
+        now = states.snapshot(system=System(kernel="6.1.0", boot_id="host", kernels=kernels))
+        monkeypatch.setattr(module.StateReader, "read", lambda _: now)
         monkeypatch.setattr(module.install, "plan", lambda _: upgrade)
         monkeypatch.setattr(module.install, "install", install)
         monkeypatch.setattr(module, "switch_release", lambda *_: None)
@@ -93,7 +91,7 @@ def run(monkeypatch):
                 "logged_in": True,
                 "last": Outcome(),
                 "machine": SimpleNamespace(plan=plan, cache=SimpleNamespace(changed=lambda: 1)),
-                "expected": SimpleNamespace(snapshot=states.snapshot()),
+                "expected": SimpleNamespace(baseline=states.baseline()),
                 "reboot": reboot,
                 "_session": lambda: nullcontext(SimpleNamespace(slowness=1, runner=None)),
                 **attributes,

@@ -1,0 +1,164 @@
+"""Recognise the losses that follow from a twin's isolation, by the states of host and twin.
+
+``causes`` adds those that only the twin's logs show.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+
+from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS, is_below
+from blackstart.hoststate.changes import Problem
+from blackstart.hoststate.model import HostState, Question
+from blackstart.twin.host import Host
+from blackstart.twin.loss import (
+    CONTAINERS,
+    GUESTS,
+    MOUNTS,
+    NO_NAS,
+    NO_NETWORK,
+    NO_PEERS,
+    RULES,
+    UNITS,
+    Lack,
+    Loss,
+)
+
+NO_KVM = Lack("a twin has no KVM", minor=True)
+NO_DHCP_ROUTES = Lack("the twin's DHCP server offers no extra routes")
+UNSAVED_KEYS = Lack("a twin has only the keys that Redis has saved to the disk so far")
+_LOCAL_INTERFACES = ("bridge", "dummy", "wireguard", "vlan", "bond", "macvlan")
+_CLUSTER_INTERFACES = re.compile(r"(cni|cali|flannel|cilium|kube|lxc|docker_gwbridge).*")
+_NETWORK_DAEMONS = re.compile(
+    r"wg-quick|openvpn|tailscale|netbird|zerotier|strongswan|ppp|hostapd|docker|k3s|rke2|kubelet"
+    r"|libvirt|incus"
+)
+"""Matches the units that add rules and change sysctls when they start."""
+_SERVER_ERROR = re.compile(r"^5\d\d|, then 5\d\d|SERVFAIL|timed out")
+_MISSING_CONTENT = re.compile(r"(^|, then )40[34]|^\d{3}.* (with|to) ")
+_LOOPBACK_PORT = re.compile(r"(localhost|127\.[\d.]+|\[::1\])?:\d")
+
+
+def remote_mounts(state: HostState) -> list[str]:
+    """Return the mount points whose file system is on another machine."""
+    mounts = (state.mounts.value or {}).items()
+    return [path for path, mount in mounts if NETWORK_FILE_SYSTEMS.fullmatch(mount.type)]
+
+
+def lack_of_problem(
+    problem: Problem, host: Host, before: HostState, twin: HostState
+) -> Lack | None:
+    """Return why a twin has this problem even if its host is healthy."""
+    if problem.part == "answers":
+        return _lack_of_answer(problem, before)
+    if problem.external:
+        return NO_NAS if problem.part in ("mounts", "directories") else NO_PEERS
+    if problem.part == "databases":
+        return _lack_of_database(problem, before, twin)
+    if problem.part == "ports" and before.ports.value is not None:
+        listener = before.ports.value.listeners.get(problem.subject)
+        return NO_KVM if listener and re.match("kvm$|qemu-(system|kvm)", listener.program) else None
+    if problem.part in ("addresses", "routes", "firewall", "sysctls"):
+        return _lack_of_network(problem, host, before, twin)
+    return None
+
+
+def _question(problem: Problem, before: HostState) -> Question | None:
+    exchange = (before.answers.value or {}).get(problem.subject.partition("#")[0])
+    return exchange.question if exchange and problem.part == "answers" else None
+
+
+def may_need_backend(problem: Problem, before: HostState) -> bool:
+    """Return whether a lost answer is an error that a missing backend can cause.
+
+    A proxy's 502 for a port on loopback is not: that port is compared itself.
+    """
+    if (question := _question(problem, before)) is None:
+        return False
+    is_local = bool(question.upstreams) and all(map(_LOOPBACK_PORT.match, question.upstreams))
+    is_error = _SERVER_ERROR.search(problem.after) is not None
+    return is_error and not (is_local and "502" in problem.after)
+
+
+def _lack_of_answer(problem: Problem, before: HostState) -> Lack | None:
+    question, needs_backend = _question(problem, before), may_need_backend(problem, before)
+    if problem.external and needs_backend:
+        return NO_NETWORK
+    is_empty = _MISSING_CONTENT.search(problem.after) or problem.subject.endswith("#status")
+    if question is None or not (needs_backend or is_empty):
+        return None
+    servers = {problem.owner}
+    if question.upstreams:
+        listeners = before.ports.value.listeners if before.ports.value else {}
+        questions = (it.question for it in (before.answers.value or {}).values())
+        servers = {it.owner for it in questions if f"{it.port}/tcp" in problem.needs}
+        servers |= {listeners[port].unit for port in problem.needs if port in listeners}
+    directories = (before.directories.value or {}).values()
+    return NO_NAS if any(it.is_remote and it.owner in servers for it in directories) else None
+
+
+def _lack_of_database(problem: Problem, before: HostState, twin: HostState) -> Lack | None:
+    directories = (before.directories.value or {}).values()
+    volumes = [it.path for it in directories if it.is_remote and it.owner == problem.owner]
+    for key, was in (before.databases.value or {}).items():
+        if not is_below(problem.subject, key):
+            continue
+        if any(is_below(was.path, path) for path in (*volumes, *remote_mounts(before))):
+            return NO_NAS
+        now = (twin.databases.value or {}).get(key)
+        if was.engine == "Redis" and now and now.path == was.path and not (now.failed or now.cache):
+            return UNSAVED_KEYS
+    return None
+
+
+def _lack_of_network(
+    problem: Problem, host: Host, before: HostState, twin: HostState
+) -> Lack | None:
+    addresses = before.addresses.value or {}
+    local = {"lo", *(nic.name for nic in host.nics), *(it.interface for it in host.segments)}
+    local |= {it.name for it in addresses.values() if it.kind in _LOCAL_INTERFACES}
+    local = {name for name in local if not _CLUSTER_INTERFACES.fullmatch(name)}
+    interface = ""
+    if problem.part == "addresses":
+        interface = problem.subject.partition("/")[0]
+    elif problem.part == "routes":
+        interface = (before.routes.value or {}).get(problem.before, "")
+    if interface and interface not in local:
+        return NO_PEERS
+    if interface:
+        is_leased = any(it.interface == interface and it.lease for it in host.segments)
+        is_extra = problem.part == "routes" and not problem.before.startswith("default")
+        return NO_DHCP_ROUTES if is_leased and is_extra else None
+    # A VPN adds its rules only when it has connected.
+    down = {
+        it.name for at, it in addresses.items() if at not in (twin.addresses.value or ())
+    } - local
+    is_policy = problem.part == "routes" or problem.subject.endswith("src_valid_mark")
+    names_one = down.intersection(re.findall(r"[\w-]+", problem.subject))
+    return NO_PEERS if names_one or (down and is_policy) else None
+
+
+def inherit_lacks(
+    losses: Sequence[Loss], requires: Mapping[tuple[str, str], Collection[str]], before: HostState
+) -> list[Loss]:
+    """Pass the lack of a unit or container on to what needs it; ``requires`` is by ``Loss.key``."""
+
+    def needs(loss: Loss, other: Loss) -> bool:
+        if other.unit in requires[loss.key]:
+            return True
+        if loss.problem is None or other.lack is None or other.lack.minor:
+            return False
+        if loss.check == RULES or loss.subject.startswith("rule "):
+            return loss.problem.part != "wireguard" and bool(_NETWORK_DAEMONS.match(other.unit))
+        return not other.unit.endswith(".mount") and may_need_backend(loss.problem, before)
+
+    result = list(losses)
+    for _ in losses:
+        stopped = [it for it in result if it.check in (UNITS, CONTAINERS, GUESTS, MOUNTS)]
+        for index, loss in enumerate(result):
+            lack = next((it.lack for it in stopped if it.lack and needs(loss, it)), None)
+            if loss.lack is None and lack is not None:
+                result[index] = replace(loss, lack=replace(lack, minor=False))
+    return result

@@ -1,0 +1,114 @@
+"""The verdicts about a twin's boots, given what was observed."""
+
+from dataclasses import replace
+
+import pytest
+
+from blackstart.twin.console import DeadEnd
+from blackstart.twin.judge import (
+    AT_PROMPT_S,
+    IDLE_AT_PROMPT_S,
+    IDLE_S,
+    Hold,
+    Observation,
+    Sample,
+    classify_boot,
+    judge_hold,
+    judge_trial,
+)
+from blackstart.twin.loss import BOOTS, LOGIN, NETWORK, NO_NETWORK, UNITS, Loss
+
+INITRD = {"dead_end": DeadEnd("", "the initrd stops in its shell", True, True), "silent_s": 9}
+AT_PROMPT = {"prompt_s": 1, "idle_s": IDLE_AT_PROMPT_S + 1}
+NGINX = Loss(UNITS, "nginx", "nginx has failed")
+STARTING = replace(NGINX, pending=True)
+
+
+def classify(observed):
+    return classify_boot(Observation("192.0.2.10", 22, "eth0", **observed))
+
+
+@pytest.mark.parametrize(
+    "observed",
+    [
+        {},
+        INITRD | {"silent_s": 5},
+        {"has_kernel": False, "has_loader": False, "silent_s": 9 * IDLE_S},
+        {"idle_s": IDLE_AT_PROMPT_S + 1},
+    ],
+)
+def test_boot_that_may_continue_has_no_verdict(observed):
+    assert classify(observed) is None
+
+
+@pytest.mark.parametrize(
+    ("observed", "check", "text"),
+    [
+        (INITRD, BOOTS, "initrd"),
+        ({"has_kernel": False, "silent_s": IDLE_S}, BOOTS, "boot loader hangs"),
+        (AT_PROMPT, LOGIN, "ssh to 192.0.2.10 port 22 fails"),
+        ({"prompt_s": AT_PROMPT_S + 1, "calm_s": 60}, LOGIN, "ssh to"),
+        (AT_PROMPT | {"has_address": False}, NETWORK, "does not come up on eth0"),
+        (
+            {"silent_s": 3 * IDLE_S, "has_address": False, "has_sent_frames": False},
+            BOOTS,
+            "before the network",
+        ),
+    ],
+)
+def test_stuck_boot_fails_its_check(observed, check, text):
+    loss = classify(observed)
+    assert (loss.check, loss.lack) == (check, None)
+    assert text in loss.text
+
+
+@pytest.mark.parametrize(
+    ("observed", "reason"),
+    [
+        (INITRD | {"missing_controllers": ["mpt3sas"]}, "mpt3sas"),
+        (INITRD | {"generic_kernel": True}, "generic kernel"),
+        ({"timed_out": True}, "too slow"),
+        ({"timed_out": True, "has_kernel": False}, "too slow"),
+        ({"prompt_s": AT_PROMPT_S + 1}, "too slow"),
+        (AT_PROMPT | {"same_path": False}, "VPN or NAT"),
+        (AT_PROMPT | {"has_address": False, "renamed_nics": ["em1"]}, "em1"),
+        (AT_PROMPT | {"has_address": False, "missing_nic_drivers": ["igb"]}, "igb"),
+    ],
+)
+def test_stuck_boot_is_unproven_if_the_twin_may_have_caused_it(observed, reason):
+    assert reason in classify(observed).lack.reason
+
+
+@pytest.mark.parametrize(
+    ("samples", "result"),
+    [
+        ({0: []}, Hold.WAIT),
+        ({0: [], 60: []}, Hold.WAIT),  # the hold time counts from the end of the first read
+        ({0: [], 65: []}, Hold.STABLE),
+        ({0: [], 30: [NGINX], 65: []}, Hold.WAIT),
+        ({0: [NGINX], 65: [NGINX]}, Hold.STABLE),
+        ({0: [STARTING], 65: [STARTING]}, Hold.WAIT),
+        ({0: [STARTING], 70 + IDLE_S: [STARTING]}, Hold.EXPIRED),
+        ({0: [], 8990: [NGINX], 9001: []}, Hold.UNSTABLE),
+    ],
+)
+def test_result_must_stay_the_same_for_the_hold_time(samples, result):
+    timed = [Sample(at, at + 5, losses) for at, losses in samples.items()]
+    assert judge_hold(timed, hold_s=60, timeout_s=9000, warm_up_s=0) is result
+
+
+@pytest.mark.parametrize(
+    ("reboot", "logged_in", "power_cut_only"),
+    [([NGINX], True, False), ([], True, True), ([], False, False)],
+)
+def test_loss_is_limited_to_power_cuts_only_if_a_reboot_restores_it(
+    reboot, logged_in, power_cut_only
+):
+    (loss,) = judge_trial([NGINX], reboot, logged_in=logged_in)
+    assert loss.power_cut_only is power_cut_only
+
+
+@pytest.mark.parametrize("power_cut", [[], [replace(NGINX, lack=NO_NETWORK)]])
+def test_new_failure_after_a_clean_reboot_is_added(power_cut):
+    failure = replace(NGINX, text="after a clean reboot, nginx has failed")
+    assert judge_trial(power_cut, [NGINX], logged_in=True) == [*power_cut, failure]

@@ -1,0 +1,251 @@
+"""Answers, data and network settings: which losses fail a twin, and which it causes itself."""
+
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.hoststate.model import (
+    Answer,
+    Container,
+    Database,
+    DatabaseServer,
+    Directory,
+    Exchange,
+    Firewall,
+    Interface,
+    Listener,
+    Question,
+)
+from blackstart.hoststate.read import RUNNING as RUNNING_PARTS
+from blackstart.twin import probes
+from blackstart.twin.causes import Examiner
+from blackstart.twin.comparison import CHECKS
+from blackstart.twin.lacks import UNSAVED_KEYS, inherit_lacks
+from blackstart.twin.loss import (
+    DATA,
+    GUESTS,
+    NO_HARDWARE,
+    NO_NAS,
+    NO_NETWORK,
+    NO_PEERS,
+    RULES,
+    SERVICES,
+    SLOW,
+    UNITS,
+    Loss,
+)
+from tests.unit.twin import parts, states
+from tests.unit.twin.states import FAILED, RUNNING, snapshot
+from tests.unit.twin.test_comparison import NFS, Twin, losses
+
+LOCAL, REMOTE = ("127.0.0.1:8101",), ("192.0.2.50:8123",)
+MEDIA = Directory(
+    owner="nginx.service",
+    role="web root",
+    path="/mnt/media",
+    kind="directory",
+    files=9,
+    is_remote=True,
+)
+
+
+def site(status, upstreams=(), name="photos.lan"):
+    key = f"80/tcp http {name} /"
+    about = {"protocol": "http", "endpoint": "80/tcp", "owner": "nginx.service", "port": 80}
+    question = Question(id=key, name=name, path="/", upstreams=upstreams, **about)
+    answer = (
+        Answer(error=status) if isinstance(status, str) else Answer(status=status, final=status)
+    )
+    return {key: Exchange(question=question, answer=answer)}
+
+
+def server(engine, path, **database):
+    found = DatabaseServer(
+        owner="db.service", engine=engine, path=path, databases={"0": Database(**database)}
+    )
+    return {f"db.service {engine}": found}
+
+
+def explain(directory, before, journals, *, unanswered=(), **twin):
+    plan = SimpleNamespace(
+        kernel=None, emulator=SimpleNamespace(kvm=False), memory_mib=64, host=parts.host()
+    )
+    machine = SimpleNamespace(plan=plan, network=SimpleNamespace(unanswered={*unanswered}))
+    return Examiner(machine, before).explain(
+        losses(before, **twin), Twin(directory, journals), "nas"
+    )
+
+
+def test_every_compared_part_has_a_check():
+    assert RUNNING_PARTS - {*CHECKS} == {"edited"}
+
+
+@pytest.mark.parametrize(
+    ("upstreams", "status", "lack"),
+    [
+        (LOCAL, 502, None),
+        (REMOTE, 502, NO_NETWORK),
+        (REMOTE, "timed out", NO_NETWORK),
+        (REMOTE, 404, None),
+        (REMOTE, "connection refused", None),
+    ],
+)
+def test_only_an_unreachable_remote_upstream_excuses_a_proxy(upstreams, status, lack):
+    (loss,) = losses(snapshot(answers=site(200, upstreams)), answers=site(status, upstreams))
+    assert (loss.check, loss.lack) == (SERVICES, lack)
+
+
+def test_remote_upstream_does_not_hide_a_broken_local_one(tmp_path):
+    def sites(status):
+        return site(status, REMOTE, "home.lan") | site(status, LOCAL)
+
+    journals = {"nginx.service": ["nginx[7]: connect() failed (113: No route to host)"]}
+    found = explain(
+        tmp_path,
+        snapshot(answers=sites(200)),
+        journals,
+        unanswered=["192.0.2.50"],
+        answers=sites(502),
+    )
+    assert [("photos.lan" in it.text, it.lack) for it in found] == [
+        (False, NO_NETWORK),
+        (True, None),
+    ]
+
+
+def test_lost_answer_has_before_after_and_the_log_line(tmp_path):
+    journals = {"nginx.service": ["nginx[7]: connect() to 127.0.0.1:8181 failed"]}
+    (loss,) = explain(
+        tmp_path, snapshot(answers=site(200, LOCAL)), journals, answers=site(502, LOCAL)
+    )
+    assert (
+        "answered 200, and now 502: nginx: connect() to 127.0.0.1:8181 failed" in loss.explanation
+    )
+
+
+@pytest.mark.parametrize(
+    ("status", "unanswered", "reason"),
+    [
+        (500, ["192.0.2.50"], "the twin cannot reach 192.0.2.50"),
+        (500, ["192.0.2.53", "9.9.9.9"], None),
+        (404, ["192.0.2.50"], None),
+        ("timed out", [], SLOW.reason),
+    ],
+)
+def test_server_error_is_unproven_if_the_twin_missed_a_local_machine(
+    tmp_path, status, unanswered, reason
+):
+    (loss,) = explain(
+        tmp_path, snapshot(answers=site(200)), {}, unanswered=unanswered, answers=site(status)
+    )
+    assert (loss.lack and loss.lack.reason) == reason
+
+
+@pytest.mark.parametrize(("upstreams", "status", "lack"), [((), 404, NO_NAS), (LOCAL, 502, None)])
+def test_web_root_on_a_nas_excuses_only_its_own_pages(upstreams, status, lack):
+    before = snapshot(answers=site(200, upstreams), directories={"root": MEDIA})
+    empty = MEDIA.model_copy(update={"files": 0, "is_remote": False})
+    (loss,) = losses(before, answers=site(status, upstreams), directories={"root": empty})
+    assert loss.lack == lack
+
+
+def test_proxy_inherits_the_lack_of_the_container_behind_it():
+    frigate = Container(name="frigate", image="frigate", image_id="1", status="running")
+    before = snapshot(containers={"frigate": frigate}, answers=site(200, ("frigate:5000",)))
+    container, *others = losses(before, answers=site(502, ("frigate:5000",)))
+    found = [replace(container, lack=NO_HARDWARE), *others]
+    assert {it.lack for it in inherit_lacks(found, {it.key: () for it in found}, before)} == {
+        NO_HARDWARE
+    }
+
+
+def test_resolver_without_its_upstream_has_lost_nothing():
+    def root(result):
+        about = {"protocol": "dns", "endpoint": "53/udp", "owner": "unbound.service", "port": 53}
+        question = Question(id="root", name=".", path="NS", **about)
+        return {"root": Exchange(question=question, answer=Answer(result=result))}
+
+    assert losses(snapshot(answers=root("NOERROR")), answers=root("SERVFAIL")) == []
+
+
+@pytest.mark.parametrize(
+    ("engine", "was", "now", "lack"),
+    [
+        ("PostgreSQL", "/srv/a", "/srv/a", None),
+        ("PostgreSQL", "/mnt/media/a", "/mnt/media/a", NO_NAS),
+        ("Redis", "/srv/a", "/srv/a", UNSAVED_KEYS),
+        ("Redis", "/srv/a", "/srv/b", None),
+    ],
+)
+def test_empty_database_fails_unless_its_data_is_not_on_the_disks(engine, was, now, lack):
+    filled = {"keys": 500} if engine == "Redis" else {"tables": 4, "filled": 4, "size": 1 << 20}
+    before = snapshot(databases=server(engine, was, **filled), mounts=NFS)
+    (loss,) = losses(before, databases=server(engine, now), mounts=NFS)
+    assert (loss.check, loss.lack) == (DATA, lack)
+    assert loss.fix == ""  # the host has lost nothing, so there is nothing to restore
+
+
+def test_container_guest_that_never_starts_fails_with_its_log(tmp_path):
+    before = snapshot(guests=("container 101", "virtual machine 100"))
+    journal = [
+        "pvesh[5]: Starting VM 100 failed: no KVM",
+        "pvesh[5]: CT 101: unable to parse config",
+    ]
+    (loss,) = explain(tmp_path, before, {"pve-guests": journal}, guests=())
+    assert (loss.key, loss.lack) == ((GUESTS, "101"), None)
+    assert loss.cause == "pvesh: CT 101: unable to parse config"
+
+
+def test_console_port_of_a_virtual_machine_is_a_minor_lack():
+    vnc = Listener(program="qemu-system-x86", unit="machine-web.scope")
+    (loss,) = losses(snapshot(listeners={"5900/tcp": vnc}))
+    assert loss.lack.minor
+
+
+def test_unsaved_wireguard_peer_fails_with_a_fix():
+    (loss,) = losses(snapshot(wireguard={"wg0/AbCdEfGh": "198.51.100.7/32"}), wireguard={})
+    assert (loss.check, loss.lack, "wg0" in loss.fix) == (RULES, None, True)
+
+
+@pytest.mark.parametrize("has_vpn", [True, False])
+def test_policy_rule_is_unproven_only_while_a_vpn_is_down(has_vpn):
+    vpn = {"100.64.0.7/32": Interface(name="tailscale0", kind="tun")} if has_vpn else {}
+    found = losses(snapshot(addresses=vpn, routes={"rule (IPv4) src all table 7": ""}))
+    assert {it.lack for it in found} == {NO_PEERS if has_vpn else None}
+
+
+@pytest.mark.parametrize(
+    ("unit", "lack"), [("wg-quick@wg0.service", NO_NETWORK), ("app.service", None)]
+)
+def test_nat_rule_inherits_only_the_lack_of_a_network_daemon(tmp_path, unit, lack):
+    nat = Firewall(chains={"ip nat postrouting": ("ip saddr 10.8.0.0/24 masquerade",)})
+    journals = {unit: ["start[3]: Temporary failure in name resolution"]}
+    found = explain(
+        tmp_path,
+        snapshot({unit: RUNNING}, firewall=nat),
+        journals,
+        units={unit: FAILED},
+        firewall=Firewall(),
+    )
+    assert [(it.check, it.lack) for it in found] == [(UNITS, NO_NETWORK), (RULES, lack)]
+
+
+def test_failed_nfs_mount_unit_is_one_unproven_loss():
+    before = snapshot({"mnt-media.mount": RUNNING}, mounts=NFS)
+    assert [it.lack for it in losses(before, units={"mnt-media.mount": FAILED})] == [NO_NAS]
+
+
+@pytest.mark.parametrize(("until", "count"), [("2999-01-01", 0), ("2001-01-01", 1)])
+def test_tolerate_entry_for_a_unit_covers_its_answers_until_it_expires(until, count):
+    entry = {"path": "hosts/nas/units/nginx.service", "reason": "being replaced", "until": until}
+    baseline = states.baseline(snapshot(answers=site(200)), tolerate=[entry])
+    assert len(baseline.compare(snapshot(answers=site(502)))[0]) == count
+
+
+@pytest.mark.parametrize(("upstreams", "count"), [(LOCAL, 1), (REMOTE, 2)])
+def test_declared_service_joins_the_failure_on_its_port_but_not_a_lack(upstreams, count):
+    found = losses(snapshot(answers=site(200, upstreams)), answers=site(502, upstreams))
+    declared = Loss(SERVICES, "service wiki", "service wiki: status 404 instead of 200")
+    assert len(probes.merge(found, [("80/tcp", declared)])) == count
+    assert probes.merge(found, [("81/tcp", declared)]) == [*found, declared]

@@ -1,0 +1,172 @@
+"""Whole trials up to the decision, on a virtual clock and with a scripted machine for QEMU."""
+
+import socket
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.drivers.base import CommandResult
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.errors import Unproven
+from blackstart.hoststate.read import StateReader
+from blackstart.model.inventory import Inventory
+from blackstart.twin import boot, console, trial
+from blackstart.twin.emulator import OLDEST, Emulator
+from blackstart.twin.findings import findings, summary
+from blackstart.twin.loss import BOOTS, DATA, PORTS, SERVICES, UNCHANGED, UNITS
+from blackstart.twin.resources import Resources
+from tests.unit.twin import parts, states
+from tests.unit.twin.states import snapshot
+from tests.unit.twin.test_lacks import site
+from tests.unit.twin.test_verdict import decision
+
+HEALTHY = snapshot(answers=site(200), sysctls={"vm/swappiness": "10"})
+BROKEN = snapshot({**states.UNITS, "nginx.service": states.FAILED}, {}, answers={})
+WARMING = snapshot(answers=site(503))
+
+
+class ScriptedTwin:
+    """The machine, its network, its login and the clock.
+
+    ``state_at`` takes the seconds since the boot. With a ``dead_end``, the network stays down.
+    """
+
+    def __init__(self, state_at, dead_end=b""):
+        self.state_at, self.dead_end = state_at, dead_end
+        self.now = self.booted_at = 1000.0
+        self.network, self.frames, self.unanswered, self.overlays = self, 1, set(), []
+        self.is_stopped, self.reads = False, []
+
+    def power_on(self, plan, cache):
+        self.plan, self.cache = plan, cache
+        self.restart()
+        return nullcontext(self)
+
+    def restart(self):
+        self.booted_at, self.is_stopped = self.now, False
+
+    def has_stopped(self):
+        return self.is_stopped
+
+    def bytes_read(self):
+        return 0
+
+    busy_seconds = close = bytes_read
+
+    def screen(self):
+        return b""
+
+    def serial_output(self):
+        return self.dead_end
+
+    def resolve(self, _address, timeout_s):
+        self.sleep(timeout_s)
+        return not self.dead_end
+
+    def run(self, _host, command, **_):
+        self.is_stopped |= "systemctl reboot" in command
+        return CommandResult(0, "0" if command == "id -u" else "running", "")
+
+    def read(self, reader, baseline, *, last):
+        if baseline is None:
+            return HEALTHY
+        self.sleep(1)
+        self.reads.append((reader, last))
+        return self.state_at(self.now - self.booted_at)
+
+    def monotonic(self):
+        return self.now
+
+    def sleep(self, seconds):
+        self.now += seconds
+
+
+@pytest.fixture
+def run(monkeypatch, tmp_path):
+    def run(twin, **keys):
+        cache = SimpleNamespace(close=list, refresh=list, used={}, fetched=0, is_waiting=False)
+        for owner, name, value in (
+            *((module, "time", twin) for module in (boot, console, trial)),
+            (boot, "SshRunner", lambda _: twin),
+            (trial, "Machine", twin.power_on),
+            (trial, "describe", lambda *_: parts.host()),
+            (trial, "boot_order", lambda _: [0]),
+            (trial.stored, "save_order", lambda *_: None),
+            (trial.Trial, "_open_disks", lambda *_: cache),
+            (StateReader, "read_baseline", lambda _: HEALTHY),
+            (StateReader, "read", lambda it, base=None, last=False: twin.read(it, base, last=last)),
+            (socket, "create_connection", lambda *_: pytest.fail("it connects to the real host")),
+        ):
+            monkeypatch.setattr(owner, name, value)
+        inventory = Inventory.model_validate(states.SITE | keys)
+        qemu = Emulator(("qemu",), OLDEST, kvm=True)
+        settings = trial.Settings(inventory, lambda _: qemu, tmp_path, Resources(8192))
+        target = SshTarget(parts.ADDRESS, 22, "root", tmp_path / "key", tmp_path / "known_hosts")
+        result = trial.Trial("nas", target, twin, settings)
+        result.run()
+        return result, list(findings(result, "verify"))
+
+    return run
+
+
+def checks(found, verdict):
+    return [it.check for it in found if it.verdict == verdict]
+
+
+def test_healthy_twin_is_go_and_says_what_was_compared(run):
+    result, found = run(ScriptedTwin(lambda _: HEALTHY))
+    assert (decision(found), result.boots) == ("go", ["power cut", "reboot"])
+    assert "2 units, 1 port" in summary(result)
+    assert "1 answer came back" in summary(result)
+    assert SERVICES in checks(found, "pass")
+    assert DATA not in checks(found, "pass")  # this host's data was not read
+
+
+def test_lost_service_is_one_finding_and_its_consequences_do_not_pass(run):
+    result, found = run(ScriptedTwin(lambda _: BROKEN))
+    assert (decision(found), result.boots) == ("no-go", ["power cut", "power cut"])
+    assert checks(found, "fail") == [UNITS]
+    assert not {PORTS, SERVICES} & {*checks(found, "pass")}
+    assert "came back" not in summary(result)
+
+
+def test_service_that_fails_within_the_hold_time_is_no_go(run):
+    _, found = run(ScriptedTwin(lambda seconds: HEALTHY if seconds < 45 else BROKEN))
+    assert decision(found) == "no-go"
+
+
+@pytest.mark.parametrize(("ready_s", "word"), [(150, "go"), (400, "no-go")])
+def test_service_may_warm_up_for_longer_than_the_hold_time(run, ready_s, word):
+    twin = ScriptedTwin(lambda seconds: WARMING if seconds < ready_s else HEALTHY)
+    result, found = run(twin)
+    assert decision(found) == word
+    assert sum(last for _, last in twin.reads) == len(result.boots)
+
+
+def test_unbootable_twin_is_no_go(run):
+    _, found = run(ScriptedTwin(None, b"Kernel panic - not syncing: no init found\n"))
+    assert (decision(found), checks(found, "fail"), checks(found, "pass")) == ("no-go", [BOOTS], [])
+    assert "no init found" in found[0].problem
+
+
+def test_aborted_trial_is_reported_as_unproven(run):
+    def abort(_seconds):
+        raise Unproven("the host has rebooted")
+
+    _, (finding,) = run(ScriptedTwin(abort))
+    assert (finding.check, finding.verdict) == (BOOTS, "unproven")
+    assert "did not finish; unproven, because the host has rebooted" in finding.problem
+
+
+def test_difference_that_may_be_intended_is_a_warning(run):
+    _, found = run(ScriptedTwin(lambda _: snapshot(sysctls={"vm/swappiness": "60"})))
+    assert (decision(found), checks(found, "fail")) == ("go", [UNCHANGED])
+
+
+def test_twin_is_read_over_its_own_network_with_the_inventorys_limits(run):
+    twin = ScriptedTwin(lambda _: HEALTHY)
+    result, _ = run(twin, compare={"exclude_ports": [9100]})
+    used = {(it.outside.transport, it.options.exclude_ports) for it, _ in twin.reads}
+    assert used == {(twin.network, (9100,))}
+    assert "without 9100" in summary(result)
