@@ -7,15 +7,20 @@ followed.
 from __future__ import annotations
 
 import asyncio
+import http.client
 import ssl
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import httpx
 
+from blackstart.drivers.base import Tunnel
 from blackstart.drivers.https import allow_private_cas
-from blackstart.errors import UsageError
+from blackstart.errors import DriverError, UsageError
 from blackstart.probes.base import Answer, failure_from_error
+from blackstart.probes.jump import failure_from_tunnel
 
 
 def create_tls_context(ca: Path | None) -> ssl.SSLContext:
@@ -29,9 +34,43 @@ def create_tls_context(ca: Path | None) -> ssl.SSLContext:
         raise UsageError(f"cannot use {ca} as a CA: {error}; give a PEM file") from error
 
 
+class TunnelTransport(httpx.AsyncBaseTransport):
+    """Sends each request over a connection from ``tunnel``, and never opens one itself."""
+
+    def __init__(self, tunnel: Tunnel, tls: ssl.SSLContext, timeout_s: float) -> None:
+        self._tunnel, self._tls, self._timeout_s = tunnel, tls, timeout_s
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix="http-tunnel")
+
+    async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+        """Return a response that has only a status."""
+        return await asyncio.get_running_loop().run_in_executor(self._thread, self._send, request)
+
+    def _send(self, request: httpx.Request) -> httpx.Response:
+        url = request.url
+        host, is_secure = url.raw_host.decode(), url.scheme == "https"
+        port = url.port or (443 if is_secure else 80)
+        with closing(http.client.HTTPConnection(host, port)) as connection:
+            connection.auto_open = 0
+            connection.sock = self._tunnel(port, self._timeout_s)
+            connection.sock.settimeout(self._timeout_s)
+            if is_secure:
+                connection.sock = self._tls.wrap_socket(connection.sock, server_hostname=host)
+            headers = {name.decode(): value for name, value in request.headers.raw}
+            connection.request(request.method, url.raw_path.decode(), headers=headers)
+            with connection.getresponse() as response:
+                return httpx.Response(response.status)
+
+    async def aclose(self) -> None:
+        """Drop waiting requests; a running one ends by its own timeout."""
+        self._thread.shutdown(wait=False, cancel_futures=True)
+
+
 @dataclass(slots=True)
 class HttpProbe:
-    """A probe of whether GET ``url`` returns ``expect_status``. The body is not read."""
+    """A probe of whether GET ``url`` returns ``expect_status``. The body is not read.
+
+    A ``tunnel`` replaces this computer's network, to reach a twin or to pass a jump host.
+    """
 
     name: str
     subject: str
@@ -41,6 +80,7 @@ class HttpProbe:
     tls: ssl.SSLContext
     kind: str = "http"
     max_rate_hz: float | None = None
+    tunnel: Tunnel | None = None
     _client: httpx.AsyncClient | None = field(default=None, init=False)
 
     async def probe_once(self) -> Answer:
@@ -54,10 +94,15 @@ class HttpProbe:
             return Answer(False, f"no answer within {self.timeout_s:g} s")
         except httpx.HTTPError as error:
             return failure_from_error(error)
+        except (DriverError, OSError, http.client.HTTPException) as error:
+            return failure_from_tunnel(error) if self.tunnel else failure_from_error(error)
 
     def _get_client(self) -> httpx.AsyncClient:
         if self._client is None:
             self._client = httpx.AsyncClient(
+                transport=TunnelTransport(self.tunnel, self.tls, self.timeout_s)
+                if self.tunnel
+                else None,
                 verify=self.tls,
                 trust_env=False,
                 follow_redirects=False,

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import http.client
 import math
-import socket
-import ssl
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from urllib.parse import urlsplit
 
 from blackstart.drivers.base import CommandRunner, Tunnel
 from blackstart.drivers.ssh.link import ForwardingRefused
@@ -47,16 +43,20 @@ class BlockingProbe:
                 return await asyncio.get_running_loop().run_in_executor(self._thread, self.request)
         except TimeoutError:
             return Answer(False, f"no answer within {self.timeout_s:g} s")
-        except ForwardingRefused as error:
-            raise ProbeBroken(str(error)) from error
-        except (Unreachable, TimedOut, OSError, http.client.HTTPException) as error:
-            return Answer(False, str(error) or type(error).__name__)
-        except DriverError as error:
-            raise ProbeBroken(str(error)) from error
+        except (DriverError, OSError) as error:
+            return failure_from_tunnel(error)
 
     async def close(self) -> None:
         """Drop waiting requests; a running one ends by its own timeout."""
         self._thread.shutdown(wait=False, cancel_futures=True)
+
+
+def failure_from_tunnel(error: Exception) -> Answer:
+    """Convert an error to a failed ``Answer``. Raises ``ProbeBroken`` if the jump host causes it."""
+    is_target = isinstance(error, Unreachable | TimedOut) or not isinstance(error, DriverError)
+    if isinstance(error, ForwardingRefused) or not is_target:
+        raise ProbeBroken(str(error)) from error
+    return Answer(False, str(error) or type(error).__name__)
 
 
 def run_true(runner: CommandRunner, host: str) -> Answer:
@@ -78,21 +78,3 @@ def connect_through_tunnel(tunnel: Tunnel, port: int, timeout_s: float) -> Answe
     """Test whether a port accepts a connection from the jump host."""
     tunnel(port, timeout_s).close()
     return Answer(True)
-
-
-def http_get_through_tunnel(
-    tunnel: Tunnel, url: str, status: int, tls: ssl.SSLContext, timeout_s: float
-) -> Answer:
-    """Test whether an HTTP GET through the jump host returns ``status``."""
-    parts = urlsplit(url)
-    secure = parts.scheme == "https"
-    stream: socket.socket = tunnel(parts.port or (443 if secure else 80), timeout_s)
-    if secure:
-        stream = tls.wrap_socket(stream, server_hostname=parts.hostname)
-    with stream:
-        client = http.client.HTTPConnection(parts.netloc)
-        client.sock = stream
-        client.request("GET", parts._replace(scheme="", netloc="", fragment="").geturl() or "/")
-        with client.getresponse() as response:
-            got = response.status
-    return Answer(got == status, "" if got == status else f"status {got} instead of {status}")

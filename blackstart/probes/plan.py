@@ -129,13 +129,11 @@ def _service_probes(
         if service.http is not None:
             url, status = service.http, service.expect_status
             tls = create_tls_context(resolve_path(service.ca) if service.ca is not None else None)
-            probe = HttpProbe(f"http {name}", full_name, url, status, timeout_s, tls)
+            http = HttpProbe(f"http {name}", full_name, url, status, timeout_s, tls)
             if tunnel := tunnels.get(urlsplit(url).hostname or ""):
-                probe = _via_jump_host(
-                    probe,
-                    partial(jump.http_get_through_tunnel, tunnel, url, status, tls, timeout_s),
-                )
-            yield probe
+                http.tunnel, http.max_rate_hz = tunnel, jump.MAX_RATE_HZ
+                http.timeout_s += jump.ROUND_TRIP_S
+            yield http
 
 
 def _via_jump_host(probe: Probe, request: Callable[[], Answer]) -> Probe:

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import http.client
+import asyncio
 import socket
-import ssl
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import partial
 from ipaddress import ip_address
@@ -18,12 +16,13 @@ import dns.exception
 import dns.message
 import dns.rcode
 
-from blackstart.drivers.https import allow_private_cas
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.model import HostState
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, Service
 from blackstart.pace import paced
+from blackstart.probes.base import Answer
+from blackstart.probes.http import HttpProbe, create_tls_context
 from blackstart.twin.causes import clean
 from blackstart.twin.link import Link
 from blackstart.twin.loss import NO_NETWORK, SERVICES, Loss
@@ -56,12 +55,7 @@ def failures(probes: Sequence[Probe], network: Link, before: HostState) -> list[
     def run(probe: Probe) -> tuple[str, Loss] | None:
         try:
             probe.ask(network)
-        except (
-            OSError,
-            http.client.HTTPException,
-            dns.exception.DNSException,
-            WrongAnswer,
-        ) as error:
+        except (OSError, dns.exception.DNSException, WrongAnswer) as error:
             unit = listeners[probe.port].unit if probe.port in listeners else ""
             upstream = isinstance(error, WrongAnswer) and error.upstream and network.unanswered
             text, lack = clean(f"{probe.subject}: {error}"), NO_NETWORK if upstream else None
@@ -118,7 +112,7 @@ def declared(
             url = urlsplit(service.http)
             port = url.port or (443 if url.scheme == "https" else 80)
             if address := own(url.hostname or ""):
-                get = partial(_get, address, port, service, authorities.get(label))
+                get = partial(_get, address, service, authorities.get(label))
                 yield Probe(f"service {label}", f"{port}/tcp", get)
     for label, server in inventory.dns.servers.items() if inventory.dns else ():
         if str(server.address) in addresses:
@@ -138,20 +132,21 @@ def _connect(address: str, port: int, network: Link) -> None:
     network.connect(address, port, TWIN_TIMEOUT_S).close()
 
 
-def _get(address: str, port: int, service: Service, ca: Path | None, network: Link) -> None:
-    url = urlsplit(service.http or "")
-    with closing(http.client.HTTPConnection(url.netloc.rpartition("@")[2])) as connection:
-        connection.auto_open = 0  # it must never connect to the real host
-        connection.sock = network.connect(address, port, TWIN_TIMEOUT_S)
-        connection.sock.settimeout(2 * TWIN_TIMEOUT_S)
-        if url.scheme == "https":
-            context = allow_private_cas(ssl.create_default_context(cafile=ca))
-            connection.sock = context.wrap_socket(connection.sock, server_hostname=url.hostname)
-        connection.request("GET", (url.path or "/") + f"?{url.query}" * bool(url.query))
-        with connection.getresponse() as response:
-            if response.status != service.expect_status:
-                message = f"status {response.status} instead of {service.expect_status}"
-                raise WrongAnswer(message, upstream=response.status >= 500)
+def _get(address: str, service: Service, ca: Path | None, network: Link) -> None:
+    url, tls = service.http or "", create_tls_context(ca)
+    tunnel = partial(network.connect, address)
+    probe = HttpProbe(
+        "twin", address, url, service.expect_status, 2 * TWIN_TIMEOUT_S, tls, tunnel=tunnel
+    )
+
+    async def probe_once() -> Answer:
+        try:
+            return await probe.probe_once()
+        finally:
+            await probe.close()
+
+    if not (answer := asyncio.run(probe_once())).ok:
+        raise WrongAnswer(answer.detail, upstream=answer.detail.startswith("status 5"))
 
 
 def _resolve(server: str, name: str, expected: set[str], network: Link) -> None:

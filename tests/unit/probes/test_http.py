@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import socket
 import time
 from pathlib import Path
 
 import pytest
 
-from blackstart.errors import UsageError
+from blackstart.drivers.ssh.link import ForwardingRefused
+from blackstart.errors import ProbeBroken, UsageError
 from blackstart.probes.base import Answer
 from blackstart.probes.http import HttpProbe, create_tls_context
 from tests.unit.probes.servers import HttpServer, certificate
@@ -69,3 +71,35 @@ def test_file_that_is_no_ca_is_refused(tmp_path: Path) -> None:
     wrong.write_text("no certificate")
     with pytest.raises(UsageError, match="PEM"):
         create_tls_context(wrong)
+
+
+@pytest.mark.parametrize("tunnelled", [False, True])
+async def test_request_is_the_same_through_a_tunnel(tmp_path: Path, tunnelled: bool) -> None:
+    ca, context = certificate(tmp_path, "ours")
+    async with HttpServer(tls=context) as server:
+        trusting, wary = probe(f"{server.url.rstrip('/')}/café?a=b c", ca=ca), probe(server.url)
+        if tunnelled:
+            trusting.tunnel = wary.tunnel = lambda port, _: socket.create_connection(
+                ("127.0.0.1", port)
+            )
+        assert (await trusting.probe_once()).ok
+        assert "certificate verify failed" in (await wary.probe_once()).detail.lower()
+        assert server.paths == ["/caf%C3%A9?a=b%20c"]
+    await trusting.close()
+    await wary.close()
+
+
+async def test_probe_with_a_failing_tunnel_never_connects_directly() -> None:
+    errors = [OSError("No route to host"), ForwardingRefused("prohibited")]
+
+    def tunnel(_port: int, _timeout_s: float) -> socket.socket:
+        raise errors.pop(0)
+
+    async with HttpServer() as server:
+        tunnelled = probe(server.url)
+        tunnelled.tunnel = tunnel
+        assert await tunnelled.probe_once() == Answer(False, "No route to host")
+        with pytest.raises(ProbeBroken, match="prohibited"):
+            await tunnelled.probe_once()
+        assert server.paths == []
+    await tunnelled.close()
