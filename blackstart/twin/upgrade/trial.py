@@ -30,6 +30,7 @@ from blackstart.twin.upgrade.session import Session
 from blackstart.upgrades.model import Upgrade
 from blackstart.upgrades.pending import DEB_KERNEL, IN_PLACE_KERNEL
 
+PROXMOX = "proxmox-ve"
 PACKAGE_S = 5.0
 """The time that each package adds to the inventory's ``upgrade_budget``."""
 
@@ -92,6 +93,11 @@ class UpgradeTrial(Trial):
             if self.release:
                 switch_release(session, self.release, paced(budget_s) * session.slowness)
             upgrade = self.upgrade = install.plan(session)
+            if PROXMOX in upgrade.removed:
+                text = f"the upgrade would remove {PROXMOX}, so Proxmox VE's apt hook aborts it"
+                fix = "enable a Proxmox VE repository for the same Debian release, then: apt update"
+                self.losses.append(Loss(UPGRADE_INSTALLS, PROXMOX, text, fix=fix))
+                return False
             if not upgrade.is_empty:
                 modules = self.expected.baseline.state.modules.value
                 self._supported = devices.supported(session, modules.devices if modules else {})

@@ -206,6 +206,13 @@ def test_the_removal_of_a_manually_installed_package_fails(run):
     assert verdicts(trial)[UPGRADE_KEEPS] is Verdict.FAIL
 
 
+def test_plan_that_removes_proxmox_fails_before_any_download(run):
+    upgrade = Upgrade(guest="nas", packages=(KERNEL,), removed=("proxmox-ve",))
+    trial = run(upgrade=upgrade, result=AssertionError("the packages were downloaded"))
+    assert verdicts(trial) == {UPGRADE_INSTALLS: Verdict.FAIL}
+    assert "would remove proxmox-ve" in problems(trial)
+
+
 def test_a_new_kernel_that_the_boot_loader_ignores_is_a_warning(run):
     found = all_findings(run([], kernels=("6.2.0",)))
     assert [(it.check, it.problem[:35]) for it in found if it.problem] == [
