@@ -53,9 +53,7 @@ CHECKS: Mapping[str, str] = {
 NOT_COMPARED = Lack("host and twin could not be compared", transient=True)
 _SECONDARY = ("system", "user_units", "podman", "workloads", "killed")
 """The parts that are known on any host, and so do not show that their check was carried out."""
-_PREVENTIVE_FIX = re.compile(
-    r"systemctl (--user -M \S+ )?(enable|unmask) |loginctl enable|start \S+ from |docker update "
-)
+_PREVENTIVE_FIX = re.compile(r" (enable|enable-linger|unmask|--restart) | from a systemd unit")
 """Matches the fixes that apply to a host which has lost nothing yet."""
 
 
@@ -129,7 +127,7 @@ class Baseline:
         is_remote_mount = any(
             it.part == "mounts" and it.external and it.owner == owner for it in cause.consequences
         )
-        prevents = problem.part in ("sysctls", "wireguard", "killed") or _PREVENTIVE_FIX.match(
+        prevents = problem.part in ("sysctls", "wireguard", "killed") or _PREVENTIVE_FIX.search(
             problem.fix
         )
         path = path_of(self.name, problem)
