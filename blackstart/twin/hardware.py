@@ -25,6 +25,8 @@ _CHIPSET = {(0, 0), (31, 0), (31, 2), (31, 3)}
 _EMULATED_CPU = "qemu64,-svm,-cx16,+ssse3,+sse4.1,+sse4.2,+popcnt"
 """An AMD model: on an Intel one Linux isolates page tables, which is very slow to emulate."""
 _SATA_PORTS = 6
+_SERIAL_LENGTH = 20
+"""QEMU refuses a longer serial number, except for a SCSI disk with its own ``device_id``."""
 _PATH_NAME = re.compile(r"enp(\d+)s(\d+)(?:f(\d))?")
 _SLOT_NAME = re.compile(r"ens(\d+)")
 _ONBOARD_NAME = re.compile(r"eno(\d+)")
@@ -93,6 +95,18 @@ def devices(host: Host, boot_order: Sequence[int]) -> Devices:
         imitated = (*_NIC_MODELS, "virtio_net")
         layout.result.other_drivers += (it for it in host.nics if it.driver not in imitated)
     return layout.result
+
+
+def lost_disk_names(host: Host) -> list[str]:
+    """Return the names in /dev/disk/by-id that the host's configuration uses and its twin lacks.
+
+    QEMU's NVMe and USB disks have fixed model names, and Linux ignores their EUI and NGUID.
+    """
+    return [
+        path
+        for path in host.configured_disks
+        if path in host.block_devices and re.search(r"/(nvme|usb|mmc)-(?!QEMU)", path)
+    ]
 
 
 def _virtio_devices(host: Host) -> Devices:
@@ -214,7 +228,7 @@ class _Layout:
             self.result.other_controllers.append(disk)
             kind = "sata" if disk.vendor == "ATA" and disk.logical == 512 else "scsi"
         common = f"{drive},logical_block_size={disk.logical},physical_block_size={disk.physical}"
-        if serial := disk.serial[: 36 if kind in ("scsi", "usb") else 20]:
+        if serial := disk.serial[: 36 if kind == "scsi" else _SERIAL_LENGTH]:
             common += f",serial={escape(serial)}"
         wwn = f",wwn={disk.wwn}" if re.fullmatch(r"0x[0-9a-f]{16}", disk.wwn) else ""
         rotation = f",rotation_rate={7200 if disk.rotational else 1}"
@@ -230,6 +244,8 @@ class _Layout:
             if (target := self._count("scsi")) == 0:
                 self.device(f"virtio-scsi-pci,id=scsi,{self.free_slot()}")
             names = f"vendor={escape(disk.vendor[:8])},product={escape(disk.model[:16])}"
+            if len(serial) > _SERIAL_LENGTH:
+                names += f",device_id={escape(serial[:_SERIAL_LENGTH])}"
             self.device(f"scsi-hd,bus=scsi.0,scsi-id={target},{common},{names}{wwn}{rotation}")
         elif kind == "usb":
             self.device(f"usb-storage,{self._usb()},{common}")

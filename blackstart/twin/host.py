@@ -94,6 +94,7 @@ class Host:
         unlocks_itself: Whether a TPM, a token or a script may unlock its disks.
         virtual_machines: How many QEMU guests it runs.
         block_devices: Every path of a block device, such as those in /dev/disk/by-uuid.
+        configured_disks: The paths in /dev/disk/by-id that a boot looks for.
         selects_nics_by_driver: Whether its network configuration matches NICs by their driver.
     """
 
@@ -112,6 +113,7 @@ class Host:
     unlocks_itself: bool = False
     virtual_machines: int = 0
     block_devices: frozenset[str] = frozenset()
+    configured_disks: Sequence[str] = ()
     root: Root = Root()
     kernel_parameters: tuple[str, ...] = ()
     selects_nics_by_driver: bool = False
@@ -169,6 +171,7 @@ def _parse(answers: Mapping[str, sections.Answer]) -> Host:
         name_servers=tuple(dict.fromkeys(machine.get("nameserver", []))),
         unlocks_itself="unlocks" in machine,
         block_devices=frozenset(machine.get("device", [])),
+        configured_disks=tuple(dict.fromkeys(machine.get("configured", []))),
         root=Root(*_first(machine, "root").split()[:3]),
         kernel_parameters=tuple(_first(machine, "cmdline").split()),
         selects_nics_by_driver="by_driver" in machine,

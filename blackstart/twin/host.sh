@@ -17,6 +17,8 @@ cat /run/systemd/resolve/resolv.conf /etc/resolv.conf 2>/dev/null | grep '^names
 for path in /dev/disk/*/* /dev/mapper/* /dev/md* /dev/[sv]d* /dev/nvme* /dev/*/*; do
     [ ! -b "$path" ] || printf 'device %s\n' "$path"
 done
+grep -ahsv '^ *#' /etc/fstab /etc/crypttab /proc/cmdline /etc/zfs/zpool.cache |
+    grep -ao '/dev/disk/by-id/[A-Za-z0-9:._+-]*' | sed 's/^/configured /'
 # Ways to unlock a disk that need a TPM, a token or a server.
 if grep -qsE '^[^#].*(tpm2-device|fido2-device|pkcs11-uri|keyscript)' /etc/crypttab ||
     command -v clevis >/dev/null; then

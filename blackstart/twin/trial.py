@@ -301,6 +301,8 @@ class Trial:
             gaps[f"the initrd's driver for the disk controller ({drivers})"] = (
                 "QEMU cannot emulate it"
             )
+        for path in hardware.lost_disk_names(host):
+            gaps[f"the use of {path}"] = "this disk has another name in the twin"
         if (host.efi or {}).get("SecureBoot") == b"\1":
             gaps["Secure Boot"] = "the twin's firmware does not check signatures"
         if host.virtual_machines:

@@ -128,6 +128,9 @@ class SitePlan:
         """Describe the machines without a twin, and what is therefore not probed."""
         missing = self.survey.missing
         yield from (f"{name}: {reason}" for name, reason in missing.items())
+        for name, host in self.survey.hosts.items():
+            for path in hardware.lost_disk_names(host):
+                yield f"{path} on {name}: this disk has another name in the twin"
         others = [it for it in self.real.nodes if it not in self.machines and it not in missing]
         if others:
             yield f"{', '.join(others)}: not needed by {', '.join(self.options.names)}"

@@ -13,8 +13,9 @@ from blackstart.errors import Unproven
 from blackstart.hoststate.model import Mount
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.mounts import MOUNTS
-from blackstart.twin import host, nvram
+from blackstart.twin import hardware, host, nvram
 from blackstart.twin.segments import Wire, segments_of
+from tests.unit.twin import parts
 
 MACHINE = """uid 0
 arch x86_64
@@ -162,3 +163,24 @@ def test_only_mounts_that_a_boot_repeats_are_compared():
     )
     parsed = MOUNTS.parse(Output({"mounts": sections.Answer(rows)}))
     assert parsed == {"/srv/my data": Mount(source="/dev/sda1", type="ext4", writable=False)}
+
+
+@pytest.mark.parametrize(
+    ("driver", "length"), [("megaraid_sas", 32), ("virtio_scsi", 32), ("uas", 20)]
+)
+def test_long_serial_gets_a_device_id_or_is_shortened(driver, length):
+    serial = "6d09466047a1b2002a3f5c1e0b7d4e91"
+    described = parts.host(disks=[host.Disk("sda", 1 << 30, driver, serial=serial)])
+    options = hardware.devices(described, [0]).arguments[-1].split(",")
+    assert f"serial={serial[:length]}" in options
+    assert (f"device_id={serial[:20]}" in options) is (length > 20)
+
+
+def test_configured_names_of_nvme_and_usb_disks_are_reported_as_lost():
+    nvme, usb, sata, unused, absent = (
+        f"/dev/disk/by-id/{it}"
+        for it in ("nvme-eui.0025", "usb-WD_1-0:0", "ata-A", "nvme-B", "nvme-C")
+    )
+    lines = [f"device {it}" for it in (nvme, usb, sata, unused)]
+    lines += [f"configured {it}" for it in (nvme, usb, sata, absent)]
+    assert hardware.lost_disk_names(parse("\n".join([MACHINE, *lines]))) == [nvme, usb]

@@ -92,7 +92,11 @@ def test_qemu_accepts_every_kind_of_disk_and_nic(qemu, image):
     names = ("enp3s0", "enp4s0f1", "enp0s31f6", "enp9s18", "eno1", "ens18", "enx0050b6000001")
     nics = [Nic(name, f"52:54:00:00:00:0{n}", "igb") for n, name in enumerate(names)]
     drivers = ("virtio_blk", "virtio_scsi", "ahci", "nvme", "uas", "megaraid_sas")
-    identity = {"serial": "a,file=/etc/passwd", "model": "WDC WD40,x", "wwn": "0x50014ee2b5e6f1a0"}
+    identity = {
+        "serial": "a,file=/etc/passwd,0123456789abcdef",
+        "model": "WDC WD40,x",
+        "wwn": "0x50014ee2b5e6f1a0",
+    }
     disks = [Disk(f"sd{n}", 1 << 20, driver, **identity) for n, driver in enumerate(drivers)]
     host = parts.host(nics=nics, disks=disks, segments=(), dmi={"product_name": "a,uuid=b"})
     with cache_of(image) as cache:
