@@ -1,4 +1,4 @@
-"""MAAS imports its boot images: does its hypervisor have enough memory for that?
+"""MAAS imports its boot images: does its node have enough memory for that?
 
 In a real outage it did not. The kernel killed the MAAS guest, and with it DHCP for every client,
 and after a manual start nothing showed what had happened.
@@ -22,20 +22,20 @@ IMPORT_S = 600.0
 
 
 @pytest.mark.drill(fault="image-sync", serving="maas", budget="18m")
-def test_image_sync(drill: Drill, willing_guest: str) -> None:
-    """The OOM killer kills no process while MAAS imports images, and DHCP keeps working."""
-    with drill.fault(sync_images(willing_guest)) as plan:
+def test_image_sync(drill: Drill, willing_host: str) -> None:
+    """No node's OOM killer acts while MAAS imports images, and the site is healthy afterwards."""
+    with drill.fault(sync_images(willing_host)) as plan:
         drill.recovers(*everything_well(drill.inventory), nobody_killed())
         drill.hold_until(ImportEnd(drill.site, plan), IMPORT_S)
 
 
 @pytest.mark.drill(fault="image-sync", serving="maas", budget="18m")
-def test_image_sync_under_pressure(drill: Drill, willing_guest: str) -> None:
-    """An image import is also harmless with 75% of the hypervisor's memory in use.
+def test_image_sync_under_pressure(drill: Drill, willing_host: str) -> None:
+    """An image import is also harmless with 75% of the node's memory in use.
 
-    At 90% and without swap, the hypervisor stops responding for minutes without killing a process.
+    At 90% and without swap, a hypervisor stops responding for minutes without killing a process.
     Its dead-man timer then undoes the fault, and the drill is unproven.
     """
-    with drill.fault(sync_images_pressed(willing_guest, "75%")) as plan:
+    with drill.fault(sync_images_pressed(willing_host, "75%")) as plan:
         drill.recovers(*everything_well(drill.inventory), nobody_killed())
         drill.hold_until(ImportEnd(drill.site, plan), IMPORT_S)

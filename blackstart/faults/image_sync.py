@@ -1,26 +1,32 @@
 """The ``image-sync`` fault: make MAAS import its boot images.
 
 On an overcommitted hypervisor an import can use so much memory that the kernel kills the MAAS
-guest, and DHCP with it. MAAS may also accept an import and do nothing, so the import is confirmed
-by its event log, its lock or an incomplete image. Growing memory use is no evidence, because the
-page cache grows with every file read.
+guest, and DHCP with it. Where MAAS runs on a node, the kernel may kill any service there.
+
+MAAS may also accept an import and do nothing, so the import is confirmed by its event log, its lock
+or an incomplete image. Growing memory use is no evidence, because the page cache grows with every
+file read.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from blackstart.drivers.base import ImageSync, Site
 from blackstart.errors import DriverError, Rejected
 from blackstart.faults.base import Plan, Proof, Reversibility, manual_command, poll_until_proven
 from blackstart.faults.memory import (
     UNHEARD_S,
+    read_memory_use,
     read_oom_kills,
     require_protected_sshd,
     start_actions_for_running_guests,
 )
+from blackstart.faults.oom_victims import read_workloads
 from blackstart.faults.planned_undo import PlannedUndo
+from blackstart.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.model.guest_ids import identity
+from blackstart.model.hosting import has_guests, maas_hosts
 from blackstart.pace import paced
 
 BITE_S = paced(180.0)
@@ -32,54 +38,77 @@ QUIET_S = 30.0
 
 @dataclass(frozen=True)
 class BootImageSync(PlannedUndo):
-    """Import boot images on the MAAS that runs in the guest ``target``."""
+    """Import boot images on the MAAS that runs on ``target``, a guest or a node."""
 
     target: str
     name: str = "image-sync"
 
     def plan(self, site: Site) -> Plan:
-        """Plan the import, with an undo that starts any guest killed by the OOM killer.
+        """Plan the import, with an undo that starts what the OOM killer may kill.
 
-        Raises ``Rejected`` if the target is not the MAAS guest, an import is already running, or
-        the hypervisor's sshd could be killed. Raises ``DriverError`` if MAAS does not respond.
+        Raises ``Rejected`` if the target does not run MAAS, an import is already running, or
+        the node's sshd could be killed. Raises ``DriverError`` if MAAS does not respond.
         """
-        declared, images = site.inventory.maas, _require_image_driver(site)
-        if declared is None or declared.guest != self.target:
+        images = _require_image_driver(site)
+        if self.target not in maas_hosts(site.inventory):
             raise Rejected(
-                f"the inventory does not declare {self.target} as the guest that runs MAAS"
+                f"the inventory does not declare {self.target} as the host that runs MAAS"
             )
         if images.is_importing():
             raise Rejected("MAAS is already importing images; wait until that import has finished")
-        node, guest = site.inventory.guests[self.target].node, site.inventory.guests[self.target]
+        node = self.node(site)
         require_protected_sshd(site, node)
-        starts = start_actions_for_running_guests(site, node)
-        kernel = read_oom_kills(site, node)
-        return Plan(
+        plan = Plan(
             fault=self.name,
             target=self.target,
             reversibility=Reversibility.SELF_HEALING,
             blast_radius=tuple(site.inventory.guests_of(node)),
-            rescue=(
-                *(manual_command(site.inventory, node, start.by_hand()) for start in starts),
-                "# if the import is still running: maas ADMIN boot-resources stop-import",
-            ),
-            parameters={
-                "bound_s": guest.budget,
-                "started_by": "the harness, not by themselves",
-            },
+            rescue=("# if the import is still running: maas ADMIN boot-resources stop-import",),
+            parameters={"started_by": "the harness, not by themselves"},
             prior={
                 "last_import": images.last_import_id(),
                 "incomplete": images.incomplete_images(),
-                "boot_id": kernel.boot_id,
-                "newest": kernel.newest,
             },
-            undo=starts,
             undo_host=node,
             unheard_s=UNHEARD_S,
         )
+        return (self._plan_for_node if node == self.target else self._plan_for_guest)(site, plan)
+
+    def node(self, site: Site) -> str:
+        """Return the node whose memory the import uses: the target, or its hypervisor."""
+        guest = site.inventory.guests.get(self.target)
+        return guest.node if guest is not None else self.target
+
+    def _plan_for_guest(self, site: Site, plan: Plan) -> Plan:
+        inventory, node = site.inventory, self.node(site)
+        starts, kernel = start_actions_for_running_guests(site, node), read_oom_kills(site, node)
+        return replace(
+            plan,
+            rescue=(
+                *(manual_command(inventory, node, it.by_hand()) for it in starts),
+                *plan.rescue,
+            ),
+            parameters={"bound_s": inventory.guests[self.target].budget, **plan.parameters},
+            prior={**plan.prior, "boot_id": kernel.boot_id, "newest": kernel.newest},
+            undo=starts,
+        )
+
+    def _plan_for_node(self, site: Site, plan: Plan) -> Plan:
+        inventory, node = site.inventory, self.target
+        guests = running_guests(site, node) if has_guests(inventory, node) else ()
+        refuse_transient_guests(node, guests)
+        starts = [guest.start for guest in guests]
+        commands = ("systemctl --failed", *(it.by_hand() for it in starts))
+        return replace(
+            plan,
+            blast_radius=(node, *plan.blast_radius),
+            rescue=(*(manual_command(inventory, node, it) for it in commands), *plan.rescue),
+            parameters={"bound_s": inventory.nodes[node].boot_budget, **plan.parameters},
+            undo=(read_workloads(site, node, until_oom=False).undo, *starts),
+        )
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Start the import, provided that the hypervisor's dead-man timer is armed.
+        """Start the import, provided that the node's dead-man timer is armed.
 
         Raises ``DriverError`` if MAAS rejects the request or the timer has fired.
         """
@@ -92,10 +121,12 @@ class BootImageSync(PlannedUndo):
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm the import by MAAS's status, an incomplete image, or an OOM kill of its guest."""
+        signs = [self._check_oom_kill] if self.target in site.inventory.guests else []
+        signs.append(self._check_maas_reports_import)
 
         def check_import_began() -> Proof:
             details = []
-            for sign in (self._check_oom_kill, self._check_maas_reports_import):
+            for sign in signs:
                 try:
                     holds, detail = sign(site, plan)
                 except DriverError as error:
@@ -134,7 +165,7 @@ class BootImageSync(PlannedUndo):
         return False, "MAAS reports no image import"
 
     def revert(self, site: Site, plan: Plan) -> None:
-        """Start any killed guests and stop the import. Raises ``DriverError`` if a start fails.
+        """Start what was killed and stop the import. Raises ``DriverError`` if a start fails.
 
         A freshly started MAAS does not respond yet, so ``prove_reverted`` checks that no import
         runs.
@@ -146,7 +177,7 @@ class BootImageSync(PlannedUndo):
             return
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
-        """Confirm within the guest's budget that all guests run and the import has ended.
+        """Confirm within the host's budget that nothing stays killed and the import has ended.
 
         If MAAS does not respond, memory use that has stopped growing counts as the end of the
         import.
@@ -172,9 +203,18 @@ class BootImageSync(PlannedUndo):
         return poll_until_proven(site, check_import_ended, bound_s=bound_s, otherwise=unknown)
 
 
+def _read_vitals(site: Site, host: str) -> tuple[bool, int]:
+    """Return whether a host is running, and the bytes of memory that it uses."""
+    if host in site.inventory.nodes:
+        memory = read_memory_use(site, host)
+        return True, (memory.total_mib - memory.available_mib) * MIB
+    vitals = site.guests.uptime_and_memory(host)
+    return vitals.running, vitals.memory
+
+
 @dataclass
 class Quiet:
-    """A polled condition: a guest's memory use has not grown for 30 s."""
+    """A polled condition: the memory use of a guest or node has not grown for 30 s."""
 
     site: Site
     guest: str
@@ -184,20 +224,20 @@ class Quiet:
     def __call__(self) -> bool:
         """Poll once. A stopped guest counts as quiet, and one that cannot be read does not."""
         try:
-            vitals = self.site.guests.uptime_and_memory(self.guest)
+            running, memory = _read_vitals(self.site, self.guest)
         except DriverError:
             return False
         now = self.site.clock.monotonic()
-        if self._grew_at is None or vitals.memory > self._peak_memory + MIB:
-            self._peak_memory, self._grew_at = vitals.memory, now
-        return not vitals.running or now - self._grew_at >= QUIET_S
+        if self._grew_at is None or memory > self._peak_memory + MIB:
+            self._peak_memory, self._grew_at = memory, now
+        return not running or now - self._grew_at >= QUIET_S
 
 
 @dataclass
 class ImportEnd:
     """A ``hold_until`` condition that becomes true when the MAAS image import has ended.
 
-    MAAS does not always report a running import, so all of these must hold: the guest's memory use
+    MAAS does not always report a running import, so all of these must hold: the host's memory use
     is stable, MAAS reports no import, and no image is newly incomplete. The import has also ended
     if the guest is off.
     """
@@ -213,7 +253,7 @@ class ImportEnd:
         """Poll once, and return ``False`` if MAAS or the hypervisor does not respond."""
         quiet, images = self._quiet(), _require_image_driver(self.site)
         try:
-            if not self.site.guests.uptime_and_memory(self.plan.target).running:
+            if not _read_vitals(self.site, self.plan.target)[0]:
                 return True
             whole = {*images.incomplete_images()} <= {*self.plan.prior["incomplete"]}
             return quiet and whole and not images.is_importing()
@@ -228,5 +268,5 @@ def _require_image_driver(site: Site) -> ImageSync:
 
 
 def sync_images(guest: str) -> BootImageSync:
-    """Import boot images on the MAAS that runs in a guest."""
+    """Import boot images on the MAAS that runs on a guest or node."""
     return BootImageSync(guest)

@@ -116,14 +116,17 @@ class Workloads:
         return StartKilled(units=self.units, containers=tuple(self.containers))
 
 
-def read_workloads(site: Site, host: str) -> Workloads:
-    """Read what the OOM killer could end. Raises ``Rejected`` if the drill cannot run there."""
+def read_workloads(site: Site, host: str, *, until_oom: bool = True) -> Workloads:
+    """Read what the OOM killer could end. Raises ``DriverError``.
+
+    With ``until_oom``, raises ``Rejected`` if the host's memory must not be filled until a kill.
+    """
     result = site.runner.run(host, RUNNING, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
         raise Rejected(f"{host}: the running services could not be listed: {result.stderr.strip()}")
     containers = {}
     for kind, first, *rest in (it.split() for it in result.stdout.splitlines() if " " in it):
-        if kind == "obstacle":
+        if kind == "obstacle" and until_oom:
             raise Rejected(f"the memory of {host} cannot be filled: {_OBSTACLES[first]}")
         if kind == "container":
             containers[first] = " ".join(rest)

@@ -1,8 +1,8 @@
-"""Make MAAS import its boot images while its hypervisor is short of memory.
+"""Make MAAS import its boot images while its node is short of memory.
 
 An overcommitted hypervisor works until a guest uses all of its allocation. So memory is filled
-first, as in ``memory_share``, and then the import starts. Both are undone on the hypervisor, which
-must consent as well.
+first, as in ``memory_share``, and then the import starts. Both are undone on the node, which
+must consent as well if MAAS runs in one of its guests.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from blackstart.faults.memory import MemoryShare, memory_share
 
 @dataclass(frozen=True)
 class PressedImageSync(BootImageSync):
-    """Raise the hypervisor's memory use to ``share``, such as ``"75%"``, then import images."""
+    """Raise the node's memory use to ``share``, such as ``"75%"``, then import images."""
 
     share: str = "75%"
 
@@ -31,8 +31,8 @@ class PressedImageSync(BootImageSync):
         filled = pressing.plan(site)
         return replace(
             plan,
-            consents=(self.target, pressing.target),
-            blast_radius=(pressing.target, *plan.blast_radius),
+            consents=tuple(dict.fromkeys((self.target, pressing.target))),
+            blast_radius=tuple(dict.fromkeys((pressing.target, *plan.blast_radius))),
             undo=(*filled.undo, *plan.undo),
             rescue=(*filled.rescue, *plan.rescue),
             parameters={**plan.parameters, **filled.parameters, "share": self.share},
@@ -52,7 +52,7 @@ class PressedImageSync(BootImageSync):
         super().inject(site, plan)
 
     def _memory_fault(self, site: Site) -> MemoryShare:
-        return memory_share(site.inventory.guests[self.target].node, self.share)
+        return memory_share(self.node(site), self.share)
 
 
 def sync_images_pressed(guest: str, share: str) -> PressedImageSync:

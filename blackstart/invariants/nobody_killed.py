@@ -1,4 +1,4 @@
-"""The ``nobody-killed`` invariant: no hypervisor's OOM killer has killed a process.
+"""The ``nobody-killed`` invariant: no OOM kill on any node that runs guests or MAAS.
 
 A guest that was killed and restarted looks healthy afterwards; only the kernel shows the kill. Its
 counter decides the verdict, because journald loses lines when memory is short, and its log names
@@ -14,20 +14,24 @@ from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
 from blackstart.model.facts import HostFacts
 from blackstart.model.guest_ids import name_of_oom_killed_guest
+from blackstart.model.hosting import maas_hosts
 from blackstart.model.inventory import Inventory
 from blackstart.model.oom import OOM_KILL, killed_guest
 
 
 @dataclass(frozen=True, slots=True)
 class NobodyKilled(ForEachDeclared[None]):
-    """Checks every node with running guests for OOM kills during the drill."""
+    """Checks every node that runs guests or MAAS for OOM kills during the drill."""
 
     name: str = "nobody-killed"
     kind = "running guest"
 
     def targets(self, inventory: Inventory) -> Mapping[str, None]:
-        """Return the nodes that have a guest that should be running."""
-        return dict.fromkeys(guest.node for guest in inventory.guests.values() if guest.running)
+        """Return the nodes that run MAAS, or have a guest that should be running."""
+        nodes = [guest.node for guest in inventory.guests.values() if guest.running]
+        return dict.fromkeys(
+            [*nodes, *(it for it in maas_hosts(inventory) if it in inventory.nodes)]
+        )
 
     def examine(self, findings: Findings, evidence: Evidence, node: str, _: None) -> str:
         """Report each new OOM kill on a node, quoting the kernel's log line."""
@@ -71,5 +75,5 @@ def _new_oom_lines(before: HostFacts | None, after: HostFacts | None) -> list[tu
 
 
 def nobody_killed() -> NobodyKilled:
-    """Require that the OOM killer kills no guest or other process on any hypervisor."""
+    """Require that the OOM killer kills nothing on any node that runs guests or MAAS."""
     return NobodyKilled()

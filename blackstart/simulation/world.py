@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 from blackstart.drivers.base import CommandResult
 from blackstart.model.families import endpoint_parts
 from blackstart.model.guest_ids import cluster_members, hypervisor_of, identity
-from blackstart.model.hosting import docker_hosts, has_guests
+from blackstart.model.hosting import docker_hosts, has_guests, maas_hosts
 from blackstart.model.inventory import Guest, Inventory, NfsMount, Node
 from blackstart.model.mount_answer import PORTS, MountState
 from blackstart.model.practice_ups import Course
@@ -187,6 +187,8 @@ class World:
             yield from SERVING["nfs"]
         if name in docker_hosts(self.inventory):
             yield from SERVING["compose"]
+        if name in maas_hosts(self.inventory):
+            yield PART_OF["named.service"]
         if "lease-renewal" in node.may_break:
             yield CLIENT
         yield from (unit for kind in ("dns", "dhcp") for unit in SERVING[kind])
@@ -538,13 +540,17 @@ class World:
         if running.began_at is None or running.guest is None:
             return
         ran_s = self.clock.now - running.began_at
-        hypervisor = self.hosts[self.guests[running.guest].node]
-        too_big = self.lies.import_kills or hypervisor.available_mib < PEAK_MIB
-        if not self.guest_up(running.guest):
+        guest = self.guests.get(running.guest)
+        node = self.hosts[guest.node if guest else running.guest]
+        too_big = self.lies.import_kills or node.available_mib < PEAK_MIB
+        if not self.host_up(running.guest):
             running.began_at = None
         elif too_big and ran_s >= KILLED_AFTER_S:
             running.began_at = None
-            self.kill_guest(running.guest)
+            if guest:
+                self.kill_guest(running.guest)
+            else:
+                node.run_out_of_memory()
         elif ran_s >= TAKES_S:
             running.began_at, running.whole = None, True
 

@@ -147,7 +147,7 @@ class TestPlan:
 
     def test_a_guest_without_maas_refuses(self) -> None:
         one = bench(300)
-        with pytest.raises(Rejected, match="does not declare box as the guest that runs MAAS"):
+        with pytest.raises(Rejected, match="does not declare box as the host that runs MAAS"):
             sync_images("box").plan(one.site)
         with pytest.raises(Rejected, match="declares no MAAS"):
             sync_images("dns1").plan(replace(one.site, images=None))
