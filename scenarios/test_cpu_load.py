@@ -12,7 +12,7 @@ BUSY_S = 30
 
 @pytest.mark.drill(fault="cpu-load", budget="5m", optional=True)
 def test_node_is_busy(drill: Drill, node: str) -> None:
-    """Workloads on the node may slow down under CPU load, but nothing is lost or restarted."""
+    """Workloads on the node may slow down under CPU load, but all are healthy afterwards."""
     with drill.fault(load_cpu(node)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(BUSY_S)

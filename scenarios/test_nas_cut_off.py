@@ -15,7 +15,7 @@ AWAY_S = 20
 
 @pytest.mark.drill(fault="nas-cut-off", serving="mounts", budget="8m", optional=True)
 def test_node_loses_its_shares(drill: Drill, node: str) -> None:
-    """A node cut off from the NAS gets its mounts back afterwards, and its guests survive."""
+    """A node cut off from the NAS gets its mounts back afterwards, as do its containers."""
     with drill.fault(nas_cut_off(node)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(AWAY_S)

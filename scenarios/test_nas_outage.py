@@ -1,7 +1,7 @@
-"""A NAS becomes unavailable: do its clients wait without damage, and then recover?
+"""An NFS server becomes unavailable: do its clients and their containers recover by themselves?
 
-Programs that use the mounts must wait rather than fail, and reading the site's state must not hang
-with them. Every host and guest stays up; only mounts from the NAS are affected.
+During the outage a hard mount hangs and a soft one fails. Both are acceptable, but reading the
+site's state must not hang with them. For SMB shares, see ``test_nas_cut_off.py``.
 """
 
 from __future__ import annotations
@@ -59,25 +59,25 @@ def boots_without_it(drill: Drill, client: str) -> None:
     )
 
 
-@pytest.mark.drill(fault="nas-stop", budget="8m")
+@pytest.mark.drill(fault="nas-stop", serving="nfs", budget="8m")
 def test_nas_stops(drill: Drill, node: str) -> None:
-    """The NFS server is stopped and started; its clients hang and then continue by themselves."""
+    """The NFS server is stopped and started; its clients then recover by themselves."""
     with drill.fault(nas_stop(node)) as plan:
         drill.hold(AWAY_S)
         nobody_hangs(drill, plan)
         drill.recovers(*everything_well(drill.inventory))
 
 
-@pytest.mark.drill(fault="nas-block", budget="8m")
+@pytest.mark.drill(fault="nas-block", serving="nfs", budget="8m")
 def test_nas_is_cut_off(drill: Drill, node: str) -> None:
-    """Packets to the NFS server are dropped, as by a broken switch, and no client gives up."""
+    """Packets to the NFS server are dropped, as by a broken switch; its clients recover."""
     with drill.fault(nas_block(node)) as plan:
         drill.hold(AWAY_S)
         nobody_hangs(drill, plan)
         drill.recovers(*everything_well(drill.inventory))
 
 
-@pytest.mark.drill(fault="nas-stale", budget="8m")
+@pytest.mark.drill(fault="nas-stale", serving="nfs", budget="8m")
 def test_nas_handles_go_stale(drill: Drill, node: str) -> None:
     """The NFS exports are removed and restored; stale handles become valid again by themselves."""
     with drill.fault(nas_stale(node)) as plan:
@@ -86,13 +86,15 @@ def test_nas_handles_go_stale(drill: Drill, node: str) -> None:
         drill.recovers(*everything_well(drill.inventory))
 
 
-@pytest.mark.drill(fault="nas-block", budget="12m")
+@pytest.mark.drill(fault="nas-block", serving="nfs", budget="12m")
 def test_nas_is_away_while_a_client_boots(drill: Drill, node: str) -> None:
     """A client that reboots while the NAS is down finishes booting, and mounts the NAS later."""
-    clients = [it.host for it in drill.inventory.mounts.values() if it.server == node]
-    booting = next((host for host in clients if host in drill.inventory.nodes), None)
-    if booting is None:
-        pytest.skip(f"no declared node mounts anything from {node}")
+    inventory = drill.inventory
+    mounts = (it for it in inventory.mounts.values() if (it.server, it.protocol) == (node, "nfs"))
+    clients = [it.host for it in mounts if it.host in inventory.nodes and it.host != node]
+    if not clients:
+        pytest.skip(f"no other node has a declared NFS mount from {node}")
+    booting = next((it for it in clients if "reboot" in inventory.may_break(it)), clients[0])
     with drill.fault(nas_block(node), reboot(booting)):
         drill.recovers(*everything_well(drill.inventory))
         boots_without_it(drill, booting)

@@ -12,7 +12,7 @@ BAD_S = 30
 
 @pytest.mark.drill(fault="packet-loss", budget="6m", optional=True)
 def test_uplink_loses_packets(drill: Drill, node: str) -> None:
-    """The site recovers after a node loses 10% of its packets, as over a damaged cable."""
+    """The site recovers after a node's uplink has lost 10% of its packets in one direction."""
     with drill.fault(lose_packets(node, "10%")):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(BAD_S)
@@ -20,7 +20,7 @@ def test_uplink_loses_packets(drill: Drill, node: str) -> None:
 
 @pytest.mark.drill(fault="packet-loss", budget="6m", optional=True)
 def test_uplink_is_slow(drill: Drill, node: str) -> None:
-    """The site recovers after a node's packets are delayed by 100 ms; this needs netem."""
+    """The site recovers after a node's outgoing packets are delayed by 100 ms with netem."""
     with drill.fault(lose_packets(node, "0%", delay_ms=100)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(BAD_S)

@@ -15,6 +15,18 @@ on_the_rack = pytest.mark.drill(
 )
 
 
+def assert_no_node_restarted(drill: Drill) -> None:
+    """Assert that every node is still in the boot that it was in before the fault."""
+    if drill.terms.plan_only:
+        return
+    hosts = drill.site.facts().hosts
+    for name in drill.inventory.nodes:
+        before, now = drill.before.hosts[name].boot_id, hosts[name].boot_id
+        assert now.value == before.value, (
+            f"{name} did not stay up during the outage: {now.error or 'it has a new boot ID'}"
+        )
+
+
 @on_the_rack
 def test_clean_power_cycle(drill: Drill, whole_site: str) -> None:
     """Every machine shuts down, the UPS cuts its outlets, and mains power restarts everything."""
@@ -47,6 +59,7 @@ def test_mains_fail_again(drill: Drill, whole_site: str) -> None:
 
 @on_the_rack
 def test_short_outage(drill: Drill, whole_site: str) -> None:
-    """The UPS battery bridges a 45 s outage, and nothing shuts down."""
+    """The UPS battery bridges a 45 s outage, and no node shuts down."""
     with drill.fault(power_history(whole_site, mains_fail(), mains_return(after_s=45))):
         drill.recovers(*everything_well(drill.inventory))
+        assert_no_node_restarted(drill)

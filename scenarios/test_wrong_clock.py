@@ -1,4 +1,4 @@
-"""A node's clock is wrong, as after a flat battery: does the cluster tolerate it?"""
+"""A node's clock is wrong, as after a flat battery: does the site recover once it is right?"""
 
 from __future__ import annotations
 
@@ -13,9 +13,7 @@ BACK_S = -600
 
 @pytest.mark.drill(fault="clock-step", budget="5m")
 def test_clock_goes_back(drill: Drill, node: str) -> None:
-    """The site survives a node's clock set ten minutes back, which makes new
-    certificates invalid.
-    """
+    """The site is healthy after a node's clock was ten minutes behind, and was set right again."""
     with drill.fault(step_clock(node, BACK_S)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(WRONG_S)

@@ -46,6 +46,7 @@ _SUBJECTS = {
     "workloads": "guest, and no node without guests",
     "compose": "Docker Compose project",
     "mounts": "network mount",
+    "nfs": "NFS mount",
     "corosync": "Proxmox VE cluster",
     "libvirt": "hypervisor outside a Proxmox VE cluster",
     "ups": "UPS",
@@ -65,6 +66,10 @@ def _hosts_without_guests(inventory: Inventory) -> list[str]:
 
 def _nas_clients(inventory: Inventory) -> list[str]:
     return sorted({mount.host for mount in inventory.mounts.values()})
+
+
+def _nfs_servers(inventory: Inventory) -> list[str]:
+    return sorted({it.server for it in inventory.mounts.values() if it.protocol == "nfs"})
 
 
 def _nodes_if_ups(inventory: Inventory) -> list[str]:
@@ -178,6 +183,7 @@ SERVING: Mapping[str, Callable[[Inventory], list[str]]] = {
     "docker": hosting.docker_hosts,
     "workloads": _hosts_without_guests,
     "mounts": _nas_clients,
+    "nfs": _nfs_servers,
     "corosync": _cluster_members,
     "libvirt": _standalone_hypervisors,
     "ups": _nodes_if_ups,

@@ -30,3 +30,12 @@ def test_a_client_that_waits_for_it_fails(tmp_path: Path, monkeypatch: pytest.Mo
     world = World(load(CASES / "inventory.yaml"))
     with pytest.raises(DrillFailed, match="did not finish booting within"):
         SCENARIO(Harness(tmp_path, world).drill(budget_s=900.0), "nas1")
+
+
+@pytest.mark.parametrize("change", [{"host": "a1", "protocol": "smb"}, {"host": "nas1"}])
+def test_only_another_node_with_an_nfs_mount_is_rebooted(tmp_path: Path, change: dict) -> None:
+    site = load(CASES / "inventory.yaml")
+    mounts = {"other": site.mounts["media"].model_copy(update=change), **site.mounts}
+    world = World(site.model_copy(update={"mounts": mounts}))
+    SCENARIO(Harness(tmp_path, world).drill(budget_s=900.0), "nas1")
+    assert [name for name, node in world.nodes.items() if node.boot > 1] == ["a2"]

@@ -7,7 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from blackstart import everything_well, lose_containers, memory_until_oom, renew_lease
+from blackstart import (
+    everything_well,
+    lose_containers,
+    memory_until_oom,
+    nobody_killed,
+    renew_lease,
+    sync_images,
+)
 from blackstart.drill import DrillFailed
 from blackstart.errors import InventoryError, Refusal
 from blackstart.faults.base import PLAN, adapt_to_target
@@ -53,6 +60,7 @@ def test_host_and_guest_together_are_rejected():
 
 def test_every_service_drill_runs_on_the_node_and_every_skip_is_true(tmp_path):
     chosen = "dns_restart or dhcp_restart or docker or full_disk or memory or guest_stop"
+    chosen += " or maas_restart or image_sync or dhcp_away or nas_stops"
     ran = run(
         tmp_path,
         *("blackstart", "drill", "--simulated", f"--inventory={FILE}", "-k", chosen),
@@ -62,11 +70,14 @@ def test_every_service_drill_runs_on_the_node_and_every_skip_is_true(tmp_path):
     expected = (
         *("docker_restart", "docker_is_killed", "dns_restart", "dhcp_restart"),
         *("containers_lost", "full_disk_of_a_guest", "memory_share_of_a_node"),
+        *("maas_restart", "dhcp_away_for_longer_than_a_lease", "lease_renewal"),
+        *("image_sync", "image_sync_under_pressure"),
     )
     assert {f"test_{name}[box]" for name in expected} <= passed, ran.said
     assert "runs only when selected by name: -k test_memory_until_oom" in ran.said
     assert "test_guest_stop" in ran.said
     assert "the inventory declares no running guest" in ran.said
+    assert "test_nas_stops: the inventory declares no NFS mount" in ran.said
     assert "could be injected" not in ran.said
     assert "no Docker Compose project" not in ran.said
 
@@ -131,6 +142,20 @@ def test_oom_drill_without_guests_is_refused_unless_selected_by_name(tmp_path):
     with pytest.raises(Refusal, match="runs only when selected by name"):
         run_to_end(made, block)
     assert harness.world.bitten == []
+
+
+def test_image_import_that_kills_a_service_of_the_node_fails_and_starts_it(tmp_path):
+    lies = Lies(import_kills=True, stays_down=frozenset({"docker.service"}))
+    harness, made, block = drill(tmp_path, sync_images("box"), lies)
+
+    def scenario():
+        with block:
+            made.recovers(nobody_killed())
+            made.hold(120)
+
+    with pytest.raises(DrillFailed, match=r"the kernel of box killed .*docker\.service"):
+        scenario()
+    assert harness.world.hosts["box"].active("docker.service")
 
 
 def test_lease_renewal_on_a_node_needs_a_bmc_or_a_waiver(tmp_path):

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import runpy
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
+from blackstart.drill import DrillFailed
 from blackstart.errors import Rejected, ScenarioError
 from blackstart.model.power_history import Change, PowerStep, battery_low, mains_fail, mains_return
 from blackstart.model.practice_ups import Course
@@ -104,3 +106,17 @@ def test_an_outage_that_the_battery_bridges_stops_nothing(tmp_path: Path, world:
     fault = power_history("lab", mains_fail(), mains_return(after_s=45))
     assert Harness(tmp_path, world).run(fault) == "pass"
     assert not world.bitten
+
+
+def test_short_outage_scenario_fails_only_if_a_node_shuts_down(tmp_path: Path) -> None:
+    file = Path(__file__).parents[3] / "scenarios/test_power_history.py"
+    scenario = runpy.run_path(str(file))["test_short_outage"]
+
+    def run(name: str) -> None:
+        (tmp_path / name).mkdir()
+        scenario(Harness(tmp_path / name, World(site_for(FAMILY))).drill(budget_s=900.0), "lab")
+
+    run("bridged")
+    scenario.__globals__["power_history"] = lambda *_: fault_of(FAMILY)
+    with pytest.raises(DrillFailed, match="did not stay up during the outage"):
+        run("battery-low")
