@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
 from ipaddress import ip_interface
 from typing import Any
 
@@ -25,7 +26,7 @@ _SH = ShellFile(__file__)
 
 
 def _parse_addresses(lines: Lines) -> dict[str, Interface]:
-    """Parse the global addresses, without temporary ones and those that are being phased out."""
+    """Parse the global addresses, without temporary, tentative and expiring ones."""
     return {
         f"{entry['local']}/{entry['prefixlen']}": Interface(
             name=link["ifname"],
@@ -35,7 +36,7 @@ def _parse_addresses(lines: Lines) -> dict[str, Interface]:
         for link in json.loads("\n".join(lines))
         for entry in link.get("addr_info", ())
         if entry.get("scope") == "global" and "local" in entry
-        if not (entry.get("temporary") or entry.get("dadfailed"))
+        if not (entry.get("temporary") or entry.get("tentative") or entry.get("dadfailed"))
         if not (entry.get("deprecated") and entry.get("dynamic"))
     }
 
@@ -48,21 +49,21 @@ def _compare_addresses(
         return not (floats or TRANSIENT_INTERFACE.match(interface.name))
 
     present = {address.partition("/")[0] for address in new}
+    leased = [address for address, interface in new.items() if interface.dynamic]
     added = {it: at for it, at in new.items() if it not in old and is_lasting(it, at)}
     for address, interface in old.items():
         advertised = interface.dynamic and ":" in address
         if not is_lasting(address, interface) or (advertised and comparison.rules.isolated):
             continue
         subject = f"{interface.name}/{address}"
-        successor = next(
-            (it for it, at in added.items() if _succeeds(address, it, interface, at)), ""
-        )
         if address in new:
             continue
+        candidates = (it for it, at in added.items() if _succeeds(address, it, interface, at))
+        successor = min(candidates, key=partial(_distance, address), default="")
         if address.partition("/")[0] in present:
             text = f"address {address} on {interface.name} has another prefix length"
             comparison.add_warning("addresses", text, subject, before=address)
-        elif successor and _is_assigned_by_provider(address, successor):
+        elif successor and _is_assigned_by_provider(address, successor, leased):
             what = "a new prefix was delegated" if advertised else "the provider assigned another"
             text = f"address {address} on {interface.name} is now {successor}: {what}"
             comparison.add_warning("addresses", text, subject, before=address, after=successor)
@@ -99,11 +100,19 @@ def _succeeds(old: str, new: str, was: Interface, now: Interface) -> bool:
     return was == now and was.dynamic and first.version == second.version and local[0] == local[1]
 
 
-def _is_assigned_by_provider(old: str, new: str) -> bool:
-    """Return whether a leased address changed because of the internet provider."""
+def _distance(old: str, new: str) -> tuple[bool, bool]:
+    """Rank a successor: prefer the same network, and then the same prefix length."""
+    first, second = ip_interface(old).network, ip_interface(new).network
+    return first != second, first.prefixlen != second.prefixlen
+
+
+def _is_assigned_by_provider(old: str, new: str, leased: Iterable[str]) -> bool:
+    """Return whether an address changed because of the provider, given all that are leased now."""
     first, second = ip_interface(old), ip_interface(new)
     if first.version == 6:
-        return first.packed[:8] != second.packed[:8]
+        # A SLAAC address (/64) does not replace one from DHCPv6 (/128).
+        same_kind = first.network.prefixlen == second.network.prefixlen
+        return same_kind and all(ip_interface(it).packed[:8] != first.packed[:8] for it in leased)
     return first.ip.is_global or first.packed[0] == 100
 
 
@@ -121,7 +130,7 @@ def _parse_routes(lines: Lines) -> dict[str, str]:
 
 
 def _routes(routes: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
-    for route in routes:
+    for route in (it | hop for it in routes for hop in it.get("nexthops", [{}])):
         gateway, table, kind = (route.get(key, "") for key in ("gateway", "table", "type"))
         if kind in ("local", "broadcast", "multicast", "anycast") or table == _TAILSCALE_TABLE:
             continue
