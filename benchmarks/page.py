@@ -249,6 +249,21 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
         )
 
 
+def host_state(result: dict[str, Any]) -> Iterator[str]:
+    """Describe the cost of reading one host's state."""
+    yield "The host is a Debian 12 home server in a container, read over ssh. Each added port is a"
+    yield "service of its own. The plain script runs one command for each unit, page and directory."
+    yield "The benchmark takes an inventory and the name of a disposable host.\n"
+    yield "| containers | ports | files | one read | plain script |"
+    yield "|---|---|---|---|---|"
+    for it in result["hosts"]:
+        sizes = f"| {it['containers']} | {it['ports']} | {it['files']} "
+        yield f"{sizes}| {it['read_s']:.2f} s | {it['script_s']:.2f} s |"
+    small, large = (it["read_s"] for it in result["hosts"])
+    met, why = small <= 2 and large <= 3 * small, f"{large / small:.1f} times {small:.2f} s"
+    yield goal("at most 2 s, and at most three times as long for ten times as much", met, why)
+
+
 SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
     "startup": ("Command startup", startup),
     "verification": ("Collecting facts from hosts", verification),
@@ -257,6 +272,7 @@ SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
     "detection": ("Detecting a recovery", detection),
     "overhead": ("Overhead of a drill", overhead),
     "verify": ("Verification of a site", verify),
+    "host_state": ("Reading a host's state", host_state),
     "rack_start": ("Rack startup", rack_start),
     "analysis": ("Boot graph of large sites", analysis),
     "forecast": ("Forecast of an outage", forecast),

@@ -159,6 +159,12 @@ class StateReader:
         }
         return self._read(baseline, baseline, held)
 
+    def hold_refusals(self, earlier: HostState) -> None:
+        """Do not repeat what was refused in an earlier run, until a baseline is compared."""
+        answers, servers = earlier.answers.value or {}, earlier.databases.value or {}
+        self._refused |= {key: it for key, it in answers.items() if it.answer.refused}
+        self._locked |= {key for key, it in servers.items() if it.refused}
+
     def _read(
         self, baseline: HostState | None, earlier: HostState | None, held: Mapping[str, Exchange]
     ) -> HostState:

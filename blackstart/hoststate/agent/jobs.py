@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 import os
-import selectors
+import select
 import signal
+import socket
 import sys
 import time
 from collections.abc import Callable, Mapping
@@ -15,61 +16,92 @@ from typing import Any
 Json = dict[str, Any]
 Job = Callable[[], Json]
 AT_ONCE = 12
+STALL_S = 0.03
 TIMED_OUT = "timed out"
 
 
 def run_jobs(jobs: Mapping[str, Job], timeout_s: float) -> dict[str, Json]:
-    """Return each job's result, or ``{"failed": REASON}`` if it raised or timed out."""
-    waiting = list(jobs.items())[::-1]
+    """Return each job's result, or ``{"failed": REASON}`` if it raised or timed out.
+
+    A fork costs more than most jobs. So a worker runs one job after another, and more workers are
+    added only while the others are waiting.
+    """
+    waiting = list(jobs)[::-1]
     results: dict[str, Json] = {}
-    with selectors.PollSelector() as selector:
-        while waiting or selector.get_map():
-            while waiting and len(selector.get_map()) < AT_ONCE:
-                name, job = waiting.pop()
-                pipe, pid = _start(job)
-                deadline = time.monotonic() + timeout_s
-                selector.register(pipe, selectors.EVENT_READ, (name, pid, deadline, bytearray()))
-            earliest = min(key.data[2] for key in selector.get_map().values())
-            ready = {key.fd for key, _ in selector.select(max(earliest - time.monotonic(), 0))}
-            for key in list(selector.get_map().values()):
-                name, pid, deadline, output = key.data
-                if key.fd in ready:
-                    chunk = os.read(key.fd, 1 << 16)
-                    output += chunk
-                    if chunk:
-                        continue
-                    results[name] = json.loads(output or '{"failed": "the reader crashed"}')
-                    os.waitpid(pid, 0)
-                elif time.monotonic() >= deadline:
-                    # A process in uninterruptible sleep may outlive this, so it is not waited for.
-                    os.kill(pid, signal.SIGKILL)
-                    results[name] = {"failed": TIMED_OUT}
-                else:
-                    continue
-                selector.unregister(key.fd)
-                os.close(key.fd)
+    busy: dict[int, _Worker] = {}
+    is_stalled = False
+    while waiting or busy:
+        if waiting and len(busy) < (AT_ONCE if is_stalled else 2):
+            worker = _Worker(jobs)
+            worker.assign(waiting.pop(), timeout_s)
+            busy[worker.channel.fileno()] = worker
+        ready = select.select([*busy], [], [], STALL_S)[0]
+        is_stalled = not ready
+        for number, worker in [*busy.items()]:
+            if number in ready:
+                results[worker.job], is_usable = worker.receive()
+            elif time.monotonic() >= worker.deadline:
+                results[worker.job], is_usable = {"failed": TIMED_OUT}, False
+            else:
+                continue
+            if is_usable and waiting:
+                worker.assign(waiting.pop(), timeout_s)
+            else:
+                busy.pop(number).stop(wait=number in ready)
     return results
 
 
-def _start(job: Job) -> tuple[int, int]:
-    reading, writing = os.pipe()
-    pid = os.fork()
-    if pid:
-        os.close(writing)
-        return reading, pid
-    try:
-        # A child that hangs must not keep the login's output open.
-        null = os.open(os.devnull, os.O_RDWR)
-        for stream in range(3):
-            os.dup2(null, stream)
+class _Worker:
+    """A child process that runs the jobs whose names it is sent."""
+
+    def __init__(self, jobs: Mapping[str, Job]) -> None:
+        self.job, self.deadline = "", 0.0
+        self.channel, other_end = socket.socketpair()
+        self._pid = os.fork()
+        if self._pid == 0:
+            try:
+                self.channel.close()
+                _serve(jobs, other_end)
+            finally:
+                os._exit(0)
+        other_end.close()
+
+    def assign(self, job: str, timeout_s: float) -> None:
+        """Start a job."""
+        self.job, self.deadline = job, time.monotonic() + timeout_s
+        self.channel.sendall(json.dumps(job).encode() + b"\n")
+
+    def receive(self) -> tuple[Json, bool]:
+        """Return the job's result, and whether the worker can run another one."""
+        with suppress(OSError, ValueError), self.channel.makefile("rb") as replies:
+            result, is_usable = json.loads(replies.readline())
+            return result, is_usable
+        return {"failed": "the reader crashed"}, False
+
+    def stop(self, *, wait: bool) -> None:
+        """Kill the process. One that hangs may be in uninterruptible sleep, so do not ``wait``."""
+        self.channel.close()
+        os.kill(self._pid, signal.SIGKILL)
+        os.waitpid(self._pid, 0 if wait else os.WNOHANG)
+
+
+def _serve(jobs: Mapping[str, Job], channel: socket.socket) -> None:
+    # A child that hangs must not keep the login's output open.
+    null = os.open(os.devnull, os.O_RDWR)
+    for stream in range(3):
+        os.dup2(null, stream)
+    user, root = os.geteuid(), os.open("/", os.O_RDONLY)
+    paths, finders = [*sys.path], [*sys.meta_path]
+    for line in channel.makefile("rb"):
+        os.fchdir(root)
+        if not sys.meta_path:  # the previous job has called enter_root()
+            os.chroot(".")
+            sys.path[:], sys.meta_path[:] = paths, finders
         try:
-            result = job()
+            result = jobs[json.loads(line)]()
         except Exception as error:
             result = {"failed": describe_error(error)}
-        with os.fdopen(writing, "w") as pipe:
-            json.dump(result, pipe)
-    finally:
-        os._exit(0)
+        channel.sendall(json.dumps([result, os.geteuid() == user]).encode() + b"\n")
 
 
 def describe_error(error: BaseException) -> str:
@@ -82,15 +114,21 @@ def enter_root(pid: int) -> None:
     """Make this child see the files as process ``pid`` does. Raises ``OSError``."""
     if os.readlink(f"/proc/{pid}/ns/mnt") == os.readlink("/proc/self/ns/mnt"):
         return
+    os.chroot(f"/proc/{pid}/root")
     # Nothing may be imported from a container's files.
     sys.path.clear()
     sys.meta_path.clear()
-    os.chroot(f"/proc/{pid}/root")
 
 
 def read_text(path: str, limit: int = 1 << 20) -> str:
     """Return the start of a file, or nothing if it cannot be read."""
     flags = os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY
-    with suppress(OSError, ValueError), open(os.open(path, flags), "rb") as file:
-        return (file.read(limit) or b"").decode(errors="replace")
-    return ""
+    data = b""
+    with suppress(OSError, ValueError):
+        descriptor = os.open(path, flags)
+        try:
+            while chunk := os.read(descriptor, min(limit - len(data), 1 << 16)):
+                data += chunk
+        finally:
+            os.close(descriptor)
+    return data.decode(errors="replace")
