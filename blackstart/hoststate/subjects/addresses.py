@@ -21,6 +21,8 @@ TRANSIENT_INTERFACE = re.compile(
 """Matches the interfaces that a hypervisor or container engine names anew at each start."""
 IPV6_DEFAULT = "default (IPv6)"
 _CONFIGURED = (None, "boot", "static")
+_BAN = re.compile(r"(blackhole|unreachable|prohibit) [0-9a-f.:]+")
+"""Matches a route that rejects a single address, as fail2ban's ``route`` action adds."""
 _TAILSCALE_TABLE = "52"
 _SH = ShellFile(__file__)
 
@@ -49,6 +51,7 @@ def _compare_addresses(
         return not (floats or TRANSIENT_INTERFACE.match(interface.name))
 
     present = {address.partition("/")[0] for address in new}
+    configured = {interface.name for interface in new.values()}
     leased = [address for address, interface in new.items() if interface.dynamic]
     added = {it: at for it, at in new.items() if it not in old and is_lasting(it, at)}
     for address, interface in old.items():
@@ -70,9 +73,8 @@ def _compare_addresses(
         else:
             text = f"address {address} on {interface.name} is missing"
             text += f", and it has {successor} instead" * bool(successor)
-            text += ": no configuration adds it at boot" * _is_unsaved(
-                comparison, interface, successor
-            )
+            if comparison.rebooted and interface.name in configured and not interface.dynamic:
+                text += ": no configuration adds it at boot"
             comparison.add_missing(
                 "addresses",
                 text,
@@ -80,18 +82,12 @@ def _compare_addresses(
                 subject,
                 before=address,
                 after=successor,
-                needs=(f"interface {interface.name}",),
+                needs=(f"interface {interface.name}",) * (interface.name not in configured),
             )
         added.pop(successor, None)
     for address, interface in added.items():
         text = f"address {address} on {interface.name} is new"
         comparison.add_warning("addresses", text, f"{interface.name}/{address}", after=address)
-
-
-def _is_unsaved(comparison: Comparison, interface: Interface, successor: str) -> bool:
-    """Return whether a static address is missing from an interface that has come up otherwise."""
-    names = {it.name for it in (comparison.after.addresses.value or {}).values()}
-    return comparison.rebooted and interface.name in names and not (interface.dynamic or successor)
 
 
 def _succeeds(old: str, new: str, was: Interface, now: Interface) -> bool:
@@ -156,6 +152,8 @@ def _compare_routes(comparison: Comparison, old: Mapping[str, str], new: Mapping
         subject = f"{name}/{route}".lstrip("/")
         if route.startswith("default via") and name in leased & defaults:
             comparison.add_warning("routes", f"{what} has another gateway", subject, before=route)
+        elif _BAN.fullmatch(route):
+            comparison.add_warning("routes", f"{what} is missing", subject, before=route)
         else:
             fix = "ip rule" if is_rule else "ip route show table all"
             needs = (f"interface {name}",)

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from blackstart.hoststate.causes import group_by_cause
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.subjects.addresses import IPV6_DEFAULT, _parse_addresses, _parse_routes
@@ -62,3 +63,15 @@ def test_default_route_with_two_routers_is_recorded():
     hops = [{"gateway": f"fe80::{it}", "dev": "eth0"} for it in "12"]
     routes = json.dumps([{"dst": "default", "protocol": "ra", "nexthops": hops}])
     assert _parse_routes(["", routes, "", ""]) == {IPV6_DEFAULT: "eth0"}
+
+
+def test_one_lost_address_is_not_the_cause_of_another():
+    before = state("fd00::53/64", SLAAC)
+    assert len(group_by_cause(compare(before, state()).lost, before)) == 2
+
+
+def test_route_that_bans_one_address_is_only_a_warning():
+    routes = {"unreachable 203.0.113.7": "", "blackhole 10.0.0.0/8": ""}
+    changes = compare(*(HostState(routes=Observed(source="test", value=it)) for it in (routes, {})))
+    assert [it.before for it in changes.warnings] == ["unreachable 203.0.113.7"]
+    assert [it.before for it in changes.lost] == ["blackhole 10.0.0.0/8"]
