@@ -306,6 +306,7 @@ class Directory(Record):
         source: The host's path of a volume.
         kind: ``directory``, ``file``, ``socket``, ``device`` or ``missing``.
         detached: Whether the host has something else at ``source`` than the container sees.
+        uncounted: Why the files were not counted: ``scratch`` or ``denied``.
         complete: Whether the count ended within its limit.
         sqlite: The bytes in use of each SQLite database.
         unused: Whether it was read only because an earlier state has it.
@@ -320,6 +321,7 @@ class Directory(Record):
     is_remote: bool = False
     writable: bool = True
     detached: bool = False
+    uncounted: str = ""
     files: int = 0
     bytes: int = 0
     empty: int = 0

@@ -11,9 +11,9 @@ from blackstart.hoststate.agent.directories import (
     MOST_PER_OWNER,
     WORKING_DIRECTORY,
     Reader,
-    is_data_volume,
     is_owner_with_data,
     used_paths,
+    volume_paths,
 )
 from blackstart.hoststate.agent.jobs import TIMED_OUT, Job, Json, run_jobs
 from blackstart.hoststate.agent.mounts import is_below, mount_at, mounts_of
@@ -62,11 +62,9 @@ def _wanted_paths(services: Services) -> Iterator[Json]:
             continue
         found, first = services.configured.get(owner, {}), processes[0].pid
         volumes = container["volumes"] if container else {}
-        paths = [
-            {"role": f"volume {target}", "path": target, "pid": first, "source": source}
-            for target, source in volumes.items()
-            if is_data_volume(target, source)
-        ]
+        earlier = services.request["paths"].get(owner, {})
+        mounted = volume_paths(volumes, mounts_of(first), earlier) if volumes else []
+        paths = [{**it, "pid": first} for it in mounted]
         named = [(name, it["path"], first) for name, it in found.get("shares", {}).items()]
         named += [(f"web root {it}", it, first) for it in found.get("roots", ())]
         for role, path, pid in (*named, *used_paths(processes)):
@@ -76,10 +74,9 @@ def _wanted_paths(services: Services) -> Iterator[Json]:
             inside = any(is_below(path, it) for it in volumes)
             if path.startswith("/") and not (known or inside or re.search(r"[$%]", path)):
                 paths.append({"role": role, "path": path, "pid": pid})
-        paths = paths[: MOST_PER_OWNER + len(volumes)]
+        paths = paths[: MOST_PER_OWNER + len(mounted)]
         # A directory that the service has stopped using, or has not opened yet, is still read.
         roles = {it["role"] for it in paths}
-        earlier = services.request["paths"].get(owner, {})
         paths += [
             {"role": role, "path": path, "pid": first, "unused": True}
             for role, path in earlier.items()

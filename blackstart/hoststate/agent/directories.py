@@ -9,7 +9,7 @@ import posixpath
 import re
 import stat
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 from blackstart.hoststate.agent.disks import Disks
@@ -28,6 +28,11 @@ _SYSTEM = re.compile(
     r"|lx[cd]|lxcfs|incus|libvirt|machines|vz|dhcp|nfs|samba|sss|NetworkManager|rrdcached|cni))"
     r"(/.*)?|.*/(systemd-private-.*|site-packages.*|\.local/share/containers.*)"
 )
+_SYSTEM_VOLUME = re.compile(
+    r"/|/(proc|sys|dev(?!/shm/)|var/log|var/lib/kubelet|usr|lib|boot)(/.*)?"
+    r"|/(etc|tmp|(var/)?run(/udev|/dbus)?|var/lib/docker(/\w+)?)/?"
+)
+_NO_DATA = ("autofs", "tmpfs", "overlay", "nsfs", "squashfs", "proc", "sysfs", "devtmpfs")
 _SYSTEM_UNITS = re.compile(
     r"(systemd-|user@|blackstart-|(serial-|container-|console-)?getty|dbus|polkit|docker\.|ssh"
     r"|containerd|podman|k3s|kubelet|snapd|lx[cd]|incus|libvirt|qemu|pve-?(container|guests))"
@@ -110,12 +115,32 @@ def _configured_paths(process: Process) -> Iterator[tuple[str, str]]:
             yield from _PATH_SETTING.findall(read_text(file, 1 << 15))[:4]
 
 
-def is_data_volume(target: str, source: str) -> bool:
-    """Return whether a container's volume holds data, rather than the host's system or a cache."""
-    system = re.fullmatch(r"/|/(proc|sys|dev(?!/shm/)|var/log|usr|lib|boot)(/.*)?", source)
-    runtime = re.fullmatch(r"/(etc|tmp|(var/)?run(/udev|/dbus)?|var/lib/docker(/\w+)?)/?", source)
-    named = f"{target} {_VOLATILE.sub('/', source, 1) if '/volumes/' not in source else ''}"
-    return not (system or runtime or SCRATCH.search(named))
+def volume_paths(
+    volumes: Mapping[str, str], mounts: Sequence[Mount], earlier: Mapping[str, str]
+) -> list[Json]:
+    """Return a container's volumes and the mounts inside them, without those of the host's system.
+
+    ``volumes`` maps targets to sources. ``earlier`` has the baseline's paths by role, so that the
+    place of a mount that is gone is still read.
+    """
+    shares = [it.path for it in mounts if it.is_remote]
+    # What is mounted inside a share appears at its first use, and a snapshot likewise.
+    inner = [
+        it.path
+        for it in mounts
+        if it.type not in _NO_DATA and "/.zfs/" not in it.path
+        if not any(is_below(posixpath.dirname(it.path), share) for share in shares)
+    ]
+    known = [path for role, path in earlier.items() if role.startswith("volume ")]
+    found = []
+    for path in dict.fromkeys([*volumes, *known, *inner]):
+        target = max((it for it in volumes if is_below(path, it)), key=len, default="")
+        if target and not _SYSTEM_VOLUME.fullmatch(volumes[target]):
+            source = volumes[target] + path.removeprefix(target)
+            named = f"{path} {_VOLATILE.sub('/', source, 1) if '/volumes/' not in source else ''}"
+            scratch = {"uncounted": "scratch"} if SCRATCH.search(named) else {}
+            found.append({"role": f"volume {path}", "path": path, "source": source, **scratch})
+    return found[: len(volumes) + MOST_PER_OWNER]
 
 
 @dataclass(frozen=True)
@@ -132,9 +157,15 @@ class Reader:
         Unless ``remote`` is set, a path on a network mount is only marked as such, so that each can
         be read by a job of its own.
         """
+        with _opened("/proc/self/fdinfo") as descriptors:
+            return self._read_paths(paths, descriptors, remote=remote)
+
+    def _read_paths(self, paths: Mapping[str, Json], descriptors: int, *, remote: bool) -> Json:
         mounts, on_host = mounts_of(self.pid), mounts_of("self")
-        sources = {role: _stat_source(it.get("source", ""), on_host) for role, it in paths.items()}
-        descriptors = os.open("/proc/self/fdinfo", os.O_RDONLY)
+        sources = {
+            role: _stat_source(it.get("source", ""), on_host, remote=remote)
+            for role, it in paths.items()
+        }
         if any(role.startswith(WORKING_DIRECTORY) for role in paths):
             os.chdir(f"/proc/{self.pid}/cwd")
         enter_root(self.pid)
@@ -144,6 +175,9 @@ class Reader:
             mount = mount_at(path, mounts)
             if any(is_below(wanted.get("source") or path, it) for it in self.excluded):
                 found[role] = {"skipped": "compare.exclude_paths"}
+            elif mount and mount.type == "autofs" and mount.private and "source" in wanted:
+                # The host's automounter cannot reach into this container.
+                found[role] = {"kind": "directory", "file_system": mount.type}
             elif reason := self.disks.reason_to_spare(mount):
                 found[role] = {"skipped": reason}
             elif mount is not None and mount.is_remote and not remote:
@@ -151,16 +185,17 @@ class Reader:
             else:
                 # A process that entered a directory before a late mount still sees what is beneath.
                 start = "." if role.startswith(WORKING_DIRECTORY) else path
-                place = _Place(start, path, wanted.get("source") or path, sources[role])
+                source = wanted.get("source") or path
+                place = _Place(start, path, source, sources[role], "uncounted" not in wanted)
                 found[role] = self._read_place(place, mounts, descriptors)
         return found
 
     def _read_place(self, place: _Place, mounts: Sequence[Mount], descriptors: int) -> Json:
         try:
-            opened = os.open(place.start, os.O_PATH)
-            status = os.fstat(opened)
-            with open(os.open(str(opened), os.O_RDONLY, dir_fd=descriptors)) as info:
-                number = re.findall(r"mnt_id:\s*(\d+)", info.read())
+            with _opened(place.start) as opened:
+                status = os.fstat(opened)
+                with open(os.open(str(opened), os.O_RDONLY, dir_fd=descriptors)) as info:
+                    number = re.findall(r"mnt_id:\s*(\d+)", info.read())
             mount = next((it for it in mounts if [it.id] == number), None)
             found: Json = {
                 "kind": _kind(status.st_mode),
@@ -169,24 +204,35 @@ class Reader:
                 "writable": mount.writable if mount else True,
                 "detached": place.inode not in (None, (status.st_dev, status.st_ino)),
             }
-            if found["kind"] == "file" and not found["is_remote"]:
-                size = sqlite_bytes(place.start)
-                found |= {"files": 1, "empty": int(not status.st_size)}
-                found |= {"sqlite": {"": size}} if size else {}
-            elif found["kind"] == "directory":
-                skipped = {it.path for it in mounts}
-
-                def is_excluded(name: str) -> bool:
-                    on_host = posixpath.join(place.on_host, name)
-                    return posixpath.join(place.path, name) in skipped or on_host in self.excluded
-
-                found |= count_files(place.start, is_excluded, shallow=found["is_remote"])
+            if found["is_remote"]:
+                os.statvfs(place.start)  # unlike a listing, this always queries the server
+                # A share that the host has mounted anew can still work through the old mount.
+                found["detached"] = False
+            return found | (self._count(place, found, mounts) if place.is_counted else {})
         except OSError as error:
-            if error.errno in (errno.EACCES, errno.EPERM) and os.geteuid():
+            if isinstance(error, PermissionError) and os.geteuid():
                 return {"skipped": "reading it requires root"}
             missing = error.errno in (errno.ENOENT, errno.ENOTDIR)
-            return {"kind": "missing"} if missing else {"error": describe_error(error).lower()}
-        return found
+            found = {"kind": "missing"} if missing else {"error": describe_error(error).lower()}
+            return found | {"detached": place.inode is not None}
+
+    def _count(self, place: _Place, found: Json, mounts: Sequence[Mount]) -> Json:
+        """Count the files at a place. Raises ``OSError``."""
+        if found["kind"] == "file" and not found["is_remote"]:
+            size, empty = sqlite_bytes(place.start), not os.stat(place.start).st_size
+            return {"files": 1, "empty": int(empty), "sqlite": {"": size} if size else {}}
+        if found["kind"] != "directory":
+            return {}
+        skipped = {it.path for it in mounts}
+
+        def is_excluded(name: str) -> bool:
+            on_host = posixpath.join(place.on_host, name)
+            return posixpath.join(place.path, name) in skipped or on_host in self.excluded
+
+        try:
+            return count_files(place.start, is_excluded, shallow=found["is_remote"])
+        except PermissionError:  # as on a share with root_squash
+            return {"uncounted": "denied"}
 
 
 @dataclass(frozen=True)
@@ -195,15 +241,27 @@ class _Place:
     path: str
     on_host: str
     inode: tuple[int, int] | None
+    is_counted: bool
 
 
-def _stat_source(source: str, mounts: Sequence[Mount]) -> tuple[int, int] | None:
+@contextmanager
+def _opened(path: str) -> Iterator[int]:
+    descriptor = os.open(path, os.O_PATH)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def _stat_source(source: str, mounts: Sequence[Mount], *, remote: bool) -> tuple[int, int] | None:
     """Return the host's device and inode at a volume's source, if that is safe to read."""
     path = resolve(source, mounts) if source else ""
     mount = mount_at(path, mounts)
-    if mount is None or mount.type == "autofs" or mount.is_remote:
+    if mount is None or mount.type == "autofs" or (mount.is_remote and not remote):
         return None
     with suppress(OSError):
+        if mount.is_remote:
+            os.statvfs(path)
         status = os.stat(path)
         return status.st_dev, status.st_ino
     return None

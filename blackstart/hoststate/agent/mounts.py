@@ -18,7 +18,10 @@ MOST_LINKS = 16
 
 @dataclass(frozen=True)
 class Mount:
-    """A line of mountinfo (proc_pid_mountinfo(5)); ``root`` is the mounted part of the source."""
+    """A line of mountinfo (proc_pid_mountinfo(5)); ``root`` is the mounted part of the source.
+
+    A ``private`` mount receives no later mounts from another namespace.
+    """
 
     id: str
     device: str
@@ -27,6 +30,7 @@ class Mount:
     type: str
     source: str
     writable: bool
+    private: bool = False
 
     @property
     def is_remote(self) -> bool:
@@ -43,12 +47,12 @@ def parse_mountinfo(lines: Iterable[str]) -> list[Mount]:
     mounts = []
     for line in lines:
         own, _, rest = line.partition(" - ")
-        number, _, device, root, path, options = own.split(" ")[:6]
+        number, _, device, root, path, options, *tags = own.split(" ")
         kind, source, shared = rest.split(" ")[:3]
         writable = options[:2] == shared[:2] == "rw"
-        mounts.append(
-            Mount(number, device, unescape(root), unescape(path), kind, unescape(source), writable)
-        )
+        private = not any(it.startswith(("shared:", "master:")) for it in tags)
+        root, path, source = map(unescape, (root, path, source))
+        mounts.append(Mount(number, device, root, path, kind, source, writable, private))
     return mounts
 
 

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from blackstart.hoststate.agent.mounts import is_below
+from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS, is_below
 from blackstart.hoststate.agent.walk import MOST_DATABASES
 from blackstart.hoststate.comparison import Comparison, display_name
 from blackstart.hoststate.model import Directory
@@ -47,7 +47,7 @@ def _is_volume(directory: Directory) -> bool:
 
 
 def _describe(directory: Directory) -> str:
-    if directory.kind != "directory":
+    if directory.kind != "directory" or directory.uncounted:
         return directory.error or (
             "nothing" if directory.kind == "missing" else f"a {directory.kind}"
         )
@@ -93,7 +93,13 @@ def _compare_directory(comparison: Comparison, was: Directory, now: Directory) -
     if was.is_remote and comparison.rules.isolated:
         comparison.uncompared.append(f"{start}: it is on a file server")
         return
-    loss = _lost_view(comparison, was, now) or _lost_files(comparison, was, now)
+    if was.uncounted == "scratch" and now.unused:
+        return
+    if was.uncounted == "denied":
+        comparison.uncompared.append(f"{start}: its files cannot be listed (permission denied)")
+    loss = _lost_view(comparison, was, now)
+    if loss is None and not (was.uncounted or now.uncounted):
+        loss = _lost_files(comparison, was, now)
     if loss is not None:
         text = f"{start} had {loss.before}, and now {loss.after}" + f": {loss.reason}" * bool(
             loss.reason
@@ -115,50 +121,93 @@ def _compare_directory(comparison: Comparison, was: Directory, now: Directory) -
 
 
 def _lost_view(comparison: Comparison, was: Directory, now: Directory) -> _Loss | None:
-    """Return a loss if the owner cannot use the path, or sees another file system there."""
-    is_container = was.owner.startswith("container ")
-    restart = f"systemctl restart {shlex.quote(was.owner)}"
-    restart = comparison.container_command(was.owner, "restart") if is_container else restart
-    if now.error:
-        stale = "stale" in now.error
-        reason = "it still uses the mount from before the outage" * stale
-        after = "has a stale file handle" if stale else f"cannot be read ({now.error})"
-        return _Loss(_describe(was), after, reason, restart)
+    """Return a loss if the owner cannot use the path, or sees something else than the host does."""
+    on_host, restart = was.source or was.path, _restart_command(comparison, was.owner)
+    if now.error or (now.uncounted == "denied" and not was.uncounted):
+        return _lost_access(comparison, was, now)
+    before, after = _describe(was), f"has {_describe(now)}"
     detached = now.detached and not was.detached
-    if was.kind == "socket":
-        if now.kind == "socket" and not detached:
-            return None
-        reason = "the host has replaced the socket; mount its directory instead"
-        after = (
-            "has one that nothing listens on" if now.kind == "socket" else f"has {_describe(now)}"
-        )
-        return _Loss("a working socket", after, reason, restart)
+    if was.kind == "socket" and (now.kind != "socket" or detached):
+        return _lost_socket(was, now, restart)
     moved = was.path != now.path or was.source != now.source
-    if (
-        was.file_system != now.file_system
-        and now.file_system
-        and not (moved or comparison.rules.older)
-    ):
-        reason = f"it sees {now.file_system} instead of {was.file_system}"
-        fix = f"mount {was.source or was.path} again, then: {restart}"
-        if detached or _is_mounted_on_host(comparison, was):
-            unit = "docker.service" if is_container else was.owner
-            reason = f"it started before {was.source or was.path} was mounted"
-            reason += ", and sees the folder beneath"
-            fix = f"{restart}; then order {unit} after the mount (RequiresMountsFor= or After=)"
-        return _Loss(_describe(was), f"has {_describe(now)}", reason, fix)
+    if now.file_system not in ("", was.file_system) and not (moved or comparison.rules.older):
+        return _Loss(before, after, *_explain_other_file_system(comparison, was, now))
+    if detached and was.kind == "directory":
+        reason = f"the host has replaced {on_host}, or mounted something there, since it started"
+        return _Loss(before, "has an outdated view", reason, restart)
     if was.writable and not now.writable:
-        return _Loss(
-            "write access", "is read-only", fix=f"findmnt -T {shlex.quote(was.source or was.path)}"
-        )
+        return _Loss("write access", "is read-only", fix=f"findmnt -T {shlex.quote(on_host)}")
     return None
 
 
-def _is_mounted_on_host(comparison: Comparison, directory: Directory) -> bool:
-    """Return whether the host itself has the mount that holds a directory, as before."""
-    old, new = (it.mounts.value or {} for it in (comparison.before, comparison.after))
-    holding = [it for it in old if it != "/" and is_below(directory.source or directory.path, it)]
-    return bool(holding) and all(it in new and new[it].type == old[it].type for it in holding)
+def _lost_socket(was: Directory, now: Directory, restart: str) -> _Loss:
+    if now.kind == "socket":
+        reason = "the host has replaced the socket; mount its directory instead"
+        return _Loss("a working socket", "has one that nothing listens on", reason, restart)
+    # Docker creates a directory in place of a source that does not exist yet.
+    reason = "it started before the socket existed" * (now.kind == "directory")
+    inspect = f"ls -ld {shlex.quote(was.source or was.path)}"
+    return _Loss("a working socket", "has none", reason, inspect)
+
+
+def _lost_access(comparison: Comparison, was: Directory, now: Directory) -> _Loss:
+    """Describe a path that gives an error. A restart helps only if the host can read it."""
+    error, restart = now.error or "permission denied", _restart_command(comparison, was.owner)
+    is_stale, point = "stale" in error, _mount_point(comparison, was)
+    after = "has a stale file handle" if is_stale else f"cannot be read ({error})"
+    if now.detached or (is_stale and not (point and was.source)):
+        return _Loss(
+            _describe(was), after, "it still uses the mount from before the outage", restart
+        )
+    if is_stale:
+        fix = f"umount -l {shlex.quote(point)}; {_mount_command(comparison, point)} && {restart}"
+        return _Loss(_describe(was), after, "the host cannot read it either", fix)
+    reason = f"check the server and its share ({was.file_system})" * was.is_remote
+    return _Loss(_describe(was), after, reason, "dmesg | tail -n 20")
+
+
+def _explain_other_file_system(
+    comparison: Comparison, was: Directory, now: Directory
+) -> tuple[str, str]:
+    """Return the reason why an owner sees another file system at a path, and the fix."""
+    point, restart = _mount_point(comparison, was), _restart_command(comparison, was.owner)
+    old, new = ((it.mounts.value or {}).get(point) for it in (comparison.before, comparison.after))
+    mount = f"{_mount_command(comparison, point)} && {restart}"
+    is_mounted = now.detached or bool(
+        old and new and old.identity == new.identity and old.type == new.type
+    )
+    if is_mounted or now.file_system == "autofs":
+        unit = "its container engine" if was.owner.startswith("container ") else was.owner
+        reason = (
+            f"it started before {point or was.source or was.path} was mounted, and sees the folder "
+            f"beneath; order {unit} after the mount (RequiresMountsFor= or After=)"
+        )
+        return reason, restart if is_mounted else mount
+    reason = f"it sees {now.file_system} instead of {was.file_system}"
+    inspect = f"findmnt -T {shlex.quote(was.source or was.path)}"
+    return reason, mount if old and not new else inspect
+
+
+def _restart_command(comparison: Comparison, owner: str) -> str:
+    if owner.startswith("container "):
+        return comparison.container_command(owner, "restart")
+    return f"systemctl restart {shlex.quote(owner)}"
+
+
+def _mount_command(comparison: Comparison, point: str) -> str:
+    command = "systemctl start" if comparison.before.runs_systemd else "mount"
+    return f"{command} {shlex.quote(point)}"
+
+
+def _mount_point(comparison: Comparison, directory: Directory) -> str:
+    """Return the host's mount that held a directory; nothing for the root or a Docker volume's."""
+    holding = (
+        path
+        for path, mount in (comparison.before.mounts.value or {}).items()
+        if path != "/" and is_below(directory.source or directory.path, path)
+        if bool(NETWORK_FILE_SYSTEMS.fullmatch(mount.type)) == directory.is_remote
+    )
+    return max(holding, key=len, default="")
 
 
 def _lost_files(comparison: Comparison, was: Directory, now: Directory) -> _Loss | None:
@@ -221,6 +270,7 @@ def _is_database_directory(comparison: Comparison, directory: Directory) -> bool
     """Return whether a directory's files belong to a database server that is compared itself."""
     return any(
         server.owner == directory.owner
+        and server.path != "/"
         and not (server.skipped or server.failed)
         and (is_below(directory.path, server.path) or is_below(server.path, directory.path))
         for server in (comparison.before.databases.value or {}).values()
