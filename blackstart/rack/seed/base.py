@@ -81,11 +81,13 @@ _JOURNAL = "[Journal]\nStorage=persistent\nSystemMaxUse=48M\nRateLimitBurst=0\n"
 
 
 def raise_systemd_timeouts(root: Path) -> None:
-    """Raise systemd's default start timeout of 90 s on a rack machine.
+    """Raise systemd's default start and device timeouts of 90 s on a rack machine.
 
-    A slow computer exceeds it, and restarting the killed service would slow all others further.
+    A slow computer exceeds them. Restarting a killed service would slow all others further, and a
+    disk that udev reports late would end the boot in emergency mode.
     """
-    write(root / "etc/systemd/system.conf.d/rack.conf", "[Manager]\nDefaultTimeoutStartSec=1h\n")
+    settings = "[Manager]\nDefaultTimeoutStartSec=1h\nDefaultDeviceTimeoutSec=10min\n"
+    write(root / "etc/systemd/system.conf.d/rack.conf", settings)
 
 
 def render_resolv_conf(topology: Topology) -> str:
