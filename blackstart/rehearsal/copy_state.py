@@ -83,16 +83,12 @@ class OriginalComparison:
         self.is_done = is_last or not (self.result.failed or self.result.unproven)
 
     def _read_original(self) -> HostState:
-        """Return the original's state, without the requests that need a network to the copy."""
+        """Return the original's state, which the drill has usually read already."""
         readers = {**(self._site.state_readers or {}), **(self._site.guest_readers or {})}
         if (reader := readers.get(self._guest)) is None:
             raise DriverError("the original is declared with `running: false`")
         state: HostState = reader.latest_baseline or reader.read_baseline()
-        if state.answers.value is None:
-            return state
-        inside = {key: it for key, it in state.answers.value.items() if not it.question.outside}
-        answers = state.answers.model_copy(update={"value": inside})
-        return state.model_copy(update={"answers": answers})
+        return state
 
     def _compare(self, original: HostState, limitation: str, *, is_last: bool) -> CopyComparison:
         copy, state = self._shell.copy, self._reader.read(original, last=is_last)

@@ -10,7 +10,6 @@ import pytest
 
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import HostState, System
-from blackstart.hoststate.subjects import PARTS
 from blackstart.model.host_boot import Kernels
 from blackstart.model.next_kernel import next_kernel
 from blackstart.model.observed import Observed
@@ -68,9 +67,8 @@ def test_the_newer_kernel_boots_next(older, newer):
 @pytest.mark.parametrize(("older", "newer"), KERNELS)
 def test_only_a_newer_kernel_waits_for_a_reboot(older, newer):
     def state(running, *installed):
-        parts = dict.fromkeys(PARTS, Observed(source="test", error="not read"))
         system = System(kernel=running, boot_id="1", kernels=(running, *installed))
-        return HostState(**parts | {"system": Observed(source="test", value=system)})
+        return HostState(system=Observed(source="test", value=system))
 
     assert compare(state(older), state(older, newer)).waiting_kernel == newer
     assert compare(state(newer), state(newer, older)).waiting_kernel == ""

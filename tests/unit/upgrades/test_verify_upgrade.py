@@ -20,8 +20,10 @@ from blackstart.upgrades.collect_states import unreadable_host_reading
 from blackstart.upgrades.order import upgrade_order
 from blackstart.upgrades.report import GUEST_RUNS, STATES, Upgrading
 from blackstart.upgrades.rollback import HostReading, kernel_rollback, snapshot_rollback
+from blackstart.upgrades.store import KeptState, load_state
 from tests.unit.calling import checks_in
 from tests.unit.first_contact import typed
+from tests.unit.hoststate.test_readers import site as site_with_guest
 from tests.unit.upgrades.test_system_state import (
     FAILED,
     WEB,
@@ -116,6 +118,58 @@ def test_a_state_that_befa9636_saved_is_compared() -> None:
     lost = {check for check, _, _ in wrong(after(reading(**units(FAILED))))}
     parts = ("units", "ports", "containers", "modules")
     assert lost == {f"{part}_survive_the_upgrade" for part in parts}
+
+
+def test_format_1_is_migrated_whole_and_claims_nothing_about_newer_parts() -> None:
+    released = json.loads(Path(__file__).with_name("state-befa9636.json").read_text())
+    FILE.parent.mkdir(parents=True)
+    FILE.write_text(json.dumps(released))
+    parts = port("443/tcp", program="nginx") | container() | loaded("igb") | UPGRADED
+    run = after(with_database(reading(**parts), filled=0))
+    assert wrong(run) == []
+    assert "databases_survive_the_upgrade" not in {it.check for it in run.findings}
+    assert "not compared: answers, data and network" in text(run)
+    old, migrated = KeptState.model_validate(released), load_state(FILE)
+    assert old.model_dump(mode="json", exclude_unset=True) == released
+    assert (old.format, migrated.format) == (1, 2)
+    assert (migrated.state, migrated.taken_at) == (old.state, old.taken_at)
+
+
+def with_database(host: HostReading, filled: int) -> HostReading:
+    databases = {"shop": {"tables": 9, "filled": filled}}
+    server = {"owner": "web.service", "engine": "PostgreSQL", "databases": databases}
+    fields = host.model_dump()
+    fields["state"]["databases"] = {"source": "test", "value": {"pg": server}}
+    return HostReading.model_validate(fields)
+
+
+def test_emptied_database_fails_after_an_upgrade() -> None:
+    before(with_database(reading(), filled=9))
+    assert "1 database came back" in text(after(with_database(reading(), filled=9)))
+    run = after(with_database(reading(), filled=0))
+    assert wrong(run) == [("databases_survive_the_upgrade", "fail", "critical")]
+
+
+def test_failed_unit_and_its_port_are_one_finding_with_the_log_line() -> None:
+    before(reading(**port("80/tcp", program="web", group="/system.slice/web.service")))
+    logs = {"web.service": ["web: unknown option tls"]}
+    run = after(reading(**units(FAILED)).model_copy(update={"logs": logs}))
+    (loss,) = (it for it in run.findings if it.problem)
+    assert "unknown option tls; as a result, port 80/tcp" in loss.problem
+    assert "ports_survive_the_upgrade" not in {it.check for it in run.findings}
+
+
+def test_guest_without_a_login_is_required_only_if_its_state_was_saved() -> None:
+    inventory, closed = site_with_guest(), unreadable_host_reading("no guest agent")
+
+    def verdicts(guest_before: HostReading) -> list[tuple[str, str, str]]:
+        Upgrading(inventory, None, EVENING).before({"a": reading(), "web": guest_before}, {})
+        run = Upgrading(inventory, None, EVENING)
+        run.after({"a": reading(), "web": closed})
+        return wrong(run)
+
+    assert verdicts(closed) == []
+    assert verdicts(reading()) == [("state_is_kept", "unproven", "critical")]
 
 
 def test_a_kernel_that_waits_is_a_warning() -> None:
