@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import errno
-import glob
 import os
 import posixpath
 import re
 import stat
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import cache
 
 from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.jobs import Json, describe_error, enter_root, read_text
@@ -104,15 +104,23 @@ def _named_paths(processes: Sequence[Process]) -> Iterator[tuple[str, str, int]]
 
 def _configured_paths(process: Process) -> Iterator[tuple[str, str]]:
     """Yield the data paths in the files that a service's command line names, or in /etc/NAME."""
-    name = glob.escape(re.split("[@.]", process.unit)[0])
+    name = re.split("[@.]", process.unit)[0]
     files = [it.rpartition("=")[2] for it in process.arguments[1:]]
-    files += sorted([*glob.glob(f"/etc/{name}.*"), *glob.glob(f"/etc/{name}/*")])
+    files += [f"/etc/{it}" for it in _list_directory("/etc") if it.startswith(f"{name}.")]
+    files += [f"/etc/{name}/{it}" for it in _list_directory(f"/etc/{name}")]
     files = [*dict.fromkeys(filter(_SETTINGS_FILE.fullmatch, files))][:4]
     mounts = mounts_of("self") if files else []
     for file in files:
         # A file on any other mount could hang the read, or wake a disk.
         if mount_at(resolve(file, mounts), mounts) is mount_at("/etc", mounts):
             yield from _PATH_SETTING.findall(read_text(file, 1 << 15))[:4]
+
+
+@cache
+def _list_directory(path: str) -> list[str]:
+    with suppress(OSError):
+        return sorted(it for it in os.listdir(path) if not it.startswith("."))
+    return []
 
 
 def volume_paths(
@@ -223,14 +231,10 @@ class Reader:
             return {"files": 1, "empty": int(empty), "sqlite": {"": size} if size else {}}
         if found["kind"] != "directory":
             return {}
-        skipped = {it.path for it in mounts}
-
-        def is_excluded(name: str) -> bool:
-            on_host = posixpath.join(place.on_host, name)
-            return posixpath.join(place.path, name) in skipped or on_host in self.excluded
-
+        skipped = _names_below(place.path, (it.path for it in mounts))
+        skipped |= _names_below(place.on_host, self.excluded)
         try:
-            return count_files(place.start, is_excluded, shallow=found["is_remote"])
+            return count_files(place.start, skipped.__contains__, shallow=found["is_remote"])
         except PermissionError:  # as on a share with root_squash
             return {"uncounted": "denied"}
 
@@ -242,6 +246,11 @@ class _Place:
     on_host: str
     inode: tuple[int, int] | None
     is_counted: bool
+
+
+def _names_below(directory: str, paths: Iterable[str]) -> set[str]:
+    prefix = directory.rstrip("/") + "/"
+    return {it.removeprefix(prefix) for it in paths if it.startswith(prefix)}
 
 
 @contextmanager

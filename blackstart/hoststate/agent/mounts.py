@@ -14,6 +14,7 @@ NETWORK_FILE_SYSTEMS = re.compile(
     r"nfs4?|cifs|smb3|ceph|9p|virtiofs|fuse\.(sshfs|rclone|gluster.*|davfs|s3fs|ceph-fuse)"
 )
 MOST_LINKS = 16
+_TABLES: dict[str, list[Mount]] = {}
 
 
 @dataclass(frozen=True)
@@ -47,18 +48,25 @@ def parse_mountinfo(lines: Iterable[str]) -> list[Mount]:
     mounts = []
     for line in lines:
         own, _, rest = line.partition(" - ")
-        number, _, device, root, path, options, *tags = own.split(" ")
+        number, _, device, root, path, options = own.split(" ")[:6]
         kind, source, shared = rest.split(" ")[:3]
         writable = options[:2] == shared[:2] == "rw"
-        private = not any(it.startswith(("shared:", "master:")) for it in tags)
-        root, path, source = map(unescape, (root, path, source))
+        private = " shared:" not in own and " master:" not in own
+        if "\\" in line:
+            root, path, source = map(unescape, (root, path, source))
         mounts.append(Mount(number, device, root, path, kind, source, writable, private))
     return mounts
 
 
 def mounts_of(pid: int | str) -> list[Mount]:
-    """Return the mounts that a process sees."""
-    return parse_mountinfo(read_text(f"/proc/{pid}/mountinfo", 8 << 20).splitlines())
+    """Return the mounts that a process sees. Each table is read once in a run of the agent."""
+    try:
+        view = os.readlink(f"/proc/{pid}/ns/mnt") + os.readlink(f"/proc/{pid}/root")
+    except OSError:
+        view = str(pid)
+    if not _TABLES.get(view):
+        _TABLES[view] = parse_mountinfo(read_text(f"/proc/{pid}/mountinfo", 8 << 20).splitlines())
+    return _TABLES[view]
 
 
 def is_below(path: str, directory: str) -> bool:
