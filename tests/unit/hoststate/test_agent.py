@@ -2,18 +2,24 @@
 
 import ast
 import http.server
+import json
+import socket
 import sqlite3
 import subprocess
 import sys
 import threading
 from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from blackstart.hoststate import agent, remote
-from blackstart.hoststate.agent.jobs import TIMED_OUT
-from blackstart.hoststate.agent.listeners import questions_for, read_web_server
+from blackstart.hoststate.agent.asking import send_in_turn
+from blackstart.hoststate.agent.databases import _read_mysql_files
+from blackstart.hoststate.agent.disks import Disks
+from blackstart.hoststate.agent.jobs import AT_ONCE, TIMED_OUT
+from blackstart.hoststate.agent.listeners import _zone_records, questions_for, read_web_server
 from blackstart.hoststate.agent.mounts import parse_mountinfo, resolve
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct, ask
@@ -148,3 +154,117 @@ def test_links_below_an_automount_point_are_not_followed(tmp_path):
     path = f"{tmp_path.resolve()}/nas/link"
     automount = parse_mountinfo([f"1 0 0:1 / {tmp_path.resolve()}/nas rw - autofs systemd-1 rw"])
     assert (resolve(path, []), resolve(path, automount)) == ("/elsewhere", path)
+
+
+def test_worker_is_reused_and_a_crash_costs_only_its_own_job():
+    jobs = 'sys.modules["blackstart.hoststate.agent.jobs"]'
+    many = '{str(it): lambda: {"pid": __import__("os").getpid()} for it in range(50)}'
+    call = f'{jobs}.run_jobs({{"crash": sys.exit, **{many}}}, 60)'
+    code = remote._BOOTSTRAP.replace("module.read(json.loads(sys.stdin.readline()))", call)
+    output = subprocess.check_output(
+        [sys.executable, "-ISc", code], input=remote._sources().encode()
+    )
+    results = json.loads(output.partition(b" ")[2])
+    assert results.pop("crash") == {"failed": "the reader crashed"}
+    assert len(results) == 50
+    assert len({it["pid"] for it in results.values()}) <= AT_ONCE
+
+
+def send(server, *, guarded=(), answered=(), refused=()):
+    address = {"protocol": "http", "address": "127.0.0.1", "port": server.server_port}
+    asked = [{"id": it, "path": it, "guarded": it in guarded, **address} for it in server.pages]
+    request = {"answered": answered, "refused": refused, "hold": refused, "timeout_s": 30}
+    return send_in_turn(asked, request)
+
+
+def test_protected_sites_do_not_keep_an_open_one_from_being_compared(server):
+    server.pages = {"/a": (403, ""), "/b": (403, ""), "/c": (403, ""), "/open": (200, "hello")}
+    send(server, guarded=("/a", "/b", "/c"))
+    send(server, answered=("/open",), refused=("/a", "/b"))
+    assert server.seen == ["/open", "/a", "/b", "/open"]
+
+
+def test_service_that_now_refuses_everything_gets_two_requests(server):
+    server.pages = {f"/{it}": (403, "") for it in "abcdef"}
+    send(server, answered=tuple(server.pages))
+    assert server.seen == ["/a", "/b"]
+
+
+def test_redirect_loop_is_recognised(server):
+    server.pages = {"/": (302, "/a"), "/a": (302, "/")}
+    assert send(server)["/"]["page"] == "a redirect loop"
+
+
+@pytest.mark.parametrize(
+    ("command", "is_asked"),
+    [
+        ("/bin/busybox httpd -f", True),
+        ("python3 -m http.server 9100", True),
+        ("/opt/venv/bin/python3 /opt/venv/bin/gunicorn app", True),
+        ("socat TCP-LISTEN:9100 OPEN:/var/lib/prometheus/lp0", False),
+        ("bridge --log /var/log/httpd/bridge", False),
+        ("/bin/busybox nc -ll -p 9100", False),
+    ],
+)
+def test_only_the_program_identifies_a_listener_and_not_its_arguments(command, is_asked):
+    words = command.split()
+    assert bool(questions(Path(words[0]).name, words, "9100/tcp")) is is_asked
+
+
+def test_bind_is_asked_for_the_records_of_its_static_zones(tmp_path):
+    (tmp_path / "db").write_text("nas IN A 192.0.2.5\nnas 1h AAAA 2001:db8::5\n")
+    (tmp_path / "conf").write_text(
+        f'zone "a.lan" {{ file "{tmp_path}/db"; }};\n'
+        f'zone "b.lan" {{ file "{tmp_path}/db"; allow-update {{ key k; }}; }};\n'
+    )
+    assert [*_zone_records((tmp_path / "conf").read_text())] == [
+        ("nas.a.lan", "A"),
+        ("nas.a.lan", "AAAA"),
+    ]
+
+
+def test_mysql_tables_are_counted_as_filled_by_their_root_page(tmp_path, monkeypatch):
+    def table(rows):
+        return bytes(3 * 16384 + 24) + (17855).to_bytes(2) + bytes(28) + rows.to_bytes(2)
+
+    for name, rows in (("wiki/pages", 7), ("wiki/drafts", 0), ("mysql/user", 1)):
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / f"{name}.ibd").write_bytes(table(rows))
+    monkeypatch.chdir(tmp_path)
+    assert _read_mysql_files() == {"wiki": {"tables": 2, "filled": 1, "size": 2 * len(table(0))}}
+
+
+@pytest.mark.parametrize(
+    ("protocol", "reply", "result"),
+    [
+        ("smb", b"\0\0\0\x40\xfeSMB", "accepted"),
+        ("smb", b"\x83\0\0\1\x81", "denied"),
+        ("nfs", bytes(28), "accepted"),
+        ("nfs", b"", None),
+        ("mqtt", b"\x20\2\0\0", "accepted"),
+        ("mqtt", b"\x20\2\0\5", "not authorised"),
+    ],
+)
+def test_reply_of_a_file_server_or_broker_is_classified(protocol, reply, result):
+    ours, theirs = socket.socketpair()
+    with theirs:
+        theirs.sendall(reply)
+        theirs.shutdown(socket.SHUT_WR)
+        transport = SimpleNamespace(connect=lambda *_: ours)
+        answer = ask({"protocol": protocol, "address": "", "port": 0}, transport, 30)
+    assert answer.get("result") == result
+
+
+@pytest.mark.parametrize(
+    ("line", "reason"),
+    [
+        ("8:17 / /srv rw - ext4 /dev/sdb1 rw", "its disk may be asleep"),
+        ("0:40 / /tank rw - zfs tank rw", "its disk may be asleep"),
+        ("0:41 / /nas rw - autofs systemd-1 rw", "its automount is idle"),
+        ("8:33 / /fast rw - ext4 /dev/sdc1 rw", ""),
+        ("8:17 / / rw - ext4 /dev/sdb1 rw", ""),
+    ],
+)
+def test_mount_that_a_read_would_wake_is_spared(line, reason):
+    (mount,) = parse_mountinfo([f"2 1 {line}"])
+    assert Disks({}, ["8:17"]).reason_to_spare(mount) == reason

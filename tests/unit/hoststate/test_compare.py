@@ -6,91 +6,28 @@ import pytest
 
 from blackstart.hoststate.compare import compare, without_variation
 from blackstart.hoststate.model import (
-    Answer,
-    Certificate,
-    Database,
-    DatabaseServer,
-    Directory,
-    Exchange,
     HostState,
-    Interface,
-    Listener,
     Mount,
-    Ports,
-    Question,
-    Unit,
-    Units,
 )
-from blackstart.hoststate.subjects.firewall_rules import parse_firewall
 from blackstart.invariants.came_back import HostRecord, judge_host
 from blackstart.loader.inventory import parse
-from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.observed import unknown_fact
 from blackstart.model.verdict import Verdict
+from tests.unit.hoststate.states import (
+    address,
+    answer,
+    database,
+    nginx,
+    page,
+    rules,
+    state,
+    tls,
+    volume,
+)
 
+DOCKER_NAT = ("COMMIT", "*nat", "-A POSTROUTING ! -o docker0 -j MASQUERADE")
 TODAY = date(2026, 1, 1)
 SITE = "site: home\ndomain: home.arpa\nnodes: {box: {address: 192.0.2.10, role: host}}\n"
-LISTENER = Listener(program="nginx", unit="nginx.service", addresses=("0.0.0.0",))
-
-
-def state(**parts):
-    return HostState(**{key: Observed(source="test", value=it) for key, it in parts.items()})
-
-
-def answer(protocol="http", **fields):
-    question = Question(
-        id="q", protocol=protocol, endpoint="80/tcp", owner="nginx.service", port=80, path="/"
-    )
-    return {"answers": {"q": Exchange(question=question, answer=Answer(**fields))}}
-
-
-def page(status=200, **fields):
-    return answer(status=status, **{"final": status, **fields})
-
-
-def tls(name="a.lan", valid=True):
-    return page(certificate=Certificate(names=(name,), valid=valid, self_signed=False))
-
-
-def database(engine="PostgreSQL", cache=False, **fields):
-    server = DatabaseServer(
-        owner="db.service", engine=engine, cache=cache, databases={"notes": Database(**fields)}
-    )
-    return {"databases": {"db": server}}
-
-
-def volume(**fields):
-    usual = {
-        "kind": "directory",
-        "files": 60,
-        "file_system": "nfs nas:/media",
-        "source": "/mnt/media",
-    }
-    return {
-        "directories": {
-            "d": Directory(
-                owner="container player", role="volume /films", path="/films", **usual | fields
-            )
-        }
-    }
-
-
-def address(text):
-    return {"addresses": {text: Interface(name="eth0", dynamic=True)}}
-
-
-def rules(*lines, table="filter"):
-    return {
-        "firewall": parse_firewall(
-            ("iptables:", f"*{table}", ":INPUT ACCEPT [0:0]", *lines, "COMMIT")
-        ),
-        "ports": Ports(listeners={"80/tcp": LISTENER}),
-        **address("192.0.2.10/24"),
-    }
-
-
-def nginx(active):
-    unit = Unit(active=active, sub="running" if active == "active" else active, file="enabled")
-    return {"units": Units(state="running", units={"nginx.service": unit})}
 
 
 def judge(before, after, site=SITE, **record):
@@ -98,6 +35,17 @@ def judge(before, after, site=SITE, **record):
 
 
 LOSSES = {
+    "302 to /login, and now 200": (page(302, final=200, redirect="/login"), page()),
+    "now 301 to http://old.lan/": (page(), page(301, redirect="http://old.lan/")),
+    "has another key": ({"wireguard": {"wg0/key": "abc"}}, {"wireguard": {"wg0/key": "xyz"}}),
+    "300 of them are empty": (
+        volume(files=1000, complete=False),
+        volume(files=1000, complete=False, empty=300),
+    ),
+    "of iptables filter guests is missing": (
+        rules("-A FORWARD -j guests", "-A guests -i eth1 -j DROP"),
+        rules("-A FORWARD -j guests"),
+    ),
     "answered 200, and now 502": (page(), page(502)),
     "answered 401, and now 200": (page(401), page()),
     "now 302 to /onboarding.html": (page(), page(302, final=200, redirect="/onboarding.html")),
@@ -132,6 +80,8 @@ LOSSES = {
     "SMB share films": ({"shares": {"SMB share films": ""}}, {"shares": {}}),
 }
 HARMLESS = {
+    "rate limit": (page(), page(429)),
+    "Docker's forward policy": (rules(":FORWARD DROP [0:0]", *DOCKER_NAT), rules(*DOCKER_NAT)),
     "another page": (page(digest="a"), page(digest="b")),
     "broken before": (page(502), page(503)),
     "renewed certificate": (tls(valid=False), tls()),
@@ -187,6 +137,14 @@ def test_tolerated_unit_covers_its_answers_until_the_date(until, verdict):
         state(**nginx("failed"), **answer(error="refused")),
     )
     assert [it.verdict for it in judge(before, after, site)] == [verdict]
+
+
+def test_tolerated_path_may_name_a_guest():
+    guest = "guests: {app: {node: box, kind: qemu, vmid: 101, mac: "
+    guest += "'52:54:00:00:00:01', address: 192.0.2.11}}\n"
+    entry = "tolerate: [{path: hosts/app/units/a.service, reason: known, until: 2026-01-01}]"
+    inventory = parse(SITE.replace("role: host", "role: hypervisor") + guest + entry, "site")
+    assert inventory.tolerate[0].path == "hosts/app/units/a.service"
 
 
 def test_pass_says_what_was_compared_and_that_requests_were_off():

@@ -1,0 +1,82 @@
+"""Builders of small host states."""
+
+from blackstart.hoststate.model import (
+    Answer,
+    Certificate,
+    Database,
+    DatabaseServer,
+    Directory,
+    Exchange,
+    HostState,
+    Interface,
+    Listener,
+    Ports,
+    Question,
+    Unit,
+    Units,
+)
+from blackstart.hoststate.subjects.firewall_rules import parse_firewall
+from blackstart.model.observed import Observed
+
+LISTENER = Listener(program="nginx", unit="nginx.service", addresses=("0.0.0.0",))
+
+
+def state(**parts):
+    return HostState(**{key: Observed(source="test", value=it) for key, it in parts.items()})
+
+
+def answer(protocol="http", **fields):
+    question = Question(
+        id="q", protocol=protocol, endpoint="80/tcp", owner="nginx.service", port=80, path="/"
+    )
+    return {"answers": {"q": Exchange(question=question, answer=Answer(**fields))}}
+
+
+def page(status=200, **fields):
+    return answer(status=status, **{"final": status, **fields})
+
+
+def tls(name="a.lan", valid=True):
+    return page(certificate=Certificate(names=(name,), valid=valid, self_signed=False))
+
+
+def database(engine="PostgreSQL", cache=False, **fields):
+    server = DatabaseServer(
+        owner="db.service", engine=engine, cache=cache, databases={"notes": Database(**fields)}
+    )
+    return {"databases": {"db": server}}
+
+
+def volume(**fields):
+    usual = {
+        "kind": "directory",
+        "files": 60,
+        "file_system": "nfs nas:/media",
+        "source": "/mnt/media",
+    }
+    return {
+        "directories": {
+            "d": Directory(
+                owner="container player", role="volume /films", path="/films", **usual | fields
+            )
+        }
+    }
+
+
+def address(text):
+    return {"addresses": {text: Interface(name="eth0", dynamic=True)}}
+
+
+def rules(*lines, table="filter"):
+    return {
+        "firewall": parse_firewall(
+            ("iptables:", f"*{table}", ":INPUT ACCEPT [0:0]", *lines, "COMMIT")
+        ),
+        "ports": Ports(listeners={"80/tcp": LISTENER}),
+        **address("192.0.2.10/24"),
+    }
+
+
+def nginx(active):
+    unit = Unit(active=active, sub="running" if active == "active" else active, file="enabled")
+    return {"units": Units(state="running", units={"nginx.service": unit})}

@@ -1,0 +1,171 @@
+"""What a boot renames, moves or stops is compared by what it stands for."""
+
+import json
+
+import pytest
+
+from blackstart.drivers.sections import Answer as Printed
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.model import (
+    Answer,
+    Database,
+    DatabaseServer,
+    Directory,
+    EngineContainer,
+    Exchange,
+    HostState,
+    Listener,
+    Ports,
+    Question,
+    Unit,
+    Units,
+)
+from blackstart.hoststate.subject import Output
+from blackstart.hoststate.subjects.containers import CONTAINERS
+from blackstart.model.observed import Observed
+from tests.unit.hoststate.states import page, rules, state
+
+
+def losses(before, after):
+    return [it.text for it in compare(state(**before), state(**after)).lost]
+
+
+def units(**by_name):
+    return Units(state="running", units={it.replace("_", "."): by_name[it] for it in by_name})
+
+
+def running(**fields):
+    return Unit(active="active", sub="running", **fields)
+
+
+def podman(name, key, **fields):
+    details = EngineContainer(engine="podman", name=name, image="web", **fields)
+    return {"podman": {name: ""}, "engines": {key: details}}
+
+
+def test_podman_container_with_a_new_random_name_came_back():
+    assert losses(podman("a_b", "unnamed-web-1"), podman("c_d", "unnamed-web-1")) == []
+
+
+@pytest.mark.parametrize(
+    ("fields", "count"), [({}, 1), ({"one_off": True}, 0), ({"on_demand": True}, 0)]
+)
+def test_stopped_podman_container_is_lost_unless_it_was_a_job(fields, count):
+    assert len(losses(podman("a", "a", **fields), {"podman": {}, "engines": {}})) == count
+
+
+@pytest.mark.parametrize(("policy", "key"), [("remove", "unnamed-web-1"), ("always", "brave_pike")])
+def test_docker_container_that_is_recreated_at_each_start_is_named_by_its_image(policy, key):
+    row = ["/brave_pike", "own/web:1", "sha256:1", "running", "", 0, False, policy, *[""] * 7]
+    assert [*CONTAINERS.parse(Output({"containers": Printed(("0", json.dumps(row)))}))] == [key]
+
+
+def test_answer_of_a_socket_activated_service_is_not_lost_when_it_is_idle():
+    socket = running(file="enabled", triggers=("nginx.service",))
+    before = {"units": units(nginx_service=running(file="static"), nginx_socket=socket), **page()}
+    assert losses(before, {"units": units(nginx_socket=socket), "answers": {}}) == []
+
+
+@pytest.mark.parametrize("local", [True, False])
+def test_unit_without_install_section_is_lost_only_if_the_owner_wrote_it(local):
+    before = {"units": units(sync_service=running(file="static", local=local))}
+    expected = ["sync.service no longer runs: its unit file has no [Install] section"]
+    assert losses(before, {"units": units()}) == (expected if local else [])
+
+
+def test_lost_unit_of_a_user_has_a_fix_for_that_user():
+    before = state(user_units={"media": units(sync_service=running(file="disabled"))})
+    (loss,) = compare(before, state(user_units={"media": units()})).lost
+    assert loss.fix == "systemctl --user -M media@ enable --now -- sync.service"
+
+
+def sites(**digests):
+    def exchange(port, digest):
+        question = Question(
+            id=str(port), protocol="http", endpoint=f"{port}/tcp", owner="a.service", port=port
+        )
+        return Exchange(question=question, answer=Answer(status=200, final=200, digest=digest))
+
+    return {"answers": {key: exchange(int(key[1:]), it) for key, it in digests.items()}}
+
+
+def test_proxy_that_leads_to_another_application_is_a_loss():
+    (text,) = losses(sites(p80="wiki", p81="photos"), sites(p80="photos", p81="photos"))
+    assert text.endswith("port 80 answered with its own page, and now with that of port 81")
+
+
+def test_server_on_a_port_that_the_kernel_chose_may_move_but_not_vanish():
+    def listening(*ports):
+        listener = Listener(program="httpd", unit="a.service")
+        return {"ports": Ports(listeners={f"{it}/tcp": listener for it in ports})}
+
+    before = listening(40001) | sites(p40001="a")
+    assert losses(before, listening(40002)) == []
+    assert losses(before, listening()) == ["port 40001/tcp (httpd) no longer listens"]
+
+
+def directory(path, **fields):
+    role = f"open files in {path}"
+    return {role: Directory(owner="a.service", role=role, path=path, kind="directory", **fields)}
+
+
+@pytest.mark.parametrize(("size", "count"), [(8192, 1), (12288, 0)])
+def test_sqlite_database_is_followed_to_the_directory_that_its_service_uses_now(size, count):
+    old = {"sqlite": {"a.db": 12288}}
+    after = directory("/srv/a", unused=True, **old) | directory("/srv/b", sqlite={"a.db": size})
+    assert len(losses({"directories": directory("/srv/a", **old)}, {"directories": after})) == count
+
+
+@pytest.mark.parametrize(("later", "count"), [("/run/job.1", 1), ("/run/job.2", 0)])
+def test_temporary_directory_with_a_new_name_is_no_loss(later, count):
+    (was,), (now,) = directory("/run/job.1", files=9).values(), directory(later).values()
+    assert len(losses({"directories": {"d": was}}, {"directories": {"d": now}})) == count
+
+
+def server(engine, **fields):
+    return {"databases": {"db": DatabaseServer(owner="db.service", engine=engine, **fields)}}
+
+
+@pytest.mark.parametrize(("path", "count"), [("/srv/old", 0), ("/srv/new", 1)])
+def test_slightly_smaller_database_is_lost_only_in_another_data_directory(path, count):
+    def holding(size, path):
+        return server(
+            "MariaDB", path=path, databases={"a": Database(tables=1, filled=1, size=size)}
+        )
+
+    assert len(losses(holding(900, "/srv/old"), holding(800, path))) == count
+
+
+def test_redis_that_gains_or_loses_its_password_is_a_loss():
+    locked = server("Redis", refused=True, skipped="it requires a password")
+    assert losses(locked, locked) == []
+    assert "now accepts them" in losses(locked, server("Redis"))[0]
+    assert "now refuses them" in losses(server("Redis"), locked)[0]
+
+
+@pytest.mark.parametrize(("target", "count"), [("172.17.0.2", 1), ("172.17.0.3", 0)])
+def test_port_forward_must_follow_its_container(target, count):
+    def forwarded(address, to):
+        rule = f"-A PREROUTING -p tcp --dport 81 -j DNAT --to-destination {to}:80"
+        return rules(rule, table="nat") | podman("a", "a", addresses=(address,))
+
+    assert (
+        len(losses(forwarded("172.17.0.2", "172.17.0.2"), forwarded("172.17.0.3", target))) == count
+    )
+
+
+def test_changed_or_missing_item_of_a_custom_subject_is_a_loss():
+    def printers(**items):
+        return HostState(custom={"printers": Observed(source="test", value=items)})
+
+    changes = compare(printers(a="idle", b="idle", c="idle"), printers(a="idle", b="off", d="idle"))
+    assert changes.describe_regressions == (
+        "printers: b was idle, and is now off",
+        "printers: c is missing",
+    )
+
+
+def test_engine_that_cannot_be_queried_is_unread():
+    after = HostState(failures={"the inside of the containers of docker": "timed out"})
+    (problem,) = compare(HostState(), after).unread
+    assert problem.text.endswith("could not be read now: timed out")
