@@ -17,7 +17,7 @@ from blackstart.hoststate.compare import without_variation
 from blackstart.hoststate.model import NOT_READ, Exchange, HostState
 from blackstart.hoststate.outside import Outside
 from blackstart.hoststate.subject import Output, Subject, Unknown
-from blackstart.hoststate.subjects import PARTS, SOFTWARE, SUBJECTS
+from blackstart.hoststate.subjects import SOFTWARE, SUBJECTS
 from blackstart.hoststate.subjects.answers import is_comparable
 from blackstart.hoststate.subjects.custom import custom_subject
 from blackstart.hoststate.subjects.previous_boot import killed_section
@@ -36,9 +36,6 @@ EVERYTHING = frozenset(subject.name for subject in SUBJECTS)
 RUNNING = EVERYTHING - {subject.name for subject in SOFTWARE}
 """The parts that a fault or a boot can change."""
 _CLOCK = builtin_section("clock", "date +%s")
-SECTIONS = tuple(section for it in SUBJECTS if it.name in PARTS for section in it.sections)
-STATE_S = sections.max_duration_s(SECTIONS)
-"""The timeout of ``STATE_SCRIPT``."""
 READ_S = sections.max_duration_s(it for own in SUBJECTS for it in own.sections) + remote.TIMEOUT_S
 """The longest that one read can take; on an idle machine it takes about a second."""
 _UNPRINTABLE = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029]")
@@ -52,20 +49,6 @@ def build_script(wanted: Sequence[Section]) -> str:
     )
 
 
-STATE_SCRIPT = build_script(SECTIONS)
-"""The script that prints the parts which are compared around an upgrade."""
-
-
-def read_state(text: str) -> HostState:
-    """Parse the output of ``STATE_SCRIPT``; a missing, truncated or malformed part is unknown."""
-    return HostState(**_parse([it for it in SUBJECTS if it.name in PARTS], _split(SECTIONS, text)))
-
-
-def run_state_script(runner: CommandRunner, host: str) -> HostState:
-    """Run ``STATE_SCRIPT`` on a host. Raises the runner's error if there is no output at all."""
-    return read_state(_run(runner, host, SECTIONS))
-
-
 def _run(runner: CommandRunner, host: str, wanted: Sequence[Section]) -> str:
     timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
     try:
@@ -76,12 +59,6 @@ def _run(runner: CommandRunner, host: str, wanted: Sequence[Section]) -> str:
         if not error.stdout:
             raise
         return error.stdout
-
-
-def unreadable_state(why: str | Exception) -> HostState:
-    """Return what ``run_state_script`` knows about a host that did not answer."""
-    unknown: dict[str, Any] = dict.fromkeys(PARTS, unknown_fact("ssh", why))
-    return HostState(**unknown)
 
 
 def _split(wanted: Sequence[Section], text: str) -> Output:

@@ -24,5 +24,3 @@ NETWORK = (FIREWALL, SYSCTLS, WIREGUARD)
 SOFTWARE = (PACKAGES, MODULES, FILES)
 """These are costly to read, and differ only after an upgrade or in a twin."""
 SUBJECTS = (SYSTEM, *RUNS, *SERVES, *DATA, *NETWORK, *SOFTWARE, ENGINES, EDITED)
-PARTS = {it.name: it.title for it in (SYSTEM, PACKAGES, MODULES, UNITS, PORTS, CONTAINERS, FILES)}
-"""The titles of the parts that are compared around an upgrade, by name."""

@@ -46,6 +46,7 @@ FROM_PROGRAMS = {
         "dpkg-query -S": "diversion local",
         "dnf and rpm": "gpg-pubkey install kernel kmod-",
     },
+    "hoststate/logs.py": {"journalctl": "systemd"},
     "hoststate/subjects/firewall.py": {"nft list ruleset": "accept"},
     "hoststate/subjects/firewall_rules.py": {
         "nft list ruleset": "chain table",
