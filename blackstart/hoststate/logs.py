@@ -33,7 +33,7 @@ _SYSTEM_ERROR = re.compile(
 """Texts of errno(3). They name a cause more often than a warning that was logged before them."""
 _BOILERPLATE = re.compile(
     r"Failed to start|Failed with result|Start request repeated|restart job|process exited"
-    r"|Traceback|^(Start|Stopp)(ing|ed) "
+    r"|Traceback|^(Start|Stopp)(ing|ed) |Can't open PID file|could not start server|pg_ctl start"
 )
 _JOURNAL_LINE = re.compile(r"\[ *[\d.]+\] (\S+?)(?:\[\d+\])?: +(.*)")
 _FILE_LINE = re.compile(r"file (\S+): (.*)")
@@ -124,6 +124,15 @@ def best_line(log: Sequence[str]) -> str:
     return next(iter([*reversed(exceptions), *from_kernel, *specific, *before_exit, *errors]), "")
 
 
+def _with_details(line: str, log: Sequence[str]) -> str:
+    """Add to a banner, such as ``*** FATAL ERROR ***``, the lines that its program logged next."""
+    if not line.endswith(("***", ":")):
+        return line
+    prefix = f"{line.partition(': ')[0]}: "
+    following = (it for it in log[log.index(line) + 1 :][:3] if it.startswith(prefix))
+    return " ".join([line, *(it.removeprefix(prefix) for it in following)])
+
+
 def explain(problem: Problem, log: Sequence[str], before: HostState) -> str:
     """Return a problem's text with the log line and the edited files that may give its reason."""
     # A service that runs has logged many errors, so only the newest can be about an answer.
@@ -131,7 +140,7 @@ def explain(problem: Problem, log: Sequence[str], before: HostState) -> str:
     upstreams = [f":{it.partition('/')[0]}" for it in problem.needs]
     of_upstream = [line for line in log if any(it in line for it in upstreams)]
     newest = (of_upstream or log)[-2:] if problem.part == "answers" else ()
-    line = best_line(log if has_stopped else newest)
+    line = _with_details(best_line(log if has_stopped else newest), log)
     text = problem.text + f": {line}" * bool(line)
     files = _edited_files(owner_of(problem), before) if problem.part != "killed" else []
     return text + f" (edited since the previous boot: {join_first_names(files, 3)})" * bool(files)

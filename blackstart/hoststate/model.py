@@ -277,12 +277,16 @@ class Exchange(Record):
 
 
 class Database(Record):
-    """A database's tables, its ``filled`` ones and its bytes, or its keys that never expire."""
+    """A database's tables, its ``filled`` ones and its bytes, or its keys that never expire.
+
+    ``rows`` is MySQL's estimate, which can be off by half.
+    """
 
     tables: int = 0
     filled: int = 0
     size: int = 0
     keys: int = 0
+    rows: int | None = None
 
 
 class DatabaseServer(Record):
@@ -293,6 +297,7 @@ class DatabaseServer(Record):
     path: str = ""
     databases: dict[str, Database] = {}
     cache: bool = False
+    read_only: bool | None = None
     refused: bool = False
     skipped: str = ""
     failed: str = ""
@@ -364,6 +369,7 @@ class HostState(Record):
     directories: Observed[dict[str, Directory]] = _NOT_READ
     killed: Observed[tuple[str, ...]] = _NOT_READ
     firewall: Observed[Firewall] = _NOT_READ
+    jails: Observed[tuple[str, ...]] = _NOT_READ
     sysctls: Observed[dict[str, str]] = _NOT_READ
     wireguard: Observed[dict[str, str]] = _NOT_READ
     edited: Observed[tuple[str, ...]] = _NOT_READ

@@ -42,7 +42,7 @@ CHECKS: Mapping[str, str] = {
     **dict.fromkeys(("addresses", "routes"), NETWORK),
     **dict.fromkeys(("answers", "shares"), SERVICES),
     **dict.fromkeys(("databases", "directories", "killed"), DATA),
-    **dict.fromkeys(("firewall", "sysctls", "wireguard"), RULES),
+    **dict.fromkeys(("firewall", "jails", "sysctls", "wireguard"), RULES),
     "ports": PORTS,
     "guests": GUESTS,
     "mounts": MOUNTS,

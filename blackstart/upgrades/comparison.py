@@ -32,7 +32,7 @@ _CHECKS = {
     "directories": ("Every service has the files that it had before the upgrade.", "killed"),
     "network_settings": (
         "The host has its addresses, and routes and filters as before the upgrade.",
-        *("addresses", "routes", "firewall", "sysctls", "wireguard"),
+        *("addresses", "routes", "firewall", "jails", "sysctls", "wireguard"),
     ),
     "other_subjects": ("Everything else that is compared is as it was before the upgrade.",),
 }

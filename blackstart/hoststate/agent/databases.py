@@ -5,8 +5,10 @@ from __future__ import annotations
 import glob
 import os
 import re
+import shutil
 import socket
 import struct
+import subprocess
 from collections.abc import Sequence
 from contextlib import closing, suppress
 
@@ -24,14 +26,22 @@ ENGINES = {
     "redis-server": "Redis",
     "valkey-server": "Redis",
 }
-_DATABASES = "select datname from pg_database where datallowconn and not datistemplate order by 1"
+_DATABASES = (
+    "select datname, current_setting('transaction_read_only') from pg_database "
+    "where datallowconn and not datistemplate order by 1"
+)
 # Crash recovery resets statistics and empties unlogged tables, so neither is used.
 _TABLES = (
     "select count(*), count(*) filter (where size > 0), coalesce(sum(size), 0) from (select "
     "pg_relation_size(oid) size from pg_class where relkind = 'r' and relpersistence = 'p' and "
     "oid >= 16384) tables"
 )
-_SETTINGS = "-c default_transaction_read_only=on -c statement_timeout=5000"
+_SETTINGS = "-c statement_timeout=5000"
+_MYSQL_STATUS = (
+    "select @@read_only; select table_schema, coalesce(sum(table_rows), 0) from "
+    "information_schema.tables where engine != 'MEMORY' and table_schema not in "
+    "('information_schema', 'performance_schema', 'mysql', 'sys') group by 1"
+)
 _INNODB_PAGE = 16384
 _INNODB_INDEX, _INNODB_INSTANT = 17855, 18
 
@@ -48,12 +58,12 @@ def read_server(process: Process, address: str, *, may_connect: bool) -> Json:
     ids = process.owner_ids
     user = process.environment.get("POSTGRES_USER", "postgres")
     os.chdir(f"/proc/{process.pid}/cwd")
-    enter_root(process.pid)
     if engine != "PostgreSQL":
-        return {"databases": _read_mysql_files()}
+        return _read_mysql(process, may_connect=may_connect)
+    enter_root(process.pid)
     if may_connect:
         with suppress(LoginRequired):
-            return {"databases": _query_postgres(ids, user)}
+            return _query_postgres(ids, user)
         return {"databases": _read_postgres_files(), "refused": True}
     return {"databases": _read_postgres_files()}
 
@@ -61,7 +71,7 @@ def read_server(process: Process, address: str, *, may_connect: bool) -> Json:
 # --- PostgreSQL
 
 
-def _query_postgres(ids: tuple[int, int], user: str) -> dict[str, Json]:
+def _query_postgres(ids: tuple[int, int], user: str) -> Json:
     lines = read_text("postmaster.pid").splitlines()
     if len(lines) < 5 or not lines[4].startswith("/"):
         raise LoginRequired
@@ -70,10 +80,11 @@ def _query_postgres(ids: tuple[int, int], user: str) -> dict[str, Json]:
         os.setuid(ids[0])
     path = f"{lines[4]}/.s.PGSQL.{lines[3]}"
     found = {}
-    for (name,) in _query(path, user, "postgres", _DATABASES)[:MOST_DATABASES]:
+    listed = _query(path, user, "postgres", _DATABASES)
+    for name, _ in listed[:MOST_DATABASES]:
         ((tables, filled, size),) = _query(path, user, name, _TABLES)
         found[name] = {"tables": int(tables), "filled": int(filled), "size": int(size)}
-    return found
+    return {"databases": found, "read_only": any(it == "on" for _, it in listed)}
 
 
 def _query(path: str, user: str, database: str, statement: str) -> list[list[str]]:
@@ -136,8 +147,40 @@ def _sizes(paths: Sequence[str]) -> list[int]:
 # --- MySQL and MariaDB
 
 
+def _read_mysql(process: Process, *, may_connect: bool) -> Json:
+    """Measure each schema, and query the server if it may admit root by its Unix socket.
+
+    The images of MySQL and MariaDB require a password, and a denied login counts towards a ban.
+    """
+    databases = _read_mysql_files()
+    client = shutil.which("mariadb") or shutil.which("mysql")
+    sockets = re.findall(r"(?m) (\d+) (/.*)$", read_text("/proc/net/unix"))
+    own = sorted(path for inode, path in sockets if f"socket:[{inode}]" in process.descriptors)
+    if not (may_connect and client and own) or process.container or os.geteuid():
+        return {"databases": databases}
+    command = [
+        client,
+        "--no-defaults",
+        "--connect-timeout=5",
+        "-uroot",
+        "-S",
+        own[0],
+        "-BNe",
+        _MYSQL_STATUS,
+    ]
+    try:
+        reply = subprocess.run(command, capture_output=True, check=True, text=True, timeout=8)
+    except subprocess.SubprocessError as error:
+        return {"databases": databases, "refused": "denied" in str(getattr(error, "stderr", ""))}
+    read_only, *lines = reply.stdout.splitlines()
+    for name, rows in (it.split("\t") for it in lines):
+        if name in databases:
+            databases[name]["rows"] = int(rows)
+    return {"databases": databases, "read_only": read_only not in ("0", "OFF")}
+
+
 def _read_mysql_files() -> dict[str, Json]:
-    """Measure each schema by its files. A denied login would count towards a ban."""
+    """Measure each schema by its files in the working directory."""
     found = {}
     schemas = {it.partition("/")[0] for kind in ("opt", "ibd") for it in glob.glob(f"*/*.{kind}")}
     for name in sorted(schemas - {"mysql", "sys", "performance_schema"})[:MOST_DATABASES]:
@@ -185,4 +228,8 @@ def _read_redis(process: Process, address: str) -> Json:
     spaces = re.findall(r"(?m)^db(\d+):keys=(\d+),expires=(\d+)", info)
     keys = {name: int(total) - int(expiring) for name, total, expiring in spaces}
     is_cache = not saves and "aof_enabled:1" not in info
-    return {"databases": {name: {"keys": count} for name, count in keys.items()}, "cache": is_cache}
+    return {
+        "databases": {name: {"keys": count} for name, count in keys.items()},
+        "cache": is_cache,
+        "read_only": "slave_read_only:1" in info,
+    }

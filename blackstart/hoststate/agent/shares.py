@@ -3,12 +3,19 @@
 from __future__ import annotations
 
 import glob
+import json
 import re
+import subprocess
 from collections.abc import Iterator
+from contextlib import suppress
 
 from blackstart.hoststate.agent.jobs import Json, read_text
 from blackstart.hoststate.agent.processes import Process
 
+_SHOW_EXPORTS = (
+    *("busctl", "--json=short", "--auto-start=no", "call", "org.ganesha.nfsd"),
+    *("/org/ganesha/nfsd/ExportMgr", "org.ganesha.nfsd.exportmgr", "ShowExports"),
+)
 _NO = ("no", "false", "0", "off")
 
 
@@ -57,7 +64,13 @@ def read_kernel_exports() -> dict[str, Json]:
 
 
 def read_ganesha_exports(process: Process) -> dict[str, Json]:
-    """Return the exports in the configuration file of NFS-Ganesha."""
+    """Return what NFS-Ganesha exports now; without its D-Bus interface, what its file says."""
     text = re.sub(r"#.*", "", read_text(process.option("-f") or "/etc/ganesha/ganesha.conf"))
     paths = re.findall(r'(?i)\bpath *= *"?(/[^";]*)', text)
+    if not process.container:
+        with suppress(OSError, subprocess.SubprocessError, ValueError, LookupError):
+            reply = json.loads(subprocess.check_output(_SHOW_EXPORTS, timeout=8))
+            paths = [
+                path for number, path, *_ in reply["data"][1] if number
+            ]  # 0 is the pseudo root
     return {f"NFS export {path}": {"path": path, "access": ""} for path in paths}

@@ -7,6 +7,7 @@ from blackstart.hoststate.subjects.databases import DATABASES
 from blackstart.hoststate.subjects.directories import DIRECTORIES
 from blackstart.hoststate.subjects.files import FILES
 from blackstart.hoststate.subjects.firewall import FIREWALL
+from blackstart.hoststate.subjects.jails import JAILS
 from blackstart.hoststate.subjects.kernel_settings import SYSCTLS, WIREGUARD
 from blackstart.hoststate.subjects.modules import MODULES
 from blackstart.hoststate.subjects.mounts import MOUNTS
@@ -20,7 +21,7 @@ from blackstart.hoststate.subjects.workloads import GUESTS, WORKLOADS
 RUNS = (UNITS, USER_UNITS, PORTS, CONTAINERS, PODMAN, WORKLOADS, GUESTS, MOUNTS, ADDRESSES, ROUTES)
 SERVES = (ANSWERS, SHARES)
 DATA = (DATABASES, DIRECTORIES, KILLED)
-NETWORK = (FIREWALL, SYSCTLS, WIREGUARD)
+NETWORK = (FIREWALL, JAILS, SYSCTLS, WIREGUARD)
 SOFTWARE = (PACKAGES, MODULES, FILES)
 """These are costly to read, and differ only after an upgrade or in a twin."""
 SUBJECTS = (SYSTEM, *RUNS, *SERVES, *DATA, *NETWORK, *SOFTWARE, ENGINES, EDITED)

@@ -27,9 +27,10 @@ def describe_bytes(size: int) -> str:
 def _describe(database: Database) -> str:
     if not database.tables:
         return f"{database.keys} keys that never expire" if database.keys else "no data"
-    return (
-        f"data in {database.filled} of {database.tables} tables ({describe_bytes(database.size)})"
-    )
+    size = describe_bytes(database.size)
+    if database.rows:
+        return f"about {database.rows} rows ({size})"
+    return f"data in {database.filled} of {database.tables} tables ({size})"
 
 
 def _has_data(database: Database) -> bool:
@@ -49,7 +50,9 @@ def _has_lost_data(was: Database, now: Database, *, older: bool) -> bool:
 
 def _is_smaller(now: Database | None, was: Database) -> bool:
     """Return whether a database in another data directory is an outdated copy."""
-    return now is None or now.filled < was.filled or now.size < was.size or now.keys < was.keys
+    if now is None or (was.rows and now.rows is not None and 2 * now.rows < was.rows):
+        return True
+    return now.filled < was.filled or now.size < was.size or now.keys < was.keys
 
 
 def _reason_to_omit(server: DatabaseServer) -> str:
@@ -83,7 +86,7 @@ def _compare_servers(
             )
             fix = comparison.log_command(was.owner)
             comparison.add_missing("databases", text, fix, key, owner=was.owner)
-        elif now.skipped or now.refused != was.refused:
+        elif now.skipped or (now.engine == "PostgreSQL" and now.refused != was.refused):
             reason = now.skipped or "its login rules have changed"
             text = f"the data of {title} was not compared: {reason}"
             comparison.unread.append(Problem(part="databases", text=text, subject=key, final=True))
@@ -96,6 +99,19 @@ def _compare_server(
 ) -> None:
     older = comparison.rules.older
     moved = f": its data directory was {was.path}, and is now {now.path}" * (was.path != now.path)
+    title = f"{was.engine} of {display_name(was.owner)}"
+    if was.read_only is False and now.read_only and not older:
+        text, fix = (
+            f"{title} accepted writes, and is now read-only",
+            comparison.log_command(was.owner),
+        )
+        comparison.add_missing(
+            "databases", text, fix, key, owner=was.owner, before="writable", after="read-only"
+        )
+    if moved:
+        comparison.add_warning(
+            "databases", title + moved, f"{key}#path", before=was.path, after=now.path
+        )
     for name, had in was.databases.items():
         has = now.databases.get(name)
         subject = f"{key}/{name}"

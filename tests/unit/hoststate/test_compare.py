@@ -35,6 +35,7 @@ def judge(before, after, site=SITE, **record):
 
 
 LOSSES = {
+    "jail sshd no longer runs": ({"jails": ("nginx", "sshd")}, {"jails": ("nginx",)}),
     "302 to /login, and now 200": (page(302, final=200, redirect="/login"), page()),
     "now 301 to http://old.lan/": (page(), page(301, redirect="http://old.lan/")),
     "has another key": ({"wireguard": {"wg0/key": "abc"}}, {"wireguard": {"wg0/key": "xyz"}}),
@@ -137,6 +138,22 @@ def test_tolerated_unit_covers_its_answers_until_the_date(until, verdict):
         state(**nginx("failed"), **answer(error="refused")),
     )
     assert [it.verdict for it in judge(before, after, site)] == [verdict]
+
+
+@pytest.mark.parametrize(
+    ("log", "expected"),
+    [
+        (["a: *** FATAL ERROR ***", "a: at line 7", "systemd: Failed to start"], "*** at line 7;"),
+        (
+            ["a: invalid value", "systemd: Can't open PID file: No such file or directory"],
+            "invalid value",
+        ),
+        (["a: parameter not set", "systemd: Main process exited, status=1/FAILURE"], "not set"),
+    ],
+)
+def test_reason_is_the_programs_message_and_not_that_of_systemd(log, expected):
+    before, after = state(**nginx("active")), state(**nginx("failed"))
+    assert expected in judge(before, after, logs={"nginx.service": log})[0].reason
 
 
 def test_tolerated_path_may_name_a_guest():

@@ -136,6 +136,11 @@ def test_slightly_smaller_database_is_lost_only_in_another_data_directory(path, 
     assert len(losses(holding(900, "/srv/old"), holding(800, path))) == count
 
 
+@pytest.mark.parametrize(("was", "count"), [(False, 1), (True, 0), (None, 0)])
+def test_read_only_database_is_a_loss_if_it_accepted_writes(was, count):
+    assert len(losses(server("MariaDB", read_only=was), server("MariaDB", read_only=True))) == count
+
+
 def test_redis_that_gains_or_loses_its_password_is_a_loss():
     locked = server("Redis", refused=True, skipped="it requires a password")
     assert losses(locked, locked) == []
