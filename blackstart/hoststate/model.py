@@ -314,6 +314,7 @@ class Directory(Record):
         uncounted: Why the files were not counted: ``scratch`` or ``denied``.
         complete: Whether the count ended within its limit.
         sqlite: The bytes in use of each SQLite database.
+        sqlite_filled: How many of its tables have rows, if that could be read.
         unused: Whether it was read only because an earlier state has it.
     """
 
@@ -332,6 +333,7 @@ class Directory(Record):
     empty: int = 0
     complete: bool = True
     sqlite: dict[str, int] = {}
+    sqlite_filled: dict[str, int] = {}
     unused: bool = False
     error: str = ""
     skipped: str = ""

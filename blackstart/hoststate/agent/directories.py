@@ -16,7 +16,8 @@ from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.jobs import Json, describe_error, enter_root, read_text
 from blackstart.hoststate.agent.mounts import Mount, is_below, mount_at, mounts_of, resolve
 from blackstart.hoststate.agent.processes import Process
-from blackstart.hoststate.agent.walk import SCRATCH, count_files, sqlite_bytes
+from blackstart.hoststate.agent.sqlite import measure_databases
+from blackstart.hoststate.agent.walk import SCRATCH, count_files
 
 MOST_PER_OWNER = 24
 WORKING_DIRECTORY = "working directory"
@@ -227,8 +228,9 @@ class Reader:
     def _count(self, place: _Place, found: Json, mounts: Sequence[Mount]) -> Json:
         """Count the files at a place. Raises ``OSError``."""
         if found["kind"] == "file" and not found["is_remote"]:
-            size, empty = sqlite_bytes(place.start), not os.stat(place.start).st_size
-            return {"files": 1, "empty": int(empty), "sqlite": {"": size} if size else {}}
+            database = measure_databases({"": place.start})
+            counts = {"files": 1, "empty": int(not os.stat(place.start).st_size)}
+            return counts | database if any(database["sqlite"].values()) else counts
         if found["kind"] != "directory":
             return {}
         skipped = _names_below(place.path, (it.path for it in mounts))

@@ -234,8 +234,17 @@ def _lost_sqlite(
     """Describe, before and after, an SQLite database that has lost most of its pages."""
     for name, size in was.sqlite.items():
         left = now.sqlite.get(name, 0)
+        had, has = was.sqlite_filled.get(name), now.sqlite_filled.get(name)
+        if had and has is not None:
+            # A backup has fewer rows, but a new installation fills only a few of the tables.
+            if not has or (2 * has < had and 4 * left <= size):
+                database = f"the SQLite database {name}".strip()
+                after = f"has rows in {has}" if has else "it is empty"
+                return f"{database} with rows in {had} of its tables", after
+            if older:
+                continue
         if older:
-            is_lost = 10 * left <= size and left <= 64 << 10
+            is_lost = had != 0 and 10 * left <= size and left <= 64 << 10
         else:
             is_lost = 2 * left <= size or (moved and left < size)
         is_known = left or (now.complete and len(now.sqlite) < MOST_DATABASES)

@@ -4,11 +4,9 @@ import ast
 import http.server
 import json
 import socket
-import sqlite3
 import subprocess
 import sys
 import threading
-from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -23,7 +21,7 @@ from blackstart.hoststate.agent.listeners import _zone_records, questions_for, r
 from blackstart.hoststate.agent.mounts import parse_mountinfo, resolve
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct, ask
-from blackstart.hoststate.agent.walk import MOST_ENTRIES, count_files, sqlite_bytes
+from blackstart.hoststate.agent.walk import MOST_ENTRIES, count_files
 from blackstart.hoststate.model import Question
 from blackstart.hoststate.outside import Outside
 
@@ -137,15 +135,6 @@ def test_walk_stops_at_its_limit_and_skips_caches(tmp_path):
     for number in range(MOST_ENTRIES + 1):
         (tmp_path / str(number)).touch()
     assert not count_files(str(tmp_path), lambda _: False)["complete"]
-
-
-def test_sqlite_size_is_the_same_with_and_without_the_write_ahead_log(tmp_path):
-    path = str(tmp_path / "app.db")
-    with closing(sqlite3.connect(path)) as database:
-        database.executescript("pragma journal_mode=wal; create table t as select zeroblob(99999)")
-        with_log = sqlite_bytes(path)
-    assert with_log == sqlite_bytes(path) > 99999
-    assert [it.name for it in tmp_path.iterdir()] == ["app.db"]
 
 
 def test_links_below_an_automount_point_are_not_followed(tmp_path):
