@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from blackstart.hoststate.agent.web import SETUP_PATH
 from blackstart.hoststate.assessment import Assessment, Loss
+from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.changes import Problem, join_first_names
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.subjects.ports import lasting_listeners
@@ -67,6 +68,7 @@ class BackupJudge:
             unproven=(
                 *(f"in the copy, {it}" for it in texts[Verdict.UNPROVEN]),
                 *(f"the comparison is incomplete: {it.text}" for it in result.unread[:1]),
+                *self._describe_unread_directories(result),
             ),
             summary=summary,
             notes=(
@@ -76,6 +78,18 @@ class BackupJudge:
             ),
             is_final=is_final,
         )
+
+    def _describe_unread_directories(self, result: Assessment) -> list[str]:
+        """Name the services whose files were not read in the copy, although no loss explains it.
+
+        A guest agent that is confined may see the units, but not their processes.
+        """
+        old, new = self.original.directories.value, self.copy.directories.value
+        if not old or new is None or new:
+            return []
+        lost = {owner_of(it) for it in (*result.changes.lost, *result.changes.pending)}
+        names = join_first_names(sorted({it.owner for it in old.values() if it.files} - lost))
+        return [f"the files of {names} could not be read in the copy"] if names else []
 
     def _classify(self, loss: Loss) -> tuple[Verdict, str]:
         """Return what a loss means for the backup, and the reason unless it is obvious."""

@@ -88,7 +88,8 @@ class OriginalComparison:
         if (reader := readers.get(self._guest)) is None:
             raise DriverError("the original is declared with `running: false`")
         state: HostState = reader.latest_baseline or reader.read_baseline()
-        return state
+        # The files that were edited since the original booted do not explain an older backup.
+        return state.model_copy(update={"edited": HostState().edited})
 
     def _compare(self, original: HostState, limitation: str, *, is_last: bool) -> CopyComparison:
         copy, state = self._shell.copy, self._reader.read(original, last=is_last)

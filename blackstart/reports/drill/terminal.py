@@ -151,9 +151,11 @@ def _passed_lines(summary: Summary) -> Iterator[Line]:
 
 
 def _host_lines(summary: Summary) -> Iterator[Line]:
-    """Yield what came back on each host, its warnings, and what was not compared."""
+    """Yield what came back on each host or copy, its warnings, and what was not compared."""
     for item in summary.judgements_with(Verdict.PASS):
-        if item.name == "came-back":
+        if item.name == "copies-well":
+            yield Line("copies", f"{item.target}: {item.reason}", brief=True)
+        elif item.name == "came-back":
             yield Line(
                 "hosts", f"{item.target}: {item.reason}", brief=item.target in summary.targets
             )

@@ -30,9 +30,13 @@ def database(filled, size=1 << 24):
     return {"databases": {"pg": OWNER | {"engine": "PostgreSQL", "databases": content}}}
 
 
-def files(count, path="/srv/app"):
+def sqlite(filled, size):
+    return files(1, sqlite={"a.db": size}, sqlite_filled={"a.db": filled})
+
+
+def files(count, path="/srv/app", **more):
     place = {"role": "option --root", "path": path, "kind": "directory", "files": count}
-    return {"directories": {"data": OWNER | place}}
+    return {"directories": {"data": OWNER | place | more}}
 
 
 def mount(kind="ext4"):
@@ -103,6 +107,10 @@ NO_DISK, OFFLINE = {"left_out": ("mp0",)}, {"log": "error: Network is unreachabl
 WAIT = "systemd-networkd-wait-online.service"
 CASES = {
     "empty database": ("fail", database(20), database(0), {}),
+    "small SQLite database without rows": ("fail", sqlite(1, 8192), sqlite(0, 8192), {}),
+    "newly set up SQLite database": ("fail", sqlite(20, 1 << 24), sqlite(2, 1 << 18), {}),
+    "SQLite database with few rows": ("pass", sqlite(2, 1 << 24), sqlite(2, 16384), {}),
+    "services are invisible to the reader": ("unproven", files(9), {"directories": {}}, {}),
     "smaller database": ("pass", database(20), database(12, 1 << 20), {}),
     "empty database on an excluded disk": ("fail", database(20) | mount(), database(0), NO_DISK),
     "empty database without a peer": ("fail", database(20), database(0), {"arp": "192.0.2.7"}),
