@@ -25,7 +25,6 @@ from blackstart.collect.undeclared import WithUndeclared
 from blackstart.doctor.contacts import Contacts
 from blackstart.drivers.absent import NoClusterView
 from blackstart.drivers.base import (
-    Clock,
     CommandRunner,
     FactsSource,
     K3sApi,
@@ -138,7 +137,7 @@ def connect(
             names=names,
             certificates=certificates,
             facts=facts,
-            probes=lambda: _create_probe_session(inventory, references, clock, runner, tunnels),
+            probes=lambda: _create_probe_session(inventory, references, runner, tunnels, maas),
             leases=partial(try_leases, inventory, DhcpLeases()),
             deadmen=DeadMen(runner),
             circumstances=HostCircumstances(runner),
@@ -350,12 +349,13 @@ def _redfish_controllers(inventory: Inventory, references: _References) -> Mappi
 def _create_probe_session(
     inventory: Inventory,
     references: _References,
-    clock: Clock,
     runner: CommandRunner,
     tunnels: Mapping[str, Tunnel],
+    maas: Maas | None,
 ) -> ProbeSession:
     from blackstart.probes.plan import probes_for
     from blackstart.probes.runner import ProbeRunner
 
-    probes = probes_for(inventory, references.public_file_path, runner, tunnels)
-    return ProbeRunner(probes, clock, inventory.probing.rate_hz)
+    controllers = maas.controllers if maas is not None else None
+    probes = probes_for(inventory, references.public_file_path, runner, tunnels, controllers)
+    return ProbeRunner(probes, SystemClock(), inventory.probing.rate_hz)

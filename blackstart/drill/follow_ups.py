@@ -42,7 +42,7 @@ class FollowUpFaults:
     planned: Sequence[tuple[Fault, Plan]]
     _begun: list[tuple[Fault, Plan]] = field(default_factory=list)
     _injected: set[str] = field(default_factory=set)
-    _skipped: dict[str, str] = field(default_factory=dict)
+    _ineffective: dict[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         for fault, plan in self.planned:
@@ -78,11 +78,11 @@ class FollowUpFaults:
         for fault, plan in self.planned:
             missing = waiting.format_unrecovered(plan.needs)
             if missing:
-                self._skipped[plan.target] = (
+                self._ineffective[plan.target] = (
                     f"the follow-up fault {fault.name} was not injected, because {missing} did "
                     "not recover"
                 )
-                self.log.note(f"{plan.target}: {self._skipped[plan.target]}")
+                self.log.note(f"{plan.target}: {self._ineffective[plan.target]}")
                 continue
             self._inject_one(fault, plan)
         for fault, plan in self._begun:
@@ -92,8 +92,7 @@ class FollowUpFaults:
             self.log.write(step, **named, proof=proof.detail)
             self.log.note(proof.detail)
             if not proof.holds:
-                reason = f"the fault had no effect: {proof.detail}"
-                self.log.record_unproven(Reason.NO_EFFECT, plan.target, reason)
+                self._ineffective[plan.target] = f"the fault had no effect: {proof.detail}"
 
     def _inject_one(self, fault: Fault, plan: Plan) -> None:
         named = {"fault": plan.fault, "target": plan.target}
@@ -128,9 +127,13 @@ class FollowUpFaults:
             return rollback.revert(plan, fault)
         return rollback.disarm_and_close(plan, "untouched")
 
-    def judge_skipped_faults(self) -> None:
-        """Record an unproven judgement for each follow-up fault that was skipped."""
-        for target, reason in self._skipped.items():
+    def judge_ineffective_faults(self) -> None:
+        """Record an unproven judgement for each follow-up fault that was skipped or had no effect.
+
+        This comes after the invariants, because the first fault may be the cause: dhcpd ignores the
+        renewal of an address that it no longer knows.
+        """
+        for target, reason in self._ineffective.items():
             self.log.record_unproven(Reason.NO_EFFECT, target, reason)
 
 

@@ -18,6 +18,7 @@ from blackstart.drill.forecasting import (
     record_forecast,
 )
 from blackstart.drill.host_states import HostStates
+from blackstart.drill.ipv6_records import with_ipv6_records_before
 from blackstart.drill.log import DrillLog
 from blackstart.drill.steady_state import RecoveryWait
 from blackstart.drill.undeclared import add_running_guests_to_plan, with_undeclared_guests_before
@@ -182,7 +183,7 @@ def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition,
 
 
 def _unresponsive_subjects(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
-    """Yield the hosts, running guests and mounts that did not respond."""
+    """Yield the hosts, running guests, mounts and MAAS that did not respond."""
     for name, host in facts.hosts.items():
         if not host.boot_id.known and not is_nas_without_login(inventory, name):
             yield name
@@ -192,6 +193,8 @@ def _unresponsive_subjects(inventory: Inventory, facts: SiteFacts) -> Iterator[s
     for name, mount in facts.mounts.items():
         if not mount.known:
             yield f"mount {name}"
+    if facts.maas is not None and not facts.maas.administrator.known:
+        yield "MAAS"
 
 
 @dataclass(frozen=True, slots=True)
@@ -312,6 +315,7 @@ class Admission:
                 if not self.site.twin:  # twins are discarded, never repaired
                     self._prepare_for_recovery(requests)
                 before = with_test_leases(self.site, self.log, before)
+                before = with_ipv6_records_before(self.site, before)
                 self.log.save_facts("facts-before.json", before)
         return plans, before
 

@@ -22,6 +22,7 @@ from blackstart.drill.clock import (
 )
 from blackstart.drill.consoles import Consoles
 from blackstart.drill.forecasting import score_forecast
+from blackstart.drill.ipv6_records import with_ipv6_records_after
 from blackstart.drill.judging import InvariantEvaluator
 from blackstart.drill.log import DrillLog
 from blackstart.drill.preflight import Admitted, stop_conditions, with_test_leases
@@ -131,7 +132,9 @@ class Run:
         then = ", ".join(f"{fault.name} {fault.target}" for fault, _ in self._follow_ups.planned)
         if proof.holds and then:
             with self._log.phase("follow", then):
-                self._follow_ups.inject(self._watch.session)
+                # A server that is yet to restart would answer from its old state.
+                if not isinstance(fault, Healing) or self._judge_healing(fault):
+                    self._follow_ups.inject(self._watch.session)
 
     def _abort_conditions(self, plan: Plan) -> list[Condition]:
         """Arm the dead-man timer, and return the abort conditions that apply until the revert."""
@@ -187,7 +190,8 @@ class Run:
             reason = f"the fault ended earlier than planned: {proof.detail}"
             self._log.record_unproven(Reason.DID_NOT_LAST, self._fault.target, reason)
 
-    def _judge_healing(self, fault: Healing) -> None:
+    def _judge_healing(self, fault: Healing) -> bool:
+        """Wait for the target to recover by itself, and return whether it did."""
         proof = fault.prove_healed(self._site, self._plan)
         # A dead-man timer that fired meanwhile would look like a recovery.
         self._clock.raise_if_aborted()
@@ -196,6 +200,7 @@ class Run:
         if not proof.holds:
             reason = f"the target did not recover by itself: {proof.detail}"
             self._log.record_failure(Reason.NOT_HEALED, self._fault.target, reason)
+        return proof.holds
 
     def _check_still_active(self, plan: Plan) -> Proof | None:
         """Check that the fault is still active; return ``None`` for one that ends by itself."""
@@ -344,6 +349,7 @@ class Run:
             after = judging.wait_for_settled_facts(self._before)
             if bit:
                 after = with_test_leases(self._site, self._log, after)
+                after = with_ipv6_records_after(self._site, self._before, after)
             self._log.save_facts("facts-after.json", after)
             if bit:
                 judging.judge(invariants, self._build_evidence(after), self._states.records)
@@ -386,7 +392,7 @@ class Run:
                     f"{name} had not been healthy for the required time when the drill stopped "
                     "waiting",
                 )
-        self._follow_ups.judge_skipped_faults()
+        self._follow_ups.judge_ineffective_faults()
 
     def close(self) -> None:
         """Stop the timer renewals, probes and consoles, and write the final journal entry."""

@@ -35,7 +35,7 @@ from blackstart.faults.planned_undo import PlannedUndo
 from blackstart.faults.units import first_active_unit, read_invocation_id
 from blackstart.model.changes import RestartUnit
 from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import subject
+from blackstart.model.subjects import MAAS_API, subject
 from blackstart.pace import paced
 
 # A DHCP client sets an address's lifetime to that of its lease (ip-address(8): ``valid_lft``),
@@ -198,7 +198,11 @@ class LeaseRenewal:
                 "address": held.address,
                 "ends_at": held.ends_at,
             },
-            needs=tuple(subject("dhcp", name) for name in servers),
+            # MAAS rewrites the configuration of dhcpd some time after its own start.
+            needs=(
+                *([MAAS_API] if inventory.maas else []),
+                *(subject("dhcp", it) for it in servers),
+            ),
         )
 
     def inject(self, site: Site, plan: Plan) -> None:

@@ -1,6 +1,7 @@
 """The ``service-restart`` fault, and the unit names of well-known services.
 
-A restart is confirmed by the unit's invocation id, which changes at every start (systemd.exec(5)).
+The fault has taken effect when every daemon's old process is gone. Each must then have a new one
+before the undo runs, because the undo starts the units and would hide one that stayed down.
 """
 
 from __future__ import annotations
@@ -11,7 +12,18 @@ from typing import Any
 
 from blackstart.drivers.base import Site
 from blackstart.drivers.libvirt.hooks import require_guests_survive_restart
-from blackstart.faults.base import Plan, Proof, Reversibility, poll_until_proven
+from blackstart.errors import Rejected
+from blackstart.faults.base import Final, Plan, Proof, Reversibility, poll_until_proven
+from blackstart.faults.daemons import (
+    MAAS_AGENT,
+    MAAS_CONTROLLERS,
+    MAAS_DHCP,
+    MAAS_SNAP,
+    Daemon,
+    logged_error,
+    read_daemons,
+    running_maas_units,
+)
 from blackstart.faults.on_host import HostFault
 from blackstart.faults.units import (
     first_active_unit,
@@ -19,9 +31,10 @@ from blackstart.faults.units import (
     read_invocation_id,
     stop_steps_for_unit,
 )
-from blackstart.model.changes import RestartUnit
+from blackstart.model.changes import RestartUnit, StopUnit
 from blackstart.model.guest_ids import connection_of
 from blackstart.model.steps import Change
+from blackstart.model.subjects import host_of_subject, subjects_of
 from blackstart.pace import paced
 
 DHCP = (
@@ -31,21 +44,29 @@ DHCP = (
     "dnsmasq.service",
 )
 DNS = ("named.service", "bind9.service", "unbound.service", "dnsmasq.service")
-MAAS = ("snap.maas.pebble.service", "snap.maas.supervisor.service", "maas-regiond.service")
+MAAS = (*MAAS_SNAP, *MAAS_CONTROLLERS)
 DOCKER = ("docker.service", "snap.docker.dockerd.service")
 COROSYNC = ("corosync.service",)
 LIBVIRT = ("virtqemud.service", "libvirtd.service")
-"""Alternative unit names of each service across products and releases, newest first. From MAAS 3
-on, the snap has one unit for everything, including DHCP and DNS (``snap.maas.pebble``).
+"""Alternative unit names of each service across products and releases, newest first.
+
+``MAAS`` stands for all of MAAS on a host, including DHCP and DNS.
 """
 
 BITE_S = paced(90.0)
 """Seconds to wait for a stop or restart: systemd's ``DefaultTimeoutStopSec``."""
 
+MAAS_STEADY_S = paced(10.0)
+"""Seconds for which MAAS's daemons must keep their processes; it restarts some while it starts."""
+FAILED_S = paced(90.0)
+"""Seconds after which a failed unit is given up; MAAS tries to start its services every minute."""
+TWIN_START_S = paced(900.0)
+"""Seconds to wait for a service on a twin, where budgets do not apply."""
+
 
 @dataclass(frozen=True)
 class ServiceRestart(HostFault):
-    """Restart the first of ``units`` that is active on ``target``."""
+    """Restart the service of the first of ``units`` that is active on ``target``."""
 
     target: str
     units: tuple[str, ...]
@@ -53,39 +74,116 @@ class ServiceRestart(HostFault):
     reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """Return the restart step.
+        """Return a step for each unit. Raises ``Rejected`` as ``find_service_units`` does.
 
-        Raises ``Rejected`` if none of the units is active, or the restart would stop guests.
+        MAAS's agent and DHCP servers are only stopped, and the rack controller starts them. If
+        systemd restarted dhcpd, it could read the old configuration before MAAS replaces that.
         """
-        return (RestartUnit(unit=first_restartable_unit(site, self.target, self.units)),)
+        units = find_service_units(site, self.target, self.units)
+        left_to_maas = (*MAAS_DHCP, MAAS_AGENT) if len(units) > 1 else ()
+        return tuple((StopUnit if it in left_to_maas else RestartUnit)(unit=it) for it in units)
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
         """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
     def read_prior_state(self, site: Site) -> Mapping[str, Any]:
-        """Record the active unit and its invocation id."""
-        unit = first_active_unit(site, self.target, self.units)
-        return {"unit": unit, "invocation": read_invocation_id(site, self.target, unit)}
+        """Record the service's units, and the invocation or process ids of its daemons."""
+        units = find_service_units(site, self.target, self.units)
+        daemons = read_daemons(site, self.target, units)
+        if unknown := [name for name, it in daemons.items() if not it.ids]:
+            raise Rejected(f"{self.target}: systemd reports no invocation id for {unknown[0]}")
+        return {"units": [*units], "daemons": {name: [*it.ids] for name, it in daemons.items()}}
+
+    def _read_daemons(self, site: Site, plan: Plan) -> dict[str, Daemon]:
+        now = read_daemons(site, self.target, plan.prior["units"])
+        return {name: now.get(name, Daemon()) for name in plan.prior["daemons"]}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Confirm within 90 s that the unit has a new invocation id."""
-        unit, before = str(plan.prior["unit"]), str(plan.prior["invocation"])
+        """Confirm within 90 s that no daemon still has its old process."""
+        before = plan.prior["daemons"]
 
-        def check_restarted() -> Proof:
-            now = read_invocation_id(site, self.target, unit)
-            if now == before:
-                return Proof(
-                    False, f"{unit} has not restarted (its invocation id is still {before})"
-                )
-            return Proof(
-                True, f"{unit} was restarted (its invocation id changed from {before} to {now})"
-            )
+        def check_ended() -> Proof:
+            now = self._read_daemons(site, plan)
+            if old := [name for name, it in now.items() if it.still_runs_as(before[name])]:
+                return Proof(False, f"the old process still runs for {', '.join(old)}")
+            return Proof(True, f"{self.target}: the old process has ended for {', '.join(now)}")
 
         late = f"{self.target}: the service did not restart within {BITE_S:.0f} s"
         return poll_until_proven(
-            site, check_restarted, bound_s=BITE_S, host=self.target, otherwise=late
+            site, check_ended, bound_s=BITE_S, host=self.target, otherwise=late
         )
+
+    def prove_healed(self, site: Site, plan: Plan) -> Proof:
+        """Confirm that every daemon runs again, or report those that do not with their errors."""
+        began_at = site.clock.monotonic()
+        steady_s = MAAS_STEADY_S if len(plan.prior["daemons"]) > 1 else 0.0
+        last: dict[str, Daemon] = {}
+        changed_at, failed_at = began_at, dict[str, float]()
+
+        def check_running() -> Proof:
+            nonlocal last, changed_at
+            daemons, now = self._read_daemons(site, plan), site.clock.monotonic()
+            if daemons != last:
+                last, changed_at = daemons, now
+            failed = [name for name, it in daemons.items() if it.state == "failed"]
+            failed_since = min((failed_at.setdefault(name, now) for name in failed), default=now)
+            down = [f"{name} is {it.state}" for name, it in daemons.items() if it.state != "active"]
+            if down:
+                return (Final if now - failed_since >= FAILED_S else Proof)(False, ", ".join(down))
+            if now - changed_at < steady_s:
+                return Proof(False, "the service's daemons keep restarting")
+            return Proof(True, f"{self.target}: a new process runs for {', '.join(daemons)}")
+
+        bound_s = self._start_timeout_s(site) + steady_s
+        proof = poll_until_proven(site, check_running, bound_s=bound_s, host=self.target)
+        if proof.holds:
+            return proof
+        waited_s = site.clock.monotonic() - began_at
+        causes = self._find_causes(site, plan, last, waited_s + BITE_S)
+        return Proof(False, "; ".join([f"after {waited_s:.0f} s, {proof.detail}", *causes]))
+
+    def _start_timeout_s(self, site: Site) -> float:
+        """Return the longest budget of the target and of the services on it."""
+        inventory = site.inventory
+        own = (
+            it
+            for it in subjects_of(inventory)
+            if host_of_subject(inventory, it.name) == self.target
+        )
+        return max([TWIN_START_S if site.twin else BITE_S, *(it.budget_s for it in own)])
+
+    def _find_causes(
+        self, site: Site, plan: Plan, daemons: Mapping[str, Daemon], within_s: float
+    ) -> list[str]:
+        """Return the errors of the units that failed, or else of those that start the others."""
+        units = plan.prior["units"]
+        states = {name: daemons.get(name, Daemon()).state for name in units}
+        broken = [name for name in units if states[name] not in ("active", "inactive")]
+        controllers = [name for name in units if name in MAAS]
+        causes = [
+            logged_error(site, self.target, it, within_s) for it in broken or controllers or units
+        ]
+        maas = site.facts().maas if controllers else None
+        return [*filter(None, [maas.version.error if maas else None, *causes])]
+
+
+def find_service_units(site: Site, host: str, units: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the first active one of ``units``, or all of MAAS's if ``MAAS`` was what matched.
+
+    Raises ``Rejected`` if none is active, if a restart would stop guests, or if MAAS was named as
+    the DHCP server and runs none on this host.
+    """
+    unit = first_restartable_unit(site, host, units)
+    if unit not in MAAS or not {*MAAS} <= {*units}:
+        return (unit,)
+    found = (unit,) if unit in MAAS_SNAP else running_maas_units(site, host)
+    if {*DHCP} <= {*units} and {"dhcpd", *MAAS_DHCP}.isdisjoint(read_daemons(site, host, found)):
+        raise Rejected(
+            f"{host}: MAAS runs no DHCP server here; run this drill on the rack controller that "
+            "serves DHCP"
+        )
+    return found
 
 
 def first_restartable_unit(site: Site, host: str, units: tuple[str, ...]) -> str:
@@ -97,7 +195,10 @@ def first_restartable_unit(site: Site, host: str, units: tuple[str, ...]) -> str
 
 
 def restart_service(host: str, *units: str) -> ServiceRestart:
-    """Restart a service on a node or guest: the first of ``units`` that is active there."""
+    """Restart a service on a node or guest: the first of ``units`` that is active there.
+
+    With ``*MAAS``, every daemon of MAAS on that host is restarted.
+    """
     return ServiceRestart(host, full_unit_names(units))
 
 

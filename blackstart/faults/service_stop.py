@@ -1,19 +1,21 @@
 """The ``service-stop`` fault: stop a service and keep it down.
 
 ``Restart=`` does not undo an explicit stop (systemd.service(5)), but other programs may: MAAS
-watches its DHCP server and starts it again. So at the end of the hold the fault checks that the
-service is still down.
+starts its DNS server again within seconds. So the unit is held down, and at the end the fault
+checks that it has stayed down.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from blackstart.drivers.base import Site
 from blackstart.faults.base import Plan, Proof, poll_until_proven
 from blackstart.faults.on_host import HostFault
-from blackstart.faults.service import BITE_S, first_restartable_unit
+from blackstart.faults.service import BITE_S, find_service_units
+from blackstart.faults.unit_hold import LIST_EDITED_UNITS, HoldUnit, ReleaseUnit
 from blackstart.faults.units import STOPPED, full_unit_names, read_unit_states, stop_steps_for_unit
+from blackstart.hoststate.changes import join_first_names
 from blackstart.model.steps import Change
 
 
@@ -26,10 +28,32 @@ class ServiceStop(HostFault):
     name: str = "service-stop"
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """Return a stop step for each affected unit. Raises ``Rejected`` if no unit is active."""
-        return stop_steps_for_unit(
-            site, self.target, first_restartable_unit(site, self.target, self.units)
+        """Return a stop step for each affected unit, and a hold for the service's main units.
+
+        A hold needs a reload of systemd, so there is none if that would apply someone's edits.
+        Raises ``Rejected`` if no unit is active.
+        """
+        # MAAS's controllers go first, or they would start its other units again.
+        units = find_service_units(site, self.target, self.units)[::-1]
+        stops = (step for unit in units for step in stop_steps_for_unit(site, self.target, unit))
+        main = [unit for unit in units if unit in self.units]
+        held = [] if self._edited_units(site) else main
+        return (*dict.fromkeys(stops), *(HoldUnit(unit=unit) for unit in held))
+
+    def _edited_units(self, site: Site) -> list[str]:
+        return self.read(site, LIST_EDITED_UNITS).split()
+
+    def plan(self, site: Site) -> Plan:
+        """Plan the stop, with a notice if the service cannot be held down."""
+        plan = super().plan(site)
+        if any(isinstance(action, ReleaseUnit) for action in plan.undo):
+            return plan
+        notice = (
+            "the service is not protected from being started again, because that would load the "
+            f"changed unit files of {join_first_names(self._edited_units(site), 3)}; review them, "
+            f"then run on {self.target}: systemctl daemon-reload"
         )
+        return replace(plan, parameters={**plan.parameters, "notices": [notice]})
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
         """Return only the target, which stays up although its services may fail."""
@@ -53,7 +77,8 @@ class ServiceStop(HostFault):
         """Confirm that none of the units has been started again."""
         running, stopped = self._read_unit_states(site, plan)
         if running:
-            return Proof(False, f"{self.target}: something else restarted {', '.join(running)}")
+            restarted = f"{self.target}: something else restarted {', '.join(running)}"
+            return Proof(False, "; ".join([restarted, *plan.parameters.get("notices", ())]))
         return Proof(True, f"{self.target}: {stopped}")
 
     def _read_unit_states(self, site: Site, plan: Plan) -> tuple[list[str], str]:
@@ -61,7 +86,7 @@ class ServiceStop(HostFault):
 
         Raises ``DriverError``.
         """
-        units = [str(change["unit"]) for change in plan.parameters["changes"]]
+        units = dict.fromkeys(str(change["unit"]) for change in plan.parameters["changes"])
         seen = read_unit_states(site, self.target, units)
         running = [name for name, state in seen.items() if state.state not in STOPPED]
         said = ", ".join(f"{name} is {state.state}" for name, state in seen.items())

@@ -78,6 +78,7 @@ FALLING_WITH_IT = ("RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "Propag
 """Dependencies along which a stop propagates (systemd.unit(5), the table of inverse properties)."""
 STARTING_IT = "TriggeredBy"
 MADE_BY_A_COMMAND = "Transient"
+_RUN_ID = "InvocationID"
 RUNS = frozenset({"active", "reloading", "activating"})
 STOPPED = frozenset({"inactive", "failed"})
 MOST_UNITS = 40
@@ -96,6 +97,7 @@ class UnitState:
     falling: tuple[str, ...]
     triggers: tuple[str, ...]
     transient: bool
+    invocation: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +115,9 @@ class Chain:
 
 def unit_state_command(units: Iterable[str]) -> str:
     """Return the command that prints the state and dependencies of units, one block each."""
-    wanted = ",".join(("Id", "ActiveState", *FALLING_WITH_IT, STARTING_IT, MADE_BY_A_COMMAND))
+    wanted = ",".join(
+        ("Id", "ActiveState", *FALLING_WITH_IT, STARTING_IT, MADE_BY_A_COMMAND, _RUN_ID)
+    )
     return f"systemctl show --property={wanted} -- " + " ".join(f"'{unit}'" for unit in units)
 
 
@@ -181,6 +185,7 @@ def _parse_unit_state(host: str, unit: str, block: str) -> UnitState:
         falling=tuple(dict.fromkeys(falling)),
         triggers=tuple(found.get(STARTING_IT, "").split()),
         transient=found.get(MADE_BY_A_COMMAND) == "yes",
+        invocation=found.get(_RUN_ID, ""),
     )
 
 

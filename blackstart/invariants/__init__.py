@@ -7,12 +7,14 @@ from blackstart.invariants.dhcp_answers import dhcp_answers
 from blackstart.invariants.everything_well import everything_well
 from blackstart.invariants.guests_boot import guests_boot
 from blackstart.invariants.hosts_return import hosts_return
+from blackstart.invariants.maas_answers import maas_answers
 from blackstart.invariants.mounts_answer import mounts_answer
 from blackstart.invariants.names_resolve import names_resolve
 from blackstart.invariants.nobody_killed import nobody_killed
 from blackstart.invariants.nodes_ready import nodes_ready
 from blackstart.invariants.nothing_else_changed import nothing_else_changed
 from blackstart.invariants.others_resolve import others_resolve
+from blackstart.invariants.reservations_kept import reservations_kept
 from blackstart.invariants.services_answer import services_answer
 from blackstart.invariants.virtual_addresses_held import virtual_addresses_held
 
@@ -24,12 +26,14 @@ __all__ = [
     "everything_well",
     "guests_boot",
     "hosts_return",
+    "maas_answers",
     "mounts_answer",
     "names_resolve",
     "nobody_killed",
     "nodes_ready",
     "nothing_else_changed",
     "others_resolve",
+    "reservations_kept",
     "services_answer",
     "virtual_addresses_held",
 ]

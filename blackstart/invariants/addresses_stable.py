@@ -12,6 +12,8 @@ from dataclasses import dataclass
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
+from blackstart.model.dhcp_assignments import lost_addresses
+from blackstart.model.differences import tolerates
 from blackstart.model.facts import Observed, SiteFacts
 from blackstart.model.families import same_family_addresses
 from blackstart.model.inventory import Guest, Inventory
@@ -36,6 +38,7 @@ class AddressesStable(ForEachDeclared[Guest]):
         )
         was = self._check_addresses_before(findings, before, name, guest)
         now = self._check_addresses_after(findings, after, (name, guest), was)
+        self._check_next_lease(findings, evidence, name, guest)
         names = self._check_dns_names(findings, evidence, guest)
         certificates = self._check_certificates(findings, evidence, (name, guest), now)
         agree = [f"{guest.mac} has {guest.address}", *names, *certificates]
@@ -87,6 +90,18 @@ class AddressesStable(ForEachDeclared[Guest]):
                 f"{_format_addresses(was)}"
             )
         return addresses
+
+    def _check_next_lease(
+        self, findings: Findings, evidence: Evidence, name: str, guest: Guest
+    ) -> None:
+        """Report a guest that a DHCP server would no longer give its declared address."""
+        for host in evidence.before.dhcp:
+            path = f"dhcp/{host}/addresses/{guest.mac}"
+            if tolerates(evidence.inventory, evidence.after.taken_at, path):
+                continue
+            for loss in lost_addresses(evidence.before, evidence.after, host):
+                if loss.client == guest.mac and str(guest.address) in loss.lost:
+                    findings.failed(loss.describe(name))
 
     def _check_dns_names(self, findings: Findings, evidence: Evidence, guest: Guest) -> list[str]:
         """Check that every DNS server resolves the guest's names to its address."""

@@ -13,9 +13,11 @@ from blackstart.invariants.containers_run import containers_run
 from blackstart.invariants.dhcp_answers import dhcp_answers
 from blackstart.invariants.guests_boot import guests_boot
 from blackstart.invariants.hosts_return import hosts_return, plain_hosts
+from blackstart.invariants.maas_answers import maas_answers
 from blackstart.invariants.mounts_answer import mounts_answer
 from blackstart.invariants.names_resolve import names_resolve
 from blackstart.invariants.nodes_ready import nodes_ready
+from blackstart.invariants.reservations_kept import reservations_kept
 from blackstart.invariants.services_answer import services_answer
 from blackstart.invariants.virtual_addresses_held import virtual_addresses_held
 from blackstart.model.inventory import Inventory
@@ -37,6 +39,8 @@ def everything_well(inventory: Inventory) -> tuple[Invariant, ...]:
         (plain_hosts(inventory), hosts_return()),
         (inventory.dns, names_resolve()),
         (inventory.dhcp, dhcp_answers()),
+        (reservations_kept().targets(inventory), reservations_kept()),
+        (inventory.maas, maas_answers()),
         (inventory.mounts, mounts_answer()),
         (inventory.compose, containers_run()),
         (inventory.guests, addresses_stable()),

@@ -12,8 +12,10 @@ from dataclasses import dataclass
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
 from blackstart.invariants.recovering import check_recovery_budget, describe_slowest_recovery
+from blackstart.model.differences import tolerates
 from blackstart.model.facts import Observed, SiteFacts
 from blackstart.model.inventory import Inventory, NameServer
+from blackstart.model.ipv6_records import compare_records
 from blackstart.model.subjects import subject
 
 
@@ -36,7 +38,31 @@ class NamesResolve(ForEachDeclared[NameServer]):
             addresses = {str(address) for address in declared.addresses}
             self._check_name(findings, evidence, (name, asked), addresses)
         seen = check_recovery_budget(findings, evidence, subject("dns", name), server.budget)
-        return f"{len(dns.names)} names resolve; {describe_slowest_recovery(seen, server.budget)}"
+        warnings = [self._check_ipv6_records(findings, evidence, name, it) for it in dns.names]
+        took = describe_slowest_recovery(seen, server.budget)
+        return "; ".join([f"{len(dns.names)} names resolve", took, *filter(None, warnings)])
+
+    def _check_ipv6_records(
+        self, findings: Findings, evidence: Evidence, server: str, name: str
+    ) -> str:
+        """Check that a name keeps its undeclared AAAA records; return a warning, if any."""
+        key, after = f"{server}/{name}", evidence.after
+        was = evidence.before.ipv6_records.get(key)
+        if was is None or tolerates(evidence.inventory, after.taken_at, f"names/{key}/AAAA"):
+            return ""
+        now = findings.after(after.ipv6_records.get(key), f"the AAAA records of {name} on {server}")
+        if now is None:
+            return ""
+        changes = compare_records(was.value or (), now)
+        if changes.lost:
+            findings.failed(
+                f"{server} no longer resolves {name} to {_format_addresses(changes.lost)}; the "
+                f"AAAA query now returns {_format_addresses(now)}"
+            )
+        if not changes.renumbered:
+            return ""
+        old, new = _format_addresses(changes.renumbered), _format_addresses(now)
+        return f"warning: {name} has a new IPv6 prefix ({old} before, now {new})"
 
     def _check_name(
         self, findings: Findings, evidence: Evidence, asked: tuple[str, str], right: set[str]

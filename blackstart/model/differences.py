@@ -6,7 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from dataclasses import replace
-from datetime import date
+from datetime import UTC, date, datetime
 from fnmatch import fnmatchcase
 from typing import Any
 
@@ -361,6 +361,11 @@ def find_expired_tolerance(
 def tolerance_covers(tolerance: Tolerance, path: str) -> bool:
     """Return whether a tolerance names a path or one above it, whatever its date."""
     return fnmatchcase(path, tolerance.path) or fnmatchcase(path, f"{tolerance.path}/*")
+
+
+def tolerates(inventory: Inventory, wall: float, path: str) -> bool:
+    """Return whether the inventory tolerates a change at ``path`` at this Unix time."""
+    return is_tolerated(path, inventory.tolerate, datetime.fromtimestamp(wall, UTC).date())
 
 
 def unexpected_differences(

@@ -162,6 +162,9 @@ class SiteFacts(Record):
     names: dict[str, Observed[tuple[str, ...]]] = {}
     """What each DNS server answers to each declared name, by ``SERVER/NAME``; empty for an answer
     without an address (``NXDOMAIN``, ``SERVFAIL``)."""
+    ipv6_records: dict[str, Observed[tuple[str, ...]]] = {}
+    """The AAAA records of names that are declared only with IPv4 addresses, by ``SERVER/NAME``;
+    only around a drill."""
     reverse: dict[str, Observed[tuple[str, ...]]] = {}
     """Each DNS server's reverse lookup of each address, by ``SERVER/ADDRESS``."""
     dhcp: dict[str, DhcpFacts] = {}

@@ -104,7 +104,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         kills=True,
     ),
     "service-restart": FaultKind(_HOST),
-    "service-stop": FaultKind(_HOST),
+    "service-stop": FaultKind(_HOST, module="blackstart.faults.unit_hold"),
     "guest-stop": FaultKind(_GUEST, stops_guest=True, fencing="never"),
     "containers-lost": FaultKind(_HOST, needs="compose", stops_guest=True, fencing="never"),
     "guest-reboot": FaultKind(

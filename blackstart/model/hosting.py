@@ -25,8 +25,12 @@ def has_guests(inventory: Inventory, host: str) -> bool:
 
 
 def maas_hosts(inventory: Inventory) -> list[str]:
-    """Return the host that runs MAAS, if the inventory names one."""
-    return _sorted_names([inventory.maas.host if inventory.maas is not None else None])
+    """Return the hosts that run a region or rack controller of MAAS."""
+    return _sorted_names([_main_maas_host(inventory), *_declared_to_run(inventory, "maas")])
+
+
+def _main_maas_host(inventory: Inventory) -> str | None:
+    return inventory.maas.host if inventory.maas is not None else None
 
 
 def dns_hosts(inventory: Inventory) -> list[str]:
@@ -38,7 +42,7 @@ def dns_hosts(inventory: Inventory) -> list[str]:
 def dhcp_hosts(inventory: Inventory) -> list[str]:
     """Return the hosts that run a DHCP server, including that of MAAS."""
     named = (server.host for server in inventory.dhcp.values())
-    return _sorted_names([*named, *maas_hosts(inventory), *_declared_to_run(inventory, "dhcp")])
+    return _sorted_names([*named, _main_maas_host(inventory), *_declared_to_run(inventory, "dhcp")])
 
 
 def compose_hosts(inventory: Inventory) -> list[str]:

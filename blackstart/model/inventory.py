@@ -52,7 +52,7 @@ from blackstart.model.ssh_access import SshAccess as SshAccess  # noqa: PLC0414 
 HOST_KEYS = ("host", "guest")
 """The key that names the node or guest on which a service runs, and its earlier name."""
 _HOST_KEY = Field(validation_alias=AliasChoices(*HOST_KEYS))
-HostService = Literal["docker", "dns", "dhcp"]
+HostService = Literal["docker", "dns", "dhcp", "maas"]
 
 
 class Hosted(Part):
@@ -83,7 +83,12 @@ class Maas(Hosted):
     fingerprint: Fingerprint | None = None
     """The SHA-256 fingerprint that MAAS's certificate must have, instead of ``ca``."""
     host: Annotated[Label | None, _HOST_KEY] = None
-    """The node or guest that MAAS runs on. Its DHCP server's files are read over ssh."""
+    """The node or guest that MAAS runs on. Its DHCP server's files are read over ssh. If the
+    controllers run on several hosts, name the one that serves DHCP, and give the others
+    ``runs: [maas]``."""
+    budget: Budget | None = None
+    """The time within which the API and the controllers' services must work again after a fault.
+    The default is two minutes more than the budget of ``host``, or 10 minutes without one."""
 
 
 def _validate_k3s_server(text: str) -> str:

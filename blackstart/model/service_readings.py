@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from blackstart.model.dhcp_assignments import Assignments, fixed_addresses
 from blackstart.model.dhcp_facts import AddressRange, DhcpFacts, HostEntry
 from blackstart.model.facts import SiteFacts
 from blackstart.model.maas_facts import (
@@ -149,8 +150,9 @@ def dns_and_dhcp_readings(facts: SiteFacts) -> dict[str, Reading]:
 
 
 def _dhcp_readings(server: DhcpFacts) -> Iterator[tuple[str, Reading]]:
-    yield "declared", to_reading(server.declared, "set", _host_entry_members)
-    yield "recorded", to_reading(server.recorded, "set", _host_entry_members)
+    yield "addresses", to_reading(fixed_addresses(server), "set", _assignment_members)
+    yield "declared", to_reading(server.declared, "volatile", _host_entry_members)
+    yield "recorded", to_reading(server.recorded, "volatile", _host_entry_members)
     yield "leases", to_reading(server.leases, "volatile", single_member)
     yield (
         "ranges",
@@ -158,6 +160,10 @@ def _dhcp_readings(server: DhcpFacts) -> Iterator[tuple[str, Reading]]:
     )
     yield "partners", to_reading(server.partners, "set", presence_members)
     yield "lease_s", to_reading(server.lease_s, "volatile", single_member)
+
+
+def _assignment_members(assignments: Assignments) -> Members:
+    return {client: ", ".join(addresses) for client, addresses in assignments.items()}
 
 
 def _host_entry_members(hosts: Iterable[HostEntry]) -> Members:

@@ -8,7 +8,12 @@ from pydantic import BaseModel, ConfigDict
 
 from blackstart.model.inventory import Inventory, NfsMount
 
-SubjectKind = Literal["node", "guest", "dns", "dhcp", "service", "mount"]
+SubjectKind = Literal["node", "guest", "dns", "dhcp", "maas", "service", "mount"]
+MAAS_API = "maas/api"
+"""The subject for the API of MAAS and the services of its controllers."""
+MAAS_START_S = 120.0
+"""Seconds that MAAS may need on a booted host; it reports its services' states once a minute."""
+EXTERNAL_MAAS_BUDGET_S = 600.0
 
 
 def subject(kind: SubjectKind, name: str) -> str:
@@ -25,6 +30,8 @@ def host_of_subject(inventory: Inventory, full_name: str) -> str | None:
         return inventory.dns.servers[name].host
     if kind == "dhcp":
         return inventory.dhcp[name].host
+    if kind == "maas" and inventory.maas is not None:
+        return inventory.maas.host
     if kind == "service":
         return inventory.services[name].host
     return inventory.mounts[name].host if kind == "mount" else None
@@ -76,6 +83,17 @@ class Subject(BaseModel):
     budget_s: float
 
 
+def maas_budget_s(inventory: Inventory) -> float:
+    """Return the recovery time objective of MAAS, which by default follows that of its host."""
+    maas = inventory.maas
+    if maas is not None and maas.budget is not None:
+        return maas.budget
+    if maas is None or maas.host is None:
+        return EXTERNAL_MAAS_BUDGET_S
+    guest = inventory.guests.get(maas.host)
+    return (guest.budget if guest else inventory.nodes[maas.host].boot_budget) + MAAS_START_S
+
+
 def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
     """Return every subject to probe, nodes first, except guests that are meant to be off."""
 
@@ -101,6 +119,7 @@ def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
         for name, server in (inventory.dns.servers if inventory.dns else {}).items()
     ]
     served += [("dhcp", name, server.budget) for name, server in inventory.dhcp.items()]
+    served += [("maas", "api", maas_budget_s(inventory))] if inventory.maas is not None else []
     served += [("service", name, service.budget) for name, service in inventory.services.items()]
     found += [
         Subject(
@@ -122,9 +141,11 @@ def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
 
 
 def subjects_on(inventory: Inventory, host: str) -> tuple[str, ...]:
-    """Return the DNS servers, DHCP servers and services that are declared to run on a host."""
+    """Return the declared DNS and DHCP servers, MAAS and services that run on a host."""
     names = (it.name for it in subjects_of(inventory))
-    served = (name for name in names if name.partition("/")[0] in ("dns", "dhcp", "service"))
+    served = (
+        name for name in names if name.partition("/")[0] in ("dns", "dhcp", "maas", "service")
+    )
     return tuple(name for name in served if host_of_subject(inventory, name) == host)
 
 

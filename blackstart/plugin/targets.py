@@ -41,7 +41,7 @@ def _not_applicable(subject: str) -> NothingDeclared:
 _SUBJECTS = {
     "dns": "host of a DNS server (`host:` in dns.servers, or `runs: [dns]`)",
     "dhcp": "host of a DHCP server (`host:` in dhcp, or `runs: [dhcp]`)",
-    "maas": "host of MAAS (`host:` in maas)",
+    "maas": "host of MAAS (`host:` in maas, or `runs: [maas]`)",
     "docker": "host that runs Docker (a project in compose, or `runs: [docker]`)",
     "workloads": "guest, and no node without guests",
     "compose": "Docker Compose project",

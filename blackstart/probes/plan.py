@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import math
+import time
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
 from types import MappingProxyType
@@ -12,10 +13,12 @@ from urllib.parse import urlsplit
 
 from blackstart.drivers.base import CommandRunner, Tunnel
 from blackstart.drivers.dhcp.client import Wire
+from blackstart.model.differences import tolerates
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, SshAccess
-from blackstart.model.subjects import mounts_to_probe, subject
-from blackstart.probes import jump
+from blackstart.model.maas_facts import RackController
+from blackstart.model.subjects import MAAS_API, mounts_to_probe, subject
+from blackstart.probes import jump, maas
 from blackstart.probes.base import Answer, Probe
 from blackstart.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
 from blackstart.probes.dns import MAX_QUERIES_HZ, DnsProbe
@@ -34,6 +37,7 @@ def probes_for(
     resolve_path: ResolvePath,
     runner: CommandRunner,
     tunnels: Mapping[str, Tunnel] = MappingProxyType({}),
+    maas_controllers: Callable[[], Iterable[RackController]] | None = None,
 ) -> list[Probe]:
     """Build the probes for all declared nodes, guests, servers, services and mounts.
 
@@ -45,6 +49,7 @@ def probes_for(
         *_host_probes(inventory, runner, tunnels),
         *_dns_probes(inventory, tunnels),
         *_dhcp_probes(inventory),
+        *([_maas_probe(inventory, maas_controllers)] if maas_controllers else []),
         *_service_probes(inventory, resolve_path, tunnels),
         *_mount_probes(inventory, runner),
     ]
@@ -108,6 +113,12 @@ def _dhcp_probes(inventory: Inventory) -> Iterator[Probe]:
             inventory.probing.timeout,
             max_rate_hz=rate_hz / shared_by[server.interface],
         )
+
+
+def _maas_probe(inventory: Inventory, read: Callable[[], Iterable[RackController]]) -> Probe:
+    request = maas.MaasRequest(read, partial(tolerates, inventory, time.time()))
+    timeout_s = max(maas.TIMEOUT_S, inventory.probing.timeout)
+    return BlockingProbe("maas api", MAAS_API, "maas", request, timeout_s, maas.MAX_REQUESTS_HZ)
 
 
 def _service_probes(

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from blackstart.faults.memory import CHUNK_MIB, FillMemory
+from blackstart.faults.unit_hold import ReleaseUnit
 from blackstart.model.inventory import Inventory
 from blackstart.model.steps import C, Change, Export, Undo
 from blackstart.simulation.clock import SimulatedClock
@@ -130,7 +131,7 @@ class SimulatedHost:
             unit = self.units[name]
             if unit.returns_at is None:
                 self.returning.discard(name)
-            elif now >= unit.returns_at:
+            elif now >= unit.returns_at and ReleaseUnit(unit=name) not in self.pending:
                 self.start(name)
 
     def restart(self, name: str) -> None:

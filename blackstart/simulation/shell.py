@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError
 from blackstart.faults.clock import KEEPERS
+from blackstart.faults.daemons import LIST_SNAP_DAEMONS
 from blackstart.faults.hard_reset import FIND_OBSTACLE, FIND_UNCLEAN_STOP, reset_command
 from blackstart.faults.lease_renewal import DHCP_CLIENT, FOR_EVER
 from blackstart.faults.lease_renewal import LOOK as LEASE
@@ -70,6 +71,7 @@ ASKED = {
     LEASE: "_print_lease",
     MANAGED: "_test_networkd_active",
     RENEW: "_renew_lease",
+    LIST_SNAP_DAEMONS: "_print_snap_daemons",
     VOTES: "_print_votes",
     print_marker_command(MARK): "_succeed_silently",
     **{row.running: "_print_running_guests" for row in ROWS},
@@ -220,7 +222,16 @@ class Shell:
     def _format_unit_properties(self, host: str, name: str) -> str:
         machine = self._host_with_unit(host, name)
         state = "active" if machine.active(name) else "inactive"
-        return f"Id={name}\nActiveState={state}\nConsistsOf={' '.join(machine.part_of_units(name))}"
+        invocation = f"{name}-{machine.units[name].invocation}" if name in machine.units else ""
+        parts = " ".join(machine.part_of_units(name))
+        return f"Id={name}\nActiveState={state}\nConsistsOf={parts}\nInvocationID={invocation}"
+
+    def _print_snap_daemons(self, host: str) -> CommandResult:
+        units = self.world.hosts[host].units
+        daemons = {"dhcpd": units[SERVING["dhcp"][0]], "named": units[SERVING["dns"][0]]}
+        return _stdout_result(
+            "".join(f"{name} {it.invocation}\n" for name, it in daemons.items() if it.active)
+        )
 
     def _print_meminfo(self, host: str) -> CommandResult:
         machine = self.world.hosts[host]

@@ -22,7 +22,7 @@ from blackstart.model.circumstances import (
     StorageHealth,
     Store,
 )
-from blackstart.model.dhcp_facts import DhcpFacts, LeaseTrial
+from blackstart.model.dhcp_facts import DhcpFacts, HostEntry, LeaseTrial
 from blackstart.model.facts import (
     CertificateFacts,
     ClusterFacts,
@@ -46,7 +46,7 @@ from blackstart.model.mount_answer import MountState
 from blackstart.model.proxmox_facts import GuestPlan, GuestRow, ProxmoxFacts, unknown_proxmox_facts
 from blackstart.model.readiness import Readiness
 from blackstart.model.subjects import hosts_to_read, mounts_to_probe
-from blackstart.simulation.leases import LEASE_S
+from blackstart.simulation.leases import LEASE_S, SERVER
 from blackstart.simulation.world import World
 
 # --- What guards query. The site is idle and healthy unless a test says otherwise.
@@ -337,7 +337,7 @@ def _maas_facts(world: World) -> MaasFacts | None:
 
 
 def _dhcp_facts_by_host(world: World) -> dict[str, DhcpFacts]:
-    """Return the configuration facts of each DHCP server; only the lease time is simulated."""
+    """Return each DHCP server's facts; only the lease time and dynamic entries are simulated."""
     inventory = world.inventory
     guest = inventory.maas.guest if inventory.maas is not None else None
     others = (
@@ -351,9 +351,22 @@ def _dhcp_facts_by_host(world: World) -> dict[str, DhcpFacts]:
 def _dhcp_server_facts(world: World, guest: str) -> DhcpFacts:
     if not world.reachable(guest):
         return unknown_record(DhcpFacts, "simulation", "no response")
+    inventory = world.inventory
+    has_restarted = world.hosts[guest].units[SERVER].invocation > 1
+    dynamic = tuple(
+        HostEntry(
+            name=name,
+            mac=inventory.guests[name].mac,
+            addresses=(world.declared_address(name),),
+            dynamic=True,
+            line=0,
+        )
+        for name in world.lies.purged
+        if guest in world.leases.served_by and not has_restarted
+    )
     return DhcpFacts(
         declared=_observed(()),
-        recorded=_observed(()),
+        recorded=_observed(dynamic),
         leases=_observed(()),
         ranges=_observed(()),
         partners=_observed(()),

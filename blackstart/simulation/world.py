@@ -40,6 +40,7 @@ SERVING = {
     "compose": ("docker.service",),
     "dns": ("named.service",),
     "dhcp": ("isc-dhcp-server.service",),
+    "maas": ("snap.maas.pebble.service",),
 }
 PART_OF = dict.fromkeys(("named.service", "isc-dhcp-server.service"), "snap.maas.pebble.service")
 OTHERS_CARD = "bc:24:11:99:99:99"
@@ -309,7 +310,7 @@ class World:
         host = self.hosts[name]
         if not host.named_units_run:
             return False
-        if kind in ("dns", "dhcp"):
+        if kind in ("dns", "dhcp", "maas"):
             return host.active(*SERVING[kind])
         projects = [it for it in self.inventory.compose.values() if it.guest == name]
         lost = any(project.directory in host.wiped for project in projects)
@@ -321,6 +322,9 @@ class World:
         if kind == "mount":
             mount = self.inventory.mounts[name]
             return self.answers_ping(mount.host) and self.mount_state(mount) is MountState.ANSWERS
+        refusals = self.lies.maas_refuses.values() if kind == "maas" else ()
+        if any(begins <= self.elapsed_s < ends for begins, ends in refusals):
+            return False
         host = name if kind in ("node", "guest") else self.host_of_subject(subject)
         if host is None:
             return True
@@ -580,6 +584,8 @@ def _probed_address(inventory: Inventory, subject: str) -> str:
         return str(inventory.dns.servers[name].address)
     if kind == "dhcp":
         return str(inventory.dhcp[name].address)
+    if kind == "maas" and inventory.maas is not None:
+        return urlsplit(inventory.maas.url).hostname or ""
     declared = inventory.services[name]
     if declared.tcp is not None:
         return endpoint_parts(declared.tcp)[0]

@@ -33,6 +33,7 @@ from blackstart.invariants import (
     containers_run,
     dhcp_answers,
     guests_boot,
+    maas_answers,
     mounts_answer,
     names_resolve,
     nobody_killed,
@@ -164,5 +165,6 @@ def promises(site: Site, fault: Fault) -> tuple[Invariant, ...]:
         services_answer(),
         mounts_answer(),
         *((dhcp_answers(),) if site.inventory.dhcp else ()),
+        *((maas_answers(),) if site.inventory.maas else ()),
         *((nodes_ready(),) if site.inventory.k3s else ()),
     )

@@ -26,6 +26,7 @@ from blackstart.model.maas_facts import (
     MaasFacts,
     MaasNode,
     MaasVersion,
+    RackController,
     Reservation,
 )
 from blackstart.model.observed import Observed, unknown_fact
@@ -114,6 +115,10 @@ class Maas:
             events=_result_as_fact(LOG, found),
         )
 
+    def controllers(self) -> tuple[RackController, ...]:
+        """Return the rack controllers with their services. Raises ``DriverError``."""
+        return self._get_and_parse(RACKS, answers.parse_rack_controllers)
+
     def start_import(self) -> None:
         """Start an import of boot images. Raises ``DriverError``.
 
@@ -158,7 +163,7 @@ class Maas:
             SUBNETS: lambda: self._get_and_parse(SUBNETS, answers.parse_subnets),
             RANGES: self._fetch_dynamic_ranges,
             DNS: lambda: answers.parse_dns_records(ask("dnsresources/", all="true")),
-            RACKS: lambda: self._get_and_parse(RACKS, answers.parse_rack_controllers),
+            RACKS: self.controllers,
             IMAGES: self._fetch_images,
             IMPORTING: self.is_importing,
             SYNC: lambda: answers.parse_boolean(

@@ -5,14 +5,17 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 
 from blackstart.invocation import command_line
 from blackstart.model.closed import GRANT, is_nas_without_login, node_names_and_address
+from blackstart.model.differences import tolerates
 from blackstart.model.drift_mark import MARK, print_marker_command
 from blackstart.model.facts import Mount, Observed
 from blackstart.model.families import canonical
 from blackstart.model.fault_table import kind_of
 from blackstart.model.guest_ids import identity, missing_agent_hint
+from blackstart.model.maas_health import describe_dead_services
 from blackstart.model.mounting import server_in
 from blackstart.model.subjects import host_of_subject, mounts_to_probe
 from blackstart.pace import paced
@@ -91,7 +94,7 @@ class Healthy:
     name = "healthy"
 
     def refuse(self, request: Request) -> GuardResult:
-        """Refuse if a host, guest or mount is down or unreadable, whether declared or not.
+        """Refuse if a host, guest, mount or MAAS is down or unreadable, whether declared or not.
 
         For a NAS without a login, all of its clients' mounts must respond.
         """
@@ -104,6 +107,7 @@ class Healthy:
         unseen_hosts = set(request.site.inventory.nodes) - set(request.facts.hosts)
         ill_hosts += [f"{name} was not inspected" for name in sorted(unseen_hosts)]
         ill_hosts += self._mount_problems(request)
+        ill_hosts += self._maas_problems(request)
         ill_hosts += dict.fromkeys(undeclared_problems(request))
         served = Served.by(request)
         ill_hosts += served.ill
@@ -120,6 +124,16 @@ class Healthy:
         if ill_guests:
             return "the site is not healthy: " + "; ".join(ill_guests.values()) + hints
         return Pass("; ".join(served.well)) if served.well else None
+
+    def _maas_problems(self, request: Request) -> Iterable[str]:
+        maas = request.facts.maas
+        # A twin's MAAS may still be starting, and misses the controllers that have no twin.
+        if maas is None or request.site.twin:
+            return
+        if not maas.administrator.known:
+            yield f"the API of MAAS could not be read ({maas.administrator.error})"
+        tolerated = partial(tolerates, request.site.inventory, request.facts.taken_at)
+        yield from describe_dead_services(maas.racks.value or (), tolerated)
 
     def _mount_problems(self, request: Request) -> Iterable[str]:
         for name, mount in mounts_to_probe(request.site.inventory).items():

@@ -1,0 +1,76 @@
+"""The step that keeps a stopped unit down although a supervisor starts it, and its undo.
+
+A drop-in below ``/run`` gives the unit a condition that fails as long as the drop-in exists. So
+deleting that file, or a reboot, is enough to let the unit start. A runtime mask would not do: a
+unit file in ``/etc`` overrides it, and MAAS treats a masked unit as an error.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from blackstart.model.network_changes import is_network_unit
+from blackstart.model.steps import Answers, Change, Undo
+from blackstart.model.undo import Unit
+
+LIST_EDITED_UNITS = (
+    "shown=$(systemctl show --property=Id,NeedDaemonReload '*') && printf '%s\\n' \"$shown\" | "
+    "awk -v RS= '/NeedDaemonReload=yes/ && !/Id=blackstart-/' | sed -n 's/^Id=//p'"
+)
+"""A command that prints the units whose files have changed since systemd loaded them."""
+
+
+def _directory(unit: str) -> str:
+    return f"/run/systemd/system/{unit}.d"
+
+
+def _drop_in(unit: str) -> str:
+    # Sorted last, because an empty assignment in a later drop-in would reset all conditions.
+    return f"{_directory(unit)}/zz-blackstart-hold.conf"
+
+
+class ReleaseUnit(Undo):
+    """Undo step: allow a held unit to start again."""
+
+    kind: Literal["release-unit"] = "release-unit"
+    unit: Unit
+
+    def command(self) -> str:
+        """Return the command that removes the drop-in; it does nothing if that is gone."""
+        return (
+            f"{self.proof()} || {{ rm -f '{_drop_in(self.unit)}'; "
+            f"rmdir '{_directory(self.unit)}' 2>/dev/null; systemctl daemon-reload; }}"
+        )
+
+    def proof(self) -> str:
+        return f"[ ! -e '{_drop_in(self.unit)}' ]"
+
+
+class HoldUnit(Change):
+    """Make systemd skip every start of a unit."""
+
+    kind: Literal["hold-unit"] = "hold-unit"
+    unit: Unit
+
+    def cuts_network(self) -> bool:
+        return is_network_unit(self.unit)
+
+    def possible(self) -> str:
+        """Return a shell test that succeeds if the unit is not held already."""
+        return ReleaseUnit(unit=self.unit).proof()
+
+    def command(self) -> str:
+        """Return the command that adds the condition, and stops the unit if it has restarted."""
+        path = _drop_in(self.unit)
+        return (
+            f"mkdir -p '{_directory(self.unit)}' && "
+            f"printf '[Unit]\\nConditionPathExists=!%s\\n' '{path}' >'{path}' && "
+            f"systemctl daemon-reload && systemctl stop '{self.unit}'"
+        )
+
+    def undo(self) -> tuple[Undo, ...]:
+        return (ReleaseUnit(unit=self.unit),)
+
+
+CHANGES = (HoldUnit(unit="example.service"),)
+ANSWERS: Answers = {LIST_EDITED_UNITS: lambda _: ""}
