@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ipaddress import ip_network
 from itertools import combinations
+from shlex import quote
 
 import pytest
 
@@ -12,6 +13,7 @@ from blackstart.errors import Unproven
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.maas_facts import MaasFacts, RackController
+from blackstart.model.maas_names import is_generated_by_maas, is_in_own_zone, names_resolved_by_maas
 
 pytestmark = pytest.mark.check
 
@@ -62,8 +64,7 @@ def test_maas_services_run(maas: MaasFacts, inventory: Inventory) -> None:
 
     A service that is dead before a restart may stay dead afterwards.
 
-    Notes: Not checked: the state of the MAAS database, and ``dhcpd -t``, which shows no more than a
-    running server does.
+    Notes: Not checked: the state of the MAAS database.
     """
     racks, source = value_of(maas.racks), maas.racks.source
     expect(
@@ -124,6 +125,34 @@ def test_maas_services_run(maas: MaasFacts, inventory: Inventory) -> None:
             f"{source}: no state is reported for {', '.join(sorted(unreported))}; MAAS needs a "
             "minute after it starts, so try again"
         )
+
+
+@pytest.mark.claim(severity="critical", breaks="address")
+def test_declared_names_are_in_maas(
+    maas: MaasFacts, facts: SiteFacts, inventory: Inventory
+) -> None:
+    """MAAS has a record for each declared name that it resolves in its own domains.
+
+    MAAS rewrites its zones when it starts, which removes records that were added with ``nsupdate``
+    or by editing a zone file.
+    """
+    unknown = {
+        name: addresses
+        for name, addresses in names_resolved_by_maas(inventory, facts).items()
+        if not is_generated_by_maas(name, addresses, value_of(maas.dns_records))
+        and is_in_own_zone(name, value_of(maas.domains))
+    }
+    expect(
+        not unknown,
+        f"MAAS has no record for the current addresses of {', '.join(unknown)}, so its DNS server "
+        "will lose them when MAAS restarts",
+        evidence=maas.dns_records.source,
+        fix="; ".join(
+            f"maas ADMIN dnsresources create fqdn={name} ip_addresses={quote(' '.join(addresses))}"
+            for name, addresses in unknown.items()
+        ),
+        harms=_operations_restarting_maas(inventory),
+    )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")

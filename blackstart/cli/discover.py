@@ -19,6 +19,7 @@ from blackstart.cli.discover_hosts import (
 )
 from blackstart.cli.logins import default_ssh_access
 from blackstart.cli.site import adopt_as_default
+from blackstart.collect.here import local_interface_to
 from blackstart.discover.compare import Entries, find_missing_entries, render_comparison
 from blackstart.discover.document import (
     NO_HOSTS,
@@ -30,11 +31,13 @@ from blackstart.discover.document import (
 )
 from blackstart.discover.entrance import Entrance, maas_url, parse_proxmox_url
 from blackstart.discover.hosts import Hosts
+from blackstart.discover.maas_services import find_maas_services
 from blackstart.discover.members import Access
 from blackstart.discover.merge import add_missing_entries
 from blackstart.discover.naming import one_line
 from blackstart.drivers.maas.api import MaasApi, parse_key
 from blackstart.drivers.maas.driver import Maas
+from blackstart.drivers.names import DnsLookup
 from blackstart.drivers.proxmox.access import fix_for_auth_error
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
 from blackstart.drivers.proxmox.survey import survey
@@ -337,7 +340,8 @@ def _survey_maas(server: _ApiOptions, *, alone: bool = False) -> MaasFound:
         remarks.append(f"the reserved addresses in MAAS could not be read: {held.error}")
     version = facts.version.value.text if facts.version.value else "of an unknown version"
     reserved = reserved_by_mac(held.value or ())
-    return MaasFound(section, host, reserved, tuple(remarks), version, nodes.value or ())
+    services = find_maas_services(facts, host, DnsLookup(), local_interface_to)
+    return MaasFound(section, host, reserved, tuple(remarks), version, nodes.value or (), services)
 
 
 def _merge_into_file(file: Path, new: Mapping[tuple[str, ...], Entries]) -> None:

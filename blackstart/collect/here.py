@@ -43,6 +43,20 @@ def describe_local_machine(root: Path = ROOT) -> Observed[Here]:
         return Observed(source=SOURCE, error=f"{type(error).__name__}: {error}")
 
 
+def local_interface_to(address: str, root: Path = ROOT) -> str | None:
+    """Return the interface on whose own network an IPv4 address is, or ``None``."""
+    try:
+        rows = [line.split() for line in (root / "proc/net/route").read_text().splitlines()[1:]]
+    except OSError:
+        return None
+    for name, network, _, flags, _, _, _, mask, *_ in rows:
+        own = IPv4Network(f"{_parse_hex_ipv4(network)}/{_parse_hex_ipv4(mask)}")
+        is_direct = int(flags, 16) & (_UP | _GATEWAY | _REJECT) == _UP
+        if is_direct and own.prefixlen and IPv4Address(address) in own:
+            return name
+    return None
+
+
 def _local_ipv4_addresses(path: Path) -> Iterator[IPv4Address]:
     """Yield this machine's IPv4 addresses, which are the local host routes in ``fib_trie``."""
     leaf = ""

@@ -7,7 +7,7 @@ from typing import Any
 
 from blackstart.discover.hosts import ssh_section
 from blackstart.discover.naming import dump_yaml, one_line
-from blackstart.model.hosting import dhcp_hosts, dns_hosts, docker_hosts
+from blackstart.model.hosting import dhcp_hosts, dns_hosts, docker_hosts, maas_hosts
 from blackstart.model.inventory import Guest, Inventory, Node
 from blackstart.model.parts import format_fingerprint
 
@@ -194,7 +194,7 @@ def _describe_undiscovered_entries(
 def _describe_undeclared_services(
     found: Inventory, declared: Inventory, same: _NameTranslator
 ) -> Iterator[str]:
-    known = {"docker": docker_hosts, "dns": dns_hosts, "dhcp": dhcp_hosts}
+    known = {"docker": docker_hosts, "dns": dns_hosts, "dhcp": dhcp_hosts, "maas": maas_hosts}
     for name, host in _nodes_and_guests(found).items():
         missing = [it for it in host.runs if same(name) not in known[it](declared)]
         if missing and same(name) in _nodes_and_guests(declared):

@@ -17,6 +17,7 @@ from blackstart.discover import domains, guests, machines, power, served
 from blackstart.discover import members as nodes
 from blackstart.discover.entrance import PROXMOX_PORT, Entrance
 from blackstart.discover.hosts import HostPlacement, Hosts, ssh_hypervisors, ssh_section
+from blackstart.discover.maas_services import NO_SERVICES, MaasServices, render_dhcp_section
 from blackstart.discover.members import Access
 from blackstart.discover.naming import dump_yaml, one_line, to_host_label
 from blackstart.errors import Unproven
@@ -183,6 +184,7 @@ class MaasFound:
     remarks: tuple[str, ...]
     version: str = ""
     machines: tuple[MaasNode, ...] = ()
+    services: MaasServices = NO_SERVICES
 
 
 def render_proxmox_inventory(
@@ -222,7 +224,7 @@ def render_proxmox_inventory(
         *guests.render_hidden_path_comments(survey.hidden),
         "",
         *(_render_maas_section(maas, read, guests_at) if maas else ()),
-        *read.served(),
+        *read.served(maas.services if maas else NO_SERVICES, guests_at),
         *render_closing_comments(
             survey, {item.guest.vmid: item.name for item in placement.placed}, read.known
         ),
@@ -243,6 +245,7 @@ def render_maas_inventory(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOST
     read = _SshDiscovery.match_to_api_listing(
         hosts, known, guests_at, maas.reserved, whole=not found.left_out
     )
+    found = machines.classify_maas_machines(maas.machines, read.macs_and_addresses)
     source = f"MAAS {maas.version}{read.format_extra_host_count}"
     lines = [
         *_render_header(source, taken_at, domain.value or "site", domain, hosts),
@@ -252,7 +255,7 @@ def render_maas_inventory(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOST
         ),
         "",
         *_render_maas_section(maas, read, guests_at),
-        *read.served(),
+        *read.served(maas.services, guests_at),
         *(f"# {line}" for line in manual_additions_comment()),
     ]
     return "\n".join(lines) + "\n"
@@ -338,6 +341,12 @@ class _SshDiscovery:
         hosts = self.placement.hosts
         return f" and {_format_host_count(hosts)}" if hosts else ""
 
+    @property
+    def macs_and_addresses(self) -> frozenset[str]:
+        """The MAC addresses of the guests, and the IP addresses of the hosts."""
+        addresses = (it for placed in self.placement.placed for it in placed.host.addresses)
+        return frozenset({*(it.known.mac.lower() for it in self.domains.placed), *addresses})
+
     def render_guest_lines(self) -> tuple[str, ...]:
         """Return the lines below ``guests:`` for the guests that were read over ssh."""
         return tuple(domains.render_ssh_guests(self.domains, self.placement))
@@ -348,8 +357,19 @@ class _SshDiscovery:
             yield from guests.render_guests_section(NO_GUESTS, (), more=self.render_guest_lines())
             yield ""
 
-    def served(self) -> Iterator[str]:
-        yield from served.render_service_sections(self.placement, self.mounts, self.known)
+    def served(
+        self, maas: MaasServices = NO_SERVICES, guests: Mapping[str, str] = NO_NODES
+    ) -> Iterator[str]:
+        """Yield the sections for services; ``guests`` has the addresses of an API's guests."""
+        machines = {**guests, **self.domains.addresses, **self.known}
+        host = next((name for name, it in machines.items() if it == maas.address), None)
+        is_seen = any(
+            it.name == host and "dhcp" in it.host.services for it in self.placement.placed
+        )
+        yield from render_dhcp_section(maas, host, is_seen=is_seen)
+        yield from served.render_service_sections(
+            self.placement, self.mounts, self.known, maas, host
+        )
         yield from power.render_power_section(self.placement, self.known)
 
 

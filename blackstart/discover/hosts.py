@@ -78,6 +78,7 @@ class HostFound:
             "docker": self.has_active_unit(*DOCKER),
             "dns": DNS_PORT in ports and self.has_active_unit(*DNS, *MAAS),
             "dhcp": DHCP_PORT in ports and self.has_active_unit(*DHCP, *MAAS),
+            "maas": self.has_active_unit(*MAAS),
         }
         return [service for service, runs in found.items() if runs]
 

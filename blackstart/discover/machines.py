@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass
 from typing import Any
 
@@ -40,8 +40,12 @@ class Found:
     left_out: tuple[str, ...]
 
 
-def classify_maas_machines(machines: Iterable[MaasNode]) -> Found:
-    """Sort MAAS machines into nodes (physical ones) and guests (virtual ones)."""
+def classify_maas_machines(machines: Iterable[MaasNode], declared: Set[str] = frozenset()) -> Found:
+    """Sort MAAS machines into nodes (physical ones) and guests (virtual ones).
+
+    ``declared`` has the MAC and IP addresses of machines that another source has found. Those are
+    never reported as left out.
+    """
     nodes: dict[str, Machine] = {}
     guests: dict[str, Machine] = {}
     left_out: list[str] = []
@@ -67,7 +71,8 @@ def classify_maas_machines(machines: Iterable[MaasNode]) -> Found:
             host = item.pod or "its host"
             why = f"a virtual machine at {address} ({mac}), but {host} is not a known node"
         if why or address is None:
-            left_out.append(f"{name}: {why}")
+            if declared.isdisjoint({address, *(nic.mac for nic in item.interfaces)}):
+                left_out.append(f"{name}: {why}")
             continue
         taken |= {name, address}
         decide = (

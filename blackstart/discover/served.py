@@ -16,6 +16,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from blackstart.discover.entrance import Entrance
 from blackstart.discover.hosts import HostFound, HostPlaced, HostPlacement, is_nas, ssh_hypervisors
+from blackstart.discover.maas_services import NO_SERVICES, MaasServices
 from blackstart.discover.naming import dump_yaml, one_line, to_host_label
 from blackstart.faults.service import MAAS
 from blackstart.model.families import bracket_ipv6, canonical, family
@@ -140,17 +141,24 @@ def render_nas_nodes(mounts: Mounts) -> Iterator[str]:
 
 
 def render_service_sections(
-    found: HostPlacement, mounts: Mounts, nodes: Mapping[str, str]
+    found: HostPlacement,
+    mounts: Mounts,
+    nodes: Mapping[str, str],
+    maas: MaasServices = NO_SERVICES,
+    maas_host: str | None = None,
 ) -> Iterator[str]:
     """Yield the sections after nodes and guests: mounts, DNS, Compose projects and services."""
-    if not found.placed:
+    if not found.placed and not maas.names:
         return
     yield from _render_mounts(mounts)
-    yield from _render_dns_section(found, nodes)
+    yield from _render_dns_section(found, nodes, maas, maas_host)
     yield from _render_compose_section(found)
     yield from _render_service_suggestions(found)
     for item in found.placed:
-        yield from (f"# decide: {one_line(text)}" for text in _decision_comments(item))
+        yield from (
+            f"# decide: {one_line(text)}"
+            for text in _decision_comments(item, has_maas=bool(maas.address))
+        )
     yield ""
 
 
@@ -174,27 +182,35 @@ def _render_mounts(mounts: Mounts) -> Iterator[str]:
         yield f"# left out: {one_line(why)}"
 
 
-def _render_dns_section(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
-    """Yield the ``dns:`` section, with the node names that every DNS server resolves correctly."""
-    servers = {it.name: it for it in found.placed if it.host.resolves is not None}
-    if not servers:
-        return
-    told = [it.host.resolves or {} for it in servers.values()]
+def _render_dns_section(
+    found: HostPlacement, nodes: Mapping[str, str], maas: MaasServices, maas_host: str | None
+) -> Iterator[str]:
+    """Yield the ``dns:`` section, with the node names that every DNS server resolves correctly.
+
+    MAAS's own records are added if it is the only server, or if there are no such names.
+    """
+    hosts = {it.name: it.host for it in found.placed if it.host.resolves is not None}
+    servers = {name: {"address": it.address, "host": name} for name, it in hosts.items()}
+    answers = [it.resolves or {} for it in hosts.values()]
     names = {
-        name: {"addresses": [address]}
-        for name, (address,) in ((name, it) for name, it in told[0].items() if len(it) == 1)
-        if address in nodes.values()
-        if all(other.get(name) == (address,) for other in told)
+        name: addresses
+        for name, addresses in (answers[0] if answers else {}).items()
+        if len(addresses) == 1 and addresses[0] in nodes.values()
+        if all(other.get(name) == addresses for other in answers)
     }
-    if not names:
+    in_maas = {name: it for name, it in maas.names.items() if is_dns_name(name)}
+    if in_maas and (not names or [*servers] == [maas_host]):
+        if others := ", ".join(name for name in servers if name != maas_host):
+            yield f"# decide: add DNS on {others} to `servers:` if it resolves MAAS's names."
+        own = {"address": maas.address} | ({"host": maas_host} if maas_host else {})
+        servers, names = {maas_host or "maas": own}, names | in_maas
+    if names:
+        yield "# decide: add any other names that all of these servers must resolve."
+        entries = {name: {"addresses": [*it]} for name, it in names.items()}
+        yield dump_yaml({"dns": {"servers": servers, "names": entries}})
+    elif servers:
         yield f"# decide: DNS on {', '.join(servers)} resolves none of these hosts. In `dns:`,"
         yield "#   declare your DNS servers and the names that they must resolve."
-        return
-    yield "# decide: add any other names that all of these servers must resolve."
-    bodies: dict[str, Any] = {}
-    for name, item in servers.items():
-        bodies[name] = {"address": item.host.address, "host": name}
-    yield dump_yaml({"dns": {"servers": bodies, "names": names}})
 
 
 def _render_compose_section(found: HostPlacement) -> Iterator[str]:
@@ -251,7 +267,7 @@ def _render_service_suggestions(found: HostPlacement) -> Iterator[str]:
         yield from lines
 
 
-def _decision_comments(item: HostPlaced) -> Iterator[str]:
+def _decision_comments(item: HostPlaced, *, has_maas: bool) -> Iterator[str]:
     host, name = item.host, item.name
     seen, address = host.seen, bracket_ipv6(host.address)
     if host.runs_any_of("proxmox") and item.section != "nodes":
@@ -263,7 +279,7 @@ def _decision_comments(item: HostPlaced) -> Iterator[str]:
         yield f"{name} runs Proxmox VE, but its guests are left out: {why}"
     for row in ssh_hypervisors(seen) if item.section else ():
         yield f"add the guests of {name} that must recover to `guests:` (see {row.list_all})."
-    if host.has_active_unit(*MAAS):
+    if host.has_active_unit(*MAAS) and not has_maas:
         entry = f"url: 'http://{address}:5240/MAAS', key: env:MAAS_API_KEY, host: {name}"
         yield f"{name} runs MAAS, whose drills need its API: `maas: {{{entry}}}`."
     if host.runs_any_of("k3s-server"):

@@ -221,3 +221,6 @@ class MaasFacts(Record):
     """Whether MAAS imports images automatically, every hour."""
     events: Observed[tuple[MaasEvent, ...]]
     """The latest events, newest first."""
+    # Facts saved by earlier versions lack this.
+    domains: Observed[dict[str, bool]] = Observed(source="maas GET domains/", error="not recorded")
+    """Whether MAAS is authoritative for each of its DNS domains."""

@@ -318,6 +318,7 @@ QUIET_MAAS = MaasFacts(
     subnets=_observed(()),
     dynamic_ranges=_observed(()),
     dns_records=_observed(()),
+    domains=_observed({}),
     racks=_observed(()),
     images=_observed(()),
     importing=_observed(False),

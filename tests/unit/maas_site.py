@@ -72,6 +72,7 @@ WELL = MaasFacts(
     subnets=seen((LAN,)),
     dynamic_ranges=seen((DynamicRange(subnet=5, first="192.0.2.100", last="192.0.2.150"),)),
     dns_records=seen((RECORD,)),
+    domains=seen({"lab.test": True}),
     racks=seen((rack("running"),)),
     images=seen((IMAGE,)),
     importing=seen(False),

@@ -144,6 +144,37 @@ check_mariadb() {
         cut -d = -f 1)
     case $status/$said in 0/*|*/) ;; *) rejected ;; esac
 }
+# Scripts compose dhcpd's options, so they are taken from the running servers of the unit.
+check_dhcpd() {
+    for server in $(grep -lsx dhcpd $(set +f; printf '%s\n' /proc/[0-9]*/comm)); do
+        server=${server%/comm}
+        grep -qs "/$unit\$" "$server/cgroup" || continue
+        set -- $(tr '\0' '\n' <"$server/cmdline")
+        case "$nl$*$nl" in *"$nl-chroot$nl"*) continue ;; *"$nl-6$nl"*) version=-6 ;; *) version=-4 ;; esac
+        option -cf "$@"
+        attempt dhcpd -t $version ${value:+-cf} $value && continue
+        # The other lines are a banner, and the wrong statement, which may contain a key.
+        said=$(printf '%s\n' "$said" | grep -E "^[^ ]+ line [0-9]+: |^Can't open |^bad range")
+        rejected; return
+    done
+}
+# MAAS reads the password of its database only when it starts. This logs in and runs no query.
+check_regiond() {
+    changed /etc/maas/regiond.conf || return
+    check /usr/bin/python3 -c '
+import sys, psycopg2, yaml
+try:
+    conf = yaml.safe_load(open("/etc/maas/regiond.conf")) or {}
+    if not conf.get("vault_url"):
+        psycopg2.connect(
+            host=conf.get("database_host", "localhost"), port=conf.get("database_port", 5432),
+            dbname=conf.get("database_name", "maasdb"), user=conf.get("database_user", "maas"),
+            password=conf.get("database_pass", ""), connect_timeout=4).close()
+except yaml.YAMLError:
+    sys.exit("/etc/maas/regiond.conf is not valid YAML")
+except (OSError, psycopg2.Error) as error:
+    sys.exit("/etc/maas/regiond.conf: %s" % error)'
+}
 # Test the services that a distribution's script starts.
 by_script() {
     case $program in
@@ -157,6 +188,7 @@ by_script() {
             { refuse "$cluster/start.conf does not say auto"; return; }
         if [ "$own_uid" = 0 ]; then become "$(stat -c %u "/proc/$pid")" || return; fi
         check_postgres -D "$cluster" ;;
+    /usr/sbin/regiond) check_regiond ;;
     /usr/bin/wg-quick) [ "$1" != up ] || check_wireguard "$2" ;;
     /etc/init.d/dnsmasq|/usr/share/dnsmasq/systemd-helper)
         value=$(grep -hs '^CONFIG_DIR=' /etc/default/dnsmasq | tr -d "\"'")
@@ -193,6 +225,7 @@ by_binary() {
     esac
 }
 examine() {
+    case $unit in maas-dhcpd*|isc-dhcp-server*|dhcpd.service|dhcpd[46].service) check_dhcpd; return ;; esac
     [ $# -gt 0 ] && ! has isolated && ! has dynamic && locate "$1" "$search" && [ -x "$found" ] || return
     program=$found; shift
     # Without its real arguments, a checker would test another configuration.

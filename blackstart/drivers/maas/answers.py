@@ -113,6 +113,12 @@ def parse_rack_controllers(answer: object) -> tuple[RackController, ...]:
 
 
 @reject_malformed
+def parse_domains(answer: object) -> dict[str, bool]:
+    """Parse ``domains/`` into whether MAAS is authoritative for each domain."""
+    return {it["name"].lower(): bool(it["authoritative"]) for it in require_object_list(answer)}
+
+
+@reject_malformed
 def parse_image_ids(answer: object) -> tuple[int, ...]:
     """Parse the ids of the boot images from ``boot-resources/``."""
     return tuple(int(entry["id"]) for entry in require_object_list(answer))

@@ -59,6 +59,7 @@ IP_ADDRESSES = "ipaddresses/?all=true"
 HELD = f"{RESERVED_IPS}, {IP_ADDRESSES}"
 NODES = "machines/, devices/"
 DNS = "dnsresources/?all=true"
+DOMAINS = "domains/"
 RACKS = "rackcontrollers/"
 LOG = "events/?op=query"
 IMAGES = "boot-resources/ID/"
@@ -108,6 +109,7 @@ class Maas:
             subnets=_result_as_fact(SUBNETS, found),
             dynamic_ranges=_result_as_fact(RANGES, found),
             dns_records=_result_as_fact(DNS, found),
+            domains=_result_as_fact(DOMAINS, found),
             racks=_result_as_fact(RACKS, found),
             images=_result_as_fact(IMAGES, found),
             importing=_result_as_fact(IMPORTING, found),
@@ -163,6 +165,7 @@ class Maas:
             SUBNETS: lambda: self._get_and_parse(SUBNETS, answers.parse_subnets),
             RANGES: self._fetch_dynamic_ranges,
             DNS: lambda: answers.parse_dns_records(ask("dnsresources/", all="true")),
+            DOMAINS: lambda: self._get_and_parse(DOMAINS, answers.parse_domains),
             RACKS: self.controllers,
             IMAGES: self._fetch_images,
             IMPORTING: self.is_importing,

@@ -132,7 +132,13 @@ def _record_json(rrtype: str, rrdata: str, **known: Any) -> dict[str, Any]:
     return {**nobody, "ttl": None, "rrtype": rrtype, "rrdata": rrdata, **known}
 
 
+def _list_domains(call: Call) -> Any:
+    state = call.maas.store.snapshot()
+    return [domain(state, each["id"]) for each in state["domains"]]
+
+
 ENDPOINTS = (
+    Endpoint("GET", "domains/", _list_domains),
     Endpoint("GET", "subnets/", _list_subnets),
     Endpoint("GET", "subnets/{id}/", _reserved_ranges, "reserved_ip_ranges"),
     Endpoint("GET", "ipaddresses/", _list_ip_addresses),
