@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.rack.standins.maas.client import Client
+from blackstart.rack.standins.maas.client import Client, Refusal
 from blackstart.rack.standins.maas.dhcpd import DhcpServer, render_dhcpd_conf
 from blackstart.rack.standins.maas.images import ImageSync
 from blackstart.rack.standins.maas.imagesync import Parameters
@@ -22,7 +22,7 @@ from blackstart.rack.standins.maas.oauth import Gatekeeper
 from blackstart.rack.standins.maas.routing import Maas
 from blackstart.rack.standins.maas.server import Api, Server
 from blackstart.rack.standins.maas.store import State, Store
-from blackstart.rack.standins.maas.units import DHCPD, NAMED, PEBBLE, UnitState
+from blackstart.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND, UnitState
 from tests.unit.drivers.tls_server import Authority
 
 LOOPBACK = "127.0.0.1"
@@ -38,13 +38,22 @@ class FakeUnits:
     """The guest's services: how each is, and what was restarted. ``refusal`` is why not."""
 
     states_of: dict[str, UnitState] = field(
-        default_factory=lambda: dict.fromkeys((PEBBLE, DHCPD, NAMED), RUNNING)
+        default_factory=lambda: dict.fromkeys((REGIOND, RACKD, DHCPD, NAMED), RUNNING)
     )
     restarted: list[str] = field(default_factory=list)
     refusal: str = ""
+    dynamic_hosts: dict[str, str] = field(default_factory=dict)
 
     def states(self, *units: str) -> Mapping[str, UnitState]:
         return {unit: self.states_of[unit] for unit in units if unit in self.states_of}
+
+    def is_running(self, unit: str) -> bool:
+        return self.states_of[unit].active == "active"
+
+    def add_host(self, mac: str, address: str, **_login: object) -> None:
+        if self.refusal:
+            raise Refusal(self.refusal)
+        self.dynamic_hosts[mac] = address
 
     def restart(self, unit: str) -> str:
         self.restarted.append(unit)
@@ -107,7 +116,10 @@ def standing_in(
     context.load_cert_chain(authority.issue(directory, LOOPBACK))
     units, store = FakeUnits(), Store(layout.state)
     maas = Maas(
-        store, units, DhcpServer(layout.dhcpd_conf, units), ImageSync(store, layout, importer)
+        store,
+        units,
+        DhcpServer(layout.dhcpd_conf, units, units.add_host),
+        ImageSync(store, layout, importer),
     )
     found = StandIn(maas, units, layout, authority.ca, 0)
     gatekeeper = Gatekeeper(found.clock)

@@ -15,7 +15,7 @@ from blackstart.model.address_rows import address_book
 from blackstart.model.maas_facts import MaasFacts
 from blackstart.rack.seed import maas as dhcp
 from blackstart.rack.standins.maas.imagesync import Parameters
-from blackstart.rack.standins.maas.units import DHCPD, NAMED, PEBBLE
+from blackstart.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND
 from blackstart.rack.topology import PVE
 from tests.rack.command import eventually, on
 from tests.rack.test_drivers_live import unknown
@@ -45,7 +45,7 @@ def invocation(unit: str) -> str:
 def restart(unit: str) -> None:
     """Restart a unit in the guest and wait until all three run."""
     on("maas", f"systemctl restart {unit}", timeout=RESTART_S)
-    active = f"systemctl is-active {PEBBLE} {DHCPD} {NAMED} || true"
+    active = f"test -e {CONF} && systemctl is-active {REGIOND} {DHCPD} {NAMED} || true"
     eventually(lambda: set(on("maas", active).split()) == {"active"}, RESTART_S)
 
 
@@ -86,10 +86,10 @@ def test_a_healthy_racks_addresses_are_well_but_for_the_one_server_that_is_accep
     assert {item.kind for item in judged.waived} == {"one server"}
 
 
-def test_a_restart_of_maas_restarts_its_dhcp_and_dns_and_keeps_reservations(maas: Maas) -> None:
-    before = {unit: invocation(unit) for unit in (PEBBLE, DHCPD, NAMED)}
+def test_restart_of_rackd_restarts_dhcpd_and_keeps_reservations(maas: Maas) -> None:
+    before = {unit: invocation(unit) for unit in (RACKD, DHCPD)}
     hosts, reservations = declared(), maas.observe().reservations.value
-    restart(PEBBLE)
+    restart(RACKD)
     assert not [unit for unit, was in before.items() if invocation(unit) == was]
     assert declared() == hosts
     assert maas.observe().reservations.value == reservations
@@ -97,13 +97,13 @@ def test_a_restart_of_maas_restarts_its_dhcp_and_dns_and_keeps_reservations(maas
 
 @pytest.mark.parametrize("unit", [DHCPD, NAMED])
 def test_a_part_of_maas_restarts_by_itself(unit: str) -> None:
-    before = {each: invocation(each) for each in (PEBBLE, DHCPD, NAMED)}
+    before = {each: invocation(each) for each in (REGIOND, DHCPD, NAMED)}
     restart(unit)
     changed = {each for each, was in before.items() if invocation(each) != was}
     assert changed == {unit}
 
 
-@pytest.mark.parametrize("unit", [DHCPD, PEBBLE])
+@pytest.mark.parametrize("unit", [DHCPD, RACKD])
 def test_a_dynamic_entry_is_gone_after_a_restart_and_a_reserved_one_is_not(unit: str) -> None:
     reservation(f"dynamic {K3S2.mac}")
     try:
@@ -168,7 +168,7 @@ def assert_imported(facts: MaasFacts, before: set[str | None]) -> None:
 
 def test_an_import_that_dies_with_maas_leaves_sets_incomplete_and_says_so(maas: Maas) -> None:
     maas.start_import()
-    restart(PEBBLE)
+    restart(REGIOND)
     facts = maas.observe()
     assert facts.importing.value is False
     assert not any(image.complete for image in facts.images.value or ())

@@ -10,11 +10,15 @@ import pytest
 
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.rack.standins.maas.client import Refusal
+from blackstart.rack.standins.maas.dhcpd import SNIPPET
+from blackstart.rack.standins.maas.monitor import ServiceMonitor
+from blackstart.rack.standins.maas.oauth import Gatekeeper
+from blackstart.rack.standins.maas.server import Api
 from blackstart.rack.standins.maas.store import Store
-from blackstart.rack.standins.maas.units import DHCPD
+from blackstart.rack.standins.maas.units import DHCPD, NAMED, RACKD
 from blackstart.rack.topology import PVE
 from tests.contract.maas_rack import racks_state
-from tests.contract.maas_standin import StandIn, standing_in
+from tests.contract.maas_standin import STOPPED, StandIn, standing_in
 
 MAC, ADDRESS = "bc:24:11:77:00:99", "10.77.0.99"
 FORM = {"ip": ADDRESS, "mac_address": MAC}
@@ -36,11 +40,11 @@ def hosts(site: StandIn) -> dict[str | None, tuple[str, ...]]:
 def test_a_reservation_reaches_dhcpd_and_outlives_a_restart(site: StandIn) -> None:
     made = site.client().call("POST", "reservedips/", FORM)
     assert hosts(site)[MAC] == (ADDRESS,)
-    assert site.units.restarted == [DHCPD]
+    assert (site.units.dynamic_hosts, site.units.restarted) == ({MAC: ADDRESS}, [])
     assert site.on_disk() == site.state
     site.client().call("DELETE", f"reservedips/{made['id']}/")
     assert MAC not in hosts(site)
-    assert site.units.restarted == [DHCPD, DHCPD]
+    assert site.units.restarted == [DHCPD]
     assert site.on_disk() == site.state
 
 
@@ -106,3 +110,40 @@ def test_a_failure_of_its_own_is_a_500_and_the_next_call_is_answered(
         site.client().call("GET", "rackcontrollers/")
     assert "ZeroDivisionError" in capsys.readouterr().err
     assert site.client().call("GET", "subnets/")
+
+
+def test_monitor_starts_named_but_not_dhcpd(site: StandIn) -> None:
+    site.units.states_of |= {NAMED: STOPPED, DHCPD: STOPPED}
+    ServiceMonitor(site.maas).check()
+    assert site.units.restarted == [NAMED]
+
+
+def test_hand_edit_lasts_until_a_controller_restarts(site: StandIn) -> None:
+    monitor, conf = ServiceMonitor(site.maas), site.layout.dhcpd_conf
+    monitor.check()
+    conf.write_text(f"host x {{ hardware ethernet {MAC}; fixed-address {ADDRESS}; }}\n")
+    monitor.check()
+    assert MAC in hosts(site)
+    conf.unlink()
+    monitor.check()
+    assert MAC not in hosts(site)
+    assert site.units.restarted == [DHCPD]
+
+
+def test_dhcpd_is_not_configured_while_rackd_is_stopped(site: StandIn) -> None:
+    site.units.states_of[RACKD] = STOPPED
+    site.layout.dhcpd_conf.unlink()
+    ServiceMonitor(site.maas).check()
+    assert not site.layout.dhcpd_conf.exists()
+
+
+def test_snippet_file_is_included(site: StandIn) -> None:
+    snippet = site.layout.dhcpd_conf.with_name(SNIPPET)
+    snippet.touch()
+    ServiceMonitor(site.maas).check()
+    assert f'include "{snippet}";' in site.layout.dhcpd_conf.read_text()
+
+
+def test_api_answers_502_without_its_database(site: StandIn) -> None:
+    api = Api(site.maas, Gatekeeper(), has_database=False)
+    assert api.answer("GET", "/MAAS/api/2.0/version/", None, "").status == 502

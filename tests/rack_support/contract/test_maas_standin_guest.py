@@ -22,7 +22,7 @@ from blackstart.rack.standins.maas.shipping import (
     files_to_install,
     initial_snap_files,
 )
-from blackstart.rack.standins.maas.units import DHCPD, NAMED, PEBBLE, UnitState
+from blackstart.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND, UnitState
 from tests.contract.maas_rack import ADMINISTRATOR, ONLOOKER, SETTINGS, racks_state
 from tests.contract.maas_recorded import CONTRACT
 from tests.contract.maas_standin import STOPPED, FakeUnits, standing_in
@@ -72,19 +72,18 @@ def test_commands_run_programs_that_there_are(guest: Path) -> None:
     for path in ("usr/bin/maas", "usr/sbin/maas-reservation"):
         assert (guest / path).stat().st_mode & 0o777 == 0o755
         assert (guest / path).read_text().split("standins.maas ")[1].split()[0] in known
-    unit = settings((guest / "usr/lib/systemd/system" / PEBBLE).read_text())
+    unit = settings((guest / "usr/lib/systemd/system" / REGIOND).read_text())
     words = unit["Service"]["ExecStart"].split()
     assert words[:3] == ["/usr/bin/python3", "-m", "standins.maas"]
     assert words[3] in known
 
 
-def test_dhcp_and_dns_are_part_of_maas_and_the_drills_know_their_names(guest: Path) -> None:
-    assert enabled_units() == (PEBBLE,)
-    pebble = settings((guest / "usr/lib/systemd/system" / PEBBLE).read_text())
-    assert set(pebble["Unit"]["Wants"].split()) == {DHCPD, NAMED}
-    for path in (f"etc/systemd/system/{DHCPD}", f"etc/systemd/system/{NAMED}.d/maas.conf"):
-        assert settings((TREE / path).read_text())["Unit"]["PartOf"] == PEBBLE
-    assert (MAAS[0], DHCP[0], DNS[0]) == (PEBBLE, DHCPD, NAMED)
+def test_units_are_those_of_the_deb_packages() -> None:
+    assert enabled_units() == (RACKD, REGIOND)
+    dhcpd = settings((TREE / "etc/systemd/system" / DHCPD).read_text())
+    assert dhcpd["Unit"]["BindsTo"] == RACKD
+    assert {REGIOND, RACKD} <= {*MAAS}
+    assert (DHCP[0], DNS[0]) == (DHCPD, NAMED)
 
 
 def test_host_entries_are_forgotten_before_each_start_of_dhcpd() -> None:
@@ -154,7 +153,7 @@ class TestStatus:
 
     def lines(self, **states: UnitState) -> list[list[str]]:
         found = FakeUnits()
-        names = {"pebble": PEBBLE, "dhcpd": DHCPD, "named": NAMED}
+        names = {"dhcpd": DHCPD, "named": NAMED}
         found.states_of |= {names[key]: state for key, state in states.items()}
         return [line.split() for line in maas_command.status_table_lines(found, self.NOW)]
 
@@ -274,6 +273,7 @@ def test_a_reservation_becomes_dynamic_and_is_reserved_again(
         monkeypatch.setattr(
             reservation.Client, "of_administrator", lambda _layout, _state: site.client()
         )
+        monkeypatch.setattr(reservation, "Systemd", lambda: site.units)
         monkeypatch.setattr(omapi, "add_host", lambda mac, at, **_: made.append((mac, at)))
         assert reservation.main(["dynamic", MAC.upper()]) == 0
         assert made == [(MAC, ADDRESS)]

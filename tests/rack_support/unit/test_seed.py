@@ -382,7 +382,7 @@ def test_images_are_whole_on_the_disk(composed: Path) -> None:
 
 
 def test_what_maas_guest_enables_exists(composed: Path) -> None:
-    for unit in ("snap.maas.pebble.service", "maas-dhcpd.service", "named.service"):
+    for unit in ("maas-regiond.service", "maas-dhcpd.service", "named.service"):
         where = f"etc/systemd/system/multi-user.target.wants/{unit}"
         disk = volumes.volume_path(
             composed / "pve1/data/vz/images", volumes.disk_volume(by_name("maas"))
@@ -397,7 +397,7 @@ def test_what_maas_guest_enables_exists(composed: Path) -> None:
         )
         assert "Type: symlink" in done.stdout, unit
     assert "Type=notify" in on_disk(
-        composed, by_name("maas"), "usr/lib/systemd/system/snap.maas.pebble.service"
+        composed, by_name("maas"), "usr/lib/systemd/system/maas-regiond.service"
     )
 
 

@@ -1,4 +1,4 @@
-"""The process of ``snap.maas.pebble``: the API, the configuration of dhcpd, the image sync."""
+"""The process of ``maas-regiond``: the API, the configuration of dhcpd, the image sync."""
 
 from __future__ import annotations
 
@@ -12,10 +12,11 @@ from . import API_PORT, VERSION
 from .dhcpd import DhcpServer
 from .images import ImageSync
 from .layout import Layout
+from .monitor import ServiceMonitor
 from .oauth import Gatekeeper
 from .routing import Maas
 from .server import Api, Server
-from .store import Store
+from .store import DATABASE_LOGIN, Store
 from .units import Systemd
 
 EVERYWHERE = "0.0.0.0"  # noqa: S104  MAAS listens on every address too
@@ -28,7 +29,9 @@ def main(_arguments: list[str]) -> int:
     context.load_cert_chain(layout.certificate, layout.key)
     store, units = Store(layout.state), Systemd()
     maas = Maas(store, units, DhcpServer(layout.dhcpd_conf, units), ImageSync(store, layout))
-    server = Server((EVERYWHERE, API_PORT), Api(maas, Gatekeeper()), context)
+    has_database = DATABASE_LOGIN in layout.regiond_conf.read_text("utf-8").splitlines()
+    api = Api(maas, Gatekeeper(), has_database=has_database)
+    server, stopping = Server((EVERYWHERE, API_PORT), api, context), threading.Event()
 
     def stop(_signal: int, _frame: FrameType | None) -> None:
         # From another thread: shutdown() waits for the loop that this handler interrupts.
@@ -38,9 +41,12 @@ def main(_arguments: list[str]) -> int:
         signal.signal(number, stop)
     notify.notify_systemd_ready()
     print(f"regiond: [info] MAAS {VERSION} (stand-in) listens on {API_PORT}", flush=True)
-    # A power cut may have come between the state and what follows from it.
-    maas.dhcp.sync_configuration(store)
+    if has_database:
+        threading.Thread(target=ServiceMonitor(maas).run, args=(stopping,), daemon=True).start()
+    else:
+        print('regiond: [error] password authentication failed for user "maas"', flush=True)
     server.serve_forever()
+    stopping.set()
     server.server_close()
     maas.images.close()
     return 0

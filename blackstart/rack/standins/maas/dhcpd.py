@@ -6,16 +6,20 @@ Used twice: on the host for the first configuration, in the guest at each change
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from ipaddress import IPv4Network
 from pathlib import Path
 
 from ..pve.files import write_atomically
+from . import omapi
+from .client import Refusal
 from .store import Record, State, Store, by_id, find, select
 from .units import DHCPD, UnitControl
 
 ALGORITHM = "HMAC-MD5"
 ROOT_ONLY = 0o640
+SNIPPET = "dhcpd-snippet.conf"
+"""A file beside ``dhcpd.conf`` that is included if it exists, as a DHCP snippet could do."""
 
 _HEAD = """\
 # WARNING: Do not edit /var/lib/maas/dhcpd.conf yourself.  MAAS will
@@ -144,10 +148,36 @@ def _reserved_addresses(state: State, served: set[int]) -> Iterator[tuple[str, s
 class DhcpServer:
     """The guest's dhcpd: its configuration file, and its unit. Thread-safe."""
 
-    def __init__(self, path: Path, units: UnitControl) -> None:
+    def __init__(
+        self, path: Path, units: UnitControl, add_host: Callable[..., None] = omapi.add_host
+    ) -> None:
         self._path = path
         self._units = units
-        self._lock = threading.Lock()
+        self._add_host = add_host
+        self._lock = threading.RLock()
+
+    @property
+    def is_configured(self) -> bool:
+        """Whether the configuration file exists; a restart of rackd deletes it."""
+        return self._path.exists()
+
+    def _render(self, store: Store) -> str:
+        snippet = self._path.with_name(SNIPPET)
+        return render_dhcpd_conf(store.snapshot()) + f'include "{snippet}";\n' * snippet.exists()
+
+    def add_reservation(self, store: Store, mac: str, address: str) -> None:
+        """Add a host to the running dhcpd and to its configuration, without a restart, like MAAS.
+
+        If dhcpd refuses the host, it is restarted with the new configuration instead.
+        """
+        dhcp = store.snapshot()["dhcp"]
+        with self._lock:
+            try:
+                self._add_host(mac, address, port=dhcp["omapi_port"], secret=dhcp["omapi_secret"])
+            except (Refusal, OSError):
+                self.sync_configuration(store)
+            else:
+                write_atomically(self._path, self._render(store).encode(), ROOT_ONLY)
 
     def sync_configuration(self, store: Store) -> None:
         """Regenerate dhcpd's configuration from the state, and restart dhcpd if it changed.
@@ -155,8 +185,8 @@ class DhcpServer:
         As in MAAS, a failed restart is only logged, and the API call that caused it still succeeds.
         """
         with self._lock:
-            text = render_dhcpd_conf(store.snapshot())
-            if self._path.exists() and self._path.read_text("utf-8") == text:
+            text = self._render(store)
+            if self.is_configured and self._path.read_text("utf-8") == text:
                 return
             write_atomically(self._path, text.encode(), ROOT_ONLY)
             refused = self._units.restart(DHCPD)

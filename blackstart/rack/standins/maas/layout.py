@@ -35,6 +35,11 @@ class Layout:
         return self.common / "dhcpd.conf"
 
     @property
+    def regiond_conf(self) -> Path:
+        """The region controller's settings; only ``database_pass`` is read, at each start."""
+        return self.common / "regiond.conf"
+
+    @property
     def certificate(self) -> Path:
         """The API's TLS certificate, for the guest's address."""
         return self.common / "http" / "maas.crt"

@@ -28,13 +28,16 @@ FORM = "application/x-www-form-urlencoded"
 class Api:
     """Answers MAAS API requests, without any network I/O of its own."""
 
-    def __init__(self, maas: Maas, gatekeeper: Gatekeeper) -> None:
+    def __init__(self, maas: Maas, gatekeeper: Gatekeeper, *, has_database: bool = True) -> None:
+        self._has_database = has_database
         self._maas = maas
         self._gatekeeper = gatekeeper
         self._router = make_router()
 
     def answer(self, method: str, target: str, login: str | None, form: str) -> Answer:
         """Return the answer to one request; never raises."""
+        if not self._has_database:  # MAAS's nginx answers while the region controller cannot start
+            return Answer("502 Bad Gateway", int(HTTPStatus.BAD_GATEWAY), TEXT)
         try:
             return self._dispatch(method, target, login, form)
         except Refused as refused:

@@ -20,7 +20,7 @@ from .dhcpd import ROOT_ONLY, render_dhcpd_conf
 from .first_state import image_content
 from .imagesync import Parameters
 from .layout import Layout
-from .store import PRIVATE, State
+from .store import DATABASE_LOGIN, PRIVATE, State
 
 PACKAGE = Path(__file__).parent
 STANDINS = PACKAGE.parent
@@ -59,6 +59,7 @@ def initial_snap_files(state: State, secrets: Path, server: str) -> tuple[Shippe
     layout = Layout()
     texts = {
         layout.state: (json.dumps(state, indent=1), PRIVATE),
+        layout.regiond_conf: (f"{DATABASE_LOGIN}\n", ROOT_ONLY),
         layout.dhcpd_conf: (render_dhcpd_conf(state), ROOT_ONLY),
         layout.image_sync_parameters_file: (Parameters().to_json(), 0o644),
         layout.certificate: ((secrets / f"{server}.crt").read_text(), 0o644),

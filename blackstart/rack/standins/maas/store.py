@@ -13,6 +13,8 @@ from typing import Any
 from ..pve.files import write_atomically
 
 PRIVATE = 0o600
+DATABASE_LOGIN = "database_pass: stand-in"
+"""The line that ``regiond.conf`` must have. It protects nothing, and exists to be broken."""
 Record = dict[str, Any]
 State = dict[str, Any]
 

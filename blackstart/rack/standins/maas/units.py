@@ -5,9 +5,11 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Protocol
 
-PEBBLE = "snap.maas.pebble.service"
+REGIOND = "maas-regiond.service"
+RACKD = "maas-rackd.service"
 DHCPD = "maas-dhcpd.service"
 NAMED = "named.service"
 ASK_TIMEOUT_S = 40
@@ -31,6 +33,9 @@ class UnitControl(Protocol):
     def states(self, *units: str) -> Mapping[str, UnitState]:
         """Return the states of those units that could be read."""
 
+    def is_running(self, unit: str) -> bool:
+        """Return whether a unit is running, starting or stopping."""
+
     def restart(self, unit: str) -> str:
         """Restart a unit and wait until it runs; return the error, or an empty string."""
 
@@ -53,6 +58,10 @@ class Systemd:
                 state = UnitState(shown["ActiveState"], shown["SubState"], since)
                 found[shown["Id"]] = state
         return found
+
+    def is_running(self, unit: str) -> bool:
+        """Test for the link that systemd keeps for journald, which needs no new process."""
+        return Path(f"/run/systemd/units/invocation:{unit}").is_symlink()
 
     def restart(self, unit: str) -> str:
         said = _systemctl("restart", unit, timeout_s=RESTART_TIMEOUT_S)

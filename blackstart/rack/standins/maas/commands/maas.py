@@ -8,20 +8,20 @@ import time
 from collections.abc import Iterator
 from datetime import datetime
 
-from ..units import DHCPD, NAMED, PEBBLE, Systemd, UnitControl, UnitState
+from ..units import DHCPD, NAMED, RACKD, REGIOND, Systemd, UnitControl, UnitState
 
 USAGE = "usage: maas status"
 SERVICES = {
-    "agent": PEBBLE,
-    "apiserver": PEBBLE,
+    "agent": RACKD,
+    "apiserver": REGIOND,
     "bind9": NAMED,
     "dhcpd": DHCPD,
     "dhcpd6": None,
-    "http": PEBBLE,
+    "http": REGIOND,
     "ntp": None,
     "proxy": None,
-    "rackd": PEBBLE,
-    "regiond": PEBBLE,
+    "rackd": RACKD,
+    "regiond": REGIOND,
     "syslog": None,
 }
 """The systemd unit behind each service of the snap; ``None`` if the stand-in lacks the service.
@@ -44,7 +44,7 @@ def main(arguments: list[str]) -> int:
 
 def status_table_lines(units: UnitControl, now: float) -> Iterator[str]:
     """Yield the lines of the ``maas status`` table; ``now`` is the current Unix time."""
-    states = units.states(PEBBLE, NAMED, DHCPD)
+    states = units.states(REGIOND, RACKD, NAMED, DHCPD)
     rows = [
         HEAD,
         *(

@@ -16,6 +16,7 @@ from .. import omapi
 from ..client import Client, Refusal
 from ..layout import Layout
 from ..store import Store
+from ..units import DHCPD, Systemd
 
 USAGE = "usage: maas-reservation {dynamic MAC | reserved MAC ADDRESS}"
 
@@ -32,6 +33,8 @@ def main(arguments: list[str]) -> int:
             case ["reserved", mac, address]:
                 fields = {"ip": address, "mac_address": mac.lower()}
                 client.call("POST", "reservedips/", fields)
+                if refused := Systemd().restart(DHCPD):
+                    raise Refusal(refused)
             case _:
                 print(USAGE, file=sys.stderr)
                 return 2

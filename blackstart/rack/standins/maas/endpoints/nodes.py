@@ -9,7 +9,7 @@ from .. import API_ROOT
 from ..oauth import User
 from ..routing import Call, Endpoint
 from ..store import Record, State, by_id, select
-from ..units import DHCPD, NAMED, PEBBLE, UnitControl, UnitState
+from ..units import DHCPD, NAMED, RACKD, REGIOND, UnitControl, UnitState
 from ..views import interface_json
 
 PATHS = {"machine": "machines", "device": "devices", "rack-controller": "rackcontrollers"}
@@ -20,19 +20,19 @@ ZONE = {
     "resource_uri": f"{API_ROOT}zones/default/",
 }
 SERVICES = {
-    "http": PEBBLE,
+    "http": REGIOND,
     "tftp": None,
     "dhcpd6": None,
     "ntp_rack": None,
-    "rackd": PEBBLE,
+    "rackd": RACKD,
     "dns_rack": NAMED,
     "proxy_rack": None,
     "syslog_rack": None,
     "dhcpd": DHCPD,
-    "agent": PEBBLE,
+    "agent": RACKD,
 }
 """Services of a rack controller and their units here; one without a unit is off."""
-_PROGRAMS = {PEBBLE: "maas", NAMED: "named", DHCPD: "dhcpd"}
+_PROGRAMS = {RACKD: "rackd", NAMED: "named", DHCPD: "dhcpd"}
 
 
 def may_see(node: Record, user: User) -> bool:
@@ -91,14 +91,14 @@ def _node_json(state: State, node: Record) -> dict[str, Any]:
 
 def _service_set(units: UnitControl) -> list[dict[str, str]]:
     """Return the current state of the controller's services, which real MAAS reports 30 s late."""
-    states = units.states(PEBBLE, NAMED, DHCPD)
+    states = units.states(REGIOND, RACKD, NAMED, DHCPD)
     return [_service_json(name, unit, states.get(unit or "")) for name, unit in SERVICES.items()]
 
 
 def _service_json(name: str, unit: str | None, state: UnitState | None) -> dict[str, str]:
     if unit is None:
         status, info = "off", ""
-    elif unit == PEBBLE:
+    elif unit == REGIOND:
         # This process is answering, so it runs, even while systemd still calls it starting.
         status, info = "running", ""
     elif state is None:

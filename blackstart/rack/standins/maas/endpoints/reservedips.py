@@ -42,7 +42,7 @@ def _create_reserved_ip(call: Call) -> Any:
             "comment": call.values.get("comment", ""),
         }
         state["reservedips"].append(record)
-    call.maas.dhcp.sync_configuration(call.maas.store)
+    call.maas.dhcp.add_reservation(call.maas.store, mac, str(address))
     return views.reserved_ip_json(call.maas.store.snapshot(), record)
 
 
