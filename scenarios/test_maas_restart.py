@@ -1,7 +1,7 @@
 """MAAS restarts in four ways: does every guest get its old address when it renews?
 
-Whenever its DHCP server starts, MAAS discards the host entries that were added at run time. That
-has no effect until a client renews, so these drills make every guest that consents to
+Whenever its DHCP server starts, MAAS discards the host entries that were added at run time. These
+drills compare the address that each client would get, and make every guest that consents to
 ``lease-renewal`` renew. ``blackstart addresses`` predicts which guests would change address.
 """
 
@@ -24,7 +24,7 @@ from blackstart import (
 
 @pytest.mark.drill(fault="service-restart", serving="maas", budget="10m")
 def test_maas_restart(drill: Drill, willing_host: str) -> None:
-    """Guests keep their addresses when all of MAAS restarts: region, rack, DHCP and DNS."""
+    """Clients keep their addresses when all of MAAS on a host restarts: region, rack, DHCP, DNS."""
     renewals = everyone_renews(drill.inventory)
     with drill.fault(restart_service(willing_host, *MAAS), *renewals):
         drill.recovers(*everything_well(drill.inventory))
@@ -56,6 +56,6 @@ def test_dns_restart(drill: Drill, willing_host: str) -> None:
 
 @pytest.mark.drill(fault="lease-renewal", budget="6m")
 def test_lease_renewal(drill: Drill, willing_host: str) -> None:
-    """A guest that renews its DHCP lease keeps its address; a DHCP offer cannot prove this."""
+    """A host that renews its DHCP lease keeps its address; a DHCP offer cannot prove this."""
     with drill.fault(renew_lease(willing_host)):
         drill.recovers(*everything_well(drill.inventory))

@@ -119,6 +119,14 @@ def _dns_name_entries(
         yield name, name, _dump_fields(body, "addresses")
 
 
+def _dhcp_entries(
+    site: Inventory, same: Callable[[str], str]
+) -> Iterator[tuple[object, str, Entries]]:
+    for name, server in site.dhcp.items():
+        body = _dump_fields(server, "address", "interface")
+        yield server.address, name, body | ({"host": same(server.host)} if server.host else {})
+
+
 def _compose_entries(
     site: Inventory, same: Callable[[str], str]
 ) -> Iterator[tuple[object, str, Entries]]:
@@ -145,6 +153,7 @@ _KINDS: Mapping[tuple[str, ...], _Of] = {
     ("mounts",): _mount_entries,
     ("dns", "servers"): _dns_server_entries,
     ("dns", "names"): _dns_name_entries,
+    ("dhcp",): _dhcp_entries,
     ("compose",): _compose_entries,
     ("power", "supplies"): _ups_entries,
 }
@@ -184,6 +193,8 @@ def _ssh_override(found: Inventory, declared: Inventory, name: str) -> Entries:
 def _describe_undiscovered_entries(
     kind: tuple[str, ...], found: Inventory, declared: Inventory, same: _NameTranslator
 ) -> Iterator[str]:
+    if kind == ("dhcp",):  # discovery finds only that of MAAS, and only with --maas
+        return
     seen = {key for key, _, _ in _KINDS[kind](found, same)}
     for key, name, _ in _KINDS[kind](declared, str):
         if key not in seen:

@@ -17,7 +17,7 @@ Answers = dict[str, Observed[tuple[str, ...]]]
 def with_ipv6_records_before(site: Site, facts: SiteFacts) -> SiteFacts:
     """Return the facts with each DNS server's AAAA records for those names."""
     dns = site.inventory.dns
-    if dns is None or site.simulated:
+    if dns is None:
         return facts
     names = [name for name, it in dns.names.items() if all(a.version == 4 for a in it.addresses)]
     found: Answers = {}
@@ -55,6 +55,7 @@ def _query(site: Site, key: str) -> Observed[tuple[str, ...]]:
     dns = site.inventory.dns
     assert dns is not None
     server, _, name = key.partition("/")
-    if not site.inventory.rack:  # the rack's servers have no other clients
+    answer = site.names.ask(str(dns.servers[server].address), name, "AAAA")
+    if answer.known and not site.inventory.rack:  # the rack's servers have no other clients
         site.clock.sleep(PAUSE_S)
-    return site.names.ask(str(dns.servers[server].address), name, "AAAA")
+    return answer

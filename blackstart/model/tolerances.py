@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 
 from blackstart.model.document import Document, Path, Problem, Rule, did_you_mean, section, text
 
-_NOT_COMPARED = {"taken_at", "leases"}
+_NOT_COMPARED = {"taken_at", "leases", "ipv6_records"}
 
 _NAMED_IN: Mapping[str, tuple[str, ...]] = {
     "hosts": ("nodes",),

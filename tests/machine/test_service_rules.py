@@ -37,11 +37,12 @@ cp /bin/sleep app/linked
 mkdir -p spool/cron/crontabs; echo '@reboot /var/app/job >/dev/null' >spool/cron/crontabs/root
 touch app/job
 # Stand-ins for daemons: binaries whose "configuration" is a script that obeys the test option.
-for name in dnsmasq nginx; do cp /bin/dash app/$name; done
+for name in dnsmasq nginx dhcpd; do cp /bin/dash app/$name; done
 echo '[ "$1" = --test ] || exec sleep infinity' >app/dns.conf
 echo '[ "$1" = -t ] || exec sleep infinity' >app/web.conf
 printf '#!/bin/sh\\n[ $# -eq 0 ] || touch /var/app/started\\nexec sleep infinity\\n' >app/haproxy
 chmod 755 app/haproxy
+echo true >app/dhcpd.conf; echo 'sleep infinity; true' >app/serve
 """
 
 
@@ -161,6 +162,11 @@ CHECKED = {
         "echo 'touch /var/app/written /run/written; echo x >/var/log/web/log' >web.conf",
         None,
     ),
+    "maas-dhcpd": (
+        ("ExecStart=/bin/sh -ec 'exec /var/app/dhcpd /var/app/serve -cf /var/app/dhcpd.conf'",),
+        "echo 'echo banner; echo /etc/x line 1: unknown option; echo secret; exit 1' >dhcpd.conf",
+        "/etc/x line 1: unknown option",
+    ),
     "script": (("ExecStart=/var/app/haproxy",), ":", None),
 }
 EVERY = NEEDS | LOADING | CHECKED | {"untouched": ((SLEEP,), ":", None)}
@@ -184,6 +190,7 @@ def host(tmp_path_factory):
         pytest.skip("needs Debian's Python and systemd-analyze: apt install python3 systemd")
     with machine(tmp_path_factory.mktemp("rules") / "disk") as booted:
         do(booted, FILES)
+        booted.program("dhcpd", '[ "$1 $2 $3" = "-t -4 -cf" ] && . "$4"')
         for name, (lines, _, _) in EVERY.items():
             file = booted.disk / "units" / f"{name.replace('@a', '@')}.service"
             file.write_text("\n".join(["[Service]", "Type=exec", *lines, ""]))

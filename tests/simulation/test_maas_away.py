@@ -1,4 +1,4 @@
-"""MAAS gives no facts, for each reason that its driver knows: reverted, unproven, and said why."""
+"""Tests of drills during which MAAS gives only errors, for each error that its driver knows."""
 
 from __future__ import annotations
 
@@ -9,9 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.errors import DriverError
+from blackstart.errors import DriverError, Refusal
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
+from tests.unit.invariants.site import seen
+from tests.unit.maas_site import WELL, rack
 
 from .cases import tell
 from .drilling import Harness
@@ -35,21 +37,35 @@ def told(tmp_path: Path, reason: str, begins: float, ends: float, verdict: str) 
     world = {"maas_refuses": {reason: [begins, ends]}}
     (folder / "world.yaml").write_text(json.dumps(world))
     commands = folder / "commands"
-    commands.write_text(commands.read_text().replace("unproven", verdict))
+    commands.write_text(commands.read_text().replace("verdict fail", f"verdict {verdict}"))
     root = tmp_path / "root"
     root.mkdir()
     return tell(folder, root)
 
 
 @pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
-@pytest.mark.parametrize("begins", [0.0, MID_DRILL], ids=["from the start", "mid-drill"])
-def test_each_reason_is_said_and_the_fault_is_reverted(
-    reason: str, begins: float, tmp_path: Path
-) -> None:
-    story = told(tmp_path, reason, begins, FOR_EVER, "unproven")
-    when = "after" if begins else "before"
-    assert f"maas/version {when}: {reason}" in story
+def test_maas_that_stops_answering_fails_the_drill(reason: str, tmp_path: Path) -> None:
+    story = told(tmp_path, reason, MID_DRILL, FOR_EVER, "fail")
+    assert "verdict=fail name=maas-answers" in story
+    assert f"maas/version after: {reason}" in story
     assert "fault.closed how=reverted" in story
+
+
+@pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
+def test_drill_is_refused_while_maas_does_not_answer(reason: str, tmp_path: Path) -> None:
+    harness = Harness(tmp_path, World(shared_site(), Lies(maas_refuses={reason: (0.0, FOR_EVER)})))
+    with pytest.raises(Refusal, match=re.escape(reason)):
+        harness.run(fault_of("service-restart"))
+    assert not harness.world.bitten
+
+
+def test_drill_is_refused_while_maas_reports_dhcpd_as_dead(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    dead = WELL.model_copy(update={"racks": seen((rack("dead"),))})
+    monkeypatch.setattr("blackstart.simulation.snapshot.QUIET_MAAS", dead)
+    with pytest.raises(Refusal, match="MAAS reports dhcpd on maas as dead"):
+        Harness(tmp_path, World(shared_site())).run(fault_of("service-restart"))
 
 
 def test_a_maas_that_is_back_in_time_is_compared(tmp_path: Path) -> None:
@@ -65,7 +81,8 @@ def test_an_import_is_reverted_although_maas_says_nothing_more(
     folder = Path(shutil.copytree(CASES / "image-sync", tmp_path / "case"))
     (folder / "world.yaml").write_text(json.dumps({"maas_refuses": {reason: [begins, FOR_EVER]}}))
     commands = folder / "commands"
-    commands.write_text(commands.read_text().replace("verdict pass", "verdict unproven"))
+    verdict = "fail" if begins == MID_DRILL else "unproven"  # the import never began
+    commands.write_text(commands.read_text().replace("verdict pass", f"verdict {verdict}"))
     root = tmp_path / "root"
     root.mkdir()
     story = tell(folder, root)

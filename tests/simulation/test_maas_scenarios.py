@@ -93,6 +93,13 @@ def test_after_each_restart_everybody_who_consents_renews(tmp_path: Path, name: 
 KILLED = "nobody-killed [a1] the kernel of a1 killed dns1 (simulation): 200 oom-kill:"
 ILL: tuple[tuple[str, str, dict[str, Any], str, str], ...] = (
     (
+        "test_maas_restart",
+        "dns1",
+        {"maas_refuses": {"502": (25.0, 9999.0)}},
+        "fail",
+        "maas-answers [api] probe maas api was still failing",
+    ),
+    (
         "test_dhcp_restart",
         "dns2",
         {"purged": {"k1": "10.0.0.222"}},
@@ -102,7 +109,7 @@ ILL: tuple[tuple[str, str, dict[str, Any], str, str], ...] = (
     (
         "test_dhcp_away_for_longer_than_a_lease",
         "dns1",
-        {"watched": frozenset({"isc-dhcp-server.service"})},
+        {"watched": frozenset({"isc-dhcp-server.service"}), "swallowed": frozenset({"hold-unit"})},
         "unproven",
         "something else restarted isc-dhcp-server.service",
     ),
@@ -147,3 +154,16 @@ def test_whom_they_are_about() -> None:
     assert SERVING["dhcp"](site()) == ["dns1", "dns2"]
     bare = site().model_copy(update={"maas": None, "dhcp": {}})
     assert SERVING["maas"](bare) == SERVING["dhcp"](bare) == []
+
+
+def test_name_server_stays_down_although_maas_starts_it(tmp_path: Path) -> None:
+    harness = run(tmp_path, "test_name_server_away", "dns1", watched=frozenset({"named.service"}))
+    assert harness.verdict() == "pass"
+    assert not harness.world.differences_from_initial_state()
+
+
+def test_further_controller_gets_maas_drills_but_no_dhcp_drills() -> None:
+    region = site().guests["box"].model_copy(update={"runs": ("maas",)})
+    apart = site().model_copy(update={"guests": site().guests | {"box": region}})
+    assert SERVING["maas"](apart) == ["box", "dns1"]
+    assert "box" not in SERVING["dhcp"](apart)

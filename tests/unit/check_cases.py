@@ -115,6 +115,14 @@ def region(**changes: Any) -> Given:
     return {"facts": SiteFacts(taken_at=0.0, maas=facts), "inventory": addresses.inventory()}
 
 
+def resolved_without_record() -> Given:
+    """Return a site whose MAAS resolves a declared name that is not in its records."""
+    facts = names.answering(**names.WELL).model_copy(update={"maas": maas.QUIET})
+    declared = {"url": "https://192.0.2.61/MAAS", "key": "env:KEY", "host": "box"}
+    inventory = drilled(maas=declared).model_copy(update={"dns": names.lab().dns})
+    return {"facts": facts, "inventory": inventory}
+
+
 def offered(*servers: str) -> Given:
     """A site in which these offer addresses, and the first one should."""
     declared = {"one": {"address": "192.0.2.1", "interface": "eno1"}}
@@ -227,6 +235,7 @@ HERE: Mapping[str, Sequence[Given]] = {
         region(images=seen((maas.IMAGE.model_copy(update={"complete": False}),))),
     ),
     "image_import_keeps_a_quiet_window": (region(syncs_by_itself=seen(True)),),
+    "declared_names_are_in_maas": (resolved_without_record(),),
     "subnets_do_not_overlap": (
         region(
             subnets=seen((maas.LAN, maas.LAN.model_copy(update={"cidr": "192.0.2.128/25"}))),

@@ -40,7 +40,7 @@ def check(
 
 def test_a_healthy_maas_is_green(pytester: pytest.Pytester) -> None:
     result = check(pytester, QUIET)
-    result.assert_outcomes(passed=5)
+    result.assert_outcomes(passed=6)
     assert result.ret == 0
 
 
@@ -75,14 +75,14 @@ def test_a_rack_controller_that_tells_of_no_service_is_unproven(pytester: pytest
     nowhere = seen((), "maas subnets")
     silent = QUIET.model_copy(update={"racks": seen((mute,), "maas racks"), "subnets": nowhere})
     result = check(pytester, silent)
-    result.assert_outcomes(passed=4, failed=1)
+    result.assert_outcomes(passed=5, failed=1)
     assert result.ret == 3
     result.stdout.fnmatch_lines(["*maas racks: no state is reported for any service of maas*"])
 
 
 def test_no_rack_controller_at_all_is_red(pytester: pytest.Pytester) -> None:
     result = check(pytester, QUIET.model_copy(update={"racks": seen((), "maas racks")}))
-    result.assert_outcomes(passed=4, failed=1)
+    result.assert_outcomes(passed=5, failed=1)
     result.stdout.fnmatch_lines(["*no rack controller, so there is no DHCP server (maas racks)*"])
 
 
@@ -151,13 +151,13 @@ def services_run(pytester: pytest.Pytester, racks: tuple[RackController, ...]) -
 
 def test_region_and_rack_on_one_machine_are_green(pytester: pytest.Pytester) -> None:
     """The region runs four of the rack's services there, and MAAS never gives their state."""
-    services_run(pytester, (on_one_machine(),)).assert_outcomes(passed=5)
+    services_run(pytester, (on_one_machine(),)).assert_outcomes(passed=6)
 
 
 def test_a_dead_service_of_the_region_is_red(pytester: pytest.Pytester) -> None:
     stopped = on_one_machine(bind9=("dead", "bind9 is currently stopped."))
     result = services_run(pytester, (stopped,))
-    result.assert_outcomes(passed=4, failed=1)
+    result.assert_outcomes(passed=5, failed=1)
     result.stdout.fnmatch_lines(["*bind9 of maas is dead: bind9 is currently stopped.*"])
 
 
@@ -190,10 +190,10 @@ def test_a_recorded_maas_on_one_machine_is_green(pytester: pytest.Pytester) -> N
         pytest.skip("the recorded answers of a genuine MAAS are not here")
     (recorded,) = parse_rack_controllers(json.loads(path.read_text())["body"])
     alike = recorded.model_copy(update={"system_id": "bbbbbb"})
-    services_run(pytester, (alike,)).assert_outcomes(passed=5)
+    services_run(pytester, (alike,)).assert_outcomes(passed=6)
 
 
 def test_a_site_without_maas_is_skipped_with_the_reason(pytester: pytest.Pytester) -> None:
     result = check(pytester, None, declared=False)
-    result.assert_outcomes(skipped=5)
+    result.assert_outcomes(skipped=6)
     result.stdout.fnmatch_lines(["*the inventory does not declare MAAS*"])

@@ -63,7 +63,7 @@ def test_each_asks_for_its_own_consent(tmp_path: Path) -> None:
 def test_one_that_did_not_bite_leaves_the_drill_unproven(tmp_path: Path) -> None:
     one = harness(tmp_path, Lies(guest_reboot_swallowed=True))
     assert one.run(FIRST, then=[reboot_guest("k1")]) == "unproven"
-    (said,) = one.journal().of("judgement")
+    (said,) = (it for it in one.journal().of("judgement") if it.data["verdict"] != "pass")
     assert (said.data["name"], said.data["target"]) == ("fault-bit", "k1")
     assert not one.open()
 
@@ -164,7 +164,7 @@ def test_a_host_beside_the_blast_radius_that_fell_during_the_hold_is_no_pass(
 
 
 def test_a_fault_that_did_not_last_is_unproven_and_still_reverted(tmp_path: Path) -> None:
-    lies = Lies(watched=frozenset({"snap.maas.pebble.service"}))
+    lies = Lies(watched=frozenset({"snap.maas.pebble.service"}), swallowed=frozenset({"hold-unit"}))
     one = Harness(tmp_path, World(shared_site(), lies))
     assert one.run(fault_of("service-stop"), hold_s=20.0) == "unproven"
     (said,) = one.journal().of("judgement")
@@ -177,3 +177,20 @@ def test_a_node_may_be_rebooted_meanwhile(tmp_path: Path) -> None:
     one = harness(tmp_path)
     assert one.run(FIRST, then=[reboot("a1")]) == "pass"
     assert "boot a1" in one.world.bitten
+
+
+def test_clients_do_not_renew_unless_the_restarted_server_runs_again(tmp_path: Path) -> None:
+    one = harness(tmp_path, Lies(stays_down=frozenset(FIRST.units)))
+    assert one.run(FIRST, then=[renew_lease("box")]) == "fail"
+    assert "renew-lease box" not in one.world.bitten
+
+
+def test_unanswered_renewal_does_not_hide_a_lost_reservation(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("blackstart.simulation.leases.LEASE_S", 3600.0)
+    one = harness(tmp_path, Lies(purged={"k1": "10.0.0.222"}, no_lease=frozenset({"k1"})))
+    assert one.run(FIRST, then=[renew_lease("k1")]) == "fail"
+    reasons = "\n".join(it.data["reason"] for it in one.journal().of("judgement"))
+    assert "k1 got no new DHCP lease" in reasons
+    assert "loses the address 10.0.0.104" in reasons

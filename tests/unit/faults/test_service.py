@@ -1,68 +1,145 @@
-"""A service restarted: another invocation proves it, and nothing else does."""
+"""Tests that a restart covers the whole service, and that every daemon gets a new process."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from dataclasses import dataclass
 
 import pytest
 
+from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, Unreachable
 from blackstart.faults.base import Reversibility
-from blackstart.faults.service import DNS, DOCKER, restart_service
+from blackstart.faults.daemons import LIST_SNAP_DAEMONS
+from blackstart.faults.service import DHCP, DNS, DOCKER, MAAS, restart_service
 from blackstart.model.undo import StartUnit
+from blackstart.simulation.lines import parse_unit_state_query
 
-from .scripted import Answer, Rule, scripted
+from .scripted import Rule, Scripted, scripted
+
+REGION = ("named", "maas-apiserver", "maas-regiond")
+RACK = ("maas-dhcpd", "maas-agent", "maas-rackd")
 
 
-def rules(active: str, invocation: Rule = "aaa\n") -> dict[str, Rule]:
-    return {f"is-active --quiet '{active}'": 0, "is-active": 3, "InvocationID": invocation}
+@dataclass
+class Host:
+    """A scripted host; ``units`` has the state and invocation id of each unit."""
+
+    site: Site
+    shell: Scripted
+    units: dict[str, tuple[str, str]]
+
+    def set(self, *names: str, state: str = "active", invocation: str = "new") -> None:
+        self.units.update({f"{name}.service": (state, invocation) for name in names})
+
+    def show(self) -> str:
+        names = parse_unit_state_query(self.shell.asked[-1][1])
+        states = (self.units.get(name, ("inactive", "")) for name in names)
+        return "\n\n".join(f"ActiveState={state}\nInvocationID={run}" for state, run in states)
 
 
-def test_the_first_unit_that_is_active_is_restarted() -> None:
-    site, _ = scripted(rules("bind9.service"))
-    plan = restart_service("a1", *DNS).plan(site)
-    assert [change["unit"] for change in plan.parameters["changes"]] == ["bind9.service"]
+def host_with(*names: str) -> Host:
+    rules: dict[str, Rule] = {f"is-active --quiet '{name}.service'": 0 for name in names}
+    host = Host(*scripted(rules), {})
+    rules |= {"is-active": 3, "systemctl show": host.show, "journalctl": ""}
+    host.set(*names, invocation="old")
+    return host
+
+
+def test_first_active_unit_is_restarted() -> None:
+    plan = restart_service("a1", *DNS).plan(host_with("bind9", "dnsmasq").site)
+    assert plan.parameters["changes"] == [{"kind": "restart-unit", "unit": "bind9.service"}]
     assert plan.undo == (StartUnit(unit="bind9.service"),)
-    assert plan.prior == {"unit": "bind9.service", "invocation": "aaa"}
     assert plan.reversibility is Reversibility.SELF_HEALING
 
 
-def test_a_host_without_it_refuses() -> None:
-    site, _ = scripted(rules("x.service"))
+def test_host_without_the_service_is_refused() -> None:
     with pytest.raises(Rejected, match=r"none of these units is active: docker\.service, snap"):
-        restart_service("a1", *DOCKER).plan(site)
+        restart_service("a1", *DOCKER).plan(host_with("x").site)
 
 
-def test_a_unit_without_an_invocation_refuses() -> None:
-    site, _ = scripted(rules("docker.service", "\n"))
+def test_unit_without_invocation_id_is_refused() -> None:
+    host = host_with("docker")
+    host.set("docker", invocation="")
     with pytest.raises(Rejected, match="reports no invocation id"):
-        restart_service("a1", *DOCKER).plan(site)
+        restart_service("a1", *DOCKER).plan(host.site)
 
 
-def test_another_invocation_proves_it() -> None:
-    site, shell = scripted(rules("docker.service"))
-    fault = restart_service("a1", *DOCKER)
-    plan = fault.plan(site)
-    answers: Iterator[Answer] = iter(["aaa\n", Unreachable("a1: busy"), "\n", "bbb\n"])
-    shell.rules["InvocationID"] = lambda: next(answers)
-    proof = fault.prove_active(site, plan)
-    assert (proof.holds, proof.detail) == (
-        True,
-        "docker.service was restarted (its invocation id changed from aaa to bbb)",
-    )
+def test_scenario_must_name_a_unit() -> None:
+    with pytest.raises(ValueError, match="name at least one unit"):
+        restart_service("a1")
 
 
-@pytest.mark.parametrize("answer", ["aaa\n", "\n", 1, Unreachable("a1: gone")])
-def test_without_one_it_did_not_bite(answer: Rule) -> None:
-    site, shell = scripted(rules("docker.service"))
-    fault = restart_service("a1", *DOCKER)
-    plan = fault.plan(site)
-    shell.rules["InvocationID"] = answer
-    proof = fault.prove_active(site, plan)
+@pytest.mark.parametrize("answer", ["\n", 1, Unreachable("a1: gone")])
+def test_unreadable_state_does_not_prove_a_restart(answer: Rule) -> None:
+    host, fault = host_with("docker"), restart_service("a1", *DOCKER)
+    plan = fault.plan(host.site)
+    host.shell.rules["systemctl show"] = answer
+    proof = fault.prove_active(host.site, plan)
     assert not proof.holds
     assert "did not restart within 90 s" in proof.detail
 
 
-def test_no_unit_is_an_error_of_the_scenario() -> None:
-    with pytest.raises(ValueError, match="name at least one unit"):
-        restart_service("a1")
+@pytest.mark.parametrize("units", [REGION, RACK, REGION + RACK], ids=["region", "rack", "both"])
+def test_every_deb_unit_of_maas_needs_a_new_process(units: tuple[str, ...]) -> None:
+    host, fault = host_with(*units), restart_service("a1", *MAAS)
+    plan = fault.plan(host.site)
+    assert {it.unit for it in plan.undo} == host.units.keys()
+    host.set(*units[1:])
+    proof = fault.prove_active(host.site, plan)
+    assert not proof.holds
+    assert proof.detail.endswith(f"the old process still runs for {units[0]}.service")
+    host.set(*units)
+    assert fault.prove_active(host.site, plan).holds
+    assert fault.prove_healed(host.site, plan).holds
+
+
+def test_dhcpd_is_stopped_first_and_left_for_maas_to_start() -> None:
+    changes = restart_service("a1", *MAAS).changes(host_with(*RACK).site)
+    assert [it.kind for it in changes] == ["stop-unit", "stop-unit", "restart-unit"]
+    assert [it.unit for it in changes] == [f"{name}.service" for name in RACK]
+
+
+@pytest.mark.parametrize("named", [("maas-regiond",), (*DHCP, *MAAS), (*DNS, *MAAS)])
+def test_single_unit_of_maas_can_be_restarted(named: tuple[str, ...]) -> None:
+    changes = restart_service("a1", *named).changes(host_with(*REGION, *RACK).site)
+    assert [it.kind for it in changes] == ["restart-unit"]
+
+
+def test_dhcp_restart_is_refused_on_a_region_without_dhcp() -> None:
+    with pytest.raises(Rejected, match="MAAS runs no DHCP server here"):
+        restart_service("a1", *DHCP, *MAAS).plan(host_with(*REGION).site)
+
+
+@pytest.mark.parametrize(
+    ("unit", "state", "logger", "line"),
+    [
+        ("named", "failed", "named", "named: /etc/bind/named.conf:3: unknown option 'x'"),
+        ("maas-dhcpd", "failed", "maas-dhcpd", "dhcpd: /etc/x.conf line 1: semicolon expected."),
+        ("maas-dhcpd", "inactive", "maas-regiond", "regiond: password authentication failed"),
+    ],
+)
+def test_daemon_that_stays_down_is_reported_with_its_cause(
+    unit: str, state: str, logger: str, line: str
+) -> None:
+    host, fault = host_with(*REGION, *RACK), restart_service("a1", *MAAS)
+    plan = fault.plan(host.site)
+    host.set(*REGION, *RACK)
+    host.set(unit, state=state)
+    host.shell.rules = {f"--unit='{logger}.service'": f"[ 1.0] {line}\n"} | host.shell.rules
+    assert fault.prove_active(host.site, plan).holds
+    proof = fault.prove_healed(host.site, plan)
+    assert not proof.holds
+    assert f"{unit}.service is {state}; {line}" in proof.detail
+
+
+def test_every_daemon_in_the_snap_needs_a_new_process() -> None:
+    host, fault = host_with("snap.maas.pebble"), restart_service("a1", *MAAS)
+    host.shell.rules[LIST_SNAP_DAEMONS] = "regiond 1\nregiond 2\ndhcpd 3\n"
+    plan = fault.plan(host.site)
+    host.set("snap.maas.pebble")
+    host.shell.rules[LIST_SNAP_DAEMONS] = "regiond 2\nregiond 4\n"
+    assert not fault.prove_active(host.site, plan).holds
+    host.shell.rules[LIST_SNAP_DAEMONS] = "regiond 4\n"
+    assert "dhcpd is inactive" in fault.prove_healed(host.site, plan).detail
+    host.shell.rules[LIST_SNAP_DAEMONS] = "regiond 4\ndhcpd 5\n"
+    assert fault.prove_healed(host.site, plan).holds

@@ -10,6 +10,7 @@ from blackstart.errors import Rejected, Unreachable
 from blackstart.faults.base import Lasting, Reversibility
 from blackstart.faults.service import DNS, MAAS
 from blackstart.faults.service_stop import stop_service
+from blackstart.faults.unit_hold import ReleaseUnit
 from blackstart.faults.units import find_dependent_units
 from blackstart.model.undo import StartUnit
 
@@ -31,7 +32,13 @@ def blocks(*units: str) -> str:
 def rules(shown: dict[str, Rule], active: str = PEBBLE, *, others: int = 0) -> dict[str, Rule]:
     """``shown`` by the units asked for, as they stand in the command."""
     asked = {f"-- {names}": answer for names, answer in shown.items()}
-    return {f"is-active --quiet '{active}'": 0, "is-active": others, **asked}
+    return {
+        f"is-active --quiet '{active}'": 0,
+        "is-active": others,
+        "NeedDaemonReload": "",
+        "[ ! -e": 0,
+        **asked,
+    }
 
 
 MAAS_SHOWN: dict[str, Rule] = {
@@ -48,11 +55,12 @@ class TestPlan:
     def test_what_falls_with_it_is_started_again_too(self) -> None:
         site, _ = scripted(rules(MAAS_SHOWN))
         plan = stop_service("dns1", *MAAS).plan(site)
-        stopped = [change["unit"] for change in plan.parameters["changes"]]
+        *stopped, held = [change["unit"] for change in plan.parameters["changes"]]
+        assert (held, plan.undo[0]) == (PEBBLE, ReleaseUnit(unit=PEBBLE))
         assert stopped == [DHCPD, NAMED, "y.service", PEBBLE]
-        assert plan.undo == tuple(StartUnit(unit=name) for name in reversed(stopped))
+        assert plan.undo[1:] == tuple(StartUnit(unit=name) for name in reversed(stopped))
         assert plan.reversibility is Reversibility.REVERSIBLE
-        assert (plan.blast_radius, len(plan.rescue)) == (("dns1",), 4)
+        assert (plan.blast_radius, len(plan.rescue)) == (("dns1",), 5)
 
     def test_a_socket_goes_last_and_comes_back_first(self) -> None:
         shown: dict[str, Rule] = {

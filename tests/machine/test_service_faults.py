@@ -1,0 +1,67 @@
+"""Tests of the hold on a stopped unit, and of a snap's restart, under a real systemd."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from blackstart.faults import service
+from blackstart.faults.service import MAAS, restart_service
+from blackstart.faults.service_stop import stop_service
+from tests.programs import needs
+
+from .faulting import Bench, bench
+
+RUNS = ("[Service]", "ExecStart=/bin/sleep infinity")
+
+
+@pytest.fixture
+def host(tmp_path) -> Iterator[Bench]:
+    with bench(tmp_path) as booted:
+        booted.machine.unit("watched.service", *RUNS)
+        booted.run("systemctl start watched.service")
+        yield booted
+
+
+def lose_power(host: Bench, plan) -> None:
+    host.machine.power_cut()
+    host.machine.boot()
+    host.run("until systemctl is-active --quiet watched.service; do sleep 0.1; done")
+
+
+@pytest.mark.parametrize("end", [Bench.revert, Bench.abandon, lose_power])
+def test_supervisor_cannot_start_a_held_unit_until_the_fault_ends(host: Bench, end) -> None:
+    fault = stop_service("box", "watched")
+    plan = host.inject(fault)
+    host.run("systemctl start watched.service; systemctl restart watched.service")
+    assert fault.prove_lasting(host.site, plan).holds
+    end(host, plan)
+    assert host.holds("systemctl is-active watched.service")
+    assert not host.holds("test -e /run/systemd/system/watched.service.d")
+
+
+def test_unloaded_edit_of_a_unit_file_is_not_applied(host: Bench) -> None:
+    host.machine.unit("edited.service", *RUNS)
+    host.run("systemctl start edited && echo Nice=7 >>/etc/systemd/system/edited.service")
+    fault = stop_service("box", "watched")
+    plan = host.inject(fault)
+    assert host.run("systemctl show -p NeedDaemonReload --value edited") == "yes\n"
+    host.run("systemctl start watched.service")
+    proof = fault.prove_lasting(host.site, plan)
+    assert not proof.holds
+    assert "changed unit files of edited.service" in proof.detail
+
+
+@needs("ps")
+def test_daemons_are_found_inside_the_unit_of_the_snap(
+    host: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(service, "MAAS_STEADY_S", 0)
+    host.run("ln -s /bin/sleep /run/dhcpd")
+    host.machine.unit(MAAS[0], "[Service]", "Type=exec", "ExecStart=/run/dhcpd infinity")
+    host.run(f"systemctl start {MAAS[0]}")
+    fault = restart_service("box", *MAAS)
+    plan = host.inject(fault)
+    assert fault.prove_active(host.site, plan).holds
+    assert fault.prove_healed(host.site, plan).detail.endswith(f"runs for {MAAS[0]}, dhcpd")

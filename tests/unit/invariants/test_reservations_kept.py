@@ -1,0 +1,84 @@
+"""Tests that drills compare the address each DHCP client would get, not the entries behind it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from blackstart.invariants import addresses_stable, reservations_kept
+from blackstart.invariants.base import Evidence
+from blackstart.model.dhcp_facts import DhcpFacts, HostEntry
+from blackstart.model.differences import compare
+from blackstart.model.observed import unknown_record
+
+from .site import ADDRESSES, MACS, good, seen, site
+
+MAAS = {"url": "https://192.0.2.12/MAAS", "key": "env:KEY", "host": "a2"}
+CONFIGURED = HostEntry(name="box-eth0", mac=MACS["box"], addresses=(ADDRESSES["box"],), line=7)
+DYNAMIC = CONFIGURED.model_copy(update={"name": "nh1234", "dynamic": True})
+UNREADABLE = unknown_record(DhcpFacts, "ssh a2", "timeout")
+
+
+def server(declared: tuple[HostEntry, ...] = (), recorded: tuple[HostEntry, ...] = ()) -> DhcpFacts:
+    known = {"declared": seen(declared, "dhcpd.conf"), "recorded": seen(recorded)}
+    return UNREADABLE.model_copy(update=known)
+
+
+def drill(before: DhcpFacts, after: DhcpFacts, **inventory: Any) -> Evidence:
+    evidence = good(inventory=site(maas=MAAS, **inventory))
+    return replace(
+        evidence,
+        before=evidence.before.model_copy(update={"dhcp": {"a2": before}}),
+        after=evidence.after.model_copy(update={"dhcp": {"a2": after}}),
+    )
+
+
+def test_dropping_the_omapi_duplicate_of_a_new_reservation_is_no_change() -> None:
+    evidence = drill(server((CONFIGURED,), (DYNAMIC,)), server((CONFIGURED,)))
+    assert [it.verdict for it in reservations_kept().judge(evidence)] == ["pass"]
+    changes = (it for it in compare(evidence.before, evidence.after) if it.path.startswith("dhcp/"))
+    assert {it.klass for it in changes if not it.unread} == {"volatile"}
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "cause"),
+    [
+        (server((), (DYNAMIC,)), server(), "added over OMAPI"),
+        (server((CONFIGURED,)), server(), "dhcpd.conf line 7"),
+        (
+            server((CONFIGURED,)),
+            server((CONFIGURED,), (HostEntry(name="box-eth0", deleted=True, line=1),)),
+            "reserves none",
+        ),
+        (
+            server((), (DYNAMIC,)),
+            server((CONFIGURED.model_copy(update={"addresses": ("192.0.2.9",)}),)),
+            "gives it 192.0.2.9",
+        ),
+    ],
+    ids=["omapi-only", "hand-edit", "deleted", "other-address"],
+)
+def test_lost_address_fails_although_the_guest_still_has_it(
+    before: DhcpFacts, after: DhcpFacts, cause: str
+) -> None:
+    for invariant in (reservations_kept(), addresses_stable()):
+        (failed,) = (it for it in invariant.judge(drill(before, after)) if it.verdict == "fail")
+        assert f"box ({MACS['box']}) loses the address 192.0.2.61" in failed.reason
+        assert cause in failed.reason
+
+
+def test_undeclared_client_fails_unless_tolerated() -> None:
+    mac = "52:54:00:00:00:99"
+    before = server((), (DYNAMIC.model_copy(update={"mac": mac, "addresses": ("192.0.2.99",)}),))
+    (judged,) = reservations_kept().judge(drill(before, server()))
+    assert (judged.verdict, judged.reason.split()[0]) == ("fail", mac)
+    tolerate = [{"path": f"dhcp/a2/addresses/{mac}", "reason": "retired", "until": "2099-01-01"}]
+    (judged,) = reservations_kept().judge(drill(before, server(), tolerate=tolerate))
+    assert judged.verdict == "pass"
+
+
+def test_unreadable_server_is_unproven() -> None:
+    (judged,) = reservations_kept().judge(drill(server((CONFIGURED,)), UNREADABLE))
+    assert judged.verdict == "unproven"

@@ -1,0 +1,40 @@
+"""Tests for which names survive when MAAS rewrites its zones."""
+
+from __future__ import annotations
+
+import pytest
+
+from blackstart.model.maas_facts import DnsRecord
+from blackstart.model.maas_names import is_generated_by_maas, is_in_own_zone
+from tests.unit.maas_site import RECORD
+
+OWN = (
+    ("www.lab.test", "CNAME", "box"),
+    ("*.apps.lab.test", "A", "192.0.2.61"),
+    ("k8s.lab.test", "NS", "box"),
+    ("@.lab.test", "NS", "box"),
+    ("old.lab.test", "A", "192.0.2.9"),
+)
+RECORDS = [
+    RECORD,
+    *(
+        DnsRecord(fqdn=name, rrtype=kind, value=value, node=None, resource=1)
+        for name, kind, value in OWN
+    ),
+]
+
+
+@pytest.mark.parametrize("label", ["box", "eth0.box", "www", "shop.apps", "api.k8s", "192-0-2-61"])
+def test_name_is_generated_from_maas_records(label: str) -> None:
+    assert is_generated_by_maas(f"{label}.lab.test", ["192.0.2.61"], RECORDS)
+
+
+@pytest.mark.parametrize("label", ["new", "old"])
+def test_name_added_or_changed_with_nsupdate_is_not_generated(label: str) -> None:
+    assert not is_generated_by_maas(f"{label}.lab.test", ["192.0.2.61"], RECORDS)
+
+
+def test_only_names_below_an_authoritative_domain_belong_to_maas() -> None:
+    domains = {"lab.test": True, "corp.lab.test": False}
+    names = ["a.lab.test", "lab.test", "a.corp.lab.test", "example.org"]
+    assert [it for it in names if is_in_own_zone(it, domains)] == ["a.lab.test"]

@@ -1,0 +1,36 @@
+"""Tests for the request of the MAAS probe."""
+
+from __future__ import annotations
+
+from unittest.mock import Mock
+
+import pytest
+
+from blackstart.errors import Rejected, Unreachable
+from blackstart.probes.base import Answer
+from blackstart.probes.maas import MaasRequest
+from tests.unit.maas_site import rack
+
+
+@pytest.mark.parametrize(
+    ("later", "detail"),
+    [
+        (Unreachable("MAAS responded with status 502"), "MAAS responded with status 502"),
+        (Rejected("500 no database"), "500 no database"),
+        ([rack("dead")], "MAAS reports dhcpd on maas as dead (dhcpd is currently stopped.)"),
+        ([rack("unknown")], "MAAS reports dhcpd on maas as unknown"),
+        ([], "MAAS no longer lists dhcpd on maas"),
+    ],
+)
+def test_probe_fails_until_the_service_runs_again(later: object, detail: str) -> None:
+    read = Mock(side_effect=[[rack("running")], later, [rack("running")]])
+    request = MaasRequest(read, lambda _: False)
+    assert [request() for _ in range(3)] == [Answer(True), Answer(False, detail), Answer(True)]
+
+
+@pytest.mark.parametrize(
+    ("first", "tolerated"), [("off", ""), ("running", "maas/racks/maas/dhcpd")]
+)
+def test_service_that_was_off_or_is_tolerated_may_be_dead(first: str, tolerated: str) -> None:
+    request = MaasRequest(Mock(side_effect=[[rack(first)], [rack("dead")]]), tolerated.__eq__)
+    assert [request().ok, request().ok] == [True, True]
