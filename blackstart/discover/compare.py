@@ -123,7 +123,7 @@ def _dhcp_entries(
     site: Inventory, same: Callable[[str], str]
 ) -> Iterator[tuple[object, str, Entries]]:
     for name, server in site.dhcp.items():
-        body = _dump_fields(server, "address", "interface")
+        body = _dump_fields(server, "address", "interface") | {"budget": f"{server.budget:.0f}s"}
         yield server.address, name, body | ({"host": same(server.host)} if server.host else {})
 
 

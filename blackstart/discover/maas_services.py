@@ -12,6 +12,8 @@ from blackstart.model.families import family
 from blackstart.model.maas_facts import MaasFacts
 
 MOST_NAMES = 20
+BUDGET = "5m"
+"""The budget for MAAS's DHCP server, which is the last of its daemons to start."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +66,7 @@ def render_dhcp_section(maas: MaasServices, host: str | None, *, is_seen: bool) 
     """
     if not maas.serves_dhcp:
         return
-    body = {"address": maas.address, "interface": maas.interface or "INTERFACE"}
+    body = {"address": maas.address, "interface": maas.interface or "INTERFACE", "budget": BUDGET}
     text = dump_yaml({"dhcp": {host or "maas": body | ({"host": host} if host else {})}})
     if maas.interface and is_seen:
         yield "# decide: probing DHCP needs permission to bind UDP port 68 (docs/dhcp.md)."

@@ -56,6 +56,8 @@ LIBVIRT = ("virtqemud.service", "libvirtd.service")
 BITE_S = paced(90.0)
 """Seconds to wait for a stop or restart: systemd's ``DefaultTimeoutStopSec``."""
 
+END_S = 2 * BITE_S
+"""Seconds to wait for old processes to end. MAAS's API server can last until systemd kills it."""
 MAAS_STEADY_S = paced(10.0)
 """Seconds for which MAAS's daemons must keep their processes; it restarts some while it starts."""
 FAILED_S = paced(90.0)
@@ -100,7 +102,7 @@ class ServiceRestart(HostFault):
         return {name: now.get(name, Daemon()) for name in plan.prior["daemons"]}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Confirm within 90 s that no daemon still has its old process."""
+        """Confirm within 180 s that no daemon still has its old process."""
         before = plan.prior["daemons"]
 
         def check_ended() -> Proof:
@@ -109,10 +111,8 @@ class ServiceRestart(HostFault):
                 return Proof(False, f"the old process still runs for {', '.join(old)}")
             return Proof(True, f"{self.target}: the old process has ended for {', '.join(now)}")
 
-        late = f"{self.target}: the service did not restart within {BITE_S:.0f} s"
-        return poll_until_proven(
-            site, check_ended, bound_s=BITE_S, host=self.target, otherwise=late
-        )
+        late = f"{self.target}: the service did not restart within {END_S:.0f} s"
+        return poll_until_proven(site, check_ended, bound_s=END_S, host=self.target, otherwise=late)
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
         """Confirm that every daemon runs again, or report those that do not with their errors."""
@@ -140,7 +140,7 @@ class ServiceRestart(HostFault):
         if proof.holds:
             return proof
         waited_s = site.clock.monotonic() - began_at
-        causes = self._find_causes(site, plan, last, waited_s + BITE_S)
+        causes = self._find_causes(site, plan, last, waited_s + END_S)
         return Proof(False, "; ".join([f"after {waited_s:.0f} s, {proof.detail}", *causes]))
 
     def _start_timeout_s(self, site: Site) -> float:

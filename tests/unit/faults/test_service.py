@@ -76,7 +76,7 @@ def test_unreadable_state_does_not_prove_a_restart(answer: Rule) -> None:
     host.shell.rules["systemctl show"] = answer
     proof = fault.prove_active(host.site, plan)
     assert not proof.holds
-    assert "did not restart within 90 s" in proof.detail
+    assert "did not restart within 180 s" in proof.detail
 
 
 @pytest.mark.parametrize("units", [REGION, RACK, REGION + RACK], ids=["region", "rack", "both"])
