@@ -21,6 +21,7 @@ dnsresources/:
     fqdn: web.lab.test
     ip_addresses: null
     resource_records: [{rrtype: A, rrdata: 192.0.2.31, system_id: dag6mk, node_type: 1, dnsresource_id: null, ttl: null}]
+domains/: [{id: 0, name: lab.test, authoritative: true}]
 rackcontrollers/:
   - system_id: bw344m
     hostname: maas
