@@ -51,6 +51,7 @@ def maas_readings(maas: MaasFacts) -> Iterator[tuple[str, Reading]]:
     yield "importing", to_reading(maas.importing, "volatile", single_member)
     yield "syncs_by_itself", to_reading(maas.syncs_by_itself, "identity", single_member)
     yield "events", to_reading(maas.events, "volatile", _newest_event_members)
+    yield "domains", to_reading(maas.domains, "volatile", presence_members)
 
 
 def _reservation_members(reservations: Iterable[Reservation]) -> Members:

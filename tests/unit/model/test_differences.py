@@ -156,12 +156,16 @@ ENTRY = HostEntry(
 @pytest.mark.parametrize(
     ("field", "now", "paths"),
     [
-        ("recorded", (), ["dhcp/far/recorded/a"]),
-        ("recorded", (ENTRY.model_copy(update={"deleted": True}),), ["dhcp/far/recorded/a"]),
+        ("recorded", (), [f"dhcp/far/addresses/{ENTRY.mac}"]),
+        (
+            "recorded",
+            (ENTRY.model_copy(update={"deleted": True}),),
+            [f"dhcp/far/addresses/{ENTRY.mac}"],
+        ),
         (
             "recorded",
             (ENTRY.model_copy(update={"addresses": ("192.0.2.7",)}),),
-            ["dhcp/far/recorded/a"],
+            [f"dhcp/far/addresses/{ENTRY.mac}"],
         ),
         ("recorded", (ENTRY.model_copy(update={"line": 9}),), []),
         ("ranges", (), ["dhcp/far/ranges/192.0.2.9-192.0.2.9"]),

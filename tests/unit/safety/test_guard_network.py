@@ -85,8 +85,9 @@ def test_a_rehearsal_needs_no_controller(tmp_path: Path) -> None:
 
 
 def test_restarting_a_service_needs_one_where_it_is_the_network(tmp_path: Path) -> None:
-    network = restart_service("a1", "systemd-networkd.service").plan(scripted({"": "one"})[0])
-    docker = restart_service("a1", "docker.service").plan(scripted({"": "one"})[0])
+    site, _ = scripted({"": "ActiveState=active\nInvocationID=one"})
+    network = restart_service("a1", "systemd-networkd.service").plan(site)
+    docker = restart_service("a1", "docker.service").plan(site)
     assert (network.needs_out_of_band, docker.needs_out_of_band) == (True, False)
 
 
