@@ -20,6 +20,7 @@ drifts:
         - {promise: addresses-stable, target: k3s1}
         - {promise: services-answer, target: k3s1-api}
       follows:
+        - {promise: reservations-kept, target: maas}
         - {promise: guests-boot, target: k3s1}
         - {promise: nodes-ready, target: k3s}
         - {promise: nodes-ready, target: k3s1}

@@ -25,6 +25,7 @@ drifts:
         - {promise: guests-boot, target: maas}
         - {promise: names-resolve, target: maas}
         - {promise: dhcp-answers, target: maas}
+        - {promise: maas-answers, target: api}
         # If MAAS is down for longer than a lease, the other DNS server loses its address too.
         - {promise: never-down, target: household-dns}
         - {promise: stop-condition, target: household-dns}

@@ -64,6 +64,7 @@ CHANGES: list[tuple[str, Any, str, str]] = [
     ("importing", True, "volatile", "maas/importing: False -> True"),
     ("syncs_by_itself", False, "identity", "maas/syncs_by_itself: True -> False"),
     ("events", (), "volatile", "maas/events: 7 -> none"),
+    ("domains", {}, "volatile", "maas/domains/lab.test: present -> absent"),
 ]
 COMPARED = [field for field, _, klass, _ in CHANGES if klass != "volatile"]
 
