@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -17,6 +18,7 @@ from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.logs import read_logs
 from blackstart.hoststate.model import YOUNG_S, HostState
 from blackstart.hoststate.read import PAUSE_S, READ_S, StateReader
+from blackstart.hoststate.subjects.units import should_stay_active
 from blackstart.invariants.came_back import HostRecord
 from blackstart.model.quantities import format_duration
 from blackstart.model.subjects import AT_ONCE
@@ -66,37 +68,46 @@ class HostStates:
     ) -> None:
         """Read each host until it has lost nothing, or until its deadline has passed.
 
-        A loss must persist for the inventory's ``settle`` time, even after the deadline. A host
-        that had a loss must be complete in two reads in a row, because a service may be flapping.
+        A loss must persist for the inventory's ``settle`` time, even after the deadline. A complete
+        host is read once more if it had a loss, or if a service has not run for the hold time yet.
         """
-        clock, settle_s = self.site.clock, self.site.inventory.settle
+        clock, inventory = self.site.clock, self.site.inventory
         began, poll_s = clock.monotonic(), POLL_S
-        waiting = [name for name, it in self._records.items() if it.before is not None]
+        due = {name: began for name, it in self._records.items() if it.before is not None}
         last: set[str] = set()
         incomplete: set[str] = set()
-        while waiting:
-            self._read(waiting, last)
+        confirming: set[str] = set()
+        while due:
+            wake_at = max(min(due.values()), clock.monotonic())
+            clock.sleep(max(wake_at - clock.monotonic(), 0.0))
+            names = [name for name, at in due.items() if at <= wake_at]
+            self._read(names, last)
             now, texts = clock.monotonic(), []
-            for name in tuple(waiting):
+            for name in names:
+                del due[name]
+                if name in last:
+                    continue
                 lost, pending = self._open(name)
-                final = bool(lost) and all(it.final for it in lost) and not pending
-                until = max(began + settle_s, 0.0 if final else deadlines.get(name, 0.0))
-                until = max(until, began + YOUNG_S + settle_s) if pending and not lost else until
-                if name in last or not (lost or pending or name in incomplete):
-                    waiting.remove(name)
-                    continue
-                if not (lost or pending):
-                    incomplete.remove(name)
-                    texts.append(f"{name} to stay healthy")
-                    continue
-                incomplete.add(name)
-                last |= {name} if now + poll_s >= until else set()
-                left = format_duration(max(until - now, 0.0))
-                texts.append(f"{name} to come back (at most {left}): {[*lost, *pending][0].text}")
-            if waiting:
+                if lost or pending:
+                    final = not pending and all(it.final for it in lost)
+                    until = began + inventory.settle + (0 if lost else YOUNG_S)
+                    until = max(until, 0.0 if final else deadlines.get(name, 0.0))
+                    last |= {name} if now + poll_s >= until else set()
+                    incomplete.add(name)
+                    confirming.discard(name)
+                    due[name], left = now + poll_s, format_duration(max(until - now, 0.0))
+                    texts.append(
+                        f"{name} to come back (at most {left}): {[*lost, *pending][0].text}"
+                    )
+                elif name not in confirming:
+                    hold_s = inventory.hold - _youngest_age_s(self._records[name])
+                    if hold_s > 0 or name in incomplete:
+                        confirming.add(name)
+                        due[name] = now + max(hold_s, POLL_S)
+                        texts.append(f"{name} to stay healthy")
+            if texts:
                 report("; ".join(texts))
-                clock.sleep(poll_s)
-                poll_s = min(poll_s * 1.3, LONGEST_POLL_S)
+            poll_s = min(poll_s * 1.3, LONGEST_POLL_S)
         self._explain()
         self._save()
 
@@ -154,3 +165,16 @@ class HostStates:
         }
         if hosts:
             self.log.save(FILE, json.dumps({"format": FORMAT, "hosts": without_secrets(hosts)}))
+
+
+def _youngest_age_s(record: HostRecord) -> float:
+    """Return for how long the service or container that started last has been running."""
+    state = record.after or HostState()
+    units = state.units.value.units if state.units.value else {}
+    ages = [
+        it.age_s
+        for name, it in units.items()
+        if it.sub == "running" and should_stay_active(name, units)
+    ]
+    ages += [it.age_s for it in (state.containers.value or {}).values() if it.status == "running"]
+    return min((it for it in ages if it is not None and it >= 0), default=math.inf)

@@ -7,6 +7,7 @@ import pytest
 
 from blackstart.drill.host_states import HostStates
 from blackstart.errors import DriverError
+from blackstart.hoststate.model import Unit, Units
 from blackstart.invariants.came_back import judge_host
 from blackstart.loader.inventory import parse
 from blackstart.model.verdict import Verdict
@@ -21,7 +22,9 @@ class Host:
         self.statuses, self.now, self.runner = chain(statuses, repeat(statuses[-1])), 0.0, self
 
     def read(self, baseline=None, **_):
-        return state(**page(next(self.statuses) if baseline else 200))
+        unit = Unit(active="active", sub="running", file="enabled", age_s=int(self.now))
+        units = Units(state="running", units={"nginx.service": unit})
+        return state(units=units, **page(next(self.statuses) if baseline else 200))
 
     def read_baseline(self, first):
         return first
@@ -45,8 +48,9 @@ class Host:
         ([503, 503, 503, 200], Verdict.PASS),
         ([502], Verdict.FAIL),
         ([503, 200, 502], Verdict.FAIL),
+        ([200, 502], Verdict.FAIL),
     ],
-    ids=["healthy", "warms up", "broken", "answers only once"],
+    ids=["healthy", "warms up", "broken", "answers only once", "fails within the hold time"],
 )
 def test_only_a_loss_that_lasts_for_the_budget_fails(statuses, verdict):
     host, inventory = Host(statuses), parse(SITE, "site")
