@@ -1,17 +1,20 @@
-"""Default locations, relative to the working directory: of results, and of the site's inventory.
+"""Default locations: of a site's results and checks, and of the default inventory.
 
-The default site belongs to a directory, as ``reports/`` and ``checks/`` do, so it never affects a
-command that is run somewhere else.
+The default site belongs to the working directory, so it never affects a command that is run
+somewhere else. Results and checks belong to the site; see ``loader.site_directory``.
 """
 
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
 VERIFIED = Path("reports/verify")
 """The directory in which ``verify`` stores its results."""
+DRILLS = Path("reports/drills")
 TWIN_DRILLS = Path("reports/twin/drills")
 """The default directory of twin drills, which is separate from that of real ones."""
 RACK_INVENTORY = "inventory/rack.yaml"
@@ -20,6 +23,44 @@ SITE_VARIABLE = "BLACKSTART_INVENTORY"
 """The environment variable that names the default inventory. If it is empty, there is none."""
 SITE_SETTING = Path(".blackstart-inventory")
 """The file that holds the path of a directory's default inventory. The variable overrides it."""
+
+
+class SiteDirectories(NamedTuple):
+    """The directories that contain a site's ``reports/`` and its ``checks/``."""
+
+    results: Path = Path()
+    checks: Path = Path()
+
+
+_current = [SiteDirectories()]
+
+
+@contextmanager
+def using_directories(directories: SiteDirectories) -> Iterator[None]:
+    """Resolve ``site_path`` and ``own_checks_path`` against these directories during the block."""
+    _current.append(directories)
+    try:
+        yield
+    finally:
+        _current.pop()
+
+
+def site_path(path: Path | str) -> Path:
+    """Return where the current site keeps a path such as ``reports/verify``."""
+    return _current[-1].results / path
+
+
+def own_checks_path() -> Path:
+    """Return where the current site's own checks are, if it has any."""
+    return _current[-1].checks / "checks"
+
+
+def user_state_directory() -> Path:
+    """Return the directory for what belongs to no site, as the XDG specification defines it."""
+    base = Path(os.environ.get("XDG_STATE_HOME", ""))
+    if not base.is_absolute():
+        base = Path(os.path.expanduser("~/.local/state"))  # noqa: PTH111 - this never raises
+    return base / "blackstart"
 
 
 class DefaultSite(NamedTuple):

@@ -107,7 +107,7 @@ class Found(BlackstartError):
 
     ``touches`` names other hosts or services that the finding concerns. ``harms`` names the
     operations that it endangers, for cases where that depends on the site; with ``None``, the
-    check's marker decides.
+    check's marker decides. ``items`` are the units, mount points or containers that it is about.
 
     Anything that looks like a secret is removed from the problem and the evidence, because they
     quote hosts.
@@ -122,7 +122,9 @@ class Found(BlackstartError):
         touches: tuple[str, ...] = (),
         harms: tuple[str, ...] | None = None,
         because: Cause | None = None,
+        items: tuple[str, ...] = (),
     ) -> None:
+        self.items = items
         self.problem = problem = mask(problem)
         self.evidence = evidence = tuple(map(mask, evidence))
         self.fix = fix

@@ -211,6 +211,7 @@ def test_units_that_mounts_require_exist(host: str, host_boots: HostBoots) -> No
         ),
         lines=[line for line, _ in wrong],
         fix="correct the unit name in /etc/fstab, then: systemctl daemon-reload",
+        items=(line.path for line, _ in wrong),
     )
 
 
@@ -423,4 +424,5 @@ def test_units_of_users_start_at_boot(host: str, host_boots: HostBoots) -> None:
             for it in wrong
         ),
         fix="; ".join(dict.fromkeys(commands)),
+        items=(f"{it.user}/{it.name}" for it in wrong),
     )

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 import pytest
 
 from blackstart.checking import HostBoots, HostView, boot_facts, expect, value_of
+from blackstart.checking.accepting import unaccepted_or_all
 from blackstart.checking.compose import compose_up_command, matches_compose_project
 from blackstart.checking.docker import (
     LASTING,
@@ -163,6 +164,7 @@ def test_containers_start_with_the_engine(
         for item in running_containers(docker_facts(facts))
         if item.restart_policy not in LASTING and not is_started_by_unit_or_script(item, facts)
     ]
+    left = unaccepted_or_all(left, lambda item: item.name)
     wrong = [
         f"{item.name} has restart: {item.restart_policy}"
         + f", and {', '.join(item.healthy_first)} must be healthy first" * bool(item.healthy_first)
@@ -186,6 +188,7 @@ def test_containers_start_with_the_engine(
         evidence=facts.docker.source,
         fix="; ".join(dict.fromkeys(map(_restart_policy_fix, left))),
         touches=declared_compose_projects(inventory, host),
+        items=(item.name for item in left),
     )
 
 
@@ -270,6 +273,7 @@ def test_containers_can_be_made_again(
         "Docker's data",
         fix="define the container in a Compose file; to see its options: docker inspect CONTAINER",
         touches=declared_compose_projects(inventory, host),
+        items=wrong,
     )
 
 
@@ -342,6 +346,7 @@ def test_no_stopped_container_takes_a_port(
             dict.fromkeys(f"docker update --restart=no {old.name}" for old, _, _ in wrong)
         ),
         touches=declared_compose_projects(inventory, host),
+        items=(old.name for old, _, _ in wrong),
     )
 
 
@@ -419,6 +424,7 @@ def test_containers_keep_their_data(host: str, host_boots: HostBoots, inventory:
         fix="copy the data to a disk, use that path in the container's definition, then: "
         + compose_up_command(containers),
         touches=declared_compose_projects(inventory, host),
+        items=(name for name, _ in wrong),
     )
     late = [it for it in inputs if it.order == "late"]
     expect(
@@ -436,6 +442,7 @@ def test_containers_keep_their_data(host: str, host_boots: HostBoots, inventory:
         fix="keep the file on a disk, or order the unit that writes it before Docker's unit "
         "(Before= instead of After=)",
         touches=declared_compose_projects(inventory, host),
+        items=(it.container for it in late),
     )
     if unknown := next((it for it in inputs if it.order == "unknown"), None):
         raise Unproven(f"cannot tell whether {unknown.writer} writes {unknown.path} at boot")

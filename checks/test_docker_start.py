@@ -371,6 +371,7 @@ def test_shared_network_is_there_first(
         fix=f"upgrade Docker to {FIRST_ORDERED_VERSION}, or add a unit that starts after "
         f"docker.service and runs this in the project's directory: {compose_up_command(wrong)}",
         touches=declared_compose_projects(inventory, host),
+        items=(item.name for item in wrong),
     )
 
 
@@ -436,4 +437,5 @@ def test_containers_get_devices_by_a_lasting_name(
         fix=f"use {', '.join(places)} in the container's definition, then: "
         + compose_up_command(docker_facts_from_view(boot).containers),
         touches=declared_compose_projects(inventory, host),
+        items=(name for name, _ in wrong),
     )

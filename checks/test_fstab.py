@@ -174,6 +174,7 @@ def _expect_valid_options(boot: HostView, invalid: Mapping[FstabLine, list[str]]
         ),
         lines=lines,
         fix="correct or remove the option in /etc/fstab, then: systemctl daemon-reload",
+        items=(line.path for line in lines),
     )
 
 
@@ -220,6 +221,7 @@ def test_network_mount_names_its_server_by_address(
         fix="replace the server's name with its IP address in /etc/fstab",
         touches=_inventory_mount_names(inventory, host, wrong),
         harms=("cold-start",) if has_independent_resolver(facts, inventory, host) else None,
+        items=(line.path for line in wrong),
     )
     if unclear:
         raise Unproven(
@@ -259,6 +261,7 @@ def test_network_mount_is_not_required(
         harms=None
         if _is_served_by_own_guest(inventory, host, map(sources.__getitem__, wrong))
         else ("cold-start",),
+        items=(line.path for line in wrong),
     )
 
 
@@ -298,6 +301,7 @@ def test_network_mount_is_bounded(host: str, host_boots: HostBoots, inventory: I
         lines=wrong,
         fix=mounting.remedy(wrong, boot.facts),
         touches=_inventory_mount_names(inventory, host, wrong),
+        items=(line.path for line in wrong),
     )
 
 
@@ -353,6 +357,7 @@ def test_network_mount_outlasts_the_boot_of_its_server(
         evidence=(*cite_lines(host, wrong), "inventory: boot_budget"),
         fix=mounting.remedy(wrong, facts),
         touches=_inventory_mount_names(inventory, host, wrong),
+        items=(line.path for line in wrong),
     )
 
 
@@ -439,6 +444,7 @@ def test_required_device_is_there(host: str, host_boots: HostBoots) -> None:
         evidence=(*cite_lines(host, (line for line, _ in wrong)), facts.devices.source),
         fix="correct the fstab line (for swap with a random key, use /dev/mapper/NAME), or add "
         "nofail to it, then: systemctl daemon-reload",
+        items=(line.path for line, _ in wrong),
     )
 
 
@@ -468,6 +474,7 @@ def test_declared_type_is_the_real_one(host: str, host_boots: HostBoots) -> None
         ),
         evidence=(*cite_lines(host, (line for line, _ in wrong)), facts.devices.source),
         fix="correct the file system type in /etc/fstab, then: systemctl daemon-reload",
+        items=(line.path for line, _ in wrong),
     )
     if unknown:
         specs = ", ".join(line.spec for line in unknown)

@@ -18,6 +18,7 @@ from collections.abc import Iterator, Mapping
 import pytest
 
 from blackstart.checking import HostBoots, HostView, boot_facts, expect, value_of
+from blackstart.checking.accepting import unaccepted_or_all
 from blackstart.checking.ordering import expect_no_cycle
 from blackstart.checking.volatile import (
     ROOTS,
@@ -139,6 +140,7 @@ def test_no_unit_has_failed(host: str, host_boots: HostBoots) -> None:
         not failed,
         f"systemd units have failed: {_format_name_list(failed)}",
         fix=_failed_unit_fix(failed[0], boot.facts) if failed else "",
+        items=failed,
     )
 
 
@@ -277,12 +279,15 @@ def test_what_runs_is_enabled(host: str, host_boots: HostBoots) -> None:
         ):
             text = f"cannot tell whether {script} starts {wrong[0].name} at boot"
             raise Unproven(text, because=unreadable_crontab_cause(script, host))
+    shown = unaccepted_or_all((*wrong, *late), lambda unit: unit.name)
+    wrong, late = ([unit for unit in group if unit in shown] for group in (wrong, late))
     expect(
         not (wrong or late),
         "running now, but will not start at boot: "
         f"{_format_name_list([unit.name for unit in (*wrong, *late)])}",
         evidence=(facts.units.source, facts.runtime_only.source),
         fix="; ".join(_enable_unit_fixes(wrong, late)),
+        items=(unit.name for unit in (*wrong, *late)),
     )
     expect_no_cycle(facts, ".service", ".socket", ".timer", ".path")
 
@@ -339,6 +344,7 @@ def test_no_needed_unit_is_masked(host: str, host_boots: HostBoots, inventory: I
         f"essential services are masked and will not start at boot: {_format_name_list(wrong)}",
         evidence=facts.unit_files.source,
         fix=f"systemctl unmask {' '.join(wrong)}",
+        items=wrong,
     )
 
 
@@ -356,6 +362,7 @@ def test_no_unit_file_waits_for_a_reload(host: str, host_boots: HostBoots) -> No
         "so a reboot would apply "
         "untested changes",
         fix="systemctl daemon-reload, then restart the changed services and check that they work",
+        items=stale,
     )
 
 
@@ -395,6 +402,7 @@ def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
         fix="restore the file that the condition names (or remove it, if its path begins "
         "with !), or delete the condition "
         "from the unit",
+        items=(item.unit for item in wrong),
     )
     missing = [
         (name, *it)
@@ -411,6 +419,7 @@ def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
         fix="; ".join(
             create_path_at_boot_fix(path, use, shlex.quote(name)) for name, path, use in missing
         ),
+        items=(name for name, _, _ in missing),
     )
 
 
@@ -433,6 +442,7 @@ def test_services_ask_for_no_password(host: str, host_boots: HostBoots) -> None:
         fix="store the password in a file that only root can read, and configure that file: "
         "auth-user-pass FILE, askpass FILE (openvpn), ssl_password_file FILE (nginx), "
         "SSLPassPhraseDialog exec:PROGRAM (apache2)",
+        items=(item.unit for item in wrong),
     )
 
 
@@ -458,6 +468,7 @@ def test_services_accept_their_settings(host: str, host_boots: HostBoots) -> Non
         evidence=facts.refused.source,
         fix="correct the configuration while the service is still running, then: systemctl restart "
         + shlex.join(min(same.get(unit, {unit}) & active) for unit in wrong),
+        items=wrong,
     )
     unchecked = {unit: why for unit, why in value_of(facts.unchecked).items() if unit in active}
     if unchecked:
@@ -524,4 +535,5 @@ def test_no_stopped_service_takes_a_port(host: str, host_boots: HostBoots) -> No
         ),
         evidence=(facts.unit_files.source, facts.units.source, facts.listening_wide.source),
         fix=f"systemctl disable {' '.join(name for name, _, _ in wrong)}",
+        items=(name for name, _, _ in wrong),
     )

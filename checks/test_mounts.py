@@ -91,6 +91,7 @@ def test_every_entry_is_mounted(host: str, host_boots: HostBoots, inventory: Inv
         fix=f"mount {quote(wrong[0].path) if wrong else ''}, and find out why it was not mounted: "
         "journalctl -b -u '*.mount'",
         touches=_inventory_mount_names(inventory, host, wrong),
+        items=(line.path for line in wrong),
     )
 
 
@@ -163,6 +164,7 @@ def test_what_is_mounted_comes_back(host: str, host_boots: HostBoots) -> None:
         if by_hand and all(by_hand.values())
         else "add the mount to /etc/fstab (findmnt shows source, type and options), or enable "
         "its mount unit",
+        items=by_hand,
     )
 
 
@@ -294,6 +296,7 @@ def test_mount_holds_something(host: str, host_boots: HostBoots, inventory: Inve
         evidence=(*cite_lines(host, empty), facts.content.source),
         fix="check on the server or disk that the right file system is mounted",
         touches=_inventory_mount_names(inventory, host, empty),
+        items=(line.path for line in empty),
     )
     if unresponsive:
         raise Unproven(
@@ -327,6 +330,7 @@ def test_no_mount_hangs(host: str, host_boots: HostBoots) -> None:
         fix="bring the file server back before this host goes down; if both must go down, "
         "shut down "
         "this host first",
+        items=wrong,
     )
 
 
@@ -378,6 +382,7 @@ def test_files_of_mounts_are_there(host: str, host_boots: HostBoots, inventory: 
         lines=[line for line, _ in wrong],
         fix="restore that file, or correct its path in /etc/fstab, then: findmnt --verify",
         touches=_inventory_mount_names(inventory, host, [line for line, _ in wrong]),
+        items=(line.path for line, _ in wrong),
     )
 
 

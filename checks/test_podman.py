@@ -59,6 +59,7 @@ def test_podman_starts_its_containers(host: str, host_boots: HostBoots) -> None:
             for item in wrong
         ),
         fix="; ".join(dict.fromkeys(map(_autostart_fix, wrong))),
+        items=(item.name for item in wrong),
     )
     stuck = [item for item in found if item.surviving_state]
     directories = dict.fromkeys(item.surviving_state for item in stuck)

@@ -92,6 +92,7 @@ def test_services_have_what_they_need(host: str, host_boots: HostBoots) -> None:
         fix="; ".join(
             dict.fromkeys(FIXES[it.kind].format(name=it.name, detail=it.detail) for it in unmet)
         ),
+        items=(it.unit for it in unmet),
     )
     if needs:
         raise Unproven(
@@ -151,4 +152,5 @@ def test_systemd_accepts_the_unit_files(host: str, host_boots: HostBoots) -> Non
         not wrong,
         f"units would not start at boot: {'; '.join(map(_describe_rejected_unit, wrong))}",
         fix="; ".join(dict.fromkeys(map(_rejected_unit_fix, wrong))),
+        items=(it.unit for it in wrong),
     )

@@ -27,6 +27,8 @@ STATE = tempfile.mkdtemp(prefix="blackstart-state-")
 os.environ |= {"BLACKSTART_STATE": f"{STATE}/machine", "XDG_STATE_HOME": f"{STATE}/home"}
 # Scripts under test must not become root on the computer that runs the tests.
 os.environ["BLACKSTART_SUDO"] = "no"
+# Nor may verify send requests to the services of that computer.
+os.environ["BLACKSTART_NO_STATE"] = "1"
 # Tests neither read nor write the default site of whoever runs them.
 os.environ["BLACKSTART_INVENTORY"] = ""
 atexit.register(shutil.rmtree, STATE, ignore_errors=True)

@@ -7,6 +7,7 @@ from typing import Any, NoReturn, TypeVar
 
 import pytest
 
+from blackstart.checking.accepting import raise_unless_accepted
 from blackstart.errors import Found, Unproven
 from blackstart.invocation import command_line
 from blackstart.model.address_findings import (
@@ -44,16 +45,26 @@ def expect(  # noqa: PLR0913 - a keyword each
     touches: tuple[str, ...] = (),
     harms: tuple[str, ...] | None = None,
     because: Cause | None = None,
+    items: Iterable[str] = (),
 ) -> None:
     """Fail the check with this problem, evidence and fix, unless ``holds`` is true.
 
     ``fix`` is a command or an instruction that destroys no data. ``because`` is a root cause that
-    several findings share, so that they are reported together.
+    several findings share, so that they are reported together. ``items`` must name every unit,
+    mount point or container that the problem is about, so that each can be accepted by itself.
     """
     if not holds:
         sources = (evidence,) if isinstance(evidence, str) else evidence
-        raise Found(
-            problem, evidence=sources, fix=fix, touches=touches, harms=harms, because=because
+        raise_unless_accepted(
+            Found(
+                problem,
+                evidence=sources,
+                fix=fix,
+                touches=touches,
+                harms=harms,
+                because=because,
+                items=tuple(dict.fromkeys(items)),
+            )
         )
 
 
@@ -130,11 +141,12 @@ class HostView:
         lines: Iterable[Located] = (),
         touches: tuple[str, ...] = (),
         harms: tuple[str, ...] | None = None,
+        items: Iterable[str] = (),
     ) -> None:
         """Fail the check with ``problem`` and ``fix`` unless ``holds`` is true.
 
         The evidence cites ``lines``, and the source of every other fact that the check has read.
-        ``touches`` and ``harms`` are passed on to ``Found``.
+        ``touches``, ``harms`` and ``items`` are passed on to ``Found``.
         """
         if holds:
             return
@@ -145,7 +157,9 @@ class HostView:
             if not (isinstance(fact.value, tuple) and any(line in fact.value for line in lines))
         )
         evidence = (*cite_lines(self.host, lines), *sources)
-        raise Found(problem, evidence=evidence, fix=fix, touches=touches, harms=harms)
+        expect(
+            False, problem, evidence=evidence, fix=fix, touches=touches, harms=harms, items=items
+        )
 
     def skip(self, reason: str) -> NoReturn:
         """Skip a check that does not apply, citing the source of the last fact used."""

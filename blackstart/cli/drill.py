@@ -16,7 +16,7 @@ import click
 
 from blackstart.cli.options import INVENTORY, prompt_before_pytest
 from blackstart.cli.site import announce_site, is_given
-from blackstart.directories import RACK_INVENTORY, TWIN_DRILLS
+from blackstart.directories import RACK_INVENTORY, TWIN_DRILLS, site_path
 from blackstart.errors import BlackstartError, Refusal, UsageError
 from blackstart.invocation import command_line, module_command, program_command, pytest_command
 from blackstart.loader.inventory import load
@@ -168,9 +168,9 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     prompt_before_pytest(inventory)
     location = location_of(inventory)
     _simulate_if_no_machines(location, inventory_file, extent, pytest_args)
-    words = [f"--inventory={inventory_file}"]
+    words = [f"--inventory={inventory_file}", *_site_drills_option(REAL_DRILLS)]
     if not planned:
-        words += [f"--alluredir={RESULTS}", "--clean-alluredir"]
+        words += [f"--alluredir={site_path(RESULTS)}", "--clean-alluredir"]
     if inventory.rack is not None:
         arm = arm or inventory.site
     if arm is not None:
@@ -180,7 +180,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
         words.append(f"--rootdir={Path.cwd()}")  # so that reports are not written to the package
     if MAIN_JOB in words and shipped_module_name(Path(MAIN_JOB).absolute()) is None:
         echo(f"your {MAIN_JOB} runs instead of the shipped file of that name", err=True)
-    words += [*_output_options(LOG, pytest_args), *pytest_args]
+    words += [*_output_options(site_path(LOG), pytest_args), *pytest_args]
     with telling.notifying_about_drills(inventory, pytest_args):
         if (
             inventory.rack is None
@@ -190,17 +190,22 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
             require_consent(inventory, short_path(inventory_file))
         code = location.run(pytest_command(*words), keep=keep)
     if code != UsageError.exit_code and not planned:
-        options = f"--results={RESULTS}", "--open-hint", "--after-drill"
+        options = f"--results={site_path(RESULTS)}", "--open-hint", "--after-drill"
         HERE.run(module_command("blackstart", "report", *options))
         print_overdue_findings(inventory, pytest_args)
         monitoring.publish_results(inventory, drills_directory(pytest_args))
-    _print_log_path(LOG, pytest_args)
+    _print_log_path(site_path(LOG), pytest_args)
     if (code, inventory.rack, extent) == (0, MAIN_RACK, None) and not pytest_args:
         _print_labelled(
             "next", f"{command_line('drill --each')}  # one drill for each kind of fault"
         )
         _print_labelled("", f"{command_line('discover --help')}  # describe your own site")
     sys.exit(code)
+
+
+def _site_drills_option(default: Path) -> list[str]:
+    """Return ``--drills`` if the site's results are not in the working directory."""
+    return [f"--drills={site_path(default).absolute()}"] * (site_path(default) != default)
 
 
 def _join_option_values(words: Sequence[str]) -> Iterator[str]:
@@ -237,9 +242,10 @@ def _drill_twins(
     """
     prompt_before_pytest(inventory)
     given = drills_directory(pytest_args)
-    drills = Path(TWIN_DRILLS) if given == REAL_DRILLS else given
+    drills = site_path(TWIN_DRILLS) if given == site_path(REAL_DRILLS) else given
     began, earlier = time.time(), set(drills.glob("*"))
     own = [f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}", "-pno:cacheprovider"]
+    own += _site_drills_option(TWIN_DRILLS)
     command = pytest_command(*words, *own, *_output_options(TWIN_LOG, pytest_args), *pytest_args)
     code = location_of(inventory).run(command, keep=keep)
     if set(drills.glob("*")) != earlier:
@@ -382,7 +388,7 @@ def simulate(
     if world is not None:
         command.append(f"--world={world}")
     given = drills_directory(pytest_args)
-    drills = Path(DRILLS) if given == REAL_DRILLS else given
+    drills = Path(DRILLS) if given == site_path(REAL_DRILLS) else given
     began, earlier = time.time(), set(drills.glob("*"))
     code = HERE.run([*command, *_output_options(SIMULATED_LOG, pytest_args), *pytest_args])
     ran = set(drills.glob("*")) != earlier

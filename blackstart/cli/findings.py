@@ -17,6 +17,7 @@ from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
 from blackstart.reports.findings.book import (
     Book,
+    closed_by_owner,
     findings_file,
     load_current_findings,
     update_under_lock,
@@ -24,6 +25,8 @@ from blackstart.reports.findings.book import (
 )
 from blackstart.reports.findings.table import findings_as_json, print_findings
 from blackstart.ui.output import console, write_atomically
+from blackstart.ui.terminal import print_line
+from blackstart.verification.recall import open_fault_findings
 
 DRILLS = drills_option("The directory of stored drills; findings are stored beside it.")
 DAY = click.DateTime(["%Y-%m-%d"])
@@ -35,9 +38,9 @@ WIDE = 200
 def findings() -> None:
     """List findings, and assign owners and due dates.
 
-    A finding is closed only when a later verify, or a drill of the same scenario, shows that it
-    passes. To tolerate one for a while, add it to "accept:" in the inventory, with a reason and an
-    expiry date.
+    A finding is closed when a later verify, twin, drill or reboot shows that it is fixed, or when
+    you close it. To tolerate one for a while, add it to "accept:" in the inventory, with a reason
+    and an expiry date.
     """
 
 
@@ -56,6 +59,9 @@ def list_findings(inventory_file: str, drills: Path, output: Path | None, everyt
     today = datetime.now(UTC).date()
     book = load_current_findings(drills, inventory.site)
     width = None if sys.stdout.isatty() else WIDE
+    for fault in open_fault_findings(inventory, drills) if inventory.rack is None else ():
+        text = "; revert it: ".join(filter(None, (fault.problem, fault.fix)))
+        print_line(console(output, width), fault.verdict.upper(), text, "bold red")
     print_findings(console(output, width), book, inventory, today, everything=everything)
     told = findings_as_json(book, inventory, today)
     if output is not None:
@@ -92,6 +98,45 @@ def assign(
 def set_due(day: datetime, ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
     """Set the due date of findings. After DAY (such as 2027-01-31) they are overdue."""
     _update_findings(inventory_file, drills, ids, due=day.date())
+
+
+@findings.command()
+@click.argument("ids", nargs=-1, required=True, metavar="ID...")
+@click.option(
+    "--host",
+    "hosts",
+    metavar="NAME",
+    is_eager=True,
+    help="The host, if it was verified without an inventory.",
+)
+@INVENTORY
+@DRILLS
+def close(ids: tuple[str, ...], hosts: str | None, inventory_file: str, drills: Path) -> None:
+    """Close findings that you have dealt with, such as a service that you removed.
+
+    Closing the losses of a reboot makes the host's present state the good one. A check that still
+    fails opens its finding again.
+    """
+    from blackstart.monitoring.publish import publish_results
+    from blackstart.verification.record import findings_file_of_host
+
+    inventory = None if hosts else load(Path(inventory_file))
+    now = datetime.now(UTC)
+
+    def with_closed(before: Book) -> Book:
+        book = with_new_runs(before, drills) if inventory else before
+        return closed_by_owner(book, {_resolve_finding_id(book, it) for it in ids}, now)
+
+    file = (
+        findings_file(drills, inventory.site)
+        if inventory
+        else findings_file_of_host(str(hosts), ids[0])
+    )
+    for item in update_under_lock(file, with_closed).findings:
+        if item.closed == now:
+            click.echo(f"closed {item.id} {item.name}: {item.problem}")
+    if inventory is not None:
+        publish_results(inventory, drills)
 
 
 def _update_findings(inventory_file: str, drills: Path, ids: Sequence[str], **changes: Any) -> None:

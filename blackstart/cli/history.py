@@ -14,9 +14,10 @@ from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.monitoring import publish as monitoring
 from blackstart.reports.history.record import history as read_history
-from blackstart.reports.history.table import history_as_json, print_history, show_status
+from blackstart.reports.history.table import MOST, history_as_json, print_history, show_status
 from blackstart.shipped import resolve_shipped
 from blackstart.ui.output import console, write_atomically
+from blackstart.ui.terminal import print_line
 
 WIDE = 200
 """Columns of text when the output is a file or a pipe: wide enough not to wrap."""
@@ -92,8 +93,14 @@ def history(  # noqa: PLR0913, PLR0917 - a parameter each
             monitoring.write_page([inventory, *others.values()], drills, page, files)
     finally:
         terminal = console(output, None if sys.stdout.isatty() else WIDE)
-        show_status(terminal, monitoring.read_status(inventory, found, drills))
+        status = monitoring.read_status(inventory, found, drills)
+        show_status(terminal, status)
         print_history(terminal, found, now, everything=everything)
+        for boot in status.book.boots[0 if everything else -MOST :]:
+            print_line(terminal, "reboot", boot.summary, "")
     if output is not None:
-        write_atomically(json.dumps(history_as_json(found), indent=2) + "\n", output)
+        reboots = [it.model_dump(mode="json") for it in status.book.boots]
+        write_atomically(
+            json.dumps({**history_as_json(found), "reboots": reboots}, indent=2) + "\n", output
+        )
     sys.exit(found.verdict.exit_code)

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from blackstart.cli.site import Fallback, choose_inventory
+from blackstart.cli.site import Fallback, choose_inventory, enter_site_directories, is_given
+from blackstart.directories import site_path
 from blackstart.invocation import DEFAULTS, repeating_options
 from blackstart.shipped import resolve_shipped
 
@@ -33,12 +34,16 @@ def _resolve_inventory(
         return ""
     file = choose_inventory(context, value, fallback)
     context.find_root().with_resource(repeating_options(inventory=file))
+    if file != DEFAULTS["inventory"]:
+        enter_site_directories(context, resolve_shipped(file))
     return str(resolve_shipped(file))
 
 
 def _remember_drills(context: click.Context, _option: click.Parameter, value: Path) -> Path:
     context.find_root().with_resource(repeating_options(drills=value))
-    return value
+    return (
+        site_path(value) if value == Path(DEFAULTS["drills"]) and not is_given("drills") else value
+    )
 
 
 def inventory_option(

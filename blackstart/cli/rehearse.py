@@ -19,6 +19,7 @@ from blackstart.checking.guests import quorum_votes_without_node
 from blackstart.cli.drill import drill
 from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
 from blackstart.collect.looking import boot_inputs_and_readiness
+from blackstart.directories import site_path
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, JournalError, Unproven, UsageError
 from blackstart.forecast.collect import calculate_expectation
@@ -186,11 +187,12 @@ def _rehearse_upgrades(
     if arm is None:
         show_nothing_changed(console(output))
     elif whole.turns:
-        earlier = list_journal_files(DRILLS)
+        earlier = list_journal_files(site_path(DRILLS))
         with _to_standard_error() if console(output).stderr else nullcontext():
             done = _run_as_drills(whole, (), inventory_file, arm)
         ended = upgrade_outcomes(
-            upgrades, _read_site_drills(list_journal_files(DRILLS) - earlier, inventory.site)
+            upgrades,
+            _read_site_drills(list_journal_files(site_path(DRILLS)) - earlier, inventory.site),
         )
         show_outcomes(console(output), ended)
         verdict = worst([verdict, _verdict_of(done), *(it.verdict for it in ended.values())])
@@ -279,7 +281,7 @@ def _plan_rehearsal(
 
 def _forecast_batches(given: BootInputs, turns: Iterable[Turn]) -> Iterator[Expectation]:
     """Forecast, for each batch, when its restored copies will be serving."""
-    earlier = cache(lambda: past_drills(given.inventory.site, DRILLS))
+    earlier = cache(lambda: past_drills(given.inventory.site, site_path(DRILLS)))
     for turn in turns:
         copies = tuple(copy.point.guest for copy in turn.copies)
         occasion = Occasion(fault="rehearsal", target=turn.host, copies=copies)

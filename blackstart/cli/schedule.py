@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Mapping
-from contextlib import suppress
+from contextlib import chdir, suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -13,6 +13,7 @@ import click
 from pydantic import ValidationError
 
 from blackstart.cli.options import NAMED_INVENTORY
+from blackstart.cli.site import enter_site_directories
 from blackstart.errors import Unproven, UsageError
 from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
@@ -216,6 +217,8 @@ def run(name: str, timed: bool) -> None:
 
     stored = read_schedule(systemd.unit_files(unit_name(name))[0])
     now = datetime.now(UTC)
+    with suppress(OSError), chdir(stored.directory):
+        enter_site_directories(click.get_current_context(), Path(stored.inventory))
     if timed:
         pause = stored.pause_on(now.astimezone().date())
         if pause is not None:

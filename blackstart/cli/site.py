@@ -18,17 +18,20 @@ from blackstart.directories import (
     SITE_SETTING,
     SITE_VARIABLE,
     DefaultSite,
+    SiteDirectories,
     default_site,
     save_default_site,
+    using_directories,
 )
 from blackstart.errors import UsageError
 from blackstart.invocation import program_command
+from blackstart.loader.site_directory import find_site_directories
 from blackstart.location import is_restarted
 from blackstart.shipped import resolve_shipped
 
 RACK_SITE = "rack"
 """The site name in the inventory of the built-in rack."""
-_SITE_NAME = re.compile(r"""^site: *["']?([\w.-]+)""", re.MULTILINE)
+_SITE_NAME = re.compile(r"""(?:^site|"site"): *["']?([\w.-]+)""", re.MULTILINE)
 _LARGEST_BYTES = 1 << 18
 _ANNOUNCED = "blackstart.site_announced"
 
@@ -62,6 +65,22 @@ def choose_inventory(context: click.Context, given: str | None, fallback: Fallba
     if fallback is not Fallback.LAST_RESULT and (default or sys.stderr.isatty()):
         announce_site(file, default)
     return file
+
+
+def enter_site_directories(context: click.Context, file: Path) -> None:
+    """Use the site's own results and checks for the rest of the command."""
+    site = _peek_site_name(file)
+    directories, others = find_site_directories(file, site)
+    if directories != SiteDirectories() and _is_rack(str(file)):
+        return
+    context.find_root().with_resource(using_directories(directories))
+    for other in others if site else ():
+        used = (directories.results / "reports").absolute()
+        click.echo(
+            f"blackstart: {site} has two sets of results: {used} is used, and {other / 'reports'} "
+            "is ignored; move one of them away",
+            err=True,
+        )
 
 
 def _usable_default(context: click.Context, fallback: Fallback) -> DefaultSite | None:

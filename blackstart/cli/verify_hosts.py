@@ -25,6 +25,10 @@ SUDO_FINDS = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 """The PATH that sudo uses instead of the user's (secure_path in sudoers(5))."""
 
 
+class NoHostResponds(Unproven):
+    """None of the named hosts could be reached."""
+
+
 def read_named(
     hosts: Sequence[str], key: str | None, known: str | None, sudo_password: str | None = None
 ) -> Named:
@@ -54,7 +58,7 @@ def read_named(
     except BlackstartError as error:  # a rejected login says nothing about the next boot
         raise Unproven(str(error)) from None
     if not read:
-        raise Unproven("\n".join(read.left_out))
+        raise NoHostResponds("\n".join(read.left_out))
     text = render_hosts_inventory(read, datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"))
     inventory = parse_discovered_inventory(text)
     nodes = {str(node.address): name for name, node in inventory.nodes.items()}

@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -20,20 +20,20 @@ import click
 from rich.live import Live
 from rich.text import Text
 
-from blackstart.directories import VERIFIED
+from blackstart.directories import VERIFIED, site_path
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.act import Act
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
-from blackstart.twin.loss import BOOTS, CLAIMS, UPGRADE_CLAIMS
+from blackstart.twin.loss import BOOTS, CLAIMS
 from blackstart.ui.console import Console
+from blackstart.verification.request import Twins
 
 if TYPE_CHECKING:
     from blackstart.twin.emulator import Emulator
     from blackstart.twin.trial import Settings, Trial
 
-TWIN_CHECKS = frozenset({*CLAIMS, *UPGRADE_CLAIMS})
 RECORDS = VERIFIED / "twin"
 LOG_INTERVAL_S = 60.0
 """Between two lines of progress about the same stage, where there is no terminal."""
@@ -57,17 +57,6 @@ class TwinOptions:
     def arguments(self) -> tuple[str, ...]:
         """The options that select the same test in another run."""
         return ("--twin", *(("--release", self.release) if self.release else ()))
-
-
-@dataclass(frozen=True, slots=True)
-class Twins:
-    """The result of ``--twin``: findings, a line for each host, and the same for JSON."""
-
-    findings: tuple[Finding, ...] = ()
-    lines: tuple[str, ...] = ()
-    document: dict[str, Any] = field(default_factory=dict)
-    booted: bool = False
-    screenshots: dict[str, Path] = field(default_factory=dict)
 
 
 def twin_options(command: F) -> F:
@@ -224,7 +213,7 @@ def _settings(options: TwinOptions, inventory: Inventory, display: _Progress) ->
     return Settings(
         inventory=inventory,
         find_emulator=find_emulator,
-        records=RECORDS,
+        records=site_path(RECORDS),
         authorities={
             label: resolve_path(service.ca, None, private=False)
             for label, service in inventory.services.items()

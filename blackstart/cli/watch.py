@@ -16,9 +16,11 @@ from typing import Any, TypeVar
 import click
 
 from blackstart.cli.options import INVENTORY
+from blackstart.directories import site_path, using_directories
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.invocation import command_line, module_command
 from blackstart.loader.inventory import load
+from blackstart.loader.site_directory import find_site_directories
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import hosts_with_login
 from blackstart.model.verdict import Verdict
@@ -26,6 +28,7 @@ from blackstart.monitoring import publish, systemd
 from blackstart.monitoring.message import Message
 from blackstart.monitoring.notify import DRILLS, send_message
 from blackstart.monitoring.schedule import cron_command, reject_environment_secrets
+from blackstart.monitoring.watch import reboots
 from blackstart.monitoring.watch.fingerprint import Fingerprint, read_fingerprints
 from blackstart.monitoring.watch.run import RunOptions, run_watch
 from blackstart.monitoring.watch.state import (
@@ -51,8 +54,6 @@ from blackstart.ui.output import console
 from blackstart.ui.terminal import count, print_line
 
 F = TypeVar("F", bound=Callable[..., Any])
-CLOCK_POLL_S = 30.0
-"""How often ``serve`` reads the clock, which may jump when the machine is suspended."""
 SCHEDULE = click.option(
     "--on",
     "calendar",
@@ -88,7 +89,7 @@ def watch() -> None:
 
     Each run updates the status page, the metrics and Home Assistant. A notification goes to the
     inventory's "notify:" destinations only if the decision changed, a finding is new, fixed or
-    overdue, or a run was missed. The watch only reads from your hosts.
+    overdue, a host has rebooted, or a run was missed. The watch only reads from your hosts.
     """
 
 
@@ -99,7 +100,7 @@ def watch() -> None:
 def enable(inventory_file: str, calendar: str, **twin: str | None) -> None:
     """Install a systemd timer for the watch, and verify the site once as the baseline.
 
-    Results are stored below the current directory. Run this again to change the options.
+    Run this again to change the options.
 
     \b
       blackstart watch enable --inventory home.yaml
@@ -121,7 +122,10 @@ def enable(inventory_file: str, calendar: str, **twin: str | None) -> None:
     environment = child_environment()
     environment.pop("SSH_AUTH_SOCK", None)
     subprocess.run([*command, "--baseline"], env=environment, stdin=subprocess.DEVNULL, check=False)
-    _print("enabled", f"{watch_unit(inventory.site)}.timer; results are stored in {Path.cwd()}")
+    _print(
+        "enabled",
+        f"{watch_unit(inventory.site)}.timer; results are stored in {site_path('').absolute()}",
+    )
     _print("page", str(publish.status_page_file(inventory).absolute()))
     if os.geteuid() != 0:
         _print("note", "the timer stops when you log out; to keep it on: loginctl enable-linger")
@@ -189,7 +193,9 @@ def status(inventory_file: str) -> None:
     state = read_state(site)
     if state is None:
         enabling = command_line("watch enable", inventory=file)
-        raise Unproven(f"no watch of {site} has run in {Path.cwd()}; to start one: {enabling}")
+        raise Unproven(
+            f"no watch of {site} has run in {site_path('').absolute()}; to start one: {enabling}"
+        )
     _print_state(state)
     sys.exit(int(stopped or bool(state.list_malfunctions(datetime.now(UTC)))))
 
@@ -234,9 +240,9 @@ def disable(inventory_file: str) -> None:
             for queued in (read_state(site) or WatchState(site=site)).outbox:
                 _print("not sent", f"{queued.title}\n{queued.body}", "yellow")
         for suffix in (".json", ".html", ".lock"):
-            (DIRECTORY / f"{site}{suffix}").unlink(missing_ok=True)
+            site_path(DIRECTORY / f"{site}{suffix}").unlink(missing_ok=True)
     if inventory is not None:
-        publish.publish_results(inventory, DRILLS)
+        publish.publish_results(inventory, site_path(DRILLS))
     _print("disabled", f"the watch of {site}")
 
 
@@ -262,8 +268,8 @@ def serve(
 ) -> None:
     """Run the watch in the foreground and serve the status page, as in a container.
 
-    This needs no systemd. It verifies the site at startup and then on schedule. The paths are /
-    (the status page), /metrics and /health.
+    This needs no systemd. It verifies the site at startup, on schedule, and when a host has
+    rebooted. The paths are / (the status page), /metrics and /health.
     """
     from blackstart.monitoring.watch.server import serving_status
 
@@ -282,12 +288,24 @@ def serve(
         _print("serving", f"the status page of {inventory.site} at {url}")
         while True:
             run_forwarding_signals(command)
-            _sleep_until(next_run(calendar, datetime.now(UTC)))
+            _judge_reboots_until(next_run(calendar, datetime.now(UTC)), file)
 
 
-def _sleep_until(moment: datetime) -> None:
+def _judge_reboots_until(moment: datetime, file: Path) -> None:
+    """Wait for the next scheduled run, and run the watch without twins after each reboot."""
+    from blackstart.access import ssh_runner
+
+    detector = reboots.RebootDetector()
     while (remaining_s := (moment - datetime.now(UTC)).total_seconds()) > 0:
-        time.sleep(min(remaining_s, CLOCK_POLL_S))
+        time.sleep(min(remaining_s, reboots.INTERVAL_S))
+        with suppress(BlackstartError, OSError):  # the scheduled run reports these
+            inventory = load(file)
+            with ssh_runner(inventory) as runner:
+                is_needed = detector.needs_run(inventory, runner)
+            if is_needed:
+                run_forwarding_signals(
+                    module_command("blackstart", "watch", "run", f"--inventory={file}")
+                )
 
 
 def _load_real_site(file: Path) -> Inventory:
@@ -308,7 +326,10 @@ def _enter_watch_directory(site: str) -> None:
     """Change to the working directory of the site's timer, so that all commands share one state."""
     directory = installed_directory(site)
     if directory is not None and directory.is_dir():
+        context = click.get_current_context()
+        file = Path(context.params["inventory_file"]).absolute()
         os.chdir(directory)
+        context.with_resource(using_directories(find_site_directories(file, site)[0]))
 
 
 def _check_twin_options(twin: Mapping[str, str | None]) -> tuple[str, ...]:

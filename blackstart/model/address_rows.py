@@ -443,7 +443,7 @@ def _dhcp_enabled_by_network(sources: _Sources) -> dict[str, bool] | None:
 def _single_server_acceptance(inventory: Inventory, taken_at: float) -> Acceptance | None:
     """Return the inventory's acceptance of a single DHCP server, as of the time of the facts."""
     today = datetime.fromtimestamp(taken_at, UTC).date()
-    for item in inventory.accept:
+    for item in (it for it in inventory.accept if it.item is None):
         if (item.check, item.target) == (ONE_SERVER, inventory.site):
             return Acceptance(reason=item.reason, until=item.until, over=today > item.until)
     return None

@@ -17,6 +17,12 @@ from blackstart.model.inventory import Acceptance, Inventory
 from blackstart.model.observed import Record
 from blackstart.model.verdict import Verdict
 
+OPEN_FAULT = "no_fault_is_open"
+"""The check that fails while a drill's fault is not reverted. It cannot be accepted."""
+SERVICE_ANSWERS = "declared_service_answers"
+CAME_BACK = "host_came_back"
+"""The check that compares a host with its state before its last reboot."""
+
 
 class Breaks(StrEnum):
     """What the problem would break (docs/checks.md)."""
@@ -50,6 +56,8 @@ class Finding(Record):
         not_applicable: The evidence that there is nothing to check.
         because: A root cause that it shares with other findings.
         own: The file of a custom check.
+        items: Every unit, mount point or container that the problem is about, if they are listed.
+        notes: For a failure from the site's record: its age, and the commands that close it.
     """
 
     check: str
@@ -67,6 +75,13 @@ class Finding(Record):
     not_applicable: str | None = None
     because: Cause | None = None
     own: str | None = None
+    items: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+
+    @property
+    def is_of_twin(self) -> bool:
+        """Whether the finding comes from a twin and not from a check."""
+        return self.own is None and self.check.startswith("twin_")
 
     @property
     def blocks_boot(self) -> bool:
@@ -79,11 +94,17 @@ class Finding(Record):
         return self.check, self.target
 
     def accepted_by(self, accept: Iterable[Acceptance], today: date) -> Acceptance | None:
-        """Return the unexpired acceptance that covers this finding; a pass never has one."""
-        if self.verdict is Verdict.PASS:
+        """Return the unexpired acceptance that covers this finding; a pass never has one.
+
+        Entries with an ``item`` cover it only if together they name all of its items. The one that
+        expires first is then returned.
+        """
+        if self.verdict is Verdict.PASS or self.check == OPEN_FAULT:
             return None
-        in_force = (item for item in accept if item.until >= today)
-        return next((item for item in in_force if (item.check, item.target) == self.key), None)
+        entries = valid_acceptances(accept, self.key, today)
+        if self.items and all(item in entries for item in self.items):
+            return min((entries[item] for item in self.items), key=lambda it: it.until)
+        return entries.get(None)
 
     def is_touched_by(self, scope: frozenset[str] | None) -> bool:
         """Return whether the finding concerns a name in ``scope`` (``None``: the whole site)."""
@@ -96,6 +117,14 @@ class Finding(Record):
 
 FINDINGS: TypeAdapter[tuple[Finding, ...]] = TypeAdapter(tuple[Finding, ...])
 """Serialises and validates stored findings; raises ``pydantic.ValidationError``."""
+
+
+def valid_acceptances(
+    accept: Iterable[Acceptance], key: tuple[str, str], today: date
+) -> dict[str | None, Acceptance]:
+    """Return the unexpired entries for a check and target, by item."""
+    valid = [it for it in accept if (it.check, it.target) == key and it.until >= today]
+    return {it.item: it for it in reversed(valid)}
 
 
 def deduplicate_findings(found: Iterable[Finding]) -> tuple[Finding, ...]:

@@ -574,6 +574,8 @@ class Acceptance(Part):
     """The name of the check, as the finding shows it."""
     target: str
     """The target, as the finding shows it."""
+    item: Annotated[str, Field(min_length=1)] | None = None
+    """The one unit, mount point or container to accept. Without it, all of them are accepted."""
     reason: Annotated[str, AfterValidator(_require_nonblank_reason)]
     """Why you accept the finding."""
     until: date

@@ -11,7 +11,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.monitoring.metrics import DECISIONS, Decided
 from blackstart.monitoring.watch.state import DECISION_WORDS, WatchState
 from blackstart.reports.findings.book import Book
-from blackstart.reports.findings.table import overdue_findings
+from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 from blackstart.reports.history.record import History
 
 DISCOVERY = "homeassistant"
@@ -105,7 +105,8 @@ def _state_payload(
     twin = max(
         (line.newest_drill for line in history.twins), key=lambda it: it.started, default=None
     )
-    has_problem = late > 0 or no_go or history.verdict is Verdict.FAIL or history.failed_twins
+    has_problem = late > 0 or no_go or any(it.slower or it.flaky for it in history.lines)
+    has_problem |= bool(open_critical_findings(book, inventory, today))
     return {
         "problem": "ON" if has_problem else "OFF",
         "drill": last.verdict.value if last else None,

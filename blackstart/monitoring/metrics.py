@@ -6,19 +6,18 @@ Names and units follow the conventions of Prometheus: base units, timestamps ins
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta
-from pathlib import Path
-from typing import Any
 
+from blackstart.model.act import Act
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.monitoring.watch.state import DECISION_WORDS, WatchState
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.table import overdue_findings
 from blackstart.reports.history.record import History, Line
+from blackstart.verification.status import SiteStatus
 
 DECISIONS = ("go", "no-go", "unproven")
 """The values of ``decision`` in the JSON output of ``verify``."""
@@ -47,27 +46,28 @@ def _escape_label(text: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Decided:
-    """The latest decision of ``verify``.
+    """Today's decision for any operation, and when ``verify`` last ran.
 
-    ``act`` is the operation that it was for, and ``cause`` the first problem that prevented a GO.
+    ``by_act`` has the decision for the operation of that run, if it was for a single one.
     """
 
-    act: str
     decision: str
     at: datetime
-    cause: str = ""
+    by_act: Mapping[str, str] = field(default_factory=dict)
 
 
-def read_last_decision(file: Path) -> Decided | None:
-    """Read the decision that ``verify`` stored; return ``None`` if it is missing or damaged."""
-    try:
-        document = json.loads(file.read_bytes())
-        at = datetime.fromisoformat(document["taken_at"])
-        first: dict[str, Any] = next(iter(document.get("findings", ())), {})
-        cause = "" if document["decision"] == DECISIONS[0] else str(first.get("problem", ""))
-        return Decided(document["act"] or "any", document["decision"], at, cause)
-    except (OSError, ValueError, LookupError, TypeError, AttributeError):
-        return None
+def current_decision(status: SiteStatus) -> Decided | None:
+    """Return a site's decision; ``None`` if it has neither been verified nor has a blocker."""
+    decision, last = status.decide(), status.last
+    if last is None:
+        return Decided(decision.word, datetime.fromtimestamp(0, UTC)) if decision.blockers else None
+    if last.act is None:
+        return Decided(decision.word, last.taken_at)
+    kind, _, node = last.act.partition(":")
+    verdict = status.decide(Act(kind=kind, node=node or None)).verdict
+    if decision.verdict is last.verdict:  # that run also knew the node's undeclared guests
+        verdict = last.verdict
+    return Decided(decision.word, last.taken_at, {last.act: DECISION_WORDS[verdict]})
 
 
 def metrics(
@@ -96,17 +96,21 @@ def metrics(
         ),
     ]
     if decided is not None:
-        act = {**site, "act": decided.act}
+        by_act = {"any": decided.decision, **decided.by_act}
         gauges += [
             Gauge(
                 "blackstart_verify_decision",
-                "1 for the decision of the last verify.",
-                [({**act, "decision": it}, float(it == decided.decision)) for it in DECISIONS],
+                "1 for the present decision, from the last verify and the open findings.",
+                [
+                    ({**site, "act": act, "decision": it}, float(it == word))
+                    for act, word in by_act.items()
+                    for it in DECISIONS
+                ],
             ),
             Gauge(
                 "blackstart_verify_last_run_timestamp_seconds",
                 "When verify last ran.",
-                [(act, decided.at.timestamp())],
+                [({**site, "act": act}, decided.at.timestamp()) for act in by_act],
             ),
         ]
     return "".join(str(gauge) for gauge in gauges if gauge.series)

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import click
 
+from blackstart import directories
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError, missing_dependency_error
 from blackstart.model.inventory import Inventory
@@ -26,7 +27,7 @@ from blackstart.safety.journal import journals
 from blackstart.safety.place import machine_directory
 from blackstart.secrets import resolve
 
-DRILLS = Path("reports/drills")
+DRILLS = directories.DRILLS
 UNKNOWN, MONITOR = "unknown", "heartbeat monitor"
 
 
@@ -98,7 +99,7 @@ def drills_directory(pytest_args: Sequence[str]) -> Path:
             return Path(argument.partition("=")[2])
         if argument == "--drills":
             return Path(following)
-    return DRILLS
+    return directories.site_path(DRILLS)
 
 
 def list_journal_files(drills: Path) -> frozenset[Path]:

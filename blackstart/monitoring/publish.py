@@ -3,37 +3,42 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import ExitStack, suppress
 from datetime import UTC, date, datetime
 from pathlib import Path
-from typing import Any
 
 import click
 
-from blackstart.directories import VERIFIED
+from blackstart.directories import DRILLS, VERIFIED, site_path, using_directories
 from blackstart.errors import BlackstartError, UsageError, missing_dependency_error
+from blackstart.loader.site_directory import find_site_directories
+from blackstart.model.finding import Finding, decide
 from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
-from blackstart.monitoring.home_assistant import messages
-from blackstart.monitoring.metrics import Decided, metrics, read_last_decision, watch_metrics
+from blackstart.model.verdict import Verdict, worst
+from blackstart.model.verify_result import VERDICTS
+from blackstart.monitoring.home_assistant import Payload, messages
+from blackstart.monitoring.metrics import Decided, current_decision, metrics, watch_metrics
 from blackstart.monitoring.watch.state import WatchState, read_state, state_file
-from blackstart.reports.findings.book import Book, load_current_findings
+from blackstart.reports.findings.book import (
+    Book,
+    exclusive_lock,
+    findings_file,
+)
 from blackstart.reports.history.record import History, history
 from blackstart.reports.history.status import Headline, Status
 from blackstart.reports.history.verifications import (
-    log_file,
-    read_log,
+    as_of_today,
     read_verifications,
-    with_run,
 )
-from blackstart.safety.private import private_directory
 from blackstart.secrets import resolve
 from blackstart.ui.output import write_atomically
+from blackstart.verification.status import SiteStatus, read_site_status
 
 READABLE = 0o644
 """The mode of the metrics file, which the collector reads as another user."""
 
 PRIVATE = 0o600
-"""The mode of the status page and the ``verify`` log, which show the site's weaknesses."""
+"""The mode of the status page, which shows the site's weaknesses."""
 
 
 def write_metrics(inventory: Inventory, drills: Path, file: Path) -> None:
@@ -43,8 +48,8 @@ def write_metrics(inventory: Inventory, drills: Path, file: Path) -> None:
 
 def render_metrics(inventory: Inventory, drills: Path) -> str:
     """Return the site's metrics as text. Raises ``OSError`` or ``BlackstartError``."""
-    watch, _ = _read_watch_state(inventory.site)
-    return metrics(*_load_results(inventory, drills)) + watch_metrics(watch)
+    results, watch = _load_results(inventory, drills)
+    return metrics(*results) + watch_metrics(watch)
 
 
 def write_page(
@@ -67,10 +72,15 @@ def render_page(
     from blackstart.reports.history.page import page
 
     now, files = datetime.now(UTC), inventory_files or {}
-    sites = [
-        read_status(it, history(it, drills, now.date()), drills, files.get(it.site))
-        for it in inventories
-    ]
+    sites = []
+    for it in inventories:
+        with ExitStack() as stack:
+            own, is_default = drills, drills == site_path(DRILLS)
+            if it.site in files:
+                directories, _ = find_site_directories(Path(files[it.site]), it.site)
+                stack.enter_context(using_directories(directories))
+                own = site_path(DRILLS) if is_default else drills
+            sites.append(read_status(it, history(it, own, now.date()), own, files.get(it.site)))
     return page(sites, now)
 
 
@@ -81,12 +91,11 @@ def read_status(
 
     A damaged file is reported in the status, not raised.
     """
-    verified, errors = read_verifications(VERIFIED, inventory)
-    try:
-        book = load_current_findings(drills, inventory.site)
-    except (UsageError, OSError) as error:
-        book = Book(site=inventory.site)
-        errors.append(str(error))
+    status = read_site_status(inventory, drills)
+    verified, errors = read_verifications(site_path(VERIFIED), inventory)
+    errors += [it for it in status.errors if it not in errors]
+    if status.last is not None:
+        verified = as_of_today(verified, status.findings, inventory, status.now)
     power = ""
     if inventory.supplies:
         from blackstart.power.page import forecast_path, predicted_failure
@@ -96,9 +105,21 @@ def read_status(
     watch, watch_error = _read_watch_state(inventory.site)
     errors += [watch_error] if watch_error else []
     malfunctions = watch.list_malfunctions(now) if watch else []
+    for twin in _unproven_twins(watch, status) if watch else ():
+        malfunctions.append((f"The watch's twin of {twin.target} is unproven", twin.problem))
     notices = [Headline(Verdict.UNPROVEN, "UNPROVEN", *it) for it in malfunctions]
     return Status(
-        inventory, past, book, verified, errors, drills, now.date(), power, inventory_file, notices
+        inventory,
+        past,
+        status.book,
+        verified,
+        errors,
+        drills,
+        now.date(),
+        power,
+        inventory_file,
+        notices,
+        status.decide(),
     )
 
 
@@ -110,25 +131,22 @@ def _read_watch_state(site: str) -> tuple[WatchState | None, str]:
         return None, str(error)
 
 
-def log_verification(inventory: Inventory, document: Mapping[str, Any]) -> None:
-    """Add a run of ``verify`` to the site's log. Errors are printed, never raised."""
-
-    def append() -> None:
-        file = log_file(VERIFIED, inventory.site)
-        log = with_run(read_log(file), document, inventory)
-        private_directory(file.parent)
-        write_atomically(log.model_dump_json(indent=1) + "\n", file, mode=PRIVATE)
-
-    _run_or_print_error("could not add this run to the status page's history", append)
-
-
 def publish_results(inventory: Inventory, drills: Path) -> None:
     """Publish to the destinations in the inventory. Errors are printed, never raised.
 
     A site with a nightly watch gets a status page even without ``page:``, beside the watch's state.
     """
+    with ExitStack() as stack:
+        # Without the lock, a slow run could publish an older status over a newer one.
+        with suppress(UsageError, OSError):
+            lock = findings_file(drills, inventory.site).with_suffix(".publish.lock")
+            stack.enter_context(exclusive_lock(lock))
+        _publish(inventory, drills)
+
+
+def _publish(inventory: Inventory, drills: Path) -> None:
     if inventory.metrics is not None:
-        file = Path(inventory.metrics).expanduser()
+        file = site_path(Path(inventory.metrics).expanduser())
         _run_or_print_error(
             "could not write the metrics", lambda: write_metrics(inventory, drills, file)
         )
@@ -147,24 +165,40 @@ def publish_results(inventory: Inventory, drills: Path) -> None:
 
 def status_page_file(inventory: Inventory) -> Path:
     """Return the inventory's ``page:`` file, or else the default one of the nightly watch."""
-    return Path(inventory.page or state_file(inventory.site).with_suffix(".html")).expanduser()
+    if inventory.page is None:
+        return state_file(inventory.site).with_suffix(".html")
+    return site_path(Path(inventory.page).expanduser())
 
 
 def _publish_to_mqtt(inventory: Inventory, drills: Path, reference: str) -> None:
     from blackstart.drivers.mqtt import publish
 
     url = resolve(reference, None).get_secret_value()
-    watch, _ = _read_watch_state(inventory.site)
-    publish(url, messages(*_load_results(inventory, drills), watch=watch))
+    publish(url, render_mqtt_messages(inventory, drills))
+
+
+def render_mqtt_messages(inventory: Inventory, drills: Path) -> Mapping[str, Payload]:
+    """Return the payloads for Home Assistant, by topic."""
+    results, watch = _load_results(inventory, drills)
+    return messages(*results, watch=watch)
 
 
 def _load_results(
     inventory: Inventory, drills: Path
-) -> tuple[Inventory, History, Book, Decided | None, date]:
-    today = datetime.now(UTC).date()
-    decided = read_last_decision(VERIFIED / f"{inventory.site}.json")
-    past = history(inventory, drills, today)
-    return inventory, past, load_current_findings(drills, inventory.site), decided, today
+) -> tuple[tuple[Inventory, History, Book, Decided | None, date], WatchState | None]:
+    """Return the site's results, and the watch's state with the decision as it is now."""
+    status = read_site_status(inventory, drills)
+    today, decided = status.now.date(), current_decision(status)
+    watch, _ = _read_watch_state(inventory.site)
+    if watch is not None and decided is not None:
+        own = [Verdict.UNPROVEN] * bool(watch.error or _unproven_twins(watch, status))
+        watch = watch.model_copy(update={"verdict": worst([VERDICTS[decided.decision], *own])})
+    return (inventory, history(inventory, drills, today), status.book, decided, today), watch
+
+
+def _unproven_twins(watch: WatchState, status: SiteStatus) -> tuple[Finding, ...]:
+    findings = (it for twin in watch.twins.values() for it in twin.findings)
+    return decide(findings, None, status.inventory, status.now.date()).unseen
 
 
 def _run_or_print_error(failure: str, action: Callable[[], None]) -> None:

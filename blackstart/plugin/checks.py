@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Generator, Sequence
+from contextlib import AbstractContextManager
 from datetime import UTC, date, datetime
 from itertools import takewhile
 from pathlib import Path
@@ -14,12 +15,13 @@ import pytest
 from blackstart.errors import BlackstartError, Found, Unproven
 from blackstart.model.act import REBOOT, Act
 from blackstart.model.applicability import nas_without_login_reason, not_applicable_reasons
-from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity
+from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity, valid_acceptances
 from blackstart.model.inventory import Inventory
 from blackstart.model.printable import printable
 from blackstart.model.verdict import Verdict
 from blackstart.plugin.accounting import SUPPRESSED, Accounting, is_shipped, verified_results
 from blackstart.plugin.targets import TARGETS
+from blackstart.plugin.together import AROUND_CALL
 from blackstart.redaction import mask
 from blackstart.shipped import shipped_module_name
 
@@ -57,6 +59,24 @@ class Findings:
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         """Count the checks that will run."""
         self._chosen += _count_checks(session.items)
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_pyfunc_call(self, pyfuncitem: pytest.Function) -> Generator[None, object, object]:
+        """Tell a check which of its items the inventory accepts."""
+        inventory = self._inventory
+        if inventory is None or not any(it.item for it in inventory.accept):
+            return (yield)
+        from blackstart.checking.accepting import deferring_accepted
+
+        def scope(target: str | None) -> AbstractContextManager[None]:
+            check = pyfuncitem.originalname.removeprefix("test_")
+            key = check, target or _target_of_check(pyfuncitem, inventory.site)[0]
+            today = datetime.now(UTC).date()
+            return deferring_accepted(valid_acceptances(inventory.accept, key, today))
+
+        pyfuncitem.stash[AROUND_CALL] = scope
+        with scope(None):
+            return (yield)
 
     # Innermost, so that other hooks see an accepted finding as skipped.
     @pytest.hookimpl(wrapper=True, trylast=True)
@@ -198,6 +218,7 @@ def finding_of(
             evidence=error.evidence,
             fix=error.fix,
             because=error.because,
+            items=error.items,
             **said,
         )
     if isinstance(error, AssertionError):  # a user's check with a plain assert

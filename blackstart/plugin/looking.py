@@ -14,6 +14,7 @@ from blackstart.plugin.census import read_site
 
 if TYPE_CHECKING:
     from blackstart.drivers.base import Site
+    from blackstart.hoststate.model import HostState
     from blackstart.model.boot_graph import BootGraph
     from blackstart.model.boot_schedule import Prediction
     from blackstart.model.facts import SiteFacts
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
     from blackstart.upgrades.pending import HostDue
 
 
+HOST_STATES = pytest.StashKey["dict[str, HostState]"]()
+"""The states that ``verify`` has read before the checks."""
 NO_PROXMOX = "the inventory declares no Proxmox VE API"
 
 
@@ -55,6 +58,16 @@ def host_boots(looks: Mapping[str, Any]) -> Mapping[str, HostBootFacts]:
     if isinstance(found, DriverError):
         raise Unproven(f"no host could be read: {found}")
     return found
+
+
+@pytest.fixture(scope="session")
+def host_states(request: pytest.FixtureRequest) -> Mapping[str, HostState]:
+    """Return what each host runs, answers and stores. Hosts that were not read are left out."""
+    from blackstart.verification.observe import read_states
+
+    if HOST_STATES in request.config.stash or request.config.getoption("engine"):
+        return request.config.stash.get(HOST_STATES, {})
+    return read_states(request.getfixturevalue("site"))
 
 
 @pytest.fixture(scope="session")

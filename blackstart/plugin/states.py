@@ -1,15 +1,16 @@
-"""Records the state of every host after the checks, reusing their connections.
+"""Records the state of every host before the checks, sharing their connections.
 
 Only ``verify`` loads this plugin, with ``-p``, before and after an upgrade.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from blackstart.directories import SiteDirectories, using_directories
+from blackstart.plugin.looking import HOST_STATES
 from blackstart.plugin.verify import report_step
 from blackstart.safety.private import write_private
 from blackstart.upgrades.collect_states import read_hosts
@@ -20,6 +21,7 @@ from blackstart.upgrades.store import saved_states
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Add the options that name the files of the hosts' states."""
     parser.addoption("--states", metavar="FILE", help="write the state of each host as JSON")
+    parser.addoption("--site-directory", default="", help="the directory with the site's reports/")
     parser.addoption(
         "--saved-states",
         choices=("site", "hosts"),
@@ -28,11 +30,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _record_host_states(request: pytest.FixtureRequest) -> Iterator[None]:
+def _record_host_states(request: pytest.FixtureRequest) -> None:
     site = request.getfixturevalue("site")
-    yield
     report_step(request.config, "reading the state of each host")
     option = request.config.getoption
     here = option("here") if option("saved_states") == "hosts" else None
-    saved = saved_states(site.inventory, here) if option("saved_states") else None
-    write_private(Path(option("states")), READINGS.dump_json(read_hosts(site, saved)))
+    with using_directories(SiteDirectories(Path(option("site_directory")))):
+        saved = saved_states(site.inventory, here) if option("saved_states") else None
+    readings = read_hosts(site, saved)
+    write_private(Path(option("states")), READINGS.dump_json(readings))
+    answered = {host: it.state for host, it in readings.items() if it.state.system.known}
+    request.config.stash[HOST_STATES] = answered

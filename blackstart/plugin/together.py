@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from typing import Any
 
@@ -25,6 +26,8 @@ ITEM_HOOKS = (
     "sessionfinish",
 )
 """The hooks through which a plugin or a conftest.py sees or changes single items."""
+AROUND_CALL = pytest.StashKey[Callable[[str | None], AbstractContextManager[object]]]()
+"""Returns the context in which an item's check runs for one of its targets."""
 INDIFFERENT = (
     *("_pytest.", "blackstart.", "allure_pytest.plugin.", "testinfra.plugin.", "pytest_timeout."),
     *("anyio.", "_hypothesis_pytestplugin."),
@@ -125,7 +128,8 @@ def call_check(item: pytest.Function) -> None:
     ended = item.stash[_ENDINGS] = []
     for name, values in calls.items():
         try:
-            function(**values)
+            with item.stash.get(AROUND_CALL, nullcontext)(name):
+                function(**values)
         except (Exception, pytest.skip.Exception) as error:
             ended.append((name, error))
         else:

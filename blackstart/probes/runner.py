@@ -13,7 +13,7 @@ import gc
 import math
 import threading
 from bisect import bisect_left, insort
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Collection, Coroutine, Sequence
 from dataclasses import dataclass, field
 from heapq import heapify, heapreplace
 from typing import Any
@@ -38,6 +38,7 @@ SECOND_S = 3.0
 """The longest time from a probe's first request to its second; steady state needs both."""
 BREATH_S = 0.001
 """The shortest sleep of the scheduler, so that requests to many targets are batched."""
+RETRY_PAUSES_S = (0.0, 1.0, 2.0)
 BEAT_S = 0.1
 STALL_S = 0.5
 """The heartbeat delay in seconds from which this machine counts as having been paused."""
@@ -151,6 +152,29 @@ class ProbeRunner:
         gc.unfreeze()
         with self._lock:
             return tuple(track.series() for track in self._tracks)
+
+    def ask_once(self, subjects: Collection[str]) -> dict[str, Answer | Exception]:
+        """Probe these subjects without starting the schedule; a failure is retried twice."""
+
+        async def ask(probe: Probe) -> Answer | Exception:
+            outcome: Answer | Exception
+            for pause_s in RETRY_PAUSES_S:
+                await asyncio.sleep(pause_s)
+                try:
+                    outcome = await asyncio.wait_for(
+                        probe.probe_once(), probe.timeout_s + OWN_BOUND_S
+                    )
+                except (NotAsked, ProbeBroken, TimeoutError) as error:
+                    outcome = error
+                if isinstance(outcome, Answer) and outcome.ok:
+                    break
+            await probe.close()
+            return outcome
+
+        async def ask_all() -> list[Answer | Exception]:
+            return await asyncio.gather(*(ask(self._by_subject[it][0].probe) for it in subjects))
+
+        return dict(zip(subjects, asyncio.run(ask_all()), strict=True))
 
     def latest_samples(self) -> dict[str, Sample]:
         """Return the newest sample of every probe that has one, by probe name."""

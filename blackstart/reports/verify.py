@@ -7,10 +7,13 @@ has one labelled line, so the output can be searched with ``grep`` and read with
 
 from __future__ import annotations
 
+import json
+import re
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from rich.cells import cell_len
@@ -22,9 +25,10 @@ from blackstart.invocation import command_line, program_command
 from blackstart.model.act import COLD_START, UPGRADE
 from blackstart.model.applicability import DECLARED
 from blackstart.model.cause import Cause
-from blackstart.model.finding import Decision, Finding
+from blackstart.model.finding import OPEN_FAULT, Decision, Finding
 from blackstart.model.printable import printable
 from blackstart.model.verdict import Verdict
+from blackstart.model.verify_result import ObservedBoot
 from blackstart.ui.terminal import LABEL_WIDTH, Line, count, count_rows, print_lines
 
 
@@ -88,6 +92,7 @@ def group_by_cause(
     return tuple(result)
 
 
+ACCEPTED_FOR = timedelta(days=30)
 _STYLES = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 _IMPACTS = {
     "boot": "something would not start",
@@ -111,7 +116,7 @@ def document(
     own_checks: str | None = None,
 ) -> Mapping[str, Any]:
     """Return the result as JSON data, with each finding numbered for ``blackstart explain``."""
-    accepted = {item.finding.key: item for item in decision.accepted}
+    accepted = {(item.finding.key, item.finding.problem): item for item in decision.accepted}
     return {
         "site": site,
         "act": decision.act,
@@ -122,7 +127,8 @@ def document(
             _finding_to_json(number, item)
             | (
                 {"accepted": {"reason": kept.reason, "until": kept.until.isoformat()}}
-                if (kept := accepted.get(item.key)) and item.verdict is not Verdict.PASS
+                if (kept := accepted.get((item.key, item.problem)))
+                and item.verdict is not Verdict.PASS
                 else {}
             )
             for number, item in enumerate(findings, 1)
@@ -146,6 +152,7 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
     for key in ("problem", "fix", "incident", "not_applicable"):
         if finding.get(key):
             yield key.replace("not_applicable", "n/a"), finding[key]
+    yield from (("note", it) for it in finding.get("notes", ()))
     if "own" in finding:
         yield "file", finding["own"]
     if "because" in finding:
@@ -159,6 +166,24 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
     if "accepted" in finding:
         kept = finding["accepted"]
         yield "accepted", f"until {kept['until']}: {kept['reason']}"
+    elif finding["verdict"] == Verdict.FAIL and finding["check"] != OPEN_FAULT:
+        for entry in acceptance_entries(
+            finding["check"], finding["target"], finding.get("items", ())
+        ):
+            yield "accept:", entry
+
+
+def acceptance_entries(check: str, target: str, items: Sequence[str]) -> Iterator[str]:
+    """Yield the lines for the inventory's ``accept:`` that cover a finding, one for each item."""
+    until = (datetime.now(UTC) + ACCEPTED_FOR).date()
+    for item in items or [""]:
+        named = f"target: {_yaml_text(target)}" + (f", item: {_yaml_text(item)}" if item else "")
+        yield f"- {{check: {check}, {named}, reason: known, until: {until}}}"
+
+
+def _yaml_text(text: str) -> str:
+    is_plain = re.fullmatch(r"(?!(true|false|null)$)[a-z/][\w./@-]*", text)
+    return text if is_plain else json.dumps(text, ensure_ascii=False)
 
 
 def _finding_to_json(number: int, finding: Finding) -> dict[str, Any]:
@@ -181,6 +206,7 @@ class Report:
     - ``overdue``: descriptions of the findings that are past their due date.
     - ``upgrade``: labelled lines about an upgrade; ``after`` is true once it is done.
     - ``twins``: a line for each twin.
+    - ``reboots``: the real reboots that this run has judged.
 
     The other fields are used to suggest the next command:
 
@@ -211,6 +237,7 @@ class Report:
     twins: tuple[str, ...] = ()
     twin_booted: bool = False
     with_twin: str = ""
+    reboots: tuple[ObservedBoot, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -293,6 +320,7 @@ def _build_lines(
     decision = report.decision
     headline = _headline(decision, "" if report.hosts else report.site, after=report.after)
     yield decision.word.upper(), headline + _meaning_of_go(report), _STYLES[decision.verdict]
+    yield from (("reboot", printable(it.summary), _STYLES[it.verdict]) for it in report.reboots)
     yield from _changed_service_lines(report, limits)
     yield from (("twin", _truncate(text, limits), "") for text in report.twins)
     if report.own_checks is not None:
@@ -312,7 +340,9 @@ def _build_lines(
     yield from listed.section("warning", warnings, limits.others, Verdict.UNPROVEN)
     yield from listed.section("unproven", minor, limits.others, Verdict.UNPROVEN, NOT_BLOCKING)
     accepted = [
-        f"{_title(item.finding)} (until {item.until}: {item.reason})" for item in decision.accepted
+        f"{_title(item.finding)} (until {item.until}: {item.reason}): "
+        + (", ".join(item.finding.items) or item.finding.problem)
+        for item in decision.accepted
     ]
     yield from _text_lines("accepted", accepted, limits)
     if decision.elsewhere and not report.hosts:
@@ -344,6 +374,8 @@ def _meaning_of_go(report: Report) -> str:
         if report.twin_booted
         else "nothing was booted"
     )
+    if report.reboots and not report.twin_booted:
+        booted = "a real reboot was observed"
     return f"; no known cause of failure was found{besides}, and {booted}"
 
 
@@ -384,6 +416,7 @@ class _FindingLines:
 
     report: Report
     limits: LineLimits
+    noted: set[str] = field(default_factory=set)
 
     def section(
         self,
@@ -409,7 +442,20 @@ class _FindingLines:
             yield label, _truncate(remark + text, self.limits), _STYLES[verdict]
             if fix:
                 yield "", self._fix_line(fix, number), ""
+            if isinstance(item, Finding):
+                yield from self._remarks(item, is_blocker=verdict is Verdict.FAIL)
         yield from _omitted_line(label, len(entries), most, remark)
+
+    def _remarks(self, finding: Finding, *, is_blocker: bool) -> Iterator[Line]:
+        """Yield a recalled failure's notes or, if there is room, the entries that accept one."""
+        for note in finding.notes:
+            if note not in self.noted:
+                self.noted.add(note)
+                yield "", f"  {note}", ""
+        has_room = self.limits.rows is None or (self.limits == ROOMS[0] and len(finding.items) < 3)
+        if is_blocker and has_room and finding.items and not (finding.notes or self.report.hosts):
+            for entry in acceptance_entries(finding.check, finding.target, finding.items):
+                yield "", f"  or under accept: {entry}", ""
 
     def _fix_line(self, fix: str, number: int) -> str:
         """Return the line with a fix, or with a pointer to ``explain`` if the fix is too long.
@@ -454,7 +500,7 @@ def _headline(decision: Decision, site: str, *, after: bool = False) -> str:
         f"{count(decision.good, 'check')} passed",
         f"{len(decision.not_applicable)} not applicable" * bool(decision.not_applicable),
     ]
-    operation = "after the upgrade" if after else _describe_operation(decision.act)
+    operation = "after the " * after + _describe_operation(decision.act)
     return f"{operation}{f' on {site}' * bool(site)}: {', '.join(filter(None, counted))}"
 
 

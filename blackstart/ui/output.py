@@ -10,7 +10,7 @@ from itertools import chain, count
 from pathlib import Path
 from queue import SimpleQueue
 from stat import S_IMODE
-from threading import Thread
+from threading import Thread, get_native_id
 from types import TracebackType
 from typing import Self, TextIO
 
@@ -41,14 +41,17 @@ def write_atomically(text: str, output: Path, mode: int | None = None) -> None:
         output.write_text(text, "utf-8")
     else:
         whole = output.resolve()
-        part = whole.with_name(f"{whole.name}.part")
+        part = whole.with_name(f"{whole.name}.{get_native_id()}.part")  # one for each writer
         try:
             part.touch()
             if whole.exists():
                 part.chmod(S_IMODE(whole.stat().st_mode))
             elif mode is not None:
                 part.chmod(mode)
-            part.write_text(text, "utf-8")
+            with part.open("w", encoding="utf-8") as file:
+                file.write(text)
+                file.flush()
+                os.fsync(file.fileno())
             part.replace(whole)
         except BaseException:
             part.unlink(missing_ok=True)

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, Protocol
 
+from blackstart.directories import site_path
 from blackstart.hoststate.assessment import Assessment
 from blackstart.hoststate.changes import StateChanges
 from blackstart.hoststate.compare import compare
@@ -103,7 +104,9 @@ class Upgrading:
         self.lines += [("pending", f"{host}: {text}") for host, text in due.items()]
         kept = {host: self._save_host_state(host, reading.state) for host, reading in hosts.items()}
         if fresh := [host for host, text in kept.items() if not text]:
-            self.lines.append(("saved", f"the current state of {', '.join(fresh)}, in {STATES}"))
+            self.lines.append(
+                ("saved", f"the current state of {', '.join(fresh)}, in {site_path(STATES)}")
+            )
         self.lines += [("saved", f"{host}: {text}") for host, text in kept.items() if text]
         self._report_upgrade_order(hosts)
 
@@ -143,7 +146,7 @@ class Upgrading:
                 continue
             if kept is None:
                 self._report_missing_state(
-                    host, f"no pre-upgrade state of {host} is saved in {STATES}"
+                    host, f"no pre-upgrade state of {host} is saved in {site_path(STATES)}"
                 )
             elif _is_wholly_unreadable(reading.state):
                 self._report_unreadable_host(host, reading.state, Severity.CRITICAL)

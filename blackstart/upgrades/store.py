@@ -9,7 +9,7 @@ from pathlib import Path
 
 from pydantic import AwareDatetime
 
-from blackstart.directories import VERIFIED
+from blackstart.directories import VERIFIED, site_path
 from blackstart.hoststate.model import HostState
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
@@ -50,7 +50,7 @@ def load_state(file: Path) -> KeptState | None:
 
 def save_state(file: Path, kept: KeptState) -> None:
     """Write a state to a file that only its owner can read. Raises ``OSError``."""
-    for directory in (STATES, file.parent):
+    for directory in (site_path(STATES), file.parent):
         private_directory(directory)
     write_private(file, kept.model_dump_json(exclude_defaults=True) + "\n")
 
@@ -67,7 +67,7 @@ def state_files(inventory: Inventory, host: str, here: Collection[str] | None) -
     port = f":{access.port}" if access is not None and access.port != 22 else ""
     alone = STATES / f"{host}@{declared.address}{port}.json"
     if here is None:
-        return STATES / inventory.site / f"{host}.json", alone
+        return site_path(STATES) / inventory.site / f"{host}.json", alone
     return (STATES / f"{host}@localhost.json",) if host in here else (alone,)
 
 

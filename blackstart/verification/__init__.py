@@ -1,1 +1,12 @@
-"""Verify a site."""
+"""Verify a site, and keep the one record of its status.
+
+The entry points are ``run.run_verify`` and ``status.read_site_status``.
+
+- ``checks``, ``named``: the pytest child, and hosts without an inventory.
+- ``observe``, ``services``: read the hosts' states, and ask the declared services.
+- ``reboots``, ``previous_boot``, ``memory``: judge a reboot against the state kept before it.
+- ``maintenance``: ``--before reboot`` and ``--after reboot``.
+- ``evidence``: which results may close a finding.
+- ``record``: adds a run to the record; ``recall`` reports what is still open in it.
+- ``request``, ``results``: the options of a run, and its stored result.
+"""

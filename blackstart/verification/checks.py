@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from blackstart.directories import own_checks_path, site_path
 from blackstart.errors import Unproven, UsageError
 from blackstart.forecast.expectation import Expectation
 from blackstart.invocation import pytest_command
@@ -29,6 +30,8 @@ from blackstart.ui.progress import last_step, showing_progress
 from blackstart.ui.terminal import count
 from blackstart.upgrades.rollback import READINGS, HostReading
 from blackstart.verification.named import Named
+from blackstart.verification.observe import observation_timeout_s
+from blackstart.verification.reboots import ObservationRequest, Observations
 
 CHECKS = (Path("checks"), PACKAGE / "checks")
 """The directory of the user's checks, and that of the shipped checks, which run with them."""
@@ -59,6 +62,7 @@ class CheckResults:
     expected: Expectation | None
     census: Census
     changed: result.ChangedServices
+    observations: Observations
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +85,7 @@ class Target:
 
 def find_checks(*, only_own: bool) -> tuple[Path, str | None]:
     """Return the directory to run, and its full path if it is the user's. Raises ``UsageError``."""
-    checks = checks_directory(CHECKS)
+    checks = checks_directory((own_checks_path(), *CHECKS[1:]))
     own = own_checks(checks)
     if only_own and own is None:
         raise UsageError("--only-own needs your own checks, but there are none in checks/")
@@ -130,6 +134,7 @@ def run_checks(  # noqa: PLR0913 - a keyword each
     act: Act | None,
     drills: Path,
     only_own: bool,
+    observe: ObservationRequest | None = None,
 ) -> CheckResults:
     """Run the checks in a pytest child, and return their findings and the downtime forecast.
 
@@ -138,12 +143,7 @@ def run_checks(  # noqa: PLR0913 - a keyword each
     with tempfile.TemporaryDirectory() as scratch:
         file, states, due = (Path(scratch, f"{it}.json") for it in ("findings", "states", "due"))
         words = [str(checks), *site.pytest_options(Path(scratch)), "--findings", str(file)]
-        # pytest's longer traceback styles take quadratic time in the number of findings.
-        words += ["-q", "--no-header", "--tb=line", "--color=no", "--together"]
-        # An empty cache keeps --lf and --ff valid, and without effect.
-        words += ["-o", f"cache_dir={Path(scratch, 'cache')}"]
-        if own_checks(checks) is None:  # the user's settings are for other tests
-            words += ["-o", "addopts=", "-o", "python_files=test_*.py"]
+        words += _pytest_settings(checks, scratch)
         changed = Path(scratch, "changed.json")
         words.append(f"--changed-services={changed}")
         words += ["--engine", engine] if engine is not None else []
@@ -157,6 +157,7 @@ def run_checks(  # noqa: PLR0913 - a keyword each
             from blackstart.upgrades.collect_states import HOST_S, unreadable_host_reading
         if when and engine is None:
             words += ["-p", "blackstart.plugin.states", f"--states={states}"]
+            words.append(f"--site-directory={site_path('')}")
             words += [f"--saved-states={'hosts' if site.named else 'site'}"] * (when == AFTER)
             timeout_s += HOST_S
         if when == BEFORE:
@@ -167,13 +168,13 @@ def run_checks(  # noqa: PLR0913 - a keyword each
         if ahead is not None:
             words += ["-p", "blackstart.plugin.forecast", f"--forecast-of={ahead}"]
             words += [f"--forecast={forecast}", *([f"--drills={drills}"] if site.named else [])]
+        observed = Path(scratch, "observations.json")
+        if observe is not None:
+            words += _observation_options(observe, observed)
+            timeout_s += observation_timeout_s(site.inventory) * bool(observe.memories)
         timeout_s *= host_batch_count(site.inventory)
         done = _run_pytest(words, Path(scratch, "progress"), timeout_s)
-        if done.returncode == UsageError.exit_code:
-            said = _collection_errors(done.stdout) or _setup_errors(done.stdout)
-            raise UsageError(said or done.stderr.strip() or done.stdout.strip())
-        if not file.exists():
-            raise Unproven(f"{INCOMPLETE}\n{(done.stdout + done.stderr)[-2000:].strip()}")
+        _raise_without_findings(done, file)
         hosts = {}
         if states.exists():
             hosts = READINGS.validate_json(states.read_bytes())
@@ -189,7 +190,36 @@ def run_checks(  # noqa: PLR0913 - a keyword each
         services = _read_changed_services(
             changed, act, with_census_additions(site.inventory, census)
         )
-        return CheckResults(findings, hosts, lines, expected, census, services)
+        seen = Observations.model_validate_json(
+            observed.read_bytes() if observed.exists() else "{}"
+        )
+        return CheckResults(findings, hosts, lines, expected, census, services, seen)
+
+
+def _raise_without_findings(done: subprocess.CompletedProcess[str], file: Path) -> None:
+    if done.returncode == UsageError.exit_code:
+        said = _collection_errors(done.stdout) or _setup_errors(done.stdout)
+        raise UsageError(said or done.stderr.strip() or done.stdout.strip())
+    if not file.exists():
+        raise Unproven(f"{INCOMPLETE}\n{(done.stdout + done.stderr)[-2000:].strip()}")
+
+
+def _pytest_settings(checks: Path, scratch: str) -> list[str]:
+    # pytest's longer traceback styles take quadratic time in the number of findings.
+    words = ["-q", "--no-header", "--tb=line", "--color=no", "--together"]
+    # An empty cache keeps --lf and --ff valid, and without effect.
+    words += ["-o", f"cache_dir={Path(scratch, 'cache')}"]
+    if own_checks(checks) is None:  # the user's settings are for other tests
+        words += ["-o", "addopts=", "-o", "python_files=test_*.py"]
+    elif checks != CHECKS[0]:
+        words.append(f"--rootdir={checks.absolute().parent}")
+    return words
+
+
+def _observation_options(request: ObservationRequest, output: Path) -> list[str]:
+    file = output.with_name("observe.json")
+    file.write_text(request.model_dump_json(), "utf-8")
+    return ["-p", "blackstart.plugin.observing", f"--observe={file}", f"--observations={output}"]
 
 
 def _read_changed_services(

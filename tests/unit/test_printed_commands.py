@@ -54,7 +54,7 @@ def test_our_commands_and_their_options_exist():
             assert command is not None, f"{at}: {printed}"
         own = words[: words.index("--")] if "--" in words else words
         known = {name for it in command.params for name in it.opts} | {"--help"}
-        known |= {"--plan"} if command.name == "drill" else set()  # it goes to pytest
+        known |= {"--plan", "-k"} if command.name == "drill" else set()  # they go to pytest
         assert {it for it in own if it.startswith("-")} <= known, f"{at}: {printed}"
 
 

@@ -4,6 +4,7 @@ The entry point is ``run.run_watch``, which ``blackstart watch run`` calls once 
 
 - ``timing``, ``timer``: when runs are due, and the systemd units that start them.
 - ``fingerprint``: each host's kernel, packages and /etc, and how they changed.
+- ``reboots``: whether a host has rebooted since the last run.
 - ``twins``: which hosts need a twin tonight.
 - ``verifying``: the ``verify`` subprocess.
 - ``compare``, ``report``: new and fixed findings, and the notification about them.

@@ -2,22 +2,16 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
+from types import MappingProxyType
 
-from blackstart.model.finding import Finding, Severity
+from blackstart.model.finding import CAME_BACK, Finding, Severity
 from blackstart.model.inventory import Acceptance
+from blackstart.model.measurements import mask_measurements
 from blackstart.model.verdict import Verdict
-
-_MEASUREMENT = re.compile(
-    r"\b[0-9a-f]{12,}\b"  # the ID of a container or a boot
-    r"|\b(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)\b"
-    r"|(?<!port )(?<!VM )(?<!CT )(?<!VLAN )(?<!guest )(?<!container )"  # these numbers are names
-    r"(?<![\w./@:-])(?!\d+\.\d+\.\d+\.\d+)-?\d[\w.:+-]*"  # a number, but not a name or an address
-    r"(?: ?(?:%|[KMGT]i?B|(?:second|minute|min|hour|day|week|month|year|time|ms|s|h)s?)(?!\w))?"
-)
+from blackstart.reports.findings.deficiency import OWNER, VERIFY
 
 
 @dataclass
@@ -30,6 +24,7 @@ class Comparison:
         gone: Earlier failures whose check no longer runs or no longer applies.
         readable: Findings that were unproven and can be checked again.
         accepted: Earlier findings that the inventory now accepts; they cause no notification.
+        closed: Earlier findings that the owner has closed; they cause none either.
     """
 
     problems: list[Finding] = field(default_factory=list)
@@ -39,6 +34,7 @@ class Comparison:
     fixed: list[Finding] = field(default_factory=list)
     gone: list[Finding] = field(default_factory=list)
     readable: list[Finding] = field(default_factory=list)
+    closed: list[Finding] = field(default_factory=list)
     accepted: list[Finding] = field(default_factory=list)
 
     @property
@@ -47,21 +43,17 @@ class Comparison:
         return any((self.new, self.changed, self.unproven, self.fixed, self.gone, self.readable))
 
 
-def mask_measurements(text: str) -> str:
-    """Replace numbers, dates and IDs, so that "91% full" and "92% full" compare equal."""
-    return _MEASUREMENT.sub("#", text)
-
-
 def compare_findings(
     reported: Sequence[Finding],
     findings: Sequence[Finding],
     accept: Sequence[Acceptance],
     today: date,
+    closed_by: Mapping[tuple[str, str], str] = MappingProxyType({}),
 ) -> Comparison:
     """Classify each finding as new, fixed or unchanged, compared with those already ``reported``.
 
     A failure that this run could not check stays on record. It is not reported as fixed now, nor as
-    new when it is seen again.
+    new when it is seen again. ``closed_by`` says what has closed a finding in the site's record.
     """
     current = [it for it in findings if _is_reportable(it) and not it.accepted_by(accept, today)]
     before, now = set(map(_signature, reported)), set(map(_signature, current))
@@ -73,15 +65,18 @@ def compare_findings(
         if old.accepted_by(accept, today):
             result.accepted.append(old)
         elif old.verdict is Verdict.UNPROVEN:
-            if not same_key and _is_hidden(old, same_key, findings):
-                result.problems.append(old)
-            else:
-                result.readable.append(old)
+            is_hidden = not same_key and _is_hidden(old, same_key, findings)
+            (result.problems if is_hidden else result.readable).append(old)
         elif old.key in newly_failing:
             replaced.add(old.key)
+        elif closed_by.get(old.key) == OWNER:
+            result.closed.append(old)
         elif _is_hidden(old, same_key, findings):
             result.problems.append(old)
-        elif any(it.not_applicable is None for it in same_key):
+        elif (
+            any(it.not_applicable is None for it in same_key)
+            or closed_by.get(old.key, VERIFY) != VERIFY
+        ):
             result.fixed.append(old)
         else:
             result.gone.append(old)
@@ -107,6 +102,8 @@ def _signature(finding: Finding) -> tuple[str, ...]:
     for an unproven result varies from run to run (timed out, refused) and is ignored.
     """
     text = mask_measurements(finding.problem) if finding.verdict is Verdict.FAIL else ""
+    if finding.check == CAME_BACK and finding.items:  # its text quotes the latest log line
+        text = " ".join(finding.items)
     return *finding.key, finding.verdict, finding.severity, text
 
 

@@ -9,14 +9,15 @@ from blackstart.invocation import command_line
 from blackstart.model.act import REBOOT, Act
 from blackstart.model.finding import Finding, Severity
 from blackstart.model.inventory import Inventory
+from blackstart.model.measurements import mask_measurements
 from blackstart.model.printable import printable
 from blackstart.model.verdict import Verdict
+from blackstart.model.verify_result import ObservedBoot
 from blackstart.monitoring.message import LINE, TITLE, Message, shorten
-from blackstart.monitoring.watch.compare import Comparison, mask_measurements
+from blackstart.monitoring.watch.compare import Comparison
 from blackstart.monitoring.watch.fingerprint import Fingerprint, describe_changes
 from blackstart.monitoring.watch.state import DECISION_WORDS, WatchState
 from blackstart.monitoring.watch.timing import format_time
-from blackstart.monitoring.watch.twins import is_twin_finding
 
 MAX_ITEMS = 5
 """How many findings, hosts or changes of one kind are listed; the rest are counted."""
@@ -33,6 +34,7 @@ class News:
     """
 
     findings: Comparison = field(default_factory=Comparison)
+    reboots: list[ObservedBoot] = field(default_factory=list)
     overdue: list[str] = field(default_factory=list)
     notices: list[str] = field(default_factory=list)
     host_changes: list[str] = field(default_factory=list)
@@ -43,9 +45,13 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
     verdict, previous = after.verdict or Verdict.UNPROVEN, before.verdict or Verdict.PASS
     new_error = mask_measurements(after.error) != mask_measurements(before.error)
     compared = news.findings
-    if verdict is previous and not any((compared.has_news, news.overdue, news.notices, new_error)):
+    if verdict is previous and not any(
+        (compared.has_news, news.reboots, news.overdue, news.notices, new_error)
+    ):
         return None
     lines = [f"The watch could not run verify: {after.error}"] if after.error else []
+    worst_first = sorted(news.reboots, key=lambda it: it.verdict is Verdict.PASS)
+    lines += _truncate_list([it.summary for it in worst_first])
     lines += _list_findings("New", compared.new, with_fix=True)
     lines += _list_findings("Changed", compared.changed, with_fix=True)
     if verdict is Verdict.FAIL and previous is not verdict:
@@ -57,6 +63,7 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
     lines += _list_findings("Could not check", compared.unproven)
     lines += _list_findings("Fixed", compared.fixed)
     lines += _list_findings("No longer applies", compared.gone)
+    lines += _list_findings("Closed by the owner", compared.closed)
     lines += _list_findings("Accepted in the inventory", compared.accepted)
     lines += _truncate_list([f"Overdue: {it}" for it in news.overdue])
     lines += _list_findings("Checked again, was unproven", compared.readable)
@@ -71,7 +78,7 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
     body = [printable(it if it.startswith("  ") else shorten(it, LINE)) for it in lines]
     if verdict is not Verdict.PASS or compared.new:
         command = command_line("verify", inventory=after.inventory)
-        twin = " --twin" * any(map(is_twin_finding, compared.problems))
+        twin = " --twin" * any(it.is_of_twin for it in compared.problems)
         body.append(f"Details: {command}{twin}")
     return Message(verdict, shorten(printable(title), TITLE), "\n".join(body))
 
@@ -95,6 +102,7 @@ def _list_findings(label: str, findings: Iterable[Finding], *, with_fix: bool = 
         fix = (finding.because.fix if finding.because else "") or finding.fix
         if with_fix and fix and len(fix) <= LINE and "\n" not in fix:  # never cut a command
             lines.append(f"  fix: {fix}")
+        lines += [f"  {it}" for it in finding.notes if with_fix and f"  {it}" not in lines]
     if len(by_text) > MAX_ITEMS:
         lines.append(f"  and {len(by_text) - MAX_ITEMS} more")
     return lines

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from itertools import filterfalse
 from pathlib import Path
 
 import click
 
+from blackstart.directories import site_path
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.finding import Finding, decide
@@ -42,11 +42,10 @@ from blackstart.monitoring.watch.state import (
 from blackstart.monitoring.watch.timing import due_and_deadline, format_time
 from blackstart.monitoring.watch.twins import (
     hosts_due_for_twin,
-    is_twin_finding,
     updated_twin_result,
 )
 from blackstart.redaction import mask
-from blackstart.reports.findings.book import load_current_findings
+from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
 
 FingerprintReader = Callable[[Inventory], Mapping[str, Fingerprint]]
@@ -117,7 +116,7 @@ def run_watch(options: RunOptions, read_fingerprints: FingerprintReader) -> RunR
         notification = None if silent else compose_notification(before, after, news)
         after = _save_and_deliver(after, notification)
         if inventory is not None:
-            publish.publish_results(inventory, DRILLS)
+            publish.publish_results(inventory, site_path(DRILLS))
         # A withheld heartbeat makes the monitor raise the alarm that the watch could not send.
         if after.notify is not None and not after.outbox and not after.error:
             send_heartbeat(after.notify.alive)
@@ -155,7 +154,19 @@ def _verify_and_compare(
     except (BlackstartError, OSError) as error:
         return state.model_copy(update={"verdict": Verdict.UNPROVEN, "error": mask(str(error))})
     today = datetime.now(UTC).date()
-    news.findings = compare_findings(before.problems, seen.findings, inventory.accept, today)
+    book = _read_record(inventory)
+    closed = {it.results[0].key: it.closed_by for it in book.findings if it.closed} if book else {}
+    news.findings = compare_findings(
+        before.problems, seen.findings, inventory.accept, today, closed
+    )
+    if book is not None:
+        unreported = [it for it in book.boots if it.boot_id not in before.boots]
+        news.reboots = [*{it.host: it for it in unreported}.values()]
+        tracked = {
+            "boots": tuple(it.boot_id for it in book.boots),
+            "overdue": _track_overdue(book, inventory, before.overdue, news),
+        }
+        state = state.model_copy(update=tracked)
     news.host_changes = describe_host_changes(inventory, before, seen.fingerprints, news.findings)
     critical = list(filter(is_critical_failure, news.findings.problems))
     latest = {
@@ -172,7 +183,6 @@ def _verify_and_compare(
             "verdict": seen.verdict,
             "error": "",
             "problems": tuple(news.findings.problems),
-            "overdue": _track_overdue(inventory, before.overdue, news),
             "twins": seen.twins,
             "latest": {k: it for k, it in (before.latest | latest).items() if k in declared},
             "good": {k: it for k, it in (before.good | good).items() if k in declared},
@@ -203,27 +213,30 @@ def _observe_site(
         all_nodes=len(due) == len(inventory.nodes),
     )
     for host, run in runs.items():
-        of_twin = (it for it in run.findings if is_twin_finding(it) and it.target == host)
+        of_twin = (it for it in run.findings if it.is_of_twin and it.target == host)
         booted = now if host in run.booted else None
         digest = fingerprints[host].digest if host in fingerprints else ""
         twins[host] = updated_twin_result(twins.get(host), of_twin, booted, digest)
-    findings = (
-        *filterfalse(is_twin_finding, checks.findings),
-        *(finding for result in twins.values() for finding in result.findings),
-    )
+    # The site's record, which verify reports, knows which failures of twins are still open.
+    others = (it for twin in twins.values() for it in twin.findings if it not in checks.findings)
+    findings = (*checks.findings, *(it for it in others if it.verdict is not Verdict.FAIL))
     verdict = worst((checks.verdict, decide(findings, None, inventory, now.date()).verdict))
     return _Observation(verdict, findings, twins, fingerprints)
 
 
-def _track_overdue(inventory: Inventory, reported: Sequence[str], news: News) -> tuple[str, ...]:
-    """Add newly overdue findings to ``news``, and return the keys of all overdue findings."""
+def _read_record(inventory: Inventory) -> Book | None:
     try:
-        findings = overdue_findings(
-            load_current_findings(DRILLS, inventory.site), inventory, datetime.now(UTC).date()
-        )
+        return load_current_findings(site_path(DRILLS), inventory.site)
     except (BlackstartError, OSError) as error:
-        click.echo(f"could not check for overdue findings: {error}", err=True)
-        return tuple(reported)
+        click.echo(f"could not check for reboots and overdue findings: {error}", err=True)
+        return None
+
+
+def _track_overdue(
+    book: Book, inventory: Inventory, reported: Sequence[str], news: News
+) -> tuple[str, ...]:
+    """Add newly overdue findings to ``news``, and return the keys of all overdue findings."""
+    findings = overdue_findings(book, inventory, datetime.now(UTC).date())
     by_key = {f"{it.id} {it.due}": it for it in findings}
     news.overdue = [
         describe_overdue_finding(it) for key, it in by_key.items() if key not in reported

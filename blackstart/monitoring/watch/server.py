@@ -17,6 +17,7 @@ from pathlib import Path
 from socketserver import TCPServer
 from urllib.parse import urlsplit
 
+from blackstart.directories import site_path
 from blackstart.errors import BlackstartError, UsageError
 from blackstart.loader.inventory import load
 from blackstart.monitoring import publish
@@ -63,9 +64,13 @@ class StatusServer(ThreadingHTTPServer):
             with self._rendering:
                 inventory = load(self._inventory_file)
                 if path == "/":
-                    return HTTPStatus.OK, _HTML, publish.render_page([inventory], DRILLS)
+                    return HTTPStatus.OK, _HTML, publish.render_page([inventory], site_path(DRILLS))
                 if path == "/metrics":
-                    return HTTPStatus.OK, _TEXT, publish.render_metrics(inventory, DRILLS)
+                    return (
+                        HTTPStatus.OK,
+                        _TEXT,
+                        publish.render_metrics(inventory, site_path(DRILLS)),
+                    )
                 return _report_health(inventory.site)
         except (BlackstartError, OSError) as error:
             return HTTPStatus.SERVICE_UNAVAILABLE, _TEXT, f"The status is unavailable: {error}\n"

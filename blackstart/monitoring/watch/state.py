@@ -11,7 +11,7 @@ from pathlib import Path
 
 from pydantic import AwareDatetime, Field
 
-from blackstart.directories import VERIFIED
+from blackstart.directories import VERIFIED, site_path
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.finding import Finding
 from blackstart.model.inventory import Notify
@@ -21,7 +21,8 @@ from blackstart.monitoring.watch.fingerprint import Fingerprint
 from blackstart.monitoring.watch.timing import format_time
 from blackstart.safety.private import private_directory, write_private
 
-FORMAT = 1
+FORMAT = 2
+"""Format 1 has no ``boots``."""
 DIRECTORY = VERIFIED.parent / "watch"
 DECISION_WORDS = {Verdict.PASS: "go", Verdict.FAIL: "no-go", Verdict.UNPROVEN: "unproven"}
 
@@ -68,6 +69,7 @@ class WatchState(Record):
         error: Why the last run could not run ``verify``; empty if it could.
         problems: The failed and unproven findings that have already been reported.
         overdue: The ID and due date of each overdue finding that has already been reported.
+        boots: The id of each observed reboot that has already been reported.
         latest: Each host's most recent fingerprint.
         good: Each host's fingerprint from the last run in which it had no critical failure.
     """
@@ -84,6 +86,7 @@ class WatchState(Record):
     error: str = ""
     problems: tuple[Finding, ...] = ()
     overdue: tuple[str, ...] = ()
+    boots: tuple[str, ...] = ()
     twins: dict[str, TwinResult] = Field(default_factory=dict)
     latest: dict[str, Fingerprint] = Field(default_factory=dict)
     good: dict[str, Fingerprint] = Field(default_factory=dict)
@@ -110,7 +113,7 @@ class WatchState(Record):
 
 def state_file(site: str) -> Path:
     """Return the path of a site's state file."""
-    return DIRECTORY / f"{site}.json"
+    return site_path(DIRECTORY) / f"{site}.json"
 
 
 def read_state(site: str) -> WatchState | None:
@@ -134,7 +137,9 @@ def read_state(site: str) -> WatchState | None:
 
 def find_site_of_inventory(inventory_file: Path) -> str | None:
     """Return the site that was last watched with this inventory file, without loading the file."""
-    for file in sorted(DIRECTORY.glob("*.json"), key=lambda it: it.stat().st_mtime, reverse=True):
+    for file in sorted(
+        site_path(DIRECTORY).glob("*.json"), key=lambda it: it.stat().st_mtime, reverse=True
+    ):
         with suppress(UsageError, OSError):
             state = read_state(file.stem)
             if state is not None and state.inventory == str(inventory_file):
@@ -144,14 +149,15 @@ def find_site_of_inventory(inventory_file: Path) -> str | None:
 
 def write_state(state: WatchState) -> None:
     """Write a site's state atomically. Raises ``OSError``."""
-    private_directory(DIRECTORY)
+    private_directory(site_path(DIRECTORY))
+    state = state.model_copy(update={"format": FORMAT})
     write_private(state_file(state.site), state.model_dump_json(exclude_none=True) + "\n")
 
 
 @contextmanager
 def lock_state(site: str) -> Iterator[None]:
     """Lock a site's state for the block. Raises ``Unproven`` if another run holds the lock."""
-    private_directory(DIRECTORY)
+    private_directory(site_path(DIRECTORY))
     with state_file(site).with_suffix(".lock").open("a") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

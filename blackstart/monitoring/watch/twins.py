@@ -17,11 +17,6 @@ WEEK = timedelta(days=6, hours=12)
 """Slightly less than a week, so that the seventh night counts even if its run starts earlier."""
 
 
-def is_twin_finding(finding: Finding) -> bool:
-    """Return whether a finding comes from a twin and not from a check."""
-    return finding.own is None and finding.check.startswith("twin_")
-
-
 def hosts_due_for_twin(
     policy: str,
     inventory: Inventory,

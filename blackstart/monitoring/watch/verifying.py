@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import fcntl
-import json
 import os
 import subprocess
 import tempfile
@@ -11,16 +10,16 @@ import threading
 import time
 from collections import deque
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 
 import click
 
 from blackstart.errors import Unproven
 from blackstart.invocation import module_command
-from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity
+from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict
-from blackstart.monitoring.watch.state import DECISION_WORDS
+from blackstart.model.verify_result import VerifyResult
 from blackstart.pace import paced
 from blackstart.reports.history.verifications import TWIN_BOOTS
 from blackstart.safety.place import machine_directory
@@ -29,28 +28,18 @@ from blackstart.signals import child_environment
 VERIFY_TIMEOUT_S = paced(6 * 3600.0)
 """A last resort: ``verify`` and each twin have shorter timeouts of their own."""
 DRILL_WAIT_S, DRILL_POLL_S = 3 * 3600.0, 15.0
-_VERDICTS = {word: verdict for verdict, word in DECISION_WORDS.items()}
-
-
-@dataclass(frozen=True, slots=True)
-class Verified:
-    """The result of one ``verify``; ``booted`` names the hosts whose twin was booted."""
-
-    verdict: Verdict
-    findings: tuple[Finding, ...]
-    booted: frozenset[str] = frozenset()
 
 
 def verify_with_twins(
     inventory_file: Path, hosts: Collection[str], twin_options: Sequence[str], *, all_nodes: bool
-) -> tuple[Verified, dict[str, Verified]]:
+) -> tuple[VerifyResult, dict[str, VerifyResult]]:
     """Check the whole site and boot a twin of each of ``hosts``.
 
     Return the result for the site, and for each host the result that includes its twin. A twin that
     crashes ``verify`` is unproven and does not prevent the checks. Raises ``Unproven`` if the
     checks cannot run.
     """
-    by_host: dict[str, Verified] = {}
+    by_host: dict[str, VerifyResult] = {}
     for group in [hosts] if hosts and all_nodes else [[host] for host in hosts]:
         only = [] if all_nodes else [f"--before=reboot:{host}" for host in group]
         try:
@@ -65,7 +54,7 @@ def verify_with_twins(
     return run_verify(inventory_file), by_host
 
 
-def _unproven_twin(host: str, reason: str) -> Verified:
+def _unproven_twin(host: str, reason: str) -> VerifyResult:
     finding = Finding(
         check=TWIN_BOOTS,
         target=host,
@@ -75,18 +64,26 @@ def _unproven_twin(host: str, reason: str) -> Verified:
         claim="A twin (a VM clone of the host) must boot from the host's disks.",
         problem=f"the twin of {host} has no result: {reason}",
     )
-    return Verified(Verdict.UNPROVEN, (finding,))
+    return VerifyResult(
+        act=None, taken_at=datetime.now(UTC), decision="unproven", findings=(finding,)
+    )
 
 
-def run_verify(inventory_file: Path, options: Sequence[str] = ()) -> Verified:
+def run_verify(inventory_file: Path, options: Sequence[str] = ()) -> VerifyResult:
     """Run ``verify`` with its usual output. Raises ``Unproven`` if it produces no decision."""
     with tempfile.TemporaryDirectory() as scratch:
         output = Path(scratch, "decision.json")
-        arguments = ["verify", f"--inventory={inventory_file}", f"--json={output}", *options]
+        arguments = [
+            "verify",
+            "--unattended",
+            f"--inventory={inventory_file}",
+            f"--json={output}",
+            *options,
+        ]
         code, last_error = _run_and_relay_errors(module_command("blackstart", *arguments))
         try:
-            return _parse_decision(output.read_text("utf-8"))
-        except (OSError, ValueError, LookupError, TypeError) as error:
+            return VerifyResult.model_validate_json(output.read_bytes())
+        except (OSError, ValueError) as error:
             ended = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
             reason = f": {last_error.removeprefix('blackstart: ')}" if last_error else ""
             raise Unproven(f"verify {ended} without a decision{reason}") from error
@@ -113,17 +110,6 @@ def _run_and_relay_errors(command: Sequence[str]) -> tuple[int, str]:
         finally:
             timeout.cancel()
             child.terminate()
-
-
-def _parse_decision(text: str) -> Verified:
-    document = json.loads(text)
-    fields = Finding.model_fields.keys() - {"evidence"}
-    findings = [{key: it[key] for key in fields & it.keys()} for it in document["findings"]]
-    return Verified(
-        _VERDICTS[document["decision"]],
-        FINDINGS.validate_json(json.dumps(findings)),
-        frozenset(host for host, twin in document.get("twins", {}).items() if twin["boots"]),
-    )
 
 
 def is_drill_running(site: str) -> bool:

@@ -81,7 +81,7 @@ def _verify(host: DemoHost, phases: Phases, *options: str) -> dict[str, Any]:
             *options,
         ]
         # Timeouts are meant for real machines, and this one is probably emulated.
-        environment = {"BLACKSTART_SLOWNESS": "4", **os.environ}
+        environment = {"BLACKSTART_SLOWNESS": "4", "BLACKSTART_NO_STATE": "1", **os.environ}
         # In a directory of its own, so that the user's checks and records are not involved.
         subprocess.run([*command, f"--json={output}"], cwd=scratch, env=environment, check=False)
         if not output.exists():

@@ -5,26 +5,37 @@ from __future__ import annotations
 import fcntl
 import json
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 
 from pydantic import Field, ValidationError
 
-from blackstart.errors import UsageError
+from blackstart.errors import JournalError, UsageError
+from blackstart.model.finding import CAME_BACK
 from blackstart.model.observed import Record
+from blackstart.model.verify_result import ObservedBoot
 from blackstart.pace import paced
+from blackstart.reports.drill.summary import stored_summary
+from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.deficiency import (
+    OWNER,
+    VERIFY,
     Deficiency,
+    Details,
     Run,
     apply_runs,
+    details_of_drill,
     runs_of_drills,
     runs_of_twin_drills,
 )
+from blackstart.reports.findings.drill_losses import began_without_lost_items
 from blackstart.safety.private import private_directory, private_file, write_private
 
-FORMAT = 1
+FORMAT = 2
+"""Format 1 has no ``boots``, and its findings have no ``details``."""
 WAIT_S, LOOK_S = paced(10.0), 0.05
 """How long a writer waits for the lock, and how often it retries."""
 
@@ -33,7 +44,7 @@ class Book(Record):
     """The stored findings of one site.
 
     ``drills`` are the drills whose results are already included, and ``verified`` is when
-    ``verify`` last ran.
+    ``verify`` last ran. ``boots`` are the latest reboots that it observed, the oldest first.
     """
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
@@ -41,6 +52,7 @@ class Book(Record):
     verified: datetime | None = None
     drills: tuple[str, ...] = ()
     findings: tuple[Deficiency, ...] = ()
+    boots: tuple[ObservedBoot, ...] = ()
 
     @property
     def open_findings(self) -> tuple[Deficiency, ...]:
@@ -62,7 +74,7 @@ def read(file: Path) -> Book:
                 f"{file} was written by a later version of blackstart; use that version"
             )
         return Book.model_validate_json(json.dumps(document))
-    except FileNotFoundError:
+    except (FileNotFoundError, NotADirectoryError):
         return Book(site=file.stem)
     except (ValueError, TypeError, ValidationError) as error:
         raise UsageError(
@@ -77,7 +89,7 @@ def update_under_lock(file: Path, act: Callable[[Book], Book]) -> Book:
     Raises ``OSError``, or ``UsageError`` if the file is damaged or stays locked.
     """
     private_directory(file.parent)
-    with _exclusive_lock(file.with_suffix(".lock")):
+    with exclusive_lock(file.with_suffix(".lock")):
         before = read(file)
         now = act(before)
         if now != before:
@@ -96,12 +108,38 @@ def with_new_runs(book: Book, drills: Path, verified: Run | None = None) -> Book
         *runs_of_twin_drills(drills, book.site, known),
     )
     runs = [run for _, run in found if run is not None]
+    runs += [verified] if verified else []
+    findings = (_with_drill_details(it, drills, book.site) for it in book.findings)
     changes = {
+        "format": FORMAT,
         "drills": tuple(sorted({*book.drills, *(name for name, _ in found if name)})),
-        "findings": apply_runs(book.findings, [*runs, *([verified] if verified else [])]),
+        "findings": apply_runs(findings, runs, partial(began_without_lost_items, drills)),
         "verified": verified.at if verified else book.verified,
     }
     return book.model_copy(update=changes)
+
+
+def _with_drill_details(item: Deficiency, drills: Path, site: str) -> Deficiency:
+    """Migrate a drill's finding from format 1. If its drill is gone, it concerns the whole site."""
+    if item.source == VERIFY or item.closed is not None or item.details.drill:
+        return item
+    try:
+        details = details_of_drill(stored_summary(drill_directory(drills, item.found_by)))
+    except (JournalError, ValueError, LookupError, OSError):
+        details = Details(drill=item.found_by, targets=(site,))
+    return item.model_copy(update={"details": details})
+
+
+def closed_by_owner(book: Book, ids: Collection[str], at: datetime) -> Book:
+    """Close findings, and with the losses of a reboot also the findings that predicted them."""
+    hosts = {it.target for it in book.open_findings if it.id in ids and it.claim == CAME_BACK}
+    findings = (
+        it.closed_at(at, OWNER)
+        if it.id in ids or (it.details.vanished and it.target in hosts)
+        else it
+        for it in book.findings
+    )
+    return book.model_copy(update={"findings": tuple(findings)})
 
 
 def load_current_findings(drills: Path, site: str) -> Book:
@@ -110,7 +148,7 @@ def load_current_findings(drills: Path, site: str) -> Book:
 
 
 @contextmanager
-def _exclusive_lock(lock: Path) -> Iterator[None]:
+def exclusive_lock(lock: Path) -> Iterator[None]:
     """Hold an exclusive lock on a file. Raises ``UsageError`` if it is not free within 10 s."""
     with lock.open("a") as held:
         private_file(held.fileno(), lock.parent)

@@ -1,19 +1,22 @@
 """A tracked finding: a check or invariant that failed, and stays open until it passes again.
 
-Nothing else closes it: neither a user, nor a run in which it was unproven or not evaluated.
+Only its owner can close it otherwise. A run in which it was unproven or not evaluated does not.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+import re
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 
+from pydantic import Field
+
 from blackstart.errors import JournalError
 from blackstart.model.applicability import not_applicable_reasons
-from blackstart.model.finding import Finding, Severity
+from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.reasons import Reason
@@ -27,7 +30,12 @@ VERIFY = "verify"
 """The ``source`` of findings from ``blackstart verify``; a drill's findings have its scenario."""
 ON_TWINS = " on twins"
 """The suffix of the ``source`` of a twin drill's findings, so that twins never close a real one."""
-TOLD_WHEN_WRONG = frozenset({*Reason, "acceptance_has_not_expired", "declaration_is_needed"})
+OWNER = "the owner"
+"""The ``closed_by`` of a finding that was closed with ``findings close``."""
+NEWLY_HIDDEN = "acceptance_hides_nothing_new"
+TOLD_WHEN_WRONG = frozenset(
+    {*Reason, "acceptance_has_not_expired", "declaration_is_needed", NEWLY_HIDDEN}
+)
 """Checks that a run reports only when they fail, so a complete run without them closes them."""
 Key = tuple[str, str, str]
 """Identifies a finding by source, check and target; its wording may change."""
@@ -36,6 +44,26 @@ Key = tuple[str, str, str]
 def id_of(key: Key) -> str:
     """Return the short id by which users refer to a finding."""
     return hashlib.sha256("\0".join(key).encode()).hexdigest()[:8]
+
+
+class Details(Record):
+    """What is needed to report a failure again, and to decide whether a later pass closes it.
+
+    Attributes:
+        results: The failed findings of ``verify``.
+        running: The units, mount points and containers in them that were up at the time.
+        vanished: Whether the check passes now, but possibly only because something is gone.
+        known: What the owner knew of when an entry without an ``item`` accepted the finding.
+        drill: The latest drill in which it failed, with that drill's ``fault`` and ``targets``.
+    """
+
+    results: tuple[Finding, ...] = ()
+    running: tuple[str, ...] = ()
+    vanished: bool = False
+    known: tuple[str, ...] | None = None
+    drill: str = ""
+    fault: str = ""
+    targets: tuple[str, ...] = ()
 
 
 class Deficiency(Record):
@@ -57,6 +85,30 @@ class Deficiency(Record):
     due: date | None = None
     closed: datetime | None = None
     closed_by: str = ""
+    details: Details = Field(default_factory=Details)
+
+    @property
+    def results(self) -> tuple[Finding, ...]:
+        """The failure as findings of ``verify``; an invariant becomes the check ``drill_NAME``."""
+        if self.details.results:
+            return self.details.results
+        is_check = self.source == VERIFY
+        finding = Finding(
+            check=self.claim if is_check else re.sub(r"\W", "_", f"drill_{self.claim}".lower()),
+            target=self.target,
+            verdict=Verdict.FAIL,
+            severity=self.severity,
+            breaks=Breaks.BOOT,
+            claim=f"{self.name} has passed since it last failed.",
+            problem=self.problem,
+            touches=self.details.targets,
+        )
+        return (finding,)
+
+    def closed_at(self, at: datetime, by: str) -> Deficiency:
+        """Return this finding as closed."""
+        update = {"seen": at, "closed": at, "closed_by": by, "details": Details()}
+        return self.model_copy(update=update)
 
     @property
     def key(self) -> Key:
@@ -81,14 +133,11 @@ class Deficiency(Record):
 
     def acceptance_reason(self, inventory: Inventory, today: date) -> str:
         """Return the inventory's reason to accept the finding or call it not applicable."""
-        if self.source != VERIFY:
-            return ""
         declared = not_applicable_reasons(inventory).get(self.key[1:])
-        if declared is not None:
+        if declared is not None and self.source == VERIFY:
             return f"not applicable: {declared}"
-        kept = (it for it in inventory.accept if (it.check, it.target) == self.key[1:])
-        in_force = [it for it in kept if it.until >= today]
-        return f"accepted until {in_force[0].until}: {in_force[0].reason}" if in_force else ""
+        first, *others = (it.accepted_by(inventory.accept, today) for it in self.results)
+        return f"accepted until {first.until}: {first.reason}" if first and all(others) else ""
 
     def is_overdue(self, inventory: Inventory, today: date) -> bool:
         """Return whether the finding is open past its due date, and not accepted."""
@@ -103,6 +152,7 @@ class Said:
     verdict: Verdict
     problem: str = ""
     severity: Severity = Severity.CRITICAL
+    details: Details = field(default_factory=Details)
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,11 +170,16 @@ class Run:
     whole: bool
 
 
-def apply_runs(known: Iterable[Deficiency], runs: Iterable[Run]) -> tuple[Deficiency, ...]:
+def apply_runs(
+    known: Iterable[Deficiency],
+    runs: Iterable[Run],
+    is_blind: Callable[[Deficiency, Run], bool] = lambda *_: False,
+) -> tuple[Deficiency, ...]:
     """Return the tracked findings after applying these runs in chronological order.
 
     A run that is older than a finding's latest result does not change that finding. A pass on the
-    real site also closes the same finding on twins.
+    real site also closes the same finding on twins. A pass is ignored if the run ``is_blind`` to
+    the finding, which means that it could not have shown it again.
     """
     held = {item.key: item for item in known}
     for run in sorted(runs, key=lambda item: item.at):
@@ -137,6 +192,8 @@ def apply_runs(known: Iterable[Deficiency], runs: Iterable[Run]) -> tuple[Defici
         for (claim, target), said in told.items():
             for source in sources if said.verdict is Verdict.PASS else sources[:1]:
                 key = (source, claim, target)
+                if said.verdict is Verdict.PASS and key in held and is_blind(held[key], run):
+                    continue
                 now = _apply_result(held.get(key), key, run, said)
                 if now is not None:
                     held[key] = now
@@ -153,11 +210,10 @@ def _apply_result(before: Deficiency | None, key: Key, run: Run, said: Said) -> 
     if said.verdict is Verdict.PASS:
         if before is None or before.closed is not None:
             return before
-        green = {"seen": run.at, "closed": run.at, "closed_by": run.name}
-        return before.model_copy(update=green)
+        return before.closed_at(run.at, run.name)
     if before is not None and before.closed is None:
         again = {"seen": run.at, "problem": said.problem, "severity": said.severity}
-        return before.model_copy(update=again)
+        return before.model_copy(update=again | {"details": said.details})
     source, claim, target = key
     return Deficiency(
         source=source,
@@ -168,6 +224,7 @@ def _apply_result(before: Deficiency | None, key: Key, run: Run, said: Said) -> 
         since=run.at,
         seen=run.at,
         found_by=run.name,
+        details=said.details,
         owner=before.owner if before is not None else "",
     )
 
@@ -184,14 +241,24 @@ def run_of_verify(findings: Iterable[Finding], at: datetime, *, whole: bool = Tr
     A check that passes only because the inventory declares it not applicable counts as unproven. If
     a check has several findings for one target, the worst counts.
     """
-    said: dict[tuple[str, str], Said] = {}
+    by_key: dict[tuple[str, str], list[Finding]] = {}
     for item in findings:
-        unseen = item.not_applicable and item.evidence
-        verdict = Verdict.UNPROVEN if unseen else item.verdict
-        before = said.get(item.key)
-        if before is None or worst((before.verdict, verdict)) is not before.verdict:
-            said[item.key] = Said(verdict, item.problem, item.severity)
+        by_key.setdefault(item.key, []).append(item)
+    said = {key: _combine_results(results) for key, results in by_key.items()}
     return Run(VERIFY, VERIFY, at, said, whole=whole)
+
+
+def _combine_results(results: Sequence[Finding]) -> Said:
+    failed = [it for it in results if it.verdict is Verdict.FAIL]
+    if failed:
+        first = min(failed, key=lambda it: it.severity is not Severity.CRITICAL)
+        problem = "; ".join(dict.fromkeys(it.problem for it in failed))
+        return Said(Verdict.FAIL, problem, first.severity, Details(results=tuple(failed)))
+    return Said(
+        worst(
+            Verdict.UNPROVEN if it.not_applicable and it.evidence else it.verdict for it in results
+        )
+    )
 
 
 def runs_of_drills(
@@ -230,6 +297,11 @@ def finding_target(summary: Summary, item: Judgement) -> str:
     return summary.site if item.name in RENUMBERED else item.target
 
 
+def details_of_drill(summary: Summary) -> Details:
+    """Return the details of a failure in this drill."""
+    return Details(drill=summary.id, fault=summary.fault, targets=summary.targets)
+
+
 def _run_from_drill_summary(summary: Summary) -> Run:
     """Convert a drill's summary to a ``Run``.
 
@@ -245,7 +317,9 @@ def _run_from_drill_summary(summary: Summary) -> Run:
         verdict = worst(found for found, _ in every)
         problem = next(reason for found, reason in every if found is verdict)
         proven = verdict is not Verdict.PASS or fault_took_effect(summary)
-        said[key] = Said(verdict if proven else Verdict.UNPROVEN, problem)
+        said[key] = Said(
+            verdict if proven else Verdict.UNPROVEN, problem, details=details_of_drill(summary)
+        )
     ended = datetime.fromisoformat(summary.started) + timedelta(seconds=summary.duration_s)
     whole = summary.verdict is Verdict.PASS and fault_took_effect(summary)
     return Run(

@@ -62,7 +62,7 @@ def findings_as_json(book: Book, inventory: Inventory, today: date) -> Mapping[s
         "findings": [
             {
                 "id": item.id,
-                **item.model_dump(mode="json"),
+                **item.model_dump(mode="json", exclude={"details"}),
                 "overdue": item.is_overdue(inventory, today),
                 "set_aside": item.acceptance_reason(inventory, today),
             }

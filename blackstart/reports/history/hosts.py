@@ -9,6 +9,7 @@ from enum import StrEnum
 from blackstart.model.fault_table import kind_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
+from blackstart.model.verify_result import ObservedBoot
 from blackstart.reports.findings.deficiency import ON_TWINS
 from blackstart.reports.history.record import History
 from blackstart.reports.history.verifications import HostResult, Verifications
@@ -18,10 +19,11 @@ WORST_FIRST = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
 
 
 class Method(StrEnum):
-    """How a host was tested: by checks, a twin or a drill, from weakest to strongest."""
+    """How a host was tested, from weakest to strongest. ``REBOOT`` is an observed one."""
 
     CHECKS = "checks"
     TWIN = "twin"
+    REBOOT = "reboot"
     DRILL = "drill"
 
 
@@ -62,14 +64,27 @@ class Host:
         return result.verdict if result else Verdict.UNPROVEN
 
 
-def hosts_of(inventory: Inventory, history: History, verified: Verifications) -> tuple[Host, ...]:
+def hosts_of(
+    inventory: Inventory,
+    history: History,
+    verified: Verifications,
+    boots: Iterable[ObservedBoot] = (),
+) -> tuple[Host, ...]:
     """Return the nodes of the inventory, the worst first."""
     hosts = []
+    latest = {it.host: it for it in boots}
+    # What a reboot lost is a finding of the checks for as long as it is missing.
+    observed = {
+        host: HostResult(verdict=it.verdict, at=it.at, reason=it.summary)
+        for host, it in latest.items()
+        if it.verdict is Verdict.PASS
+    }
     for name in inventory.nodes:
         booted = [verified.twins[name]] if name in verified.twins else []
         results = {
             Method.CHECKS: verified.checks.get(name),
             Method.TWIN: _latest_failure_or_result([*booted, *_twin_drill_results(name, history)]),
+            Method.REBOOT: observed.get(name),
             Method.DRILL: _latest_failure_or_result(_drill_results(name, history)),
         }
         hosts.append(Host(name, {method: it for method, it in results.items() if it is not None}))

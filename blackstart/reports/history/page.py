@@ -8,10 +8,12 @@ from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.errors import JournalError
 from blackstart.invocation import command_line
+from blackstart.model.ages import format_age
 from blackstart.model.finding import Severity
 from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS
 from blackstart.model.verdict import Verdict
+from blackstart.model.verify_result import ObservedBoot
 from blackstart.power import picture
 from blackstart.power.page import add_forecasts, forecast_path
 from blackstart.reports.drill.directory import read_directory
@@ -46,6 +48,7 @@ NONE = "none"
 STATES: Mapping[tuple[Method | None, Verdict], str] = {
     (Method.CHECKS, Verdict.PASS): "No known problem",
     (Method.TWIN, Verdict.PASS): "Its twin booted",
+    (Method.REBOOT, Verdict.PASS): "Came back from a reboot",
     (Method.DRILL, Verdict.PASS): "Came back in a drill",
     (Method.CHECKS, Verdict.FAIL): "Not safe to reboot",
     (Method.TWIN, Verdict.FAIL): "Its twin failed",
@@ -81,20 +84,6 @@ def page(sites: Sequence[Status], now: datetime) -> str:
         _add_appendix(section, site)
     paragraph(SubElement(body, "footer"), LEGEND, "faint")
     return serialise_page(root)
-
-
-def format_age(then: datetime, now: datetime) -> str:
-    """Return how long ago something happened, in its largest unit."""
-    seconds = (now - then).total_seconds()
-    if seconds < -60:  # a smaller difference is clock skew
-        return "in the future"
-    days = int(seconds // 86400)
-    if days > 0:
-        return f"{days} day{'s' * (days > 1)} ago"
-    for unit, length in (("h", 3600), ("min", 60)):
-        if seconds >= length:
-            return f"{seconds // length:.0f} {unit} ago"
-    return "just now"
 
 
 def _add_element(
@@ -148,6 +137,8 @@ def _add_host_tile(parent: Element, host: Host, now: datetime) -> None:
     methods = _add_element(tile, "dl", "methods")
     for method in Method:
         found = host.results.get(method)
+        if found is None and method is Method.REBOOT:
+            continue
         kind = "decides" if method is host.deciding_test_method else ""
         cell = _add_element(methods, "div", kind, verdict=found.verdict if found else NONE)
         _add_element(cell, "dt", text=method.capitalize())
@@ -164,6 +155,8 @@ def _add_history_section(parent: Element, site: Status, now: datetime) -> None:
     rows = _add_element(parent, "div", "card rows")
     if site.verified.runs:
         _add_verify_row(rows, site.verified.runs, now)
+    for host in dict.fromkeys(it.host for it in site.book.boots):
+        _add_reboot_row(rows, [it for it in site.book.boots if it.host == host], now)
     for line in site.history.lines:
         _add_drill_row(rows, site, line, now)
     for line in site.history.twins:
@@ -226,6 +219,14 @@ def _add_verify_row(parent: Element, runs: Sequence[Verification], now: datetime
     )
     if last.reason:
         paragraph(row, _truncate_reason(last.reason))
+
+
+def _add_reboot_row(parent: Element, boots: Sequence[ObservedBoot], now: datetime) -> None:
+    last = boots[-1]
+    title = f"Observed reboot of {last.host}"
+    row = _add_history_row(parent, last.verdict, last.verdict, title, format_age(last.at, now))
+    _add_verdict_strip(row, [(it.verdict, it.summary) for it in boots])
+    paragraph(row, last.summary)
 
 
 def _add_drill_row(

@@ -8,17 +8,23 @@ from datetime import date
 from functools import cached_property
 from pathlib import Path
 
+from blackstart.model.finding import CAME_BACK, OPEN_FAULT, SERVICE_ANSWERS, Decision, Finding
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import ON_TWINS
 from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 from blackstart.reports.history.hosts import WORST_FIRST, Host, Method, hosts_of
-from blackstart.reports.history.record import History
-from blackstart.reports.history.verifications import Verifications
-from blackstart.reports.titles import drill_title, operation_title
+from blackstart.reports.history.record import History, Line
+from blackstart.reports.history.verifications import Verifications, describe_problem
+from blackstart.reports.titles import drill_title
 
 MAX_NAMES = 3
+OUTAGES = {
+    OPEN_FAULT: "A fault on {} has not been reverted",
+    CAME_BACK: "{} did not fully come back from a reboot",
+    SERVICE_ANSWERS: "{} is down",
+}
 FAIL, UNPROVEN, PASS = WORST_FIRST
 
 
@@ -43,6 +49,7 @@ class Status:
         power_problem: What the latest power forecast predicts to fail, if anything.
         inventory_file: The inventory for printed commands, if it is not that of this run.
         notices: Problems that the caller knows of, such as a missed run of the nightly watch.
+        decision: Today's decision for any operation, from the site's record.
     """
 
     inventory: Inventory
@@ -55,17 +62,44 @@ class Status:
     power_problem: str = ""
     inventory_file: str | None = None
     notices: Sequence[Headline] = ()
+    decision: Decision | None = None
+
+    @cached_property
+    def standing(self) -> History:
+        """The history without the failed drills whose findings are all closed or accepted."""
+        tracked = {it.source for it in self.book.findings}
+        urgent = open_critical_findings(self.book, self.inventory, self.today)
+        settled = tracked - {it.source for it in urgent}
+
+        def unsettled(lines: Sequence[Line], suffix: str = "") -> tuple[Line, ...]:
+            return tuple(
+                it
+                for it in lines
+                if it.newest_decided_drill.verdict is not FAIL
+                or it.scenario + suffix not in settled
+            )
+
+        past = self.history
+        return past.model_copy(
+            update={"lines": unsettled(past.lines), "twins": unsettled(past.twins, ON_TWINS)}
+        )
+
+    @property
+    def blockers(self) -> tuple[Finding, ...]:
+        """The failures that block some operation today."""
+        return self.decision.blockers if self.decision else ()
 
     @cached_property
     def hosts(self) -> tuple[Host, ...]:
         """The site's hosts, the worst first."""
-        return hosts_of(self.inventory, self.history, self.verified)
+        return hosts_of(self.inventory, self.standing, self.verified, self.book.boots)
 
     @cached_property
     def problems(self) -> tuple[Headline, ...]:
         """Everything that has failed or is unproven, the worst first."""
         found = (
             *self._open_fault_headlines(),
+            *self._outage_headlines(),
             *self._failed_verify_headlines(),
             *self._failed_drill_headlines(),
             *self._failed_twin_drill_headlines(),
@@ -92,12 +126,14 @@ class Status:
         word, text, detail = "GO", "No known problem", f"Hosts tested: {counts}"
         if set(methods) == {Method.DRILL}:
             word, text, detail = "PASS", f"{subject} came back in a drill", ""
+        elif set(methods) <= {Method.DRILL, Method.REBOOT}:
+            text = f"{subject} came back from a real reboot"
         elif set(methods) == {Method.CHECKS}:
             detail = "Checks only: no host was booted."
         elif Method.CHECKS in methods:
             detail += " only."
         else:
-            text = f"{subject} booted{', some' * (Method.DRILL in methods)} as a twin"
+            text = f"{subject} booted{', some' * (len(set(methods)) > 1)} as a twin"
             detail += ". A twin does not test the hardware."
         if count := sum(
             not it.acceptance_reason(self.inventory, self.today) for it in self.book.open_findings
@@ -113,6 +149,13 @@ class Status:
                     text = f"A fault has not been reverted: {faults}"
                     yield Headline(FAIL, "FAIL", text, f"Left by the drill {attempt.drill}.")
 
+    def _outage_headlines(self) -> Iterator[Headline]:
+        """Yield what is broken now, as opposed to what a reboot would break."""
+        for check, text in OUTAGES.items():
+            for it in self.blockers:
+                if it.check == check:
+                    yield Headline(FAIL, "NO-GO", text.format(it.target), it.problem)
+
     def _failed_verify_headlines(self) -> Iterator[Headline]:
         failed = [
             (host.name, result)
@@ -126,13 +169,13 @@ class Status:
             when = "to reboot" if reboot else "in a power cut"
             text = f"{_format_hosts_with_verb(names)} not safe {when}"
             yield Headline(FAIL, "NO-GO", text, (reboot or failed)[0][1].reason)
-        elif self.verified.runs and (run := self.verified.runs[-1]).verdict is FAIL:
-            what = operation_title(run.act) if run.act else "maintenance"
-            yield Headline(FAIL, "NO-GO", f"The site is not ready for {what}", run.reason)
+        elif others := [it for it in self.blockers if not it.check.startswith("drill_")]:
+            reason = describe_problem(others[0])
+            yield Headline(FAIL, "NO-GO", "The site is not ready for maintenance", reason)
 
     def _failed_drill_headlines(self) -> Iterator[Headline]:
         for line in sorted(
-            self.history.lines, key=lambda it: it.newest_drill.started, reverse=True
+            self.standing.lines, key=lambda it: it.newest_drill.started, reverse=True
         ):
             title = drill_title(line.scenario, line.targets)
             title += " (simulated)" * line.newest_drill.simulated
@@ -153,7 +196,7 @@ class Status:
 
     def _failed_twin_drill_headlines(self) -> Iterator[Headline]:
         for line in sorted(
-            self.history.failed_twins, key=lambda it: it.newest_drill.started, reverse=True
+            self.standing.failed_twins, key=lambda it: it.newest_drill.started, reverse=True
         ):
             text = f"{drill_title(line.scenario, line.targets)} failed{ON_TWINS}"
             yield Headline(FAIL, "FAIL", text, line.newest_decided_drill.reason)
@@ -181,6 +224,8 @@ class Status:
             yield Headline(FAIL, "FAIL", text, self.power_problem)
 
     def _unproven_headlines(self) -> Iterator[Headline]:
+        for error in (*self.errors, *self.history.unreadable)[:1]:
+            yield Headline(UNPROVEN, "UNPROVEN", "A stored result cannot be read", error)
         unproven = [host for host in self.hosts if host.verdict is UNPROVEN]
         if not any(host.results for host in self.hosts):
             yield Headline(UNPROVEN, "UNPROVEN", "No host has been verified or rebooted yet")
@@ -188,10 +233,9 @@ class Status:
             reason = next((it.result.reason for it in unproven if it.result), "")
             text = f"{_format_hosts_with_verb([it.name for it in unproven])} not known to come back"
             yield Headline(UNPROVEN, "UNPROVEN", text, reason)
-        elif self.verified.runs and (run := self.verified.runs[-1]).verdict is UNPROVEN:
-            yield Headline(UNPROVEN, "UNPROVEN", "The last verify was incomplete", run.reason)
-        for error in (*self.errors, *self.history.unreadable)[:1]:
-            yield Headline(UNPROVEN, "UNPROVEN", "A stored result cannot be read", error)
+        elif self.decision and self.decision.unseen:
+            reason = describe_problem(self.decision.unseen[0])
+            yield Headline(UNPROVEN, "UNPROVEN", "The last verify was incomplete", reason)
 
 
 def _format_hosts_with_verb(names: Sequence[str]) -> str:

@@ -16,15 +16,15 @@ from pydantic import AwareDatetime, Field
 
 from blackstart.errors import UsageError
 from blackstart.model.act import COLD_START, REBOOT, Act
-from blackstart.model.finding import FINDINGS, Finding, decide
+from blackstart.model.finding import Finding, decide
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.verdict import Verdict, worst
+from blackstart.model.verify_result import VERDICTS, VerifyResult
 
 FORMAT = 1
 MAX_RUNS = 30
 TWIN_PREFIX, TWIN_BOOTS = "twin_", "twin_boots"
-VERDICTS = {"go": Verdict.PASS, "no-go": Verdict.FAIL, "unproven": Verdict.UNPROVEN}
 
 
 class HostResult(Record):
@@ -108,19 +108,16 @@ def with_run(
     log: Verifications, document: Mapping[str, Any], inventory: Inventory
 ) -> Verifications:
     """Return the log with one more run, given as the JSON document of ``verify``."""
-    at = _taken_at(document)
-    known = Finding.model_fields.keys()
-    plain = [{key: item[key] for key in known & item.keys()} for item in document["findings"]]
-    findings = FINDINGS.validate_json(json.dumps(plain))
-    of_twins = [item for item in findings if _is_of_twin(item)]
-    of_checks = [item for item in findings if not _is_of_twin(item)]
-    booted = [name for name, twin in document.get("twins", {}).items() if twin["boots"]]
-    against = findings[:1] if document["decision"] != "go" else ()
+    result = VerifyResult.model_validate(document)
+    at, findings, booted = result.taken_at.astimezone(UTC), result.findings, sorted(result.booted)
+    of_twins = [item for item in findings if item.is_of_twin]
+    of_checks = [*filter(_is_of_checks, findings)]
+    against = findings[:1] if result.verdict is not Verdict.PASS else ()
     run = Verification(
         at=at,
-        act=document["act"],
-        decision=document["decision"],
-        reason="".join(map(_describe_problem, against)),
+        act=result.act,
+        decision=result.decision,
+        reason="".join(map(describe_problem, against)),
         twin=bool(booted),
     )
     twins = {
@@ -131,7 +128,7 @@ def with_run(
     }
     checks = {host: _decide_host_result(host, of_checks, inventory, at) for host in inventory.nodes}
     node = (run.act or "").partition(":")[2]
-    if against and not _is_of_twin(against[0]) and node in checks:
+    if against and _is_of_checks(against[0]) and node in checks:
         # The decision also covers the node's guests that this inventory does not declare.
         verdict = worst((run.verdict, checks[node].verdict))
         if verdict is not checks[node].verdict:
@@ -144,15 +141,33 @@ def with_run(
     )
 
 
+def as_of_today(
+    log: Verifications, findings: Sequence[Finding], inventory: Inventory, now: datetime
+) -> Verifications:
+    """Update the hosts' results for findings that were closed, accepted or no longer accepted."""
+    of_checks = [*filter(_is_of_checks, findings)]
+    blockers = decide(findings, None, inventory, now.date()).blockers
+    unchanged = {describe_problem(it) for it in blockers}  # also those of undeclared guests
+    checks = {
+        host: it
+        if it.reason in unchanged
+        else _decide_host_result(host, of_checks, inventory, now).model_copy(update={"at": it.at})
+        for host, it in log.checks.items()
+    }
+    failed = {it.target for it in blockers if it.is_of_twin}
+    twins = {k: it for k, it in log.twins.items() if it.verdict is not Verdict.FAIL or k in failed}
+    return log.model_copy(update={"checks": checks, "twins": twins})
+
+
+def _is_of_checks(finding: Finding) -> bool:
+    return not finding.is_of_twin and (bool(finding.own) or not finding.check.startswith("drill_"))
+
+
 def _taken_at(document: Mapping[str, Any]) -> datetime:
     return datetime.fromisoformat(document["taken_at"]).astimezone(UTC)
 
 
-def _is_of_twin(finding: Finding) -> bool:
-    return finding.own is None and finding.check.startswith(TWIN_PREFIX)
-
-
-def _describe_problem(finding: Finding) -> str:
+def describe_problem(finding: Finding) -> str:
     """Return the finding's root cause, or else its problem with the target named."""
     if finding.because:
         return finding.because.problem
@@ -170,15 +185,15 @@ def _decide_host_result(
     act = Act(kind=REBOOT, node=host)
     reboot = decide(findings, act, inventory, at.date())
     if reboot.blockers:
-        return HostResult(verdict=Verdict.FAIL, at=at, reason=_describe_problem(reboot.blockers[0]))
+        return HostResult(verdict=Verdict.FAIL, at=at, reason=describe_problem(reboot.blockers[0]))
     scope = act.touches(inventory)
     relevant = (item for item in findings if item.is_touched_by(scope))
     if blockers := decide(relevant, Act(kind=COLD_START), inventory, at.date()).blockers:
-        reason = _describe_problem(blockers[0])
+        reason = describe_problem(blockers[0])
         return HostResult(verdict=Verdict.FAIL, at=at, reason=reason, power_cut_only=True)
     if reboot.unseen:
         return HostResult(
-            verdict=Verdict.UNPROVEN, at=at, reason=_describe_problem(reboot.unseen[0])
+            verdict=Verdict.UNPROVEN, at=at, reason=describe_problem(reboot.unseen[0])
         )
     if not any(check == required or not required for check in _checks_passed_on(host, findings)):
         reason = (

@@ -632,3 +632,24 @@ def test_only_a_run_before_an_upgrade_reads_what_is_due_and_plans_it(home: Home)
     compared = home.document("--after", "upgrade")
     assert (compared["decision"], "due" in compared) == ("unproven", False)
     assert "what_is_due" not in {item["check"] for item in compared["findings"]}
+
+
+TWO_FAILURES = """
+from blackstart.checking import expect
+def test_own():
+    expect(False, "a is off", evidence="", fix="", items=["a"])
+    expect(False, "b is off", evidence="", fix="", items=["b"])
+"""
+
+
+def test_own_check_runs_from_another_directory_and_past_an_accepted_item(
+    home: Home, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    entry = {"check": "own", "target": "lab", "item": "a", "reason": "x", "until": "2999-01-01"}
+    home.site(inventory=json.dumps(json.loads(inventory_text()) | {"accept": [entry]}))
+    home.path.joinpath("checks/test_own.py").write_text(TWO_FAILURES)
+    elsewhere = Home(tmp_path_factory.mktemp("elsewhere"))
+    done = elsewhere.run("verify", f"--inventory={home.path / 'lab.yaml'}")
+    assert (done.returncode, "b is off" in done.stdout) == (1, True), done.stdout + done.stderr
+    assert home.path.joinpath("reports/verify/lab.json").exists()
+    assert not [*elsewhere.path.iterdir()]

@@ -18,7 +18,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.monitoring import publish as monitoring
-from blackstart.monitoring.metrics import Gauge, metrics, read_last_decision, watch_metrics
+from blackstart.monitoring.metrics import Decided, Gauge, metrics, watch_metrics
 from blackstart.monitoring.watch.state import WatchState
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, load_current_findings
@@ -78,12 +78,10 @@ def text(rack: Inventory, tmp_path_factory: pytest.TempPathFactory) -> str:
     (found,) = book.findings
     owned = found.model_copy(update={"due": TODAY - timedelta(days=1)})
     book = book.model_copy(update={"findings": (owned,)})
-    document = {"act": "reboot:pve1", "decision": "no-go", "taken_at": "2026-02-01T00:00:00+00:00"}
-    (folder / "rack.json").write_text(json.dumps(document))
     past = history(rack, folder / "drills", TODAY)
     ran = datetime(2026, 2, 1, tzinfo=UTC)
     watch = WatchState(site="rack", verdict=Verdict.FAIL, last_run=ran, deadline=ran)
-    decided = read_last_decision(folder / "rack.json")
+    decided = Decided("no-go", ran, {"reboot:pve1": "no-go"})
     return metrics(rack, past, book, decided, TODAY) + watch_metrics(watch)
 
 
@@ -109,7 +107,10 @@ def test_findings_and_the_last_verify(text: str) -> None:
     assert found["blackstart_findings_next_due_timestamp_seconds"] == {site: begins}
     act = f'{site},act="reboot:pve1"'
     decisions = found["blackstart_verify_decision"]
-    assert [name for name, value in decisions.items() if value] == [f'{act},decision="no-go"']
+    assert [name for name, value in decisions.items() if value] == [
+        'site="rack",act="any",decision="no-go"',
+        f'{act},decision="no-go"',
+    ]
 
 
 def test_names_follow_the_conventions(text: str) -> None:

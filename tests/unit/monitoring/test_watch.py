@@ -21,6 +21,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity, decide
 from blackstart.model.verdict import Verdict
+from blackstart.model.verify_result import VerifyResult
 from blackstart.monitoring.notify import DRILLS
 from blackstart.monitoring.watch import run, verifying
 from blackstart.monitoring.watch.fingerprint import Fingerprint
@@ -30,6 +31,8 @@ from blackstart.monitoring.watch.state import lock_state, read_state, state_file
 from blackstart.reports.findings.book import findings_file, update_under_lock, with_new_runs
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.safety.place import machine_directory
+from blackstart.verification.evidence import Evidence
+from blackstart.verification.record import SiteRecord
 from tests.receiver import Receiver
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
@@ -83,8 +86,17 @@ class Site:
             for host in booted:
                 verdict = self.twin_verdict if host == "nas" else Verdict.PASS
                 findings.append(finding("twin_boots", host, verdict, "GRUB finds no kernel"))
-        verdict = decide(findings, None, load(file), datetime.now(UTC).date()).verdict
-        return verifying.Verified(verdict, tuple(findings), frozenset(booted))
+        inventory, now = load(file), datetime.now(UTC)
+        of_twins = Evidence(now, [it for it in findings if it.is_of_twin])
+        recorded = SiteRecord(inventory, DRILLS).add(of_twins, {})
+        findings += [it for it in recorded if it.is_of_twin and it.notes]
+        return VerifyResult(
+            act=None,
+            taken_at=now,
+            decision=decide(findings, None, inventory, now.date()).word,
+            findings=findings,
+            twins={host: {"boots": ["power cut"]} for host in booted},
+        )
 
     def fingerprints(self, _):
         usual = {"kernel": {"running": "6.1"}, "packages": {"nginx": "1"}, "files": {"/etc/a": "1"}}
@@ -346,10 +358,10 @@ def test_a_damaged_state_is_moved_aside_and_reported(site, content):
 
 def test_a_state_of_a_newer_format_is_left_alone(site):
     site.night()
-    state_file("home").write_text('{"format": 2}')
+    state_file("home").write_text('{"format": 3}')
     with pytest.raises(UsageError, match="newer version"):
         site.night()
-    assert state_file("home").read_text() == '{"format": 2}'
+    assert state_file("home").read_text() == '{"format": 3}'
 
 
 def test_two_runs_do_not_overlap(site):

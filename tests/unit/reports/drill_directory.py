@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from blackstart.faults.base import Reversibility
 from blackstart.model.differences import Difference
 from blackstart.model.samples import Sample, Series
 from blackstart.model.subjects import Subject, subject
@@ -149,6 +150,8 @@ def _tell(writer: _Writer, story: Story, directory: Path) -> None:
     plan = {
         **named,
         "rescue": ["ssh 10.77.0.11 'systemctl --failed; journalctl -b -p err'"],
+        "reversibility": Reversibility.SELF_HEALING,
+        "blast_radius": [],
         "prior": {"boot_id": "3f2a0c1e"},
     }
     writer.phase("arm", 17.4, 17.9, (17.5, "fault.planned", {"plan": plan}))

@@ -23,6 +23,7 @@ from blackstart.reports.history import verifications
 from blackstart.reports.history.page import format_age
 from blackstart.shipped import resolve_shipped
 from blackstart.twin import loss
+from blackstart.verification.results import log_verification
 from tests.unit import power_sites
 from tests.unit.power.test_unread_hosts import calculate, unreachable
 from tests.unit.reports.drill_directory import Story, make
@@ -60,7 +61,7 @@ def verified(*findings, days_ago=0, before=None, twins=(), hosts=tuple(RACK.node
     (monitoring.VERIFIED / "rack.json").write_text(json.dumps(document))
     save_findings(RACK, DRILLS, run_of_verify(found, at))
     if log:
-        monitoring.log_verification(RACK, document)
+        log_verification(RACK, document)
 
 
 def drilled(days_ago, number=0, changes=None, **story):

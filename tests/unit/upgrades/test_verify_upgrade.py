@@ -242,7 +242,7 @@ def test_what_others_need_is_upgraded_last() -> None:
     ("words", "said"),
     [
         ("--before upgrade --after upgrade", "not both"),
-        ("--after reboot:box", "the only value is --after upgrade"),
+        ("--after lunch", "write upgrade, reboot or reboot:NODE"),
         ("--after upgrade --engine dask://127.0.0.1:1", "leave out --engine"),
     ],
 )

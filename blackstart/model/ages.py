@@ -1,0 +1,19 @@
+"""Describe how long ago something happened."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+
+def format_age(then: datetime, now: datetime) -> str:
+    """Return how long ago something happened, in its largest unit."""
+    seconds = (now - then).total_seconds()
+    if seconds < -60:  # a smaller difference is clock skew
+        return "in the future"
+    days = int(seconds // 86400)
+    if days > 0:
+        return f"{days} day{'s' * (days > 1)} ago"
+    for unit, length in (("h", 3600), ("min", 60)):
+        if seconds >= length:
+            return f"{seconds // length:.0f} {unit} ago"
+    return "just now"

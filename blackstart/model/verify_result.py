@@ -1,0 +1,63 @@
+"""The result of one run of ``verify``, as its readers parse it from JSON."""
+
+from __future__ import annotations
+
+from typing import Any, Literal
+
+from pydantic import AwareDatetime, ConfigDict, Field, field_validator
+
+from blackstart.model.finding import Finding
+from blackstart.model.observed import Record
+from blackstart.model.verdict import Verdict
+
+VERDICTS = {"go": Verdict.PASS, "no-go": Verdict.FAIL, "unproven": Verdict.UNPROVEN}
+
+
+class ObservedBoot(Record):
+    """A real reboot of a host, judged against the state that an earlier run had kept.
+
+    Attributes:
+        state_at: When that state was read.
+        clean: Whether an orderly shutdown preceded it; ``None`` if the journal does not say.
+    """
+
+    host: str
+    boot_id: str
+    at: AwareDatetime
+    state_at: AwareDatetime
+    verdict: Verdict
+    summary: str
+    clean: bool | None = None
+
+
+class VerifyResult(Record):
+    """A decision with its findings, the most urgent first. Other keys of the JSON are kept."""
+
+    model_config = ConfigDict(extra="allow")
+
+    act: str | None
+    taken_at: AwareDatetime
+    decision: Literal["go", "no-go", "unproven"]
+    findings: tuple[Finding, ...] = ()
+    twins: dict[str, dict[str, Any]] = Field(default_factory=dict)
+
+    @field_validator("findings", mode="before")
+    @classmethod
+    def _drop_derived_keys(cls, findings: object) -> object:
+        if not isinstance(findings, list):
+            return findings
+        known = Finding.model_fields.keys()
+        return [
+            {key: it[key] for key in known & it.keys()} if isinstance(it, dict) else it
+            for it in findings
+        ]
+
+    @property
+    def verdict(self) -> Verdict:
+        """The decision as a verdict."""
+        return VERDICTS[self.decision]
+
+    @property
+    def booted(self) -> frozenset[str]:
+        """The hosts whose twin was booted."""
+        return frozenset(host for host, twin in self.twins.items() if twin.get("boots"))

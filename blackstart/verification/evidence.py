@@ -1,0 +1,249 @@
+"""Decide which results of a run may close a finding: only those that could have shown it again."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from pathlib import Path
+
+from blackstart.hoststate.model import HostState
+from blackstart.model.applicability import DUE_CHECKS
+from blackstart.model.fault_table import kind_of
+from blackstart.model.finding import (
+    CAME_BACK,
+    SERVICE_ANSWERS,
+    Breaks,
+    Finding,
+    Severity,
+    valid_acceptances,
+)
+from blackstart.model.inventory import Inventory
+from blackstart.model.measurements import mask_measurements
+from blackstart.model.verdict import Verdict
+from blackstart.model.verify_result import ObservedBoot
+from blackstart.reports.findings.book import Book
+from blackstart.reports.findings.deficiency import (
+    NEWLY_HIDDEN,
+    TOLD_WHEN_WRONG,
+    VERIFY,
+    Deficiency,
+    Said,
+    apply_runs,
+    run_of_verify,
+)
+from blackstart.reports.findings.drill_losses import is_still_lost
+
+MAX_BOOTS = 100
+_WORD = re.compile(r"[\w@/\\][\w@/\\.:-]*\w")
+_COMPARING = ("came-back", "first-boot", "services-answer")
+"""The invariants of a drill that a twin or an observed boot tests as well."""
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    """What one run saw. ``at`` is when it began, and ``whole`` that all checks ran."""
+
+    at: datetime
+    findings: Sequence[Finding]
+    states: Mapping[str, HostState] = field(default_factory=dict)
+    boots: Mapping[str, ObservedBoot] = field(default_factory=dict)
+    whole: bool = True
+
+
+def running_items(state: HostState) -> set[str]:
+    """Return the names of the units, mount points and containers that are up."""
+    units = state.units.value.units if state.units.value else {}
+    return {
+        *(name for name, it in units.items() if it.is_up and it.file != "transient"),
+        *(state.mounts.value or ()),
+        *(it.name for it in (state.containers.value or {}).values() if it.status == "running"),
+        *(it.name for it in (state.engines.value or {}).values()),
+    }
+
+
+def apply_evidence(book: Book, evidence: Evidence, inventory: Inventory, drills: Path) -> Book:
+    """Return the record with a run of ``verify`` added."""
+    known = {(it.host, it.boot_id) for it in book.boots}
+    judge = _Judge(evidence, inventory, drills, known)
+    earlier = {it.key[1:]: it for it in book.open_findings if it.source == VERIFY}
+    run = run_of_verify(map(_as_tracked, evidence.findings), evidence.at, whole=evidence.whole)
+    results = {key: judge.qualify(key, it, earlier.get(key)) for key, it in run.said.items()}
+    findings = apply_runs(book.findings, [replace(run, said=results, whole=False)])
+    warnings = (it for item in findings for it in judge.newly_hidden(item))
+    results |= run_of_verify(warnings, evidence.at).said
+    findings = apply_runs(findings, [replace(run, said=results)])
+    boots = (it for it in evidence.boots.values() if (it.host, it.boot_id) not in known)
+    update = {
+        "findings": tuple(map(judge.close_if_disproved, findings)),
+        "boots": (*book.boots, *boots)[-MAX_BOOTS:],
+        "verified": evidence.at,
+    }
+    return book.model_copy(update=update)
+
+
+def _as_tracked(finding: Finding) -> Finding:
+    """Track a problem of pending packages as a warning, because it blocks only their upgrade."""
+    if finding.own is None and DUE_CHECKS.fullmatch(finding.check):
+        return finding.model_copy(update={"severity": Severity.WARNING})
+    return finding
+
+
+def _parts_of(results: Iterable[Finding]) -> dict[str, str]:
+    """Return the items of failures, or else their clauses, keyed by what identifies each."""
+    parts: dict[str, str] = {}
+    for it in results:
+        clauses = {mask_measurements(text): text for text in it.problem.split("; ")}
+        parts |= {item: item for item in it.items} or clauses
+    return parts
+
+
+def _start_command(item: str) -> str:
+    if item.endswith((".service", ".timer", ".socket", ".mount", ".path")):
+        return f"systemctl start {shlex.quote(item)}"
+    return f"mount {item} again" if item.startswith("/") else f"start the container {item} again"
+
+
+@dataclass(frozen=True, slots=True)
+class _Judge:
+    evidence: Evidence
+    inventory: Inventory
+    drills: Path
+    recorded_boots: set[tuple[str, str]]
+
+    def qualify(self, key: tuple[str, str], result: Said, earlier: Deficiency | None) -> Said:
+        """Return a check's result, corrected for what has vanished since it last failed."""
+        if result.verdict is Verdict.UNPROVEN:
+            return result
+        state = self.evidence.states.get(key[1])
+        failed, running = result.details.results, running_items(state) if state else set()
+        named = {word for it in failed for word in it.items or _WORD.findall(it.problem)}
+        is_forecast = key[0] != CAME_BACK and result.severity is Severity.CRITICAL
+        update: dict[str, object] = {"known": self._known_parts(key, failed, earlier)}
+        missing = self._missing_items(earlier) if earlier else []
+        update["running"] = tuple(sorted({*missing, *(named & running if is_forecast else ())}))
+        gone = [it for it in missing if it not in named]
+        if earlier and gone and state and not state.unread and not earlier.results[0].is_of_twin:
+            vanished = earlier.results[0].model_copy(
+                update={
+                    "problem": f"no longer running, so not known to be fixed: {', '.join(gone)}",
+                    "fix": "; ".join(map(_start_command, gone)),
+                    "items": tuple(gone),
+                }
+            )
+            result = run_of_verify([*failed, vanished], self.evidence.at).said[key]
+            update["vanished"] = not failed
+        elif earlier and not failed and gone:
+            return Said(Verdict.UNPROVEN)
+        elif earlier and not failed and self._may_explain_loss(earlier):
+            result = Said(Verdict.FAIL, earlier.problem, earlier.severity, earlier.details)
+            update = {"vanished": True}
+        return replace(result, details=result.details.model_copy(update=update))
+
+    def _missing_items(self, item: Deficiency) -> list[str]:
+        """Return what ran when a check failed, is not known to run now, and was not accepted."""
+        state = self.evidence.states.get(item.target)
+        accepted = self._acceptances(item.key[1:])
+        present = {*(running_items(state) if state else ()), *accepted}
+        return [] if None in accepted else [it for it in item.details.running if it not in present]
+
+    def _has_loss(self, host: str) -> bool:
+        return any(
+            it.verdict is not Verdict.PASS
+            and it.severity is Severity.CRITICAL
+            and not it.accepted_by(self.inventory.accept, self.evidence.at.date())
+            for it in self.evidence.findings
+            if it.key == (CAME_BACK, host)
+        )
+
+    def _may_explain_loss(self, item: Deficiency) -> bool:
+        """Return whether a check may pass now only because a reboot has lost its subject."""
+        if item.details.running or item.results[0].own or item.claim in TOLD_WHEN_WRONG:
+            return False
+        boot = self.evidence.boots.get(item.target)
+        predates_boot = item.details.vanished or boot is None or item.seen < boot.at
+        return predates_boot and self._has_loss(item.target)
+
+    def _known_parts(
+        self, key: tuple[str, str], failed: Sequence[Finding], earlier: Deficiency | None
+    ) -> tuple[str, ...]:
+        """Return the parts of a failure that the owner has seen without an entry hiding them."""
+        parts = _parts_of(failed)
+        if earlier is None or None not in self._acceptances(key):
+            return tuple(parts)
+        if earlier.details.known is None:  # format 1 has only the text
+            return tuple(
+                k
+                for k, it in parts.items()
+                if mask_measurements(it) in mask_measurements(earlier.problem)
+            )
+        return earlier.details.known
+
+    def _acceptances(self, key: tuple[str, str]) -> set[str | None]:
+        return {*valid_acceptances(self.inventory.accept, key, self.evidence.at.date())}
+
+    def newly_hidden(self, item: Deficiency) -> Iterator[Finding]:
+        """Yield a warning if an entry without an ``item`` hides more than when it was written."""
+        accepted, known = self._acceptances(item.key[1:]), item.details.known
+        if item.closed is not None or known is None or None not in accepted:
+            return
+        if new := [it for k, it in _parts_of(item.results).items() if k not in {*known, *accepted}]:
+            yield Finding(
+                check=NEWLY_HIDDEN,
+                target=item.target,
+                verdict=Verdict.FAIL,
+                severity=Severity.WARNING,
+                breaks=Breaks.VISIBILITY,
+                claim="An entry in `accept:` hides only what was known when it was written.",
+                problem=f"the acceptance of {item.claim} now also hides {', '.join(new)}",
+                evidence=("inventory: accept",),
+                fix="fix that, or replace the entry in `accept:` with one for each `item:`"
+                if item.results[0].items
+                else item.results[0].fix,
+                touches=item.results[0].touches,
+            )
+
+    def close_if_disproved(self, item: Deficiency) -> Deficiency:
+        """Close the failure of a twin or a drill if a later boot of that host lost nothing."""
+        if item.closed is not None or item.seen >= self.evidence.at:
+            return item
+        details, host = item.details, item.target
+        if item.source == VERIFY:
+            applies = item.results[0].is_of_twin and not self._missing_items(item)
+            needs_power_cut = any(it.harms for it in item.results)
+        else:
+            host = details.targets[0] if details.targets else ""
+            applies = self._is_repeated_by_boot(item, host)
+            needs_power_cut = details.fault != "reboot"
+        if not applies or host not in self.evidence.states or self._has_loss(host):
+            return item
+        boot = self.evidence.boots.get(host)
+        is_later_pass = boot and boot.verdict is Verdict.PASS and boot.at > item.seen
+        if (
+            boot
+            and is_later_pass
+            and (boot.clean is False or not needs_power_cut)
+            and self._is_new(boot)
+        ):
+            return item.closed_at(self.evidence.at, "an observed reboot")
+        twin = [it for it in self.evidence.findings if it.is_of_twin and it.target == host]
+        verdicts = {it.verdict for it in twin if it.severity is Severity.CRITICAL}
+        if item.source != VERIFY and verdicts == {Verdict.PASS}:
+            return item.closed_at(self.evidence.at, "a twin")
+        return item
+
+    def _is_new(self, boot: ObservedBoot) -> bool:
+        """Return whether this run judged the boot; by a later run, more may have been started."""
+        return (boot.host, boot.boot_id) not in self.recorded_boots
+
+    def _is_repeated_by_boot(self, item: Deficiency, host: str) -> bool:
+        """Return whether booting one host tests what failed in a drill."""
+        state = self.evidence.states.get(host)
+        if state is None or not kind_of(item.details.fault).reboots or item.claim not in _COMPARING:
+            return False
+        if item.target == host:
+            return not is_still_lost(self.drills, item, state)
+        passed = (it.key for it in self.evidence.findings if it.verdict is Verdict.PASS)
+        return (SERVICE_ANSWERS, item.target) in passed

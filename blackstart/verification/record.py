@@ -1,0 +1,156 @@
+"""Add a run of ``verify`` to the record of a site, or of hosts without an inventory."""
+
+from __future__ import annotations
+
+import glob
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+
+from blackstart.errors import BlackstartError, UsageError
+from blackstart.model.finding import CAME_BACK, Finding
+from blackstart.model.inventory import Inventory
+from blackstart.model.subjects import hosts_with_login
+from blackstart.reports.findings.book import (
+    Book,
+    findings_file,
+    read,
+    update_under_lock,
+    with_new_runs,
+)
+from blackstart.reports.findings.deficiency import OWNER
+from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
+from blackstart.verification import recall
+from blackstart.verification.evidence import Evidence, apply_evidence
+from blackstart.verification.memory import (
+    HostMemory,
+    memory_file,
+    named_hosts_directory,
+    read_memory,
+    update_memory,
+)
+
+HOST_FINDINGS = "findings.json"
+
+
+@dataclass
+class SiteRecord:
+    """The stored findings and host states of a site, during one run.
+
+    Attributes:
+        hosts: The host arguments, if there is no inventory. Each such host has its own record.
+        warnings: What could not be saved.
+        overdue: A line for each finding that is past its due date.
+    """
+
+    inventory: Inventory
+    drills: Path
+    hosts: str = ""
+    warnings: list[str] = field(default_factory=list)
+    overdue: list[str] = field(default_factory=list)
+    _unreadable: list[str] = field(default_factory=list)
+
+    def _memory_file(self, host: str) -> Path:
+        return memory_file(self.inventory, host, named=bool(self.hosts))
+
+    def _findings_file(self, host: str) -> Path:
+        if self.hosts:
+            return self._memory_file(host).with_name(HOST_FINDINGS)
+        return findings_file(self.drills, self.inventory.site)
+
+    def read_memories(self) -> dict[str, HostMemory]:
+        """Return what is remembered of each host, without the losses that the owner has closed."""
+        memories = {}
+        for host in hosts_with_login(self.inventory):
+            try:
+                memory = read_memory(self._memory_file(host))
+            except UsageError as error:
+                self._unreadable.append(str(error))
+                continue
+            if memory.good and (closed := self._loss_closed_at(host)):
+                good = (it for it in memory.good if it.judged_at is None or it.judged_at > closed)
+                memory = memory.model_copy(update={"good": tuple(good)})
+            memories[host] = memory
+        return memories
+
+    def _loss_closed_at(self, host: str) -> datetime | None:
+        with suppress(UsageError, OSError):  # ``add`` reports it
+            for it in read(self._findings_file(host)).findings:
+                if (it.claim, it.target, it.closed_by) == (CAME_BACK, host, OWNER):
+                    return it.closed
+        return None
+
+    def add(self, evidence: Evidence, memories: Mapping[str, HostMemory]) -> list[Finding]:
+        """Save a run, and return its findings together with everything that is still open.
+
+        A host's state is replaced only after the findings are on disk, so that an interrupted run
+        repeats a comparison and never loses one.
+        """
+        books = [*filter(None, (self._update(*it) for it in self._split(evidence)))]
+        for host, memory in memories.items() if books and not self.warnings else ():
+            try:
+                update_memory(self._memory_file(host), partial(_newer, memory))
+            except (BlackstartError, OSError) as error:
+                self.warnings.append(f"the state of {host} could not be saved: {error}")
+        inventory, now = self.inventory, datetime.now(UTC)
+        late = (it for book in books for it in overdue_findings(book, inventory, now.date()))
+        self.overdue = [*map(describe_overdue_finding, late)]
+        findings = [*evidence.findings]
+        if inventory.rack is not None:  # its machines are reset, so the past says nothing
+            return findings
+        if books:
+            still_open = (it for book in books for it in book.open_findings)
+            findings = recall.with_open_failures(findings, still_open, inventory, now, self.hosts)
+        faults = recall.open_faults_on_hosts if self.hosts else recall.open_fault_findings
+        return [
+            *findings,
+            *faults(inventory, self.drills),
+            *(recall.unreadable_record_finding(inventory.site, it) for it in self._unreadable),
+        ]
+
+    def _split(self, evidence: Evidence) -> Iterator[tuple[Path, Evidence]]:
+        """Yield each file with its part of a run. Without an inventory, only boots are tracked."""
+        if not self.hosts:
+            yield self._findings_file(""), evidence
+            return
+        for host in hosts_with_login(self.inventory):
+            own = [it for it in evidence.findings if it.target == host]
+            of_boots = [it for it in own if it.is_of_twin or it.check == CAME_BACK]
+            yield self._findings_file(host), replace(evidence, findings=of_boots)
+
+    def _update(self, file: Path, evidence: Evidence) -> Book | None:
+        def with_run(book: Book) -> Book:
+            book = book if self.hosts else with_new_runs(book, self.drills)
+            return apply_evidence(book, evidence, self.inventory, self.drills)
+
+        try:
+            return update_under_lock(file, with_run)
+        except (BlackstartError, OSError) as error:
+            self.warnings.append(f"the findings could not be saved: {error}")
+        try:
+            return with_run(read(file))
+        except (BlackstartError, OSError) as error:
+            self._unreadable.append(str(error))
+            return None
+
+
+def findings_file_of_host(host: str, finding_id: str) -> Path:
+    """Return the file with an open finding of a host without an inventory. Raises ``UsageError``.
+
+    If hosts at several addresses have that name, it is the one that was verified last.
+    """
+    files = named_hosts_directory().glob(f"{glob.escape(Path(host).name)}@*/{HOST_FINDINGS}")
+    for file in sorted(files, key=lambda it: it.stat().st_mtime, reverse=True):
+        if any(it.id.startswith(finding_id) for it in read(file).open_findings):
+            return file
+    raise UsageError(f"{host} has no open finding '{finding_id}'; verify the host to see its ids")
+
+
+def _newer(ours: HostMemory, stored: HostMemory) -> HostMemory:
+    """Return the memory of whichever of two concurrent runs read the host later."""
+    newer = stored if stored.at and ours.at and stored.at > ours.at else ours
+    plans = filter(None, (ours.planned, stored.planned))
+    return newer.model_copy(update={"planned": max(plans, key=lambda it: it.at, default=None)})

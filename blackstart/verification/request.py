@@ -1,0 +1,63 @@
+"""What a run of ``verify`` is asked to do."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from blackstart.model.act import Act
+from blackstart.model.finding import Finding
+from blackstart.model.inventory import Inventory
+from blackstart.verification.checks import Target
+
+
+@dataclass(frozen=True, slots=True)
+class Twins:
+    """The result of ``--twin``: findings, a line for each host, and the same for JSON."""
+
+    findings: tuple[Finding, ...] = ()
+    lines: tuple[str, ...] = ()
+    document: dict[str, Any] = field(default_factory=dict)
+    booted: bool = False
+    screenshots: dict[str, Path] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class VerifyRequest:
+    """The site and the options of one run.
+
+    Attributes:
+        before: The value of ``--before``, as ``after`` is that of ``--after``.
+        upgrade_stage: ``BEFORE`` or ``AFTER`` for an upgrade.
+        is_unattended: Whether the watch runs it, so that ``before`` announces no real reboot.
+        boot_twins: Takes the inventory, the operation, the local hosts and this run's command.
+        waited: The findings from waiting for a reboot.
+    """
+
+    target: Target
+    checks: Path
+    drills: Path
+    act: Act | None = None
+    before: str | None = None
+    after: str | None = None
+    upgrade_stage: str = ""
+    engine: str | None = None
+    only_own: bool = False
+    everything: bool = False
+    keeps_state: bool = True
+    is_unattended: bool = False
+    boot_twins: Callable[[Inventory, Act | None, Collection[str], str], Twins] = lambda *_: Twins()
+    twin_arguments: tuple[str, ...] = ()
+    waited: tuple[Finding, ...] = ()
+
+    @property
+    def rebooted_node(self) -> str | None:
+        """The node of ``--after reboot``."""
+        return self.act.node if self.after and self.act else None
+
+    @property
+    def planned_node(self) -> str | None:
+        """The node that the owner is about to reboot."""
+        return self.act.node if self.before and self.act and not self.is_unattended else None

@@ -1,0 +1,94 @@
+"""Store the latest result of ``verify``, for ``explain`` and for the next run."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from blackstart.directories import VERIFIED, site_path
+from blackstart.errors import UsageError
+from blackstart.model.finding import (
+    Finding,
+)
+from blackstart.model.inventory import Inventory
+from blackstart.model.verdict import Verdict
+from blackstart.reports.findings.book import exclusive_lock
+from blackstart.reports.history.verifications import log_file, read_log, with_run
+from blackstart.safety.private import private_directory, write_private
+from blackstart.ui.output import write_atomically
+
+
+def load_result(file: Path) -> dict[str, Any] | None:
+    try:
+        document: dict[str, Any] = json.loads(file.read_text("utf-8"))
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    except ValueError as error:
+        raise UsageError(f"{file} is not valid JSON ({error}); delete it") from None
+    if not isinstance(document, dict) or not isinstance(document.get("findings"), list):
+        raise UsageError(f"{file} is not a result of verify; delete it")
+    return document
+
+
+def new_finding_keys(
+    findings: tuple[Finding, ...], last: dict[str, Any] | None
+) -> frozenset[tuple[str, str]] | None:
+    """Return the keys of findings that are new since the last run; ``None`` on a first run.
+
+    A check that was unproven and now fails counts as new.
+    """
+    if last is None:
+        return None
+    before = {(item["check"], item["target"]): item["verdict"] for item in last["findings"]}
+    return frozenset(
+        item.key
+        for item in findings
+        if item.verdict is not Verdict.PASS
+        and before.get(item.key, Verdict.PASS) not in (item.verdict, Verdict.FAIL)
+    )
+
+
+def save_host_result(file: Path, output: Path | None, document: Mapping[str, Any]) -> str:
+    """Save the result for named hosts in ``file`` and ``output``; return a warning or "".
+
+    Only ``output`` raises ``OSError``, so that hosts can be verified from a read-only directory.
+    """
+    text = json.dumps(document, indent=2) + "\n"
+    try:
+        private_directory(file.parent)
+        write_private(file, text)
+    except OSError as error:
+        return (
+            f"cannot save {file} ({error.strerror}), so `explain` will not find this result; "
+            "use --all to see every finding"
+        )
+    finally:
+        if output is not None:
+            write_atomically(text, output)
+    return ""
+
+
+def save_site_result(file: Path, output: Path | None, document: Mapping[str, Any]) -> None:
+    """Save the result in ``file`` and ``output``, even if one fails. Raises ``OSError``."""
+    text = json.dumps(document, indent=2) + "\n"
+    try:
+        if output is not None:
+            write_atomically(text, output)
+    finally:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        write_atomically(text, file)
+
+
+def log_verification(inventory: Inventory, document: Mapping[str, Any]) -> str:
+    """Add a run to the site's log; return a warning or ""."""
+    file = log_file(site_path(VERIFIED), inventory.site)
+    try:
+        private_directory(file.parent)
+        with exclusive_lock(file.with_suffix(".lock")):
+            log = with_run(read_log(file), document, inventory)
+            write_private(file, log.model_dump_json(indent=1) + "\n")
+    except (UsageError, OSError) as error:
+        return f"could not add this run to the status page's history: {error}"
+    return ""

@@ -1,0 +1,288 @@
+"""Perform one run of ``verify``: read the site, update its record, and decide."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from datetime import UTC, date, datetime
+from pathlib import Path
+from typing import Any
+
+from blackstart.model.act import UPGRADE, Act, parse_act
+from blackstart.model.applicability import apply_not_applicable
+from blackstart.model.census import with_census_additions
+from blackstart.model.finding import (
+    CAME_BACK,
+    Decision,
+    Finding,
+    decide,
+    deduplicate_findings,
+    downgrade_partial_decision,
+    expired_acceptance_findings,
+)
+from blackstart.model.inventory import Inventory
+from blackstart.model.verdict import Verdict
+from blackstart.model.verify_result import ObservedBoot
+from blackstart.reports import verify as result
+from blackstart.shipped import short_path
+from blackstart.ui.output import free_name
+from blackstart.upgrades.report import CLAIMS, Upgrading
+from blackstart.verification.checks import (
+    AFTER,
+    BEFORE,
+    CheckResults,
+    describe_own_checks,
+    own_checks,
+    run_checks,
+)
+from blackstart.verification.evidence import Evidence
+from blackstart.verification.maintenance import missing_comparison, with_planned_reboot
+from blackstart.verification.named import Named
+from blackstart.verification.reboots import ObservationRequest, Observations
+from blackstart.verification.record import SiteRecord
+from blackstart.verification.request import VerifyRequest
+from blackstart.verification.results import (
+    load_result,
+    log_verification,
+    new_finding_keys,
+    save_host_result,
+    save_site_result,
+)
+from blackstart.verification.status import result_file
+
+
+@dataclass(frozen=True, slots=True)
+class VerifyRun:
+    """A finished run: its ``report`` for the terminal, and its ``document`` for JSON.
+
+    ``inventory`` includes the undeclared guests, and ``warnings`` say what could not be saved.
+    """
+
+    inventory: Inventory
+    at: datetime
+    report: result.Report
+    document: Mapping[str, Any]
+    screenshots: Mapping[str, Path]
+    warnings: tuple[str, ...]
+
+
+def run_verify(request: VerifyRequest) -> VerifyRun:
+    """Verify a site, and add the findings to its record. Raises ``UsageError`` or ``Unproven``."""
+    site, act, when, only_own = request.target, request.act, request.upgrade_stage, request.only_own
+    named, began = site.named, datetime.now(UTC)
+    record = SiteRecord(site.inventory, request.drills, named.typed if named else "")
+    observe = _what_to_observe(request, record)
+    read = run_checks(
+        request.checks,
+        site,
+        request.engine,
+        when,
+        act=None if request.rebooted_node else act,
+        drills=request.drills,
+        only_own=only_own,
+        observe=observe,
+    )
+    inventory = with_census_additions(site.inventory, read.census)
+    asked, now, today = read.findings, datetime.now(UTC), began.date()
+    upgrade = Upgrading(inventory, named, now, request.everything)
+    if when == BEFORE:
+        upgrade.before(read.hosts, read.due)
+    elif when == AFTER:
+        upgrade.after(read.hosts)
+        asked = upgrade.escalate_stopped_guests(asked)
+    twins = request.boot_twins(inventory, act, named.here if named else (), upgrade.command(""))
+    observed = _observed_findings(request, read.observations)
+    every = (*deduplicate_findings(asked), *observed, *upgrade.findings, *twins.findings)
+    found = _with_declarations(every, inventory, named, today, whole=not only_own)
+    if request.keeps_state or named is None:
+        found = _add_to_record(request, record, found, read, began)
+    decision = decide(found, act, inventory, today)
+    if only_own:
+        decision = downgrade_partial_decision(decision)
+    upgrade.decided(decision.verdict, request.twin_arguments)
+    findings, own = result.sort_findings(decision, found), own_checks(request.checks)
+    boots = _boots_to_show(request, observe, read.observations)
+    offers_twin = not (request.twin_arguments or request.engine or request.rebooted_node)
+    report = result.Report(
+        decision,
+        findings,
+        inventory.site,
+        read.expected,
+        new_finding_keys(findings, load_result(_file_of(request))),
+        own if only_own else None,
+        beside=describe_own_checks(asked) if own is not None and not only_own else "",
+        down=act.takes_down(inventory) if act else (),
+        inventory=short_path(site.file) if site.file else "",
+        possible=None if act or only_own else _find_safe_reboot(found, decision, inventory, today),
+        overdue=tuple(record.overdue),
+        hosts=record.hosts,
+        save=free_name("home.yaml"),
+        upgrade=tuple(upgrade.lines),
+        after=request.after is not None,
+        changed=read.changed,
+        twins=twins.lines,
+        twin_booted=twins.booted,
+        with_twin=_twin_command(upgrade, act, request.before, request.after) * offers_twin,
+        then=_next_step(request, upgrade, read.observations),
+        reboots=boots,
+    )
+    taken_at = now.isoformat(timespec="seconds")
+    document = {
+        **result.document(decision, findings, inventory.site, taken_at, report.own_checks),
+        **({"outage": read.expected.model_dump(mode="json")} if read.expected else {}),
+        "changed_services": read.changed,
+        "reboots": [it.model_dump(mode="json") for it in boots],
+        **twins.document,
+        **({"hosts": named.typed} if named else {"inventory": report.inventory}),
+    }
+    if when:
+        document |= {UPGRADE: upgrade.document, **({"due": read.due} if read.due else {})}
+    return VerifyRun(inventory, now, report, document, twins.screenshots, tuple(record.warnings))
+
+
+def save_result(request: VerifyRequest, run: VerifyRun, output: Path | None = None) -> str:
+    """Store a run as the latest, and in ``output``; return a warning or "". Raises ``OSError``."""
+    if request.target.named is not None:
+        return save_host_result(_file_of(request), output, run.document)
+    save_site_result(_file_of(request), output, run.document)
+    return "" if request.only_own else log_verification(run.inventory, run.document)
+
+
+def _file_of(request: VerifyRequest) -> Path:
+    named, site = request.target.named, request.target.inventory.site
+    return named.record if named else result_file(site, only_own=request.only_own)
+
+
+def _what_to_observe(request: VerifyRequest, record: SiteRecord) -> ObservationRequest | None:
+    """Choose the hosts whose state is kept. ``--after upgrade`` makes a comparison of its own."""
+    inventory, node = record.inventory, request.rebooted_node
+    if request.engine or request.only_own or inventory.rack is not None:
+        return None
+    keeps_state = request.keeps_state and request.upgrade_stage != AFTER
+    return ObservationRequest(
+        memories=record.read_memories() if keeps_state else {},
+        awaited=(node, *inventory.guests_of(node)) if node and not request.waited else (),
+    )
+
+
+def _observed_findings(request: VerifyRequest, seen: Observations) -> list[Finding]:
+    findings = [*request.waited, *seen.findings]
+    findings += (it for host in seen.hosts.values() for it in host.findings)
+    if request.rebooted_node and not request.waited:
+        findings += missing_comparison(request.rebooted_node, seen)
+    return findings
+
+
+def _add_to_record(
+    request: VerifyRequest,
+    record: SiteRecord,
+    found: list[Finding],
+    read: CheckResults,
+    began: datetime,
+) -> list[Finding]:
+    """Record a run, except the findings of an upgrade, which no later run could close."""
+    hosts = read.observations.hosts
+    evidence = Evidence(
+        began,
+        [it for it in found if not _is_of_upgrade(it)],
+        {host: it.state for host, it in read.hosts.items()}
+        | {host: it.state for host, it in hosts.items()},
+        {host: it.memory.boot for host, it in hosts.items() if it.memory.boot},
+        whole=not request.only_own,
+    )
+    memories = {
+        host: with_planned_reboot(it.memory) if host == request.planned_node else it.memory
+        for host, it in hosts.items()
+    }
+    return [*record.add(evidence, memories), *filter(_is_of_upgrade, found)]
+
+
+def _is_of_upgrade(finding: Finding) -> bool:
+    return finding.check in CLAIMS or finding.check.startswith("twin_upgrade_")
+
+
+def _boots_to_show(
+    request: VerifyRequest, observe: ObservationRequest | None, seen: Observations
+) -> tuple[ObservedBoot, ...]:
+    """Return the reboots that this run has judged, and the one that it was asked about."""
+    asked = None if request.waited else request.rebooted_node
+    return tuple(
+        boot
+        for host, it in seen.hosts.items()
+        if observe and (boot := it.memory.boot)
+        if boot != observe.memories[host].boot
+        or (host == asked and boot.verdict is Verdict.PASS and not it.findings)
+    )
+
+
+def _next_step(request: VerifyRequest, upgrade: Upgrading, seen: Observations) -> str:
+    if request.upgrade_stage == BEFORE:
+        return f"after each upgrade: {upgrade.command('--after upgrade')}"
+    if request.planned_node in seen.hosts:
+        return f"reboot {request.planned_node}, then: {upgrade.command(f'--after {request.act}')}"
+    return ""
+
+
+def _with_declarations(
+    findings: Iterable[Finding],
+    inventory: Inventory,
+    named: Named | None,
+    today: date,
+    *,
+    whole: bool,
+) -> list[Finding]:
+    """Apply the inventory's exceptions, and adapt the findings to hosts without an inventory."""
+    findings = tuple(findings)
+    judged = apply_not_applicable(
+        findings, _without_idle_exceptions(inventory, findings), whole=whole
+    )
+    found = [*judged, *expired_acceptance_findings(inventory, today)]
+    return found if named is None else [*named.adapt_findings(found)]
+
+
+def _without_idle_exceptions(inventory: Inventory, findings: Iterable[Finding]) -> Inventory:
+    """Remove the unused ``not_applicable`` entries of checks that need an upgrade or a twin.
+
+    Most runs leave these checks out, so their entries must not be reported as unnecessary.
+    """
+    occasional = {*CLAIMS, CAME_BACK}
+    wrong = {item.key for item in findings if item.verdict is not Verdict.PASS}
+    entries = tuple(
+        entry.model_copy(
+            update={"targets": tuple(it for it in entry.targets if (entry.check, it) in wrong)}
+        )
+        if entry.check in occasional or entry.check.startswith("twin_")
+        else entry
+        for entry in inventory.not_applicable
+    )
+    return inventory.model_copy(update={"not_applicable": entries})
+
+
+def _twin_command(run: Upgrading, act: Act | None, before: str | None, after: str | None) -> str:
+    """Return this command with ``--twin``, or nothing if no affected host can have a twin."""
+    inventory, here = run.inventory, run.named.here if run.named else ()
+    nodes = [act.node] if act is not None and act.node else inventory.nodes
+    if inventory.rack is not None or not any(
+        inventory.ssh_of(it) and it not in here for it in nodes
+    ):
+        return ""
+    operation = ["--before", before] if before else ["--after", after] if after else []
+    return run.command(shlex.join([*operation, "--twin"]))
+
+
+def _find_safe_reboot(
+    found: Iterable[Finding], decision: Decision, inventory: Inventory, today: date
+) -> str | None:
+    """Return a single reboot that is a GO, if the site is unproven or fails only a cold start."""
+    if decision.verdict is not Verdict.UNPROVEN and not decision.forbids_only_a_cold_start:
+        return None
+    reboots = (f"reboot:{name}" for name in inventory.nodes)
+    return next(
+        (
+            text
+            for text in reboots
+            if decide(found, parse_act(text, inventory), inventory, today).verdict is Verdict.PASS
+        ),
+        None,
+    )

@@ -1,0 +1,34 @@
+# Reboots a site one host at a time, and stops at the first host that is not safe to reboot or
+# does not fully come back. blackstart runs on the control node. See reboots.md.
+#
+#   ansible-playbook -i hosts.ini rolling-reboot.yaml -e blackstart_inventory=$PWD/home.yaml
+- name: Reboot each host between two gates
+  hosts: "{{ blackstart_hosts | default('all') }}"
+  serial: 1
+  any_errors_fatal: true
+  gather_facts: false
+  vars:
+    blackstart_verify:
+      - "{{ blackstart_program | default('blackstart') }}"
+      - verify
+      - "--inventory={{ blackstart_inventory }}"
+    blackstart_operation: "reboot:{{ blackstart_node | default(inventory_hostname) }}"
+  tasks:
+    - name: Check that the host is safe to reboot, and keep its state
+      ansible.builtin.command:
+        argv: "{{ blackstart_verify + ['--before', blackstart_operation] }}"
+      delegate_to: localhost
+      vars: {ansible_become: false}
+      changed_when: false
+      check_mode: false
+
+    - name: Reboot
+      ansible.builtin.reboot:
+      become: true
+
+    - name: Check that everything came back
+      ansible.builtin.command:
+        argv: "{{ blackstart_verify + ['--after', blackstart_operation] }}"
+      delegate_to: localhost
+      vars: {ansible_become: false}
+      changed_when: false

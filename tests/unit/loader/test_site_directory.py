@@ -1,0 +1,45 @@
+"""A site's results and checks are found from its inventory."""
+
+from pathlib import Path
+
+import pytest
+
+from blackstart.loader.site_directory import find_site_directories
+
+RESULT = "reports/verify/home.json"
+
+
+def find(root, inventory, *files):
+    for name in (inventory, *files):
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).touch()
+    directories, others = find_site_directories(root / inventory, "home")
+    return " ".join(str(it.absolute().relative_to(root)) for it in (*directories, *others))
+
+
+@pytest.fixture(autouse=True)
+def _in_another_directory(tmp_path, monkeypatch):
+    (tmp_path / "cwd").mkdir()
+    monkeypatch.chdir(tmp_path / "cwd")
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        (["site/home.yaml"], "site site"),
+        (["site/inventory/home.yaml", "site/checks/a.py"], "site site"),
+        (["site/home.yaml", "cwd/checks/a.py"], "cwd cwd"),
+        (["site/home.yaml", "site/checks/a.py", "cwd/checks/a.py"], "site site"),
+        (["site/home.yaml", "site/checks/a.py", f"cwd/{RESULT}"], "cwd site"),
+        (["site/home.yaml", "cwd/reports/verify/other.json"], "site site"),
+        (["site/home.yaml", f"site/{RESULT}", f"cwd/{RESULT}"], "cwd cwd site"),
+    ],
+)
+def test_results_checks_and_ignored_results(tmp_path, files, expected):
+    assert find(tmp_path, *files) == expected
+
+
+def test_working_directory_with_results_is_remembered(tmp_path, monkeypatch):
+    find(tmp_path, "site/home.yaml", f"cwd/{RESULT}", "cwd/checks/a.py")
+    monkeypatch.chdir(Path(tmp_path))
+    assert find(tmp_path, "site/home.yaml") == "cwd cwd"

@@ -1,0 +1,135 @@
+"""Real reboots: how they are noticed, judged and awaited."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from blackstart.errors import UsageError
+from blackstart.loader.inventory import load
+from blackstart.monitoring.watch.reboots import RebootDetector
+from blackstart.verification.previous_boot import (
+    SHUTDOWN,
+    STARTED,
+    STOPPED,
+    PreviousBoot,
+    parse_previous_boot,
+)
+from tests.unit.verification.home import NGINX, PHOTOS
+
+
+def test_reboot_without_loss_is_notified_once(home):
+    assert home.watch() == ""
+    home.reboot()
+    assert "3 of 3 came back (observed; the earlier state was" in home.run("verify").output
+    assert home.watch().startswith("GO rack: nas rebooted at ")
+    assert home.watch() == ""
+
+
+def test_loss_outlives_further_reboots_until_it_is_repaired(home):
+    home.watch()
+    home.broken.add(NGINX)
+    home.reboot(clean=False)
+    assert f"power loss or crash; 2 of 3 came back; {NGINX} no longer runs" in home.watch()
+    home.reboot()
+    assert home.watch().startswith("NO-GO")
+    home.repair(NGINX)
+    home.running.remove(PHOTOS)  # stopped later, so no loss of that reboot
+    assert home.watch().startswith("GO rack: Fixed")
+
+
+def test_unit_that_the_owner_stopped_is_no_loss(home):
+    home.run("verify")
+    home.disabled.add(NGINX)
+    home.reboot(stopped=[NGINX])
+    done = home.run("verify")
+    assert (done.exit_code, f"stopped before the reboot: {NGINX}" in done.output) == (0, True)
+
+
+def test_host_that_is_still_starting_is_judged_by_a_later_run(home):
+    home.run("verify")
+    home.broken = home.starting = {NGINX}
+    home.reboot()
+    assert home.run("verify").exit_code == 3
+    home.starting = set()
+    assert home.run("verify").exit_code == 1
+
+
+def test_unchanged_host_is_read_once_and_not_at_all_on_request(home):
+    home.run("verify")
+    home.reads = 0
+    home.run("verify")
+    home.run("verify --no-state")
+    assert home.reads == 1
+
+
+def test_login_without_root_keeps_no_state(home):
+    home.boot = replace(home.boot, is_root=False)
+    assert (home.run("verify").exit_code, home.reads) == (0, 0)
+
+
+def test_detector_asks_for_a_run_until_the_reboot_is_judged(home):
+    detector, inventory = RebootDetector(), load(home.file)
+    home.watch()
+    assert not detector.needs_run(inventory, None)
+    home.reboot()
+    assert detector.needs_run(inventory, None)
+    home.watch()
+    assert not detector.needs_run(inventory, None)
+
+
+@pytest.mark.parametrize("hosts", ["", "root@nas"])
+def test_after_reboot_passes_only_after_a_reboot_without_loss(home, hosts):
+    def verify(options):
+        done = home.run(f"verify {hosts} {options}", named=bool(hosts))
+        return done.exit_code, done.output
+
+    code, text = verify("--after reboot")
+    assert (code, "no state of nas was kept" in text) == (3, True)
+    assert "--after reboot:nas" in verify("--before reboot:nas")[1]
+    code, text = verify("--after reboot")
+    assert (code, "has not rebooted" in text) == (3, True)
+    home.reachable = False
+    code, text = verify("--after reboot")
+    assert (code, "did not come back" in text) == (1, True)
+    home.reachable = True
+    home.disabled.add(NGINX)
+    home.reboot()
+    assert verify("--after reboot")[0] == 1
+    home.repair(NGINX)
+    assert verify("--after reboot")[0] == 0
+
+
+@pytest.mark.parametrize("options", ["reboot:other", "lunch", "reboot --no-state"])
+def test_invalid_after_option_is_refused(home, options):
+    with pytest.raises(UsageError, match="--after"):
+        home.run(f"verify --after {options}")
+
+
+def entry(at, message="", unit="", boot="old"):
+    fields = {"MESSAGE_ID": message, "UNIT": unit} if message else {}
+    return json.dumps({"_BOOT_ID": boot, "__REALTIME_TIMESTAMP": f"{at}000000", **fields})
+
+
+@pytest.mark.parametrize("marker", [entry(100, SHUTDOWN), entry(102, STOPPED, "multi-user.target")])
+def test_only_a_stop_before_the_shutdown_counts_as_the_owners(marker):
+    units = [
+        entry(50, STOPPED, "stopped"),
+        entry(60, STOPPED, "restarted"),
+        entry(61, STARTED, "restarted"),
+        entry(101, STOPPED, "shut-down"),
+        entry(1, STOPPED, "conflicts-at-boot", boot="new"),
+        "not JSON",
+    ]
+    containers = [
+        "/stopped exited false 143 1970-01-01T00:00:50.123456789Z",
+        "/crashed exited false 1 1970-01-01T00:00:50Z",
+        "/shut-down exited false 143 1970-01-01T00:01:45Z",
+    ]
+    previous = parse_previous_boot([entry(110), marker], units, containers)
+    assert previous == PreviousBoot(True, frozenset({"stopped"}), frozenset({"stopped"}))
+
+
+def test_power_loss_is_claimed_only_with_a_journal_of_the_previous_boot():
+    assert parse_previous_boot([entry(110)], [], []).clean is False
+    assert parse_previous_boot([], [], []).clean is None

@@ -1,0 +1,204 @@
+"""What opens and closes a finding, as the commands and the views show it."""
+
+import json
+import re
+import socket
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+from ruamel.yaml import YAML
+
+from blackstart.checking import expect
+from blackstart.checking.accepting import deferring_accepted, unaccepted_or_all
+from blackstart.directories import DRILLS
+from blackstart.errors import Found
+from blackstart.loader.inventory import load
+from blackstart.model.verdict import Verdict
+from blackstart.reports.verify import acceptance_entries
+from blackstart.verification.evidence import Evidence
+from blackstart.verification.record import SiteRecord
+from tests.unit.reports.drill_directory import Story, make
+from tests.unit.verification.home import ENABLED, NGINX, PHOTOS, finding
+
+
+def decisions(home):
+    return set(home.views().values())
+
+
+def test_predicted_outage_is_not_reported_as_fixed(home):
+    home.disabled.add(NGINX)
+    assert home.watch().startswith("NO-GO")
+    home.reboot()
+    text = home.watch()
+    assert (text[:5], "Fixed" in text, decisions(home)) == ("NO-GO", False, {"no-go"})
+    assert home.watch() == ""
+    home.close_as_printed(text)
+    assert decisions(home) == {"go"}
+    text = home.watch()
+    assert (text.startswith("GO rack: Closed by the owner"), "Fixed" in text) == (True, False)
+
+
+def test_stopping_a_unit_does_not_fix_its_finding(home):
+    home.disabled.add(NGINX)
+    home.run("verify")
+    home.running.remove(NGINX)
+    done = home.run("verify")
+    assert (done.exit_code, f"not known to be fixed: {NGINX}" in done.output) == (1, True)
+    home.repair(NGINX)
+    assert home.run("verify").exit_code == 0
+
+
+def test_finding_without_items_stays_open_while_a_reboot_has_lost_something(home):
+    home.more = [finding("by_hand", Verdict.FAIL, "port 8130 was opened by hand")]
+    home.broken.add(NGINX)
+    home.watch()
+    home.reboot()
+    home.more = [finding("by_hand")]
+    assert "Fixed" not in home.watch()
+    home.repair(NGINX)
+    assert "Fixed: nas: port 8130" in home.watch()
+
+
+def test_failure_stays_a_no_go_while_the_host_is_unreachable(home):
+    home.disabled.add(NGINX)
+    home.run("verify")
+    home.reachable = False
+    assert (home.run("verify").exit_code, decisions(home)) == (1, {"no-go"})
+
+
+@pytest.mark.parametrize("hosts", ["", "root@nas"])
+@pytest.mark.parametrize("ending", ["twin", "reboot", "close"])
+def test_twin_failure_blocks_until_a_boot_or_the_owner_closes_it(home, hosts, ending):
+    def verify(options=""):
+        return home.run(f"verify {hosts} {options}", named=bool(hosts))
+
+    home.broken.add(NGINX)
+    assert verify("--twin").exit_code == 1
+    home.repair(NGINX)
+    done = verify()
+    assert done.exit_code == 1
+    assert re.search(r"seen in a twin .*; test it again: blackstart verify .*--twin", done.output)
+    if ending == "twin":
+        verify("--twin")
+    elif ending == "reboot":
+        home.reboot()
+    else:
+        home.close_as_printed(done.output)
+    assert verify().exit_code == 0
+
+
+def test_drill_that_began_without_the_lost_unit_closes_nothing(home):
+    home.broken.add(NGINX)
+    assert (home.drill(), home.drill()) == ([NGINX], [])
+    done = home.run("verify --twin")
+    assert (done.exit_code, "seen in a drill" in done.output) == (1, True)
+    home.repair(NGINX)
+    assert (home.run("verify --twin").exit_code, decisions(home)) == (0, {"go"})
+
+
+def test_open_fault_is_a_no_go_that_cannot_be_accepted(home):
+    home.run("verify")
+    make(DRILLS, Story(node="nas", stops_after="fault.injected"))
+    entry = {"check": "no_fault_is_open", "target": "nas", "reason": "x", "until": "2999-01-01"}
+    home.declare(accept=[entry])
+    assert decisions(home) == {"no-go"}
+    done = home.run("verify")
+    assert (done.exit_code, "fix: blackstart recover" in done.output) == (1, True)
+    assert "has not been reverted" in home.run("findings list").output
+
+
+def test_declared_service_that_is_down_is_a_no_go(home):
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", 0))
+        home.declare(
+            services={"web": {"host": "nas", "tcp": f"127.0.0.1:{server.getsockname()[1]}"}}
+        )
+        assert "the declared service web is down" in home.run("verify").output
+        assert decisions(home) == {"no-go"}
+        server.listen()
+        assert (home.run("verify").exit_code, decisions(home)) == (0, {"go"})
+
+
+def test_printed_acceptance_covers_only_its_unit(home):
+    home.disabled.add(PHOTOS)
+    (entry,) = YAML(typ="base").load(re.search(r"accept: (- .*)", home.run("verify").output)[1])
+    home.declare(accept=[entry])
+    assert home.run("verify").exit_code == 0
+    home.disabled.add(NGINX)
+    assert home.run("verify").exit_code == 1
+
+
+@pytest.mark.parametrize("item", ["/srv/a b", "123", "true", "a\\x2db.mount", "a, b: {c}"])
+def test_printed_acceptance_quotes_its_item(item):
+    (line,) = acceptance_entries("check", "nas", [item])
+    assert YAML(typ="safe").load(line)[0]["item"] == item
+
+
+def test_acceptance_without_item_notifies_of_a_new_unit(home):
+    home.disabled.add(PHOTOS)
+    home.accept(None)
+    assert home.watch() == ""
+    home.disabled.add(NGINX)
+    done = home.run("verify")  # a run by hand must not use up the notification
+    assert (done.exit_code, f"known): {NGINX}, {PHOTOS}" in done.output) == (0, True)
+    assert f"now also hides {NGINX}" in home.watch()
+    assert home.watch() == ""
+
+
+def test_accepted_item_hides_no_later_failure_of_its_check():
+    def check(*later):
+        with deferring_accepted({PHOTOS}):
+            assert unaccepted_or_all([NGINX, PHOTOS], str) == [NGINX]
+            expect(False, "disabled", evidence="", fix="", items=[PHOTOS])
+            expect(not later, "cycle", evidence="", fix="", items=later)
+
+    with pytest.raises(Found, match="disabled"):
+        check()
+    with pytest.raises(Found, match="cycle"):
+        check(NGINX)
+
+
+def test_slow_run_does_not_close_what_a_later_run_found(home):
+    slow = Evidence(datetime.now(UTC), [finding(ENABLED)], {"nas": home.state()})
+    home.disabled.add(NGINX)
+    home.run("verify")
+    (result,) = SiteRecord(load(home.file), DRILLS).add(slow, {})
+    assert (result.verdict, decisions(home)) == (Verdict.FAIL, {"no-go"})
+
+
+@pytest.mark.parametrize("writer", ["reports.findings.book", "verification.memory"])
+def test_full_disk_does_not_lose_a_reboot(home, writer):
+    def full(*_):
+        raise OSError(28, "No space left on device")
+
+    home.run("verify")
+    home.broken.add(NGINX)
+    home.reboot()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(f"blackstart.{writer}.write_private", full)
+        done = home.run("verify")
+    assert (done.exit_code, "No space left" in done.output, decisions(home)) == (1, True, {"no-go"})
+    assert home.run("verify").exit_code == 1
+    assert len(json.loads(home.run("history --json -").stdout)["reboots"]) == 1
+
+
+@pytest.mark.parametrize("file", ["findings/rack.json", "verify/states/rack/nas.json"])
+def test_damaged_record_is_unproven_and_is_not_overwritten(home, file):
+    home.run("verify")
+    Path("reports", file).write_text("{")
+    done = home.run("verify")
+    assert (done.exit_code, file in done.output) == (3, True)
+    assert Path("reports", file).read_text() == "{"
+
+
+def test_drill_finding_of_format_1_still_blocks(home):
+    home.broken.add(NGINX)
+    home.drill()
+    home.run("verify")
+    file = Path("reports/findings/rack.json")
+    book = json.loads(file.read_text()) | {"format": 1}
+    del book["boots"], book["findings"][0]["details"]
+    file.write_text(json.dumps(book))
+    assert home.run("verify --before reboot:nas").exit_code == 1
+    assert json.loads(file.read_text())["findings"][0]["details"]["targets"] == ["nas"]
