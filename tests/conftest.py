@@ -174,3 +174,11 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """
     most = (2 if config.option.suite == "fast" else 3) * (os.cpu_count() or 1)
     return min(most, len(config.args) // 2) if config.option.changed else most
+
+
+@pytest.fixture(autouse=True, scope="session")
+def _may_ping() -> Generator[None]:
+    """Choose the same probes whoever runs the tests."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("blackstart.probes.icmp.may_ping", lambda: True)
+        yield

@@ -175,6 +175,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
         arm = arm or inventory.site
     if arm is not None:
         words.append(f"--arm={arm}")
+    words += ["--confirm-blockers"] * (os.isatty(0) and os.isatty(1))
     words = [*select_scenarios(extent, pytest_args), *words]
     if any(word.startswith(str(PACKAGE)) for word in (*words, *pytest_args)):
         words.append(f"--rootdir={Path.cwd()}")  # so that reports are not written to the package

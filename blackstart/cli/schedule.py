@@ -102,6 +102,7 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
             jitter_s=round(parse_duration(jitter)),
             pauses=tuple(map(Pause.parse, pauses)),
             words=drill_args,
+            refuses_blockers=True,
         )
     except ValidationError as error:
         problems = "; ".join(f"{it['loc'][0]}: {it['msg']}" for it in error.errors())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import os
 import shlex
 import socket
 import struct
@@ -33,6 +34,8 @@ from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.reach import Reach, State
 from blackstart.model.ssh_access import ssh_command
 from blackstart.pace import paced
+from blackstart.probes import icmp
+from blackstart.probes.plan import can_probe_over_ssh
 
 # --- BMCs, power switches, name servers, and whether this machine can send DHCP requests.
 
@@ -106,6 +109,15 @@ def check_name_server(contacts: Contacts, server: str) -> tuple[Reach, ...]:
         fix = "allow queries from this machine (BIND: allow-query; Pi-hole: interface settings)"
         return (misconfigured_result(thing, seen.source, fix),)
     return (reachable_result(thing, seen.source),)
+
+
+def report_missing_icmp(inventory: Inventory) -> tuple[Reach, ...]:
+    """Say what it means for drills that this user may not send ICMP."""
+    problem, group = "this user may not send ICMP", os.getgid()
+    fix = f"sudo sysctl -w net.ipv4.ping_group_range='{group} {group}'"
+    if hosts := [it for it in inventory.nodes if not can_probe_over_ssh(inventory, it)]:
+        return (misconfigured_result("icmp", f"{problem}, so drills cannot probe {hosts[0]}", fix),)
+    return (reachable_result("icmp", f"{problem}, so drills probe over ssh; to allow it: {fix}"),)
 
 
 def dhcp_interfaces(inventory: Inventory) -> tuple[str, ...]:
@@ -345,4 +357,6 @@ def _endpoint_tests(contacts: Contacts) -> Mapping[str, Question]:
         tests[f"dns {server}"] = partial(check_name_server, contacts, server)
     for interface in dhcp_interfaces(inventory):
         tests[f"dhcp {interface}"] = partial(check_dhcp_interface, interface)
+    if not icmp.may_ping():
+        tests["icmp"] = partial(report_missing_icmp, inventory)
     return tests

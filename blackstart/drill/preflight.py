@@ -39,6 +39,7 @@ from blackstart.model.site_kind import SiteKind
 from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Verdict
 from blackstart.pace import paced
+from blackstart.probes.runner import ProbeRunner
 from blackstart.safety.chain import next_chain_link
 from blackstart.safety.etc_pve import save_copies
 from blackstart.safety.guard import Request, run_guards
@@ -303,6 +304,7 @@ class Admission:
             plans = self._plan_faults()
             for plan in plans:
                 self._show_plan(plan)
+            self._warn_of_blockers(plans)
             before = with_undeclared_guests_before(
                 self.site.inventory, self._read_facts_with_retry(), plans
             )
@@ -318,6 +320,19 @@ class Admission:
                 before = with_ipv6_records_before(self.site, before)
                 self.log.save_facts("facts-before.json", before)
         return plans, before
+
+    def _warn_of_blockers(self, plans: Sequence[Plan]) -> None:
+        """Show the open blockers, and ask before the guards run, so that their facts are fresh."""
+        terms = self.terms
+        blockers = dict.fromkeys(it for plan in plans for it in terms.blockers(plan))
+        for text in blockers:
+            self.log.note(Note(f"known NO-GO: {text}", NoteKind.NOTICE))
+        will_run = not terms.plan_only and terms.armed == self.site.inventory.site
+        is_decided = terms.refuse_blockers or "blockers" in terms.waive
+        if blockers and will_run and not is_decided and terms.confirm is not None:
+            question = f"{plans[0].target} may not come back. Run the drill anyway?"
+            if not terms.confirm(question):
+                raise Refusal(["blockers: the drill was not confirmed, so nothing was changed"])
 
     def _prepare_for_recovery(self, requests: Sequence[Request]) -> None:
         """Record what ``recover`` or a person would need to repair the site after this drill."""
@@ -438,6 +453,10 @@ class Admission:
         """Wait until all probes succeed steadily. Raises ``Refusal`` if they do not."""
         with self.log.phase("baseline", "steady state before the fault"):
             wait = RecoveryWait(self.site, probes, STEADY_S, self.log.note)
+            if isinstance(probes, ProbeRunner):
+                wait.run(STEADY_S)  # every probe has sent its first request by then
+                if errors := probes.local_errors():
+                    raise Refusal([f"steady-state: {it}" for it in errors])
             seen = wait.run(STEADY_BOUND_S)
             if seen.missing or not probes.subjects():
                 unsteady = ", ".join(seen.missing) or "the inventory declares nothing to probe"

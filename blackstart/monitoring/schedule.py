@@ -72,6 +72,7 @@ class Schedule(BaseModel):
         directory: The working directory, in which the drill writes its reports.
         calendar: A calendar expression of systemd.time(7).
         words: Further arguments for ``blackstart drill``.
+        refuses_blockers: Whether a known NO-GO refuses the drill; older schedules only warn.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -84,6 +85,7 @@ class Schedule(BaseModel):
     jitter_s: Annotated[int, Field(ge=0, le=86400)] = 0
     pauses: tuple[Pause, ...] = ()
     words: tuple[SingleLine, ...] = ()
+    refuses_blockers: bool = False
 
     def pause_on(self, day: date) -> Pause | None:
         """Return the pause that includes this day, if any."""
@@ -92,6 +94,7 @@ class Schedule(BaseModel):
     def drill_command(self, python: str, *, unattended: bool = True) -> list[str]:
         """Return the command line that runs the drill."""
         options = [f"--inventory={self.inventory}", f"--arm={self.site}", *self.words]
+        options += ["--refuse-blockers"] * (self.refuses_blockers and unattended)
         return [python, "-P", "-m", "blackstart", "drill", *options, *["--unattended"] * unattended]
 
 

@@ -144,6 +144,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="nobody is watching: run only drills that passed three times under supervision",
     )
     group.addoption(
+        "--refuse-blockers",
+        action="store_true",
+        help="refuse a drill whose target has an open critical finding",
+    )
+    group.addoption(
+        "--confirm-blockers",
+        action="store_true",
+        help="ask on the terminal before a drill whose target has an open critical finding",
+    )
+    group.addoption(
         "--findings",
         metavar="FILE",
         help="write the findings of the checks to this JSON file, unless -k or -m deselects checks",
@@ -494,6 +504,10 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
     if (twins := config.stash.get(TWINS, None)) is not None:
         terms = replace(terms, leases=twins.leases, environment=twins.environment)
         terms = replace(terms, armed=site.inventory.site, attended=True)
+    elif simulated is None and site.inventory.rack is None:
+        from blackstart.plugin.known_state import with_known_state
+
+        terms = with_known_state(request, site.inventory, terms)
     observers = drill_observers(config, site.clock, simulated=simulated is not None)
     forecaster = DrillForecaster.for_site(config, site)
     made = request.node.stash[DRILL] = Drill(site, terms, observers, _forecaster=forecaster)

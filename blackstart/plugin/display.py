@@ -64,10 +64,14 @@ class Display:
             self.write_plain(format_line(label, text).rstrip())
             return
         is_time = label[:1].isspace()
-        with self._status.hidden() if self._status else nullcontext():
+        with self.without_status():
             print_line(
                 self._console, label, text, style or ("dim" if is_time else label_style(label))
             )
+
+    def without_status(self) -> AbstractContextManager[None]:
+        """Return a context in which the live progress line is hidden."""
+        return self._status.hidden() if self._status else nullcontext()
 
     def print_formatted(self, line: str) -> None:
         """Print a line that ``format_line`` has made."""

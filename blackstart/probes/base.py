@@ -1,4 +1,4 @@
-"""The interface of a probe, and how its own errors are on_result apart from its target's.
+"""The interface of a probe, and how its own errors are told apart from its target's.
 
 A probe that cannot send must not look like a target that is down: a gap in monitoring can look like
 an outage, or hide one.
@@ -42,6 +42,10 @@ class Answer:
 
 class NotAsked(Exception):
     """A request could not be sent this time. That says nothing about the target."""
+
+
+class CannotSend(ProbeBroken):
+    """This machine lacks a route or a resource for a request; the next one may succeed."""
 
 
 OnAnswer = Callable[[Answer | Exception], None]
@@ -101,7 +105,7 @@ def failure_from_error(error: BaseException) -> Answer:
         # An SSLError is an OSError whose number is OpenSSL's: its 1 is not EPERM.
         if isinstance(cause, OSError) and not isinstance(cause, ssl.SSLError) and cause.errno:
             if cause.errno in OURS:
-                raise ProbeBroken(f"this machine cannot send the probe: {cause}") from error
+                raise CannotSend(f"this machine cannot send the probe: {cause}") from error
             detail = os.strerror(cause.errno)
         cause = cause.__cause__ or cause.__context__
     return Answer(False, detail)

@@ -280,6 +280,15 @@ def _interpret_message(version: int, heard: Heard) -> Answer | Exception:
     return Answer(False, f"the ping was answered with an ICMP error of type {heard.kind}")
 
 
+def may_ping() -> bool:
+    """Return whether this user may send ICMP echo requests."""
+    try:
+        _open_icmp_socket(4).close()
+    except ProbeBroken:
+        return False
+    return True
+
+
 def _open_icmp_socket(version: int) -> ICMPv4Socket | ICMPv6Socket:
     """Open a ping socket, whose replies the kernel filters, or else a raw socket."""
     for privileged in (False, True):

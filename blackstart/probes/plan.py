@@ -18,7 +18,7 @@ from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.maas_facts import RackController
 from blackstart.model.subjects import MAAS_API, mounts_to_probe, subject
-from blackstart.probes import jump, maas
+from blackstart.probes import icmp, jump, maas
 from blackstart.probes.base import Answer, Probe
 from blackstart.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
 from blackstart.probes.dns import MAX_QUERIES_HZ, DnsProbe
@@ -58,7 +58,7 @@ def probes_for(
 def _host_probes(
     inventory: Inventory, runner: CommandRunner, tunnels: Mapping[str, Tunnel]
 ) -> Iterator[Probe]:
-    sockets = EchoSocket()
+    sockets, may_ping = EchoSocket(), icmp.may_ping()
     timeout_s = inventory.probing.timeout
     hosts = [(subject("node", name), name, it.address) for name, it in inventory.nodes.items()]
     guests = inventory.guests
@@ -68,7 +68,8 @@ def _host_probes(
     for full_name, name, address in hosts:
         # A host behind a forwarded local port: a ping would be answered by this computer.
         is_forwarded = address.is_loopback and inventory.ssh_of(name) is not None
-        if str(address) not in tunnels and not is_forwarded:
+        needs_ssh = not may_ping and can_probe_over_ssh(inventory, name)
+        if str(address) not in tunnels and not is_forwarded and not needs_ssh:
             yield IcmpProbe(f"icmp {name}", full_name, str(address), timeout_s, sockets)
             continue
         kind, request = "ssh", partial(jump.run_true, runner, name)
@@ -78,6 +79,12 @@ def _host_probes(
         yield BlockingProbe(
             f"{kind} {name}", full_name, kind, request, timeout_s + jump.ROUND_TRIP_S
         )
+
+
+def can_probe_over_ssh(inventory: Inventory, host: str) -> bool:
+    """Return whether a host has a login, or is the guest of a node that has one."""
+    guest = inventory.guests.get(host)
+    return bool(inventory.ssh_of(host) or (guest and inventory.ssh_of(guest.node)))
 
 
 def _dns_probes(inventory: Inventory, tunnels: Mapping[str, Tunnel]) -> Iterator[Probe]:

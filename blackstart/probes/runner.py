@@ -28,7 +28,7 @@ from blackstart.model.samples import (
     longest_silence_s,
 )
 from blackstart.pace import paced
-from blackstart.probes.base import Answer, NotAsked, OnAnswer, Probe, QuickProbe
+from blackstart.probes.base import Answer, CannotSend, NotAsked, OnAnswer, Probe, QuickProbe
 
 OWN_BOUND_S = paced(1.0)
 """The seconds by which a probe may overrun its own timeout before it counts as broken."""
@@ -57,6 +57,9 @@ class _Track:
     skipped: int = 0
     asked: int = 0
     broken: str | None = None
+    unsendable_at: float = -math.inf
+    unsendable: str | None = None
+    """Why requests cannot be sent at present. They leave a gap, and are tried again."""
 
     def series(self) -> Series:
         probe = self.probe
@@ -66,13 +69,14 @@ class _Track:
             subject=probe.subject,
             period_s=self.period_s,
             samples=tuple(self.samples),
-            broken=self.broken,
+            broken=self.broken or self.unsendable,
             skipped=self.skipped,
             asked=self.asked,
         )
 
     def add(self, sample: Sample) -> None:
         """Insert a sample, keeping the samples in the order in which they were requested."""
+        self.unsendable = None if sample.at > self.unsendable_at else self.unsendable
         if self.samples and self.samples[-1].at > sample.at:
             insort(self.samples, sample, key=_sample_time)
         else:
@@ -180,6 +184,18 @@ class ProbeRunner:
         """Return the newest sample of every probe that has one, by probe name."""
         with self._lock:
             return {track.probe.name: track.samples[-1] for track in self._tracks if track.samples}
+
+    def local_errors(self) -> list[str]:
+        """Describe the probes that this computer has not been able to send at all."""
+        with self._lock:
+            errors = {
+                it.broken or it.unsendable: it.probe.name for it in self._tracks if not it.samples
+            }
+        return [
+            f"the probe {name} cannot run on this computer: {why}"
+            for why, name in errors.items()
+            if why
+        ]
 
     def subjects(self) -> frozenset[str]:
         """Return the full names of all probed subjects."""
@@ -363,13 +379,16 @@ class ProbeRunner:
         try:
             if isinstance(outcome, Answer):
                 late = not outcome.ok and latency_s >= bound_s
-                if late and await self._stalled_since(at):
+                if late and (track.unsendable_at >= at or await self._stalled_since(at)):
                     self._count_as_skipped(track)
                 else:
                     sample = Sample(
                         at=at, ok=outcome.ok, latency_s=latency_s, detail=outcome.detail
                     )
             elif isinstance(outcome, NotAsked):
+                self._count_as_skipped(track)
+            elif isinstance(outcome, CannotSend):
+                track.unsendable, track.unsendable_at = str(outcome), at
                 self._count_as_skipped(track)
             elif isinstance(outcome, ProbeBroken):
                 trouble = str(outcome)

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.document import did_you_mean
 from blackstart.safety.guards.base import IN_MEMORY, Answer, AsksOwner, Guard, Pass, Request
+from blackstart.safety.guards.blockers import NoKnownBlocker
 from blackstart.safety.guards.cluster import NotFenced, QuorumSurvives, SurvivorsHaveMemory
 from blackstart.safety.guards.condition import (
     GuestsUnlocked,
@@ -47,6 +48,7 @@ GUARDS: tuple[Guard, ...] = (
     NothingOpen(),
     GuestsAreMeant(),
     Healthy(),
+    NoKnownBlocker(),
     WithUndeclaredGuests(QuorumSurvives()),
     SurvivorsHaveMemory(),
     EtcPveBackedUp(),
@@ -74,7 +76,7 @@ PERMISSIONS = frozenset({"armed", "consent", "window", "etc-pve-backup"})
 """The guards that require the user's permission. A simulated drill reports them and continues."""
 
 NOT_FOR_TWINS = PERMISSIONS | {
-    *("not-halted", "practised", "nothing-open", "witness"),
+    *("not-halted", "practised", "nothing-open", "witness", "blockers"),
     *("busy", "storage", "ha-fencing", "ups", "out-of-band", "own-path"),
 }
 """The guards that a twin drill skips, because they protect only the real site.

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import chain, count
 from pathlib import Path
 from typing import Any, Protocol
+
+from blackstart.faults.base import Plan
 
 
 class NoteKind(StrEnum):
@@ -83,6 +85,8 @@ class Terms:
     - ``attended``: a person is next to the machines.
     - ``unattended``: nobody is watching.
     - ``named``: the scenario was selected by its name, not as one of many.
+    - ``blockers``: returns the open blockers of what a plan affects; ``refuse_blockers`` makes them
+      refuse the drill, and ``confirm`` asks the user a question about them.
     """
 
     scenario: str
@@ -98,6 +102,9 @@ class Terms:
     test: str = ""
     environment: Mapping[str, str] = field(default_factory=dict)
     named: bool = True
+    blockers: Callable[[Plan], Sequence[str]] = lambda _: ()
+    refuse_blockers: bool = False
+    confirm: Callable[[str], bool] | None = None
 
 
 def unused_path(directory: Path) -> Path:

@@ -1,0 +1,73 @@
+"""A drill uses the site's open findings, and a run stops after damage."""
+
+import os
+import threading
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from blackstart.drill import Drill
+from blackstart.errors import Refusal
+from blackstart.faults.reboot import reboot
+from blackstart.invariants import guests_boot
+from blackstart.model.verdict import Verdict
+from blackstart.monitoring.schedule import Schedule
+from blackstart.plugin import known_state
+from blackstart.reports.findings.deficiency import run_of_verify
+from blackstart.reports.findings.update import save_findings
+from blackstart.simulation.world import World
+from tests.simulation.drilling import Harness
+from tests.simulation.inventories import small_site
+from tests.unit.plugin.test_plugin import run
+from tests.unit.verification.home import finding
+
+
+@pytest.mark.parametrize(
+    ("options", "target", "code", "is_shown"),
+    [
+        ("--plan", "box", 0, True),
+        ("", "box", 0, True),
+        ("--refuse-blockers", "box", 3, True),
+        ("--refuse-blockers --waive=blockers=known", "box", 0, True),
+        ("--refuse-blockers", "a2", 0, False),
+    ],
+)
+def test_drill_shows_the_blockers_of_its_target(pytester, options, target, code, is_shown):
+    blocker = finding("starts", Verdict.FAIL, "nginx is disabled", target=target)
+    verified = run_of_verify([blocker], datetime.now(UTC))
+    save_findings(small_site(), pytester.path / "reports/drills", verified)
+    done = run(pytester, "--arm=lab", "-ktest_reboot[a1]", *options.split())
+    assert (done.ret, "known NO-GO" in done.stdout.str()) == (code, is_shown)
+
+
+def test_run_stops_after_a_drill_that_left_a_guest_down(pytester):
+    done = run(pytester, "--arm=lab", "-ka1", lies="not_onboot=frozenset({'box'})")
+    done.assert_outcomes(failed=1, skipped=1)
+    assert "still down: box" in done.stdout.str()
+
+
+def test_declined_drill_is_refused(tmp_path):
+    harness = Harness(tmp_path, World(small_site()))
+    terms = replace(harness.drill().terms, blockers=lambda _: ["nginx"], confirm=lambda _: False)
+    drill = Drill(harness.site, terms, harness.watcher)
+    with pytest.raises(Refusal, match="not confirmed"), drill.fault(reboot("a1")):
+        drill.recovers(guests_boot("a1"))
+
+
+@pytest.mark.parametrize(("typed", "confirmed"), [(b"y\n", True), (b"\n", False)])
+def test_only_a_yes_confirms(monkeypatch, typed, confirmed):
+    keyboard, terminal = os.openpty()
+    monkeypatch.setattr(known_state, "TERMINAL", os.ttyname(terminal))
+    user = threading.Thread(target=lambda: os.read(keyboard, 99) and os.write(keyboard, typed))
+    user.start()
+    assert known_state.ask_on_terminal("Run?") is confirmed
+    user.join()
+    os.close(keyboard)
+    os.close(terminal)
+
+
+def test_only_a_new_schedule_refuses_blockers():
+    stored = dict.fromkeys(("name", "site", "inventory", "directory", "calendar"), "a")
+    assert "--refuse-blockers" not in Schedule(**stored).drill_command("python")
+    assert "--refuse-blockers" in Schedule(**stored, refuses_blockers=True).drill_command("python")
