@@ -32,6 +32,7 @@ from blackstart.reports.history.verifications import (
 )
 from blackstart.secrets import resolve
 from blackstart.ui.output import write_atomically
+from blackstart.verification.memory import read_running_services
 from blackstart.verification.status import SiteStatus, read_site_status
 
 READABLE = 0o644
@@ -120,6 +121,9 @@ def read_status(
         inventory_file,
         notices,
         status.decide(),
+        status.findings,
+        read_running_services(inventory),
+        watch.stale_after if watch else None,
     )
 
 

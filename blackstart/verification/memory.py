@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from contextlib import suppress
+from datetime import datetime
 from pathlib import Path
 
 from pydantic import AwareDatetime, Field
@@ -13,6 +15,7 @@ from blackstart.errors import UsageError
 from blackstart.hoststate.model import HostState
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
+from blackstart.model.subjects import hosts_with_login
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.redaction import without_secrets
 from blackstart.reports.findings.book import exclusive_lock
@@ -49,7 +52,10 @@ class PlannedReboot(Record):
 
 
 class HostMemory(Record):
-    """Everything that ``verify`` remembers about one host; ``boot`` is its last judged reboot."""
+    """Everything that ``verify`` remembers about one host.
+
+    ``boot`` is its last judged reboot, and ``services`` has since when each has been seen running.
+    """
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
     at: AwareDatetime | None = None
@@ -57,6 +63,7 @@ class HostMemory(Record):
     good: tuple[GoodState, ...] = ()
     boot: ObservedBoot | None = None
     planned: PlannedReboot | None = None
+    services: dict[str, AwareDatetime] = Field(default_factory=dict)
 
 
 def named_hosts_directory() -> Path:
@@ -84,6 +91,15 @@ def read_memory(file: Path) -> HostMemory:
     except ValueError as error:
         problem = "is damaged, or was written by a later version of blackstart"
         raise UsageError(f"{file} {problem}; delete it to record the host anew") from error
+
+
+def read_running_services(inventory: Inventory) -> dict[str, dict[str, datetime]]:
+    """Return the ``services`` of each host whose file can be read."""
+    services = {}
+    for host in hosts_with_login(inventory):
+        with suppress(UsageError):  # verify reports it
+            services[host] = read_memory(memory_file(inventory, host)).services
+    return services
 
 
 def update_memory(file: Path, change: Callable[[HostMemory], HostMemory]) -> None:

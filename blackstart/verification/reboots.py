@@ -27,6 +27,7 @@ from blackstart.model.verify_result import ObservedBoot
 from blackstart.pace import paced
 from blackstart.verification.memory import GoodState, HostMemory, Snapshot
 from blackstart.verification.previous_boot import Boot, PreviousBoot, read_boot, read_previous_boot
+from blackstart.verification.services import service_names
 
 POLL_S = 5.0
 STARTUP_S = paced(120.0)
@@ -127,6 +128,11 @@ class HostObserver:
         if _is_usable_baseline(state, latest):
             latest = Snapshot(at=began, boot_id=boot.id, state=state)
         update = {"latest": latest, "good": tuple(kept), "boot": judged, "at": began}
+        if latest is not None:
+            names = service_names(latest.state)
+            memory = memory.model_copy(
+                update={"services": {it: memory.services.get(it, began) for it in names}}
+            )
         return HostObservation(
             state=state, memory=memory.model_copy(update=update), findings=tuple(findings.values())
         )

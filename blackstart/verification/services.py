@@ -1,15 +1,36 @@
-"""Ask each declared service whether it answers now."""
+"""The services of a site: those that its hosts run, and whether the declared ones answer."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator, Mapping
 
+from blackstart.hoststate.model import HostState
+from blackstart.hoststate.subjects.units import should_stay_active
 from blackstart.model.finding import SERVICE_ANSWERS, Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import subject
 from blackstart.model.verdict import Verdict
 from blackstart.probes.base import Answer
 from blackstart.redaction import mask
+
+_PLUMBING = re.compile(r"(systemd-|dbus|polkit|user@|containerd\.|.*getty).*")
+
+
+def service_names(state: HostState) -> list[str]:
+    """Return a host's running services and containers, without those of the system itself."""
+    units = state.units.value.units if state.units.value else {}
+    containers = (state.containers.value or {}).values()
+    names = {
+        name
+        for name, it in units.items()
+        if name.endswith(".service") and it.sub == "running" and not _PLUMBING.fullmatch(name)
+        if should_stay_active(name, units)
+    }
+    names |= {it.name for it in containers if it.status == "running" and not it.temporary}
+    return sorted(
+        names | {it.name for it in (state.engines.value or {}).values() if it.engine != "docker"}
+    )
 
 
 def services_to_ask(inventory: Inventory) -> dict[str, str]:

@@ -6,7 +6,7 @@ import fcntl
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from pydantic import AwareDatetime, Field
@@ -91,6 +91,11 @@ class WatchState(Record):
     latest: dict[str, Fingerprint] = Field(default_factory=dict)
     good: dict[str, Fingerprint] = Field(default_factory=dict)
     outbox: tuple[QueuedMessage, ...] = ()
+
+    @property
+    def stale_after(self) -> datetime | None:
+        """When the results are out of date; a watch without a schedule is taken to be nightly."""
+        return self.deadline or (self.last_run + timedelta(hours=36) if self.last_run else None)
 
     def describe_missed_run(self, now: datetime) -> str:
         """Return a sentence about the scheduled run that was missed; empty if none was."""

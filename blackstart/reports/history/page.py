@@ -1,4 +1,4 @@
-"""The status page: one HTML file without scripts or requests, for one site or several."""
+"""The status page: one HTML file without requests, for one site or several."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.errors import JournalError
 from blackstart.invocation import command_line
-from blackstart.model.ages import format_age
 from blackstart.model.finding import Severity
 from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS
@@ -25,6 +24,8 @@ from blackstart.reports.findings.table import urgent_first
 from blackstart.reports.history import page_style
 from blackstart.reports.history.hosts import WORST_FIRST, Host, Method
 from blackstart.reports.history.record import Attempt, Line
+from blackstart.reports.history.services import service_rows
+from blackstart.reports.history.staleness import add_staleness_script
 from blackstart.reports.history.status import Status
 from blackstart.reports.history.table import (
     FLAKY,
@@ -36,6 +37,7 @@ from blackstart.reports.history.table import (
 )
 from blackstart.reports.history.verifications import Verification
 from blackstart.reports.titles import drill_title, operation_title
+from blackstart.ui.terminal import count
 from blackstart.ui.web import bar, bullet_list, new_page, paragraph, serialise_page, table
 
 STRIP_LENGTH = 30
@@ -62,8 +64,7 @@ LIMITS: Mapping[Method | None, str] = {
 LEGEND = (
     "Checks read a host's configuration. A twin boots a copy of its disks. "
     "A drill reboots the host itself; a drill on twins counts as a twin. "
-    "Recovery times exclude the time for which a fault was held. "
-    "This page is static: ages count from its last update."
+    "Recovery times exclude the time for which a fault was held."
 )
 
 
@@ -75,14 +76,19 @@ def page(sites: Sequence[Status], now: datetime) -> str:
     root, body = new_page(title, picture.STYLE + page_style.STYLE)
     for site in ordered:
         section = _add_element(body, "section", "site")
+        if site.stale_after is not None:
+            section.set("data-stale-after", site.stale_after.isoformat(timespec="seconds"))
         _add_banner(section, site, now)
         tiles = _add_element(section, "div", "tiles")
         for host in site.hosts:
-            _add_host_tile(tiles, host, now)
-        _add_history_section(section, site, now)
+            _add_host_tile(tiles, host)
         _add_findings_section(section, site)
+        _add_services_section(section, site)
+        _add_history_section(section, site)
         _add_appendix(section, site)
     paragraph(SubElement(body, "footer"), LEGEND, "faint")
+    if any(site.stale_after for site in sites):
+        add_staleness_script(root, body)
     return serialise_page(root)
 
 
@@ -124,7 +130,7 @@ def _add_command_hint(parent: Element, label: str, words: str, site: Status) -> 
     _add_element(_add_element(parent, "p", text=label), "code", text=command)
 
 
-def _add_host_tile(parent: Element, host: Host, now: datetime) -> None:
+def _add_host_tile(parent: Element, host: Host) -> None:
     tile = _add_element(parent, "div", "card tile", verdict=host.verdict)
     _add_element(tile, "h2", text=host.name)
     decisive = host.result
@@ -144,23 +150,44 @@ def _add_host_tile(parent: Element, host: Host, now: datetime) -> None:
         _add_element(cell, "dt", text=method.capitalize())
         _add_element(cell, "dd", text=found.verdict.value if found else "not run")
         if found is not None:
-            _add_element(cell, "dd", text=format_age(found.at, now)).set(
+            _add_element(cell, "dd", text=f"{found.at.astimezone(UTC):%Y-%m-%d}").set(
                 "title", _format_minute(found.at)
             )
 
 
-def _add_history_section(parent: Element, site: Status, now: datetime) -> None:
+def _add_services_section(parent: Element, site: Status) -> None:
+    """List each host's services. Among several hosts, those without a problem are folded."""
+    names = dict.fromkeys((*site.inventory.nodes, *site.inventory.guests, site.inventory.site))
+    hosts = {name: rows for name in names if (rows := service_rows(site, name))}
+    if hosts:
+        _add_element(parent, "h2", text="Services")
+    for host, rows in hosts.items():
+        failed = sum(it.verdict is Verdict.FAIL for it in rows)
+        label = f"{host}: {count(len(rows), 'service')}" + f", {failed} with a problem" * bool(
+            failed
+        )
+        details = _add_collapsed_section(parent, label)
+        if failed or len(hosts) == 1:
+            details.set("open", "")
+        card = _add_element(details, "div", "card services")
+        for it in rows:
+            row = _add_element(card, "div", "service", verdict=it.verdict)
+            _add_element(row, "b", "state", it.name.removesuffix(".service"))
+            paragraph(row, it.text + (f", {_format_minute(it.at)}" if it.at else ""), "faint")
+
+
+def _add_history_section(parent: Element, site: Status) -> None:
     """Add a row for ``verify`` and for each scenario, the worst first."""
     _add_element(parent, "h2", text="History")
     rows = _add_element(parent, "div", "card rows")
     if site.verified.runs:
-        _add_verify_row(rows, site.verified.runs, now)
+        _add_verify_row(rows, site.verified.runs)
     for host in dict.fromkeys(it.host for it in site.book.boots):
-        _add_reboot_row(rows, [it for it in site.book.boots if it.host == host], now)
+        _add_reboot_row(rows, [it for it in site.book.boots if it.host == host])
     for line in site.history.lines:
-        _add_drill_row(rows, site, line, now)
+        _add_drill_row(rows, site, line)
     for line in site.history.twins:
-        _add_drill_row(rows, site, line, now, twin=True)
+        _add_drill_row(rows, site, line, twin=True)
     rows[:] = sorted(rows, key=lambda row: WORST_FIRST.index(Verdict(row.attrib["data-verdict"])))
     if not site.history.lines:
         label = f"No {'real ' * bool(site.history.twins)}drills yet. Plan the first one: "
@@ -197,7 +224,7 @@ def _add_verdict_strip(parent: Element, results: Sequence[tuple[str, str]]) -> N
         _add_element(strip, "span", verdict=verdict).set("title", tooltip)
 
 
-def _add_verify_row(parent: Element, runs: Sequence[Verification], now: datetime) -> None:
+def _add_verify_row(parent: Element, runs: Sequence[Verification]) -> None:
     def describe_scope(run: Verification) -> str:
         method = "checks and twin" if run.twin else "checks"
         return f"{method}, for {operation_title(run.act)}" if run.act else method
@@ -208,7 +235,7 @@ def _add_verify_row(parent: Element, runs: Sequence[Verification], now: datetime
         last.verdict,
         last.decision,
         "Verify",
-        f"{format_age(last.at, now)}; {describe_scope(last)}",
+        f"{_format_minute(last.at)}; {describe_scope(last)}",
     )
     _add_verdict_strip(
         row,
@@ -221,23 +248,21 @@ def _add_verify_row(parent: Element, runs: Sequence[Verification], now: datetime
         paragraph(row, _truncate_reason(last.reason))
 
 
-def _add_reboot_row(parent: Element, boots: Sequence[ObservedBoot], now: datetime) -> None:
+def _add_reboot_row(parent: Element, boots: Sequence[ObservedBoot]) -> None:
     last = boots[-1]
     title = f"Observed reboot of {last.host}"
-    row = _add_history_row(parent, last.verdict, last.verdict, title, format_age(last.at, now))
+    row = _add_history_row(parent, last.verdict, last.verdict, title, _format_minute(last.at))
     _add_verdict_strip(row, [(it.verdict, it.summary) for it in boots])
     paragraph(row, last.summary)
 
 
-def _add_drill_row(
-    parent: Element, site: Status, line: Line, now: datetime, *, twin: bool = False
-) -> None:
+def _add_drill_row(parent: Element, site: Status, line: Line, *, twin: bool = False) -> None:
     last = line.newest_drill
     title = drill_title(line.scenario, line.targets) + " (simulated)" * last.simulated
-    subtitle = format_age(last.started, now)
+    subtitle = _format_minute(last.started)
     if last.verdict is not Verdict.PASS:
         subtitle += (
-            f"; last passed {format_age(line.last_passed_at, now)}"
+            f"; last passed {_format_minute(line.last_passed_at)}"
             if line.last_passed_at
             else "; never passed"
         )
@@ -346,6 +371,9 @@ def _add_finding_row(parent: Element, site: Status, item: Deficiency) -> None:
         title = drill_title(scenario, ()) + ON_TWINS * item.is_of_twins
         evidence = drill_directory(site.drills, item.found_by)
         paragraph(row, f"Fix the cause and repeat the drill: {title}. Evidence: {evidence}")
+    keys = {it.key for it in item.results}
+    for note in dict.fromkeys(note for it in site.blockers if it.key in keys for note in it.notes):
+        paragraph(row, note.split("; ", 1)[-1], "faint")  # without the age, which would go stale
     facts = (
         accepted,
         item.claim,

@@ -25,7 +25,7 @@ body { max-width: 68rem }
 .tile p { margin: .125rem 0 0 }
 .state { color: var(--state); font-weight: 600 }
 .state::before, .methods dd:first-of-type::before { content: var(--icon); margin-right: .35em }
-.methods { display: grid; grid-template-columns: repeat(3, 1fr); gap: .375rem;
+.methods { display: grid; grid-template-columns: repeat(auto-fit, minmax(4.5rem, 1fr)); gap: .375rem;
   margin: auto 0 0; padding-top: .75rem; font-size: .75rem }
 .methods div { padding: .3rem .45rem; border-radius: .375rem; background: var(--band);
   border: 1px solid transparent; color: var(--faint); min-height: 4.125rem }
@@ -51,6 +51,10 @@ body { max-width: 68rem }
 .finding p { font-size: .875rem } .finding h3 { font-weight: 500 }
 .finding code { display: block; margin: .375rem 0; padding: .4rem .6rem }
 .finding code::before { content: "Fix: "; font-family: system-ui, sans-serif; font-weight: 600 }
+.services { display: grid; gap: .625rem 1rem; padding: .875rem 1rem; margin-top: .5rem;
+  grid-template-columns: repeat(auto-fill, minmax(min(100%, 19rem), 1fr)) }
+.service p { margin: 0 }
+.stale [data-verdict=pass] { --state: var(--faint); --solid: var(--line) }
 .site > details { margin-top: .75rem }
 footer { margin-top: 2rem }
 @media (max-width: 44rem) { .run { grid-template-columns: minmax(0, 1fr) }

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from datetime import date
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import date, datetime
 from functools import cached_property
 from pathlib import Path
 
@@ -49,7 +49,9 @@ class Status:
         power_problem: What the latest power forecast predicts to fail, if anything.
         inventory_file: The inventory for printed commands, if it is not that of this run.
         notices: Problems that the caller knows of, such as a missed run of the nightly watch.
-        decision: Today's decision for any operation, from the site's record.
+        decision: Today's decision for any operation, from the site's present ``findings``.
+        services: By host, since when each of its services has been seen running.
+        stale_after: When the watch's next run counts as missed.
     """
 
     inventory: Inventory
@@ -63,6 +65,9 @@ class Status:
     inventory_file: str | None = None
     notices: Sequence[Headline] = ()
     decision: Decision | None = None
+    findings: Sequence[Finding] = ()
+    services: Mapping[str, Mapping[str, datetime]] = field(default_factory=dict)
+    stale_after: datetime | None = None
 
     @cached_property
     def standing(self) -> History:

@@ -23,6 +23,7 @@ from tests.unit.graph import sites
 from tests.unit.reports import drill_directory as told
 from tests.unit.reports.browser import PHONE, SCREEN, Browser, served
 from tests.unit.reports.drill_directory import Story, make
+from tests.unit.verification.home import scripted_home
 
 pytestmark = pytest.mark.usefixtures("without_pictures")
 
@@ -155,3 +156,18 @@ def test_the_power_forecast_fits_and_its_labels_stay_apart(
           || all.some(b => a !== b && meet(box(a), box(b)))).map(it => it.textContent)"""
     assert browser.driver.execute_script(clashes) == []
     assert browser.driver.execute_script("return document.documentElement.scrollWidth") <= size[0]
+
+
+@pytest.mark.parametrize("size", [PHONE, SCREEN])
+def test_status_page_lists_services_and_turns_stale(
+    browser: Browser, tmp_path: Path, size: tuple[int, int]
+) -> None:
+    with scripted_home(tmp_path) as home:
+        home.watch()
+    browser.open((tmp_path / "reports/watch/rack.html").as_uri(), size)
+    browser.shows("nginx")
+    assert browser.on_first_screen("header[data-verdict=pass]")
+    assert browser.driver.execute_script("return document.body.scrollWidth") <= size[0]
+    browser.driver.execute_script("const later = Date.now() + 2 * 864e5; Date.now = () => later")
+    browser.shows("The watch has stopped")
+    assert browser.on_first_screen("header[data-verdict=unproven]")

@@ -10,6 +10,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
+from blackstart.model.ages import format_age
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity, decide
 from blackstart.model.verdict import Judgement, Verdict
@@ -20,7 +21,6 @@ from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history import verifications
-from blackstart.reports.history.page import format_age
 from blackstart.shipped import resolve_shipped
 from blackstart.twin import loss
 from blackstart.verification.results import log_verification
@@ -169,7 +169,7 @@ def test_a_twin_outlives_later_runs_without_one():
     verified()
     tile = history()[2]["pve1"]
     assert tile.startswith("Its twin booted The hardware was not tested.")
-    assert tile.endswith("Twin pass 2 days ago Drill not run")
+    assert tile.endswith(f"Twin pass {NOW - timedelta(days=2):%Y-%m-%d} Drill not run")
 
 
 def test_a_failed_twin_and_its_fix_outlive_a_later_go():

@@ -1,0 +1,95 @@
+"""Each host's services for the status page, with the strongest proof that each comes back."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from blackstart.model.finding import CAME_BACK, SERVICE_ANSWERS, Finding, Severity
+from blackstart.model.verdict import Verdict
+from blackstart.reports.history.hosts import WORST_FIRST, Method
+from blackstart.reports.history.status import Status
+
+PROOFS = {
+    Method.DRILL: "came back in a drill",
+    Method.REBOOT: "came back from a reboot",
+    Method.TWIN: "ran in a twin",
+}
+_ROUNDING = timedelta(seconds=1)
+"""The time of a twin's run is stored in whole seconds."""
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceRow:
+    """A service with its proof or problem, and when that was established."""
+
+    name: str
+    verdict: Verdict
+    text: str
+    at: datetime | None
+
+
+def service_rows(site: Status, host: str) -> list[ServiceRow]:
+    """Return a host's services, the worst first."""
+    wrong = [
+        it
+        for it in site.findings
+        if it.target == host and it.verdict is not Verdict.PASS and it.severity is Severity.CRITICAL
+    ]
+    at = site.book.verified
+    rows = {
+        name: _running_row(site, host, name, since, wrong)
+        for name, since in site.services.get(host, {}).items()
+    }
+    vanished = {
+        it.key[1:] for it in site.book.open_findings if it.details.vanished and it.details.running
+    }
+    for it in site.blockers:
+        if it.target == host and (it.check == CAME_BACK or it.key in vanished):
+            rows |= {
+                name: ServiceRow(name, Verdict.FAIL, "missing or broken now", at)
+                for name in it.items
+            }
+    return sorted(
+        [*_declared_rows(site, host), *rows.values()], key=lambda it: WORST_FIRST.index(it.verdict)
+    )
+
+
+def _running_row(
+    site: Status, host: str, name: str, since: datetime, wrong: list[Finding]
+) -> ServiceRow:
+    """Return a service's problem, or the strongest test that it was already running for."""
+    at, mention = (
+        site.book.verified,
+        re.compile(rf"(?<![\w-]){re.escape(name.removesuffix('.service'))}(?![\w-])"),
+    )
+    own = [it for it in wrong if name in it.items or mention.search(it.problem)]
+    if blockers := [it for it in own if it in site.blockers]:
+        is_now = any(it.check == CAME_BACK for it in blockers)
+        return ServiceRow(name, Verdict.FAIL, "broken now" if is_now else "may not come back", at)
+    if any(it.verdict is Verdict.FAIL for it in own):
+        return ServiceRow(name, Verdict.UNPROVEN, "has an accepted finding", at)
+    if own or any(it.because and it.because.name == host for it in wrong):
+        return ServiceRow(name, Verdict.UNPROVEN, "could not be checked", at)
+    results = next((it.results for it in site.hosts if it.name == host), {})
+    passed = {method: it.at for method, it in results.items() if it.verdict is Verdict.PASS}
+    passed |= {
+        Method.REBOOT: it.at
+        for it in site.book.boots
+        if (it.host, it.verdict) == (host, Verdict.PASS)
+    }
+    for method, text in PROOFS.items():
+        if method in passed and since <= passed[method] + _ROUNDING * (method is Method.TWIN):
+            return ServiceRow(name, Verdict.PASS, text, passed[method])
+    return ServiceRow(name, Verdict.PASS, "running; checks only", at)
+
+
+def _declared_rows(site: Status, host: str) -> Iterator[ServiceRow]:
+    texts = dict(zip(WORST_FIRST, ("down", "could not be asked", "answers"), strict=True))
+    for it in site.findings:
+        if it.check == SERVICE_ANSWERS and host in it.touches and not it.not_applicable:
+            yield ServiceRow(
+                f"{it.target} (declared)", it.verdict, texts[it.verdict], site.book.verified
+            )
