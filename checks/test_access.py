@@ -67,7 +67,8 @@ def test_saved_firewall_accepts_the_same_connections(host: str, host_boots: Host
             for it in wrong
         ),
         fix=f"allow that traffic in {', '.join(it.file for it in wrong)}; if the change is "
-        "intended, load the file now, from a console or with a second session open",
+        "intended, load the file from a console, and then restart Docker and libvirt, "
+        "because loading it can delete their rules",
     )
     doubts = [
         f"{it.file} was not compared with the live firewall: {it.unchecked}"

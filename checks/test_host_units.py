@@ -49,6 +49,12 @@ from blackstart.model.inventory import Inventory
 
 pytestmark = pytest.mark.check
 
+FIREWALL_TESTS = {
+    "nftables.service": 'nft -c -f "$(ls /etc/nftables.conf /etc/sysconfig/nftables.conf 2>/dev/null)"',
+    "netfilter-persistent.service": "iptables-restore --test /etc/iptables/rules.v4",
+    "iptables.service": "iptables-restore --test /etc/sysconfig/iptables",
+}
+"""Restarting these units can delete the rules that Docker and libvirt have added."""
 MAX_LISTED = 6
 RESOLVED = "systemd-resolved.service"
 LIBVIRT = ("libvirtd.service", "virtqemud.service")
@@ -111,6 +117,16 @@ def _format_name_list(names: list[str]) -> str:
     return f"{', '.join(names[:MAX_LISTED])}{more}"
 
 
+def _configuration_fix(units: list[str]) -> str:
+    """Return how to test corrected configurations: by a restart, except for firewall rules."""
+    commands = [FIREWALL_TESTS[it] for it in units if it in FIREWALL_TESTS]
+    if others := [it for it in units if it not in FIREWALL_TESTS]:
+        commands.append(f"systemctl restart {shlex.join(others)}")
+    return (
+        f"correct the configuration while the service is still running, then: {'; '.join(commands)}"
+    )
+
+
 def _failed_unit_fix(name: str, facts: HostBootFacts) -> str:
     """Return the commands that clear a failed unit.
 
@@ -121,8 +137,13 @@ def _failed_unit_fix(name: str, facts: HostBootFacts) -> str:
         unit.load in ("not-found", "masked") or unit.enabled == "transient"
     )
     verb = "reset-failed" if over or name.endswith(".scope") else "restart"
+    has_docker = any(
+        (it.name, it.active) == ("docker.service", "active") for it in facts.units.value or ()
+    )
+    flushes = name in FIREWALL_TESTS and has_docker and not over
+    docker = "; that can delete Docker's rules, so also: systemctl restart docker" * flushes
     name = shlex.quote(name)
-    return f"journalctl -b -u {name}; fix the cause, then: systemctl {verb} {name}"
+    return f"journalctl -b -u {name}; fix the cause, then: systemctl {verb} {name}" + docker
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -466,8 +487,7 @@ def test_services_accept_their_settings(host: str, host_boots: HostBoots) -> Non
         not wrong,
         "; ".join(f"{unit} would not start: {why}" for unit, why in wrong.items()),
         evidence=facts.refused.source,
-        fix="correct the configuration while the service is still running, then: systemctl restart "
-        + shlex.join(min(same.get(unit, {unit}) & active) for unit in wrong),
+        fix=_configuration_fix([min(same.get(unit, {unit}) & active) for unit in wrong]),
         items=wrong,
     )
     unchecked = {unit: why for unit, why in value_of(facts.unchecked).items() if unit in active}

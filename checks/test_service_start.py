@@ -33,10 +33,10 @@ PROBLEMS = {
     "job": "it started the server {name} at the last boot, and no crontab has an @reboot line now",
 }
 FIXES = {
-    "user": "create the user {name} again with the id that owns its files, or correct User=",
-    "group": "create the group {name} again with the id that owns its files, or correct the unit",
+    "user": "useradd --system --no-user-group --shell /usr/sbin/nologin --uid {uid} {quoted}",
+    "group": "groupadd --system --gid {gid} {quoted}",
     "account": "create the account with user id {name} again",
-    "program": "restore {name} and make it executable, or correct the path",
+    "program": "restore {name} if it is missing, then: chmod +x {quoted}",
     "interpreter": "install the interpreter, or correct the first line of {detail}",
     "library": "install {name}, or rebuild {detail}",
     "module": "install {name} into the service's Python environment",
@@ -51,6 +51,19 @@ FIXES = {
 def _is_finished_job(unit: Unit) -> bool:
     """Return whether the unit has exited and will not be started at the next boot."""
     return unit.sub == "exited" and (not unit.wanted_by or unit.enabled == "masked")
+
+
+def _unmet_need_fix(need: UnmetNeed, *, is_running: bool) -> str:
+    """Return the fix. A removed account gets the id under which the service still runs."""
+    if need.kind in ("user", "group") and not is_running:
+        return f"create the {need.kind} {need.name} again with the id that owns its files"
+    if need.kind == "program" and not need.name.startswith("/"):
+        return f"install {need.name}, or correct its name"
+    process = f"$(systemctl show --value -p MainPID {quote(need.unit)})"
+    ids = {it: f'"$(ps -o {it}:1= -p {process})"' for it in ("uid", "gid")}
+    return FIXES[need.kind].format(
+        name=need.name, detail=need.detail, quoted=quote(need.name), **ids
+    )
 
 
 def _describe_unmet_need(need: UnmetNeed) -> str:
@@ -90,7 +103,7 @@ def test_services_have_what_they_need(host: str, host_boots: HostBoots) -> None:
         not unmet,
         "; ".join(map(_describe_unmet_need, unmet)),
         fix="; ".join(
-            dict.fromkeys(FIXES[it.kind].format(name=it.name, detail=it.detail) for it in unmet)
+            dict.fromkeys(_unmet_need_fix(it, is_running=it.unit in running) for it in unmet)
         ),
         items=(it.unit for it in unmet),
     )

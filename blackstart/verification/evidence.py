@@ -103,7 +103,11 @@ def _parts_of(results: Iterable[Finding]) -> dict[str, str]:
 def _start_command(item: str) -> str:
     if item.endswith((".service", ".timer", ".socket", ".mount", ".path")):
         return f"systemctl start {shlex.quote(item)}"
-    return f"mount {item} again" if item.startswith("/") else f"start the container {item} again"
+    return (
+        f"mount the file system at {item} again"
+        if item.startswith("/")
+        else f"start the container {item} again"
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -37,6 +37,7 @@ from blackstart.verification.checks import (
     run_checks,
 )
 from blackstart.verification.evidence import Evidence
+from blackstart.verification.fixes import for_login
 from blackstart.verification.maintenance import missing_comparison, with_planned_reboot
 from blackstart.verification.named import Named
 from blackstart.verification.reboots import ObservationRequest, Observations
@@ -97,6 +98,7 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     found = _with_declarations(every, inventory, named, today, whole=not only_own)
     if request.keeps_state or named is None:
         found = _add_to_record(request, record, found, read, began)
+    found = [for_login(it, inventory, named.here if named else ()) for it in found]
     decision = decide(found, act, inventory, today)
     if only_own:
         decision = downgrade_partial_decision(decision)

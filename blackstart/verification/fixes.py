@@ -1,0 +1,58 @@
+"""Add sudo to the commands in a fix, if the host's login is not root."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Collection
+
+from blackstart.model.finding import Finding
+from blackstart.model.inventory import Inventory
+
+_PROGRAMS = """
+    apt apt-get apt-mark ausearch bootctl btrfs chmod chown cp cryptsetup dkms dnf docker
+    docker-compose dpkg dracut du echo efibootmgr exportfs findmnt firewall-cmd groupadd
+    grub-install grub-mkconfig ha-manager hostnamectl ifquery ifreload incus ip ip6tables-save
+    iptables-restore iptables-save iscsiadm journalctl ln loginctl lvchange lvextend mdadm mkdir
+    modprobe mv netfilter-persistent netplan nft nmcli pct printf proxmox-boot-tool pvecm pvenode
+    pvesh pvesm pveum qm restorecon sed setfacl setsebool snap ss sshd swapon sysctl systemctl
+    systemd-analyze systemd-tmpfiles timedatectl touch tune2fs ufw update-grub update-initramfs
+    useradd usermod vgchange virsh virt-xml wg wg-quick zfs zpool
+""".split()  # noqa: SIM905
+_QUOTED = r"""'[^']*'|"(?:\\.|[^"\\])*\""""
+_COMMAND = re.compile(
+    r"(?:^|(?<=[;:] )|(?<=&& ))"
+    rf"(?:(?:{'|'.join(_PROGRAMS)})(?=[ ;,]|$)|mount(?= ['/-]))"
+    rf"(?:{_QUOTED}|(?![;,.] | && | \(| +#)[^'\"])*"
+)
+"""Matches a command, from the start of a clause to the punctuation that ends it."""
+
+
+def with_sudo(fix: str) -> str:
+    """Return a fix in which each command that needs root runs through sudo."""
+
+    def elevated(match: re.Match[str]) -> str:
+        command = match[0]
+        if "--user" in command.split() and not re.search(r" (-M|--machine)", command):
+            return command
+        needs_shell = re.search(r"[>|]", re.sub(_QUOTED, "", command))
+        return f"sudo sh -c {shlex.quote(command)}" if needs_shell else f"sudo {command}"
+
+    return _COMMAND.sub(elevated, fix)
+
+
+def for_login(finding: Finding, inventory: Inventory, here: Collection[str] = ()) -> Finding:
+    """Adapt a built-in check's fix to the login of its host; ``here`` are this computer."""
+    if not finding.fix or finding.own is not None:
+        return finding
+    guest = inventory.guests.get(finding.target)
+    names = (finding.target, *([guest.node] if guest else ()), *finding.touches, *inventory.nodes)
+    for host in (it for it in names if it in inventory.nodes or it in inventory.guests):
+        if login := inventory.ssh_of(host):
+            is_local_root = os.geteuid() == 0 and "SUDO_UID" not in os.environ
+            is_root = is_local_root if host in here else login.user == "root"
+            return (
+                finding if is_root else finding.model_copy(update={"fix": with_sudo(finding.fix)})
+            )
+    return finding

@@ -1,0 +1,41 @@
+"""Fixes can be pasted by a sudo user."""
+
+import pytest
+
+from blackstart.checks.test_host_units import _configuration_fix
+from blackstart.model.verdict import Verdict
+from blackstart.verification.fixes import with_sudo
+from tests.unit.verification.home import finding
+
+
+@pytest.mark.parametrize(
+    "expected",
+    [
+        "sudo systemctl enable a.service; sudo docker update --restart=no b",
+        "correct the unit's file, then: sudo systemctl daemon-reload",
+        "sudo mount '/srv/a; zfs b', and find out why: sudo journalctl -b -u '*.mount'",
+        "cd /srv && sudo docker compose up -d",
+        "systemctl --user enable a",
+        "mount the share; install the interpreter",
+        "blackstart recover",
+    ],
+)
+def test_sudo_is_added_to_commands_only(expected):
+    assert with_sudo(expected.replace("sudo ", "")) == with_sudo(expected) == expected
+
+
+def test_redirection_runs_as_root_too():
+    assert with_sudo("echo a=1 >>/etc/b") == "sudo sh -c 'echo a=1 >>/etc/b'"
+
+
+@pytest.mark.parametrize(("user", "prefix"), [("root", ""), ("admin", "sudo ")])
+def test_fix_is_for_the_login_in_use(home, user, prefix):
+    home.declare(ssh={"user": user})
+    home.more = [finding("enabled", Verdict.FAIL, "it is off", fix="systemctl enable a")]
+    assert f"fix: {prefix}systemctl enable a" in home.run("verify").output
+
+
+def test_firewall_rules_are_tested_and_not_reloaded():
+    fix = _configuration_fix(["nftables.service", "nginx.service"])
+    assert "nft -c -f" in fix
+    assert fix.endswith("; systemctl restart nginx.service")
