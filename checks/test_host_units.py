@@ -50,7 +50,8 @@ from blackstart.model.inventory import Inventory
 pytestmark = pytest.mark.check
 
 FIREWALL_TESTS = {
-    "nftables.service": 'nft -c -f "$(ls /etc/nftables.conf /etc/sysconfig/nftables.conf 2>/dev/null)"',
+    "nftables.service": 'nft -c -f "$(ls /etc/nftables.conf '
+    '/etc/sysconfig/nftables.conf 2>/dev/null)"',
     "netfilter-persistent.service": "iptables-restore --test /etc/iptables/rules.v4",
     "iptables.service": "iptables-restore --test /etc/sysconfig/iptables",
 }

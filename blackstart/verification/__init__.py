@@ -8,6 +8,6 @@ The entry points are ``run.run_verify`` and ``status.read_site_status``.
 - ``maintenance``: ``--before reboot`` and ``--after reboot``.
 - ``evidence``: which results may close a finding.
 - ``record``: adds a run to the record; ``recall`` reports what is still open in it.
-- ``fixes``: adapts the commands in fixes to a host's login.
+- ``fixes``, ``slow_hosts``: add sudo to fixes, and a remedy to timeouts.
 - ``request``, ``results``: the options of a run, and its stored result.
 """

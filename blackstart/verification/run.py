@@ -50,6 +50,7 @@ from blackstart.verification.results import (
     save_host_result,
     save_site_result,
 )
+from blackstart.verification.slow_hosts import with_timeout_cause
 from blackstart.verification.status import result_file
 
 
@@ -98,7 +99,7 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     found = _with_declarations(every, inventory, named, today, whole=not only_own)
     if request.keeps_state or named is None:
         found = _add_to_record(request, record, found, read, began)
-    found = [for_login(it, inventory, named.here if named else ()) for it in found]
+    found = _with_remedies(found, request, upgrade)
     decision = decide(found, act, inventory, today)
     if only_own:
         decision = downgrade_partial_decision(decision)
@@ -200,6 +201,17 @@ def _add_to_record(
     return [*record.add(evidence, memories), *filter(_is_of_upgrade, found)]
 
 
+def _with_remedies(found: list[Finding], request: VerifyRequest, run: Upgrading) -> list[Finding]:
+    again = run.command(shlex.join(_operation_options(request.before, request.after)))
+    again = again.replace("verify  ", "verify ", 1).strip()
+    here = run.named.here if run.named else ()
+    return [for_login(with_timeout_cause(it, again), run.inventory, here) for it in found]
+
+
+def _operation_options(before: str | None, after: str | None) -> list[str]:
+    return ["--before", before] if before else ["--after", after] if after else []
+
+
 def _is_of_upgrade(finding: Finding) -> bool:
     return finding.check in CLAIMS or finding.check.startswith("twin_upgrade_")
 
@@ -269,8 +281,7 @@ def _twin_command(run: Upgrading, act: Act | None, before: str | None, after: st
         inventory.ssh_of(it) and it not in here for it in nodes
     ):
         return ""
-    operation = ["--before", before] if before else ["--after", after] if after else []
-    return run.command(shlex.join([*operation, "--twin"]))
+    return run.command(shlex.join([*_operation_options(before, after), "--twin"]))
 
 
 def _find_safe_reboot(

@@ -3,6 +3,7 @@
 import pytest
 
 from blackstart.checks.test_host_units import _configuration_fix
+from blackstart.drivers.sections import NOT_REACHED
 from blackstart.model.verdict import Verdict
 from blackstart.verification.fixes import with_sudo
 from tests.unit.verification.home import finding
@@ -39,3 +40,11 @@ def test_firewall_rules_are_tested_and_not_reloaded():
     fix = _configuration_fix(["nftables.service", "nginx.service"])
     assert "nft -c -f" in fix
     assert fix.endswith("; systemctl restart nginx.service")
+
+
+def test_timeouts_on_a_host_are_one_cause_with_a_remedy(home):
+    problems = {"a": "ssh nas: no answer within 53 s", "b": f"ssh nas: lsblk: {NOT_REACHED}"}
+    home.more = [finding(check, Verdict.UNPROVEN, text) for check, text in problems.items()]
+    done = home.run("verify")
+    assert (done.exit_code, "overloaded: 2 checks unproven" in done.output) == (3, True)
+    assert "fix: BLACKSTART_SLOWNESS=4 blackstart verify" in done.output
