@@ -23,7 +23,7 @@ _PROGRAMS = """
 _QUOTED = r"""'[^']*'|"(?:\\.|[^"\\])*\""""
 _COMMAND = re.compile(
     r"(?:^|(?<=[;:] )|(?<=&& ))"
-    rf"(?:(?:{'|'.join(_PROGRAMS)})(?=[ ;,]|$)|mount(?= ['/-]))"
+    rf"(?:(?:sudo|{'|'.join(_PROGRAMS)})(?=[ ;,]|$)|mount(?= ['/-]))"
     rf"(?:{_QUOTED}|(?![;,.] | && | \(| +#)[^'\"])*"
 )
 """Matches a command, from the start of a clause to the punctuation that ends it."""
@@ -34,6 +34,8 @@ def with_sudo(fix: str) -> str:
 
     def elevated(match: re.Match[str]) -> str:
         command = match[0]
+        if command.startswith("sudo "):
+            return command
         if "--user" in command.split() and not re.search(r" (-M|--machine)", command):
             return command
         needs_shell = re.search(r"[>|]", re.sub(_QUOTED, "", command))

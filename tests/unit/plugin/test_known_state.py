@@ -42,7 +42,9 @@ def test_drill_shows_the_blockers_of_its_target(pytester, options, target, code,
 
 
 def test_run_stops_after_a_drill_that_left_a_guest_down(pytester):
-    done = run(pytester, "--arm=lab", "-ka1", lies="not_onboot=frozenset({'box'})")
+    done = run(
+        pytester, "--arm=lab", "-ka1", lies="power_swallowed=True, never_returns=frozenset({'box'})"
+    )
     done.assert_outcomes(failed=1, skipped=1)
     assert "still down: box" in done.stdout.str()
 

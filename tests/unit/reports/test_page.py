@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from xml.etree.ElementTree import fromstring
 
@@ -77,18 +77,20 @@ def test_it_shows_hosts_history_and_findings_worst_first() -> None:
     assert re.search(r"^missed: weekly2, \S+: it was off$", done.output, re.MULTILINE)
     assert "weekly200" not in done.output
     page = Path("page.html").read_text()
+    page = re.sub(r"\d{4}-\d\d-\d\d \d\d:\d\d UTC", "TIME", page)
     assert texts(page, "banner")[0].startswith("FAIL Reboot of pve2 failed services [web]: ")
     failed, passed, unproven = (texts(page, "tile")[at] for at in (0, 2, 1))
     assert failed.startswith("pve2 Failed a drill Reboot of pve2: ")
     assert unproven.startswith("nas1 Unproven There is no evidence yet.")
+    passed, _, day = passed.rpartition(" ")
+    assert (datetime.now(UTC).date() - date.fromisoformat(day)).days in (12, 13)
     assert passed == (
-        "pve1 Came back in a drill Reboot of pve1 "
-        "Checks not run Twin not run Drill pass 12 days ago"
+        "pve1 Came back in a drill Reboot of pve1 Checks not run Twin not run Drill pass"
     ), "the refused drill touched nothing"
     first, second = texts(page, "run")
-    assert first.startswith("FAIL Reboot of pve2 12 days ago; never passed 83s of the 8m00s obj")
+    assert first.startswith("FAIL Reboot of pve2 TIME; never passed 83s of the 8m00s obj")
     assert second.startswith("UNPROVEN Reboot of pve1 ")
-    assert "last passed 12 days ago No recovery time; objective 8m00s refused" in second
+    assert "last passed TIME No recovery time; objective 8m00s refused" in second
     assert 'aria-label="Results, oldest first: pass, unproven"' in page
     assert re.search(r"MISSED</span> weekly2, \S+: it was off", page)
     (finding,) = texts(page, "finding")
