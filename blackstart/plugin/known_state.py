@@ -52,7 +52,7 @@ def with_known_state(request: pytest.FixtureRequest, inventory: Inventory, terms
 
 
 def open_blockers(inventory: Inventory, drills: Path, plan: Plan) -> list[str]:
-    """Describe the open critical findings of what a fault affects."""
+    """Describe the open critical findings of what a fault affects, and an unreadable record."""
     kind = kind_of(plan.fault)
     with using_directories(SiteDirectories(drills.parent.parent)):
         status = read_site_status(inventory, drills)
@@ -63,7 +63,7 @@ def open_blockers(inventory: Inventory, drills: Path, plan: Plan) -> list[str]:
     else:
         names = frozenset({plan.target, *(it.rpartition("/")[2] for it in plan.blast_radius)})
         blockers = tuple(it for it in status.decide().blockers if it.is_touched_by(names))
-    return [describe_problem(it) for it in blockers if it.check != OPEN_FAULT]
+    return [*(describe_problem(it) for it in blockers if it.check != OPEN_FAULT), *status.errors]
 
 
 def _confirm(config: pytest.Config, question: str) -> bool:

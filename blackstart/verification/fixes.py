@@ -13,7 +13,8 @@ from blackstart.model.inventory import Inventory
 _PROGRAMS = """
     apt apt-get apt-mark ausearch bootctl btrfs chmod chown cp cryptsetup dkms dnf docker
     docker-compose dpkg dracut du echo efibootmgr exportfs findmnt firewall-cmd groupadd
-    grub-install grub-mkconfig ha-manager hostnamectl ifquery ifreload incus ip ip6tables-save
+    grub-install grub-mkconfig grub-set-default grubby lvconvert lvs
+    ha-manager hostnamectl ifquery ifreload incus ip ip6tables-save
     iptables-restore iptables-save iscsiadm journalctl ln loginctl lvchange lvextend mdadm mkdir
     modprobe mv netfilter-persistent netplan nft nmcli pct printf proxmox-boot-tool pvecm pvenode
     pvesh pvesm pveum qm restorecon sed setfacl setsebool snap ss sshd swapon sysctl systemctl

@@ -89,6 +89,7 @@ OF_HOSTS: dict[str, set[str]] = {
     "proxmox-boot-tool kernel pin": set(),
     "proxmox-boot-tool status": set(),
     **{f"systemctl {name}": set() for name in SYSTEMCTL},
+    "systemctl show": {"--value", "-p"},
     "systemctl reboot": {"--force"},
     "systemctl enable": {"--now"},
     "update-initramfs": {"-c", "-k", "-u"},

@@ -572,8 +572,9 @@ def test_a_directory_that_keeps_nothing_keeps_no_decision_from_its_file(home: Ho
     home.site()
     home.path.joinpath("reports").write_text("a file, where a directory is to be made")
     done = home.verify("--json", "out.json")
-    assert (done.returncode, done.stdout[:2], done.stderr.count("\n")) == (2, "GO", 1)
-    assert json.loads(home.path.joinpath("out.json").read_text())["decision"] == "go"
+    assert (done.returncode, done.stdout[:8], done.stderr.count("\n")) == (2, "UNPROVEN", 1)
+    document = json.loads(home.path.joinpath("out.json").read_text())
+    assert document["findings"][0]["check"] == "record_is_readable"
 
 
 def test_a_file_that_cannot_be_written_keeps_explain_from_nothing(home: Home) -> None:

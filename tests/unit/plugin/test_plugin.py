@@ -86,19 +86,23 @@ def test_a_tour_is_one_drill_a_fault_on_different_nodes(pytester: pytest.Pyteste
     result.stdout.fnmatch_lines(["*test_reboot?a1?*", "*test_cut?a2?*"])
 
 
+CUT_THEN_REBOOT = ("test_scenarios.py::test_cut[a1]", "test_scenarios.py::test_reboot[a1]")
+"""The drill that loses a guest comes last, because it ends the run."""
+
+
 def test_fail_is_1_and_outranks_unproven(pytester: pytest.Pytester) -> None:
     lies = "power_swallowed=True, never_returns=frozenset({'box'})"
-    result = run(pytester, "--arm", "lab", "-k", "a1", lies=lies)
+    result = run(pytester, "--arm", "lab", *CUT_THEN_REBOOT, lies=lies)
     assert result.ret == 1
     result.stdout.fnmatch_lines(["*guests-boot?*box*"])
 
 
 def test_junit_xml_has_each_verdict_and_its_drill(pytester: pytest.Pytester) -> None:
     lies = "power_swallowed=True, never_returns=frozenset({'box'})"
-    run(pytester, "--arm", "lab", "-k", "a1", "--junitxml=out.xml", lies=lies)
+    run(pytester, "--arm", "lab", *CUT_THEN_REBOOT, "--junitxml=out.xml", lies=lies)
     cases = ElementTree.parse(pytester.path / "out.xml").iter("testcase")
     told = [{it.get("name"): it.get("value") for it in case.iter("property")} for case in cases]
-    assert [item["verdict"] for item in told] == ["fail", "unproven"]
+    assert [item["verdict"] for item in told] == ["unproven", "fail"]
     made = {path.parent.name for path in pytester.path.glob("reports/drills/*/summary.json")}
     assert {item["drill"] for item in told} == made
 

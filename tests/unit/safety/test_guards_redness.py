@@ -111,6 +111,12 @@ def alone(drills: Path, *, passed: int = 2, damaged: int = 0, **begun: object) -
     return replace(request, terms=replace(request.terms, unattended=True))
 
 
+def with_blocker(drills: Path) -> Request:
+    request = request_for(drills)
+    terms = replace(request.terms, blockers=lambda _: ["nginx is off"], refuse_blockers=True)
+    return replace(request, terms=terms)
+
+
 REFUSED: Mapping[str, Asked] = {
     "armed": lambda drills: request_for(drills, armed="home"),
     "consent": lambda drills: request_for(drills, inventory=without_consent("power-cut")),
@@ -121,6 +127,7 @@ REFUSED: Mapping[str, Asked] = {
     "healthy": lambda drills: request_for(
         drills, spoil=lambda world: setattr(world.guests["box"], "up_at", None)
     ),
+    "blockers": with_blocker,
     "quorum": lambda drills: request_for(drills, lies=Lies(votes=2)),
     "survivor-memory": told(high_availability=MOVES, memory=observed(memory(3, vm101=4))),
     "etc-pve-backup": among(backup=observed(NewestFile(path="./x.tar", age_s=9 * DAY_S))),
@@ -154,7 +161,7 @@ UNSEEN: Mapping[str, Asked] = {
 }
 """What those that ask somebody themselves cannot see; the others judge the site's facts."""
 OF_FACTS = frozenset({"guest-identity", "healthy", "quorum", "guest-locks"})
-TOLD = frozenset({"armed", "consent", "window", "never-down", "witness"})
+TOLD = frozenset({"armed", "consent", "window", "never-down", "witness", "blockers"})
 """They look at nothing but the terms, the plan and the inventory, which are always there."""
 
 
