@@ -1,7 +1,7 @@
 """Check that the host and its services are still reachable after a reboot.
 
-Reads ``sshd -T``, the login's key files, the live firewall rules, and the nftables, ufw and
-iptables files that are loaded at boot.
+Reads ``sshd -T``, the login's key files, the live firewall rules and WireGuard peers, and the
+nftables, ufw, iptables and WireGuard files that are loaded at boot.
 """
 
 from __future__ import annotations
@@ -9,6 +9,12 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import HostBoots, HostView
+from blackstart.checking.unsaved import (
+    describe_peer,
+    describe_rule,
+    save_peer_fix,
+    save_rules_fixes,
+)
 from blackstart.errors import Unproven
 from blackstart.model.cause import needs_root_cause
 from blackstart.model.host_services import NEEDS_ROOT
@@ -81,3 +87,50 @@ def test_saved_firewall_accepts_the_same_connections(host: str, host_boots: Host
     if doubts:
         unprivileged = all(it.unchecked == NEEDS_ROOT for it in firewalls)
         raise Unproven("; ".join(doubts), because=needs_root_cause(host) if unprivileged else None)
+
+
+@pytest.mark.claim(severity="critical", breaks="boot")
+def test_blocked_ports_stay_blocked(host: str, host_boots: HostBoots) -> None:
+    """No listening port is blocked only by a firewall rule that is not saved.
+
+    Notes: Applies to tables that are loaded from a file at boot. Rules of boot scripts and known
+    programs are exempt, and so are bans of single addresses. If the table has no file, or another
+    script may add the rule, ``settings_are_written`` warns instead.
+    """
+    boot = HostView(host_boots, host)
+    if not boot.firewalls:
+        boot.skip("no file of firewall rules is loaded at boot")
+    rules = [it for it in boot.unsaved_rules if it.exposes_a_port]
+    ports = dict.fromkeys(port for it in rules for port in it.opens)
+    boot.expect(
+        not rules,
+        f"after a reboot, the firewall would no longer block {', '.join(ports)}: "
+        + "; ".join(f"{describe_rule(it)} is not in {it.file}" for it in rules),
+        fix="; ".join(save_rules_fixes(rules, boot.facts)),
+    )
+    if unchecked := next((it for it in boot.firewalls if it.unchecked), None):
+        raise Unproven(
+            f"{unchecked.file} was not compared with the live firewall: {unchecked.unchecked}"
+        )
+
+
+@pytest.mark.claim(severity="critical", breaks="boot")
+def test_wireguard_peers_are_saved(host: str, host_boots: HostBoots) -> None:
+    """Every WireGuard peer is in its interface's configuration, with all its allowed addresses.
+
+    A peer that was added with ``wg set`` can no longer connect after a reboot.
+
+    Notes: Reads the files of wg-quick, systemd-networkd and NetworkManager, without their private
+    keys. Exempt are interfaces without such a file or with ``SaveConfig``, and peers that a boot
+    script or a known management daemon adds. If another script may add the peer,
+    ``settings_are_written`` warns instead. Not checked: hosts without wg(8).
+    """
+    boot = HostView(host_boots, host)
+    peers = [it for it in boot.unsaved_peers if not it.doubt]
+    boot.expect(
+        not peers,
+        "; ".join(
+            f"{describe_peer(it)} is not in {it.file}, so a reboot removes it" for it in peers
+        ),
+        fix="; ".join(map(save_peer_fix, peers)),
+    )

@@ -1,7 +1,7 @@
 """Check that changes made by hand on a running host survive a reboot.
 
 Reads /var/lib/systemd/linger, users' cgroups, iSCSI records and sessions, ``zfs get``, /proc/sys,
-``ip route``, ``iptables -t nat -S``, ``firewall-cmd``, ``ss -ltnp``, and files and scripts in /etc.
+``ip route``, ``ip rule``, the firewall, ``ss -ltnp``, and files and scripts in /etc.
 """
 
 from __future__ import annotations
@@ -22,6 +22,12 @@ from blackstart.checking import (
     value_of,
 )
 from blackstart.checking.packages import save_iptables_rules_fix
+from blackstart.checking.unsaved import (
+    describe_peer,
+    describe_rule,
+    save_peer_fix,
+    save_rules_fixes,
+)
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.host_boot import FstabLine, HostBootFacts
@@ -313,7 +319,7 @@ PERSIST_FIXES = {
     "rule": "{2}",
     "selinux": "check what SELinux would deny: ausearch -m AVC -ts boot; or set "
     "SELINUX=permissive in /etc/selinux/config",
-    "nat": "{2}",
+    "policy": "run `{0}` whenever its interface comes up (post-up, PostUp or a dispatcher script)",
     "address": "add the address {0} to the configuration of its interface",
     "card": "add interface {0} to the network configuration, with its addresses and routes",
 }
@@ -321,15 +327,15 @@ PERSIST_FIXES = {
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
-    """Kernel settings, routes, NAT rules and interfaces that were set at run time are also saved in
-    a file.
+    """Kernel settings, routes, firewall rules and interfaces that were set at run time are also
+    saved in a file.
 
-    Notes: Covers ``vm.max_map_count``, ``vm.nr_hugepages``, ``ip_unprivileged_port_start``,
-    addresses, static routes, NAT rules and ports opened with iptables, interfaces that have an
-    address (macvlan, VLAN, bridge, WireGuard) and the SELinux mode. Scripts count as they do for
-    ``routing_is_written``. /etc/sysctl.conf counts only if sysctl.d links to it. Not checked: other
-    filter rules, modules and kernel settings, because these differ from the files on healthy hosts
-    too.
+    Notes: Covers ``vm.max_map_count``, ``vm.nr_hugepages``, ``ip_unprivileged_port_start``, IPv6
+    forwarding, proxy ARP and NDP, addresses, static and policy routes, NAT and filter rules,
+    interfaces that have an address (macvlan, VLAN, bridge, WireGuard) and the SELinux mode. Scripts
+    count as they do for ``routing_is_written``. /etc/sysctl.conf counts only if sysctl.d links to
+    it. Not checked: modules, other kernel settings, and iptables chains that are in no file,
+    because these differ from the files on healthy hosts too.
     """
     facts = boot_facts(host_boots, host)
     skip_if_container(facts)
@@ -339,21 +345,27 @@ def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
     if any(item.kind == "card" for item in found):
         unwritten = _unconfigured_virtual_interfaces(facts)
         found = tuple(it for it in found if it.kind != "card" or it.text in unwritten)
+    rules = [it for it in facts.unsaved_rules.value or () if not it.exposes_a_port]
+    peers = [it for it in facts.unsaved_peers.value or () if it.doubt]
+    lost = [*(it.text for it in found), *map(describe_rule, rules)]
+    lost += {f"the block of {', '.join(it.opens)}" for it in rules if it.opens}
+    lost += [f"{describe_peer(it)}, unless {it.doubt} adds it" for it in peers]
+    fixes = [
+        PERSIST_FIXES[it.kind].format(
+            it.text, re.split("[./]", it.text.partition("=")[0])[-1], save_iptables_rules_fix(facts)
+        )
+        for it in found
+    ]
+    fixes += [*save_rules_fixes(rules, facts), *map(save_peer_fix, peers)]
+    sources = ((found, facts.unwritten), (rules, facts.unsaved_rules), (peers, facts.unsaved_peers))
     expect(
-        not found,
-        f"set by hand, and lost at the next boot: {'; '.join(item.text for item in found)}",
-        evidence=facts.unwritten.source,
-        fix="; ".join(
-            dict.fromkeys(
-                PERSIST_FIXES[it.kind].format(
-                    it.text,
-                    it.text.partition("=")[0].rpartition(".")[2],
-                    save_iptables_rules_fix(facts),
-                )
-                for it in found
-            )
-        ),
+        not lost,
+        f"set by hand, and lost at the next boot: {'; '.join(lost)}",
+        evidence=tuple(fact.source for items, fact in sources if items),
+        fix="; ".join(dict.fromkeys(fixes)),
     )
+    value_of(facts.unsaved_rules)
+    value_of(facts.unsaved_peers)
 
 
 def _unconfigured_virtual_interfaces(facts: HostBootFacts) -> set[str]:

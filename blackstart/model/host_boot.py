@@ -29,6 +29,7 @@ from blackstart.model.host_storage import (
     Room,
 )
 from blackstart.model.host_units import Unit
+from blackstart.model.host_unsaved import UnsavedPeer, UnsavedRule, VolatileDirectory
 from blackstart.model.located import Line, Located
 from blackstart.model.observed import Observed, Record
 
@@ -470,3 +471,9 @@ class HostBootFacts(Record):
     """Whether sshd would accept the present login with its configuration on disk."""
     firewalls: Observed[tuple[SavedFirewall, ...]] = _NOT_RECORDED
     """The firewall rules that a boot loads, compared with the live ones."""
+    unsaved_rules: Observed[tuple[UnsavedRule, ...]] = _NOT_RECORDED
+    """The owner's firewall and NAT rules that a boot does not restore."""
+    unsaved_peers: Observed[tuple[UnsavedPeer, ...]] = _NOT_RECORDED
+    """The WireGuard peers that a boot does not restore."""
+    volatile_files: Observed[tuple[VolatileDirectory, ...]] = _NOT_RECORDED
+    """The directories with files that a boot deletes."""

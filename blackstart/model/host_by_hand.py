@@ -8,7 +8,7 @@ from blackstart.model.observed import Record
 
 Routing = Literal["off", "written", "by hand"]
 
-SETTINGS = ("sysctl", "address", "route", "nat", "card", "rule", "selinux")
+SETTINGS = ("sysctl", "address", "route", "policy", "card", "rule", "selinux")
 """The possible values of ``Unwritten.kind``."""
 
 
@@ -47,7 +47,8 @@ class ByHand(Record):
 class Unwritten(Record):
     """A runtime setting of a host that is in no configuration file, so that a reboot loses it.
 
-    ``text`` is a kernel setting with its value, a route, an iptables rule or an interface.
+    ``text`` is a kernel setting with its value, a route, an iptables rule or an interface. For
+    policy routing, it is the command that adds the rule or route.
     """
 
     kind: str

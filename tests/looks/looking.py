@@ -21,6 +21,7 @@ libvirt.NAME       what a libvirt host says of its domains (``tests/looks/libvir
 incus.NAME         what an Incus host says (``tests/looks/incus.py``)
 nut primary ...    a host with a UPS, and its site (``tests/looks/power.py``)
 due ...            packages that are due (``tests/looks/due.py``)
+directories        the directories that services use, each a ``Directory`` in JSON
 dhcpd.conf         for the reader of ISC dhcpd's configuration
 dhcp server        a DHCP server and its files (``tests/looks/dhcp.py``)
 docker ps|inspect  what a stand-in for docker(1) answers; ``docker compose``: its script. ``@`` is
@@ -33,6 +34,7 @@ Further cases of the same matter follow in the same file, each after a line ``==
 from __future__ import annotations
 
 import inspect
+import json
 import re
 import shutil
 import tempfile
@@ -52,6 +54,7 @@ from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.proxmox.answers import parse_storage_definition
 from blackstart.drivers.sections import Answer, run
 from blackstart.errors import Found, Malformed, Unproven
+from blackstart.hoststate.model import Directory, HostState
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.readiness import ControllerFacts, HostFiles, Readiness
 from tests.unit import proxmox_cases
@@ -100,6 +103,11 @@ class Look:
     def given(self) -> dict[str, Any]:
         """The arguments of a check that asks for more than one host's boot."""
         fixtures = inspect.signature(self._function()).parameters
+        if "host_states" in fixtures:
+            rows = self.parts.get("directories", "").splitlines()
+            found = {it: Directory(role="", kind="directory", **json.loads(it)) for it in rows}
+            states = {"a1": HostState(directories=seen(found, "python3"))}
+            return {"host": "a1", "host_boots": {"a1": _host(self.parts)}, "host_states": states}
         if "host_dues" in fixtures:
             said = due.answers()
             of_due = {key: it for key, it in self.parts.items() if key.partition(" ")[0] in said}

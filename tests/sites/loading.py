@@ -231,6 +231,7 @@ def connect(path: Path) -> Iterator[Any]:
     offers = {it.interface: (str(it.address),) for it in inventory.dhcp.values()}
     power: Any = SimpleNamespace(supports=lambda host: False)
     yield SimpleNamespace(
+        state_readers={},
         inventory=inventory,
         facts=SiteCollector(
             inventory=inventory,

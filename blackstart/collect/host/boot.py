@@ -38,6 +38,8 @@ from blackstart.collect.host.units import UNITS
 from blackstart.collect.host.unwritten import UNWRITTEN
 from blackstart.collect.host.upgrades import UPGRADES
 from blackstart.collect.host.ups import UPS
+from blackstart.collect.host.volatile_files import VOLATILE_FILES
+from blackstart.collect.host.wireguard import WIREGUARD
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.reachability import Reachability
@@ -53,7 +55,7 @@ SUBJECTS = (
     *(MACHINE, KERNEL, NETWORK, IFUPDOWN, NETWORKS, STORAGE, MOUNTS, NAMES, UNITS, DOCKER, PODMAN),
     *(BY_HAND, ACTS, UNWRITTEN, CONDITIONS, BOUND, MODULES),
     *(DEVICE_DRIVERS, SELINUX, UPS, UPGRADES, REMOTE_UNLOCK),
-    *(CHECKERS, SERVICES, SSH_LOGIN, FIREWALL),
+    *(CHECKERS, SERVICES, SSH_LOGIN, FIREWALL, WIREGUARD, VOLATILE_FILES),
     BOOT_FILES,
 )
 SECTIONS = with_access_checks(

@@ -111,7 +111,7 @@ done
 if [ "$on" != 1 ]; then :; elif [ -n "$by" ]; then echo written; else
     @FIND_PLACES@
     timeout -k 1 @SECONDS@ grep -rqsIiE \
-        '^[^#;]*(ip_forward|IPForward|IPv4Forwarding|IPMasquerade|[./]forwarding|method=shared)' \
-        $places
+        -e '^[^#;]*(ip_forward|ipv4\S*forwarding|IPForward)\s*($|[^= ]|=\s*[^0nf ])' \
+        -e '^[^#;]*(IPMasquerade|method=shared)' $places
     case $? in 0) echo written ;; 1) echo 'by hand' ;; *) echo 'no answer' ;; esac
 fi

@@ -9,13 +9,25 @@ from __future__ import annotations
 import re
 import shlex
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from ipaddress import ip_address, ip_interface
 from typing import Any
 
-from blackstart.collect.host.subject import Lines, Reader, Subject
+from blackstart.collect.host.hooks import HOOKS, custom_units_after, read_hooks, without_restored
+from blackstart.collect.host.subject import Lines, Reader, Subject, derive_fact
+from blackstart.collect.host.units import read_units
+from blackstart.collect.host.unsaved_rules import (
+    Listings,
+    candidate_rules,
+    is_restored,
+    with_effects,
+)
+from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
+from blackstart.hoststate.subjects import firewall as live_firewall
+from blackstart.hoststate.subjects.firewall_rules import parse_firewall
 from blackstart.model.firewall.connections import (
     EPHEMERAL,
     MOST_SOURCES,
@@ -38,6 +50,8 @@ from blackstart.model.firewall.rules import (
     tables_for,
 )
 from blackstart.model.host_access import SavedFirewall
+from blackstart.model.host_units import Unit
+from blackstart.model.host_unsaved import UnsavedRule
 from blackstart.model.observed import Observed
 
 WIREGUARD = 51820
@@ -50,6 +64,11 @@ _SHARED = (("ip", "filter"), ("ip6", "filter"))
 """The iptables tables to which Docker, libvirt, Tailscale and others add rules at each boot."""
 _SOURCE = re.compile(r'(?: -s |"saddr"\}\}, "right": (?:\{"prefix": \{"addr": )?")([0-9a-f.:]+)')
 _SH = ShellFile(__file__)
+_LIST = ShellFile(live_firewall.__file__)("firewall")
+_OF_HOST = (
+    *("connection", "address", "uplink", "forwarding", "listen"),
+    *("current", "booted", "loads", "ufw", "unprivileged"),
+)
 
 
 @dataclass
@@ -154,8 +173,7 @@ def _compare_with_live_rules(
     return SavedFirewall(file=file, blocked=tuple(blocked), scripts=tuple(lines["script"]))
 
 
-def read_firewalls(lines: Lines) -> tuple[SavedFirewall, ...]:
-    """Parse the output of ``firewall.sh``. Raises ``ValueError`` or ``KeyError``."""
+def _split_output(lines: Lines) -> tuple[_HostNetwork, list[tuple[str, dict[str, list[str]]]]]:
     host = _HostNetwork()
     files: list[tuple[str, dict[str, list[str]]]] = []
     for line in lines:
@@ -164,15 +182,54 @@ def read_firewalls(lines: Lines) -> tuple[SavedFirewall, ...]:
             files.append((rest, defaultdict(list)))
         elif kind in ("live", "saved", "script", "unchecked") and files:
             files[-1][1][kind].append(rest)
-        elif kind in ("connection", "address", "uplink", "forwarding", "listen"):
+        elif kind in _OF_HOST:
             host.lines[kind].append(rest)
         else:
             raise NotUnderstood(line[:80])
+    return host, files
+
+
+def read_firewalls(lines: Lines) -> tuple[SavedFirewall, ...]:
+    """Parse the output of ``firewall.sh``. Raises ``ValueError`` or ``KeyError``."""
+    host, files = _split_output(lines)
     return tuple(_compare_with_live_rules(heading, parts, host) for heading, parts in files)
 
 
+def _read_listings(lines: Lines, parsed: Collection[str], units: Collection[Unit]) -> Listings:
+    """Parse the listings. The rules of the ``parsed`` scripts are known, and raise no doubt."""
+    host, files = _split_output(lines)
+    return Listings(
+        live=parse_firewall(tuple(host.lines["current"])),
+        saved=parse_firewall(tuple(host.lines["booted"])),
+        network=host.network(),
+        files=dict(it.partition(" ")[::2] for it in host.lines["loads"]),
+        ignored=host.lines["ufw"],
+        scripts=(
+            *(it for _, parts in files for it in parts["script"] if it not in parsed),
+            *custom_units_after(units, *live_firewall.UNITS),
+        ),
+    )
+
+
+def _unsaved_rules(reader: Reader) -> Observed[tuple[UnsavedRule, ...]]:
+    if reader.fact("firewall", lambda lines: "unprivileged" in lines).value:
+        return reader.denied("firewall", "the firewall rules")
+    statements = reader.fact(HOOKS.name, read_hooks).value or ()
+    parsed = {it.origin for it in statements if it.kind == "filter"}
+    units = reader.fact("units", read_units).value or ()
+    found = reader.fact("firewall", partial(_read_listings, parsed=parsed, units=units))
+    candidates = derive_fact(found, lambda it: tuple(candidate_rules(it)))
+    lost = without_restored(reader, candidates, is_restored)
+    if found.value is None or not lost.value:
+        return lost
+    return observe(lost.source, partial(with_effects, found.value, lost.value))
+
+
 def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
-    return {"firewalls": reader.fact("firewall", read_firewalls)}
+    return {
+        "firewalls": reader.fact("firewall", read_firewalls),
+        "unsaved_rules": _unsaved_rules(reader),
+    }
 
 
 FIREWALL = Subject(
@@ -181,7 +238,12 @@ FIREWALL = Subject(
         shell_section(
             "firewall",
             20,
-            _SH("firewall", LOAD=shlex.quote(_SH("load"))),
+            _SH(
+                "firewall",
+                LOAD=shlex.quote(_SH("load") + _SH("list_nft")),
+                BOOT=shlex.quote(_SH("load") + _SH("load_iptables") + _LIST),
+                LIST=_LIST,
+            ),
             source="nft list ruleset, iptables -S, and the rule files loaded at boot",
         ),
     ),

@@ -2,18 +2,25 @@
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
 #: load
-# Runs in a temporary, empty network namespace: loads an nftables file, and prints the rules as
-# nft(8) parsed them. Rules may name interfaces, which then have to exist.
-nft -f "$1" 2>/dev/null || {
+# Runs in a temporary, empty network namespace: loads an nftables file. Rules may name interfaces,
+# which then have to exist.
+[ -z "$1" ] || nft -f "$1" 2>/dev/null || {
     for path in /sys/class/net/*; do
         case ${path##*/} in lo|veth*|tap*|fw*|cali*) continue ;; esac
         ip tuntap add dev "${path##*/}" mode tap || ip link add name "${path##*/}" type veth
     done 2>/dev/null
     nft -f "$1" 2>/dev/null || exit
 }
+
+#: list_nft
 rules=$(nft -j list ruleset) || exit
 [ ${#rules} -lt 1000000 ] || rules="terse $(nft -j -t list ruleset)" || exit
 printf '%s\n' "$rules"
+
+#: load_iptables
+# Runs in that namespace too. A file that needs an ipset cannot be loaded there, and is taken as it is.
+[ -z "$2" ] || iptables-restore -n "$2" 2>/dev/null || { echo 'iptables:'; grep '^[*:-]' "$2"; }
+[ -z "$3" ] || ip6tables-restore -n "$3" 2>/dev/null || { echo 'ip6tables:'; grep '^[*:-]' "$3"; }
 
 #: firewall
 shown=$(systemctl show --no-pager -p Id,UnitFileState,ExecStart nftables.service ufw.service \
@@ -28,7 +35,7 @@ for line in $(printf '%s\n\n' "$shown" | tr '\n' '\t' | grep -oE '([^	]+	)+'); d
     case $id/$line in nftables/*'nft -f /'*) nft_file=${line#*nft -f }; nft_file=${nft_file%% *} ;; esac
 done
 set +f; unset IFS
-found=no
+found=no file4='' file6=''
 # Starts the output for one file; false without the privileges to read the live rules.
 begin_file() {
     found=yes
@@ -64,6 +71,9 @@ for version in 4 6; do
     *" ip${six}tables "*) set -- "/etc/sysconfig/ip${six}tables" "/etc/iptables/ip${six}tables.rules" ;;
     *) set -- ;;
     esac
+    for file in "$@"; do
+        [ ! -s "$file" ] || case $version in 4) file4=$file ;; *) file6=$file ;; esac
+    done
     # With ufw, a boot combines two sets of rules in one table.
     case $enabled in *' ufw '*) ! grep -qsi '^ENABLED=.\?yes' /etc/ufw/ufw.conf || set -- ufw "$@" ;; esac
     if [ "${1:-}" = ufw ]; then
@@ -82,7 +92,28 @@ for version in 4 6; do
             rules "$file"
     done
 done
-[ $found = yes ] || exit 0
+# Programs sign their rules with a comment. Other comments may be private.
+listing() {
+    sed -E -e 's/.*comment "?(kube|cali|flannel|cilium|CNI|name:|generated for|wg-quick|nm-shared).*//' \
+        -e 's/"comment": "(\\.|[^"\\])*"/"comment": ""/g' \
+        -e 's/ (-m comment --)?comment ("(\\.|[^"\\])*"|\S+)//g' -e "s/^/$1 /" -
+}
+# Listing the rules would load these modules.
+[ $found = yes ] || [ -d /sys/module/nf_tables ] || [ -d /sys/module/x_tables ] || exit 0
+[ -O / ] || { echo unprivileged; exit 0; }
+# An nftables.service with another command may load anything.
+case $enabled/$nft_file in *' nftables '*/) ;; *)
+    booted=''
+    if [ -z "$nft_file$file4$file6" ] ||
+        booted=$(unshare --net sh -c @BOOT@ sh "$nft_file" "$file4" "$file6"); then
+        printf 'loads %s %s\n' nft "$nft_file" iptables "$file4" ip6tables "$file6"
+        printf '%s\n' "$booted" | listing booted
+        (@LIST@) | listing current
+    fi ;;
+esac
+case $enabled in *' ufw '*)
+    grep -hsoE '^-[AI] [A-Z]\S+' /etc/ufw/*.rules | cut -c 4- | tagged ufw ;;
+esac
 [ -z "${SSH_CONNECTION:-}" ] || echo "connection $SSH_CONNECTION"
 addresses=$(ip -o addr show scope global) && sockets=$(ss -H -l -n -t -u -p) || exit
 printf '%s\n' "$addresses" | while read -r number name family address rest; do

@@ -7,17 +7,20 @@ or configuration that these name, wherever it is. A file counts if its daemon st
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from ipaddress import ip_network
 from pathlib import PurePosixPath
+from typing import TypeVar
 
+from blackstart.collect.host.docker import DOCKER
 from blackstart.collect.host.subject import Lines, Reader, derive_fact
 from blackstart.collect.host.units import read_units
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.host_by_hand import Unwritten
 from blackstart.model.host_network import Card
-from blackstart.model.host_units import Unit
+from blackstart.model.host_units import OWNERS, Unit
 from blackstart.model.observed import Observed, propagate_unknown
 
 _ADDRESS_ONLY = {
@@ -61,9 +64,15 @@ _EXECUTED = (
     *("/etc/libvirt/hooks/*", "/etc/libvirt/hooks/*.d/*", "/var/lib/cloud/scripts/per-boot/*"),
 )
 _KINDS = (
-    *("interface", "address", "lease", "route", "card", "nat", "rule", "sysctl", "selinux"),
-    *("value", "runtime"),
+    *("interface", "address", "lease", "route", "card", "rule", "sysctl", "selinux"),
+    *("value", "runtime", "filter", "peer", "policy"),
 )
+_POLICY_ROUTERS = re.compile(
+    r"netbird|netclient|mullvad|nordvpn|piavpn|expressvpn|warp-svc|sing-box|clash|mihomo|v2raya"
+    r"|firezone|shorewall|connman|cloud-setup|ec2net|policy-routes|google-guest|keepalived"
+)
+"""Matches the units and containers that add policy routes from their own settings."""
+T = TypeVar("T")
 _SH = ShellFile(__file__)
 _HOOKS = _SH("hooks", READ=" ".join(_READ), EXECUTED=" ".join(_EXECUTED))
 HOOKS = shell_section(
@@ -164,22 +173,54 @@ def boot_statements(reader: Reader) -> Observed[tuple[Statement, ...]]:
     return derive_fact(units, lambda known: tuple(_executed_at_boot(stated, known)))
 
 
-def _applies_setting(found: Iterable[Statement], item: Unwritten) -> bool:
-    """Return whether one of these statements applies this setting."""
+@dataclass(frozen=True, slots=True)
+class Restorers:
+    """What may restore a setting at boot: scripts, and the names of units and containers."""
+
+    statements: tuple[Statement, ...]
+    programs: tuple[str, ...]
+
+    def runs(self, pattern: re.Pattern[str]) -> bool:
+        """Return whether a unit or container with such a name starts at boot."""
+        return any(map(pattern.search, self.programs))
+
+    def may_add(self, kind: str, text: str) -> bool:
+        """Return whether a statement of this kind names nothing that ``text`` lacks."""
+        words = _comparable_words(text)
+        return any(
+            it.kind == kind and _comparable_words(" ".join(it.words)) <= words
+            for it in self.statements
+        )
+
+
+def _comparable_words(text: str) -> set[str]:
+    """Split a rule into words and network addresses, which the kernel lists without host bits."""
+    words = set()
+    for word in re.findall(r"[\w./]+", text.lower()):
+        try:
+            words.add(str(ip_network(word, strict=False)))
+        except ValueError:
+            words.add(word)
+    return words - {"0.0.0.0/0"}
+
+
+def _applies_setting(item: Unwritten, restorers: Restorers) -> bool:
+    """Return whether a script or daemon applies this setting at boot."""
+    if item.kind == "policy":
+        return restorers.runs(_POLICY_ROUTERS) or restorers.may_add(item.kind, item.text)
     words = item.text.split()
     wanted = {words[0].partition("/")[0]}
     if item.kind == "sysctl":
-        wanted = {item.text.partition("=")[0].rpartition(".")[2]}
+        wanted = {re.split("[./]", item.text.partition("=")[0])[-1]}
     elif item.kind == "selinux":
         wanted = set()
-    elif item.kind in ("nat", "rule"):
-        option = "-j" if item.kind == "nat" else "--dport"
-        wanted = {*re.findall(rf" {option} (\S+)", item.text)} or wanted
+    elif item.kind == "rule":
+        wanted = {*re.findall(r" --dport (\S+)", item.text)} or wanted
     elif words[0] == "default":
         wanted = {words[-1]}
     return any(
         it.kind == item.kind and {*map(str.lower, wanted)} <= {*map(str.lower, it.words)}
-        for it in found
+        for it in restorers.statements
     )
 
 
@@ -206,10 +247,33 @@ def not_restored_at_boot(
     reader: Reader, found: Observed[tuple[Unwritten, ...]]
 ) -> Observed[tuple[Unwritten, ...]]:
     """Return those run-time settings that no daemon or script would apply again at boot."""
+    return without_restored(reader, found, _applies_setting)
+
+
+def without_restored(
+    reader: Reader, found: Observed[tuple[T, ...]], is_restored: Callable[[T, Restorers], bool]
+) -> Observed[tuple[T, ...]]:
+    """Omit the items that a boot restores. The rest are unknown if the scripts were not read."""
     if not found.value:
         return found
     stated = boot_statements(reader)
     if stated.value is None:
         return propagate_unknown(stated)
-    left = tuple(item for item in found.value if not _applies_setting(stated.value, item))
+    units = reader.fact("units", read_units).value or ()
+    docker = DOCKER.facts(reader)["docker"].value
+    programs = [it.name for it in units if it.wanted_by and it.active == "active"]
+    programs += [it.name for it in docker.containers] if docker else []
+    restorers = Restorers(stated.value, tuple(programs))
+    left = tuple(item for item in found.value if not is_restored(item, restorers))
     return Observed(source=found.source, value=left)
+
+
+def custom_units_after(units: Iterable[Unit], *names: str) -> list[str]:
+    """Return the owner's units that wait for one of these, and so may add to what it sets up."""
+    return [
+        it.name
+        for it in units
+        if it.file.startswith(OWNERS)
+        and (it.wanted_by or it.triggered_by)
+        and {*names} & {*it.after}
+    ]

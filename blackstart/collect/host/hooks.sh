@@ -42,16 +42,45 @@ named() {
         printf 'by %s %s\n' "$file" "$path"
     done
 }
+# Prints a command that adds a firewall rule, a policy route or a peer, reduced to its chain,
+# verdict, port and IPv4 addresses. A command that loads a file may add anything.
+adding() {
+    case " $* " in
+    *tables-restore*|*'nft -f'*|*'nft --file'*|*/nft' '*-f*) echo "filter $file"; return ;;
+    *'wg-quick strip'*) return ;;
+    *' -j '*|*' --jump '*|*' -P '*DROP*|*'nft '*' rule '*|*'nft '*' drop'*) adds=filter ;;
+    *wg' addconf '*|*wg' syncconf '*|*wg' set '*allowed-ips*) adds=peer ;;
+    *' rule add '*|*' ru add '*) adds='policy'; set -- rule "$@" ;;
+    *' table '*) case " $* " in *' route '*|*' r '*|*' ro '*) ;; *) return ;; esac
+        adds='policy'; set -- route "$@" ;;
+    *) return ;;
+    esac
+    kept='' before=''
+    for word in "$@"; do
+        case $adds/$before/$word in
+        */*/*'$'*) ;;
+        filter/-[jAIP]/*|filter/*/DROP|filter/*/drop|filter/*/reject|filter/*/accept|filter/*/masquerade|\
+        filter/*/[sd]nat|filter/*dport/[0-9]*|policy//r*) kept="$kept $word" ;;
+        peer/endpoint/*) ;;
+        *) case $word in *[!0-9./]*) ;; *.*.*.*) kept="$kept $word" ;; esac ;;
+        esac
+        before=$word
+    done
+    printf '%s %s%s\n' "$adds" "$file" "$kept"
+}
 stated() {
     IFS=' '
     case " $* " in
     ' no '*|*' del '*|*' delete '*|*' flush '*|*' -D '*|*' -C '*|*' down '*|' push '*) return ;;
+    esac
+    adding "$@"
+    case " $* " in
     *forward*' 0 '*|*'echo 0 '*|*'dhclient '*-[rx]' '*) return ;;
     ' interface '*|' exit ') kind=interface ;;
     ' ip forwarding ') kind=sysctl; set -- ip_forward ;;
     *ip_forward' 1 '*|*ipv4?conf?all?forwarding' 1 '*) kind=sysctl; set -- ip_forward ;;
     *'echo '*proc/sys/*|*'sysctl '*' '[0-9]*|' vm.'*|' net.'*) kind=sysctl ;;
-    *MASQUERADE*|*' masquerade '*|*' '[SD]NAT' '*|*' '[sd]nat' '*) kind=nat ;;
+    *MASQUERADE*|*' masquerade '*|*' '[SD]NAT' '*|*' '[sd]nat' '*) return ;;
     *' INPUT '*--dport*ACCEPT*) kind=rule ;;
     *'setenforce 0 '*) kind=selinux ;;
     *' link add '*|*'brctl addbr '*|*'wg-quick up '*) kind=card ;;
@@ -67,10 +96,11 @@ stated() {
     for word in "$@"; do
         case $kind/$before/$word in
         */'$'*) kept="$kept \$" ;;
-        sysctl/*ip_forward|sysctl/*max_map_count|sysctl/*nr_hugepages|sysctl/*_port_start)
+        sysctl/*ip_forward|sysctl/*max_map_count|sysctl/*nr_hugepages|sysctl/*_port_start|\
+        sysctl/*ipv6*forwarding|sysctl/*proxy_arp|sysctl/*proxy_ndp)
             kept="$kept ${word##*[./]}" ;;
         sysctl/*all/forwarding) kept="$kept ip_forward" ;;
-        nat/*/MASQUERADE|nat/*/masquerade|nat/*/[SD]NAT|nat/*/[sd]nat|route/*/default|\
+        route/*/default|\
         rule/--dport/*|interface/interface/*|card/add/*|card/name/*|card/addbr/*|card/up/*|\
         card/dev/*|card/e[nt]*/*|lease/*/en[a-z]*|lease/*/eth[0-9]*|lease/*/w[lw]*|lease/*/%[iI])
             kept="$kept $word" ;;
@@ -104,8 +134,8 @@ each_line() {
 signs='/|[0-9]\.[0-9]|interface |forward|masquerade|nat |dport|link add|addbr|up |route |addr |dhc'
 for depth in 0 1 2 3; do
     [ $# -gt 0 ] || break
-    told=$(grep -HsIiE -m 400 -e "^[^#;!]*($signs|sysctl|setenforce|nmcli)" -e '^[^#;!].*-j ' \
-        -e '^exit' -- "$@")
+    told=$(grep -HsIiE -m 400 -e "^[^#;!]*($signs|sysctl|setenforce|nmcli|tables|nft|wg|rule|table )" \
+        -e '^[^#;!].*-[jP] ' -e '^exit' -- "$@")
     IFS=$end; said=$(each_line)
     set --
     for line in $said; do

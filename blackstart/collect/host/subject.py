@@ -163,6 +163,11 @@ class Reader:
             )
         return observe(source, lambda: parse(answer.lines))
 
+    def denied(self, section: str, what: str) -> Observed[Any]:
+        """Return the unknown fact of a section that may not read ``what``, but read the rest."""
+        source, error = f"ssh {self._host}: {self._sources[section]}", NO_RIGHT + what
+        return Observed(source=source, error=error, because=self._shared_cause(error))
+
     def _shared_cause(self, error: str) -> Cause | None:
         """Return "no systemd" or "needs root" as the root cause of an error, or else ``None``."""
         if _NO_SYSTEMD.search(error):

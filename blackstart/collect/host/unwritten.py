@@ -1,4 +1,4 @@
-"""Find run-time settings that no file makes persistent: sysctls, routes, NAT, interfaces.
+"""Find run-time settings that no file makes persistent: sysctls, routes and interfaces.
 
 Only settings that no program on the host applies by itself are examined. A setting counts as
 persistent if any file that may be read at boot mentions it.
@@ -32,7 +32,7 @@ def parse_runtime_only_settings(lines: Lines) -> tuple[Unwritten, ...]:
         if kind not in SETTINGS or not text:
             raise NotUnderstood(line[:80])
         found.append(Unwritten(kind=kind, text=text))
-    return tuple(found)
+    return tuple(dict.fromkeys(found))
 
 
 def parse_runtime_only_openings(lines: Lines) -> Lines:

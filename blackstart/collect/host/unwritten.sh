@@ -32,6 +32,24 @@ setting() {
     setting vm.nr_hugepages /vm/nr_hugepages 0
     setting net.ipv4.ip_unprivileged_port_start /net/ipv4/ip_unprivileged_port_start 1024
 }
+# switch FILE PATTERN: report a sysctl that is on, unless a line with PATTERN may turn it on.
+switch() {
+    [ -r "$1" ] && { read -r value <"$1"; [ "$value" = 1 ]; } || return 0
+    grep -rhsIiE "^[^#;]*($2)" $places | grep -qviE '[= ](0|no|false|off)\s*$' && return
+    if [ -O / ]; then printf 'sysctl net/%s=1\n' "${1##*/sys/net/}"; else unreadable_places; fi
+}
+[ -d /var/lib/kubelet ] || [ -d /run/frr ] || {
+    # Engines turn on IPv6 forwarding if one of their bridges has a global address.
+    [ -e /run/firewalld ] || [ -e /var/lib/netbird ] ||
+        grep -qsE ' 00 \S+ +(docker|br-|virbr|podman|cni|lx[cd]br|incusbr|hassio)' /proc/net/if_inet6 ||
+        switch /proc/sys/net/ipv6/conf/all/forwarding \
+            'ipv6\S*forwarding|ip6-forward|IPForward|IPMasquerade|method=shared|IP_FORWARDING'
+    for path in /proc/sys/net/ipv4/conf/*/proxy_arp /proc/sys/net/ipv6/conf/*/proxy_ndp; do
+        case ${path##*/conf/} in all/*|e[nt]*|vmbr*|br[0-9]*|bond*|wl*|wg*)
+            [ -d /run/incus ] || switch "$path" "proxy.?${path##*_}|parprouted" ;;
+        esac
+    done
+}
 @ADDRESSES@
 engine=/var/lib/docker/network/files/local-kv.db
 for path in /sys/devices/virtual/net/*; do
@@ -47,31 +65,28 @@ for path in /sys/devices/virtual/net/*; do
     [ -s "$engine" ] && grep -qsaF -e "$card" "$engine" && continue
     written card "$card" -w --exclude-dir=wireguard -e "$card"
 done
-[ ! -d /sys/module/nf_nat ] || ! command -v iptables >/dev/null || {
-    told=$(iptables -w 2 -t nat -S) || exit
-    known=''
-    printf '%s\n' "$told" | while read -r add chain rule; do
-        # Docker lets containers reach their own published ports by such rules.
-        one=${rule#-s }; one=${one%% *}
-        case $rule in "-s $one -d $one "*|'-o '*' --src-type LOCAL -j MASQUERADE') continue ;; esac
-        case "$add $chain/$rule" in
-        '-A POSTROUTING/'*'! -o '*|'-A POSTROUTING/'*'! -d '*) continue ;;
-        '-A POSTROUTING/'*'-j MASQUERADE'*) sign=MASQUERADE ;;
-        '-A POSTROUTING/'*'-j SNAT'*) sign=SNAT ;;
-        '-A PREROUTING/'*'-j DNAT'*) sign=DNAT ;;
+# Network managers give their policy rules a protocol. Tailscale, wg-quick, strongSwan and VRFs do not.
+[ -d /var/lib/kubelet ] || for family in -4 -6; do
+    ip $family -details rule show 2>/dev/null | while read -r priority rule; do
+        rule=${rule% proto unspec}; rule=${rule% proto boot}
+        case "$priority $rule" in
+        *' proto '*|0:*|3276[67]:*|52[0-9]0:*|13[0-9]0:*|220:*|*l3mdev*|*' lookup local') continue ;;
+        *'lookup main suppress_prefixlength 0'|*': not from all fwmark '*|*'[detached]'*) continue ;;
+        [0-9]*:' '*) ;;
         *) continue ;;
         esac
-        # Search /etc only once for each kind.
-        case $known in
-        *"$sign yes"*) continue ;;
-        *"$sign no"*) ;;
-        *)
-            grep -rqsIwiF -e "$sign" $places && { known="$known $sign yes"; continue; }
-            known="$known $sign no" ;;
-        esac
-        printf 'nat %s\n' "$chain $rule"
+        table=${rule##* lookup }; table=${table%% *}
+        # Older network managers set no protocol.
+        ! grep -rqsiE "^[^#]*(table|lookup)[ =:]+$table\b" /etc/systemd/network /etc/netplan \
+            /etc/NetworkManager/system-connections /etc/sysconfig/network-scripts || continue
+        echo "policy ip $family rule add priority ${priority%:} $rule"
+        case $rule in *' lookup main'*) continue ;; *' lookup '*) ;; *) continue ;; esac
+        grep -qsiE "^\s*Table\s*=\s*$table\b" /etc/wireguard/*.conf ||
+            ip $family route show table "$table" proto boot 2>/dev/null | while read -r route; do
+                echo "policy ip $family route add ${route% linkdown} table $table"
+            done
     done
-}
+done
 # Rules that block nothing need not be persistent.
 for file in /etc/iptables/rules.v4 /etc/sysconfig/iptables; do
     [ -f "$file" ] && grep -qE '^(:INPUT DROP|-A INPUT .*-j (DROP|REJECT))' "$file" || continue

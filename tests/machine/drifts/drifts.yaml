@@ -195,6 +195,9 @@ drifts:
   saved_firewall_accepts_the_same_connections:
     - do: sed -i 's/policy accept/policy drop/' /etc/nftables.conf
       says: the firewall rules in /etc/nftables.conf would block
+  blocked_ports_stay_blocked:
+    - do: nft add rule inet filter input ip saddr 203.0.113.0/24 drop
+      says: the firewall would no longer block
   servers_wait_for_their_address:
     - do: |
         tunnel tun1 198.51.100.2
@@ -323,6 +326,7 @@ drifts:
 
 # Critical host checks that a container cannot show, each with the reason.
 not_shown:
+  wireguard_peers_are_saved: needs the WireGuard module
   arrays_are_whole: md arrays belong to the kernel, so a degraded one would be this computer's
   pools_have_their_disks: ZFS, LVM and btrfs register their pools with the kernel, for all hosts
   volumes_are_activated_at_boot: needs a mounted volume of device-mapper, which has no namespaces

@@ -119,7 +119,7 @@ READS = {
     "servers_wait_for_their_address": {"bound", "docker"},
     "routing_is_written": {"routing"},
     "nothing_serves_from_a_login": {"by_hand"},
-    "settings_are_written": {"container", "unwritten"},
+    "settings_are_written": {"container", "unwritten", "unsaved_rules", "unsaved_peers"},
     "services_accept_their_settings": {"refused", "unchecked", "units"},
     "no_stopped_service_takes_a_port": {"docker", "unit_files", "units", "listening_wide"},
     "firewall_lets_the_same_in": {"opened"},

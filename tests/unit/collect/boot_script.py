@@ -26,12 +26,14 @@ def move_access_checks(line: str, top: Path | str, keep: Iterable[Path] = ()) ->
     return _ACCESS_CHECK.sub(lambda check: start.sub(f"{top}/", check[0]), line)
 
 
-def asked(*names: str, tools: Path | None = None, **places: Path) -> HostBootFacts:
+def asked(
+    *names: str, tools: Path | None = None, as_root: bool = False, **places: Path
+) -> HostBootFacts:
     """The facts that these sections give, with directories of the test in place of the real."""
     sections = []
     for section in SECTIONS:
         if section.name in names:
-            line = section.line
+            line = section.line.replace("[ -O / ]", "true") if as_root else section.line
             for path, real in places.items():
                 line = line.replace(f"/{path}/", f"{real}/")
             line = move_access_checks(line, "/nonexistent", keep=places.values())

@@ -197,10 +197,9 @@ class _Grouping:
             self._words.append(token.text)
 
     def _reserved(self, word: str) -> None:
-        if word in ("case", "for"):
+        if word == "case":
             while self._left.popleft().text != "in":
                 pass
-        if word == "case":
             self._cases += 1
             self._pattern()
         elif word == "for":

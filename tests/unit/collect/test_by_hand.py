@@ -131,6 +131,8 @@ def test_a_name_on_the_kernels_command_line_comes_first(
         ("1", {"etc/sysctl.d/9.conf": "net.ipv4.ip_forward=1\n"}, "written"),
         ("1", {"etc/wireguard/wg0.conf": "PostUp = sysctl -w net.ipv4.ip_forward=1\n"}, "written"),
         ("1", {"etc/systemd/network/1.network": "[Network]\nIPForward=yes\n"}, "written"),
+        ("1", {"etc/sysctl.d/9.conf": "net.ipv4.ip_forward = 0\n"}, "by hand"),
+        ("1", {"etc/sysctl.d/9.conf": "net.ipv6.conf.all.forwarding=1\n"}, "by hand"),
         ("1", {"run/docker.pid": "1"}, "written"),
     ],
 )

@@ -7,9 +7,11 @@ from dataclasses import replace
 
 import pytest
 
+from blackstart.checking.unsaved import save_rules_fixes
 from blackstart.collect.host.firewall import FIREWALL, read_firewalls
 from blackstart.drivers.sections import run
 from tests.rights import need_namespaces
+from tests.unit.host_boots import ask, saying
 
 from .local import LocalRunner, tool
 
@@ -46,6 +48,24 @@ class InNamespace(LocalRunner):
         inside = f"set -e; {SETUP}; nft -f {self.live}; {command}"
         line = f"PATH=$PATH:/usr/sbin; exec unshare --net --mount sh -c '{inside}'"
         return super().run(host, line, timeout_s=timeout_s, stdin=stdin)
+
+
+def run_script(tmp_path, live, saved):
+    need_namespaces("net", "mount")
+    if shutil.which("nft", path="/usr/sbin:/usr/bin") is None:
+        pytest.skip("needs nft: apt install nftables")
+    (tmp_path / "live.nft").write_text(live)
+    (tmp_path / "saved.nft").write_text(saved)
+    start = f"ExecStart={{ argv[]=/usr/sbin/nft -f {tmp_path}/saved.nft ; }}"
+    tool(
+        tmp_path, "systemctl", f"printf '%s\\n' '{start}' Id=nftables.service UnitFileState=enabled"
+    )
+    tool(tmp_path, "ss", "printf '%s\\n' " + " ".join(f"'{it}'" for it in SOCKETS))
+    runner = InNamespace(tmp_path, {"SSH_CONNECTION": CONNECTION})
+    runner.live = tmp_path / "live.nft"
+    (section,) = FIREWALL.sections
+    section = replace(section, line=section.line.replace(" /etc/", f" {tmp_path}/etc/"))
+    return run(runner, "here", [section], timeout_s=60)["firewall"].output()
 
 
 OPEN = "tcp dport { 22, 445 } accept"
@@ -87,22 +107,47 @@ SET = "set trusted { type ipv4_addr; flags interval; elements = { %s } }"
     ],
 )
 def test_nftables(tmp_path, live, saved, blocked):
-    need_namespaces("net", "mount")
-    if shutil.which("nft", path="/usr/sbin:/usr/bin") is None:
-        pytest.skip("needs nft: apt install nftables")
-    (tmp_path / "live.nft").write_text(live)
-    (tmp_path / "saved.nft").write_text(saved)
-    start = f"ExecStart={{ argv[]=/usr/sbin/nft -f {tmp_path}/saved.nft ; }}"
-    tool(
-        tmp_path, "systemctl", f"printf '%s\\n' '{start}' Id=nftables.service UnitFileState=enabled"
-    )
-    tool(tmp_path, "ss", "printf '%s\\n' " + " ".join(f"'{it}'" for it in SOCKETS))
-    runner = InNamespace(tmp_path, {"SSH_CONNECTION": CONNECTION})
-    runner.live = tmp_path / "live.nft"
-    (section,) = FIREWALL.sections
-    section = replace(section, line=section.line.replace(" /etc/", f" {tmp_path}/etc/"))
-    (found,) = read_firewalls(run(runner, "here", [section], timeout_s=60)["firewall"].output())
+    (found,) = read_firewalls(run_script(tmp_path, live, saved))
     assert (found.blocked, found.unchecked) == (blocked, "")
+
+
+BLOCK = "tcp dport 445 drop"
+NAT = "chain out { type nat hook postrouting priority 100; %s }"
+
+
+@pytest.mark.parametrize(
+    ("live", "saved", "check"),
+    [
+        (
+            table(f"ip saddr 192.0.2.7 accept; {BLOCK}; {OPEN}"),
+            table(OPEN),
+            "blocked_ports_stay_blocked",
+        ),
+        (table(OPEN, NAT % "oif lan masquerade;"), table(OPEN, NAT % ""), "settings_are_written"),
+    ],
+)
+def test_printed_fix_saves_the_unsaved_nftables_rules(tmp_path, live, saved, check):
+    facts = saying("firewall", *run_script(tmp_path, live, saved))
+    assert ask(check, facts).verdict == "fail"
+    fix = "; ".join(save_rules_fixes(facts.unsaved_rules.value, facts))
+    assert LocalRunner().run("here", fix, timeout_s=60).ok
+    fixed = saying("firewall", *run_script(tmp_path, live, (tmp_path / "saved.nft").read_text()))
+    assert fixed.unsaved_rules.value == fixed.firewalls.value[0].blocked == ()
+
+
+@pytest.mark.parametrize(
+    "live",
+    [
+        table("tcp dport 22 accept"),
+        table(f'ip saddr 192.0.2.2 counter drop comment "a private remark"; {OPEN}'),
+        table(OPEN) + table(BLOCK, name="f2b-table"),
+        table(OPEN) + table(BLOCK, name="firewalld"),
+    ],
+)
+def test_edited_file_bans_and_managed_tables_are_not_unsaved_rules(tmp_path, live):
+    lines = run_script(tmp_path, live, table(OPEN))
+    assert saying("firewall", *lines).unsaved_rules.value == ()
+    assert "remark" not in "".join(lines)
 
 
 PORTS = "-A INPUT -p tcp -m multiport --dports 22,445 -j ACCEPT"

@@ -162,10 +162,17 @@ ALLOWED["sed"] += r"|-n s/[^/]*/[^/]*/p"
 ALLOWED["docker"] += r"|compose version"
 ALLOWED["ss"] += r"|-H -l -n -t -u -p"
 SEALED["cp"] += r"|-ax --attributes-only /var/log /tmp/log"
+ALLOWED["ip"] += r"|\$family (-details rule show|route show table \S+ proto boot)"
+ALLOWED["wg"] += (
+    r"|show (interfaces|all allowed-ips|all public-key|all listen-port)"  # no private keys
+)
+ALLOWED["nft"] += r"|-s -t list ruleset"
+ALLOWED["$program"] += r"|"  # a variant of iptables-save, without arguments
 OFFLINE: dict[str, str] = {
     # Only in an empty network namespace, which ends with the command.
     "nft": rf"-f \S+|{ALLOWED['nft']}",
     "ip": r"tuntap add dev \S+ mode tap|link add name \S+ type veth",
+    **dict.fromkeys(("iptables-restore", "ip6tables-restore"), r"-n \S+"),
 }
 MAKERS = {"program", "shell", "builtin", "Section"}
 RAW = {("circumstances", "newest_file"), ("circumstances", "ups_status")}
@@ -356,6 +363,7 @@ def test_no_command_is_run_where_nobody_looks() -> None:
         "echo 1 >>/etc/fstab",
         "sh -c 'cat /etc/fstab; reboot'",
         "x=$(mount -a); echo $x",
+        "for file; do rm $file; done",
         "for i in 1 2; do echo `touch /x`; done",
         "case $1 in a|b) ls ;; *) tee /x ;; esac",
         "if [ -e /x ]; then umount /x; fi",

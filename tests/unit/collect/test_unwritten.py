@@ -13,15 +13,9 @@ from .boot_script import asked
 from .local import tool
 from .test_by_hand import write
 
-RULES = """-P POSTROUTING ACCEPT
--A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE
--A POSTROUTING -o docker0 -m addrtype --src-type LOCAL -j MASQUERADE
--A POSTROUTING -s 172.17.0.2/32 -d 172.17.0.2/32 -p tcp -m tcp --dport 80 -j MASQUERADE
--A POSTROUTING -s 10.10.10.0/24 -o vmbr0 -j MASQUERADE"""
-
 
 def unwritten(top: Path, **files: str) -> tuple[Unwritten, ...]:
-    """A host with a route, NAT, a macvlan interface and two kernel settings."""
+    """A host with a route, a macvlan interface and two kernel settings."""
     for name, value in {
         "sys/vm/max_map_count": "262144",
         "sys/vm/nr_hugepages": "0",
@@ -31,8 +25,7 @@ def unwritten(top: Path, **files: str) -> tuple[Unwritten, ...]:
         write(top, f"proc/{name}", f"{value}\n")
     for name in ("devices/virtual/net/shim/uevent", "devices/virtual/net/docker0/uevent"):
         write(top, f"sys/{name}", "INTERFACE=x\n")
-    for name in ("module/nf_nat/x", "class/net/eno1/x"):
-        write(top, f"sys/{name}")
+    write(top, "sys/class/net/eno1/x")
     for place in ("etc", "usr", "run", "var", "root", "opt"):
         write(top, f"{place}/x")
     for name, text in files.items():
@@ -40,7 +33,6 @@ def unwritten(top: Path, **files: str) -> tuple[Unwritten, ...]:
     tools = top / "tools"
     tools.mkdir(exist_ok=True)
     tool(tools, "ip", "echo '10.20.0.0/16 via 192.0.2.5 dev eno1'")
-    tool(tools, "iptables", f"echo '{RULES}'")
     names = ("proc", "sys", "etc", "usr", "run", "var", "root", "opt")
     places = {name: top / name for name in names}
     found = asked("unwritten", "hooks", tools=tools, **places).unwritten
@@ -54,7 +46,6 @@ def test_what_stands_in_no_file(tmp_path: Path) -> None:
         "sysctl net.ipv4.ip_unprivileged_port_start=53",
         "route 10.20.0.0/16 via 192.0.2.5",
         "card shim",
-        "nat POSTROUTING -s 10.10.10.0/24 -o vmbr0 -j MASQUERADE",
     ]
 
 
@@ -63,7 +54,6 @@ def test_what_a_file_names_is_written(tmp_path: Path) -> None:
         "sysctl.d/9.conf": "vm.max_map_count = 262144\nnet.ipv4.ip_unprivileged_port_start=53\n",
         "network/interfaces": "up ip route add 10.20.0.0/16 via 192.0.2.5\n"
         "up ip link add shim link eno1\n",
-        "rules.v4": "-A POSTROUTING -s 10.10.10.0/24 -o vmbr0 -j MASQUERADE\n",
     }
     assert unwritten(tmp_path, **files) == ()
 

@@ -263,6 +263,7 @@ class Rack:
         return {
             **{"inventory": inventory, "facts": facts, "host_boots": boots, "proxmox": proxmox},
             "readiness": proxmox_site.readiness(proxmox, files={}),
+            "host_states": {},
             "boot_graph": boot_graph(boot_inputs(inventory, facts, boots, proxmox)),
         }
 

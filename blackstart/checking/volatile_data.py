@@ -1,0 +1,62 @@
+"""Distinguish a service's data from its scratch files, in directories that a boot empties."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from blackstart.checking import value_of
+from blackstart.hoststate.agent.mounts import is_below
+from blackstart.hoststate.model import Directory
+from blackstart.hoststate.subjects.directories import LEAST_FILES
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.host_units import OWNERS, Unit
+from blackstart.model.host_unsaved import VolatileDirectory
+
+REWRITTEN_S = 600.0
+"""Files that are all younger than this, in a service that is far older, are rewritten regularly."""
+STARTING_S = 30.0
+"""How long a service may take to write the files that it starts with."""
+CLOCK_ERROR_S = 0.02
+_PRIVATE_TMP = re.compile(r"^/tmp/systemd-private-[^/]+")
+_WRITES_BACK = re.compile(r"log2ram|folder2ram|zram-config|^asd\.")
+"""Matches the units that copy a tmpfs to a disk at shutdown, and back at boot."""
+
+
+def volatile_data(directories: Iterable[Directory], facts: HostBootFacts) -> Iterator[Directory]:
+    """Yield the directories whose files a boot deletes, and their service's start did not write."""
+    units = {it.name: it for it in value_of(facts.units)}
+    is_synced = any(_WRITES_BACK.search(name) and it.wanted_by for name, it in units.items())
+    for directory in directories:
+        path = re.sub("^/var/run/", "/run/", directory.source or directory.path)
+        if not (directory.sqlite or directory.files - directory.empty >= LEAST_FILES):
+            continue
+        if directory.owner.startswith("container ") and not directory.source:
+            continue  # the path is inside its image
+        if is_synced and not path.startswith(("/tmp/", "/run/", "/dev/")):  # noqa: S108
+            continue
+        unit = units.get(directory.owner)
+        if path.startswith("/run/") and unit is not None and not unit.file.startswith(OWNERS):
+            continue  # a packaged daemon's runtime state
+        top = path.rpartition("/")[0] if directory.kind == "file" else path
+        written = [
+            it
+            for it in value_of(facts.volatile_files)
+            if is_below(_PRIVATE_TMP.sub("", it.path), top)
+        ]
+        if written and not _is_regenerated(directory, written, units):
+            yield directory
+
+
+def _is_regenerated(
+    directory: Directory, written: Sequence[VolatileDirectory], units: Mapping[str, Unit]
+) -> bool:
+    first_s, last_s = min(it.first_s for it in written), max(it.last_s for it in written)
+    unit, target = units.get(directory.owner), units.get("multi-user.target")
+    started_s, booted_s = (it.since_s if it else 0.0 for it in (unit, target))
+    if last_s <= booted_s + STARTING_S and started_s <= booted_s:
+        return True
+    if started_s - STARTING_S <= first_s and last_s <= started_s + CLOCK_ERROR_S:
+        return True
+    is_fresh = written[0].uptime_s - first_s < REWRITTEN_S < first_s - max(started_s, booted_s)
+    return is_fresh and not directory.sqlite
