@@ -13,7 +13,7 @@ from blackstart.errors import Unproven
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.maas_facts import MaasFacts, RackController
-from blackstart.model.maas_names import is_generated_by_maas, is_in_own_zone, names_resolved_by_maas
+from blackstart.model.maas_names import answers_of_maas, is_generated_by_maas, is_in_own_zone
 
 pytestmark = pytest.mark.check
 
@@ -136,10 +136,11 @@ def test_declared_names_are_in_maas(
     MAAS rewrites its zones when it starts, which removes records that were added with ``nsupdate``
     or by editing a zone file.
     """
+    records = value_of(maas.dns_records)
     unknown = {
-        name: addresses
-        for name, addresses in names_resolved_by_maas(inventory, facts).items()
-        if not is_generated_by_maas(name, addresses, value_of(maas.dns_records))
+        name: value_of(answer)
+        for name, answer in answers_of_maas(inventory, facts)
+        if not is_generated_by_maas(name, value_of(answer), records)
         and is_in_own_zone(name, value_of(maas.domains))
     }
     expect(

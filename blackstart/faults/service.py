@@ -126,7 +126,8 @@ class ServiceRestart(HostFault):
             daemons, now = self._read_daemons(site, plan), site.clock.monotonic()
             if daemons != last:
                 last, changed_at = daemons, now
-            failed = [name for name, it in daemons.items() if it.state == "failed"]
+            # MAAS's agent fails, and is started again, until the region is ready.
+            failed = {name for name, it in daemons.items() if it.state == "failed"} - {MAAS_AGENT}
             failed_since = min((failed_at.setdefault(name, now) for name in failed), default=now)
             down = [f"{name} is {it.state}" for name, it in daemons.items() if it.state != "active"]
             if down:

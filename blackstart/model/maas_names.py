@@ -9,20 +9,21 @@ from blackstart.model.facts import SiteFacts
 from blackstart.model.hosting import maas_hosts
 from blackstart.model.inventory import Inventory
 from blackstart.model.maas_facts import DnsRecord
+from blackstart.model.observed import Observed
 
 
-def names_resolved_by_maas(inventory: Inventory, facts: SiteFacts) -> dict[str, tuple[str, ...]]:
-    """Return the answer for each declared name that MAAS's own DNS server resolves."""
+def answers_of_maas(
+    inventory: Inventory, facts: SiteFacts
+) -> Iterator[tuple[str, Observed[tuple[str, ...]]]]:
+    """Yield each declared name with the answer of each of MAAS's own DNS servers."""
     if inventory.maas is None or inventory.dns is None:
-        return {}
+        return
     hosts, address = maas_hosts(inventory), urlsplit(inventory.maas.url).hostname
-    return {
-        name: answer.value
-        for server, declared in inventory.dns.servers.items()
-        if declared.host in hosts or str(declared.address) == address
-        for name in inventory.dns.names
-        if (answer := facts.names.get(f"{server}/{name}")) is not None and answer.value
-    }
+    for server, declared in inventory.dns.servers.items():
+        if declared.host in hosts or str(declared.address) == address:
+            missing = Observed[tuple[str, ...]](source=f"dns {server}", error="not queried")
+            for name in inventory.dns.names:
+                yield name, facts.names.get(f"{server}/{name}", missing)
 
 
 def _parents(name: str) -> Iterator[str]:

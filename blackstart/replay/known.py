@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.invariants import everything_well, nobody_killed, others_resolve
+from blackstart.invariants import everything_well, maas_answers, nobody_killed, others_resolve
 from blackstart.model.act import parse_act
 from blackstart.model.inventory import Inventory
 from blackstart.model.redundancy import groups
@@ -76,5 +76,6 @@ def _target_names(inventory: Inventory) -> Iterator[str]:
     yield from inventory.dns.servers if inventory.dns else ()
     yield from groups(inventory)
     yield from inventory.never_down
+    yield from maas_answers().targets(inventory)
     if inventory.k3s is not None:
         yield CLUSTER

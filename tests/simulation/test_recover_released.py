@@ -65,7 +65,8 @@ def test_every_release_has_all_its_plans():
     ],
 )
 def test_an_active_fault_is_reverted_from_a_released_plan(family, stored, tmp_path):
-    world = World(site_for(family), Lies(deadman_idle=True))  # only recover may undo it
+    # Only recover may undo the fault, and no release held a unit down.
+    world = World(site_for(family), Lies(deadman_idle=True, swallowed=frozenset({"hold-unit"})))
     harness, plan = Harness(tmp_path, world), PLAN.validate_python(stored)
     if "changes" in plan.parameters:
         assert len(changes_of(plan)) == len(stored["parameters"]["changes"]) > 0

@@ -55,7 +55,7 @@ def test_each_is_red_with_its_fix(pytester: pytest.Pytester) -> None:
         "subnets": seen((LAN, LAN.model_copy(update={"cidr": "192.0.2.128/25"})), "maas subnets"),
     }
     result = check(pytester, WELL.model_copy(update=changes))
-    result.assert_outcomes(failed=5)
+    result.assert_outcomes(failed=5, passed=1)
     assert result.ret == 1
     result.stdout.fnmatch_lines_random(
         [

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import pytest
 
@@ -10,7 +10,7 @@ from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, Unreachable
 from blackstart.faults.base import Reversibility
 from blackstart.faults.daemons import LIST_SNAP_DAEMONS
-from blackstart.faults.service import DHCP, DNS, DOCKER, MAAS, restart_service
+from blackstart.faults.service import DHCP, DNS, DOCKER, FAILED_S, MAAS, restart_service
 from blackstart.model.undo import StartUnit
 from blackstart.simulation.lines import parse_unit_state_query
 
@@ -143,3 +143,16 @@ def test_every_daemon_in_the_snap_needs_a_new_process() -> None:
     assert "dhcpd is inactive" in fault.prove_healed(host.site, plan).detail
     host.shell.rules[LIST_SNAP_DAEMONS] = "regiond 4\ndhcpd 5\n"
     assert fault.prove_healed(host.site, plan).holds
+
+
+def test_maas_agent_may_fail_until_the_budget_ends() -> None:
+    host, fault = host_with(*RACK), restart_service("a1", *MAAS)
+    plan, ready_at = fault.plan(host.site), host.site.clock.monotonic() + FAILED_S + 5
+
+    def show() -> str:
+        is_ready = host.site.clock.monotonic() >= ready_at
+        host.set("maas-agent", state="active" if is_ready else "failed")
+        return host.show()
+
+    host.shell.rules["systemctl show"] = show
+    assert fault.prove_healed(replace(host.site, twin=True), plan).holds
