@@ -133,7 +133,7 @@ class ServiceRestart(HostFault):
             if down:
                 return (Final if now - failed_since >= FAILED_S else Proof)(False, ", ".join(down))
             if now - changed_at < steady_s:
-                return Proof(False, "the service's daemons keep restarting")
+                return Proof(False, f"the daemons have not yet run together for {steady_s:.0f} s")
             return Proof(True, f"{self.target}: a new process runs for {', '.join(daemons)}")
 
         bound_s = self._start_timeout_s(site) + steady_s
