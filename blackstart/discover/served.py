@@ -192,7 +192,7 @@ def _render_dns_section(
     hosts = {it.name: it.host for it in found.placed if it.host.resolves is not None}
     servers = {name: {"address": it.address, "host": name} for name, it in hosts.items()}
     answers = [it.resolves or {} for it in hosts.values()]
-    names = {
+    names: dict[str, tuple[str, ...]] = {
         name: addresses
         for name, addresses in (answers[0] if answers else {}).items()
         if len(addresses) == 1 and addresses[0] in nodes.values()

@@ -146,6 +146,7 @@ check_mariadb() {
 }
 # Scripts compose dhcpd's options, so they are taken from the running servers of the unit.
 check_dhcpd() {
+    # shellcheck disable=SC2013 # IFS is a newline
     for server in $(grep -lsx dhcpd $(set +f; printf '%s\n' /proc/[0-9]*/comm)); do
         server=${server%/comm}
         grep -qs "/$unit\$" "$server/cgroup" || continue
