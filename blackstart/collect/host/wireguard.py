@@ -77,6 +77,10 @@ def _parse_configurations(lines: Lines) -> dict[str, _Configuration]:
 
 
 def _unsaved_peers(lines: Lines, saved: Mapping[str, _Configuration]) -> Iterator[UnsavedPeer]:
+    if not saved and lines_with_tag(lines, "unavailable"):
+        return  # only root may list peers, but there is no interface
+    if unexpected := next((it for it in lines if "\t" not in it), ""):
+        raise NotUnderstood(unexpected[:80])
     live = kernel_settings.WIREGUARD.parse(Output({"wireguard": Answer(lines)}))
     peers = {interface: it.peers() for interface, it in saved.items()}
     for name, allowed in live.items():
@@ -110,9 +114,9 @@ def _is_restored(peer: UnsavedPeer, restorers: Restorers) -> bool:
 
 def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     files = reader.fact("saved_peers", _parse_configurations)
-    if not (saved := files.value):
+    if (saved := files.value) is None:
         return {"unsaved_peers": derive_fact(files, lambda _: ())}
-    if units := reader.fact("units", read_units).value:
+    if saved and (units := reader.fact("units", read_units).value):
         for interface, it in saved.items():
             it.doubt = it.doubt or _other_source(interface, it.file, units)
     found = reader.fact("wireguard", lambda lines: tuple(_unsaved_peers(lines, saved)))
