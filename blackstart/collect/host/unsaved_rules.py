@@ -6,7 +6,7 @@ Input rules count only if a listening port opens without them. Other rules are c
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -146,12 +146,20 @@ def _opened_ports(listings: Listings, lost: Sequence[UnsavedRule]) -> tuple[str,
     banned = named_addresses(
         it for rules in live.chains.values() for it in rules if SINGLE_BAN.fullmatch(it)
     )
+    # A table is evaluated as its file has it, without the blocking rules that boot scripts add.
+    scripted = _blocked_ports(candidate_rules(listings)) - _blocked_ports(lost)
     clients = [*named_addresses(it.text for it in lost)[:MOST_SOURCES], INTERNET]
     opened = (
         f"{server} on {packet.incoming}"
         for server, packet in listings.network.inbound(clients)
         if packet.source not in banned
+        and str(server.port) not in scripted
         and ruleset_verdicts(now, packet) == DROP
         and ruleset_verdicts(saved, packet) == ruleset_verdicts(restored, packet) == ACCEPT
     )
     return tuple(dict.fromkeys(opened))
+
+
+def _blocked_ports(rules: Iterable[UnsavedRule]) -> set[str]:
+    texts = (it.text.partition("dport")[2] for it in rules if _BLOCKS.search(it.text))
+    return {port for text in texts for port in re.findall(r"\d+", text)}
