@@ -22,6 +22,7 @@ from blackstart.drivers.reachability import Reachability
 from blackstart.model.host_boot import HostBootFacts
 
 class Site:
+    state_readers = None
     readiness = None
     greetings = {{}}
     reachability = Reachability()
