@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -19,9 +19,10 @@ from blackstart.hoststate.logs import read_logs
 from blackstart.hoststate.model import YOUNG_S, HostState
 from blackstart.hoststate.read import PAUSE_S, READ_S, StateReader
 from blackstart.hoststate.subjects.units import should_stay_active
-from blackstart.invariants.came_back import HostRecord
+from blackstart.invariants.came_back import HostRecord, judge_unreadable
 from blackstart.model.quantities import format_duration
 from blackstart.model.subjects import AT_ONCE
+from blackstart.model.verdict import Judgement
 from blackstart.redaction import without_secrets
 
 FORMAT = 1
@@ -110,6 +111,13 @@ class HostStates:
             poll_s = min(poll_s * 1.3, LONGEST_POLL_S)
         self._explain()
         self._save()
+
+    def judge_lost_logins(self) -> Iterator[Judgement]:
+        """Explain each login that still fails after a fault whose end could not be observed."""
+        self._read([name for name, it in self._records.items() if it.before is not None], set())
+        for name, record in self._records.items():
+            if record.before is not None and record.after is None:
+                yield from judge_unreadable(name, record, twin=self.site.twin)[0]
 
     @property
     def records(self) -> Mapping[str, HostRecord]:

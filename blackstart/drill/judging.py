@@ -58,6 +58,11 @@ class InvariantEvaluator:
         """Wait for the hosts to return to their earlier states, and report what is missing."""
         states.wait_until_back(deadlines, _WaitReporter(self.site, self.log).report_waiting_for)
 
+    def judge_lost_logins(self, states: HostStates) -> None:
+        """Report the hosts that no longer accept a login, with the edits that may explain it."""
+        for judgement in states.judge_lost_logins():
+            self._report_judgement(judgement)
+
     def wait_for_settled_facts(self, before: SiteFacts) -> SiteFacts:
         """Poll the site until values that recover gradually match ``before``; return its facts.
 

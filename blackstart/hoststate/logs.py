@@ -87,6 +87,8 @@ def read_logs(
 
 def clean(line: str) -> str:
     """Make a line of a host's output fit to print and to store."""
+    # This message of systemd is followed by an error, which would be masked as a secret.
+    line = re.sub(r"(Failed to determine (user|group)) credentials:", r"\1:", line)
     return mask(printable(line).strip())[:LONGEST_LINE]
 
 

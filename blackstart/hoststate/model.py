@@ -89,6 +89,7 @@ class Unit(Record):
     age_s: int | None = None
     skipped: bool = False
     local: bool = False
+    is_invalid: bool = False
 
     @property
     def is_up(self) -> bool:

@@ -53,7 +53,7 @@ def judge_host(
 
     result = record.assess(inventory, host, today)
     if result is None:
-        return _judge_unreadable(host, record, twin=twin)
+        return judge_unreadable(host, record, twin=twin)
     judgements = []
     for loss in result.losses:
         verdict = Verdict.UNPROVEN if twin and loss.is_pending else Verdict.FAIL
@@ -69,9 +69,10 @@ def judge_host(
     return judgements or [passed], result.table
 
 
-def _judge_unreadable(
+def judge_unreadable(
     host: str, record: HostRecord, *, twin: bool
 ) -> tuple[list[Judgement], HostComparison]:
+    """Judge a host that could not be read before the fault, or after it."""
     error = record.error.removeprefix(f"{host}: ") or "the drill ended first"
     if record.before is None and record.is_optional:
         return [], HostComparison(host=host, uncompared=(f"the inside of the guest: {error}",))

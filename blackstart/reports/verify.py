@@ -322,7 +322,7 @@ def _build_lines(
     yield decision.word.upper(), headline + _meaning_of_go(report), _STYLES[decision.verdict]
     yield from (("reboot", printable(it.summary), _STYLES[it.verdict]) for it in report.reboots)
     yield from _changed_service_lines(report, limits)
-    yield from (("twin", _truncate(text, limits), "") for text in report.twins)
+    yield from (("twin", printable(text), "") for text in report.twins)
     if report.own_checks is not None:
         text = (
             f"only your checks in {report.own_checks} ran, so the result cannot be a GO "

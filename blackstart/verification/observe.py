@@ -40,7 +40,8 @@ def read_states(site: Site) -> dict[str, HostState]:
 
     def read(host: str) -> HostState:
         _raise_if_down(site, host)
-        return readers[host].read()
+        state: HostState = readers[host].read()
+        return state
 
     timeout_s = READ_S * host_batch_count(site.inventory)
     results = gather(

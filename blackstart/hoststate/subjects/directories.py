@@ -195,8 +195,8 @@ def _restart_command(comparison: Comparison, owner: str) -> str:
 
 
 def _mount_command(comparison: Comparison, point: str) -> str:
-    command = "systemctl start" if comparison.before.runs_systemd else "mount"
-    return f"{command} {shlex.quote(point)}"
+    path = shlex.quote(point)
+    return f"systemctl start {path}" if comparison.before.runs_systemd else f"mount {path}"
 
 
 def _mount_point(comparison: Comparison, directory: Directory) -> str:

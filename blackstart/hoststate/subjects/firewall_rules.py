@@ -19,7 +19,10 @@ _BANS = re.compile(
     r"(?i)f2b|fail2ban|crowdsec|sshguard|miniupnpd|\bban|bl[ao]ck_?(list|hole)|deny_?list"
 )
 _MANAGERS = {
-    "Docker": re.compile(r"DOCKER(?!-USER)|docker(0|_gwbridge|-bridges)|br-[0-9a-f]{12}"),
+    "Docker": re.compile(
+        r"DOCKER(?!-USER)|docker(0|_gwbridge|-bridges)|br-[0-9a-f]{12}"
+        r"|-s (\S+/(?:32|128)) -d \2 .*-j MASQUERADE"  # lets a container reach its own port
+    ),
     "Podman": re.compile(r"(?i)netavark|CNI-|podman\d"),
     "libvirt": re.compile(r"(?i)libvirt|virbr\d"),
     "Kubernetes": re.compile(r"(?i)kube-|cali|flannel|cilium"),

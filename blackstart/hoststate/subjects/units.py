@@ -80,6 +80,7 @@ def _parse_unit(shown: Mapping[str, str], now: int) -> Unit:
         restarts=int(restarts) if restarts.isdecimal() else 0,
         age_s=seconds_since(now, shown.get("ActiveEnterTimestamp", "")),
         skipped=checked and shown.get("ConditionResult") == "no",
+        is_invalid=shown["LoadState"] in ("bad-setting", "error"),
         local=shown.get("FragmentPath", "").startswith("/etc/"),
     )
 
@@ -201,6 +202,7 @@ def _compare_units(comparison: Comparison, old: Mapping[str, Unit], after: Units
             comparison.add_missing("units", text, fix, name)
         elif (file := (now or was).file) not in ("disabled", "masked"):
             what = "is no longer mounted" if name.endswith(".mount") else "no longer runs"
+            what += ": systemd rejects its unit file" if now and now.is_invalid else ""
             what += ": a condition in its unit file is not met" if now and now.skipped else ""
             comparison.add_missing("units", f"{name} {what}", status_command(name), name)
         else:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from blackstart.safety.guards.base import Pass, Request
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class NoKnownBlocker:
     """With ``--refuse-blockers``, refuses a drill whose target has an open critical finding."""
 

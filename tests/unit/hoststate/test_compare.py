@@ -81,6 +81,10 @@ LOSSES = {
     "SMB share films": ({"shares": {"SMB share films": ""}}, {"shares": {}}),
 }
 HARMLESS = {
+    "Docker's hairpin rule": (
+        rules(*DOCKER_NAT, "-A POSTROUTING -s 172.17.0.2/32 -d 172.17.0.2/32 -p tcp -j MASQUERADE"),
+        rules(*DOCKER_NAT),
+    ),
     "rate limit": (page(), page(429)),
     "Docker's forward policy": (rules(":FORWARD DROP [0:0]", *DOCKER_NAT), rules(*DOCKER_NAT)),
     "another page": (page(digest="a"), page(digest="b")),
