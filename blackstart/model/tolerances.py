@@ -56,7 +56,7 @@ def _check_tolerated_paths(document: Document) -> Iterator[Problem]:
             and below
             and not _may_match_a_name(below, _declared_names(document, part))
         ):
-            declared_in = ".".join(_NAMED_IN[part])
+            declared_in = "nodes or guests" if part == "hosts" else ".".join(_NAMED_IN[part])
             what = f"the tolerated path '{path}' matches no name in {declared_in}"
             name = below.partition("/")[0]
             yield Problem(at, what, did_you_mean(name, _declared_names(document, part)))

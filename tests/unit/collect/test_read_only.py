@@ -139,6 +139,9 @@ ALLOWED |= {
     **dict.fromkeys(("$program-checkconf", "named-checkconf"), ANY),
     **dict.fromkeys(("dnsmasq", "iptables-restore", "ip6tables-restore"), r"--test \S+"),
     "${program%/*}/psql": r"-XAtw -h \S+ -p \S+ -d postgres -c select [^;]*",
+    "dhcpd": r"-t \$version \S+ \$value",
+    # It logs in to MAAS's database, and runs no statement.
+    "/usr/bin/python3": r"-c \nimport sys, psycopg2, yaml\n(?!.*(cursor|execute|write)).*",
     "testparm": r"-s -l \S+",
     "doveconf": r"-n \S+ \S+",
     "wg": r"setconf blackstart-none /dev/stdin",  # there is no such interface

@@ -20,6 +20,8 @@ ALL = {
     "addresses-stable": {"guests": {}},
     "services-answer": {"services": {}},
     "nodes-ready": {"k3s": None},
+    "maas-answers": {"maas": None},
+    "reservations-kept": {"maas": None, "dhcp": {}},
     "dhcp-answers": {"dhcp": {}},
     "virtual-addresses-held": {"virtual_addresses": {}},
 }

@@ -18,12 +18,14 @@ from blackstart.invariants import (
     dhcp_answers,
     guests_boot,
     hosts_return,
+    maas_answers,
     mounts_answer,
     names_resolve,
     nobody_killed,
     nodes_ready,
     nothing_else_changed,
     others_resolve,
+    reservations_kept,
     services_answer,
     virtual_addresses_held,
 )
@@ -33,6 +35,8 @@ from blackstart.invariants.never_down import never_all_down
 from blackstart.model import differences
 from blackstart.model.differences import Reading
 from blackstart.model.facts import SiteFacts
+from blackstart.model.maas_facts import MaasFacts
+from blackstart.model.observed import unknown_record
 from blackstart.model.verdict import Verdict
 from blackstart.rehearsal.file_invariants import FilesRestored
 from blackstart.rehearsal.invariants import CopiesCameBack, CopiesCutOff, CopiesWell
@@ -51,9 +55,10 @@ from . import test_nobody_killed as killed
 from . import test_nodes_ready as nodes
 from . import test_nothing_else_changed as changed
 from . import test_others_resolve as others
+from . import test_reservations_kept as reserved
 from . import test_services_answer as services
 from . import test_virtual_addresses as virtual
-from .site import BEGAN, good, put, series, with_series
+from .site import BEGAN, good, put, seen, series, site, with_series
 
 FAIL, PASS, UNPROVEN = Verdict.FAIL, Verdict.PASS, Verdict.UNPROVEN
 
@@ -71,6 +76,17 @@ def case(invariant: Invariant, well: Evidence, broken: Iterable[Evidence]) -> Ca
     return Case(invariant, well, tuple(broken))
 
 
+def maas_drill(down):
+    evidence = good(
+        inventory=site(maas=reserved.MAAS),
+        ended_at=BEGAN + 900,
+        during=(series("maas/api", down, period=5, ended=BEGAN + 900),),
+    )
+    maas = unknown_record(MaasFacts, "api", "not read").model_copy(update={"racks": seen(())})
+    return replace(evidence, after=evidence.after.model_copy(update={"maas": maas}))
+
+
+RESERVING = reserved.server((reserved.CONFIGURED,))
 DOWN = [series(name, (110.0, 140.0)) for name in never.MEMBERS]
 CASES = {
     item.invariant.name: item
@@ -85,6 +101,12 @@ CASES = {
         case(dhcp_answers(), dhcp.drill(), (it for it, _ in dhcp.BROKEN.values())),
         case(guests_boot("a1"), good(), (it for it, _ in guests.BROKEN.values())),
         case(hosts_return(), hosts.drill(101.0, 135.0), (it for it, _ in hosts.BROKEN.values())),
+        case(maas_answers(), maas_drill(None), (maas_drill((BEGAN, BEGAN + 9999)),)),
+        case(
+            reservations_kept(),
+            reserved.drill(RESERVING, RESERVING),
+            (reserved.drill(RESERVING, reserved.server()),),
+        ),
         case(mounts_answer(), good(), (it for it, _ in mounts.BROKEN.values())),
         case(names_resolve(), good(), (it for it, _ in names.BROKEN.values())),
         case(
