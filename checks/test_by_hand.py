@@ -319,6 +319,7 @@ PERSIST_FIXES = {
     "rule": "{2}",
     "selinux": "check what SELinux would deny: ausearch -m AVC -ts boot; or set "
     "SELINUX=permissive in /etc/selinux/config",
+    "nat": "{2}",
     "policy": "run `{0}` whenever its interface comes up (post-up, PostUp or a dispatcher script)",
     "address": "add the address {0} to the configuration of its interface",
     "card": "add interface {0} to the network configuration, with its addresses and routes",

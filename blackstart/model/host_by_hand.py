@@ -8,8 +8,8 @@ from blackstart.model.observed import Record
 
 Routing = Literal["off", "written", "by hand"]
 
-SETTINGS = ("sysctl", "address", "route", "policy", "card", "rule", "selinux")
-"""The possible values of ``Unwritten.kind``."""
+SETTINGS = ("sysctl", "address", "route", "policy", "nat", "card", "rule", "selinux")
+"""The possible values of ``Unwritten.kind``. Only recordings of earlier versions have ``nat``."""
 
 
 class IscsiSession(Record):

@@ -33,7 +33,10 @@ FROM_PROGRAMS = {
     "collect/host/networks.py": {"BRIDGING_OPTS of ifcfg files": "default_pvid vlan_filtering"},
     "collect/host/state.py": {"ip address": "lo"},
     "collect/host/storage.py": {"zfs get canmount": "noauto"},
-    "collect/host/unwritten.py": {"firewall-cmd": "forward-ports ports services source-ports"},
+    "collect/host/unwritten.py": {
+        "firewall-cmd": "forward-ports ports services source-ports",
+        "recordings of earlier versions": "nat",
+    },
     "collect/host/ups_scripts.py": {"the owner's scripts": "halt init poweroff shutdown systemctl"},
     "collect/upkeep.py": {"zpool status": "errors state"},
     "drivers/incus/guests.py": {"/proc/stat": "btime"},
