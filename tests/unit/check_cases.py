@@ -20,7 +20,7 @@ from blackstart.graph.builder import BootInputs
 from blackstart.model.dhcp_facts import AddressRange
 from blackstart.model.facts import SiteFacts
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.maas_facts import MaasFacts
+from blackstart.model.maas_facts import DnsRecord, MaasFacts
 from blackstart.model.proxmox_facts import StoreDefinition
 from blackstart.plugin import looking as pytest_facts
 from tests.looks import power
@@ -121,6 +121,18 @@ def resolved_without_record() -> Given:
     declared = {"url": "https://192.0.2.61/MAAS", "key": "env:KEY", "host": "box"}
     inventory = drilled(maas=declared).model_copy(update={"dns": names.lab().dns})
     return {"facts": facts, "inventory": inventory}
+
+
+def resolved_from_records() -> Given:
+    """Return a site whose MAAS has a record for each declared name that it resolves."""
+    given = resolved_without_record()
+    records = tuple(
+        DnsRecord(fqdn=key.partition("/")[2], rrtype="A", value=address, node=None, resource=1)
+        for key, answer in given["facts"].names.items()
+        for address in answer.value
+    )
+    known = maas.QUIET.model_copy(update={"dns_records": seen(records)})
+    return {**given, "facts": given["facts"].model_copy(update={"maas": known})}
 
 
 def offered(*servers: str) -> Given:
@@ -315,6 +327,7 @@ def _well() -> Mapping[str, Given]:
         **dict.fromkeys(checks_in("test_k3s"), member()),
         **dict.fromkeys(checks_in("test_libvirt"), libvirt.given()),
         **dict.fromkeys(checks_in("test_maas"), region()),
+        "declared_names_are_in_maas": resolved_from_records(),
         **dict.fromkeys(checks_in("test_dhcp"), offered("192.0.2.1")),
         **dict.fromkeys(checks_in(*SUBJECTS), host(well_host())),
         **{name: host(right()) for name, right in RIGHT.items()},
