@@ -217,6 +217,7 @@ class Question(Record):
         upstreams: Where the server passes the request.
         roots: The directories from which the server answers it.
         guarded: Whether the server has access rules for it.
+        rate_limited: Whether the server rejects it with 503 if it is repeated soon.
         outside: Whether the harness sends it, rather than the host.
     """
 
@@ -235,6 +236,7 @@ class Question(Record):
     upstreams: tuple[str, ...] = ()
     roots: tuple[str, ...] = ()
     guarded: bool = False
+    rate_limited: bool = False
     outside: bool = False
 
 

@@ -179,7 +179,8 @@ def _http_questions(server: WebServer, port: int) -> Iterator[Json]:
                     seen.add((name, path))
                     question = {"name": name, "path": path, "tls": tls, "upstreams": upstreams}
                     roots = [] if upstreams else site.roots
-                    yield {"protocol": "http", "roots": roots, "guarded": site.guarded, **question}
+                    access = {"guarded": site.guarded, "rate_limited": site.rate_limited}
+                    yield {"protocol": "http", "roots": roots, **access, **question}
 
 
 def _configuration(*patterns: str) -> str:

@@ -21,7 +21,7 @@ SCRATCH = re.compile(
 """Matches the names of directories, options and variables whose files are not worth keeping."""
 _SCRATCH_FILE = re.compile(
     r"(-wal|-shm|-journal|\.(pid|lock|te?mp|part|swp|cache|log(\.\w+)*))$"
-    r"|^(sess_|te?mp[\w.-]{6,8}$|scratch)|(cache|session|thumb|queue).*\.(db|sqlite3?)$"
+    r"|^(sess_|te?mp[\w.-]{6,8}$|scratch|nohup\.out$)|(cache|session|thumb|queue).*\.(db|sqlite3?)$"
 )
 _SQLITE_FILE = re.compile(r"\.(db|sqlite3?|db3)$")
 

@@ -25,7 +25,7 @@ class Site:
     """A virtual host on one port. ``paths`` maps each application's path to its upstreams.
 
     A ``guarded`` one has access rules, so it may refuse a request. One that is not enabled may
-    still be loaded.
+    still be loaded. A ``rate_limited`` one allows only some requests a minute.
     """
 
     port: int
@@ -35,6 +35,7 @@ class Site:
     roots: list[str] = field(default_factory=list)
     guarded: bool = False
     is_enabled: bool = True
+    rate_limited: bool = False
 
 
 @dataclass
@@ -87,8 +88,19 @@ def read_nginx(process: Process) -> WebServer:
         for words, block in _find([*disabled, *web], "upstream")
         if words
     }
+    slow_zones = {
+        word.partition(":")[0]
+        for words, _ in _find(web, "limit_req_zone")
+        for word in words
+        if word.startswith("zone=") and any(it.endswith("r/m") for it in words)
+    }
     for _, block in _find(web, "server"):
+        first = len(server.sites)
         _add_nginx_server(server, block, groups)
+        limits = _find([*web, *_directives_for_root(block)], "limit_req")
+        is_limited = any(slow_zones & {*words} for words, _ in limits)
+        for site in server.sites[first:]:
+            site.rate_limited = is_limited
     enabled = len(server.sites)
     for _, block in _find(disabled, "server"):
         _add_nginx_server(server, block, groups)
@@ -98,6 +110,14 @@ def read_nginx(process: Process) -> WebServer:
         listens = (it for _, block in _find(top, name) for it in _find(block, "listen", deep=True))
         server.other_ports |= {_port_of(words[0], 0) for words, _ in listens if words}
     return server
+
+
+def _directives_for_root(block: list[Directive]) -> list[Directive]:
+    """Return the directives of a server that apply to a request for ``/``."""
+    return [
+        *block,
+        *(it for at, inside in _find(block, "location") if at == ["/"] for it in inside),
+    ]
 
 
 def _add_nginx_server(
@@ -120,7 +140,7 @@ def _add_nginx_server(
             paths[path] = [*paths["/"] * (path == "/"), *upstreams(inside)]
     for directive in ("root", "alias"):
         server.roots += [it[0] for it, _ in _find(block, directive, deep=True) if it]
-    top = [*block, *(it for at, inside in _find(block, "location") if at == ["/"] for it in inside)]
+    top = _directives_for_root(block)
     roots = [it[0] for it, _ in _find(top, "root") if it]
     guarded = any(_NGINX_GUARD.match(" ".join(words)) for words, _ in top)
     names = [it for words, _ in _find(block, "server_name") for it in words if is_host_name(it)]

@@ -99,7 +99,7 @@ def _compare_answers(
         if question.name == "." and (comparison.rules.isolated or was.result != "NOERROR"):
             continue
         is_stopped = key not in new and may_be_stopped(comparison.before, question.owner)
-        if reason := _reason_to_omit(was, now, is_stopped=is_stopped):
+        if reason := _reason_to_omit(question, was, now, is_stopped=is_stopped):
             comparison.uncompared.append(f"{what}: {reason}")
             continue
         local, external = _upstreams(comparison.before, question)
@@ -126,11 +126,11 @@ def _compare_answers(
                 )
 
 
-def _reason_to_omit(was: Answer, now: Answer, *, is_stopped: bool) -> str:
+def _reason_to_omit(question: Question, was: Answer, now: Answer, *, is_stopped: bool) -> str:
     """Return why two answers cannot be compared, or nothing if they can."""
     if not is_comparable(was):
         return was.skipped or f"it failed before ({describe_answer(was)})"
-    if 429 in (was.final, now.final):
+    if 429 in (was.final, now.final) or (question.rate_limited and now.final == 503):
         return "it limits the rate of requests"
     return "it runs only on demand" if is_stopped else now.skipped
 

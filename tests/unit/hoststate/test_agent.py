@@ -22,8 +22,10 @@ from blackstart.hoststate.agent.mounts import parse_mountinfo, resolve
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct, ask
 from blackstart.hoststate.agent.walk import MOST_ENTRIES, count_files
-from blackstart.hoststate.model import Question
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.model import Answer, Exchange, Question
 from blackstart.hoststate.outside import Outside
+from tests.unit.hoststate.states import state
 
 
 @pytest.fixture
@@ -177,6 +179,27 @@ def test_service_that_now_refuses_everything_gets_two_requests(server):
     server.pages = {f"/{it}": (403, "") for it in "abcdef"}
     send(server, answered=tuple(server.pages))
     assert server.seen == ["/a", "/b"]
+
+
+@pytest.mark.parametrize(("port", "count"), [(81, 0), (82, 1)])
+def test_503_is_no_loss_where_nginx_allows_few_requests_a_minute(tmp_path, port, count):
+    file = tmp_path / "nginx.conf"
+    file.write_text(
+        "http { limit_req_zone $a zone=slow:1m rate=1r/m; server { listen 82; }"
+        "server { listen 81; location / { limit_req zone=slow; } } }"
+    )
+    (asked,) = questions("nginx", [f"nginx -c {file}"], f"{port}/tcp")
+    question = Question(id="q", endpoint="", owner="nginx.service", port=port, **asked)
+    before, after = (
+        state(answers={"q": Exchange(question=question, answer=Answer(status=it, final=it))})
+        for it in (200, 503)
+    )
+    assert len(compare(before, after).lost) == count
+
+
+def test_output_of_nohup_is_not_counted_as_data(tmp_path):
+    (tmp_path / "nohup.out").write_text("started")
+    assert count_files(str(tmp_path), lambda _: False)["files"] == 0
 
 
 def test_redirect_loop_is_recognised(server):
