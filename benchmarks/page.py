@@ -253,7 +253,9 @@ def host_state(result: dict[str, Any]) -> Iterator[str]:
     """Describe the cost of reading one host's state."""
     yield "The host is a Debian 12 home server in a container, read over ssh. Each added port is a"
     yield "service of its own. The plain script runs one command for each unit, page and directory."
-    yield "The benchmark takes an inventory and the name of a disposable host.\n"
+    yield "The benchmark takes an inventory and the name of a disposable host, whose firewall"
+    yield "admits the ports from 8200. An identified port that the firewall drops adds about a"
+    yield "second to each of the two reads before a fault.\n"
     yield "| containers | ports | files | one read | plain script |"
     yield "|---|---|---|---|---|"
     for it in result["hosts"]:
