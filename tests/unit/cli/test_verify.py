@@ -316,18 +316,22 @@ def test_an_overdue_finding_is_told_until_it_is_green(home: Home) -> None:
     assert "\noverdue" not in home.verify().stdout
 
 
-def test_explain_shows_one_finding_whole(home: Home) -> None:
+def test_explain_shows_a_finding_and_rejects_an_unknown_number(home: Home) -> None:
     home.site("not_onboot=frozenset({'box'})")
     home.verify()
     done = home.run("explain", "--inventory", "lab.yaml", "1")
     assert done.returncode == 0
     for word in ("FAIL", "check", "problem", "evidence", "fix", "incident", "impact"):
         assert any(line.startswith(word) for line in done.stdout.splitlines()), word
-    missing = home.run("explain", "--inventory", "lab.yaml", "99")
-    assert (missing.returncode, missing.stderr) == (
+    missing = home.run("explain", "--inventory", "lab.yaml", "999")
+    start, _, last = missing.stderr.rpartition(" ")
+    assert (missing.returncode, start) == (
         2,
-        "blackstart: there is no finding 99; the latest verify of lab has 1 to 40\n",
+        "blackstart: there is no finding 999; the latest verify of lab has 1 to",
     )
+    around_last = (str(int(last) + it) for it in (0, 1))
+    codes = [home.run("explain", "--inventory", "lab.yaml", it).returncode for it in around_last]
+    assert codes == [0, 2]
 
 
 def test_a_check_that_breaks_has_seen_nothing(home: Home) -> None:
