@@ -346,6 +346,8 @@ def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
     if any(item.kind == "card" for item in found):
         unwritten = _unconfigured_virtual_interfaces(facts)
         found = tuple(it for it in found if it.kind != "card" or it.text in unwritten)
+    if facts.unsaved_rules.value:  # it has the same NAT rules, with more detail
+        found = tuple(it for it in found if it.kind != "nat")
     rules = [it for it in facts.unsaved_rules.value or () if not it.exposes_a_port]
     peers = [it for it in facts.unsaved_peers.value or () if it.doubt]
     lost = [*(it.text for it in found), *map(describe_rule, rules)]

@@ -9,7 +9,7 @@ from blackstart.model.observed import Record
 Routing = Literal["off", "written", "by hand"]
 
 SETTINGS = ("sysctl", "address", "route", "policy", "nat", "card", "rule", "selinux")
-"""The possible values of ``Unwritten.kind``. Only recordings of earlier versions have ``nat``."""
+"""The possible values of ``Unwritten.kind``. ``nat`` repeats a part of ``unsaved_rules``."""
 
 
 class IscsiSession(Record):

@@ -35,7 +35,7 @@ from blackstart.collect.host.ssh_login import SSH_LOGIN
 from blackstart.collect.host.storage import STORAGE
 from blackstart.collect.host.subject import Reader
 from blackstart.collect.host.units import UNITS
-from blackstart.collect.host.unwritten import UNWRITTEN
+from blackstart.collect.host.unwritten import UNWRITTEN, with_nat_rules
 from blackstart.collect.host.upgrades import UPGRADES
 from blackstart.collect.host.ups import UPS
 from blackstart.collect.host.volatile_files import VOLATILE_FILES
@@ -152,4 +152,5 @@ def parse_boot_facts(host: str, answers: Mapping[str, Answer]) -> HostBootFacts:
     facts: dict[str, Any] = {}
     for subject in SUBJECTS:
         facts |= subject.facts(reader)
+    facts["unwritten"] = with_nat_rules(facts["unwritten"], facts["unsaved_rules"])
     return HostBootFacts(**facts)

@@ -13,14 +13,16 @@ from typing import Any
 from blackstart.collect.host.addresses import ADDRESSES
 from blackstart.collect.host.by_hand import PLACES
 from blackstart.collect.host.hooks import not_restored_at_boot
-from blackstart.collect.host.subject import Lines, Reader, Subject
+from blackstart.collect.host.subject import Lines, Reader, Subject, derive_fact
 from blackstart.drivers.sections import NotUnderstood, ShellFile, only_if_path_exists, shell_section
 from blackstart.model.host_by_hand import SETTINGS, Unwritten
+from blackstart.model.host_unsaved import UnsavedRule
 from blackstart.model.observed import Observed
 
 _SH = ShellFile(__file__)
 _UNWRITTEN = PLACES + _SH("unwritten", ADDRESSES=ADDRESSES)
 _ZONE = re.compile(r"^(\S+)(?: \(.*\))?$")
+_NAT_TABLE = "iptables nat "
 _OPENED = ("services", "ports", "forward-ports", "source-ports")
 
 
@@ -33,6 +35,18 @@ def parse_runtime_only_settings(lines: Lines) -> tuple[Unwritten, ...]:
             raise NotUnderstood(line[:80])
         found.append(Unwritten(kind=kind, text=text))
     return tuple(dict.fromkeys(found))
+
+
+def with_nat_rules(
+    settings: Observed[tuple[Unwritten, ...]], rules: Observed[tuple[UnsavedRule, ...]]
+) -> Observed[tuple[Unwritten, ...]]:
+    """Add the unsaved NAT rules of iptables to the settings, as ``CHAIN RULE`` of kind ``nat``."""
+    nat = [
+        Unwritten(kind="nat", text=f"{it.chain.removeprefix(_NAT_TABLE)} {it.text}")
+        for it in rules.value or ()
+        if it.chain.startswith(_NAT_TABLE)
+    ]
+    return derive_fact(settings, lambda found: tuple(dict.fromkeys((*found, *nat))))
 
 
 def parse_runtime_only_openings(lines: Lines) -> Lines:

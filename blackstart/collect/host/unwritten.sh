@@ -87,6 +87,9 @@ done
             done
     done
 done
+# The firewall section reads the NAT rules, which needs root.
+[ -O / ] || [ ! -d /sys/module/nf_nat ] || ! command -v iptables >/dev/null ||
+    echo 'no permission to read the NAT rules'
 # Rules that block nothing need not be persistent.
 for file in /etc/iptables/rules.v4 /etc/sysconfig/iptables; do
     [ -f "$file" ] && grep -qE '^(:INPUT DROP|-A INPUT .*-j (DROP|REJECT))' "$file" || continue

@@ -23,7 +23,8 @@ def unwritten_sysctls(top, text):
     link.symlink_to(REAL)
     write(top, "proc/cmdline", "quiet\n")
     write(top, "etc/sysctl.d/9.conf", text)
-    places = {name: top / name for name in ("proc", "etc", "usr", "run", "var", "root", "opt")}
+    names = ("proc", "sys/module", "etc", "usr", "run", "var", "root", "opt")
+    places = {name: top / name for name in names}
     found = asked("unwritten", "hooks", **places).unwritten
     assert found.error is None
     return [item.text for item in found.value if item.kind == "sysctl"]

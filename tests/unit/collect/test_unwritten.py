@@ -8,6 +8,7 @@ import pytest
 
 from blackstart.model.host_boot import Condition, TypedKey, UserUnit
 from blackstart.model.host_by_hand import Unwritten
+from tests.unit.host_boots import ask, saying
 
 from .boot_script import asked
 from .local import tool
@@ -239,3 +240,11 @@ def test_no_password_of_a_script_leaves_the_host(tmp_path: Path) -> None:
         ("cryptsetup", "-"),
         ("docker", "db"),
     ]
+
+
+def test_unsaved_nat_rule_is_in_both_facts_and_is_reported_once() -> None:
+    rule = "POSTROUTING -s 10.8.0.0/24 -o eno1 -j MASQUERADE"
+    facts = saying("firewall", "current iptables:", "current *nat", f"current -A {rule}")
+    assert facts.unwritten.value == (Unwritten(kind="nat", text=rule),)
+    assert len(facts.unsaved_rules.value) == 1
+    assert ask("settings_are_written", facts).words.count("-j MASQUERADE") == 1
