@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
 from blackstart.model.dhcp_assignments import lost_addresses
-from blackstart.model.differences import tolerates
+from blackstart.model.differences import tolerated_paths
 from blackstart.model.facts import Observed, SiteFacts
 from blackstart.model.families import same_family_addresses
 from blackstart.model.inventory import Guest, Inventory
@@ -95,12 +95,12 @@ class AddressesStable(ForEachDeclared[Guest]):
         self, findings: Findings, evidence: Evidence, name: str, guest: Guest
     ) -> None:
         """Report a guest that a DHCP server would no longer give its declared address."""
-        for host in evidence.before.dhcp:
+        inventory, before, after = evidence.inventory, evidence.before, evidence.after
+        for host in before.dhcp:
             path = f"dhcp/{host}/addresses/{guest.mac}"
-            if tolerates(evidence.inventory, evidence.after.taken_at, path):
-                continue
-            for loss in lost_addresses(evidence.before, evidence.after, host):
-                if loss.client == guest.mac and str(guest.address) in loss.lost:
+            for loss in lost_addresses(before, after, host):
+                is_own = loss.client == guest.mac and str(guest.address) in loss.lost
+                if is_own and path not in tolerated_paths(inventory, before, after):
                     findings.failed(loss.describe(name))
 
     def _check_dns_names(self, findings: Findings, evidence: Evidence, guest: Guest) -> list[str]:

@@ -13,7 +13,7 @@ from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
 from blackstart.model.address_rows import non_maas_dhcp_servers
 from blackstart.model.dhcp_assignments import fixed_addresses, lost_addresses
-from blackstart.model.differences import tolerates
+from blackstart.model.differences import tolerated_paths
 from blackstart.model.inventory import Inventory
 
 
@@ -40,9 +40,9 @@ class ReservationsKept(ForEachDeclared[str]):
         clients = findings.before(was, f"the DHCP reservations on {host}")
         findings.after(now, f"the DHCP reservations on {host}")
         names = {str(it.address): name for name, it in (inventory.nodes | inventory.guests).items()}
-        tolerated = 0
+        tolerated, paths = 0, tolerated_paths(inventory, before, after)
         for loss in lost_addresses(before, after, host):
-            if tolerates(inventory, after.taken_at, f"dhcp/{host}/addresses/{loss.client}"):
+            if f"dhcp/{host}/addresses/{loss.client}" in paths:
                 tolerated += 1
                 continue
             name = names.get(loss.lost[0], "")

@@ -332,17 +332,39 @@ def apply_tolerances(
     """Return the differences, adding the user's reason to each that a tolerance covers today.
 
     A tolerance covers its path (an ``fnmatch`` glob) and everything below it, until its date. A
-    fact that could not be read is never covered.
+    fact that could not be read is never covered. A DHCP client's address is also covered if all of
+    its changed host entries are.
     """
     in_force = [item for item in tolerate if today <= item.until]
+    found = tuple(found)
 
     def tolerance_reason(difference: Difference) -> str | None:
         for item in in_force:
             if not difference.unread and tolerance_covers(item, difference.path):
                 return item.reason
-        return None
+        reasons = [tolerance_reason(it) for it in _changed_host_entries(difference, found)]
+        return reasons[0] if reasons and None not in reasons else None
 
     return tuple(item.model_copy(update={"tolerated": tolerance_reason(item)}) for item in found)
+
+
+def _changed_host_entries(address: Difference, found: Iterable[Difference]) -> Iterator[Difference]:
+    """Yield the changes of the host entries behind a change at ``dhcp/HOST/addresses/CLIENT``."""
+    server, _, client = address.path.partition("/addresses/")
+    if not (client and server.startswith("dhcp/")):
+        return
+    for item in found:
+        if item.path.startswith((f"{server}/declared/", f"{server}/recorded/")):
+            macs = (text.partition(" ")[0] for text in (item.before, item.after))
+            if client in (*macs, item.path.split("/", 3)[3]):
+                yield item
+
+
+def tolerated_paths(inventory: Inventory, before: SiteFacts, after: SiteFacts) -> set[str]:
+    """Return the paths of the differences between two snapshots that the inventory tolerates."""
+    today = datetime.fromtimestamp(after.taken_at, UTC).date()
+    found = apply_tolerances(compare(before, after), inventory.tolerate, today)
+    return {item.path for item in found if item.tolerated is not None}
 
 
 def is_tolerated(path: str, tolerate: Iterable[Tolerance], today: date) -> bool:

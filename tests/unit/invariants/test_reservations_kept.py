@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import date
 from typing import Any
 
 import pytest
 
-from blackstart.invariants import addresses_stable, reservations_kept
+from blackstart.invariants import addresses_stable, nothing_else_changed, reservations_kept
 from blackstart.invariants.base import Evidence
 from blackstart.model.dhcp_facts import DhcpFacts, HostEntry
 from blackstart.model.differences import compare
@@ -77,6 +78,27 @@ def test_undeclared_client_fails_unless_tolerated() -> None:
     tolerate = [{"path": f"dhcp/a2/addresses/{mac}", "reason": "retired", "until": "2099-01-01"}]
     (judged,) = reservations_kept().judge(drill(before, server(), tolerate=tolerate))
     assert judged.verdict == "pass"
+
+
+@pytest.mark.parametrize(
+    ("path", "before", "verdict"),
+    [
+        ("dhcp/a2/recorded", server((), (DYNAMIC,)), "pass"),
+        ("dhcp/*/recorded/nh*", server((), (DYNAMIC,)), "pass"),
+        ("dhcp/a2/declared/box-eth0", server((CONFIGURED,)), "pass"),
+        ("dhcp/a2/declared/other", server((CONFIGURED,)), "fail"),
+        ("dhcp/a1/recorded", server((), (DYNAMIC,)), "fail"),
+        ("dhcp/a2/recorded", server((CONFIGURED,), (DYNAMIC,)), "fail"),
+    ],
+)
+def test_tolerated_host_entries_cover_their_address(
+    path: str, before: DhcpFacts, verdict: str
+) -> None:
+    tolerate = [{"path": path, "reason": "retired", "until": "2099-01-01"}]
+    evidence = drill(before, server(), tolerate=tolerate)
+    for invariant in (reservations_kept(), addresses_stable(), nothing_else_changed(date.min)):
+        failed = [it for it in invariant.judge(evidence) if it.verdict == "fail"]
+        assert bool(failed) == (verdict == "fail"), (invariant.name, failed)
 
 
 def test_unreadable_server_is_unproven() -> None:
