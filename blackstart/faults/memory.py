@@ -662,7 +662,10 @@ class MemoryUntilServiceKilled(_UntilOom):
         return poll_until_proven(site, check_killed, bound_s=bound_s, host=self.target)
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
-        """Free the memory, and confirm that what was killed returns before the undo starts it."""
+        """Free the memory, and confirm that what was killed returns before the undo starts it.
+
+        The same applies to whatever crashed for lack of memory, or of a killed service.
+        """
         undo = _start_killed(plan)
         run_undo_actions(site, plan, (it for it in plan.undo if it is not undo))
 
@@ -672,14 +675,19 @@ class MemoryUntilServiceKilled(_UntilOom):
                 return Final(False, "it has rebooted")
             units = [it for it in victims if it in undo.units and it not in plan.prior["on_demand"]]
             containers = [it for it in victims if it in plan.prior["containers"].values()]
-            if down := self.read(site, find_down_command(units, containers)).split():
-                fixes = (
-                    f"{it} (set Restart=on-failure: systemctl edit {it})"
-                    if it in units
-                    else f"the container {it} (give it the restart policy unless-stopped)"
-                    for it in down
-                )
-                return Proof(False, f"killed and not running: {', '.join(fixes)}")
+            killed = self.read(site, find_down_command(units, containers)).split()
+            crashed = [
+                it
+                for it in self.read(site, undo.list_crashed_command()).split()
+                if it not in (*killed, *plan.prior["on_demand"])
+            ]
+            down = [
+                f"{how} and not running: {', '.join(_with_fix(it, undo) for it in names)}"
+                for how, names in (("killed", killed), ("crashed", crashed))
+                if names
+            ]
+            if down:
+                return Proof(False, "; ".join(down))
             back = ", ".join((*units, *containers)) or "nothing that must restart was killed"
             return Proof(True, f"{self.target}: running without help from the drill: {back}")
 
@@ -691,6 +699,12 @@ class MemoryUntilServiceKilled(_UntilOom):
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """Confirm nothing more: a kill cannot be undone early."""
         return Proof(True, "the kernel's log has the kill")
+
+
+def _with_fix(name: str, undo: StartKilled) -> str:
+    if name in undo.units:
+        return f"{name} (set Restart=on-failure: systemctl edit {name})"
+    return f"the container {name} (give it the restart policy unless-stopped)"
 
 
 def _start_killed(plan: Plan) -> StartKilled:

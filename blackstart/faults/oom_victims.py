@@ -72,9 +72,23 @@ class StartKilled(Undo):
         )
 
     @property
-    def _list_stopped(self) -> str:
+    def _stopped_filter(self) -> str:
         filters = " ".join(f"--filter id={it[:12]}" for it in self.containers)
-        return f"docker ps --quiet --filter status=exited {filters}"
+        return f"--filter status=exited {filters}"
+
+    @property
+    def _list_stopped(self) -> str:
+        return f"docker ps --quiet {self._stopped_filter}"
+
+    def list_crashed_command(self) -> str:
+        """Return the command that prints the failed services, and containers that crashed."""
+        command = self._list_failed
+        if self.containers:
+            command += (
+                f"; ! {{ {ENGINE_RUNS}; }} || docker ps {self._stopped_filter} "
+                "--format '{{.Names}} {{.Status}}' | awk '$3 != \"(0)\" { print $1 }'"
+            )
+        return command
 
     def command(self) -> str:
         """Return the command that starts them; a slow start continues in the background."""

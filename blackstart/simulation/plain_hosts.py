@@ -39,6 +39,8 @@ def _run_oom_command(world: World, name: str, line: str) -> CommandResult | None
         return CommandResult(0, "", "")
     if line == undo.proof():
         return CommandResult(1 if host.failed_units else 0, "", "")
+    if line == undo.list_crashed_command():
+        return CommandResult(0, "".join(f"{it}\n" for it in host.failed_units), "")
     for unit in host.units:
         if line == find_down_command([unit], ()):
             return CommandResult(0, "" if host.active(unit) else f"{unit}\n", "")

@@ -54,6 +54,7 @@ def test_only_a_service_that_failed_is_started_again(host):
     assert host.holds(undo.proof())
     host.run("systemctl kill -s KILL killed; until systemctl -q is-failed killed; do :; done")
     assert not host.holds(undo.proof())
+    assert host.run(undo.list_crashed_command()) == "killed.service\n"
     host.run(undo.command())
     assert host.holds(undo.proof())
     assert host.run(find_down_command(undo.units, ())) == "ended.service\n"

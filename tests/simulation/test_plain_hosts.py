@@ -137,6 +137,21 @@ def test_oom_drill_fails_when_the_killed_service_stays_down_and_starts_it(tmp_pa
     assert harness.world.differences_from_initial_state() == ()
 
 
+def test_oom_drill_fails_for_a_service_that_crashed_although_the_undo_starts_it(tmp_path):
+    harness, made, block = drill(tmp_path, memory_until_oom("box"))
+    host = harness.world.hosts["box"]
+    *_, bystander = host.units
+
+    def scenario():
+        with block:
+            made.recovers(*everything_well(made.inventory))
+            host.stop(bystander)
+
+    with pytest.raises(DrillFailed, match=f"crashed and not running: {bystander}"):
+        scenario()
+    assert harness.world.differences_from_initial_state() == ()
+
+
 def test_oom_drill_without_guests_is_refused_unless_selected_by_name(tmp_path):
     harness, made, block = drill(tmp_path, memory_until_oom("box"), named=False)
     with pytest.raises(Refusal, match="runs only when selected by name"):
