@@ -9,13 +9,14 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 
+from blackstart.drill.lockouts import read_lockout_risks
 from blackstart.drill.log import DrillLog
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
 from blackstart.hoststate.assessment import Assessment
 from blackstart.hoststate.changes import Problem
-from blackstart.hoststate.logs import read_logs
+from blackstart.hoststate.logs import edited_access_files, read_logs
 from blackstart.hoststate.model import YOUNG_S, HostState
 from blackstart.hoststate.read import PAUSE_S, READ_S, StateReader
 from blackstart.hoststate.subjects.units import should_stay_active
@@ -24,11 +25,24 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.subjects import AT_ONCE
 from blackstart.model.verdict import Judgement
 from blackstart.redaction import without_secrets
+from blackstart.safety.terms import Note, NoteKind
 
 FORMAT = 1
 FILE = "host-states.json"
 POLL_S = 3.0
 LONGEST_POLL_S = 15.0
+
+
+@dataclass
+class _Wait:
+    """The wait for one host. ``is_confirming`` means that its latest read showed no loss."""
+
+    began: float
+    deadline: float
+    due_at: float
+    is_last: bool = False
+    was_incomplete: bool = False
+    is_confirming: bool = False
 
 
 @dataclass
@@ -47,6 +61,7 @@ class HostStates:
         """Read each host twice. A host that does not answer is recorded with its error."""
         if not self._readers:
             return
+        self.log.note(Note("reading what each host runs, answers and keeps", NoteKind.WAITING))
         first = self._each({name: it.read for name, it in self._readers.items()})
         self.site.clock.sleep(PAUSE_S)
         second = self._each(
@@ -56,9 +71,12 @@ class HostStates:
                 if isinstance(state, HostState)
             }
         )
+        nodes = self.site.inventory.nodes
         for name, state in (first | second).items():
             if isinstance(state, HostState):
-                self._records[name] = HostRecord(state)
+                runner, is_edited = self._readers[name].runner, edited_access_files(state)
+                risks = read_lockout_risks(runner, name) if is_edited and name in nodes else ()
+                self._records[name] = HostRecord(state, lockout_risks=risks)
             else:
                 is_optional = name in (self.site.guest_readers or {})
                 self._records[name] = HostRecord(None, error=str(state), is_optional=is_optional)
@@ -72,45 +90,45 @@ class HostStates:
         A loss must persist for the inventory's ``settle`` time, even after the deadline. A complete
         host is read once more if it had a loss, or if a service has not run for the hold time yet.
         """
-        clock, inventory = self.site.clock, self.site.inventory
+        clock = self.site.clock
         began, poll_s = clock.monotonic(), POLL_S
-        due = {name: began for name, it in self._records.items() if it.before is not None}
-        last: set[str] = set()
-        incomplete: set[str] = set()
-        confirming: set[str] = set()
-        while due:
-            wake_at = max(min(due.values()), clock.monotonic())
+        waits = {
+            name: _Wait(began, deadlines.get(name, 0.0), due_at=began)
+            for name, it in self._records.items()
+            if it.before is not None
+        }
+        while waits:
+            wake_at = max(min(it.due_at for it in waits.values()), clock.monotonic())
             clock.sleep(max(wake_at - clock.monotonic(), 0.0))
-            names = [name for name, at in due.items() if at <= wake_at]
-            self._read(names, last)
-            now, texts = clock.monotonic(), []
-            for name in names:
-                del due[name]
-                if name in last:
-                    continue
-                lost, pending = self._open(name)
-                if lost or pending:
-                    final = not pending and all(it.final for it in lost)
-                    until = began + inventory.settle + (0 if lost else YOUNG_S)
-                    until = max(until, 0.0 if final else deadlines.get(name, 0.0))
-                    last |= {name} if now + poll_s >= until else set()
-                    incomplete.add(name)
-                    confirming.discard(name)
-                    due[name], left = now + poll_s, format_duration(max(until - now, 0.0))
-                    texts.append(
-                        f"{name} to come back (at most {left}): {[*lost, *pending][0].text}"
-                    )
-                elif name not in confirming:
-                    hold_s = inventory.hold - _youngest_age_s(self._records[name])
-                    if hold_s > 0 or name in incomplete:
-                        confirming.add(name)
-                        due[name] = now + max(hold_s, POLL_S)
-                        texts.append(f"{name} to stay healthy")
-            if texts:
-                report("; ".join(texts))
+            due = {name: it for name, it in waits.items() if it.due_at <= wake_at}
+            self._read([*due], {name for name, it in due.items() if it.is_last})
+            texts = {name: self._plan_next_read(name, it, poll_s) for name, it in due.items()}
+            waits = {name: it for name, it in waits.items() if texts.get(name) != ""}
+            if any(texts.values()):
+                report("; ".join(filter(None, texts.values())))
             poll_s = min(poll_s * 1.3, LONGEST_POLL_S)
         self._explain()
         self._save()
+
+    def _plan_next_read(self, name: str, wait: _Wait, poll_s: float) -> str:
+        """Set when to read a host again, and return what is awaited; nothing if it is decided."""
+        if wait.is_last:
+            return ""
+        now, inventory = self.site.clock.monotonic(), self.site.inventory
+        lost, pending = self._open(name)
+        if lost or pending:
+            until = wait.began + inventory.settle + (0 if lost else YOUNG_S)
+            if pending or not all(it.final for it in lost):
+                until = max(until, wait.deadline)
+            wait.due_at, wait.is_last = now + poll_s, now + poll_s >= until
+            wait.was_incomplete, wait.is_confirming = True, False
+            left = format_duration(max(until - now, 0.0))
+            return f"{name} to come back (at most {left}): {[*lost, *pending][0].text}"
+        hold_s = inventory.hold - _youngest_age_s(self._records[name])
+        if wait.is_confirming or not (hold_s > 0 or wait.was_incomplete):
+            return ""
+        wait.due_at, wait.is_confirming = now + max(hold_s, POLL_S), True
+        return f"{name} to stay healthy"
 
     def judge_lost_logins(self) -> Iterator[Judgement]:
         """Explain each login that still fails after a fault whose end could not be observed."""

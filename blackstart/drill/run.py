@@ -32,7 +32,16 @@ from blackstart.drill.scenario_lint import call_condition
 from blackstart.drill.steady_state import RecoveryWait, find_guests_left_stopped
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
-from blackstart.faults.base import PLAN, Healing, Lasting, Plan, Proof, Reversibility, Stop
+from blackstart.faults.base import (
+    PLAN,
+    Healing,
+    Lasting,
+    Plan,
+    Proof,
+    Reversibility,
+    Stop,
+    Unobserved,
+)
 from blackstart.faults.power_loss import PowerLoss
 from blackstart.invariants.base import Evidence, Invariant
 from blackstart.invocation import command_line
@@ -122,7 +131,8 @@ class Run:
                 record = self._log.record_failure if is_failure else self._log.record_unproven
                 record(proof.reason, plan.target, proof.detail)
             elif not proof.holds:
-                reason = f"the fault had no effect: {proof.detail}"
+                start = "" if isinstance(proof, Unobserved) else "the fault had no effect: "
+                reason = start + proof.detail
                 self._log.record_unproven(Reason.NO_EFFECT, self._fault.target, reason)
             elif isinstance(proof, Stop) and proof.stop_s is None:
                 self._log.record_failure(Reason.NOT_OFF, plan.target, proof.detail)

@@ -96,6 +96,10 @@ class Final(Proof):
     """A ``Proof`` that is final: ``poll_until_proven`` stops polling even if it is negative."""
 
 
+class Unobserved(Proof):
+    """A negative ``Proof`` of a fault that may have taken effect, on a host that stays silent."""
+
+
 @dataclass(frozen=True, slots=True)
 class Stop(Proof):
     """The result of a shutdown: the node was off after ``stop_s`` seconds, or hung if ``None``."""

@@ -17,6 +17,7 @@ from blackstart.faults.base import (
     Plan,
     Proof,
     Reversibility,
+    Unobserved,
     manual_command,
     poll_until_proven,
 )
@@ -136,9 +137,10 @@ class Reboot:
 
         timeout_s = float(plan.parameters["boot_budget_s"])
         late = f"{self.target} was not seen to boot again within {timeout_s:.0f} s"
-        return poll_until_proven(
+        proof = poll_until_proven(
             site, check_rebooted, bound_s=timeout_s, host=self.target, otherwise=late
         )
+        return Unobserved(False, proof.detail) if proof.detail.startswith(late) else proof
 
     def revert(self, site: Site, plan: Plan) -> None:
         """Switch the node's outlet on if it may be off. Other reboots leave nothing to undo."""

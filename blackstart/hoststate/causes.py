@@ -71,8 +71,15 @@ def _provides(problem: Problem) -> Iterator[str]:
         yield f"interface {problem.subject.partition('/')[0]}"
     if problem.part in ("ports", "firewall") and problem.port:
         yield problem.port if problem.part == "ports" else f"filter {problem.port}"
-    if problem.part in ("ports", "answers", "databases", "directories") and problem.owner:
+    if problem.part in ("ports", "databases", "directories") and problem.owner:
         yield f"{problem.part} of {problem.owner}"
+    if problem.part == "answers":
+        yield _symptom(problem)
+
+
+def _symptom(problem: Problem) -> str:
+    """Name an answer's failure, so that a server's sites with the same one share a finding."""
+    return f"{problem.owner} answers {problem.after} for {problem.needs}"
 
 
 def _needs(problem: Problem, before: HostState, others: Sequence[Problem]) -> Iterator[str]:
@@ -92,7 +99,9 @@ def _needs(problem: Problem, before: HostState, others: Sequence[Problem]) -> It
         holding = [it.key for it in mounts if is_below(need.removeprefix("path "), it.subject)]
         yield from holding if need.startswith("path ") else (need,)
     if part == "answers":
-        yield from (problem.port, f"filter {problem.port}", problem.key.replace(FROM_OUTSIDE, ""))
-        yield from (f"{it} of {owner}" for it in ("databases", "directories", "answers"))
+        inside = problem.key.replace(FROM_OUTSIDE, "")
+        yield from (problem.port, f"filter {problem.port}", inside)
+        yield from (f"{it} of {owner}" for it in ("databases", "directories"))
+        yield _symptom(problem)
     elif part in ("ports", "databases", "directories"):
         yield from (f"{it} of {owner}" for it in ("ports", "databases")[: 1 + (part != "ports")])

@@ -36,6 +36,7 @@ _BOILERPLATE = re.compile(
     r"|Traceback|^(Start|Stopp)(ing|ed) |Can't open PID file|could not start server|pg_ctl start"
 )
 _JOURNAL_LINE = re.compile(r"\[ *[\d.]+\] (\S+?)(?:\[\d+\])?: +(.*)")
+_CYCLE = "systemd: found an ordering cycle of"
 _FILE_LINE = re.compile(r"file (\S+): (.*)")
 _PREFIX = re.compile(
     r"^(\[?[\d/:.T -]{10,}(UTC|Z)?\]?:? *|\d+:[CMS] [\w :.]+ [#*] "
@@ -104,12 +105,21 @@ def messages(lines: Sequence[str], *, of_unit: bool) -> list[str]:
                 # nginx appends the client's address and its request.
                 text = re.sub(r", client: .*?(, upstream: \S+?)?(, host: .*)?$", r"\1", match[2])
                 yield f"{match[1]}: {_PREFIX.sub('', text)}"
+            elif of_unit and line.startswith("full /"):
+                yield f"the file system {line[5:]} is full"
             elif not of_unit and "OOMKilled=" in line:
                 yield line.partition("OOMKilled=")[0].strip()
             elif not of_unit:
                 yield line
 
-    return [*filter(None, dict.fromkeys(each()))]
+    return [*filter(None, dict.fromkeys(each())), *_ordering_cycle(lines) * of_unit]
+
+
+def _ordering_cycle(lines: Sequence[str]) -> list[str]:
+    """Return a message about the cycle that systemd-analyze(1) found, or none."""
+    found = " ".join(it for it in lines if it.startswith("order "))
+    units = dict.fromkeys(re.findall(r"(?:on|after) (\S+)/start", found))
+    return [f"{_CYCLE} {', '.join(units)}"] if units else []
 
 
 def best_line(log: Sequence[str]) -> str:
@@ -141,9 +151,13 @@ def explain(problem: Problem, log: Sequence[str], before: HostState) -> str:
     has_stopped = problem.part in ("units", "user_units", "containers", "podman", "mounts", "ports")
     upstreams = [f":{it.partition('/')[0]}" for it in problem.needs]
     of_upstream = [line for line in log if any(it in line for it in upstreams)]
-    newest = (of_upstream or log)[-2:] if problem.part == "answers" else ()
-    line = _with_details(best_line(log if has_stopped else newest), log)
-    text = problem.text + f": {line}" * bool(line)
+    logged = [it for it in log if not it.startswith(("the file system /", _CYCLE))]
+    newest = (of_upstream or logged)[-2:] if problem.part == "answers" else ()
+    # The host may have a cycle that has nothing to do with this unit.
+    own = [it for it in log if not it.startswith(_CYCLE) or problem.subject in it]
+    line = _with_details(best_line(own if has_stopped else newest), log)
+    full = [it for it in log if re.fullmatch(r"the file system /.* is full", it)]
+    text = ": ".join(filter(None, (problem.text, "; ".join(filter(None, (line, *full[:1]))))))
     files = _edited_files(owner_of(problem), before) if problem.part != "killed" else []
     return text + f" (edited since the previous boot: {join_first_names(files, 3)})" * bool(files)
 

@@ -10,6 +10,11 @@ find /var/log/@NAME@ -maxdepth 1 -name '*.log' ! -name '*access*' -newer /run/sy
     head -n 4 | while read -r file; do
         tail -n 12 "$file" | while read -r line; do printf 'file %s: %s\n' "${file##*/}" "$line"; done
     done
+# systemd drops a job to break an ordering cycle. In a container it logs that only to the console.
+systemctl -q is-active -- @UNIT@ || systemctl -q is-failed -- @UNIT@ ||
+    systemd-analyze verify --man=no default.target 2>&1 | grep -E 'ordering cycle|Found dependency on' |
+    head -n 8 | sed 's/^/order /'
+df -Pk / /var/lib /var/log 2>/dev/null | sed -n 's/.* [0-9]\{1,3\} *100% \(.*\)/full \1/p'
 grep -hs '^Condition' "$(systemctl show --value -p FragmentPath -- @UNIT@)"
 :
 

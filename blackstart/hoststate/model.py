@@ -218,6 +218,7 @@ class Question(Record):
         roots: The directories from which the server answers it.
         guarded: Whether the server has access rules for it.
         rate_limited: Whether the server rejects it with 503 if it is repeated soon.
+        lan: Whether the host sends it to its own LAN address, rather than to the loopback.
         outside: Whether the harness sends it, rather than the host.
     """
 
@@ -237,7 +238,13 @@ class Question(Record):
     roots: tuple[str, ...] = ()
     guarded: bool = False
     rate_limited: bool = False
+    lan: bool = False
     outside: bool = False
+
+    @property
+    def host_port(self) -> str:
+        """Return the host's port with its transport, such as ``53/udp``."""
+        return f"{self.port}/{'udp' if self.protocol == 'dns' else 'tcp'}"
 
 
 class Certificate(Record):

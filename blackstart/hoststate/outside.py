@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
+from blackstart.hoststate.agent.jobs import TIMED_OUT
 from blackstart.hoststate.agent.protocols import Transport, ask
 from blackstart.hoststate.model import Answer, Exchange, Question
 from blackstart.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable, parse_answer
@@ -13,7 +14,8 @@ from blackstart.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable, p
 MOST_REFUSALS = 4
 """The refusals that one host may give this computer in a run. fail2ban bans at the fifth."""
 MOST_PER_LISTENER = 4
-AT_ONCE = 16
+MOST_TIMEOUTS = 4
+"""The timeouts after which no further port is tried; a firewall on the way drops the requests."""
 _EVERY_ADDRESS = {"0.0.0.0", "::"}  # noqa: S104
 
 
@@ -25,19 +27,26 @@ class Outside:
     address: str
     refusals: int = 0
 
-    def choose(self, inside: Mapping[str, Exchange]) -> list[Question]:
-        """Return a few of each listener's questions that were answered without a refusal."""
+    def choose(
+        self, inside: Mapping[str, Exchange], blocked: Collection[str] = ()
+    ) -> list[Question]:
+        """Return a few of each listener's questions that were answered without a refusal.
+
+        ``blocked`` ports get none: a firewall may log a dropped packet, and ban its sender.
+        """
         chosen: dict[str, list[Question]] = {}
         for exchange in inside.values():
             question, answer = exchange.question, exchange.answer
             listens = {self.address, *_EVERY_ADDRESS} & {*question.listens_on}
             usable = is_comparable(answer) and not answer.refused and answer.final < 400
+            usable &= question.host_port not in blocked
             if listens and usable and question.name != "." and not question.fields:
                 chosen.setdefault(question.endpoint, []).append(question)
         return [
             self._redirect(it, it.port).model_copy(update={"id": it.id + FROM_OUTSIDE})
             for questions in chosen.values()
-            for it in questions[:MOST_PER_LISTENER]
+            # An access list for the LAN shows only from here, so such sites come first.
+            for it in sorted(questions, key=lambda it: not it.guarded)[:MOST_PER_LISTENER]
         ]
 
     def follow(
@@ -55,35 +64,47 @@ class Outside:
         return question.model_copy(update={"address": self.address, "port": port, "outside": True})
 
     def send(
-        self, questions: list[Question], held: Collection[str], timeout_s: float
+        self,
+        questions: list[Question],
+        held: Collection[str],
+        timeout_s: float,
+        answered: Collection[str] = (),
     ) -> dict[str, Exchange]:
-        """Send the questions, except the ``held`` ones, until a listener's first refusal."""
+        """Send the questions, except the ``held`` ones.
+
+        A listener that has refused a request gets only those that it has ``answered`` before. If it
+        refuses one of those too, it gets none.
+        """
         by_listener: dict[str, list[Question]] = {}
-        for question in questions:
+        for question in sorted(questions, key=lambda it: it.id not in answered):
             by_listener.setdefault(question.endpoint, []).append(question)
+        timeouts: list[Question] = []
 
         def send_in_turn(own: list[Question]) -> list[Exchange]:
             exchanges: list[Exchange] = []
+            refused = [it.id for it in own if it.id in held]
             for question in own:
+                is_new = question.id not in answered
                 failed = next((it.answer for it in exchanges if it.answer.error), None)
                 if question.id in held:
                     answer = Answer(skipped="not repeated")
-                elif (
-                    self.refusals >= MOST_REFUSALS
-                    or any(it.answer.refused for it in exchanges)
-                    or {it.id for it in own} & {*held}
+                elif self.refusals >= MOST_REFUSALS or any(
+                    is_new or it in answered for it in refused
                 ):
                     answer = Answer(skipped="the host refused earlier requests")
+                elif failed is not None:
+                    answer = failed
+                elif is_new and len(timeouts) >= MOST_TIMEOUTS:
+                    answer = Answer(skipped="requests to the host's other ports timed out")
                 else:
-                    answer = failed or parse_answer(
-                        ask(question.model_dump(), self.transport, timeout_s)
-                    )
-                    self.refusals += answer.refused and answer is not failed
+                    answer = parse_answer(ask(question.model_dump(), self.transport, timeout_s))
+                    self.refusals += answer.refused
+                    refused += [question.id] * answer.refused
+                    timeouts.extend([question] * (answer.error == TIMED_OUT))
                 exchanges.append(Exchange(question=question, answer=answer))
             return exchanges
 
         # Each request in flight may be refused, so no more are sent at once than may still be.
-        workers = max(min(AT_ONCE, MOST_REFUSALS - self.refusals), 1)
-        with ThreadPoolExecutor(workers) as pool:
+        with ThreadPoolExecutor(max(MOST_REFUSALS - self.refusals, 1)) as pool:
             turns = pool.map(send_in_turn, by_listener.values())
             return {it.question.id: it for turn in turns for it in turn}

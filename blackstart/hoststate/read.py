@@ -13,6 +13,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import Section, builtin_section
 from blackstart.errors import TimedOut
 from blackstart.hoststate import remote
+from blackstart.hoststate.agent.jobs import TIMED_OUT
 from blackstart.hoststate.compare import without_variation
 from blackstart.hoststate.model import NOT_READ, Exchange, HostState
 from blackstart.hoststate.outside import Outside
@@ -20,6 +21,7 @@ from blackstart.hoststate.subject import Output, Subject, Unknown
 from blackstart.hoststate.subjects import SOFTWARE, SUBJECTS
 from blackstart.hoststate.subjects.answers import is_comparable
 from blackstart.hoststate.subjects.custom import custom_subject
+from blackstart.hoststate.subjects.firewall import blocked_ports
 from blackstart.hoststate.subjects.previous_boot import killed_section
 from blackstart.model.comparing import Comparing
 from blackstart.model.observed import Observed, unknown_fact
@@ -153,7 +155,8 @@ class StateReader:
         report = remote.run_agent(self.runner, self.host, request)
         parts = _parse(deep, Output({}, report))
         if (answers := parts.get("answers")) is not None and answers.known:
-            found = answers.value | self._ask_from_outside(state, answers.value, baseline, held)
+            found = dict(answers.value)
+            found |= self._ask_from_outside(state, answers.value, baseline, earlier, held)
             found |= {key: it for key, it in held.items() if key in found}
             # A host answers 404 while a proxy is still finding its routes, so that is asked again.
             self._refused |= {
@@ -207,6 +210,8 @@ class StateReader:
             "timeout_s": REQUEST_S * self.slowness,
             "containers": {it.name: key for key, it in containers if it.status == "running"},
             "addresses": [it.partition("/")[0] for it in state.addresses.value or ()],
+            "uplinks": state.uplink_addresses,
+            "indirect": not self._reaches_directly(state),
             "activated": [
                 it if it.startswith("/") else f":{it.rpartition(':')[2]}" for it in sockets
             ],
@@ -219,27 +224,46 @@ class StateReader:
             },
             "hold": [*held, *self._locked],
             "refused": [key for key, it in held.items() if it.answer.refused],
-            "answered": [
-                key
-                for key, it in ((earlier.answers.value or {}) if earlier else {}).items()
-                if is_comparable(it.answer) and not it.answer.refused
-            ],
+            "answered": _answered(earlier),
             "paths": paths,
         }
+
+    def _reaches_directly(self, state: HostState) -> bool:
+        """Return whether this computer reaches the host's ports, without a jump host or NAT."""
+        own = {it.partition("/")[0] for it in state.addresses.value or ()}
+        return self.outside is not None and self.outside.address in own
 
     def _ask_from_outside(
         self,
         state: HostState,
         inside: Mapping[str, Exchange],
         baseline: HostState | None,
+        earlier: HostState | None,
         held: Collection[str],
     ) -> dict[str, Exchange]:
-        """Repeat questions from this computer, unless the address leads somewhere else (NAT)."""
-        own = {it.partition("/")[0] for it in (baseline or state).addresses.value or ()}
-        if self.outside is None or self.outside.address not in own:
+        """Repeat questions from this computer, except those that are known not to arrive."""
+        if self.outside is None or not self._reaches_directly(baseline or state):
             return {}
+        known = (earlier.answers.value or {}) if earlier else {}
         if baseline is None:
-            questions = self.outside.choose(inside)
+            questions = self.outside.choose(inside, blocked_ports(state))
         else:
-            questions = self.outside.follow(baseline.answers.value or {}, inside)
-        return self.outside.send(questions, held, REQUEST_S * self.slowness)
+            questions = self.outside.follow(known, inside)
+        lost = {
+            it.id: known[it.id] for it in questions if it.id in known and _timed_out(known[it.id])
+        }
+        questions = [it for it in questions if it.id not in lost]
+        timeout_s = REQUEST_S * self.slowness
+        return lost | self.outside.send(questions, held, timeout_s, _answered(earlier))
+
+
+def _timed_out(exchange: Exchange) -> bool:
+    return exchange.answer.error == TIMED_OUT
+
+
+def _answered(state: HostState | None) -> list[str]:
+    """Return the ids of the questions that got an answer which was no refusal."""
+    exchanges = (state.answers.value or {}) if state else {}
+    return [
+        key for key, it in exchanges.items() if is_comparable(it.answer) and not it.answer.refused
+    ]

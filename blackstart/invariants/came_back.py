@@ -25,6 +25,7 @@ class HostRecord:
     Attributes:
         error: Why the state that is ``None`` could not be read.
         logs: The log of each unit or container that has lost something.
+        lockout_risks: The saved settings that could explain a lost login.
         is_optional: Whether it is a guest without a login, which need not be readable.
     """
 
@@ -32,6 +33,7 @@ class HostRecord:
     after: HostState | None = None
     error: str = ""
     logs: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    lockout_risks: Sequence[str] = ()
     is_optional: bool = False
 
     def assess(self, inventory: Inventory, host: str, today: date) -> Assessment | None:
@@ -80,6 +82,7 @@ def judge_unreadable(
         reason, verdict = f"its state could not be read before the fault: {error}", Verdict.UNPROVEN
     else:
         reason = f"the login worked before the fault, and now fails: {error}"
+        reason += "".join(f"; {it}" for it in record.lockout_risks[:3])
         if files := edited_access_files(record.before):
             reason += f"; edited since the previous boot: {join_first_names(files, 4)}"
         is_lost = bool(record.error) and not twin

@@ -16,6 +16,9 @@ from blackstart.hoststate.agent.services import LOOPBACK, Endpoint, Services
 MOST_REFUSALS = 2
 """The refusals that a service may give before a fault, and again after it. Bans start at five."""
 MOST_TIMEOUTS = 2
+MOST_AT_LAN_ADDRESS = 4
+AT_LAN_ADDRESS = " at its LAN address"
+"""Ends the id of a question that the host sends to its own address on the LAN."""
 _ACTIVATORS = re.compile(r"systemd|x?inetd|inetutils-inetd")
 
 
@@ -60,11 +63,33 @@ def _questions(services: Services) -> Iterator[tuple[Endpoint, Json]]:
         if questions and earlier is not None:
             kept = [it for it in earlier.values() if it["endpoint"] == endpoint.key]
             questions = [it for it in kept if it["protocol"] == questions[0]["protocol"]]
-        yield from ((endpoint, _address(it, endpoint)) for it in questions)
+        lan = _lan_address(endpoint, services.request["uplinks"])
+        if earlier is None:
+            questions = [it | {"lan": bool(lan and it.get("lan"))} for it in questions]
+            questions += _copies_for_lan(questions) if lan and services.request["indirect"] else []
+        yield from ((endpoint, _address(it, endpoint, lan)) for it in questions)
     if read_text("/proc/fs/nfsd/threads").strip() not in ("", "0"):
         kernel = Process(0, 0, "nfsd", "", "")
         nfs = Endpoint("2049/tcp", "nfs-server.service", kernel, "2049/tcp", 2049, [*LOOPBACK])
         yield nfs, _address({"protocol": "nfs"}, nfs)
+
+
+def _lan_address(endpoint: Endpoint, uplinks: Sequence[str]) -> str:
+    """Return an address at which a listener sees the host as a client on the LAN, or nothing."""
+    listening = {*endpoint.addresses} if endpoint.is_published else set()
+    usable = (it for it in uplinks if ":" not in it and {it, *LOOPBACK} & listening)
+    return next((it for it in usable if it != endpoint.address), "")
+
+
+def _copies_for_lan(questions: Sequence[Json]) -> list[Json]:
+    """Return the questions to repeat at the LAN address, since access lists admit the loopback."""
+    usable = [
+        it | {"lan": True}
+        for it in questions
+        if it["protocol"] in ("http", "dns", "smb") and it.get("name") != "."
+        if not (it["lan"] or it.get("fields"))
+    ]
+    return usable[:MOST_AT_LAN_ADDRESS]
 
 
 def _reason_to_skip(
@@ -96,12 +121,15 @@ def send_in_turn(questions: Sequence[Json], request: Json) -> Json:
     answered = {*request["answered"]}
     refusals = Counter(it["id"] in answered for it in questions if it["id"] in request["refused"])
     timeouts = 0
-    for question in sorted(questions, key=lambda it: (it["id"] not in answered, it["guarded"])):
+    for question in sorted(
+        questions, key=lambda it: (it["id"] not in answered, it["guarded"], it.get("lan", False))
+    ):
         key = question["id"]
+        original = answers.get(key.removesuffix(AT_LAN_ADDRESS))
         spent = refusals[True] if key in answered else refusals[True] + refusals[False]
         if key in request["hold"]:
             answers[key] = {"skipped": "not repeated"}
-        elif spent >= MOST_REFUSALS:
+        elif spent >= MOST_REFUSALS or (key not in answered and _is_rejected(original)):
             answers[key] = {"skipped": "the service refused earlier requests"}
         elif timeouts >= MOST_TIMEOUTS:
             answers[key] = {"error": TIMED_OUT}
@@ -114,15 +142,22 @@ def send_in_turn(questions: Sequence[Json], request: Json) -> Json:
     return answers
 
 
-def _address(question: Json, endpoint: Endpoint) -> Json:
+def _is_rejected(answer: Json | None) -> bool:
+    if answer is None:
+        return False
+    return bool(answer.get("refused") or answer.get("skipped") or answer.get("final", 0) >= 400)
+
+
+def _address(question: Json, endpoint: Endpoint, lan: str = "") -> Json:
     """Add to a question its id, and where its listener is now."""
     words = (endpoint.key, question["protocol"], question.get("name"), question.get("path"))
+    is_lan = question.get("lan", False)
     return question | {
-        "id": " ".join(filter(None, words)),
+        "id": " ".join(filter(None, words)) + AT_LAN_ADDRESS * is_lan,
         "endpoint": endpoint.key,
         "owner": endpoint.owner,
         "container": endpoint.owner.startswith("container "),
-        "address": endpoint.address,
+        "address": lan if is_lan and lan else endpoint.address,
         "port": endpoint.port,
         "listens_on": sorted(endpoint.addresses) if endpoint.is_published else [],
         "guarded": question.get("guarded", False),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 from blackstart.hoststate.agent.databases import ENGINES, read_server
@@ -88,6 +88,41 @@ def _wanted_paths(services: Services) -> Iterator[Json]:
 def read_directories(services: Services) -> Json:
     """Return what each owner sees at each of its paths."""
     wanted = {f"{it['owner']} {it['role']}": it for it in _wanted_paths(services)}
+    found = _read_paths(services, wanted)
+    linked = _linked_paths(wanted, found)
+    moved = {key: it for key, it in linked.items() if it["path"] != wanted.get(key, {}).get("path")}
+    found |= _read_paths(services, moved)
+    earlier, directories = services.request["paths"], {}
+    for key, item in (wanted | linked).items():
+        # An argument that only looks like a path may be a secret, so it does not leave the host.
+        if found[key].get("kind") != "missing" or item["role"] in earlier.get(item["owner"], ()):
+            fields = (item | found[key]).items()
+            directories[key] = {name: it for name, it in fields if name not in ("pid", "links")}
+    return directories
+
+
+def _linked_paths(wanted: Mapping[str, Json], found: Mapping[str, Json]) -> dict[str, Json]:
+    """Return the paths at which the directories of services continue, unless they are read anyway.
+
+    A container has nothing but its volumes, and the mounts inside those are among ``wanted``.
+    """
+    used = {key: it for key, it in wanted.items() if not it.get("unused")}
+    known = {(it["owner"], it["path"]) for it in used.values()}
+    return {
+        f"{it['owner']} {role}": {
+            "owner": it["owner"],
+            "role": role,
+            "path": path,
+            "pid": it["pid"],
+        }
+        for key, it in used.items()
+        for role, path in found[key].get("links", {}).items()
+        if not it["owner"].startswith("container ") and (it["owner"], path) not in known
+    }
+
+
+def _read_paths(services: Services, wanted: Mapping[str, Json]) -> dict[str, Json]:
+    """Read each path in the view of its process; one on a network mount gets its own job."""
 
     def job(keys: Sequence[str], *, remote: bool) -> Job:
         pid, excluded = wanted[keys[0]]["pid"], services.request["exclude_paths"]
@@ -109,15 +144,7 @@ def read_directories(services: Services) -> Json:
     jobs = {key: job([key], remote=True) for key, it in found.items() if it.get("remote")}
     for key, result in run_jobs(jobs, services.timeout_s).items():
         found[key] = result.get(wanted[key]["role"]) or _failure(result) | {"is_remote": True}
-    for item in wanted.values():
-        del item["pid"]
-    # An argument that only looks like a path may be a secret, so it does not leave the host.
-    return {
-        key: wanted[key] | it
-        for key, it in found.items()
-        if it.get("kind") != "missing"
-        or wanted[key]["role"] in services.request["paths"].get(wanted[key]["owner"], ())
-    }
+    return found
 
 
 def _failure(result: Json) -> Json:

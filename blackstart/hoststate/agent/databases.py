@@ -231,5 +231,5 @@ def _read_redis(process: Process, address: str) -> Json:
     return {
         "databases": {name: {"keys": count} for name, count in keys.items()},
         "cache": is_cache,
-        "read_only": "slave_read_only:1" in info,
+        "read_only": re.search(r"slave_read_only:1|min_slaves_good_slaves:0", info) is not None,
     }

@@ -20,6 +20,7 @@ from blackstart.hoststate.agent.sqlite import measure_databases
 from blackstart.hoststate.agent.walk import SCRATCH, count_files
 
 MOST_PER_OWNER = 24
+MOST_LINKED = 6
 WORKING_DIRECTORY = "working directory"
 _SYSTEM = re.compile(
     r"/(root|home|tmp|var|var/(lib|tmp|run)|run|srv|opt|mnt|media|dev/shm)?"
@@ -48,8 +49,11 @@ _PATH_SETTING = re.compile(
 )
 """Matches a setting such as ``data_dir = /srv/wiki`` in INI, JSON, TOML, YAML or a script."""
 _SETTINGS_FILE = re.compile(r"/(etc|opt|usr/local)/.*\.(conf|cfg|ini|json|toml|ya?ml|py|js|sh)")
-_THROWAWAY_VARIABLES = ("RUNTIME_DIRECTORY", "CACHE_DIRECTORY", "LOGS_DIRECTORY", "TMPDIR")
+_THROWAWAY_VARIABLES = ("CACHE_DIRECTORY", "LOGS_DIRECTORY", "TMPDIR")
+_NEUTRAL_PREFIX = re.compile(r"/(tmp|var/tmp|run|var/run|dev/shm|mnt/cache)/")
+"""Matches a start of a path that says nothing about the worth of the files below it."""
 _VOLATILE = re.compile(r"/(tmp|var/tmp|run|var/run|dev/shm)/")
+_DATA_ROLE = re.compile(r"(?i)open files|[^/]*(data|db|state|stor)")
 
 
 def is_owner_with_data(unit: str) -> bool:
@@ -70,10 +74,37 @@ def used_paths(processes: Sequence[Process]) -> Iterator[tuple[str, str, int]]:
         for path in first.environment.get(name, "").split(":")
         if path not in ("", "/tmp")  # noqa: S108
     ]
+    runtime = [*filter(None, first.environment.get("RUNTIME_DIRECTORY", "").split(":"))]
     for role, path, pid in _named_paths(processes):
-        scratch = SCRATCH.search(f"{role.partition(' /')[0]} {_VOLATILE.sub('/', path, 1)}")
-        if not (scratch or _SYSTEM.fullmatch(path) or any(is_below(path, it) for it in throwaway)):
+        # systemd empties a runtime directory at each stop, which a database in it does not expect.
+        emptied = throwaway if _DATA_ROLE.match(role) else [*throwaway, *runtime]
+        is_emptied = any(is_below(path, it) for it in emptied)
+        if not (
+            is_emptied or _is_scratch(role.partition(" /")[0], path) or _SYSTEM.fullmatch(path)
+        ):
             yield role, path, pid
+
+
+def _is_scratch(name: str, path: str) -> bool:
+    """Return whether the name or the place of a directory marks its files as disposable."""
+    return SCRATCH.search(f"{name} {_NEUTRAL_PREFIX.sub('/', path, 1)}") is not None
+
+
+def _linked_paths(directory: str, links: Mapping[str, str], mounts: Sequence[Mount]) -> Json:
+    """Return, by role, where a directory continues: at symbolic links, and at mounts inside it."""
+    found = {}
+    for mount in mounts:
+        name = mount.path.removeprefix(f"{directory}/")
+        is_data = mount.type == "tmpfs" or mount.type not in _NO_DATA
+        if name != mount.path and is_data and not (_is_scratch(name, "") or ".zfs/" in name):
+            found[f"mount {mount.path}"] = mount.path
+    for name, text in links.items():
+        link = posixpath.join(directory, name)
+        target = posixpath.normpath(posixpath.join(posixpath.dirname(link), text))
+        is_inside = is_below(target, directory)
+        if not (is_inside or _SYSTEM.fullmatch(target) or _is_scratch(name, target)):
+            found[f"link {link}"] = target
+    return dict([*found.items()][:MOST_LINKED])
 
 
 def _named_paths(processes: Sequence[Process]) -> Iterator[tuple[str, str, int]]:
@@ -146,8 +177,8 @@ def volume_paths(
         target = max((it for it in volumes if is_below(path, it)), key=len, default="")
         if target and not _SYSTEM_VOLUME.fullmatch(volumes[target]):
             source = volumes[target] + path.removeprefix(target)
-            named = f"{path} {_VOLATILE.sub('/', source, 1) if '/volumes/' not in source else ''}"
-            scratch = {"uncounted": "scratch"} if SCRATCH.search(named) else {}
+            is_scratch = _is_scratch(path, "" if "/volumes/" in source else source)
+            scratch = {"uncounted": "scratch"} if is_scratch else {}
             found.append({"role": f"volume {path}", "path": path, "source": source, **scratch})
     return found[: len(volumes) + MOST_PER_OWNER]
 
@@ -180,7 +211,9 @@ class Reader:
         enter_root(self.pid)
         found: Json = {}
         for role, wanted in paths.items():
-            path = resolve(wanted["path"], mounts)
+            # Resolving a path reads its directories, so a disk that holds it is asked first.
+            is_spared = self.disks.reason_to_spare(mount_at(wanted["path"], mounts))
+            path = wanted["path"] if is_spared else resolve(wanted["path"], mounts)
             mount = mount_at(path, mounts)
             if any(is_below(wanted.get("source") or path, it) for it in self.excluded):
                 found[role] = {"skipped": "compare.exclude_paths"}
@@ -236,9 +269,11 @@ class Reader:
         skipped = _names_below(place.path, (it.path for it in mounts))
         skipped |= _names_below(place.on_host, self.excluded)
         try:
-            return count_files(place.start, skipped.__contains__, shallow=found["is_remote"])
+            counts = count_files(place.start, skipped.__contains__, shallow=found["is_remote"])
         except PermissionError:  # as on a share with root_squash
             return {"uncounted": "denied"}
+        inner = () if found["is_remote"] else mounts
+        return counts | {"links": _linked_paths(place.path, counts["links"], inner)}
 
 
 @dataclass(frozen=True)

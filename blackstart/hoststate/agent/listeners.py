@@ -30,6 +30,8 @@ MOST_NAMES_WITH_RATE_LIMIT = 8
 DNS_SERVERS = re.compile(
     r"unbound|named|dnsmasq|pihole-FTL|AdGuardHome|coredns|pdns_(server|recursor)|kresd|blocky"
 )
+_RECORD = r"([@\w.-]+)\s+(?:\d+\w?\s+)?(?:IN\s+)?(A|AAAA|CNAME|MX|PTR|SRV|TXT)\s"
+_BUILT_IN_NAME = re.compile(r"^(localhost|ip6-)|\.127\.in-addr\.arpa$|(\.0){31}\.ip6\.arpa$")
 _APPLICATIONS = {
     # A program or image, and its HTTP ports; negative ones use TLS.
     r"pveproxy": (-8006,),
@@ -180,6 +182,7 @@ def _http_questions(server: WebServer, port: int) -> Iterator[Json]:
                     question = {"name": name, "path": path, "tls": tls, "upstreams": upstreams}
                     roots = [] if upstreams else site.roots
                     access = {"guarded": site.guarded, "rate_limited": site.rate_limited}
+                    access["lan"] = site.lan_only
                     yield {"protocol": "http", "roots": roots, **access, **question}
 
 
@@ -221,13 +224,13 @@ def _dns_ports(process: Process) -> set[int]:
 
 
 def _zone_records(configuration: str) -> Iterator[tuple[str, str]]:
-    """Yield the names with an address in BIND's zone files, except those that clients update."""
+    """Yield the records in BIND's zone files, except in those that clients update."""
     for block in re.split(r"(?m)^\s*zone +", configuration)[1:]:
         match = re.match(r'(?s)"([^"]+)".*?\bfile +"([^"]+)"', block)
         if match and not re.search(r"allow-update *\{ *(?! |none)|update-policy", block):
-            pattern = r"(?m)^([\w.-]+)\s+(?:\d+\w?\s+)?(?:IN\s+)?(A|AAAA)\s"
-            for name, kind in re.findall(pattern, read_text(match[2], 1 << 16)):
-                yield name if name.endswith(".") else f"{name}.{match[1]}", kind
+            for name, kind in re.findall(rf"(?m)^{_RECORD}", read_text(match[2], 1 << 16)):
+                absolute = name if name.endswith(".") else f"{name}.{match[1]}"
+                yield absolute.removeprefix("@."), kind
 
 
 def _dns_questions(process: Process) -> Iterator[Json]:
@@ -238,7 +241,9 @@ def _dns_questions(process: Process) -> Iterator[Json]:
             listed = subprocess.run(command, capture_output=True, timeout=5, check=False).stdout
             lines = listed.decode(errors="replace").splitlines()[:2000]
             text += "".join(f"\nlocal-data: {it}" for it in lines)
-    records = re.findall(r"""local-data: *["']?(\S+)\s+(?:\d+\s+)?(?:IN\s+)?(A|AAAA)\s""", text)
+    records = re.findall(rf"""local-data: *["']?{_RECORD}""", text)
+    others = re.findall(r"(?m)^(mx-host|srv-host|txt-record|ptr-record)=([^,\s]+)", text)
+    records += [(name, option.partition("-")[0].upper()) for option, name in others]
     records += [(it, "SOA") for it in re.findall(r'(?m)^\s*zone +"([^"]+)"', text)]
     records += _zone_records(text) if process.name == "named" else ()
     pairs = re.findall(r"(?m)^(?:address=/|host-record=)([^/,\s]+)\S*[/,]([\da-f.:]+)$", text)
@@ -252,8 +257,9 @@ def _dns_questions(process: Process) -> Iterator[Json]:
     blocked = ("0.0.0.0", "::")  # noqa: S104 - the addresses of a blocklist
     records += [(it, "AAAA" if ":" in at else "A") for it, at in pairs if at not in blocked]
     local = ((name.rstrip(".").lower(), kind) for name, kind in records)
-    wanted = [it for it in dict.fromkeys(local) if is_host_name(it[0])]
-    wanted = [it for it in wanted if not re.match(r"localhost|ip6-", it[0])]
+    wanted = [it for it in dict.fromkeys(local) if is_host_name(it[0].replace("_", "x"))]
+    wanted = [it for it in wanted if not _BUILT_IN_NAME.search(it[0])]
+    wanted.sort(key=lambda it: it[1] == "PTR")
     limit = MOST_NAMES_WITH_RATE_LIMIT if process.name == "AdGuardHome" else MOST_NAMES
     # One name shows whether a blocklist is still loaded.
     sample = [(it, "A") for it, at in pairs if at == blocked[0] and is_host_name(it)][:1]

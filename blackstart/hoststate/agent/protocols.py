@@ -16,7 +16,10 @@ from blackstart.hoststate.agent.jobs import Json, describe_error
 from blackstart.hoststate.agent.web import get
 
 Connect = Callable[[], socket.socket]
-DNS_TYPES = {"A": 1, "NS": 2, "SOA": 6, "AAAA": 28}
+DNS_TYPES = {
+    **{"A": 1, "NS": 2, "CNAME": 5, "SOA": 6, "PTR": 12},
+    **{"MX": 15, "TXT": 16, "AAAA": 28, "SRV": 33},
+}
 _DNS_CODES = ("NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED")
 _MQTT_CODES = (
     *("accepted", "wrong protocol version", "client id rejected", "server unavailable"),

@@ -30,9 +30,11 @@ def count_files(path: str, is_excluded: Callable[[str], bool], *, shallow: bool 
     """Count the files below a path, breadth first. Raises ``OSError`` if it cannot be listed.
 
     ``is_excluded`` takes a relative path. A ``shallow`` count lists only the directory itself.
+    Symbolic links are not followed; ``links`` has their targets by relative path.
     """
     counts = {"files": 0, "bytes": 0, "empty": 0}
     databases: dict[str, str] = {}
+    links: dict[str, str] = {}
     queue, left = deque([""]), MOST_ENTRIES
     while queue and left > 0:
         relative = queue.popleft()
@@ -54,6 +56,9 @@ def count_files(path: str, is_excluded: Callable[[str], bool], *, shallow: bool 
                 counts["files"] += 1
             elif entry.is_dir(follow_symlinks=False):
                 queue += [] if SCRATCH.search(entry.name) else [name]
+            elif entry.is_symlink():
+                with suppress(OSError):
+                    links[name] = os.readlink(entry.path)
             elif entry.is_file(follow_symlinks=False):
                 with suppress(OSError):
                     status = entry.stat(follow_symlinks=False)
@@ -63,4 +68,4 @@ def count_files(path: str, is_excluded: Callable[[str], bool], *, shallow: bool 
                         counts["bytes"] += status.st_size
                     elif len(databases) < MOST_DATABASES:
                         databases[name] = entry.path
-    return {**counts, "complete": left > 0, **measure_databases(databases)}
+    return {**counts, "complete": left > 0, "links": links, **measure_databases(databases)}

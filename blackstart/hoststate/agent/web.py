@@ -60,7 +60,8 @@ def get(connect: Callable[[], socket.socket], question: Json) -> Json:
         if not (300 <= status < 400 and location):
             break
         # Queries and tokens differ each time, and may be secret.
-        site = "" if same_site else f"{target.scheme}://{target.hostname}"
+        port = f":{target.port}" * (target.port not in (None, 80, 443, question["port"]))
+        site = "" if same_site else f"{target.scheme}://{target.hostname}{port}"
         answer["redirect"] = site + re.sub(r"[\w-]{24,}|;[^/]*", "*", target.path)[:120]
         if not same_site:
             break

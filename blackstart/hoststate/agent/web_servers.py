@@ -17,7 +17,13 @@ MOST_DEPTH = 6
 _LEXEME = re.compile(r"""#[^\n]*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[{};]|(?:\$\{|[^\s{};])+""")
 _NAME = re.compile(r"(?i)[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _NGINX_GUARD = re.compile(r"auth_(basic|request) |deny all|return 4|ssl_verify_client on")
-_APPLICATION_PATH = re.compile(r"/[\w-]+/")
+_APPLICATION_PATH = re.compile(r"/[\w-]+/?")
+_ACTION = re.compile(
+    r"(?i)hook|trigger|reboot|shutdown|power|wake|wol\b|restart|reload|reset|deploy|exec|toggle"
+    r"|\b(run|open|close|start|stop|print|cron|purge|flush|logout|update|delete)\b"
+)
+"""Matches a path at which even a GET may do something."""
+_LOCAL_CLIENT = re.compile(r"\b(127\.|all\b|local\b|0\.0\.0\.0/0)")
 
 
 @dataclass
@@ -25,7 +31,8 @@ class Site:
     """A virtual host on one port. ``paths`` maps each application's path to its upstreams.
 
     A ``guarded`` one has access rules, so it may refuse a request. One that is not enabled may
-    still be loaded. A ``rate_limited`` one allows only some requests a minute.
+    still be loaded. A ``rate_limited`` one allows only some requests a minute. One that is
+    ``lan_only`` admits a list of addresses without the loopback.
     """
 
     port: int
@@ -36,6 +43,7 @@ class Site:
     guarded: bool = False
     is_enabled: bool = True
     rate_limited: bool = False
+    lan_only: bool = False
 
 
 @dataclass
@@ -58,6 +66,18 @@ Directive = tuple[list[str], list[Any]]
 def is_host_name(text: str) -> bool:
     """Return whether a configured name is one host's name, not a pattern or an address."""
     return _NAME.fullmatch(text) is not None and not re.fullmatch(r"[\d.]+", text)
+
+
+def _is_application(path: str, upstreams: list[str]) -> bool:
+    """Return whether a proxied path is the start page of an application, rather than an action."""
+    targets = [path, *(it.partition("/")[2] for it in upstreams)]
+    return bool(upstreams and _APPLICATION_PATH.fullmatch(path)) and not any(
+        map(_ACTION.search, targets)
+    )
+
+
+def _excludes_loopback(allowed: list[str]) -> bool:
+    return bool(allowed) and not any(map(_LOCAL_CLIENT.search, allowed))
 
 
 def _port_of(address: str, default: int) -> int:
@@ -99,8 +119,10 @@ def read_nginx(process: Process) -> WebServer:
         _add_nginx_server(server, block, groups)
         limits = _find([*web, *_directives_for_root(block)], "limit_req")
         is_limited = any(slow_zones & {*words} for words, _ in limits)
+        allowed = [*_find(block, "allow", deep=True)] or _find(web, "allow")
+        is_lan_only = _excludes_loopback([it for words, _ in allowed for it in words])
         for site in server.sites[first:]:
-            site.rate_limited = is_limited
+            site.rate_limited, site.lan_only = is_limited, is_lan_only
     enabled = len(server.sites)
     for _, block in _find(disabled, "server"):
         _add_nginx_server(server, block, groups)
@@ -136,8 +158,11 @@ def _add_nginx_server(
     paths = {"/": upstreams(block)}
     for words, inside in _find(block, "location"):
         path = words[-1] if words else ""
-        if path == "/" or (_APPLICATION_PATH.fullmatch(path) and upstreams(inside)):
-            paths[path] = [*paths["/"] * (path == "/"), *upstreams(inside)]
+        is_prefix = words[:-1] in ([], ["^~"])
+        if path == "/":
+            paths[path] = [*paths[path], *upstreams(inside)]
+        elif is_prefix and _is_application(path, upstreams(inside)):
+            paths[path.rstrip("/") + "/"] = upstreams(inside)
     for directive in ("root", "alias"):
         server.roots += [it[0] for it, _ in _find(block, directive, deep=True) if it]
     top = _directives_for_root(block)
@@ -205,8 +230,12 @@ def read_apache(process: Process) -> WebServer:
             site.roots.append(values[0])
         elif key == "authtype":
             site.guarded = True
-        elif key == "proxypass" and (values[0] == "/" or _APPLICATION_PATH.fullmatch(values[0])):
-            site.paths[values[0]] = [re.sub(r"^\w+://", "", it) for it in values[1:2]]
+        elif key == "require" and values[0] == "ip":
+            site.lan_only = _excludes_loopback(values[1:])
+        elif key == "proxypass":
+            upstreams = [re.sub(r"^\w+://", "", it) for it in values[1:2] if it != "!"]
+            if values[0] == "/" or _is_application(values[0], upstreams):
+                site.paths[values[0].rstrip("/") + "/"] = upstreams
         elif key == "remoteipproxyprotocol":
             server.other_ports.add(site.port)
     return server
@@ -247,6 +276,7 @@ def read_caddy(process: Process) -> WebServer:
             roots = re.findall(r'"root": "(/[^"{]*)"', text)
             server.roots += roots
             guarded = '"authentication"' in text
+            allowed = re.findall(r'"(?:remote|client)_ip": \{"ranges": \[([^]]*)', text)
             managed = not automatic.get("disable") and bool({*names} - {*automatic.get("skip", ())})
             for port in (_port_of(it, 0) for it in declared.get("listen", ())):
                 secure = managed or "tls_connection_policies" in declared or port == 443
@@ -254,5 +284,7 @@ def read_caddy(process: Process) -> WebServer:
                 usable = [it for it in names if is_host_name(it) or it in certified]
                 usable = [it for it in usable if it in certified or not (tls and on_demand)]
                 if usable or not (tls or names):
-                    server.sites.append(Site(port, tls, usable, {"/": upstreams}, roots, guarded))
+                    site = Site(port, tls, usable, {"/": upstreams}, roots, guarded)
+                    site.lan_only = _excludes_loopback(allowed)
+                    server.sites.append(site)
     return server

@@ -80,7 +80,8 @@ def describe_answer(answer: Answer) -> str:
 
 
 def _describe_question(question: Question) -> str:
-    port = f"port {question.port}" + FROM_OUTSIDE * question.outside
+    port = f"port {question.port}"
+    port += FROM_OUTSIDE if question.outside else f" of {question.address}" * question.lan
     if question.protocol == "dns":
         return f"the query for {question.name} ({question.path}) to {port}"
     page = f"{question.name}{question.path}".removesuffix("/" * (question.path == "/"))
@@ -96,6 +97,9 @@ def _compare_answers(
         what = f"{display_name(question.owner)}: {_describe_question(question)}"
         if question.outside and key not in new and key.removesuffix(FROM_OUTSIDE) in new:
             continue  # the later reader has no way to the host's ports
+        if question.lan and key in new and _has_other_address(comparison, before, new[key]):
+            comparison.uncompared.append(f"{what}: the copy has another address")
+            continue
         if question.name == "." and (comparison.rules.isolated or was.result != "NOERROR"):
             continue
         is_stopped = key not in new and may_be_stopped(comparison.before, question.owner)
@@ -105,7 +109,7 @@ def _compare_answers(
         local, external = _upstreams(comparison.before, question)
         about = {
             "owner": question.owner,
-            "port": f"{question.port}/{'udp' if question.protocol == 'dns' else 'tcp'}",
+            "port": question.host_port,
             "needs": local,
             "external": external,
         }
@@ -124,6 +128,11 @@ def _compare_answers(
                 comparison.add_warning(
                     "answers", text, f"{key}{aspect or '#reply'}", **about, **states
                 )
+
+
+def _has_other_address(comparison: Comparison, was: Exchange, now: Exchange) -> bool:
+    """Return whether an isolated copy was asked at an address that access lists may not admit."""
+    return comparison.rules.isolated and was.question.address != now.question.address
 
 
 def _reason_to_omit(question: Question, was: Answer, now: Answer, *, is_stopped: bool) -> str:

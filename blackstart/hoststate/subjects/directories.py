@@ -19,6 +19,8 @@ LEAST_FILES = 3
 LEAST_BYTES = 1 << 20
 LEAST_EMPTIED = 5
 _VOLATILE = re.compile(r"/(tmp|var/tmp|run|var/run|dev/shm)(?=/)")
+_INFERRED = ("open files", "state in", "link ", "mount ")
+"""The roles of directories that no setting names."""
 _RESTORE = "restore the files from a backup"
 
 
@@ -65,6 +67,8 @@ def _compare_directories(
         now, name = new.get(key), f"{was.path} of {display_name(was.owner)}"
         if reason := was.skipped or was.error or (now.skipped if now and _is_compared(was) else ""):
             comparison.uncompared.append(f"{name}: {reason}")
+        elif now is None and _is_compared(was):
+            comparison.uncompared.append(f"{name}: it has no process now")
         elif now is not None and _is_compared(was) and (was.owner, was.path) not in reported:
             reported.add((was.owner, was.path))
             _compare_directory(comparison, was, _replacement(was, now, old, new))
@@ -259,7 +263,7 @@ def _lost_contents(was: Directory, now: Directory, *, older: bool) -> tuple[str,
     """Describe, before and after, a path whose files are mostly gone or have become empty."""
     if was.kind == "file" and (now.kind != "file" or now.empty > was.empty):
         return "a file", "it is empty" if now.kind == "file" else f"has {_describe(now)}"
-    inferred = was.role.startswith(("open files", "state in")) or was.file_system == "tmpfs"
+    inferred = was.role.startswith(_INFERRED) or was.file_system == "tmpfs"
     least = LEAST_FILES if inferred or _VOLATILE.match(was.source or was.path) else 1
     filled, still = was.files - was.empty, now.files - now.empty
     emptied = min(now.empty - was.empty, filled - still)

@@ -182,6 +182,20 @@ def _network(state: HostState) -> Network:
     return Network(addresses, uplinks, servers)
 
 
+def blocked_ports(state: HostState) -> set[str]:
+    """Return the listening ports, such as ``53/udp``, that the firewall closes to the LAN."""
+    firewall, network = state.firewall.value, _network(state)
+    if firewall is None:
+        return set()
+    ruleset = read_ruleset(firewall.nft, firewall.iptables)
+    verdicts: dict[str, set[object]] = {}
+    for server, packet in network.inbound([]):
+        if packet.incoming in network.uplinks and packet.source.version == 4:
+            key = f"{server.port}/{server.protocol}"
+            verdicts.setdefault(key, set()).add(ruleset_verdicts(ruleset, packet))
+    return {key for key, found in verdicts.items() if found == {DROP}}
+
+
 def _stops_forwarding(state: HostState, old: Firewall, new: Firewall) -> bool:
     """Return whether clients on an inner network could reach the uplink, and no longer can."""
     was, now = (read_ruleset(it.nft, it.iptables) for it in (old, new))

@@ -39,6 +39,7 @@ _DEFAULTS = {path.rpartition("/")[2]: default for path, default in _SWITCHES.ite
 _MASTER_SWITCHES = {"net/ipv4": "net/ipv4/ip_forward", "net/ipv6": "net/ipv6/conf/all/forwarding"}
 """The settings that set the forwarding of every interface."""
 _USUAL_WIREGUARD_PORTS = range(51820, 51840)
+_PRESHARED = "/preshared"
 _SH = ShellFile(__file__)
 
 
@@ -77,7 +78,10 @@ def _compare_sysctls(
 
 
 def _parse_wireguard(lines: Lines) -> dict[str, str]:
-    """Return the allowed addresses by ``INTERFACE/PEER``, and ``INTERFACE/port`` and ``/key``."""
+    """Return the allowed addresses by ``INTERFACE/PEER``, and ``INTERFACE/port`` and ``/key``.
+
+    ``INTERFACE/PEER/preshared`` is the start of the digest of a peer's preshared key.
+    """
     found = {}
     for interface, *fields in (line.split("\t") for line in lines if "\t" in line):
         if len(fields) == 1 and not fields[0].isdecimal():
@@ -86,6 +90,8 @@ def _parse_wireguard(lines: Lines) -> dict[str, str]:
             port = int(fields[0])
             if port < RANDOM_PORTS or port in _USUAL_WIREGUARD_PORTS:
                 found[f"{interface}/port"] = fields[0]
+        elif len(fields) == 3:
+            found[f"{interface}/{fields[0][:8]}{_PRESHARED}"] = fields[2]
         else:
             found[f"{interface}/{fields[0][:8]}"] = fields[1].replace("(none)", "")
     return found
@@ -97,11 +103,18 @@ def _compare_wireguard(
     for key, was in old.items():
         interface, _, peer = key.partition("/")
         now = new.get(key)
-        if (peer, now) == ("key", None) or (now is not None and {*was.split()} <= {*now.split()}):
+        is_kept = now is not None and {*was.split()} <= {*now.split()}
+        has_same_secret = old.get(key + _PRESHARED) == new.get(key + _PRESHARED)
+        if key.endswith(_PRESHARED) or (peer, now) == ("key", None):
+            continue
+        if is_kept and has_same_secret:
             continue
         text = f"WireGuard peer {peer}... ({was}) of {interface} "
-        text += "is missing" if now is None else f"is now allowed only {now or 'nothing'}"
-        text += f": the configuration of {interface} does not have it" * comparison.rebooted
+        if is_kept:
+            text += "has another preshared key, so it cannot connect"
+        else:
+            text += "is missing" if now is None else f"is now allowed only {now or 'nothing'}"
+            text += f": the configuration of {interface} does not have it" * comparison.rebooted
         if peer == "port":
             text = f"WireGuard interface {interface} no longer listens on port {was}"
         elif peer == "key":
@@ -140,6 +153,6 @@ WIREGUARD = Subject(
     ),
     counts=(
         "WireGuard peer",
-        lambda found: sum(not it.endswith(("/port", "/key")) for it in found),
+        lambda found: sum(not it.endswith(("/port", "/key", _PRESHARED)) for it in found),
     ),
 )

@@ -57,7 +57,7 @@ def test_only_a_loss_that_lasts_for_the_budget_fails(statuses, verdict):
     site = SimpleNamespace(
         inventory=inventory, clock=host, state_readers={"box": host}, guest_readers={}
     )
-    states = HostStates(site, SimpleNamespace(save=lambda *_: None))
+    states = HostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
     states.read_baselines()
     states.wait_until_back({"box": 300}, print)
     (result,), _ = judge_host(inventory, "box", states.records["box"], TODAY)

@@ -5,6 +5,7 @@ from datetime import date
 import pytest
 
 from blackstart.hoststate.compare import compare, without_variation
+from blackstart.hoststate.logs import messages
 from blackstart.hoststate.model import (
     HostState,
     Mount,
@@ -39,6 +40,10 @@ LOSSES = {
     "302 to /login, and now 200": (page(302, final=200, redirect="/login"), page()),
     "now 301 to http://old.lan/": (page(), page(301, redirect="http://old.lan/")),
     "has another key": ({"wireguard": {"wg0/key": "abc"}}, {"wireguard": {"wg0/key": "xyz"}}),
+    "has another preshared key": (
+        {"wireguard": {"wg0/abc": "198.51.100.7/32", "wg0/abc/preshared": "0a1b2c3d"}},
+        {"wireguard": {"wg0/abc": "198.51.100.7/32"}},
+    ),
     "300 of them are empty": (
         volume(files=1000, complete=False),
         volume(files=1000, complete=False, empty=300),
@@ -158,6 +163,24 @@ def test_tolerated_unit_covers_its_answers_until_the_date(until, verdict):
 def test_reason_is_the_programs_message_and_not_that_of_systemd(log, expected):
     before, after = state(**nginx("active")), state(**nginx("failed"))
     assert expected in judge(before, after, logs={"nginx.service": log})[0].reason
+
+
+@pytest.mark.parametrize(
+    ("lines", "reason"),
+    [
+        (["full /"], "nginx.service has failed: the file system / is full;"),
+        (
+            ["order a: Found ordering cycle on nginx.service/start", "order a: on b.service/start"],
+            "found an ordering cycle of nginx.service, b.service;",
+        ),
+        (["order a: Found ordering cycle on b.service/start"], "nginx.service has failed;"),
+    ],
+    ids=["full disk", "ordering cycle", "cycle of other units"],
+)
+def test_state_of_the_host_explains_a_unit_without_a_log(lines, reason):
+    before, after = state(**nginx("active")), state(**nginx("failed"))
+    logs = {"nginx.service": messages(lines, of_unit=True)}
+    assert reason in judge(before, after, logs=logs)[0].reason
 
 
 def test_tolerated_path_may_name_a_guest():

@@ -1,0 +1,57 @@
+"""A lost login is explained by the settings that were saved before the fault."""
+
+import pytest
+
+from blackstart.drill.lockouts import lockout_risks
+from blackstart.invariants.came_back import HostRecord, judge_unreadable
+from blackstart.model.host_access import LoginObstacle, SavedFirewall, SshLogin
+from blackstart.model.host_boot import FstabLine, HostBootFacts
+from blackstart.model.host_network import Card, Stanza
+from blackstart.model.observed import Observed, unknown_record
+from tests.unit.hoststate.states import state
+
+
+def facts(**known):
+    unknown = unknown_record(HostBootFacts, "test", "not read")
+    return unknown.model_copy(
+        update={name: Observed(source="test", value=it) for name, it in known.items()}
+    )
+
+
+def interface(name):
+    stanza = Stanza.model_construct(file="/etc/network/interfaces", line=3, name=name, auto=True)
+    return {"interfaces": (stanza,), "cards": (Card.model_construct(name="eth0"),)}
+
+
+def mount(*options):
+    place = {"file": "/etc/fstab", "line": 2, "fstype": "tmpfs"}
+    return {"fstab": (FstabLine.model_construct(path="/srv", options=options, **place),)}
+
+
+OBSTACLE = LoginObstacle(problem="root may not log in", setting="PermitRootLogin")
+RISKS = {
+    "ssh.service rejects its configuration: bad option": {"refused": {"ssh.service": "bad option"}},
+    "root may not log in": {"ssh_login": SshLogin(state="checked", obstacles=(OBSTACLE,))},
+    "in /etc/nftables.conf block tcp/22": {
+        "firewalls": (SavedFirewall(file="/etc/nftables.conf", blocked=("tcp/22",)),)
+    },
+    "configures enp3s0, which does not exist": interface("enp3s0"),
+    "the required mount /srv has the invalid option defualts": mount("defualts"),
+}
+
+
+@pytest.mark.parametrize("text", RISKS)
+def test_lost_login_names_the_setting(text):
+    record = HostRecord(
+        state(), error="refused", lockout_risks=[*lockout_risks(facts(**RISKS[text]))]
+    )
+    (judgement,), _ = judge_unreadable("box", record, twin=False)
+    assert text in judgement.reason
+
+
+@pytest.mark.parametrize(
+    "known",
+    [{}, {"refused": {"nginx.service": "typo"}}, interface("eth0"), mount("defualts", "nofail")],
+)
+def test_setting_that_cannot_affect_the_login_is_not_named(known):
+    assert [*lockout_risks(facts(**known))] == []

@@ -1,0 +1,150 @@
+"""Requests show what a client on the LAN gets, and are not sent where they would do harm."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.hoststate.agent.asking import AT_LAN_ADDRESS, _questions, send_in_turn
+from blackstart.hoststate.agent.processes import Process
+from blackstart.hoststate.agent.protocols import Direct, ask
+from blackstart.hoststate.agent.services import Endpoint
+from blackstart.hoststate.causes import group_by_cause
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.model import Answer, Exchange, Question
+from blackstart.hoststate.outside import MOST_REFUSALS, MOST_TIMEOUTS, Outside
+from blackstart.hoststate.subjects.firewall import blocked_ports
+from tests.unit.hoststate.states import page, rules, state
+from tests.unit.hoststate.test_agent import questions, server  # noqa: F401
+
+LAN = "192.0.2.10"
+
+
+def nginx_questions(tmp_path, directives):
+    file = tmp_path / "nginx.conf"
+    file.write_text(f"http {{ server {{ listen 81; {directives} }} }}")
+    return questions("nginx", [f"nginx -c {file}"], "81/tcp")
+
+
+def addressed(asked, *, indirect=False):
+    """Return the address that the agent chooses for each question, by the question's id."""
+    process = Process(1, 0, "nginx", "nginx.service", "")
+    services = SimpleNamespace(
+        request={"questions": None, "uplinks": [LAN], "indirect": indirect},
+        endpoints=[Endpoint("81/tcp", "nginx.service", process, "81/tcp", 81, ["0.0.0.0"])],
+        configured={"nginx.service": {"questions": {"81/tcp": asked}}},
+    )
+    return {it["id"]: it["address"] for _, it in _questions(services) if it["protocol"] == "http"}
+
+
+@pytest.mark.parametrize(
+    ("directives", "address"),
+    [
+        ("", "127.0.0.1"),
+        ("allow 192.0.2.0/24; deny all;", LAN),
+        ("location / { allow 192.0.2.0/24; deny all; }", LAN),
+        ("allow 127.0.0.1; allow 192.0.2.0/24; deny all;", "127.0.0.1"),
+    ],
+)
+def test_site_that_admits_only_the_lan_is_asked_at_the_lan_address(tmp_path, directives, address):
+    assert [*addressed(nginx_questions(tmp_path, directives)).values()] == [address]
+
+
+def test_host_behind_a_jump_host_also_asks_its_own_lan_address(tmp_path):
+    assert addressed(nginx_questions(tmp_path, ""), indirect=True) == {
+        "81/tcp http /": "127.0.0.1",
+        f"81/tcp http /{AT_LAN_ADDRESS}": LAN,
+    }
+
+
+@pytest.mark.parametrize(("status", "count"), [(200, 2), (401, 1)])
+def test_refused_request_is_not_repeated_at_the_lan_address(server, status, count):  # noqa: F811
+    server.pages = {"/": (status, "")}
+    place = {"protocol": "http", "address": "127.0.0.1", "port": server.server_port}
+    asked = [
+        {"id": f"a{AT_LAN_ADDRESS}", "lan": True, "guarded": False, **place},
+        {"id": "a", "guarded": False, **place},
+    ]
+    send_in_turn(asked, {"answered": (), "refused": (), "hold": (), "timeout_s": 30})
+    assert len(server.seen) == count
+
+
+@pytest.mark.parametrize(
+    ("location", "paths"),
+    [
+        ("/grafana { proxy_pass http://127.0.0.1:3000; }", ["/grafana/"]),
+        ("^~ /notes/ { proxy_pass http://127.0.0.1:3000/; }", ["/notes/"]),
+        ("/hooks/ { proxy_pass http://127.0.0.1:3000; }", []),
+        ("/garage { proxy_pass http://127.0.0.1:3000/door/open; }", []),
+        ("= /go { proxy_pass http://127.0.0.1:3000; }", []),
+    ],
+)
+def test_proxied_application_is_requested_but_an_action_is_not(tmp_path, location, paths):
+    assert [it["path"] for it in nginx_questions(tmp_path, f"location {location}")] == ["/", *paths]
+
+
+def test_redirect_to_another_port_is_a_loss(server):  # noqa: F811
+    def redirect(port):
+        server.pages = {"/": (302, f"http://a.lan:{port}/")}
+        question = {"protocol": "http", "address": "127.0.0.1", "port": server.server_port}
+        return state(**page(302, redirect=ask(question, Direct(), 60)["redirect"]))
+
+    (loss,) = compare(redirect(8443), redirect(8444)).lost
+    assert "302 to http://a.lan:8443/, and now 302 to http://a.lan:8444/" in loss.text
+
+
+def test_dnsmasq_is_asked_for_mail_and_service_records(tmp_path):
+    file = tmp_path / "dnsmasq.conf"
+    file.write_text("no-hosts\nmx-host=a.lan,mail.a.lan,10\nsrv-host=_ldap._tcp.a.lan,dc.a.lan\n")
+    asked = questions("dnsmasq", ["dnsmasq", "-C", str(file)], "53/udp")
+    assert {("a.lan", "MX"), ("_ldap._tcp.a.lan", "SRV")} <= {
+        (it["name"], it["path"]) for it in asked
+    }
+
+
+def question(key, **fields):
+    usual = {"protocol": "http", "endpoint": key, "owner": "nginx.service", "port": 80}
+    return Question(id=key, **usual | fields)
+
+
+@pytest.mark.parametrize(("verdict", "count"), [("ACCEPT", 1), ("DROP", 0)])
+def test_port_that_the_firewall_blocks_gets_no_request_from_the_network(verdict, count):
+    parts = rules(f"-A INPUT -p tcp --dport 80 -j {verdict}")
+    blocked = blocked_ports(state(**parts, routes={"default via 192.0.2.1": "eth0"}))
+    asked = question("q", listens_on=("0.0.0.0",))
+    inside = {"q": Exchange(question=asked, answer=Answer(status=200, final=200))}
+    assert len(Outside(Direct(), LAN).choose(inside, blocked)) == count
+
+
+def test_harness_gives_up_when_a_firewall_on_the_way_drops_its_requests():
+    tried = []
+
+    def connect(*arguments):
+        tried.append(arguments)
+        raise TimeoutError("timed out")
+
+    Outside(SimpleNamespace(connect=connect), LAN).send(
+        [question(str(it), address=LAN) for it in range(50)], (), 1
+    )
+    assert MOST_TIMEOUTS <= len(tried) < MOST_TIMEOUTS + MOST_REFUSALS
+
+
+def test_site_that_refuses_the_harness_does_not_hide_its_neighbours(server):  # noqa: F811
+    server.pages = {"/open": (200, "hello")}
+    place = {"endpoint": "e", "address": "127.0.0.1", "port": server.server_port}
+    asked = [question(it, path=it, **place) for it in ("/closed", "/open", "/new")]
+    Outside(Direct(), "127.0.0.1").send(asked, ["/closed"], 60, answered=["/open"])
+    assert server.seen == ["/open"]
+
+
+def test_sites_of_one_server_share_a_finding_only_if_they_fail_alike():
+    def sites(**statuses):
+        return state(
+            answers={
+                key: Exchange(question=question(key), answer=Answer(status=it, final=it))
+                for key, it in statuses.items()
+            }
+        )
+
+    before = sites(a=200, b=200, c=200)
+    causes = group_by_cause(compare(before, sites(a=502, b=403, c=502)).lost, before)
+    assert [(it.problem.subject, len(it.consequences)) for it in causes] == [("a", 1), ("b", 0)]
