@@ -9,6 +9,8 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import HostBoots, HostView
+from blackstart.checking.configuration import changed_configuration
+from blackstart.checking.fixes import edit_file, join_fixes
 from blackstart.checking.unsaved import (
     describe_peer,
     describe_rule,
@@ -20,6 +22,11 @@ from blackstart.model.cause import needs_root_cause
 from blackstart.model.host_services import NEEDS_ROOT
 
 pytestmark = pytest.mark.check
+
+ALLOW_TRAFFIC = (
+    "allow that traffic; if the change is intended, load the file from a console, and then restart "
+    "Docker and libvirt, because loading it can delete their rules"
+)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -39,13 +46,21 @@ def test_ssh_login_survives_a_reboot(host: str, host_boots: HostBoots) -> None:
         boot.skip("the sshd configuration is invalid; see services_accept_their_settings")
     if login.state == "unprivileged":
         raise Unproven(f"sshd -T {NEEDS_ROOT}", because=needs_root_cause(host))
+    changed = (
+        it
+        for unit in ("ssh.service", "sshd.service")
+        for it in changed_configuration(boot.facts, unit)
+    )
+    note = (
+        f"correct {', '.join(it.setting for it in login.obstacles)}; if the change is intended, "
+        "reload sshd and test the new login while a session is still open"
+    )
+    files = [it for it in changed if "sshd_config" in it] or ["/etc/ssh/sshd_config"]
     boot.expect(
         not login.obstacles,
         f"after a reboot, ssh would refuse {login.user} from {login.source}: "
         + "; ".join(it.problem for it in login.obstacles),
-        fix=f"correct {', '.join(it.setting for it in login.obstacles)} in /etc/ssh/sshd_config "
-        "or sshd_config.d; if the change is intended, reload sshd and test the new login while a "
-        "session is still open",
+        fix=join_fixes(edit_file(it, note) for it in files),
     )
 
 
@@ -72,9 +87,7 @@ def test_saved_firewall_accepts_the_same_connections(host: str, host_boots: Host
             f"after a reboot, the firewall rules in {it.file} would block {', '.join(it.blocked)}"
             for it in wrong
         ),
-        fix=f"allow that traffic in {', '.join(it.file for it in wrong)}; if the change is "
-        "intended, load the file from a console, and then restart Docker and libvirt, "
-        "because loading it can delete their rules",
+        fix=join_fixes(edit_file(it.file, ALLOW_TRAFFIC) for it in wrong),
     )
     doubts = [
         f"{it.file} was not compared with the live firewall: {it.unchecked}"

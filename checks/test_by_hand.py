@@ -21,6 +21,7 @@ from blackstart.checking import (
     skip_if_container,
     value_of,
 )
+from blackstart.checking.fixes import EDITOR, RELOAD, edit_lines, join_fixes, with_note
 from blackstart.checking.packages import save_iptables_rules_fix
 from blackstart.checking.unsaved import (
     describe_peer,
@@ -31,7 +32,7 @@ from blackstart.checking.unsaved import (
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.host_boot import FstabLine, HostBootFacts
-from blackstart.model.host_by_hand import IscsiSession
+from blackstart.model.host_by_hand import IscsiSession, LeftRunning
 from blackstart.model.host_storage import Mounted
 from blackstart.model.host_units import OWNERS, TRUENAS
 
@@ -133,7 +134,7 @@ def test_iscsi_disks_are_logged_in_at_boot(host: str, host_boots: HostBoots) -> 
             for line in early
         ),
         evidence=(*cite_lines(host, early), facts.iscsi.source),
-        fix="add _netdev to the mount options in /etc/fstab, then: systemctl daemon-reload",
+        fix=edit_lines(early, "add _netdev to the mount options", then=RELOAD),
     )
 
 
@@ -216,7 +217,7 @@ def test_units_that_mounts_require_exist(host: str, host_boots: HostBoots) -> No
             for line, name in wrong
         ),
         lines=[line for line, _ in wrong],
-        fix="correct the unit name in /etc/fstab, then: systemctl daemon-reload",
+        fix=edit_lines((line for line, _ in wrong), "correct the unit name", then=RELOAD),
         items=(line.path for line, _ in wrong),
     )
 
@@ -245,7 +246,7 @@ def test_kubelet_starts_without_swap(host: str, host_boots: HostBoots) -> None:
         not lines or off or on or value_of(facts.bears_swap),
         "swap is off now but will be on after a reboot, and kubelet refuses to start with swap on",
         evidence=(*cite_lines(host, lines), facts.bears_swap.source),
-        fix="add noauto to the swap entry in /etc/fstab, or run: systemctl mask swap.target",
+        fix=with_note("systemctl mask swap.target", "or add noauto to the entry in /etc/fstab"),
     )
 
 
@@ -268,7 +269,7 @@ def test_name_is_the_written_one(host: str, host_boots: HostBoots) -> None:
         plain == now.partition(".")[0].lower(),
         f"the hostname is {now} now, but will be {written} after a reboot",
         evidence=(facts.own_name.source, facts.written_name.source),
-        fix=f"if {now} is the correct name: hostnamectl set-hostname {now}",
+        fix=with_note(f"hostnamectl set-hostname {quote(now)}", "if that is the correct name"),
     )
 
 
@@ -291,6 +292,24 @@ def test_routing_is_written(host: str, host_boots: HostBoots) -> None:
     )
 
 
+def _server_unit_fix(server: LeftRunning) -> str:
+    """Return commands that draft a unit from a running process, open it, and enable it.
+
+    The host itself fills in the command line, which may contain a password.
+    """
+    unit = re.sub(r"[^\w.-]", "_", f"{server.name}-{server.address.rpartition(':')[2]}.service")
+    file, pid = f"/etc/systemd/system/{unit}", server.pid
+    draft = (
+        'printf "[Unit]\\nAfter=network.target\\n[Service]\\nUser=%s\\nWorkingDirectory=%s\\n'
+        'ExecStart=%s\\n[Install]\\nWantedBy=multi-user.target\\n" '
+        f'"$(stat -c %U /proc/{pid})" "$(readlink /proc/{pid}/cwd)" "$(ps -ww -o args= {pid})"'
+    )
+    return with_note(
+        f"ps {pid} && {draft} >>{file} && {EDITOR} {file} && systemctl enable {unit}",
+        "only if nothing else starts it at boot; review the drafted unit",
+    )
+
+
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_nothing_serves_from_a_login(host: str, host_boots: HostBoots) -> None:
     """No server process was started by hand.
@@ -301,14 +320,15 @@ def test_nothing_serves_from_a_login(host: str, host_boots: HostBoots) -> None:
     boot = HostView(host_boots, host)
     found = boot.by_hand
     description = ", ".join(f"{item.name} at {item.address}" for item in found.left)
+    fix = join_fixes(map(_server_unit_fix, {it.pid or it.name: it for it in found.left}.values()))
     # Something may start the same program at boot, which the program's name alone does not show.
     if found.left and (maybe := [*found.restarters, *_finished_custom_units(boot.facts)]):
-        raise Unproven(f"cannot tell whether {', '.join(maybe)} starts {description} at boot")
+        text = f"cannot tell whether {', '.join(maybe)} starts {description} at boot"
+        raise Unproven(text, fix=fix)
     boot.expect(
         not found.left,
         f"these servers were started by hand, and will not start at boot: {description}",
-        fix="write a systemd unit for each server with [Install] WantedBy=multi-user.target, and "
-        "enable it",
+        fix=fix,
     )
 
 

@@ -24,6 +24,7 @@ from blackstart.checking.docker import (
     is_started_by_unit_or_script,
     running_containers,
 )
+from blackstart.checking.fixes import edit_file
 from blackstart.checking.volatile import volatile_container_inputs
 from blackstart.errors import Unproven
 from blackstart.model import mounting
@@ -88,8 +89,10 @@ def test_engine_accepts_its_settings(
         not value_of(refused),
         f"Docker would not start: {refused.value}",
         evidence=refused.source,
-        fix="correct /etc/docker/daemon.json; an option must not be set both there and in "
-        "Docker's unit (systemctl cat docker)",
+        fix=edit_file(
+            "/etc/docker/daemon.json",
+            "correct the error; an option must not also be in Docker's unit (systemctl cat docker)",
+        ),
         touches=declared_compose_projects(inventory, host),
     )
 
@@ -108,9 +111,10 @@ def test_engine_keeps_its_directory(host: str, host_boots: HostBoots, inventory:
         f"Docker's data is in {docker.home}, but after a reboot Docker will use "
         f"{docker.next_home} and not find its containers",
         evidence=(facts.docker.source, f"ssh {host}: /etc/docker/daemon.json"),
-        fix="set data-root in /etc/docker/daemon.json to the directory that holds "
-        "Docker's data now, or stop Docker "
-        "and copy the data to the new one",
+        fix=edit_file(
+            "/etc/docker/daemon.json",
+            f"set data-root to {docker.home}, or stop Docker and copy the data to the new place",
+        ),
         touches=declared_compose_projects(inventory, host),
     )
 

@@ -7,7 +7,9 @@ and the mount is retried on each access. Containers have no automount, so NFS ge
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
+from shlex import quote
 
 import pytest
 
@@ -21,6 +23,7 @@ from blackstart.checking import (
     skip_if_container,
     value_of,
 )
+from blackstart.checking.fixes import RELOAD, edit_file, edit_lines, join_fixes
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.host_boot import FstabLine, HostBootFacts
@@ -117,7 +120,7 @@ def test_fstab_is_understood(host: str, host_boots: HostBoots) -> None:
         not wrong,
         "; ".join(f"{line.where} is malformed: {line.text}" for line in wrong),
         lines=wrong,
-        fix="correct the line, then: findmnt --verify",
+        fix=edit_lines(wrong, "correct the line", then="findmnt --verify"),
     )
 
 
@@ -163,6 +166,15 @@ def _current_mount_options(boot: HostView, line: FstabLine) -> list[str]:
     return [option.partition("=")[0] for option in mount.options] if mount else []
 
 
+def _option_fix(line: FstabLine, option: str) -> str:
+    """Return a command that corrects a misspelled option, or else opens its line."""
+    meant = mounting.misspelled(line).get(option)
+    if meant is None or not re.fullmatch(r"[\w-]+", option, re.ASCII):
+        return edit_file(line, "correct or remove the option", then=RELOAD)
+    script = rf"{line.line}s/^(\s*(\S+\s+){{3}}(\S*,)?){option}(,|\s|$)/\1{meant}\4/"
+    return f"sed -i -E --follow-symlinks {quote(script)} {quote(line.file)} && {RELOAD}"
+
+
 def _expect_valid_options(boot: HostView, invalid: Mapping[FstabLine, list[str]]) -> None:
     lines = [line for line, names in invalid.items() if names]
     boot.expect(
@@ -173,7 +185,7 @@ def _expect_valid_options(boot: HostView, invalid: Mapping[FstabLine, list[str]]
             for line in lines
         ),
         lines=lines,
-        fix="correct or remove the option in /etc/fstab, then: systemctl daemon-reload",
+        fix=join_fixes(_option_fix(line, name) for line in lines for name in invalid[line]),
         items=(line.path for line in lines),
     )
 
@@ -218,7 +230,7 @@ def test_network_mount_names_its_server_by_address(
             for line in wrong
         ),
         evidence=cite_lines(host, wrong),
-        fix="replace the server's name with its IP address in /etc/fstab",
+        fix=edit_lines(wrong, "replace the server's name with its IP address", then=RELOAD),
         touches=_inventory_mount_names(inventory, host, wrong),
         harms=("cold-start",) if has_independent_resolver(facts, inventory, host) else None,
         items=(line.path for line in wrong),
@@ -405,7 +417,8 @@ def test_disk_is_named_by_what_it_is(host: str, host_boots: HostBoots) -> None:
         not found,
         f"{'; '.join(found)}, and such a device name may refer to a different disk after a reboot",
         evidence=cite_lines(host, (*lines, *locked)),
-        fix="replace the device name with UUID=..., as shown by: lsblk -o NAME,UUID,LABEL",
+        fix="lsblk -o NAME,UUID,LABEL; "
+        + edit_lines((*lines, *locked), "replace the device name with UUID=...", then=RELOAD),
     )
 
 
@@ -442,8 +455,11 @@ def test_required_device_is_there(host: str, host_boots: HostBoots) -> None:
         "the boot would wait for a missing device: "
         f"{', '.join(f'{spec} ({line.path})' for line, spec in wrong)}",
         evidence=(*cite_lines(host, (line for line, _ in wrong)), facts.devices.source),
-        fix="correct the fstab line (for swap with a random key, use /dev/mapper/NAME), or add "
-        "nofail to it, then: systemctl daemon-reload",
+        fix=edit_lines(
+            (line for line, _ in wrong),
+            "correct the line (for swap with a random key, use /dev/mapper/NAME), or add nofail",
+            then=RELOAD,
+        ),
         items=(line.path for line, _ in wrong),
     )
 
@@ -473,7 +489,7 @@ def test_declared_type_is_the_real_one(host: str, host_boots: HostBoots) -> None
             for line, real in wrong
         ),
         evidence=(*cite_lines(host, (line for line, _ in wrong)), facts.devices.source),
-        fix="correct the file system type in /etc/fstab, then: systemctl daemon-reload",
+        fix=edit_lines((line for line, _ in wrong), "correct the file system type", then=RELOAD),
         items=(line.path for line, _ in wrong),
     )
     if unknown:

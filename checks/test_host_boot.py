@@ -21,6 +21,7 @@ from blackstart.checking import (
     skip_if_container,
     value_of,
 )
+from blackstart.checking.fixes import with_note
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.cause import needs_root_cause
@@ -447,18 +448,24 @@ def test_boot_has_room(host: str, host_boots: HostBoots) -> None:
     Notes: These are /, /var, /var/lib/docker, /boot and /boot/efi.
     """
     boot = HostView(host_boots, host)
-    wrong = []
+    wrong, paths = [], []
     for room in boot.rooms:
         if room.path == "/" and not room.free and _is_root_read_only_by_design(boot.facts):
             continue
         if room.free < MIN_FREE_MIB[room.path] * MIB:
             wrong.append(f"{room.path} has {room.free // MIB} MiB left")
+            paths.append(room.path)
         if room.inodes and room.inodes_free * 100 < room.inodes * MIN_FREE_INODES_PERCENT:
             wrong.append(f"{room.path} has {room.inodes_free} inodes left")
     boot.expect(
         not wrong,
         f"{'; '.join(wrong)}, so services or upgrades may fail to write there",
-        fix="find out what uses the space: du -xh --max-depth 2 / | sort -h | tail",
+        fix=with_note(
+            f"du -xah --max-depth 3 {paths[0]} | sort -h | tail"
+            if paths
+            else "du -x --inodes --max-depth 3 / | sort -n | tail",
+            "move or delete what you do not need",
+        ),
     )
 
 

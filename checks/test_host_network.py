@@ -22,6 +22,8 @@ from blackstart.checking import (
     has_independent_resolver,
     value_of,
 )
+from blackstart.checking.fixes import append_lines, edit_file, join_fixes, with_note
+from blackstart.checking.interfaces import persist_address_fix
 from blackstart.checking.packages import rebuild_initrd_command
 from blackstart.errors import Unproven
 from blackstart.model import mounting
@@ -95,17 +97,18 @@ def _apply_network_command(stanza: Stanza) -> str:
 
 
 def _interface_autostart_fix(stanza: Stanza) -> str:
-    """Return instructions for making this interface come up at boot."""
+    """Return the fix that makes this interface come up at boot."""
     if stanza.by == NETWORK_MANAGER:
         return (
             f"nmcli connection modify filename {quote(stanza.file)} connection.autoconnect yes "
             "connection.permissions ''"
         )
     if "netplan-" in stanza.file:
-        return f"remove the activation-mode setting of {stanza.name} from its file in /etc/netplan"
+        note = f"remove that setting of {stanza.name}"
+        return with_note("grep -rn activation-mode /etc/netplan", note)
     if stanza.by == NETWORKD:
-        return f"remove ActivationPolicy= from {stanza.file}"
-    return f"add this line to {stanza.file}: auto {stanza.name}"
+        return edit_file(stanza.file, "remove ActivationPolicy=")
+    return append_lines(stanza.file, f"auto {stanza.name}")
 
 
 def _configured_interfaces(facts: HostBootFacts) -> tuple[Stanza, ...]:
@@ -184,7 +187,7 @@ def test_generated_network_is_read(host: str, host_boots: HostBoots) -> None:
         generated == "read",
         "the cluster's SDN networks are not created at boot, so guests on them would not start",
         evidence=(facts.generated_network.source, facts.interfaces.source),
-        fix="add to /etc/network/interfaces: source /etc/network/interfaces.d/*",
+        fix=append_lines("/etc/network/interfaces", "source /etc/network/interfaces.d/*"),
     )
 
 
@@ -237,6 +240,20 @@ def _missing_configured_nics(facts: HostBootFacts) -> list[str]:
         and NIC_NAME.match(stanza.name)
         and stanza.name.partition(".")[0] not in there
     ]
+
+
+def _unconfigured_nic_fix(card: Card, facts: HostBootFacts) -> str:
+    """Return the fix for a NIC that no file configures, possibly because a name is wrong."""
+    missing = _missing_configured_nics(facts)
+    if stanza := next((it for it in value_of(facts.interfaces) if it.name in missing), None):
+        return edit_file(
+            stanza, f"replace {stanza.name} with {card.name}, or configure {card.name}"
+        )
+    return with_note(
+        f"ip address show dev {quote(card.name)}",
+        "configure it in a file that is read at boot; source-directory (interfaces(5)) skips file "
+        "names with a dot, and [Match] (systemd.network(5)) needs the current name or MAC address",
+    )
 
 
 def _unit_configures_nic(unit: Unit, card: Card) -> bool:
@@ -337,9 +354,7 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
                 for name in _missing_configured_nics(facts)
             ),
             evidence=(facts.cards.source, facts.interfaces.source, facts.managed.source),
-            fix="configure the interface in a file that is read at boot; source-directory "
-            "(interfaces(5)) skips file names with a dot, and [Match] (systemd.network(5)) needs "
-            "the current name or MAC address",
+            fix=_unconfigured_nic_fix(card, facts),
         )
     declared = _configured_interfaces(facts)
     up = {card.name for card in value_of(facts.cards) if card.up}
@@ -363,7 +378,7 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
         not wrong,
         f"up now, but will stay down after a reboot: {', '.join(stanza.name for stanza in wrong)}",
         evidence=cite_lines(host, wrong),
-        fix="; ".join(dict.fromkeys(map(_interface_autostart_fix, wrong))),
+        fix=join_fixes(map(_interface_autostart_fix, wrong)),
     )
     passing = _interfaces_configured_only_in_run(declared, facts)
     gone = [stanza for stanza in passing if stanza.fate == "gone"]
@@ -420,8 +435,7 @@ def test_addresses_in_use_are_configured(
             for text, user in lost.items()
             if user
         ),
-        fix="add the address to that interface in the network configuration "
-        "(/etc/network/interfaces, netplan, systemd-networkd or NetworkManager)",
+        fix=join_fixes(persist_address_fix(it, boot.facts) for it, user in lost.items() if user),
     )
 
 

@@ -19,6 +19,8 @@ import pytest
 
 from blackstart.checking import HostBoots, HostView, boot_facts, expect, value_of
 from blackstart.checking.accepting import unaccepted_or_all
+from blackstart.checking.configuration import FIREWALL_UNITS, configuration_fix
+from blackstart.checking.fixes import RELOAD, append_lines, edit_file, join_fixes, with_note
 from blackstart.checking.ordering import expect_no_cycle
 from blackstart.checking.volatile import (
     ROOTS,
@@ -49,13 +51,6 @@ from blackstart.model.inventory import Inventory
 
 pytestmark = pytest.mark.check
 
-FIREWALL_TESTS = {
-    "nftables.service": 'nft -c -f "$(ls /etc/nftables.conf '
-    '/etc/sysconfig/nftables.conf 2>/dev/null)"',
-    "netfilter-persistent.service": "iptables-restore --test /etc/iptables/rules.v4",
-    "iptables.service": "iptables-restore --test /etc/sysconfig/iptables",
-}
-"""Restarting these units can delete the rules that Docker and libvirt have added."""
 MAX_LISTED = 6
 RESOLVED = "systemd-resolved.service"
 LIBVIRT = ("libvirtd.service", "virtqemud.service")
@@ -118,16 +113,6 @@ def _format_name_list(names: list[str]) -> str:
     return f"{', '.join(names[:MAX_LISTED])}{more}"
 
 
-def _configuration_fix(units: list[str]) -> str:
-    """Return how to test corrected configurations: by a restart, except for firewall rules."""
-    commands = [FIREWALL_TESTS[it] for it in units if it in FIREWALL_TESTS]
-    if others := [it for it in units if it not in FIREWALL_TESTS]:
-        commands.append(f"systemctl restart {shlex.join(others)}")
-    return (
-        f"correct the configuration while the service is still running, then: {'; '.join(commands)}"
-    )
-
-
 def _failed_unit_fix(name: str, facts: HostBootFacts) -> str:
     """Return the commands that clear a failed unit.
 
@@ -141,10 +126,11 @@ def _failed_unit_fix(name: str, facts: HostBootFacts) -> str:
     has_docker = any(
         (it.name, it.active) == ("docker.service", "active") for it in facts.units.value or ()
     )
-    flushes = name in FIREWALL_TESTS and has_docker and not over
+    flushes = name in FIREWALL_UNITS and has_docker and not over
     docker = "; that can delete Docker's rules, so also: systemctl restart docker" * flushes
     name = shlex.quote(name)
-    return f"journalctl -b -u {name}; fix the cause, then: systemctl {verb} {name}" + docker
+    note = f"fix the cause, then: systemctl {verb} {name}{docker}"
+    return with_note(f"journalctl -b -u {name}", note)
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -239,17 +225,15 @@ def _enable_unit_fixes(wrong: list[Unit], late: list[Unit]) -> Iterator[str]:
     """
     gone = [unit.name for unit in wrong if unit.load == "not-found"]
     if gone:
-        yield (
-            f"restore the unit file of {_format_name_list(gone)}, or stop the service if it is "
-            "not needed"
+        yield with_note(
+            f"systemctl status {shlex.join(gone)}",
+            "restore the unit file, or stop the service if it is not needed",
         )
     enabled, wanted = [], [unit.name for unit in late]
     for unit in (it for it in wrong if it.name not in gone):
         if _lacks_install_section(unit):
-            yield (
-                f"add [Install] WantedBy=multi-user.target to {unit.source or unit.file}, "
-                "then: systemctl daemon-reload"
-            )
+            install = ("[Install]", "WantedBy=multi-user.target")
+            yield f"{append_lines(unit.source or unit.file, *install)} && {RELOAD}"
         elif unit.file.startswith("/run/systemd/system/") or unit.enabled == "linked-runtime":
             yield f"cp {shlex.quote(unit.file)} /etc/systemd/system/"
         # A linked unit may lack the [Install] that `enable` needs. A quadlet cannot be enabled.
@@ -308,7 +292,7 @@ def test_what_runs_is_enabled(host: str, host_boots: HostBoots) -> None:
         "running now, but will not start at boot: "
         f"{_format_name_list([unit.name for unit in (*wrong, *late)])}",
         evidence=(facts.units.source, facts.runtime_only.source),
-        fix="; ".join(_enable_unit_fixes(wrong, late)),
+        fix=join_fixes(_enable_unit_fixes(wrong, late)),
         items=(unit.name for unit in (*wrong, *late)),
     )
     expect_no_cycle(facts, ".service", ".socket", ".timer", ".path")
@@ -383,9 +367,17 @@ def test_no_unit_file_waits_for_a_reload(host: str, host_boots: HostBoots) -> No
         f"the unit file of {_format_name_list(stale)} changed on disk without a reload, "
         "so a reboot would apply "
         "untested changes",
-        fix="systemctl daemon-reload, then restart the changed services and check that they work",
+        fix=with_note(RELOAD, "then restart the changed services and check that they work"),
         items=stale,
     )
+
+
+def _condition_fix(unit: str, file: str, setting: str) -> str:
+    """Return the fix for an unsatisfied setting. A package's unit file is not for editing."""
+    note = f"{'remove' if '=!' in setting else 'restore'} the file of {setting}"
+    if file.startswith(OWNERS):
+        return edit_file(file, f"{note}, or correct that line", then=RELOAD)
+    return with_note(f"systemctl cat {shlex.quote(unit)}", note)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -421,9 +413,7 @@ def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
             for item in wrong
         ),
         evidence=tuple(f"ssh {host}: {item.file}" for item in wrong),
-        fix="restore the file that the condition names (or remove it, if its path begins "
-        "with !), or delete the condition "
-        "from the unit",
+        fix=join_fixes(_condition_fix(item.unit, item.file, item.text) for item in wrong),
         items=(item.unit for item in wrong),
     )
     missing = [
@@ -488,7 +478,7 @@ def test_services_accept_their_settings(host: str, host_boots: HostBoots) -> Non
         not wrong,
         "; ".join(f"{unit} would not start: {why}" for unit, why in wrong.items()),
         evidence=facts.refused.source,
-        fix=_configuration_fix([min(same.get(unit, {unit}) & active) for unit in wrong]),
+        fix=join_fixes(configuration_fix(unit, why, facts) for unit, why in wrong.items()),
         items=wrong,
     )
     unchecked = {unit: why for unit, why in value_of(facts.unchecked).items() if unit in active}

@@ -21,6 +21,7 @@ from blackstart.checking import (
     skip_if_container,
     value_of,
 )
+from blackstart.checking.fixes import RELOAD, edit_file, edit_lines, with_note
 from blackstart.checking.needs import users_of_path_at_boot
 from blackstart.checking.ordering import MOUNTS, expect_no_cycle
 from blackstart.errors import Unproven
@@ -160,10 +161,10 @@ def test_what_is_mounted_comes_back(host: str, host_boots: HostBoots) -> None:
         "mounted by hand, and will not be mounted after a reboot: "
         f"{', '.join([*(it for it in by_hand if not by_hand[it]), *needed])}",
         evidence=(facts.mounted.source, facts.fstab.source, facts.units.source),
-        fix="remove noauto from the mount options in /etc/fstab, then: systemctl daemon-reload"
+        fix=edit_file("/etc/fstab", "remove noauto from the mount options", then=RELOAD)
         if by_hand and all(by_hand.values())
-        else "add the mount to /etc/fstab (findmnt shows source, type and options), or enable "
-        "its mount unit",
+        else "".join(f"findmnt -M {quote(path)}; " for path in by_hand)
+        + edit_file("/etc/fstab", "add the mount, or enable its mount unit", then=RELOAD),
         items=by_hand,
     )
 
@@ -354,7 +355,7 @@ def test_backups_name_no_disk_by_its_order(host: str, host_boots: HostBoots) -> 
             for line in wrong
         ),
         lines=wrong,
-        fix="use the disk's name in /dev/disk/by-id (ls -l /dev/disk/by-id)",
+        fix=with_note("ls -l /dev/disk/by-id", "use the disk's name in that directory"),
     )
 
 
@@ -380,7 +381,9 @@ def test_files_of_mounts_are_there(host: str, host_boots: HostBoots, inventory: 
             for line, path in wrong
         ),
         lines=[line for line, _ in wrong],
-        fix="restore that file, or correct its path in /etc/fstab, then: findmnt --verify",
+        fix=edit_lines(
+            (line for line, _ in wrong), "restore that file, or correct its path", then=RELOAD
+        ),
         touches=_inventory_mount_names(inventory, host, [line for line, _ in wrong]),
         items=(line.path for line, _ in wrong),
     )
@@ -409,7 +412,8 @@ def test_swap_space_comes_back(host: str, host_boots: HostBoots) -> None:
     boot.expect(
         not wrong,
         f"swap space was turned on by hand and will be off after a reboot: {', '.join(wrong)}",
-        fix="add the swap space to /etc/fstab, for example: /swapfile none swap sw 0 0",
+        fix="swapon --show; "
+        + edit_file("/etc/fstab", "add a line such as: /swapfile none swap sw 0 0", then=RELOAD),
     )
 
 

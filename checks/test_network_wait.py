@@ -17,6 +17,14 @@ from blackstart.checking.addresses import (
     is_interface_up_before_unit,
     units_creating_interface,
 )
+from blackstart.checking.fixes import (
+    add_drop_in,
+    append_lines,
+    edit_file,
+    edit_lines,
+    join_fixes,
+    with_note,
+)
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.families import canonical
@@ -94,8 +102,10 @@ def _network_wait_fix(waiter: str, facts: HostBootFacts) -> str:
     if waiter != IFUPDOWN or waiter not in enabled:
         return f"systemctl enable {waiter}"
     if any(stanza.auto for stanza in value_of(facts.interfaces)):
-        return f"systemctl edit {IFUPDOWN}, with [Unit] Before={ONLINE}"
-    return "add an auto line to /etc/network/interfaces for the interface with the host's address"
+        return add_drop_in(IFUPDOWN, "online", "[Unit]", f"Before={ONLINE}")
+    return edit_file(
+        "/etc/network/interfaces", "add an auto line for the NIC with the host's address"
+    )
 
 
 @pytest.mark.claim(
@@ -204,8 +214,12 @@ def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
         f"sshd listens only on {', '.join(line.text for line in lines)} but starts before {names} "
         "is up, so ssh may be unreachable after a reboot",
         evidence=(*cite_lines(host, lines), facts.units.source),
-        fix="systemctl edit ssh.service, with [Unit] StartLimitIntervalSec=0, and [Service] "
-        "RestartPreventExitStatus= and RestartSec=5s",
+        fix=add_drop_in(
+            "ssh.service",
+            "retry",
+            *("[Unit]", "StartLimitIntervalSec=0"),
+            *("[Service]", "RestartPreventExitStatus=", "RestartSec=5s"),
+        ),
     )
 
 
@@ -311,7 +325,9 @@ def _expect_addresses_up_before_servers(
             for it in absent
         ),
         evidence=(*cite_lines(host, absent), facts.cards.source),
-        fix="correct the listen address, or add the address to the network configuration",
+        fix=edit_lines(
+            absent, "correct the listen address, or add it to the network configuration"
+        ),
     )
     waits = {name for line in late for name in units_ordered_before(units.values(), line.unit)}
     own = [name for name in waits if name in units and units[name].file.startswith(OWNERS)]
@@ -328,7 +344,7 @@ def _expect_addresses_up_before_servers(
             for line in late
         ),
         evidence=(*cite_lines(host, late), facts.cards.source),
-        fix="; ".join(_late_address_fixes(late)),
+        fix=join_fixes(_late_address_fixes(late)),
     )
     if beside:
         description = "; ".join(
@@ -343,12 +359,12 @@ def _late_address_fixes(late: list[BoundService]) -> Iterator[str]:
     """Yield the fixes that let these servers start before their address or interface is up."""
     addresses = [line.address for line in late if mounting.is_address(line.address)]
     if versions := sorted({"ipv6" if ":" in address else "ipv4" for address in addresses}):
-        settings = " and, on a separate line, ".join(
-            f"net.{version}.ip_nonlocal_bind=1" for version in versions
-        )
-        yield f"add {settings} to /etc/sysctl.d/90-bind.conf, then: sysctl --system"
+        file = "/etc/sysctl.d/90-bind.conf"
+        settings = (f"net.{version}.ip_nonlocal_bind=1" for version in versions)
+        yield f"{append_lines(file, *settings)} && sysctl -p {file}"
     for unit in dict.fromkeys(line.unit for line in late if line.address not in addresses):
         if unit == "dnsmasq.service":
-            yield "replace bind-interfaces with bind-dynamic in the configuration of dnsmasq"
+            find = "grep -rns ^bind-interfaces /etc/dnsmasq.conf /etc/dnsmasq.d"
+            yield with_note(find, "replace it with bind-dynamic")
         else:
-            yield f"systemctl edit {unit}, with [Service] Restart=on-failure and RestartSec=5s"
+            yield add_drop_in(unit, "retry", "[Service]", "Restart=on-failure", "RestartSec=5s")

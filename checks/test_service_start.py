@@ -11,10 +11,14 @@ from shlex import quote
 import pytest
 
 from blackstart.checking import HostBoots, HostView
+from blackstart.checking.configuration import changed_configuration
+from blackstart.checking.fixes import RELOAD, edit_file, join_fixes, with_note
 from blackstart.errors import Unproven
 from blackstart.model.cause import needs_root_cause
+from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_services import NEEDS_ROOT, RejectedUnit, UnmetNeed
-from blackstart.model.host_units import Unit
+from blackstart.model.host_units import OWNERS, Unit
+from blackstart.model.located import Located
 
 pytestmark = pytest.mark.check
 
@@ -32,20 +36,24 @@ PROBLEMS = {
     "syntax": "{name} has a syntax error at {detail}",
     "job": "it started the server {name} at the last boot, and no crontab has an @reboot line now",
 }
+SHOW_UNIT = "systemctl cat {unit}"
 FIXES = {
-    "user": "useradd --system --no-user-group --shell /usr/sbin/nologin --uid {uid} {quoted}",
-    "group": "groupadd --system --gid {gid} {quoted}",
-    "account": "create the account with user id {name} again",
-    "program": "restore {name} if it is missing, then: chmod +x {quoted}",
-    "interpreter": "install the interpreter, or correct the first line of {detail}",
-    "library": "install {name}, or rebuild {detail}",
-    "module": "install {name} into the service's Python environment",
-    "file": "restore {name}, or correct the unit",
-    "directory": "create {name}, or correct the unit",
-    "access": "give the user {detail} access to {name} and to the directories above it",
-    "syntax": "correct {name}",
-    "job": "restore the @reboot line for {name}, or write a systemd unit for that server",
+    "user": (
+        "useradd --system --no-user-group --shell /usr/sbin/nologin --uid {uid} {quoted}",
+        "",
+    ),
+    "group": ("groupadd --system --gid {gid} {quoted}", ""),
+    "account": ("systemctl status {unit}", "create its account again, with user id {name}"),
+    "program": ("chmod +x {quoted}", "if the file is missing, restore it first"),
+    "interpreter": ("head -n 1 {needed_by}", "install that interpreter, or correct this line"),
+    "library": ("ldd {needed_by}", "install {name}, or rebuild the program"),
+    "module": (SHOW_UNIT, "install {name} into the Python environment of ExecStart="),
+    "file": (SHOW_UNIT, "restore {name}, or correct the unit"),
+    "directory": (SHOW_UNIT, "create {name}, or correct the unit"),
+    "access": ("namei -l {quoted}", "give the user {detail} access to each of these"),
+    "job": ("crontab -l", "restore the @reboot line for {name}, or write a systemd unit for it"),
 }
+"""The command and the instruction for each kind of need."""
 
 
 def _is_finished_job(unit: Unit) -> bool:
@@ -55,14 +63,21 @@ def _is_finished_job(unit: Unit) -> bool:
 
 def _unmet_need_fix(need: UnmetNeed, *, is_running: bool) -> str:
     """Return the fix. A removed account gets the id under which the service still runs."""
+    if need.kind == "syntax":
+        number = need.detail.removeprefix("line ")
+        place = Located(file=need.name, line=int(number) if number.isdecimal() else 0)
+        return edit_file(place, "correct the error")
+    command, note = FIXES[need.kind]
     if need.kind in ("user", "group") and not is_running:
-        return f"create the {need.kind} {need.name} again with the id that owns its files"
-    if need.kind == "program" and not need.name.startswith("/"):
-        return f"install {need.name}, or correct its name"
-    process = f"$(systemctl show --value -p MainPID {quote(need.unit)})"
+        command, note = SHOW_UNIT, "create the {kind} {name} again with the id that owns its files"
+    elif need.kind == "program" and not need.name.startswith("/"):
+        command, note = SHOW_UNIT, "install {name}, or correct its name"
+    unit = quote(need.unit)
+    process = f"$(systemctl show --value -p MainPID {unit})"
     ids = {it: f'"$(ps -o {it}:1= -p {process})"' for it in ("uid", "gid")}
-    return FIXES[need.kind].format(
-        name=need.name, detail=need.detail, quoted=quote(need.name), **ids
+    return with_note(
+        command.format(unit=unit, quoted=quote(need.name), needed_by=quote(need.detail), **ids),
+        note.format(kind=need.kind, name=need.name, detail=need.detail),
     )
 
 
@@ -102,9 +117,7 @@ def test_services_have_what_they_need(host: str, host_boots: HostBoots) -> None:
     boot.expect(
         not unmet,
         "; ".join(map(_describe_unmet_need, unmet)),
-        fix="; ".join(
-            dict.fromkeys(_unmet_need_fix(it, is_running=it.unit in running) for it in unmet)
-        ),
+        fix=join_fixes(_unmet_need_fix(it, is_running=it.unit in running) for it in unmet),
         items=(it.unit for it in unmet),
     )
     if needs:
@@ -130,14 +143,18 @@ def _describe_rejected_unit(item: RejectedUnit) -> str:
     return f"{item.unit} requires {item.culprit}, which {state}"
 
 
-def _rejected_unit_fix(item: RejectedUnit) -> str:
+def _rejected_unit_fix(item: RejectedUnit, facts: HostBootFacts) -> str:
     if item.reason == "target":
         return f"systemctl set-default {item.unit}"
     if item.reason == "masked":
         return f"systemctl unmask {quote(item.culprit)}"
     if item.reason == "missing":
-        return f"restore {item.culprit}, or remove the dependency from {item.unit}"
-    return f"correct the errors reported by: systemd-analyze verify {quote(item.unit)}"
+        note = f"restore {item.culprit}, or remove the dependency on it"
+        return with_note(f"systemctl cat {quote(item.unit)}", note)
+    test = f"systemd-analyze verify --man=no {quote(item.unit)}"
+    files = [it for it in changed_configuration(facts, item.culprit) if it.startswith(OWNERS)]
+    edits = (edit_file(it, "correct the error", then=f"{test} && {RELOAD}") for it in files)
+    return join_fixes(edits) or with_note(test, f"correct these errors, then: {RELOAD}")
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -164,6 +181,6 @@ def test_systemd_accepts_the_unit_files(host: str, host_boots: HostBoots) -> Non
     boot.expect(
         not wrong,
         f"units would not start at boot: {'; '.join(map(_describe_rejected_unit, wrong))}",
-        fix="; ".join(dict.fromkeys(map(_rejected_unit_fix, wrong))),
+        fix=join_fixes(_rejected_unit_fix(it, boot.facts) for it in wrong),
         items=(it.unit for it in wrong),
     )

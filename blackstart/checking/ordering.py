@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from shlex import join
 
 from blackstart.checking import expect, value_of
+from blackstart.checking.fixes import RELOAD, with_note
 from blackstart.model import mounting
 from blackstart.model.host_boot import FstabLine, HostBootFacts
 from blackstart.model.host_units import OWNERS, Unit
@@ -45,11 +47,14 @@ def expect_no_cycle(facts: HostBootFacts, *suffixes: str) -> None:
         "ordering cycle, so systemd will skip one of these units at boot: "
         f"{' after '.join(cycle + cycle[:1])}",
         evidence=(facts.units.source, *places),
-        fix="remove one of these ordering dependencies from "
-        f"{', '.join(places) or 'the drop-in files'}"
-        + " (a mount that has to wait for a service needs the option nofail)"
-        * any(it.endswith(".mount") for it in cycle)
-        + ", then: systemctl daemon-reload; systemd-analyze verify default.target",
+        fix=with_note(
+            f"systemctl cat {join(cycle)}",
+            "remove one of these ordering dependencies from "
+            f"{', '.join(it.where for name, it in lines.items() if name in cycle) or 'its file'}"
+            + " (a mount that has to wait for a service needs the option nofail)"
+            * any(it.endswith(".mount") for it in cycle)
+            + f", then: {RELOAD}",
+        ),
     )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import posixpath
 import re
+import shlex
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import takewhile
@@ -11,6 +12,7 @@ from typing import Literal
 
 from blackstart.checking import value_of
 from blackstart.checking.docker import ENGINES, LASTING
+from blackstart.checking.fixes import add_drop_in
 from blackstart.model import mounting
 from blackstart.model.host_boot import HostBootFacts, VolatileUse
 from blackstart.model.host_docker import EngineContainer
@@ -244,10 +246,11 @@ def create_path_at_boot_fix(path: str, use: VolatileUse, unit: str) -> str:
     if use.key in _FILES:
         return f"keep {path} on a disk, or have a unit create it before {unit} starts"
     if path.startswith("/run/") and use.key not in (*_TESTED, *_OUTPUTS):
-        return (
-            f"systemctl edit {unit}, with [Service] RuntimeDirectory={path.removeprefix('/run/')} "
-            "and RuntimeDirectoryPreserve=yes"
+        settings = (
+            f"RuntimeDirectory={path.removeprefix('/run/')}",
+            "RuntimeDirectoryPreserve=yes",
         )
+        return add_drop_in(shlex.split(unit)[0], "runtime-directory", "[Service]", *settings)
     return f"add the line `d {path} 0755 USER GROUP` to a .conf file in /etc/tmpfiles.d"
 
 

@@ -32,6 +32,7 @@ class LeftRunning(Record):
 
     name: str
     address: str
+    pid: int = 0
 
 
 class ByHand(Record):

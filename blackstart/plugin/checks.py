@@ -227,7 +227,9 @@ def finding_of(
     if not isinstance(error, BlackstartError):
         reason = mask(f"the check crashed: {error!r}")
         return Finding(verdict=Verdict.UNPROVEN, problem=reason, **said)
-    return Finding(verdict=Verdict.UNPROVEN, problem=str(error), because=error.because, **said)
+    problem, fix = (error.problem, error.fix) if isinstance(error, Unproven) else (str(error), "")
+    said |= {"problem": problem, "fix": fix, "because": error.because}
+    return Finding(verdict=Verdict.UNPROVEN, **said)
 
 
 def _target_of_check(item: pytest.Item, site: str) -> tuple[str, bool]:

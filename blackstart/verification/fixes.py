@@ -7,27 +7,29 @@ import re
 import shlex
 from collections.abc import Collection
 
+from blackstart.checking.fixes import EDITOR
 from blackstart.model.finding import Finding
 from blackstart.model.inventory import Inventory
 
 _PROGRAMS = """
-    apt apt-get apt-mark ausearch bootctl btrfs chmod chown cp cryptsetup dkms dnf docker
-    docker-compose dpkg dracut du echo efibootmgr exportfs findmnt firewall-cmd groupadd
-    grub-install grub-mkconfig grub-set-default grubby lvconvert lvs
-    ha-manager hostnamectl ifquery ifreload incus ip ip6tables-save
-    iptables-restore iptables-save iscsiadm journalctl ln loginctl lvchange lvextend mdadm mkdir
-    modprobe mv netfilter-persistent netplan nft nmcli pct printf proxmox-boot-tool pvecm pvenode
-    pvesh pvesm pveum qm restorecon sed setfacl setsebool snap ss sshd swapon sysctl systemctl
+    apt apt-get apt-mark ausearch bootctl btrfs chmod chown cp crontab cryptsetup dkms dnf docker
+    docker-compose dpkg dracut du echo efibootmgr ethtool exportfs findmnt firewall-cmd grep
+    groupadd grub-install grub-mkconfig grub-set-default grubby ha-manager head hostnamectl ifquery
+    ifreload incus ip ip6tables-save iptables-restore iptables-save iscsiadm journalctl ldd ln
+    loginctl ls lvchange lvconvert lvextend lvs mdadm mkdir modprobe mv namei netfilter-persistent
+    netplan nft nmcli pct podman printf proxmox-boot-tool ps pvecm pvenode pvesh pvesm pvesr pveum
+    qm restorecon rm sed setenforce setfacl setsebool snap ss sshd swapon sysctl systemctl
     systemd-analyze systemd-tmpfiles timedatectl touch tune2fs ufw update-grub update-initramfs
-    useradd usermod vgchange virsh virt-xml wg wg-quick zfs zpool
+    useradd usermod vgchange virsh virt-xml vzdump wg wg-quick zfs zpool
 """.split()  # noqa: SIM905
 _QUOTED = r"""'[^']*'|"(?:\\.|[^"\\])*\""""
 _COMMAND = re.compile(
     r"(?:^|(?<=[;:] )|(?<=&& ))"
-    rf"(?:(?:sudo|{'|'.join(_PROGRAMS)})(?=[ ;,]|$)|mount(?= ['/-]))"
+    rf"(?:(?:sudo|{re.escape(EDITOR)}|{'|'.join(_PROGRAMS)})(?=[ ;,]|$)|mount(?= ['/-]))"
     rf"(?:{_QUOTED}|(?![;,.] | && | \(| +#)[^'\"])*"
 )
 """Matches a command, from the start of a clause to the punctuation that ends it."""
+_WRITES_TEXT = re.compile(rf"((?:echo|printf) (?:{_QUOTED}|[^'\">|])+?) (>>?) ?(['/].*)")
 
 
 def with_sudo(fix: str) -> str:
@@ -35,8 +37,10 @@ def with_sudo(fix: str) -> str:
 
     def elevated(match: re.Match[str]) -> str:
         command = match[0]
-        if command.startswith("sudo "):
+        if command.startswith("sudo ") or " | sudo tee " in command:
             return command
+        if "$(" not in command and (written := _WRITES_TEXT.fullmatch(command)):
+            return f"{written[1]} | sudo tee {'-a ' * (written[2] == '>>')}{written[3]}"
         if "--user" in command.split() and not re.search(r" (-M|--machine)", command):
             return command
         needs_shell = re.search(r"[>|]", re.sub(_QUOTED, "", command))

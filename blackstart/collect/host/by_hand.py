@@ -115,7 +115,8 @@ def parse_leftover_programs(lines: Lines) -> ByHand:
         elif not _LOOPBACK.match(listens[1]):
             for name, process in _PROGRAM.findall(listens[2]):
                 if process in processes and name not in _SSH_PROGRAMS:
-                    left[name, listens[1]] = LeftRunning(name=name, address=listens[1])
+                    server = LeftRunning(name=name, address=listens[1], pid=int(process))
+                    left[name, listens[1]] = server
     return ByHand(left=tuple(left.values()), restarters=tuple(files))
 
 

@@ -45,10 +45,21 @@ option() {
     wanted=$1 value=''; shift
     while [ $# -gt 1 ]; do [ "$1" != "$wanted" ] || value=$2; shift; done
 }
+# A file that only root can read may be given to the service without locking anybody out.
+unreadable() {
+    if [ ! -e "$1" ] && [ "$own_uid" = 0 ]; then refuse "$1 is missing"; return; fi
+    case $(stat -L -c '%u %a' "$1" 2>/dev/null) in '0 '[46]00)
+        if may -x "$(dirname "$(readlink -f "$1")")" && may -x "${1%/*}/"; then
+            refuse "its user $(id -nu "$uid" 2>/dev/null || echo "$uid") cannot read $1, which only root can read"
+            return
+        fi ;;
+    esac
+    refuse "its user cannot read $1"
+}
 readable() {
     for file in "$@"; do
         file=${file#\"}; file=${file%\"}
-        case $file in /*) may -r "$file" || { refuse "its user cannot read $file"; return 1; } ;; esac
+        case $file in /*) may -r "$file" || { unreadable "$file"; return 1; } ;; esac
     done
 }
 # Prints the values of some keys in files with lines `KEY VALUE`.

@@ -101,7 +101,7 @@ echo 'LISTEN 0 64 [::]:2049 [::]:*'""",
     places = {name: tmp_path / name for name in ("sys", "run", "etc", "var")}
     found = asked("by_hand", tools=tools, **places).by_hand.value
     assert found is not None
-    assert found.left == ((LeftRunning(name="java", address="*:25565"),) if left else ())
+    assert found.left == ((LeftRunning(name="java", address="*:25565", pid=813),) if left else ())
     assert found.restarters == (("/etc/cron.d/more",) if left else ())
 
 

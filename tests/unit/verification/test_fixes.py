@@ -2,7 +2,6 @@
 
 import pytest
 
-from blackstart.checks.test_host_units import _configuration_fix
 from blackstart.drivers.sections import NOT_REACHED
 from blackstart.model.verdict import Verdict
 from blackstart.verification.fixes import with_sudo
@@ -26,7 +25,8 @@ def test_sudo_is_added_to_commands_only(expected):
 
 
 def test_redirection_runs_as_root_too():
-    assert with_sudo("echo a=1 >>/etc/b") == "sudo sh -c 'echo a=1 >>/etc/b'"
+    assert with_sudo("echo a=1 >>/etc/b") == "echo a=1 | sudo tee -a /etc/b"
+    assert with_sudo("iptables-save >/etc/b") == "sudo sh -c 'iptables-save >/etc/b'"
 
 
 @pytest.mark.parametrize(("user", "prefix"), [("root", ""), ("admin", "sudo ")])
@@ -34,12 +34,6 @@ def test_fix_is_for_the_login_in_use(home, user, prefix):
     home.declare(ssh={"user": user})
     home.more = [finding("enabled", Verdict.FAIL, "it is off", fix="systemctl enable a")]
     assert f"fix: {prefix}systemctl enable a" in home.run("verify").output
-
-
-def test_firewall_rules_are_tested_and_not_reloaded():
-    fix = _configuration_fix(["nftables.service", "nginx.service"])
-    assert "nft -c -f" in fix
-    assert fix.endswith("; systemctl restart nginx.service")
 
 
 def test_timeouts_on_a_host_are_one_cause_with_a_remedy(home):

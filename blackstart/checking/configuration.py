@@ -1,0 +1,63 @@
+"""Find the configuration file behind a service's error, and return the fix for it."""
+
+from __future__ import annotations
+
+import re
+from shlex import quote
+
+from blackstart.checking.fixes import edit_file, join_fixes, with_note
+from blackstart.checking.packages import package_install_command
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.located import Located
+
+FIREWALL_UNITS = ("nftables.service", "netfilter-persistent.service", "iptables.service")
+"""Restarting these units can delete the rules that Docker and libvirt have added."""
+MAX_FILES = 3
+_PATH = r"""(?<![\w/.])(?P<file>/[^\s"':,()\[\]]*[^\s"':,.()\[\]])"""
+_PLACES = (
+    re.compile(rf"""{_PATH}["']?(?::|[:,]? line )(?P<line>\d+)"""),
+    re.compile(rf"""line (?P<line>\d+) (?:of|in)(?: file)? ["']?{_PATH}"""),
+)
+_MISSING = re.compile(r"No such file|is missing|does not exist")
+_ONLY_ROOT = re.compile(r"its user ([\w.-]+) cannot read (/.*), which only root can read")
+_NOT_TEXT = (".pem", ".key", ".crt", ".der", ".p12")
+
+
+def changed_configuration(facts: HostBootFacts, unit: str) -> list[str]:
+    """Return the configuration files of a unit that changed after it started."""
+    services = (it for it in facts.changed_services.value or () if it.unit == unit)
+    files = (file for it in services for file in it.files if file.startswith("/etc/"))
+    return [it for it in files if not it.endswith(_NOT_TEXT)][:MAX_FILES]
+
+
+def firewall_test_command(unit: str, facts: HostBootFacts) -> str:
+    """Return the command that tests a firewall's saved rules without loading them, if any."""
+    is_red_hat = package_install_command(facts).startswith("dnf")
+    tests = (
+        f"nft -c -f /etc/{'sysconfig/' * is_red_hat}nftables.conf",
+        "iptables-restore --test /etc/iptables/rules.v4",
+        "iptables-restore --test /etc/sysconfig/iptables",
+    )
+    return dict(zip(FIREWALL_UNITS, tests, strict=True)).get(unit, "")
+
+
+def configuration_fix(unit: str, message: str, facts: HostBootFacts) -> str:
+    """Return the fix for a message of a service's configuration test.
+
+    It never restarts the service, which would stay down if the error remained.
+    """
+    test, note = firewall_test_command(unit, facts), "correct the error"
+    if match := _ONLY_ROOT.fullmatch(message):
+        return f"chown {match[1]} {quote(match[2])}"
+    if match := next(filter(None, (it.search(message) for it in _PLACES)), None):
+        return edit_file(Located(file=match["file"], line=int(match["line"])), note, then=test)
+    path = match["file"] if (match := re.search(_PATH, message)) else ""
+    if path and _MISSING.search(message):
+        note = "restore that file, or correct its path in these lines"
+        return with_note(f"grep -rnsF {quote(path)} /etc", note)
+    if path and re.search("cannot read|Permission denied", message):
+        return with_note(f"namei -l {quote(path)}", "give the service's user access")
+    if files := changed_configuration(facts, unit):
+        return join_fixes(edit_file(it, note, then=test) for it in files)
+    shown = f"ls -la {quote(path)}" if path else test or f"systemctl cat {quote(unit)}"
+    return with_note(shown, "correct the error before the service stops")

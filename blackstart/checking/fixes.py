@@ -1,0 +1,62 @@
+"""Build fixes that can be pasted into a shell: commands, then any instruction as a comment.
+
+Write the commands for root. ``verify`` adds sudo for other logins.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from shlex import join, quote
+
+from blackstart.model.located import Located
+
+EDITOR = "${EDITOR:-vi}"
+RELOAD = "systemctl daemon-reload"
+_COMMENT = "  # "
+_COMMANDS = re.compile(rf"""(?:'[^']*'|"(?:\\.|[^"\\])*"|(?!{_COMMENT}).)*""", re.DOTALL)
+
+
+def with_note(command: str, note: str) -> str:
+    """Append an instruction to a command, as a shell comment on the same line."""
+    return f"{command}{_COMMENT}{' '.join(note.split())}" if note else command
+
+
+def edit_file(place: str | Located, note: str, *, then: str = "") -> str:
+    """Return a fix that opens a file in the user's editor, and runs ``then`` afterwards.
+
+    Use it where the owner must decide on the content; ``note`` says what to change.
+    """
+    file, line = (place, 0) if isinstance(place, str) else (place.file, place.line)
+    command = f"{EDITOR}{f' +{line}' * (line > 0)} {quote(file)}"
+    return with_note(f"{command} && {then}" if then else command, note)
+
+
+def edit_lines(lines: Iterable[Located], note: str, *, then: str = "") -> str:
+    """Return ``edit_file`` for the first of these lines in each file."""
+    first: dict[str, Located] = {}
+    for line in lines:
+        first.setdefault(line.file, line)
+    return join_fixes(edit_file(it, note, then=then) for it in first.values())
+
+
+def append_lines(file: str, *lines: str) -> str:
+    """Return a command that appends lines to a file, even if its last line is not terminated."""
+    return f"printf '\\n%s' {join(lines)} '' >>{quote(file)}"
+
+
+def add_drop_in(unit: str, name: str, *lines: str) -> str:
+    """Return a command that adds settings to a systemd unit, in the drop-in ``NAME.conf``."""
+    directory = f"/etc/systemd/system/{unit}.d"
+    append = append_lines(f"{directory}/{name}.conf", *lines)
+    return f"mkdir -p {quote(directory)} && {append} && {RELOAD}"
+
+
+def join_fixes(fixes: Iterable[str]) -> str:
+    """Join fixes without duplicates. All comments go last, so that none hides a command."""
+    commands, notes = [], []
+    for fix in filter(None, fixes):
+        end = match.end() if (match := _COMMANDS.match(fix)) else len(fix)
+        commands.append(fix[:end])
+        notes += filter(None, [fix[end:].removeprefix(_COMMENT)])
+    return with_note("; ".join(dict.fromkeys(commands)), "; ".join(dict.fromkeys(notes)))

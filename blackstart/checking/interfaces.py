@@ -1,0 +1,32 @@
+"""Save an address that was added by hand in the configuration of its interface."""
+
+from __future__ import annotations
+
+from shlex import quote
+
+from blackstart.checking.fixes import append_lines, edit_file, with_note
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.host_units import IFUPDOWN, NETWORK_MANAGER, NETWORKD
+
+
+def persist_address_fix(address: str, facts: HostBootFacts) -> str:
+    """Return the fix that configures ``ADDRESS/PREFIX`` at boot, without touching the live NIC."""
+    plain, is_ipv6 = address.partition("/")[0], ":" in address
+    names = [it.name for it in facts.cards.value or () if plain in it.addresses]
+    active = {it.name for it in facts.units.value or () if it.active == "active"}
+    configured = (*(facts.interfaces.value or ()), *(facts.managed.value or ()))
+    stanza = next((it for it in configured if it.name in names and it.by in active), None)
+    note = f"add the address {address} to the configuration of {', '.join(names) or 'its NIC'}"
+    if stanza is not None and stanza.file.startswith("/etc/"):
+        if stanza.by == NETWORK_MANAGER:
+            setting = f"+ipv{6 if is_ipv6 else 4}.addresses {quote(address)}"
+            return f"nmcli connection modify filename {quote(stanza.file)} {setting}"
+        if stanza.by == NETWORKD:
+            return append_lines(stanza.file, "[Address]", f"Address={address}")
+        # Proxmox VE rewrites ifupdown2's file, and keeps only one stanza for each interface.
+        if stanza.by == IFUPDOWN and not stanza.ifupdown2:
+            header = f"iface {stanza.name} inet{'6' * is_ipv6} static"
+            return append_lines(stanza.file, header, f"    address {address}")
+        return edit_file(stanza, note)
+    is_netplan = stanza is not None and "netplan-" in stanza.file
+    return with_note("ls /etc/netplan" if is_netplan else "ip -br address", note)

@@ -1,0 +1,113 @@
+"""Fixes are shell lines that do what they say, for root and for a sudo user."""
+
+import os
+import subprocess
+
+import pytest
+
+from blackstart.checking.configuration import configuration_fix
+from blackstart.checking.fixes import append_lines, edit_file, join_fixes, with_note
+from blackstart.checking.interfaces import persist_address_fix
+from blackstart.checks.test_by_hand import _server_unit_fix
+from blackstart.checks.test_fstab import _option_fix
+from blackstart.model.host_by_hand import LeftRunning
+from blackstart.model.host_services import ChangedService
+from blackstart.verification.fixes import with_sudo
+from tests.unit.host_boots import well
+from tests.unit.invariants.site import seen
+
+EDIT = "${EDITOR:-vi}"
+
+
+@pytest.fixture(params=[str, with_sudo], ids=["root", "sudo"])
+def paste(request, tmp_path):
+    """Run a fix in a shell whose editor and systemctl print their arguments."""
+    for name, body in {"sudo": 'exec "$@"', "systemctl": 'echo systemctl "$@"'}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
+        (tmp_path / name).chmod(0o755)
+    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "EDITOR": "echo"}
+
+    def run(fix):
+        command = ["sh", "-c", request.param(fix)]
+        return subprocess.check_output(command, env=environment, text=True, cwd=tmp_path)
+
+    return run
+
+
+def test_comments_hide_no_command_and_run_nothing(paste):
+    fixes = [
+        edit_file("/a  # b", "it's $(wrong)\ntouch x", then="systemctl daemon-reload"),
+        with_note("echo second", "then: echo third"),
+    ]
+    assert paste(join_fixes(fixes * 2)) == "/a  # b\nsystemctl daemon-reload\nsecond\n"
+
+
+def test_lines_are_appended_after_an_unterminated_line(paste, tmp_path):
+    file = tmp_path / "a b"
+    file.write_text("last")
+    paste(append_lines(str(file), "[Unit]", "A='%s' > b"))
+    assert file.read_text() == "last\n[Unit]\nA='%s' > b\n"
+
+
+def test_misspelled_mount_option_is_corrected_in_its_field_only(paste, tmp_path):
+    file = tmp_path / "fstab"
+    file.write_text("# defualts\ndefualts /defualts tmpfs size=1m,defualts 0 0\n")
+    place = {"file": str(file), "line": 2, "fstype": "tmpfs", "options": ("size=1m", "defualts")}
+    output = paste(_option_fix(well().fstab.value[0].model_copy(update=place), "defualts"))
+    assert file.read_text() == "# defualts\ndefualts /defualts tmpfs size=1m,defaults 0 0\n"
+    assert output == "systemctl daemon-reload\n"
+
+
+def test_unit_is_drafted_from_the_running_process(paste, tmp_path):
+    (tmp_path / "ps").write_text("#!/bin/sh\necho game --port 8130\n")
+    (tmp_path / "ps").chmod(0o755)
+    fix = _server_unit_fix(LeftRunning(name="game", address="*:8130", pid=os.getpid()))
+    assert paste(fix.replace("/etc/systemd/system", str(tmp_path))).endswith(
+        "systemctl enable game-8130.service\n"
+    )
+    unit = (tmp_path / "game-8130.service").read_text()
+    assert f"WorkingDirectory={os.path.realpath('.')}\nExecStart=game --port 8130\n" in unit
+
+
+@pytest.mark.parametrize(
+    ("unit", "message", "command"),
+    [
+        ("nginx", '[emerg] invalid "root" in /etc/nginx/home:6', f"{EDIT} +6 /etc/nginx/home"),
+        ("ssh", "/etc/ssh/sshd_config: line 9: Bad option", f"{EDIT} +9 /etc/ssh/sshd_config"),
+        ("redis", "line 22 of /etc/redis.conf: Bad directive", f"{EDIT} +22 /etc/redis.conf"),
+        (
+            "nftables",
+            "/etc/nftables.conf:10:24-28: Error: syntax error",
+            f"{EDIT} +10 /etc/nftables.conf && nft -c -f /etc/nftables.conf",
+        ),
+        ("nginx", 'cannot load "/etc/a.pem": No such file', "grep -rnsF /etc/a.pem /etc"),
+        ("mqtt", "its user mqtt cannot read /etc/k, which only root can read", "chown mqtt /etc/k"),
+        ("mqtt", "its user cannot read /etc/k", "namei -l /etc/k"),
+        ("edited", 'invalid value for "size"', f"{EDIT} /etc/edited.conf"),
+        ("other", 'invalid value for "size"', "systemctl cat other.service"),
+    ],
+)
+def test_configuration_error_leads_to_its_file_and_restarts_nothing(unit, message, command):
+    files = ("/etc/key.pem", "/etc/edited.conf", "/usr/bin/edited")
+    changed = seen((ChangedService(unit="edited.service", files=files),), "find")
+    facts = well().model_copy(update={"changed_services": changed})
+    assert configuration_fix(f"{unit}.service", message, facts).partition("  # ")[0] == command
+
+
+@pytest.mark.parametrize(
+    ("stanza", "expected"),
+    [
+        ({"ifupdown2": False}, "inet static' '    address 192.0.2.53/24' '' >>/etc/network/"),
+        ({"ifupdown2": True}, f"{EDIT} +"),
+    ],
+)
+def test_address_is_added_to_the_configuration_of_its_nic(stanza, expected):
+    facts = well()
+    first = next(it for it in facts.interfaces.value if it.name != "lo").model_copy(update=stanza)
+    card = facts.cards.value[0].model_copy(
+        update={"name": first.name, "addresses": ("192.0.2.53",)}
+    )
+    facts = facts.model_copy(
+        update={"interfaces": seen((first,), "a"), "cards": seen((card,), "b")}
+    )
+    assert expected in persist_address_fix("192.0.2.53/24", facts)
