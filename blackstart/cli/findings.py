@@ -15,6 +15,7 @@ from blackstart.cli.options import INVENTORY, JSON_AS_WELL, drills_option
 from blackstart.errors import UsageError
 from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
+from blackstart.model.finding import SERVICE_ANSWERS
 from blackstart.reports.findings.book import (
     Book,
     closed_by_owner,
@@ -119,13 +120,22 @@ def close(ids: tuple[str, ...], hosts: str | None, inventory_file: str, drills: 
     """
     from blackstart.monitoring.publish import publish_results
     from blackstart.verification.record import findings_file_of_host
+    from blackstart.verification.services import services_to_ask
 
     inventory = None if hosts else load(Path(inventory_file))
     now = datetime.now(UTC)
 
     def with_closed(before: Book) -> Book:
         book = with_new_runs(before, drills) if inventory else before
-        return closed_by_owner(book, {_resolve_finding_id(book, it) for it in ids}, now)
+        chosen = {_resolve_finding_id(book, it) for it in ids}
+        declared = services_to_ask(inventory).values() if inventory else ()
+        for it in book.open_findings:
+            if it.id in chosen and it.claim == SERVICE_ANSWERS and it.target in declared:
+                raise UsageError(
+                    f"{it.target} is still under `services:`; start it and run "
+                    f"{command_line('verify')}, or remove its entry first"
+                )
+        return closed_by_owner(book, chosen, now)
 
     file = (
         findings_file(drills, inventory.site)

@@ -52,6 +52,7 @@ from blackstart.secrets import resolve
 from blackstart.signals import child_environment, run_forwarding_signals, signals_as_interrupts
 from blackstart.ui.output import console
 from blackstart.ui.terminal import count, print_line
+from blackstart.verification.status import read_site_status
 
 F = TypeVar("F", bound=Callable[..., Any])
 SCHEDULE = click.option(
@@ -181,7 +182,8 @@ def status(inventory_file: str) -> None:
     missed, verify could not run, or a notification is undelivered; 3: it has not run yet.
     """
     file = Path(inventory_file).absolute()
-    site = load(file).site
+    inventory = load(file)
+    site = inventory.site
     _enter_watch_directory(site)
     stopped = False
     if systemd.is_installed(watch_unit(site)):
@@ -197,6 +199,9 @@ def status(inventory_file: str) -> None:
             f"no watch of {site} has run in {site_path('').absolute()}; to start one: {enabling}"
         )
     _print_state(state)
+    present = read_site_status(inventory, site_path(DRILLS))
+    if present.last is not None and (decision := present.decide()).verdict is not state.verdict:
+        _print("now", f"{decision.word.upper()}; for details: {command_line('verify')}")
     sys.exit(int(stopped or bool(state.list_malfunctions(datetime.now(UTC)))))
 
 

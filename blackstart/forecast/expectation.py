@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from blackstart.forecast.model import Chain, Forecast, Proposal
 from blackstart.model.observed import Record
+from blackstart.model.verify_result import ObservedBoot
 
 SCORED, NOT_MADE = "forecast.scored", "forecast.not-made"
 """Step names in a drill's journal: the forecast's score, and the reason why there is no forecast.
@@ -16,7 +17,7 @@ class Expectation(Record):
     """A forecast with its critical path and suggested changes.
 
     If there is no ``forecast``, ``error`` says why. ``unread`` maps each host whose past boots
-    could not be read to the reason.
+    could not be read to the reason. ``observed`` has each host's latest judged reboot.
     """
 
     forecast: Forecast | None = None
@@ -24,3 +25,4 @@ class Expectation(Record):
     proposals: tuple[Proposal, ...] = ()
     unread: Mapping[str, str] = {}
     error: str | None = None
+    observed: tuple[ObservedBoot, ...] = ()

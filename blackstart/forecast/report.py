@@ -172,6 +172,7 @@ def detail_blocks(expectation: Expectation, *, everything: bool) -> list[list[Li
         f"  could not read the past boots of {host}: {why}"
         for host, why in expectation.unread.items()
     ]
+    observed = [("last boot", it.summary) for it in expectation.observed]
     if not everything:
         first = (
             recovery_lines(expectation, FEW)
@@ -180,13 +181,14 @@ def detail_blocks(expectation: Expectation, *, everything: bool) -> list[list[Li
         )
         return [
             first,
+            observed[:FEW],
             critical_path_lines(expectation, steps=False),
             suggestion_lines(expectation, 1),
         ]
     if expectation.forecast is not None and expectation.error:
         gaps.append(f"  the calculation is incomplete: {expectation.error}")
     return [
-        [*recovery_lines(expectation, None), *(("", text) for text in gaps)],
+        [*recovery_lines(expectation, None), *(("", text) for text in gaps), *observed],
         critical_path_lines(expectation, steps=True),
         suggestion_lines(expectation, None),
     ]

@@ -19,6 +19,7 @@ class ObservedBoot(Record):
     Attributes:
         state_at: When that state was read.
         clean: Whether an orderly shutdown preceded it; ``None`` if the journal does not say.
+        started_later: The services that run, but may have been started by hand after the boot.
     """
 
     host: str
@@ -28,15 +29,20 @@ class ObservedBoot(Record):
     verdict: Verdict
     summary: str
     clean: bool | None = None
+    started_later: tuple[str, ...] = ()
 
 
 class VerifyResult(Record):
-    """A decision with its findings, the most urgent first. Other keys of the JSON are kept."""
+    """A decision with its findings, the most urgent first. Other keys of the JSON are kept.
+
+    ``began_at`` is when the run started to read the site; results of earlier versions lack it.
+    """
 
     model_config = ConfigDict(extra="allow")
 
     act: str | None
     taken_at: AwareDatetime
+    began_at: AwareDatetime | None = None
     decision: Literal["go", "no-go", "unproven"]
     findings: tuple[Finding, ...] = ()
     twins: dict[str, dict[str, Any]] = Field(default_factory=dict)

@@ -289,9 +289,11 @@ def _fit_to_screen(report: Report, *, everything: bool) -> tuple[Line, ...]:
 
     Findings take priority; details of the forecast are added only if rows are left.
     """
-    blocks = (
-        forecast.detail_blocks(report.expected, everything=everything) if report.expected else []
-    )
+    blocks = []
+    if report.expected:
+        earlier = tuple(it for it in report.expected.observed if it not in report.reboots)
+        expected = report.expected.model_copy(update={"observed": earlier})
+        blocks = forecast.detail_blocks(expected, everything=everything)
     if everything:
         return tuple(_build_lines(report, LineLimits(), [it for block in blocks for it in block]))
     left = 0

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
 
+from blackstart.checking.fixes import join_fixes, with_note
 from blackstart.hoststate.model import HostState
 from blackstart.model.applicability import DUE_CHECKS
 from blackstart.model.fault_table import kind_of
@@ -44,13 +45,17 @@ _COMPARING = ("came-back", "first-boot", "services-answer")
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """What one run saw. ``at`` is when it began, and ``whole`` that all checks ran."""
+    """What one run saw. ``at`` is when it began, and ``whole`` that all checks ran.
+
+    ``observed`` are the hosts whose boot was compared with that of their stored state.
+    """
 
     at: datetime
     findings: Sequence[Finding]
     states: Mapping[str, HostState] = field(default_factory=dict)
     boots: Mapping[str, ObservedBoot] = field(default_factory=dict)
     whole: bool = True
+    observed: Collection[str] = ()
 
 
 def running_items(state: HostState) -> set[str]:
@@ -79,7 +84,7 @@ def apply_evidence(book: Book, evidence: Evidence, inventory: Inventory, drills:
     update = {
         "findings": tuple(map(judge.close_if_disproved, findings)),
         "boots": (*book.boots, *boots)[-MAX_BOOTS:],
-        "verified": evidence.at,
+        "verified": max(evidence.at, book.verified or evidence.at),
     }
     return book.model_copy(update=update)
 
@@ -100,14 +105,18 @@ def _parts_of(results: Iterable[Finding]) -> dict[str, str]:
     return parts
 
 
+def _names_any(item: Deficiency, services: Iterable[str]) -> bool:
+    """Return whether a finding mentions one of these units or containers."""
+    words = {*_WORD.findall(item.problem), *item.details.running, item.target}
+    return any(words & {it, it.removesuffix(".service")} for it in services)
+
+
 def _start_command(item: str) -> str:
     if item.endswith((".service", ".timer", ".socket", ".mount", ".path")):
         return f"systemctl start {shlex.quote(item)}"
-    return (
-        f"mount the file system at {item} again"
-        if item.startswith("/")
-        else f"start the container {item} again"
-    )
+    if item.startswith("/"):
+        return with_note(f"mount {shlex.quote(item)}", "name its source, if it is not in fstab")
+    return with_note(f"docker start {shlex.quote(item)}", "or use the engine that ran it")
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +142,7 @@ class _Judge:
             vanished = earlier.results[0].model_copy(
                 update={
                     "problem": f"no longer running, so not known to be fixed: {', '.join(gone)}",
-                    "fix": "; ".join(map(_start_command, gone)),
+                    "fix": join_fixes(map(_start_command, gone)),
                     "items": tuple(gone),
                 }
             )
@@ -214,6 +223,8 @@ class _Judge:
         if item.closed is not None or item.seen >= self.evidence.at:
             return item
         details, host = item.details, item.target
+        if self._is_reachable_again(item):
+            return item.closed_at(self.evidence.at, VERIFY)
         if item.source == VERIFY:
             applies = item.results[0].is_of_twin and not self._missing_items(item)
             needs_power_cut = any(it.harms for it in item.results)
@@ -230,6 +241,7 @@ class _Judge:
             and is_later_pass
             and (boot.clean is False or not needs_power_cut)
             and self._is_new(boot)
+            and not _names_any(item, boot.started_later)
         ):
             return item.closed_at(self.evidence.at, "an observed reboot")
         twin = [it for it in self.evidence.findings if it.is_of_twin and it.target == host]
@@ -237,6 +249,14 @@ class _Judge:
         if item.source != VERIFY and verdicts == {Verdict.PASS}:
             return item.closed_at(self.evidence.at, "a twin")
         return item
+
+    def _is_reachable_again(self, item: Deficiency) -> bool:
+        """Return whether a host that ``--after reboot`` could not reach had not rebooted at all."""
+        key = (CAME_BACK, item.target)
+        if item.key != (VERIFY, *key) or any(it.items for it in item.results):
+            return False
+        is_judged = any(it.key == key for it in self.evidence.findings)
+        return item.target in self.evidence.observed and not is_judged
 
     def _is_new(self, boot: ObservedBoot) -> bool:
         """Return whether this run judged the boot; by a later run, more may have been started."""

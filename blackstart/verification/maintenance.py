@@ -75,7 +75,7 @@ def wait_for_reboot(
     report(f"waiting for {host} to reboot (at most {budget})")
     while True:
         try:
-            if read_boot(runner, host).id != old:
+            if (boot := read_boot(runner, host)).id != old and not boot.is_stopping:
                 return None
             verdict, problem = Verdict.UNPROVEN, f"{host} has not rebooted within {budget}"
         except DriverError as error:

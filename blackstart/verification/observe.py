@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from datetime import UTC, datetime
 from functools import partial
+from math import inf
 
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
@@ -24,6 +26,7 @@ from blackstart.verification.reboots import (
     Observations,
     boot_budget_s,
     came_back_finding,
+    startup_s,
 )
 from blackstart.verification.services import service_findings, services_to_ask
 
@@ -71,7 +74,9 @@ def observe_site(
         reachable.add(host)
         if memory is None:
             return None
-        observer = HostObserver(inventory, readers[host], host in request.awaited, report)
+        observer = HostObserver(
+            inventory, readers[host], host in request.awaited, request.is_unattended, report
+        )
         return observer.observe(memory, states.get(host))
 
     hosts = {*request.memories, *(it.host for it in inventory.services.values())}
@@ -87,17 +92,27 @@ def observe_site(
         for host, memory in request.memories.items()
         if host in reachable and host in errors and (memory.latest or memory.good)
     )
-    return Observations(
-        hosts={host: it for host, it in results.items() if isinstance(it, HostObservation)},
-        errors=errors,
-        findings=(*unread, *_ask_services(site, errors, request.awaited)),
-    )
+    seen = {host: it for host, it in results.items() if isinstance(it, HostObservation)}
+    services = _ask_services(site, errors, _startup_left_s(request, seen))
+    return Observations(hosts=seen, errors=errors, findings=(*unread, *services))
+
+
+def _startup_left_s(
+    request: ObservationRequest, seen: Mapping[str, HostObservation]
+) -> dict[str, float]:
+    """Return how much longer the services of each rebooted host may take to answer."""
+    now, allowed_s = datetime.now(UTC), startup_s(is_unattended=request.is_unattended)
+    return {
+        host: allowed_s - (now - it.memory.boot.at).total_seconds()
+        for host, it in seen.items()
+        if it.memory.boot
+    } | dict.fromkeys(request.awaited, inf)
 
 
 def _ask_services(
-    site: Site, unreachable: Collection[str], awaited: Collection[str]
+    site: Site, unreachable: Collection[str], startup_left_s: Mapping[str, float]
 ) -> tuple[Finding, ...]:
-    """Ask the services; those of a host that has just rebooted get their budget to answer."""
+    """Ask the services; those of a host that has just rebooted get time to answer."""
     inventory, began = site.inventory, site.clock.monotonic()
     names = services_to_ask(inventory)
     answers: dict[str, Answer | Exception] = {}
@@ -115,7 +130,7 @@ def _ask_services(
             it
             for it in waiting
             if isinstance(answer := answers[it], Answer) and not answer.ok
-            if (service := inventory.services[names[it]]).host in awaited
-            and site.clock.monotonic() - began < service.budget
+            if (service := inventory.services[names[it]]).host in startup_left_s
+            and site.clock.monotonic() - began < min(service.budget, startup_left_s[service.host])
         ]
     return tuple(service_findings(inventory, answers, unreachable))

@@ -31,6 +31,7 @@ class Boot:
     id: str
     at: datetime
     is_root: bool = True
+    is_stopping: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,11 +60,11 @@ def _run(runner: CommandRunner, host: str, **scripts: str) -> dict[str, tuple[st
 def read_boot(runner: CommandRunner, host: str) -> Boot:
     """Read a host's boot id and age. Raises ``DriverError``."""
     try:
-        boot, age_s, user = _run(runner, host, boot=_SH("boot"))["boot"]
+        boot, age_s, user, *state = _run(runner, host, boot=_SH("boot"))["boot"]
         at = datetime.now(UTC) - timedelta(seconds=int(age_s))
     except (ValueError, OverflowError):
         raise DriverError(f"{host}: its boot id cannot be read") from None
-    return Boot(boot, at, user == "0")
+    return Boot(boot, at, user == "0", state == ["stopping"])
 
 
 def read_previous_boot(

@@ -10,6 +10,8 @@ age=$((${uptime%.*} - ${ticks:-0} / 100))
 echo "$boot"
 echo "$age"
 id -u
+timeout 5 systemctl is-system-running 2>/dev/null
+:
 
 #: shutdown
 # logind announces a shutdown. Without it, the targets are the first units that systemd stops.

@@ -32,6 +32,8 @@ from blackstart.verification.services import service_names
 POLL_S = 5.0
 STARTUP_S = paced(120.0)
 """How long after a boot a plain run waits for services; ``--after`` waits for the whole budget."""
+UNATTENDED_STARTUP_S = paced(210.0)
+"""The same for the watch, which should notify within five minutes of a boot, and only once."""
 UNREAD_FOR = timedelta(days=7)
 """How long a good state is kept only because a part of the host cannot be read."""
 _STOPPED = "stopped before the reboot"
@@ -42,6 +44,7 @@ class ObservationRequest(Record):
 
     memories: dict[str, HostMemory] = Field(default_factory=dict)
     awaited: tuple[str, ...] = ()
+    is_unattended: bool = False
 
 
 class HostObservation(Record):
@@ -80,6 +83,11 @@ def boot_budget_s(inventory: Inventory, host: str) -> float:
     return node.boot_budget if node else inventory.guests[host].budget
 
 
+def startup_s(*, is_unattended: bool) -> float:
+    """Return how long after a boot a run waits for services, unless it was asked to wait."""
+    return UNATTENDED_STARTUP_S if is_unattended else STARTUP_S
+
+
 @dataclass
 class HostObserver:
     """Observes one host once. ``report`` receives a line of progress while it waits."""
@@ -87,6 +95,7 @@ class HostObserver:
     inventory: Inventory
     reader: StateReader
     is_awaited: bool = False
+    is_unattended: bool = False
     report: Callable[[str], None] = lambda _: None
 
     def observe(self, memory: HostMemory, state: HostState | None = None) -> HostObservation | None:
@@ -106,7 +115,7 @@ class HostObserver:
         kept: list[GoodState] = []
         findings: dict[tuple[str, ...], Finding] = {}
         for good in earlier:
-            result, previous = self._wait_for_result(good, boot)
+            result, after, previous = self._wait_for_result(good, boot)
             is_starting = _age_s(boot) < self._budget_s and any(
                 it.is_pending for it in result.losses
             )
@@ -117,8 +126,9 @@ class HostObserver:
                 continue
             findings |= {it.items or (it.problem,): it for it in self._findings(result, good)}
             if good.missing is None:
+                late = _started_late(result.before, after, self._budget_s)
                 judged = _judge_boot(
-                    result, boot, previous, good.snapshot, has_older_loss=bool(kept)
+                    result, boot, previous, good.snapshot, has_older_loss=bool(kept), late=late
                 )
             kept += _still_missing(good, result)
         if earlier and not findings:
@@ -151,10 +161,11 @@ class HostObserver:
         time.sleep(PAUSE_S)
         return self.reader.read_baseline(first)
 
-    def _wait_for_result(self, good: GoodState, boot: Boot) -> tuple[Assessment, PreviousBoot]:
+    def _wait_for_result(
+        self, good: GoodState, boot: Boot
+    ) -> tuple[Assessment, HostState, PreviousBoot]:
         """Compare until nothing is missing, or until the services have had their time to start."""
         host, before = self.reader.host, good.snapshot.state
-        patience_s = self._budget_s if self.is_awaited else min(self._budget_s, STARTUP_S)
         is_last = good.missing is not None
         while True:
             after = self.reader.read(before, last=is_last)
@@ -168,10 +179,16 @@ class HostObserver:
             ]
             if is_last or not waiting:
                 logs = read_logs(self.reader.runner, host, result.owners, before)
-                return result.with_logs(logs), previous
-            is_last = all(it.final for it in waiting) or _age_s(boot) >= patience_s
+                return result.with_logs(logs), after, previous
+            is_last = all(it.final for it in waiting) or _age_s(boot) >= self._timeout_s(result)
             self.report(f"{host} has rebooted; waiting, because {waiting[0].text}")
             time.sleep(POLL_S)
+
+    def _timeout_s(self, result: Assessment) -> float:
+        """Return until how long after the boot to wait. The watch waits out a slow start."""
+        if self.is_awaited or (self.is_unattended and any(it.is_pending for it in result.losses)):
+            return self._budget_s
+        return min(self._budget_s, startup_s(is_unattended=self.is_unattended))
 
     def _read_previous_boot(self, result: Assessment) -> PreviousBoot:
         lost, docker = result.changes.lost, result.before.containers.value or {}
@@ -227,6 +244,20 @@ class HostObserver:
             yield came_back_finding(result.host, Verdict.UNPROVEN, problem.text, severity=severity)
 
 
+def _started_late(before: HostState, after: HostState, budget_s: float) -> tuple[str, ...]:
+    """Return the services that last started after the boot's budget, possibly by hand."""
+    if (units := after.units.value) is None:
+        return ()
+    ages = {name: it.age_s for name, it in units.units.items() if name not in units.triggers}
+    ages |= {it.name: it.age_s for it in (after.containers.value or {}).values()}
+    services = {*service_names(before)} & {*service_names(after)}
+    return tuple(
+        name
+        for name in sorted(services)
+        if (age_s := ages.get(name)) is not None and units.age_s - age_s > budget_s
+    )
+
+
 def _age_s(boot: Boot) -> float:
     return (datetime.now(UTC) - boot.at).total_seconds()
 
@@ -258,13 +289,14 @@ def _is_usable_baseline(state: HostState, latest: Snapshot | None) -> bool:
     return state.unread.keys() <= latest.state.unread.keys()
 
 
-def _judge_boot(
+def _judge_boot(  # noqa: PLR0913 - a keyword each
     result: Assessment,
     boot: Boot,
     previous: PreviousBoot,
     before: Snapshot,
     *,
     has_older_loss: bool,
+    late: tuple[str, ...],
 ) -> ObservedBoot:
     total = max(sum(result.changes.compared.values()), len(result.losses))
     lost = min(sum(len(_keys(it)) for it in result.losses), total)
@@ -278,6 +310,7 @@ def _judge_boot(
         *(it.text for it in result.unread[:1]),
         "what an earlier reboot lost is still missing" * has_older_loss,
         f"{_STOPPED}: {join_first_names(stopped, 3)}" * bool(stopped),
+        f"started or restarted later, so not proven: {join_first_names(late, 3)}" * bool(late),
     ]
     age = format_age(min(before.at, boot.at), boot.at).removesuffix(" ago")
     age = age.replace("just now", "less than a minute")
@@ -290,4 +323,5 @@ def _judge_boot(
         verdict=Verdict.FAIL if result.losses or has_older_loss else verdict,
         summary="; ".join(filter(None, parts)) + f" (observed; the earlier state was {age} old)",
         clean=previous.clean,
+        started_later=late,
     )

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import glob
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
+from itertools import product
 from pathlib import Path
 
 from blackstart.errors import BlackstartError, UsageError
@@ -21,7 +22,7 @@ from blackstart.reports.findings.book import (
     update_under_lock,
     with_new_runs,
 )
-from blackstart.reports.findings.deficiency import OWNER
+from blackstart.reports.findings.deficiency import OWNER, VERIFY, Deficiency
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
 from blackstart.verification import recall
 from blackstart.verification.evidence import Evidence, apply_evidence
@@ -56,9 +57,12 @@ class SiteRecord:
     def _memory_file(self, host: str) -> Path:
         return memory_file(self.inventory, host, named=bool(self.hosts))
 
+    def _named_findings_file(self, host: str) -> Path:
+        return memory_file(self.inventory, host, named=True).with_name(HOST_FINDINGS)
+
     def _findings_file(self, host: str) -> Path:
         if self.hosts:
-            return self._memory_file(host).with_name(HOST_FINDINGS)
+            return self._named_findings_file(host)
         return findings_file(self.drills, self.inventory.site)
 
     def read_memories(self) -> dict[str, HostMemory]:
@@ -89,12 +93,15 @@ class SiteRecord:
         A host's state is replaced only after the findings are on disk, so that an interrupted run
         repeats a comparison and never loses one.
         """
-        books = [*filter(None, (self._update(*it) for it in self._split(evidence)))]
+        shared = {it: self._named_findings_file(it) for it in memories if not self.hosts}
+        books = [*filter(None, (self._update(*it, shared) for it in self._split(evidence)))]
         for host, memory in memories.items() if books and not self.warnings else ():
             try:
                 update_memory(self._memory_file(host), partial(_newer, memory))
             except (BlackstartError, OSError) as error:
                 self.warnings.append(f"the state of {host} could not be saved: {error}")
+        for book, (host, file) in product(books, shared.items()):
+            self._share_twin_failures(book, host, file)
         inventory, now = self.inventory, datetime.now(UTC)
         late = (it for book in books for it in overdue_findings(book, inventory, now.date()))
         self.overdue = [*map(describe_overdue_finding, late)]
@@ -121,9 +128,20 @@ class SiteRecord:
             of_boots = [it for it in own if it.is_of_twin or it.check == CAME_BACK]
             yield self._findings_file(host), replace(evidence, findings=of_boots)
 
-    def _update(self, file: Path, evidence: Evidence) -> Book | None:
+    def _share_twin_failures(self, book: Book, host: str, file: Path) -> None:
+        """Copy a host's twin findings to the record that ``verify HOST`` reads."""
+        if findings := _twin_findings(book, host):
+            try:
+                update_under_lock(file, partial(_merged, findings=findings))
+            except (BlackstartError, OSError) as error:
+                self.warnings.append(f"the findings could not be saved: {error}")
+
+    def _update(self, file: Path, evidence: Evidence, shared: Mapping[str, Path]) -> Book | None:
         def with_run(book: Book) -> Book:
             book = book if self.hosts else with_new_runs(book, self.drills)
+            for host, other in shared.items():
+                with suppress(UsageError, OSError):  # ``verify HOST`` reports it
+                    book = _merged(book, _twin_findings(read(other), host))
             return apply_evidence(book, evidence, self.inventory, self.drills)
 
         try:
@@ -147,6 +165,20 @@ def findings_file_of_host(host: str, finding_id: str) -> Path:
         if any(it.id.startswith(finding_id) for it in read(file).open_findings):
             return file
     raise UsageError(f"{host} has no open finding '{finding_id}'; verify the host to see its ids")
+
+
+def _twin_findings(book: Book, host: str) -> list[Deficiency]:
+    own = (it for it in book.findings if (it.source, it.target) == (VERIFY, host))
+    return [it for it in own if it.results[0].is_of_twin]
+
+
+def _merged(book: Book, findings: Iterable[Deficiency]) -> Book:
+    """Return a record with these findings, where they are newer than its own."""
+    held = {it.key: it for it in book.findings}
+    for it in findings:
+        if it.seen > held[it.key].seen if it.key in held else it.closed is None:
+            held[it.key] = it
+    return book.model_copy(update={"findings": tuple(held.values())})
 
 
 def _newer(ours: HostMemory, stored: HostMemory) -> HostMemory:

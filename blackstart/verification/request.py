@@ -23,6 +23,12 @@ class Twins:
     booted: bool = False
     screenshots: dict[str, Path] = field(default_factory=dict)
 
+    @property
+    def booted_hosts(self) -> frozenset[str]:
+        """The hosts whose twin was booted."""
+        twins = self.document.get("twins", {})
+        return frozenset(host for host, twin in twins.items() if twin.get("boots"))
+
 
 @dataclass(frozen=True, slots=True)
 class VerifyRequest:

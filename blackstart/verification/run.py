@@ -9,6 +9,9 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Any
 
+from blackstart.forecast.collect import hosts_that_boot
+from blackstart.forecast.expectation import Expectation
+from blackstart.forecast.model import Occasion
 from blackstart.model.act import UPGRADE, Act, parse_act
 from blackstart.model.applicability import apply_not_applicable
 from blackstart.model.census import with_census_additions
@@ -107,11 +110,12 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     findings, own = result.sort_findings(decision, found), own_checks(request.checks)
     boots = _boots_to_show(request, observe, read.observations)
     offers_twin = not (request.twin_arguments or request.engine or request.rebooted_node)
+    expected = _with_observed_boots(read.expected, read.observations, act, inventory)
     report = result.Report(
         decision,
         findings,
         inventory.site,
-        read.expected,
+        expected,
         new_finding_keys(findings, load_result(_file_of(request))),
         own if only_own else None,
         beside=describe_own_checks(asked) if own is not None and not only_own else "",
@@ -123,7 +127,7 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
         save=free_name("home.yaml"),
         upgrade=tuple(upgrade.lines),
         after=request.after is not None,
-        changed=read.changed,
+        changed={k: it for k, it in read.changed.items() if k not in twins.booted_hosts},
         twins=twins.lines,
         twin_booted=twins.booted,
         with_twin=_twin_command(upgrade, act, request.before, request.after) * offers_twin,
@@ -133,7 +137,8 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     taken_at = now.isoformat(timespec="seconds")
     document = {
         **result.document(decision, findings, inventory.site, taken_at, report.own_checks),
-        **({"outage": read.expected.model_dump(mode="json")} if read.expected else {}),
+        "began_at": began.isoformat(),
+        **({"outage": expected.model_dump(mode="json")} if expected else {}),
         "changed_services": read.changed,
         "reboots": [it.model_dump(mode="json") for it in boots],
         **twins.document,
@@ -166,6 +171,7 @@ def _what_to_observe(request: VerifyRequest, record: SiteRecord) -> ObservationR
     return ObservationRequest(
         memories=record.read_memories() if keeps_state else {},
         awaited=(node, *inventory.guests_of(node)) if node and not request.waited else (),
+        is_unattended=request.is_unattended,
     )
 
 
@@ -193,6 +199,7 @@ def _add_to_record(
         | {host: it.state for host, it in hosts.items()},
         {host: it.memory.boot for host, it in hosts.items() if it.memory.boot},
         whole=not request.only_own,
+        observed=hosts.keys(),
     )
     memories = {
         host: with_planned_reboot(it.memory) if host == request.planned_node else it.memory
@@ -228,6 +235,17 @@ def _boots_to_show(
         if boot != observe.memories[host].boot
         or (host == asked and boot.verdict is Verdict.PASS and not it.findings)
     )
+
+
+def _with_observed_boots(
+    expected: Expectation | None, seen: Observations, act: Act | None, inventory: Inventory
+) -> Expectation | None:
+    """Add to a forecast the latest observed reboot of each host that the operation takes down."""
+    if expected is None or act is None:
+        return expected
+    hosts = hosts_that_boot(inventory, Occasion.from_operation(act))
+    boots = (it.memory.boot for host, it in seen.hosts.items() if host in hosts)
+    return expected.model_copy(update={"observed": tuple(filter(None, boots))})
 
 
 def _next_step(request: VerifyRequest, upgrade: Upgrading, seen: Observations) -> str:

@@ -71,7 +71,8 @@ def read_site_status(inventory: Inventory, drills: Path) -> SiteStatus:
 
 def _not_superseded(last: VerifyResult, book: Book) -> list[Finding]:
     """Return a run's findings, without the failures whose present state the record has."""
-    closed = {it.results[0].key for it in book.findings if it.closed and it.closed >= last.taken_at}
+    began = last.began_at or last.taken_at
+    closed = {it.results[0].key for it in book.findings if it.closed and it.closed >= began}
     still_open = {it.results[0].key for it in book.open_findings}
 
     def is_superseded(it: Finding) -> bool:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from blackstart.drivers.base import CommandRunner
@@ -18,33 +20,44 @@ from blackstart.verification.previous_boot import Boot, read_boot
 INTERVAL_S = 60.0
 MOST_RUNS = 5
 """The runs that one boot may cause while the host is still starting."""
+MOST_REJECTIONS = 3
+"""The rejected logins in a row after which a host is left alone. A booting host rejects users."""
+OTHERS_WITHIN = timedelta(minutes=3)
+"""How long after a boot to wait for other hosts, such as its guests, so that one run sees all."""
 
 
 @dataclass
 class RebootDetector:
     """Compares each host's boot id with its stored state, between two scheduled runs.
 
-    A host that rejects the login is not asked again, so that no ban tool counts the attempts.
+    A host that keeps rejecting the login is not asked again, because a ban tool may count that.
     """
 
-    _runs: dict[str, int] = field(default_factory=dict)
-    _rejected: set[str] = field(default_factory=set)
+    _runs: Counter[str] = field(default_factory=Counter)
+    _rejections: Counter[str] = field(default_factory=Counter)
 
     def needs_run(self, inventory: Inventory, runner: CommandRunner) -> bool:
         """Return whether a host is in a boot that no run has judged yet."""
         memories: dict[str, HostMemory] = {}
-        for host in {*hosts_with_login(inventory)} - self._rejected:
+        for host in hosts_with_login(inventory):
+            if self._rejections[host] >= MOST_REJECTIONS:
+                continue
             with suppress(UsageError):  # verify reports it
                 memories[host] = read_memory(memory_file(inventory, host))
         reads = {k: partial(read_boot, runner, k) for k, it in memories.items() if it.at}
-        is_needed = False
-        for host, boot in gather(reads, workers=AT_ONCE, timeout_s=INTERVAL_S).items():
-            if isinstance(boot, Rejected | KeyRefused):
-                self._rejected.add(host)
-            elif isinstance(boot, Boot) and _is_unjudged(memories[host], boot):
-                self._runs[boot.id] = self._runs.get(boot.id, 0) + 1
-                is_needed |= self._runs[boot.id] <= MOST_RUNS
-        return is_needed
+        results = gather(reads, workers=AT_ONCE, timeout_s=INTERVAL_S)
+        boots = {host: it for host, it in results.items() if isinstance(it, Boot)}
+        for host, result in results.items():
+            if isinstance(result, Rejected | KeyRefused):
+                self._rejections[host] += 1
+            elif host in boots:
+                self._rejections[host] = 0
+        new = [it for host, it in boots.items() if _is_unjudged(memories[host], it)]
+        now = datetime.now(UTC)
+        if len(boots) < len(reads) and all(now - it.at < OTHERS_WITHIN for it in new):
+            return False
+        self._runs.update(it.id for it in new)
+        return any(self._runs[it.id] <= MOST_RUNS for it in new)
 
 
 def _is_unjudged(memory: HostMemory, boot: Boot) -> bool:

@@ -75,7 +75,9 @@ def _running_row(
         return ServiceRow(name, Verdict.UNPROVEN, "could not be checked", at)
     results = next((it.results for it in site.hosts if it.name == host), {})
     passed = {method: it.at for method, it in results.items() if it.verdict is Verdict.PASS}
-    if boots := [it.at for it in site.book.boots if (it.host, it.verdict) == (host, Verdict.PASS)]:
+    passed.pop(Method.REBOOT, None)
+    clean = (it for it in site.book.boots if (it.host, it.verdict) == (host, Verdict.PASS))
+    if boots := [it.at for it in clean if name not in it.started_later]:
         passed[Method.REBOOT] = max(boots)
     for method, text in PROOFS.items():
         if method in passed and since <= passed[method] + _ROUNDING * (method is Method.TWIN):

@@ -111,6 +111,7 @@ class Status:
             *self._finding_headlines(),
             *self._power_forecast_headlines(),
             *self.notices,
+            *self._accepted_outage_headlines(),
             *self._unproven_headlines(),
         )
         return tuple(sorted(found, key=lambda item: WORST_FIRST.index(item.verdict)))
@@ -160,6 +161,13 @@ class Status:
             for it in self.blockers:
                 if it.check == check:
                     yield Headline(FAIL, "NO-GO", text.format(it.target), it.problem)
+
+    def _accepted_outage_headlines(self) -> Iterator[Headline]:
+        """Yield declared services that are down, although that blocks no operation."""
+        for it in self.decision.accepted if self.decision else ():
+            if (it.finding.check, it.finding.verdict) == (SERVICE_ANSWERS, FAIL):
+                detail = f"Accepted until {it.until}: {it.reason}"
+                yield Headline(UNPROVEN, "DOWN", f"{it.finding.target} is down", detail)
 
     def _failed_verify_headlines(self) -> Iterator[Headline]:
         failed = [

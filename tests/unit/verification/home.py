@@ -18,6 +18,7 @@ from blackstart.cli.main import blackstart
 from blackstart.directories import DRILLS
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unreachable
+from blackstart.forecast.expectation import Expectation
 from blackstart.hoststate.model import HostState, System, Unit, Units
 from blackstart.hoststate.read import StateReader
 from blackstart.loader.inventory import load
@@ -69,6 +70,8 @@ class Home:
     disabled: set = field(default_factory=set)
     broken: set = field(default_factory=set)
     starting: set = field(default_factory=set)
+    late: set = field(default_factory=set)
+    changed: dict = field(default_factory=dict)
     reachable: bool = True
     boot: Boot = field(default_factory=lambda: Boot("0", _now()))
     previous: PreviousBoot = field(default_factory=PreviousBoot)
@@ -107,10 +110,11 @@ class Home:
                 active="activating" if name in self.starting else active,
                 sub=sub,
                 file="disabled" if name in self.disabled else "enabled",
+                age_s=60 if name in self.late else 3590,
             )
         return HostState(
             system=Observed(source="ssh", value=System(kernel="6.1", boot_id=self.boot.id)),
-            units=Observed(source="ssh", value=Units(state="running", units=units)),
+            units=Observed(source="ssh", value=Units(state="running", age_s=3600, units=units)),
         )
 
     def drill(self):
@@ -159,6 +163,11 @@ class Home:
             "watch": state["watch"] or state["verify"],
         }
 
+    def needs_attention(self):
+        """Return the value of Home Assistant's problem sensor."""
+        messages = publish.render_mqtt_messages(load(self.file), DRILLS)
+        return messages["blackstart/rack/state"]["problem"] == "ON"
+
     def read_boot(self, *_):
         if not self.reachable:
             raise Unreachable("nas: timed out")
@@ -168,7 +177,7 @@ class Home:
         self.reads += 1
         return self.state()
 
-    def run_checks(self, _checks, target, *_, observe, **__):
+    def run_checks(self, _checks, target, *_, observe, act, **__):
         inventory, clock = target.inventory, SystemClock()
         site = SimpleNamespace(
             inventory=inventory,
@@ -186,7 +195,8 @@ class Home:
         elif wrong:
             problem = f"will not start at boot: {', '.join(wrong)}"
             found[1] = finding(ENABLED, Verdict.FAIL, problem, items=wrong)
-        return CheckResults(tuple(found), {}, {}, None, Census(), {}, seen)
+        expected = Expectation(error="no journal") if act else None
+        return CheckResults(tuple(found), {}, {}, expected, Census(), self.changed, seen)
 
     def boot_twins(self, options, *_):
         if options is None:
@@ -197,7 +207,7 @@ class Home:
         return Twins(found, document={"twins": {"nas": {"boots": ["power cut"]}}}, booted=True)
 
     def run_verify(self, *_):
-        self.run("verify --json out.json")
+        self.run("verify --unattended --json out.json")
         return VerifyResult.model_validate_json(Path("out.json").read_bytes())
 
     def read_named(self, *_):
@@ -223,7 +233,10 @@ def scripted_home(path):
         "monitoring.watch.verifying.run_verify": home.run_verify,
         "wiring.connect": lambda *_, **__: nullcontext(connected),
         "probes.runner.RETRY_PAUSES_S": (0.0,),
-        **{f"verification.reboots.{it}": 0.0 for it in ("PAUSE_S", "POLL_S", "STARTUP_S")},
+        **{
+            f"verification.reboots.{it}": 0.0
+            for it in ("PAUSE_S", "POLL_S", "STARTUP_S", "UNATTENDED_STARTUP_S")
+        },
     }
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(path)

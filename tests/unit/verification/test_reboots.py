@@ -1,13 +1,16 @@
 """Real reboots: how they are noticed, judged and awaited."""
 
 import json
+import re
+import socket
 from dataclasses import replace
 
 import pytest
 
-from blackstart.errors import UsageError
+from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.loader.inventory import load
-from blackstart.monitoring.watch.reboots import RebootDetector
+from blackstart.monitoring.watch.reboots import MOST_REJECTIONS, OTHERS_WITHIN, RebootDetector
+from blackstart.probes.runner import ProbeRunner
 from blackstart.verification.previous_boot import (
     SHUTDOWN,
     STARTED,
@@ -133,3 +136,101 @@ def test_only_a_stop_before_the_shutdown_counts_as_the_owners(marker):
 def test_power_loss_is_claimed_only_with_a_journal_of_the_previous_boot():
     assert parse_previous_boot([entry(110)], [], []).clean is False
     assert parse_previous_boot([], [], []).clean is None
+
+
+def test_watch_waits_for_a_slow_start_and_notifies_once(home, monkeypatch):
+    def read(*_):
+        reads.append(home.state())
+        if len(reads) == 4:
+            home.starting = set()
+        return reads[-1]
+
+    reads = []
+    home.watch()
+    home.starting = {NGINX}
+    home.reboot()
+    monkeypatch.setattr("blackstart.hoststate.read.StateReader._read", read)
+    assert home.watch().startswith("GO rack: nas rebooted at ")
+    assert home.watch() == ""
+
+
+def test_declared_service_gets_time_to_answer_after_a_reboot(home, monkeypatch):
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", 0))
+        home.watch()
+        address = f"127.0.0.1:{server.getsockname()[1]}"
+        home.declare(services={"web": {"host": "nas", "tcp": address}})
+        home.reboot()
+        ask = ProbeRunner.ask_once
+        monkeypatch.setattr(ProbeRunner, "ask_once", lambda *it: (ask(*it), server.listen())[0])
+        monkeypatch.setattr("blackstart.verification.reboots.UNATTENDED_STARTUP_S", 60.0)
+        assert home.watch().startswith("GO rack: nas rebooted at ")
+
+
+def test_service_started_long_after_the_boot_does_not_close_a_twin_failure(home):
+    home.broken.add(NGINX)
+    home.run("verify --twin")
+    home.reboot()
+    home.running.add(NGINX)
+    home.late.add(NGINX)
+    done = home.run("verify")
+    assert (done.exit_code, f"later, so not proven: {NGINX}" in done.output) == (1, True)
+
+
+def test_forecast_has_the_last_observed_reboot(home):
+    home.run("verify")
+    home.reboot()
+    assert home.run("verify --before reboot:nas").output.count("3 of 3 came back") == 1
+    output = home.run("verify --before reboot:nas --json out.json").output
+    assert re.search(r"last boot nas rebooted .* \(observed; the earlier state was", output)
+    (boot,) = json.loads((home.path / "out.json").read_text())["outage"]["observed"]
+    assert boot["verdict"] == "pass"
+
+
+def test_after_reboot_does_not_take_an_earlier_reboot_for_one_in_progress(home):
+    home.run("verify --before reboot:nas")
+    home.reboot()
+    assert home.run("verify --after reboot").exit_code == 0
+    home.boot = replace(home.boot, is_stopping=True)
+    assert home.run("verify --after reboot").exit_code == 3
+
+
+def test_host_that_was_only_unreachable_is_no_longer_reported_as_lost(home):
+    home.run("verify --before reboot:nas")
+    home.reachable = False
+    assert home.run("verify --after reboot").exit_code == 1
+    home.reachable = True
+    assert home.run("verify").exit_code == 0
+
+
+@pytest.mark.parametrize(("rejections", "is_noticed"), [(1, True), (MOST_REJECTIONS, False)])
+def test_detector_outlasts_a_login_rejected_during_the_boot(home, rejections, is_noticed):
+    def reject(*_):
+        raise Rejected("System is booting up")
+
+    detector, inventory = RebootDetector(), load(home.file)
+    home.watch()
+    home.reboot()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("blackstart.monitoring.watch.reboots.read_boot", reject)
+        assert not any(detector.needs_run(inventory, None) for _ in range(rejections))
+    assert detector.needs_run(inventory, None) is is_noticed
+
+
+def test_detector_waits_briefly_for_other_hosts(home, monkeypatch):
+    def read_boot(_, host):
+        if host == "other":
+            raise Unreachable("other: timed out")
+        return home.boot
+
+    home.watch()
+    states = home.path / "reports/verify/states/rack"
+    (states / "other.json").write_bytes((states / "nas.json").read_bytes())
+    home.declare(
+        nodes=home.inventory["nodes"] | {"other": {"address": "127.0.0.9", "role": "host"}}
+    )
+    home.reboot()
+    monkeypatch.setattr("blackstart.monitoring.watch.reboots.read_boot", read_boot)
+    assert not RebootDetector().needs_run(load(home.file), None)
+    home.boot = replace(home.boot, at=home.boot.at - OTHERS_WITHIN)
+    assert RebootDetector().needs_run(load(home.file), None)

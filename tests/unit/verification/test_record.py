@@ -1,8 +1,12 @@
 """What opens and closes a finding, as the commands and the views show it."""
 
+import itertools
 import json
+import os
 import re
 import socket
+import time
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -12,9 +16,12 @@ from ruamel.yaml import YAML
 from blackstart.checking import expect
 from blackstart.checking.accepting import deferring_accepted, unaccepted_or_all
 from blackstart.directories import DRILLS
-from blackstart.errors import Found
+from blackstart.errors import Found, UsageError
 from blackstart.loader.inventory import load
+from blackstart.model.finding import SERVICE_ANSWERS
 from blackstart.model.verdict import Verdict
+from blackstart.monitoring.watch.state import read_state
+from blackstart.reports.findings.deficiency import id_of
 from blackstart.reports.verify import acceptance_entries
 from blackstart.verification.evidence import Evidence
 from blackstart.verification.record import SiteRecord
@@ -202,3 +209,84 @@ def test_drill_finding_of_format_1_still_blocks(home):
     file.write_text(json.dumps(book))
     assert home.run("verify --before reboot:nas").exit_code == 1
     assert json.loads(file.read_text())["findings"][0]["details"]["targets"] == ["nas"]
+
+
+def test_declared_service_that_is_down_is_never_a_green_page(home):
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{server.getsockname()[1]}"
+        home.declare(services={"web": {"host": "nas", "tcp": address}})
+        home.run("verify")
+        close = f"findings close {id_of(('verify', SERVICE_ANSWERS, 'web'))}"
+        with pytest.raises(UsageError, match="still under `services:`"):
+            home.run(close)
+        entry = {"check": SERVICE_ANSWERS, "target": "web", "reason": "x", "until": "2999-01-01"}
+        home.declare(accept=[entry])
+        assert (home.run("verify").exit_code, home.views()["page"]) == (0, "unproven")
+    home.declare(services={}, accept=[])
+    assert home.run(close).exit_code == 0
+
+
+@pytest.mark.parametrize("first", ["", "root@nas"])
+def test_twin_failure_blocks_with_and_without_the_inventory(home, first):
+    def verify(hosts, options=""):
+        return home.run(f"verify {hosts} {options}", named=bool(hosts)).exit_code
+
+    second = "" if first else "root@nas"
+    home.broken.add(NGINX)
+    assert (verify(first, "--twin"), verify(second)) == (1, 1)
+    home.repair(NGINX)
+    assert (verify(second, "--twin"), verify(first)) == (0, 0)
+
+
+def test_slow_run_does_not_bring_back_what_a_later_run_saw_fixed(home, monkeypatch):
+    def slow_checks(*arguments, **options):
+        monkeypatch.setattr("blackstart.verification.run.run_checks", home.run_checks)
+        result = home.run_checks(*arguments, **options)
+        home.repair(NGINX)
+        assert home.run("verify").exit_code == 0
+        time.sleep(1)  # ``taken_at`` has whole seconds
+        return result
+
+    home.disabled.add(NGINX)
+    home.run("verify")
+    monkeypatch.setattr("blackstart.verification.run.run_checks", slow_checks)
+    home.run("verify")
+    assert decisions(home) == {"go"}
+
+
+def test_services_that_started_in_a_twin_are_not_called_untested(home):
+    home.changed = {"nas": [{"unit": NGINX, "files": ["/etc/nginx/nginx.conf"]}]}
+    assert "so untested" in home.run("verify").output
+    assert "so untested" not in home.run("verify --twin").output
+
+
+def test_watch_status_shows_a_decision_that_changed_since_its_run(home, monkeypatch):
+    monkeypatch.setattr("blackstart.monitoring.systemd.is_installed", lambda _: False)
+    home.watch()
+    home.disabled.add(NGINX)
+    home.run("verify")
+    assert re.search(r"^now +NO-GO", home.run("watch status").output, re.MULTILINE)
+
+
+@pytest.mark.parametrize("completed_writes", range(6))
+def test_watch_killed_between_any_two_writes_still_reports_the_loss(home, completed_writes):
+    class Killed(BaseException):
+        pass
+
+    def replace(source, target):
+        if next(writes) >= completed_writes:
+            raise Killed
+        original(source, target)
+
+    home.watch()
+    home.broken.add(NGINX)
+    home.reboot()
+    writes, original = itertools.count(), os.replace
+    with pytest.MonkeyPatch.context() as patch, suppress(Killed):
+        patch.setattr(os, "replace", replace)
+        assert NGINX in home.watch()
+    is_recorded = read_state("rack").verdict is Verdict.FAIL
+    assert (NGINX in home.watch()) is not is_recorded
+    assert decisions(home) == {"no-go"}
+    assert len(json.loads(home.run("history --json -").stdout)["reboots"]) == 1

@@ -60,7 +60,8 @@ class Site(RuleBasedStateMachine):
     def verify(self, options):
         done = self.home.run(f"verify {options}")
         self.note_run()
-        assert WORDS[done.exit_code] == self.home.views()["metrics"], done.output
+        printed = done.stdout.split()[0].lower()
+        assert WORDS[done.exit_code] == printed == self.home.views()["metrics"], done.output
 
     @rule()
     def watch(self):
@@ -113,7 +114,7 @@ class Site(RuleBasedStateMachine):
         views = self.home.views()
         assert len(set(views.values())) == 1, views
         is_critical = self.home.run("findings list").stdout.startswith("CRITICAL")
-        assert is_critical == (views["page"] == "no-go")
+        assert is_critical == (views["page"] == "no-go") == self.home.needs_attention()
         if self.lost or self.doomed or self.warned - self.accepted:
             assert is_critical
 
