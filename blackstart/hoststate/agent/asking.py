@@ -19,6 +19,7 @@ MOST_TIMEOUTS = 2
 MOST_AT_LAN_ADDRESS = 4
 AT_LAN_ADDRESS = " at its LAN address"
 """Ends the id of a question that the host sends to its own address on the LAN."""
+_ON_DEMAND = "it starts on demand"
 _ACTIVATORS = re.compile(r"systemd|x?inetd|inetutils-inetd")
 
 
@@ -59,7 +60,8 @@ def _questions(services: Services) -> Iterator[tuple[Endpoint, Json]]:
         )
         if not (questions or is_covered) and endpoint.inner.endswith("tcp"):
             what = f"the answer of port {endpoint.inner} ({endpoint.process.name})"
-            services.gaps[what] = "no harmless request is known"
+            is_idle = _ACTIVATORS.fullmatch(endpoint.process.name)
+            services.gaps[what] = _ON_DEMAND if is_idle else "no harmless request is known"
         if questions and earlier is not None:
             kept = [it for it in earlier.values() if it["endpoint"] == endpoint.key]
             questions = [it for it in kept if it["protocol"] == questions[0]["protocol"]]
@@ -105,7 +107,7 @@ def _reason_to_skip(
         return "compare.exclude_ports"
     is_activated = f":{endpoint.port}" in activated and endpoint.is_published
     if is_activated or services.container_of(endpoint.owner).get("on_demand"):
-        return "it starts on demand"
+        return _ON_DEMAND
     if _leads_to(upstreams, activated):
         return "it starts a service on demand"
     return next((dormant[it] for it in question.get("roots", ()) if it in dormant), "")

@@ -134,7 +134,7 @@ def _lost_view(comparison: Comparison, was: Directory, now: Directory) -> _Loss 
     if was.kind == "socket" and (now.kind != "socket" or detached):
         return _lost_socket(was, now, restart)
     moved = was.path != now.path or was.source != now.source
-    if now.file_system not in ("", was.file_system) and not (moved or comparison.rules.older):
+    if _is_other_file_system(was, now) and not (moved or comparison.rules.older):
         return _Loss(before, after, *_explain_other_file_system(comparison, was, now))
     if detached and was.kind == "directory":
         reason = f"the host has replaced {on_host}, or mounted something there, since it started"
@@ -142,6 +142,12 @@ def _lost_view(comparison: Comparison, was: Directory, now: Directory) -> _Loss 
     if was.writable and not now.writable:
         return _Loss("write access", "is read-only", fix=f"findmnt -T {shlex.quote(on_host)}")
     return None
+
+
+def _is_other_file_system(was: Directory, now: Directory) -> bool:
+    """Compare the types of two file systems, and their UUIDs or sources if both are known."""
+    old, new = (it.file_system.split(" ", 1) for it in (was, now))
+    return bool(now.file_system) and any(a != b for a, b in zip(old, new, strict=False))
 
 
 def _lost_socket(was: Directory, now: Directory, restart: str) -> _Loss:

@@ -89,9 +89,18 @@ def _compare_mounts(
 
 
 def _is_another(was: Mount, now: Mount, comparison: Comparison) -> bool:
-    named = bool(was.identity and now.identity) and not comparison.rules.older
-    same_type = was.type.rstrip("234") == now.type.rstrip("234")
-    return not same_type or (named and was.identity != now.identity)
+    """Return whether two mounts differ in type, device or directory.
+
+    A device has no name while udev has not made its link, as after a timeout on a busy host.
+    """
+    if was.type.rstrip("234") != now.type.rstrip("234"):
+        return True
+    if not (was.identity and now.identity) or comparison.rules.older:
+        return False
+    (old, old_root), (new, new_root) = (
+        re.findall(r"^(.*?)(\[/.*)?$", it.identity, re.DOTALL)[0] for it in (was, now)
+    )
+    return old_root != new_root or bool(old and new and old != new)
 
 
 def _describe(mount: Mount) -> str:

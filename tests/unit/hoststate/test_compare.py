@@ -78,6 +78,11 @@ LOSSES = {
     "2001:db8::5/64 on eth0 is missing": (address("2001:db8::5/64"), address("2001:db8::6/64")),
     "route default": ({"routes": {"default via 192.0.2.1": "eth0"}}, {"routes": {}}),
     "is not mounted": ({"mounts": {"/srv": Mount(source="/dev/sdb", type="xfs")}}, {"mounts": {}}),
+    "is now xfs of UUID=2[/a]": tuple(
+        {"mounts": {"/srv": Mount(source="/dev/sdb", type="xfs", identity=f"UUID={it}[/a]")}}
+        for it in (1, 2)
+    ),
+    "sees xfs 2 instead of xfs 1": (volume(file_system="xfs 1"), volume(file_system="xfs 2")),
     "had 2 ready pods": (
         {"workloads": {"a/deployment/b": (2, 2)}},
         {"workloads": {"a/deployment/b": (1, 2)}},
@@ -100,6 +105,12 @@ HARMLESS = {
     "ban list": (rules("-A INPUT -j f2b-sshd", "-A f2b-sshd -s 192.0.2.1/32 -j REJECT"), rules()),
     "rule without effect": (rules("-A INPUT -p tcp --dport 81 -j ACCEPT"), rules()),
     "new delegated prefix": (address("2001:db8:1::5/64"), address("2001:db8:2::5/64")),
+    "UUID link that appears": (
+        {"mounts": {"/srv": Mount(source="/dev/sda", type="xfs", identity="[/a]")}}
+        | volume(file_system="xfs"),
+        {"mounts": {"/srv": Mount(source="/dev/sda", type="xfs", identity="UUID=1[/a]")}}
+        | volume(file_system="xfs 1"),
+    ),
     "swapped disk letters": (
         {"mounts": {"/srv": Mount(source="/dev/sda", type="xfs", identity="UUID=1")}},
         {"mounts": {"/srv": Mount(source="/dev/sdb", type="xfs", identity="UUID=1")}},
