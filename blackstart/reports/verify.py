@@ -166,7 +166,10 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
     if "accepted" in finding:
         kept = finding["accepted"]
         yield "accepted", f"until {kept['until']}: {kept['reason']}"
-    elif finding["verdict"] == Verdict.FAIL and finding["check"] != OPEN_FAULT:
+    elif finding["check"] != OPEN_FAULT and (
+        finding["verdict"] == Verdict.FAIL
+        or (finding["verdict"] == Verdict.UNPROVEN and finding.get("items"))
+    ):
         for entry in acceptance_entries(
             finding["check"], finding["target"], finding.get("items", ())
         ):

@@ -53,7 +53,7 @@ def findings(trial: Trial, command: str) -> Iterator[Finding]:
     for loss in trial.losses:
         if loss.check not in CLAIMS:  # upgrade/findings.py reports those of an upgrade
             continue
-        common = {"problem": describe(loss), "evidence": evidence_of(loss, trial)}
+        common: dict[str, Any] = {"problem": describe(loss), "evidence": evidence_of(loss, trial)}
         if loss.lack is None or not loss.lack.minor:
             affected.update(map(check_of, loss.consequences))
         if loss.lack is None:
@@ -69,6 +69,8 @@ def findings(trial: Trial, command: str) -> Iterator[Finding]:
         lasting = not loss.lack.transient and trial.logged_in and loss.check != BOOTS
         check = RESEMBLES if loss.lack.minor else COMPLETE if lasting else loss.check
         affected |= {check, *(() if loss.lack.minor else (loss.check,))}
+        if check == COMPLETE and loss.subject:
+            common["items"] = (loss.subject,)
         yield finding(check, Verdict.UNPROVEN, **common)
     if trial.assessment is not None and (texts := [it.text for it in trial.assessment.warnings]):
         affected.add(UNCHANGED)

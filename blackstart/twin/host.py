@@ -92,7 +92,6 @@ class Host:
     Attributes:
         efi: The boot variables without their attributes; ``None`` for a BIOS host.
         unlocks_itself: Whether a TPM, a token or a script may unlock its disks.
-        virtual_machines: How many QEMU guests it runs.
         block_devices: Every path of a block device, such as those in /dev/disk/by-uuid.
         configured_disks: The paths in /dev/disk/by-id that a boot looks for.
         selects_nics_by_driver: Whether its network configuration matches NICs by their driver.
@@ -111,7 +110,6 @@ class Host:
     distributions: tuple[str, ...] = ()
     name_servers: tuple[str, ...] = ()
     unlocks_itself: bool = False
-    virtual_machines: int = 0
     block_devices: frozenset[str] = frozenset()
     configured_disks: Sequence[str] = ()
     root: Root = Root()
@@ -175,7 +173,6 @@ def _parse(answers: Mapping[str, sections.Answer]) -> Host:
         root=Root(*_first(machine, "root").split()[:3]),
         kernel_parameters=tuple(_first(machine, "cmdline").split()),
         selects_nics_by_driver="by_driver" in machine,
-        virtual_machines=len(machine.get("vm", [])),
     )
 
 

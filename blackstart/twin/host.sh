@@ -24,7 +24,6 @@ if grep -qsE '^[^#].*(tpm2-device|fido2-device|pkcs11-uri|keyscript)' /etc/crypt
     command -v clevis >/dev/null; then
     echo 'unlocks yes'
 fi
-cat /proc/[0-9]*/comm 2>/dev/null | grep -E '^(kvm$|qemu-system|qemu-kvm)' | sed 's/^/vm /'
 printf 'cmdline %s\n' "$(cat /proc/cmdline)"
 findmnt -nrv -o SOURCE,FSTYPE,FSROOT / 2>/dev/null | sed 's/^/root /'
 if grep -qsE '^[^#]*\<(driver:|Driver=)' /etc/netplan/*.yaml /etc/systemd/network/*; then

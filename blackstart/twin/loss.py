@@ -64,6 +64,7 @@ NO_NETWORK = Lack("the twin cannot reach the internet or other machines")
 NO_HARDWARE = Lack("the twin lacks the host's hardware")
 OTHER_KERNEL = Lack("the twin runs a generic kernel, not the host's")
 NO_NAS = Lack("the twin cannot reach a file server")
+NO_KVM = Lack("a twin runs no virtual machines; only a real reboot shows that they start")
 NO_PEERS = Lack("the twin has no Wi-Fi, no VPN peer and no cluster")
 
 

@@ -161,7 +161,7 @@ class Trial:
             self._try()
             self.logged_in, self.assessment = self.last.logged_in, self.last.assessment
             self._try_change()
-            self.losses += self._differences()
+            self.losses += [*self.expected.baseline.untested_guests(), *self._differences()]
             self._ended = time.monotonic()
             stored.save_order(cache, settings.records / f"{self.name}.chunks")
             if settings.keep_blocks is not None:
@@ -305,8 +305,6 @@ class Trial:
             gaps[f"the use of {path}"] = "this disk has another name in the twin"
         if (host.efi or {}).get("SecureBoot") == b"\1":
             gaps["Secure Boot"] = "the twin's firmware does not check signatures"
-        if host.virtual_machines:
-            gaps[f"the start of {host.virtual_machines} virtual machines"] = "a twin has no KVM"
         if self._target.jump is not None or self._target.address != self.expected.address:
             gaps["whether the host's ports are reachable"] = (
                 "this computer has no direct route to the host"

@@ -2,6 +2,7 @@
 
 import socket
 from contextlib import nullcontext
+from datetime import date
 from types import SimpleNamespace
 
 import pytest
@@ -10,11 +11,12 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.errors import Unproven
 from blackstart.hoststate.read import StateReader
-from blackstart.model.inventory import Inventory
+from blackstart.model.inventory import Acceptance, Inventory
+from blackstart.model.observed import Observed
 from blackstart.twin import boot, console, trial
 from blackstart.twin.emulator import OLDEST, Emulator
 from blackstart.twin.findings import findings, summary
-from blackstart.twin.loss import BOOTS, DATA, PORTS, SERVICES, UNCHANGED, UNITS
+from blackstart.twin.loss import BOOTS, COMPLETE, DATA, GUESTS, PORTS, SERVICES, UNCHANGED, UNITS
 from blackstart.twin.resources import Resources
 from tests.unit.twin import parts, states
 from tests.unit.twin.states import snapshot
@@ -84,7 +86,7 @@ class ScriptedTwin:
 
 @pytest.fixture
 def run(monkeypatch, tmp_path):
-    def run(twin, **keys):
+    def run(twin, host=HEALTHY, **keys):
         cache = SimpleNamespace(close=list, refresh=list, used={}, fetched=0, is_waiting=False)
         for owner, name, value in (
             *((module, "time", twin) for module in (boot, console, trial)),
@@ -94,7 +96,7 @@ def run(monkeypatch, tmp_path):
             (trial, "boot_order", lambda _: [0]),
             (trial.stored, "save_order", lambda *_: None),
             (trial.Trial, "_open_disks", lambda *_: cache),
-            (StateReader, "read_baseline", lambda _: HEALTHY),
+            (StateReader, "read_baseline", lambda _: host),
             (StateReader, "read", lambda it, base=None, last=False: twin.read(it, base, last=last)),
             (socket, "create_connection", lambda *_: pytest.fail("it connects to the real host")),
         ):
@@ -142,6 +144,18 @@ def test_service_may_warm_up_for_longer_than_the_hold_time(run, ready_s, word):
     result, found = run(twin)
     assert decision(found) == word
     assert sum(last for _, last in twin.reads) == len(result.boots)
+
+
+def test_each_running_virtual_machine_is_unproven_and_can_be_accepted_alone(run):
+    running = Observed(source="test", value=("virtual machine mail", "virtual machine web"))
+    host = HEALTHY.model_copy(update={"guests": running})
+    twin = HEALTHY.model_copy(update={"guests": Observed(source="test", value=())})
+    _, found = run(ScriptedTwin(lambda _: twin), host)
+    assert decision(found) == "unproven"
+    assert GUESTS not in checks(found, "pass")
+    entry = Acceptance(check=COMPLETE, target="nas", item="web", reason="known", until=date.max)
+    left = [it for it in found if it.verdict != "pass" and not it.accepted_by([entry], date.min)]
+    assert [it.items for it in left] == [("mail",)]
 
 
 def test_unbootable_twin_is_no_go(run):
