@@ -119,7 +119,7 @@ def test_blocked_ports_stay_blocked(host: str, host_boots: HostBoots) -> None:
         not rules,
         f"after a reboot, the firewall would no longer block {', '.join(ports)}: "
         + "; ".join(f"{describe_rule(it)} is not in {it.file}" for it in rules),
-        fix="; ".join(save_rules_fixes(rules, boot.facts)),
+        fix=join_fixes(save_rules_fixes(rules, boot.facts)),
     )
     if unchecked := next((it for it in boot.firewalls if it.unchecked), None):
         raise Unproven(
@@ -145,5 +145,5 @@ def test_wireguard_peers_are_saved(host: str, host_boots: HostBoots) -> None:
         "; ".join(
             f"{describe_peer(it)} is not in {it.file}, so a reboot removes it" for it in peers
         ),
-        fix="; ".join(map(save_peer_fix, peers)),
+        fix=join_fixes(map(save_peer_fix, peers)),
     )

@@ -214,8 +214,8 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
         covered and row.vmid not in value_of(proxmox.uncovered),
         f"no enabled backup job covers {guest}" + (f" (disabled: {', '.join(off)})" if off else ""),
         evidence=(proxmox.jobs.source, proxmox.uncovered.source),
-        fix="pvesh set /cluster/backup/JOB --enabled 1, or add the guest to a job under "
-        "Datacenter > Backup",
+        fix="add the guest to a job under Datacenter > Backup, or enable its job: "
+        "pvesh set /cluster/backup/JOB --enabled 1",
         because=_no_backup_job_cause(proxmox),
     )
     if row.kind != "lxc":
@@ -229,7 +229,7 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
         fix="; ".join(
             f"pct set {row.vmid} --{key} '{text},backup=1'" for key, text in left_out.items()
         )
-        + " (use backup=0 if leaving it out is intended)",
+        + "  # use backup=0 if leaving it out is intended",
     )
 
 
@@ -263,7 +263,7 @@ def test_backup_of_the_guest_is_fresh(
         if age_s is not None
         else f"there is no {kind} of {guest}",
         evidence=source,
-        fix=f"{_vzdump_command(proxmox, row, found)}; then read the task log of the backup job's "
+        fix=f"{_vzdump_command(proxmox, row, found)}  # then read the task log of the job's "
         "last run",
         because=_no_backup_job_cause(proxmox) if not found else None,
     )
@@ -292,7 +292,7 @@ def test_backup_of_the_guest_is_whole(
         not is_unfinished(newest),
         f"{newest.volid}, the newest backup of {guest}, {damage(newest)}",
         evidence=source,
-        fix=f"{_vzdump_command(proxmox, row, found)}; the task log of the failed backup shows why "
+        fix=f"{_vzdump_command(proxmox, row, found)}  # the failed backup's task log shows why "
         "it stopped",
     )
 
@@ -345,7 +345,9 @@ def test_missed_backups_are_made_up_for(proxmox: ProxmoxFacts) -> None:
         f"backup job {', '.join(without_catch_up)} does not catch up on a run missed while a node "
         "was off",
         evidence=proxmox.jobs.source,
-        fix="pvesh set /cluster/backup/JOB --repeat-missed 1",
+        fix="; ".join(
+            f"pvesh set /cluster/backup/{job} --repeat-missed 1" for job in without_catch_up
+        ),
     )
 
 

@@ -22,6 +22,7 @@ from blackstart.checking import (
     value_of,
 )
 from blackstart.checking.fixes import EDITOR, RELOAD, edit_lines, join_fixes, with_note
+from blackstart.checking.interfaces import persist_address_fix
 from blackstart.checking.packages import save_iptables_rules_fix
 from blackstart.checking.unsaved import (
     describe_peer,
@@ -335,14 +336,14 @@ def test_nothing_serves_from_a_login(host: str, host_boots: HostBoots) -> None:
 VIRTUAL_KINDS = ("macvlan", "ipvlan", "vlan", "bond", "dummy", "wireguard")
 PERSIST_FIXES = {
     "sysctl": "echo {0} >>/etc/sysctl.d/90-{1}.conf",
-    "route": "add the route {0} to the configuration of its interface",
+    "route": "ip route  # add the route {0} to the configuration of its interface",
     "rule": "{2}",
-    "selinux": "check what SELinux would deny: ausearch -m AVC -ts boot; or set "
+    "selinux": "ausearch -m AVC -ts boot  # check what SELinux would deny, or set "
     "SELINUX=permissive in /etc/selinux/config",
     "nat": "{2}",
-    "policy": "run `{0}` whenever its interface comes up (post-up, PostUp or a dispatcher script)",
-    "address": "add the address {0} to the configuration of its interface",
-    "card": "add interface {0} to the network configuration, with its addresses and routes",
+    "policy": "ip rule  # run `{0}` whenever its interface comes up (post-up, PostUp or a "
+    "dispatcher script)",
+    "card": "ip address  # add {0} to the network configuration, with its addresses and routes",
 }
 
 
@@ -374,7 +375,9 @@ def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
     lost += {f"the block of {', '.join(it.opens)}" for it in rules if it.opens}
     lost += [f"{describe_peer(it)}, unless {it.doubt} adds it" for it in peers]
     fixes = [
-        PERSIST_FIXES[it.kind].format(
+        persist_address_fix(it.text, facts)
+        if it.kind == "address"
+        else PERSIST_FIXES[it.kind].format(
             it.text, re.split("[./]", it.text.partition("=")[0])[-1], save_iptables_rules_fix(facts)
         )
         for it in found
@@ -385,7 +388,7 @@ def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
         not lost,
         f"set by hand, and lost at the next boot: {'; '.join(lost)}",
         evidence=tuple(fact.source for items, fact in sources if items),
-        fix="; ".join(dict.fromkeys(fixes)),
+        fix=join_fixes(fixes),
     )
     value_of(facts.unsaved_rules)
     value_of(facts.unsaved_peers)

@@ -119,8 +119,8 @@ def _quorum_device_fix(votes: Votes) -> str:
     """Return the commands that set up a quorum device, removing any existing one first."""
     before = "pvecm qdevice remove; " if votes.device is not None else ""
     return (
-        f"{before}pvecm qdevice setup ADDRESS, with all nodes online; ADDRESS must be a machine "
-        "that is not a guest of this cluster"
+        "with all nodes online, and a machine that is not a guest of this cluster as ADDRESS: "
+        f"{before}pvecm qdevice setup ADDRESS"
     )
 
 
@@ -175,8 +175,8 @@ def test_quorum_device_is_no_guest(
         f"the quorum device is on {host}, which is {', '.join(found)}, so it goes down with the "
         "cluster",
         evidence=(proxmox.votes.source, *dict.fromkeys(found.values())),
-        fix="pvecm qdevice remove; pvecm qdevice setup ADDRESS, where ADDRESS is a machine that "
-        "starts without the cluster",
+        fix="with a machine that starts without the cluster as ADDRESS: pvecm qdevice remove; "
+        "pvecm qdevice setup ADDRESS",
         touches=tuple(found),
         harms=_operations_at_risk(found, inventory, proxmox),
     )
@@ -262,7 +262,7 @@ def test_certificates_outlive_the_window(hypervisor: str, proxmox: ProxmoxFacts)
         not ending,
         f"certificates of {hypervisor} have expired or expire soon: {', '.join(ending)}",
         evidence=certificates.source,
-        fix="pvecm updatecerts --force; for ACME: pvenode acme cert renew",
+        fix="pvecm updatecerts --force  # for ACME: pvenode acme cert renew",
     )
 
 
@@ -314,7 +314,7 @@ def test_services_start_with_the_node(hypervisor: str, proxmox: ProxmoxFacts) ->
         evidence=services.source,
         fix=f"systemctl unmask {masked}; "
         * bool(masked)
-        + f"systemctl enable --now {' '.join(units)}; if that fails, read the log: journalctl -u "
+        + f"systemctl enable --now {' '.join(units)}  # if that fails, see: journalctl -u "
         f"{' -u '.join(units)}",
     )
 

@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from shlex import quote
 from typing import NamedTuple
 
 import pytest
@@ -41,6 +40,7 @@ from blackstart.checking.docker import (
     running_containers,
     units_starting_container,
 )
+from blackstart.checking.fixes import add_drop_in, append_lines
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.host_boot import HostBootFacts
@@ -229,7 +229,7 @@ def test_containers_wait_for_local_mounts(
         unit, target = item.starter or docker_unit(facts), item.mount.target
         paths.setdefault(unit.name, []).append(f'"{target}"' if " " in target else target)
     fix = "; ".join(
-        f"systemctl edit {quote(name)}, with [Unit] RequiresMountsFor={' '.join(targets)}"
+        add_drop_in(name, "mounts", "[Unit]", f"RequiresMountsFor={' '.join(targets)}")
         for name, targets in paths.items()
     )
     _expect_no_late_mounts(wrong, host, facts, inventory, fix)
@@ -313,9 +313,8 @@ def test_published_addresses_are_up_first(
     if wrong and (unknown := custom_steps_before_docker(facts)):
         raise Unproven(f"cannot tell whether {unknown} makes Docker wait for {', '.join(wrong)}")
     versions = sorted({"ipv6" if ":" in address else "ipv4" for address in wrong})
-    settings = " and, on a separate line, ".join(
-        f"net.{version}.ip_nonlocal_bind=1" for version in versions
-    )
+    file = "/etc/sysctl.d/90-docker.conf"
+    settings = [f"net.{version}.ip_nonlocal_bind=1" for version in versions]
     expect(
         not wrong,
         "; ".join(
@@ -325,7 +324,7 @@ def test_published_addresses_are_up_first(
             for it in wrong
         ),
         evidence=(facts.docker.source, facts.cards.source, facts.nonlocal_bind.source),
-        fix=f"add {settings} to /etc/sysctl.d/90-docker.conf, then: sysctl --system",
+        fix=f"{append_lines(file, *settings)} && sysctl -p {file}",
         touches=declared_compose_projects(inventory, host),
     )
 

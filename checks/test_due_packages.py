@@ -104,8 +104,8 @@ def _require_upgrade_plan(host_dues: HostDues, host: str) -> tuple[Plan, str]:
 
 def _broken_plan_fix(plan: Plan) -> str:
     if plan.manager == "dnf":
-        return "find the repository that lacks a required package: dnf --assumeno upgrade --nobest"
-    return "preview a repair: apt-get -s --fix-broken install"
+        return "dnf --assumeno upgrade --nobest  # find the repository that lacks a package"
+    return "apt-get -s --fix-broken install  # this previews a repair"
 
 
 def _hold_command(plan: Plan, names: Iterable[str]) -> str:
@@ -163,7 +163,7 @@ def test_every_package_source_has_a_list(host: str, host_dues: HostDues) -> None
         f"apt has no package list for {abbreviate_names(plan.unlisted)}, so upgrades "
         "from those sources are missed",
         evidence=source,
-        fix="apt-get update; correct or remove each source that fails",
+        fix="apt-get update  # correct or remove each source that fails",
     )
 
 
@@ -496,7 +496,7 @@ def test_due_kernel_has_the_modules_in_use(
         "it would have no "
         "module " + abbreviate_names(name for name, package in needs.items() if package),
         evidence=source,
-        fix=f"before the reboot: {shlex.join(install)}",
+        fix=f"{shlex.join(install)}  # before the reboot",
     )
     dropped = _modules_dropped_by_kernel(plan, release)
     expect(

@@ -75,7 +75,7 @@ def test_guest_is_started_by_high_availability(
         f"high availability will not start {guest}: the requested state is {service.requested} "
         f"and the current state is {service.state}",
         evidence=proxmox.high_availability.source,
-        fix=f"ha-manager set {row.sid} --state disabled; fix the cause, then ha-manager set "
+        fix=f"ha-manager set {row.sid} --state disabled  # fix the cause, then: ha-manager set "
         f"{row.sid} --state started",
     )
 
@@ -209,8 +209,8 @@ def test_pinned_machine_is_known(guest: str, proxmox: ProxmoxFacts, inventory: I
         f"{guest} would not start: it is pinned to machine version {pinned}, which QEMU on "
         f"{row.node} does not have",
         evidence=(guest_config_source(proxmox, row), machines.source),
-        fix=f"qm set {row.vmid} --machine NEWER; in a Windows guest, check the NIC settings "
-        "afterwards",
+        fix=f"choose a newer version: qm set {row.vmid} --machine NEWER; in a Windows guest, check "
+        "the NIC settings afterwards",
     )
 
 

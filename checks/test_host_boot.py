@@ -155,7 +155,7 @@ def test_next_kernel_is_whole(host: str, host_boots: HostBoots) -> None:
         f"kernel {wanted} boots next, but has no {', no '.join(lacking)}"
         if wanted
         else "there is no kernel in /boot, so the host would not boot",
-        fix=f"{INITRD[bool(RED_HAT.search(wanted or ''))]} {wanted or 'RELEASE'}, or reinstall "
+        fix=f"{INITRD[bool(RED_HAT.search(wanted or ''))]} {wanted or 'RELEASE'}  # or reinstall "
         "the kernel package",
     )
     _expect_kernel_files_intact(boot, wanted)
@@ -356,7 +356,7 @@ def test_every_boot_partition_is_there(host: str, host_boots: HostBoots) -> None
     boot.expect(
         not gone,
         f"proxmox-boot-tool expects a boot partition that does not exist: UUID {', '.join(gone)}",
-        fix="proxmox-boot-tool status; after a disk was replaced: proxmox-boot-tool init ESP",
+        fix="proxmox-boot-tool status  # after a disk was replaced: proxmox-boot-tool init ESP",
         harms=("cold-start",) if len(gone) < len(wanted) else None,
     )
 
@@ -426,7 +426,7 @@ def test_corosync_starts_with_the_clusters_file(machine: str, host_boots: HostBo
         compared == "same",
         "the local corosync.conf differs from the cluster's, so the node may not rejoin after a "
         "reboot",
-        fix="systemctl restart pve-cluster, which copies the cluster's file; then compare the "
+        fix="systemctl restart pve-cluster  # this copies the cluster's file; then compare the "
         "files again",
     )
 
@@ -482,8 +482,7 @@ def test_root_is_writable(host: str, host_boots: HostBoots) -> None:
     boot.expect(
         root is not None and ("rw" in root.options or _is_root_read_only_by_design(boot.facts)),
         "the root file system is read-only, which usually means that it is damaged",
-        fix="find the cause: journalctl -k | grep -i remount; check the disk before you do "
-        "anything else",
+        fix="journalctl -k | grep -i remount  # check the disk before you do anything else",
     )
 
 
@@ -517,8 +516,8 @@ def test_somebody_can_log_in_when_a_mount_fails(host: str, host_boots: HostBoots
         f"if {', '.join(line.path for line in required)} fails to mount at boot, nobody can log "
         "in to the emergency shell: root is locked",
         lines=required,
-        fix="give root a password, or: systemctl edit emergency.service, with "
-        "[Service] Environment=SYSTEMD_SULOGIN_FORCE=1",
+        fix="passwd root  # or let anybody at the console open that shell: systemctl edit "
+        "emergency.service, with [Service] Environment=SYSTEMD_SULOGIN_FORCE=1",
     )
 
 
@@ -535,6 +534,6 @@ def test_clock_is_in_sync(host: str, host_boots: HostBoots) -> None:
     boot.expect(
         boot.clock_in_sync,
         "the clock is not in sync with any time server",
-        fix="check the time service: timedatectl status; chronyc sources, or timedatectl "
+        fix="timedatectl status  # check the time service with chronyc sources, or timedatectl "
         "timesync-status",
     )

@@ -13,6 +13,7 @@ from shlex import join, quote
 import pytest
 
 from blackstart.checking import HostBoots, HostView, boot_facts, expect, skip_if_container, value_of
+from blackstart.checking.fixes import add_drop_in, join_fixes
 from blackstart.checking.packages import rebuild_initrd_command
 from blackstart.errors import Unproven
 from blackstart.model import mounting
@@ -34,10 +35,10 @@ pytestmark = pytest.mark.check
 CLEAR_FLAG_OPTION = "--clear-needs-check-flag"
 BY_UUID = "/dev/disk/by-id/md-uuid-"
 REPLACE = {
-    "zfs": "zpool status -x; replace the disk that it reports: zpool replace {} OLD NEW",
-    "btrfs": "btrfs filesystem show; replace the missing disk: btrfs replace start DEVID /dev/NEW "
-    "PATH",
-    "lvm": "lvs -a -o +devices,lv_health_status; after adding a new disk to the volume group: "
+    "zfs": "zpool status -x  # replace the disk that it reports: zpool replace {} OLD NEW",
+    "btrfs": "btrfs filesystem show  # replace the missing disk: btrfs replace start DEVID "
+    "/dev/NEW PATH",
+    "lvm": "lvs -a -o +devices,lv_health_status  # after adding a disk to the volume group: "
     "lvconvert --repair {}",
 }
 KEYS = "zfs-load-key"
@@ -71,8 +72,8 @@ def test_arrays_are_whole(host: str, host_boots: HostBoots) -> None:
     boot.expect(
         not wrong,
         "degraded but still working: " * works + "; ".join(wrong),
-        fix="; ".join(
-            f"mdadm --detail /dev/{it.name}; replace the disk, then: "
+        fix=join_fixes(
+            f"mdadm --detail /dev/{it.name}  # replace the disk, then: "
             f"mdadm --add /dev/{it.name} /dev/DISK"
             for it in arrays
             if not it.whole
@@ -121,7 +122,7 @@ def test_pools_have_their_disks(host: str, host_boots: HostBoots, inventory: Inv
         not wrong,
         "degraded but still working: " * works
         + "; ".join(f"{_describe_pool(item, boot.facts)} is {item.health}" for item in wrong),
-        fix="; ".join(dict.fromkeys(map(_replace_disk_fix, wrong))),
+        fix=join_fixes(map(_replace_disk_fix, wrong)),
         harms=("cold-start",) if works else None,
     )
     if unknown := [item for item in pools if item.health == "UNKNOWN"]:
@@ -219,8 +220,8 @@ def test_no_encrypted_dataset_waits_for_a_person(host: str, host_boots: HostBoot
             for item in wrong
         ),
         evidence=facts.datasets.source,
-        fix=f"zfs set keylocation=file:///PATH {join(it.name for it in wrong)}, with a key file "
-        "that does not depend on the NAS or a guest, and add a unit that runs zfs load-key -a",
+        fix="add a unit that runs zfs load-key -a, and use a key file that does not depend on the "
+        f"NAS or a guest: zfs set keylocation=file:///PATH {join(it.name for it in wrong)}",
     )
     closed = [item for item in datasets if item.key_there and _stays_locked_at_boot(item, facts)]
     expect(
@@ -229,8 +230,9 @@ def test_no_encrypted_dataset_waits_for_a_person(host: str, host_boots: HostBoot
             f"nothing loads the key of {item.name} at boot, so it stays locked" for item in closed
         ),
         evidence=(facts.datasets.source, facts.units.source, facts.acts.source),
-        fix="systemctl edit zfs-mount.service, and add: [Service] ExecStartPre=-/sbin/zfs "
-        "load-key -a",
+        fix=add_drop_in(
+            "zfs-mount.service", "load-keys", "[Service]", "ExecStartPre=-/sbin/zfs load-key -a"
+        ),
     )
     if fetched:
         description = ", ".join(f"{item.name} from {item.key}" for item in fetched)
@@ -339,8 +341,13 @@ def _expect_pools_imported(host: str, facts: HostBootFacts, mounted: set[str]) -
         f"unit {cleared} imports a pool with {NO_CACHE}, which empties {CACHE} before "
         f"{ZFS_IMPORTS[0]} imports {', '.join(left)}",
         evidence=(facts.acts.source, facts.units.source),
-        fix=f"systemctl edit {cleared}, with [Service] ExecStartPre=-/bin/mv {CACHE} {CACHE}.boot "
-        f"and ExecStartPost=-/bin/mv {CACHE}.boot {CACHE}",
+        fix=add_drop_in(
+            cleared,
+            "keep-cache",
+            "[Service]",
+            f"ExecStartPre=-/bin/mv {CACHE} {CACHE}.boot",
+            f"ExecStartPost=-/bin/mv {CACHE}.boot {CACHE}",
+        ),
     )
 
 

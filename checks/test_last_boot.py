@@ -8,14 +8,16 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import HostBoots, HostView
+from blackstart.checking.fixes import append_lines
 from blackstart.model import mounting
 
 pytestmark = pytest.mark.check
 
 SHOWN = 2
 PERSIST_JOURNAL_FIX = (
-    "put [Journal] Storage=persistent in /etc/systemd/journald.conf.d/50-keep.conf, then: "
-    "systemctl restart systemd-journald; journalctl --flush"
+    "mkdir -p /etc/systemd/journald.conf.d && "
+    + append_lines("/etc/systemd/journald.conf.d/50-keep.conf", "[Journal]", "Storage=persistent")
+    + " && systemctl restart systemd-journald && journalctl --flush"
 )
 """The fix for a volatile journal. Its file name sorts after Raspberry Pi OS's own drop-in."""
 TMPFS_LOG_FIX = (
@@ -58,7 +60,7 @@ def test_last_boot_ended_in_order(machine: str, host_boots: HostBoots) -> None:
     boot.expect(
         end != "abrupt",
         "the previous boot ended without a shutdown, because of a power cut, a hang or a reset",
-        fix="journalctl -b -1 -e; check RAID arrays and file systems; a clean shutdown clears "
+        fix="journalctl -b -1 -e  # check RAID arrays and file systems; a clean shutdown clears "
         "this finding",
     )
     log = mounting.visible_mount_at(boot.facts.mounted.value or (), "/var/log")
@@ -78,5 +80,5 @@ def test_no_crash_is_on_record(machine: str, host_boots: HostBoots) -> None:
     boot.expect(
         not records,
         f"the kernel has crashed and left these records: {', '.join(records[:SHOWN])}",
-        fix="read the crash records, then move them elsewhere: ls -l /var/lib/systemd/pstore",
+        fix="ls -l /var/lib/systemd/pstore  # read the crash records, then move them elsewhere",
     )

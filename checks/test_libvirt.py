@@ -15,6 +15,7 @@ import pytest
 
 from blackstart.checking import boot_facts, expect, known
 from blackstart.checking.domains import HOOKS, NextBoot, files_run_by_hooks
+from blackstart.checking.fixes import join_fixes
 from blackstart.errors import Unproven
 from blackstart.model.domain_needs import Need
 from blackstart.model.facts import SiteFacts
@@ -414,15 +415,15 @@ def test_hooks_of_domains_can_run(
         "would start",
     }
     fixes = {
-        "skipped": "chmod +x {path}, or remove the hook if it is not needed",
-        "missing": "restore the target of {path}, or remove the link",
-        "broken": "put an existing interpreter in the first line of {path}",
+        "skipped": "chmod +x {path}  # or remove the hook if it is not needed",
+        "missing": "ls -l {path}  # restore its target, or remove the link",
+        "broken": "head -n 1 {path}  # put an existing interpreter in that line",
     }
     expect(
         not wrong,
         "; ".join(description[it.state].format(**it.model_dump()) for it in wrong),
         evidence=asked.hooks.source,
-        fix="; ".join(fixes[it.state].format(path=shlex.quote(it.path)) for it in wrong)
+        fix=join_fixes(fixes[it.state].format(path=shlex.quote(it.path)) for it in wrong)
         + "; then restart the libvirt daemon, which looks for hooks only when it starts",
         touches=(libvirt_host, *_inventory_guest_names(inventory, libvirt_host, wanted)),
     )
@@ -484,7 +485,7 @@ def test_guests_get_their_vlans_again(
             for domain, port, _, _, vlans in lost
         ),
         evidence=(boot.bridging.source, asked.cards.source),
-        fix="; ".join(
+        fix=join_fixes(
             _vlan_xml_fix(connection.by_hand, domain, card, passes)
             for domain, _, card, passes, _ in lost
         )
@@ -502,12 +503,10 @@ def _vlan_xml_fix(virsh: str, domain: Domain, card: GuestCard, passes: Bridging)
     where = f"{virsh} edit {domain_id(domain.name, domain.uuid)}"
     if len(passes.vlans) > MAX_LISTED_VLANS:
         return (
-            f"{where}, and add <vlan trunk='yes'> with a <tag> for each VLAN to the interface "
+            f"{where}  # add <vlan trunk='yes'> with a <tag> for each VLAN to the interface "
             f"with MAC {card.mac}"
         )
-    return (
-        f"{where}, and add {format_libvirt_vlan_xml(passes)} to the interface with MAC {card.mac}"
-    )
+    return f"{where}  # add {format_libvirt_vlan_xml(passes)} to the interface with MAC {card.mac}"
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", incident=NAS_AFTER_POWER_LOSS)
@@ -549,7 +548,7 @@ def test_guests_that_ran_run_again(
             *(ends.guests[it.name].line for it, _ in stopped_unexpectedly),
         ),
         fix="; ".join(f"{virsh} start {name}" for name in names)
-        + "; or declare guests that should stay off with `running: false`",
+        + "  # or declare guests that should stay off with `running: false`",
         touches=(
             libvirt_host,
             *_inventory_guest_names(

@@ -101,7 +101,7 @@ def test_node_is_measured(machine: str, host_boots: HostBoots, inventory: Invent
         f"no Prometheus node exporter listens on port {EXPORTER_PORT}"
         + (", although one is installed" if installed else ", although other nodes have one"),
         evidence=(facts.listening.source, facts.units.source),
-        fix=f"systemctl restart {installed}; check which port it listens on: ss -ltnp"
+        fix=f"systemctl restart {installed}  # check which port it listens on: ss -ltnp"
         if installed
         else "install prometheus-node-exporter, or add this check to not_applicable in the "
         "inventory",

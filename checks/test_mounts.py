@@ -89,8 +89,8 @@ def test_every_entry_is_mounted(host: str, host_boots: HostBoots, inventory: Inv
         not wrong,
         f"listed in fstab but not mounted: {', '.join(line.path for line in wrong)}",
         lines=wrong,
-        fix=f"mount {quote(wrong[0].path) if wrong else ''}, and find out why it was not mounted: "
-        "journalctl -b -u '*.mount'",
+        fix="; ".join(f"mount {quote(line.path)}" for line in wrong)
+        + "  # then find out why it was not mounted: journalctl -b -u '*.mount'",
         touches=_inventory_mount_names(inventory, host, wrong),
         items=(line.path for line in wrong),
     )

@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import HostBoots, HostView
+from blackstart.checking.fixes import join_fixes
 from blackstart.model.host_podman import PodmanContainer
 
 pytestmark = pytest.mark.check
@@ -23,10 +24,10 @@ def _autostart_fix(item: PodmanContainer) -> str:
     if not item.by:
         who, whose = ("", "") if item.owner == 0 else (f"as user {item.owner}: ", " --user")
         if item.restart_policy != "always":
-            commands += [f"{who}podman update --restart=always {item.name} (since Podman 5.1)"]
+            commands += [f"{who}podman update --restart=always {item.name}  # since Podman 5.1"]
         if "always" not in item.started_again:
             commands += [f"{who}systemctl{whose} enable podman-restart.service"]
-    return "; ".join(commands)
+    return join_fixes(commands)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -58,7 +59,7 @@ def test_podman_starts_its_containers(host: str, host_boots: HostBoots) -> None:
             else f"{item.name} will not start at boot: its user {item.owner} has lingering off"
             for item in wrong
         ),
-        fix="; ".join(dict.fromkeys(map(_autostart_fix, wrong))),
+        fix=join_fixes(map(_autostart_fix, wrong)),
         items=(item.name for item in wrong),
     )
     stuck = [item for item in found if item.surviving_state]

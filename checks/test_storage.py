@@ -125,7 +125,8 @@ def test_thin_pools_have_room(hypervisor: str, proxmox: ProxmoxFacts) -> None:
         f"LVM thin pool nearly full on {hypervisor}: {', '.join(full.values())}; a full pool can "
         "damage its volumes",
         evidence=pools.source,
-        fix="; ".join(
+        fix="enlarge the pool: "
+        + "; ".join(
             f"lvextend -L +SIZE {it}, or lvextend --poolmetadatasize +SIZE {it}" for it in full
         ),
     )
@@ -149,7 +150,7 @@ def test_zfs_pools_are_healthy(hypervisor: str, proxmox: ProxmoxFacts) -> None:
         + ", ".join(f"ZFS pool {name} is {health}" for name, health in unhealthy.items())
         + f" on {hypervisor}",
         evidence=pools.source,
-        fix="zpool status -x; replace the disk that it reports: "
+        fix="zpool status -x  # replace the disk that it reports: "
         + "; ".join(f"zpool replace {quote(name)} OLD NEW" for name in unhealthy),
         harms=("cold-start",) if works else None,
     )

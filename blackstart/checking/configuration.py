@@ -57,7 +57,8 @@ def configuration_fix(unit: str, message: str, facts: HostBootFacts) -> str:
         return with_note(f"grep -rnsF {quote(path)} /etc", note)
     if path and re.search("cannot read|Permission denied", message):
         return with_note(f"namei -l {quote(path)}", "give the service's user access")
-    if files := changed_configuration(facts, unit):
+    named = [path] if path and message.startswith(f"{path}: ") else []
+    if files := named or changed_configuration(facts, unit):
         return join_fixes(edit_file(it, note, then=test) for it in files)
     shown = f"ls -la {quote(path)}" if path else test or f"systemctl cat {quote(unit)}"
     return with_note(shown, "correct the error before the service stops")

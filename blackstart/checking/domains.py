@@ -17,6 +17,7 @@ from blackstart.checking.addresses import (
     is_interface_up_before_unit,
     units_creating_interface,
 )
+from blackstart.checking.fixes import add_drop_in
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.domain_needs import Need
@@ -107,8 +108,8 @@ class NextBoot:
                 return unit.name
         raise Unproven(f"{self.boot.units.source}: the start order of {names[0]} could not be read")
 
-    def _ordering_fix(self, line: str) -> str:
-        return f"systemctl edit {self._libvirt_unit()}, with [Unit] {line}"
+    def _ordering_fix(self, *lines: str) -> str:
+        return add_drop_in(self._libvirt_unit(), "order", "[Unit]", *lines)
 
     def _creation_trouble(
         self, need: Need, files: tuple[str, ...], otherwise: Trouble
@@ -206,7 +207,7 @@ class NextBoot:
             card is not None and is_interface_up_before_unit(card, self.boot, self._libvirt_unit())
         ):
             return None
-        fix = self._ordering_fix("Wants=network-online.target and After=network-online.target")
+        fix = self._ordering_fix("Wants=network-online.target", "After=network-online.target")
         return Trouble("may not be up yet when libvirt starts", fix, certain=False)
 
     def _path_trouble(self, need: Need) -> Trouble | None:

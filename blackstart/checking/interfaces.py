@@ -9,14 +9,14 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_units import IFUPDOWN, NETWORK_MANAGER, NETWORKD
 
 
-def persist_address_fix(address: str, facts: HostBootFacts) -> str:
-    """Return the fix that configures ``ADDRESS/PREFIX`` at boot, without touching the live NIC."""
-    plain, is_ipv6 = address.partition("/")[0], ":" in address
-    names = [it.name for it in facts.cards.value or () if plain in it.addresses]
+def persist_address_fix(text: str, facts: HostBootFacts) -> str:
+    """Return the fix that configures ``ADDRESS/PREFIX on NIC`` at boot, and changes nothing now."""
+    address, _, name = text.partition(" on ")
+    is_ipv6 = ":" in address
     active = {it.name for it in facts.units.value or () if it.active == "active"}
     configured = (*(facts.interfaces.value or ()), *(facts.managed.value or ()))
-    stanza = next((it for it in configured if it.name in names and it.by in active), None)
-    note = f"add the address {address} to the configuration of {', '.join(names) or 'its NIC'}"
+    stanza = next((it for it in configured if it.name == name and it.by in active), None)
+    note = f"add the address {address} to the configuration of {name or 'its NIC'}"
     if stanza is not None and stanza.file.startswith("/etc/"):
         if stanza.by == NETWORK_MANAGER:
             setting = f"+ipv{6 if is_ipv6 else 4}.addresses {quote(address)}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from blackstart.checking.fixes import edit_file
 from blackstart.model.host_boot import HostBootFacts
 
 _INSTALL = {
@@ -30,19 +31,20 @@ def rebuild_initrd_command(facts: HostBootFacts) -> str:
 def save_iptables_rules_fix(facts: HostBootFacts) -> str:
     """Return instructions for saving the host's current iptables rules for the next boot."""
     known = {
-        APT: "apt install iptables-persistent, then: netfilter-persistent save",
-        "dnf install": "dnf install iptables-services, then: iptables-save "
+        APT: "apt install iptables-persistent && netfilter-persistent save",
+        "dnf install": "dnf install iptables-services && iptables-save "
         ">/etc/sysconfig/iptables; systemctl enable iptables",
         "pacman -S": "iptables-save >/etc/iptables/iptables.rules; systemctl enable iptables",
     }
     # Saved rules would conflict with these firewalls, and Debian's iptables-persistent removes ufw.
     active = {unit.name for unit in facts.units.value or () if unit.active == "active"}
     if "ufw.service" in active:
-        return "add the rule to /etc/ufw/before.rules, or to a systemd unit if ufw is off"
+        return edit_file("/etc/ufw/before.rules", "add the rule; if ufw is off, use a systemd unit")
     if "firewalld.service" in active:
-        return "add the rule to firewalld's permanent configuration"
+        return "iptables-save  # add the rule to firewalld's permanent configuration"
     return known.get(
-        package_install_command(facts), "add the rule to a systemd unit that starts at boot"
+        package_install_command(facts),
+        "iptables-save  # add the rule to a unit that starts at boot",
     )
 
 

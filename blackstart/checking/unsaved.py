@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from shlex import quote
 
+from blackstart.checking.fixes import edit_file, with_note
 from blackstart.checking.packages import save_iptables_rules_fix
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_unsaved import UnsavedPeer, UnsavedRule
@@ -35,8 +36,9 @@ def _save_rule_fix(rule: UnsavedRule, facts: HostBootFacts) -> str:
                 f"{'insert' if rule.position == 'first' else 'add'} rule {rule.chain} {rule.text}"
             )
             return f"printf '\\n%s\\n' {quote(line)} >>{quote(rule.file)}"
-        file = rule.file or "the file that nftables.service loads"
-        return f"copy chain {rule.chain} to {file}" + ", and enable that unit" * (not has_nftables)
+        note = f"copy it to {rule.file or 'the file that nftables.service loads'}"
+        note += ", and enable that unit" * (not has_nftables)
+        return with_note(f"nft list chain {rule.chain}", note)
     if has_nftables and rule.position and not rule.file and chain != "DOCKER-USER":
         # nftables.service flushes all rules, and is not ordered against iptables-persistent.
         line = f"ExecStartPost=-{program} -t {table} -I {chain} {rule.text}"
@@ -44,7 +46,8 @@ def _save_rule_fix(rule: UnsavedRule, facts: HostBootFacts) -> str:
         return f"mkdir -p {_DROP_INS} && {append}"
     fix = save_iptables_rules_fix(facts)
     if program == "ip6tables" and "netfilter-persistent" not in fix:
-        return f"add the rule to {rule.file or 'the IPv6 rules that are loaded at boot'}"
+        note = f"add the rule to {rule.file or 'the IPv6 rules that are loaded at boot'}"
+        return with_note("ip6tables-save", note)
     return fix
 
 
@@ -59,9 +62,12 @@ def describe_peer(peer: UnsavedPeer) -> str:
 def save_peer_fix(peer: UnsavedPeer) -> str:
     """Return how to save a peer. ``wg-quick save`` would drop the file's comments."""
     if peer.is_listed:
-        return f"add {', '.join(peer.addresses)} to the peer's allowed addresses in {peer.file}"
+        note = f"add {', '.join(peer.addresses)} to the allowed addresses of {peer.key}..."
+        return edit_file(peer.file, note)
     if not peer.file.startswith("/etc/wireguard/"):
         file = "/etc/netplan" if "netplan-" in peer.file else peer.file
-        return f"add the peer {peer.key}... to {file}"
+        return with_note(
+            f"wg show {quote(peer.interface)}", f"add the peer {peer.key}... to {file}"
+        )
     select = quote(f'index($0, "{peer.key}") {{ print "\\n" $0 }}')
     return f"wg showconf {quote(peer.interface)} | awk -v RS= {select} >>{quote(peer.file)}"

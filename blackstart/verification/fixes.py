@@ -16,11 +16,12 @@ _PROGRAMS = """
     docker-compose dpkg dracut du echo efibootmgr ethtool exportfs findmnt firewall-cmd grep
     groupadd grub-install grub-mkconfig grub-set-default grubby ha-manager head hostnamectl ifquery
     ifreload incus ip ip6tables-save iptables-restore iptables-save iscsiadm journalctl ldd ln
-    loginctl ls lvchange lvconvert lvextend lvs mdadm mkdir modprobe mv namei netfilter-persistent
-    netplan nft nmcli pct podman printf proxmox-boot-tool ps pvecm pvenode pvesh pvesm pvesr pveum
-    qm restorecon rm sed setenforce setfacl setsebool snap ss sshd swapon sysctl systemctl
-    systemd-analyze systemd-tmpfiles timedatectl touch tune2fs ufw update-grub update-initramfs
-    useradd usermod vgchange virsh virt-xml vzdump wg wg-quick zfs zpool
+    loginctl ls lsblk lvchange lvconvert lvextend lvs mdadm mkdir modprobe mv namei
+    netfilter-persistent netplan nft nmcli passwd pct podman printf proxmox-boot-tool ps pvecm
+    pvenode pvesh pvesm pvesr pveum qm restorecon rm sed setenforce setfacl setsebool snap ss sshd
+    swapon sysctl systemctl systemd-analyze systemd-tmpfiles timedatectl touch tune2fs ufw
+    update-grub update-initramfs useradd usermod vgchange virsh virt-xml vzdump wg wg-quick zfs
+    zpool
 """.split()  # noqa: SIM905
 _QUOTED = r"""'[^']*'|"(?:\\.|[^"\\])*\""""
 _COMMAND = re.compile(

@@ -14,6 +14,7 @@ from functools import cache
 import pytest
 
 from blackstart.errors import BlackstartError, Found
+from blackstart.verification.fixes import _COMMAND
 from tests import printed
 from tests.unit.calling import call
 from tests.unit.check_cases import EVERY, red
@@ -102,11 +103,11 @@ OF_HOSTS: dict[str, set[str]] = {
 }
 """Commands of a host's own programs, and their options, as the manual page of each has them."""
 _OF_HOSTS = re.compile(
-    rf"(?<![\w/.-])((?:{'|'.join({name.split()[0] for name in OF_HOSTS})})(?= [a-z-]) [^;,()]+)"
+    rf"(?<![\w/.-])((?:{'|'.join({name.split()[0] for name in OF_HOSTS})})(?= [a-z-]) [^;,()#&]+)"
 )
 _FLAG = re.compile(r"(?<=\s)--?[a-zA-Z][\w-]*")
 _PVE = re.compile(
-    r"(?<![\w/-])((?:qm|pct|pvesm|ha-manager|pvecm|pvesr|vzdump|pvesh|pvenode) [^;,&()]+)"
+    r"(?<![\w/-])((?:qm|pct|pvesm|ha-manager|pvecm|pvesr|vzdump|pvesh|pvenode) [^;,&()#]+)"
 )
 _MAAS = re.compile(r"(?<![\w/-])maas ADMIN ([\w-]+) ([\w-]+)")
 _OPTION = re.compile(r"--([\w-]+)")
@@ -141,7 +142,7 @@ def test_proxmox_takes_each_command_with_its_options() -> None:
     for command in dict.fromkeys([*commands(_PVE), *with_options]):
         asked += 1
         if command.startswith("pvesh set "):
-            path = re.sub(rf"/(JOB\b|{printed.HOLE})", "/{id}", command.split()[2])
+            path = re.sub(r"(?<=/backup/).+", "{id}", command.split()[2])
             allowed = methods["PUT", path]["parameters"]["properties"]
         else:
             known = [*BEHIND, *SHELL_ALONE]
@@ -191,3 +192,9 @@ def test_programs_of_hosts_take_each_command() -> None:
         wrong += [f"{command}: no option {option}" for option in sorted(given - OF_HOSTS[name])]
     assert wrong == []
     assert len(asked) >= 30
+
+
+def test_fix_that_begins_with_a_command_has_prose_only_in_its_comment() -> None:
+    lines = [it.partition("  # ")[0] for it in fixes() if _COMMAND.match(it)]
+    assert [it for it in lines if re.sub("; | && ", "", _COMMAND.sub("", it))] == []
+    assert len(lines) >= 100

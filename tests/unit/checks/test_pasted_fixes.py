@@ -74,6 +74,7 @@ def test_unit_is_drafted_from_the_running_process(paste, tmp_path):
     [
         ("nginx", '[emerg] invalid "root" in /etc/nginx/home:6', f"{EDIT} +6 /etc/nginx/home"),
         ("ssh", "/etc/ssh/sshd_config: line 9: Bad option", f"{EDIT} +9 /etc/ssh/sshd_config"),
+        ("ssh", "/etc/ssh/sshd_config: terminating", f"{EDIT} /etc/ssh/sshd_config"),
         ("redis", "line 22 of /etc/redis.conf: Bad directive", f"{EDIT} +22 /etc/redis.conf"),
         (
             "nftables",
@@ -104,10 +105,5 @@ def test_configuration_error_leads_to_its_file_and_restarts_nothing(unit, messag
 def test_address_is_added_to_the_configuration_of_its_nic(stanza, expected):
     facts = well()
     first = next(it for it in facts.interfaces.value if it.name != "lo").model_copy(update=stanza)
-    card = facts.cards.value[0].model_copy(
-        update={"name": first.name, "addresses": ("192.0.2.53",)}
-    )
-    facts = facts.model_copy(
-        update={"interfaces": seen((first,), "a"), "cards": seen((card,), "b")}
-    )
-    assert expected in persist_address_fix("192.0.2.53/24", facts)
+    facts = facts.model_copy(update={"interfaces": seen((first,), "ifupdown")})
+    assert expected in persist_address_fix(f"192.0.2.53/24 on {first.name}", facts)
