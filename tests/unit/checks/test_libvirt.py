@@ -250,7 +250,7 @@ RED: list[tuple[str, Given, str]] = [
     (
         VLANS,
         given(host_boots=boots(100, untagged=100)),
-        "^box loses VLAN 100 at its next start: it was set on vnet0 by hand.*virsh edit box, and "
+        "^box loses VLAN 100 at its next start: it was set on vnet0 by hand.*virsh edit box  # "
         "add <vlan><tag id='100'/></vlan> to the interface with MAC 52:54:00:aa:bb:cc",
     ),
     (
