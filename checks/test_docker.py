@@ -24,7 +24,7 @@ from blackstart.checking.docker import (
     is_started_by_unit_or_script,
     running_containers,
 )
-from blackstart.checking.fixes import edit_file
+from blackstart.checking.fixes import edit_file, with_note
 from blackstart.checking.volatile import volatile_container_inputs
 from blackstart.errors import Unproven
 from blackstart.model import mounting
@@ -275,7 +275,9 @@ def test_containers_can_be_made_again(
         f"no Compose file or unit defines {', '.join(wrong)}, so the `docker run` "
         "options would be lost together with "
         "Docker's data",
-        fix="define the container in a Compose file; to see its options: docker inspect CONTAINER",
+        fix=with_note(
+            f"docker container inspect {' '.join(wrong)}", "put these options in a Compose file"
+        ),
         touches=declared_compose_projects(inventory, host),
         items=wrong,
     )

@@ -69,6 +69,7 @@ OF_HOSTS: dict[str, set[str]] = {
     "btrfs replace start": set(),
     "dkms autoinstall": {"-k"},
     "docker compose up": {"-d"},
+    "docker container inspect": set(),
     "docker inspect": {"--format"},
     "docker swarm update": {"--autolock"},
     "docker update": {"--restart"},

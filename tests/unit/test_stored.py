@@ -89,14 +89,29 @@ def test_history_findings_and_recover_read_every_drill(
 
 
 @stored
-def test_a_released_evidence_pack_is_intact_and_signed(home: Path) -> None:
-    words = ["evidence", "verify", "5cc2fd6e/pack.zip", "--signers", "5cc2fd6e/allowed_signers"]
+def test_findings_verify_results_and_watch_state_of_format_1_keep_their_meaning(home: Path) -> None:
+    def run(*words: str) -> str:
+        inventory = str(home / "278e0559/site.yaml")
+        return CliRunner().invoke(blackstart, [*words, "--inventory", inventory]).output
+
+    assert "3 open, 2 critical, 1 accepted" in run("findings", "list")
+    assert "NO-GO for home on Sun 2026-12-27" in run("watch", "status")
+    assert "systemctl enable nginx.service" in run("explain", "1")
+    assert "NO-GO  home" in run("history", "--page", "page.html")
+    text = Path("page.html").read_text()
+    assert ("owner anna" in text, "UNREADABLE" in text) == (True, False)
+
+
+@stored
+@pytest.mark.parametrize("version", ["5cc2fd6e", "278e0559"])
+def test_a_released_evidence_pack_is_intact_and_signed(home: Path, version: str) -> None:
+    words = ["evidence", "verify", f"{version}/pack.zip", "--signers", f"{version}/allowed_signers"]
     done = CliRunner().invoke(blackstart, words)
     assert (done.exit_code, "signed by " in done.output) == (0, True), done.output
 
 
 @stored
-@pytest.mark.parametrize("version", [".", "5cc2fd6e", "befa9636"])
+@pytest.mark.parametrize("version", [".", "5cc2fd6e", "befa9636", "278e0559"])
 def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -> None:
     reports = home / version / "reports"
     kept = {
