@@ -374,6 +374,11 @@ def test_no_unit_file_waits_for_a_reload(host: str, host_boots: HostBoots) -> No
 
 def _condition_fix(unit: str, file: str, setting: str) -> str:
     """Return the fix for an unsatisfied setting. A package's unit file is not for editing."""
+    key, _, path = setting.partition("=")
+    if key == "ExecStart":
+        return with_note(
+            f"chmod +x {shlex.quote(path)}", "if the file is missing, restore it first"
+        )
     note = f"{'remove' if '=!' in setting else 'restore'} the file of {setting}"
     if file.startswith(OWNERS):
         return edit_file(file, f"{note}, or correct that line", then=RELOAD)

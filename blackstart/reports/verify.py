@@ -245,12 +245,16 @@ class Report:
 
 @dataclass(frozen=True, slots=True)
 class LineLimits:
-    """The most entries to show of each kind, and the most rows per entry; ``None`` means all."""
+    """The most entries to show of each kind, and the most rows per entry; ``None`` means all.
+
+    ``fix_rows`` allows the fixes of blockers more rows than other entries.
+    """
 
     blockers: int | None = None
     unseen: int | None = None
     others: int | None = None
     rows: int | None = None
+    fix_rows: int = 0
 
 
 WIDTH, HEIGHT = 80, 23
@@ -261,6 +265,9 @@ _RESERVED_COLUMNS = 55
 """The columns that a list of names leaves for the words around it."""
 ROOMS = (
     LineLimits(5, 5, 5, 8),
+    LineLimits(5, 3, 3, 4, fix_rows=8),
+    LineLimits(5, 3, 1, 3, fix_rows=8),
+    LineLimits(5, 2, 0, 2, fix_rows=8),
     LineLimits(5, 3, 3, 4),
     LineLimits(5, 3, 1, 3),
     LineLimits(5, 2, 1, 2),
@@ -446,7 +453,7 @@ class _FindingLines:
                 text, fix = f"#{number} {_title(item)}: {item.problem}", item.fix
             yield label, _truncate(remark + text, self.limits), _STYLES[verdict]
             if fix:
-                yield "", self._fix_line(fix, number), ""
+                yield "", self._fix_line(fix, number, is_blocker=verdict is Verdict.FAIL), ""
             if isinstance(item, Finding):
                 yield from self._remarks(item, is_blocker=verdict is Verdict.FAIL)
         yield from _omitted_line(label, len(entries), most, remark)
@@ -462,13 +469,13 @@ class _FindingLines:
             for entry in acceptance_entries(finding.check, finding.target, finding.items):
                 yield "", f"  or under accept: {entry}", ""
 
-    def _fix_line(self, fix: str, number: int) -> str:
+    def _fix_line(self, fix: str, number: int, *, is_blocker: bool) -> str:
         """Return the line with a fix, or with a pointer to ``explain`` if the fix is too long.
 
         A fix is never truncated, because half a command could do something else.
         """
-        text = f"  fix: {fix}"
-        if self.limits.rows is None or count_screen_rows(text) <= self.limits.rows:
+        text, rows = f"  fix: {fix}", self.limits.rows
+        if rows is None or count_screen_rows(text) <= max(rows, self.limits.fix_rows * is_blocker):
             return text
         words = f"explain {number}"
         command = f"{program_command()} {words}" if self.report.hosts else command_line(words)

@@ -3,6 +3,7 @@
 import pytest
 
 from blackstart.drivers.sections import NOT_REACHED
+from blackstart.model.finding import Severity
 from blackstart.model.verdict import Verdict
 from blackstart.verification.fixes import with_sudo
 from tests.unit.verification.home import finding
@@ -42,3 +43,12 @@ def test_timeouts_on_a_host_are_one_cause_with_a_remedy(home):
     done = home.run("verify")
     assert (done.exit_code, "overloaded: 2 checks unproven" in done.output) == (3, True)
     assert "fix: BLACKSTART_SLOWNESS=4 blackstart verify" in done.output
+
+
+def test_long_fix_of_a_blocker_takes_priority_over_warnings(home):
+    fix = "systemctl enable " + "some-unit.service " * 20
+    home.more = [finding("long", Verdict.FAIL, "it is off", fix=fix)]
+    home.more += (
+        finding(f"w{it}", Verdict.FAIL, "word " * 50, severity=Severity.WARNING) for it in range(5)
+    )
+    assert f"fix: {fix.strip()}" in home.run("verify").output
