@@ -306,7 +306,8 @@ def _server_unit_fix(server: LeftRunning) -> str:
         f'"$(stat -c %U /proc/{pid})" "$(readlink /proc/{pid}/cwd)" "$(ps -ww -o args= {pid})"'
     )
     return with_note(
-        f"ps {pid} && {draft} >>{file} && {EDITOR} {file} && systemctl enable {unit}",
+        f"ps {pid} && test ! -e {file} && {draft} >{file} && {EDITOR} {file} && "
+        f"systemctl enable {unit}",
         "only if nothing else starts it at boot; review the drafted unit",
     )
 

@@ -26,7 +26,10 @@ def persist_address_fix(text: str, facts: HostBootFacts) -> str:
         # Proxmox VE rewrites ifupdown2's file, and keeps only one stanza for each interface.
         if stanza.by == IFUPDOWN and not stanza.ifupdown2:
             header = f"iface {stanza.name} inet{'6' * is_ipv6} static"
-            return append_lines(stanza.file, header, f"    address {address}")
+            append = append_lines(stanza.file, header, f"    address {address}")
+            # A second copy would make networking.service fail at boot.
+            is_there = f"^ *address {address}$"
+            return f"grep -q {quote(is_there)} {quote(stanza.file)} || {append}"
         return edit_file(stanza, note)
     is_netplan = stanza is not None and "netplan-" in stanza.file
     return with_note("ls /etc/netplan" if is_netplan else "ip -br address", note)

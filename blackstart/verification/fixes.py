@@ -25,9 +25,9 @@ _PROGRAMS = """
 """.split()  # noqa: SIM905
 _QUOTED = r"""'[^']*'|"(?:\\.|[^"\\])*\""""
 _COMMAND = re.compile(
-    r"(?:^|(?<=[;:] )|(?<=&& ))"
+    r"(?:^|(?<=[;:] )|(?<=&& |\|\| ))"
     rf"(?:(?:sudo|{re.escape(EDITOR)}|{'|'.join(_PROGRAMS)})(?=[ ;,]|$)|mount(?= ['/-]))"
-    rf"(?:{_QUOTED}|(?![;,.] | && | \(| +#)[^'\"])*"
+    rf"(?:{_QUOTED}|(?![;,.] | && | \|\| | \(| +#)[^'\"])*"
 )
 """Matches a command, from the start of a clause to the punctuation that ends it."""
 _WRITES_TEXT = re.compile(rf"((?:echo|printf) (?:{_QUOTED}|[^'\">|])+?) (>>?) ?(['/].*)")

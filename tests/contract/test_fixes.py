@@ -197,5 +197,7 @@ def test_programs_of_hosts_take_each_command() -> None:
 
 def test_fix_that_begins_with_a_command_has_prose_only_in_its_comment() -> None:
     lines = [it.partition("  # ")[0] for it in fixes() if _COMMAND.match(it)]
-    assert [it for it in lines if re.sub("; | && ", "", _COMMAND.sub("", it))] == []
+    assert [
+        it for it in lines if re.sub(r"; | && | \|\| |test ! -e \S+", "", _COMMAND.sub("", it))
+    ] == []
     assert len(lines) >= 100

@@ -107,3 +107,14 @@ def test_address_is_added_to_the_configuration_of_its_nic(stanza, expected):
     first = next(it for it in facts.interfaces.value if it.name != "lo").model_copy(update=stanza)
     facts = facts.model_copy(update={"interfaces": seen((first,), "ifupdown")})
     assert expected in persist_address_fix(f"192.0.2.53/24 on {first.name}", facts)
+
+
+def test_address_is_added_only_once(paste, tmp_path):
+    facts, file = well(), tmp_path / "interfaces"
+    stanza = facts.interfaces.value[-1].model_copy(update={"ifupdown2": False})
+    facts = facts.model_copy(update={"interfaces": seen((stanza,), "ifupdown")})
+    fix = persist_address_fix(f"192.0.2.53/24 on {stanza.name}", facts)
+    file.touch()
+    for _ in range(2):
+        paste(fix.replace(stanza.file, str(file)))
+    assert file.read_text().count("address 192.0.2.53/24") == 1
