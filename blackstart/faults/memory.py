@@ -280,7 +280,7 @@ SSHD_MUST_BE_BELOW = -900
 """The highest acceptable ``oom_score_adj`` of sshd. Debian sets -1000, which is never killed."""
 
 MEMORY = """\
-grep -E '^(MemTotal|MemAvailable|SwapFree):' /proc/meminfo
+grep -E '^(MemTotal|MemAvailable|SwapFree|Shmem):' /proc/meminfo
 cd /sys/fs/cgroup && [ -r memory.max ] && grep -H . memory.max memory.current &&
     grep -E '^(in)?active_file ' memory.stat
 true"""
@@ -309,11 +309,12 @@ _KILL = re.compile(r"^(\d+) (oom-kill:\S*global_oom,task_memcg=\S+?,task=(.+?),p
 
 @dataclass(frozen=True, slots=True)
 class Memory:
-    """A host's total memory, available memory and free swap, in MiB."""
+    """A host's total memory, available memory, free swap and resident tmpfs data, in MiB."""
 
     total_mib: int
     available_mib: int
     swap_mib: int
+    tmpfs_mib: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -350,6 +351,7 @@ def read_memory_use(site: Site, host: str) -> Memory:
     try:
         total, available = int(found["MemTotal"]) // 1024, int(found["MemAvailable"]) // 1024
         swap = int(found["SwapFree"]) // 1024
+        tmpfs = int(found.get("Shmem", 0)) // 1024
         limit = found.get("memory.max", "max")
         if limit != "max" and int(limit) // 2**20 < total:
             files = int(found["active_file"]) + int(found["inactive_file"])
@@ -358,7 +360,7 @@ def read_memory_use(site: Site, host: str) -> Memory:
             available = min(available, free)
     except (KeyError, ValueError) as error:
         raise Rejected(f"the memory use of {host} could not be read: {error}") from error
-    return Memory(total, available, swap)
+    return Memory(total, available, swap, tmpfs)
 
 
 def require_protected_sshd(site: Site, host: str) -> None:
@@ -741,23 +743,31 @@ class MemoryShare(_MemoryFault):
         return (self.target,)
 
     def read_prior_state(self, site: Site) -> Mapping[str, Any]:
-        """Record the available memory before the fault."""
-        return {"available_mib": read_memory_use(site, self.target).available_mib}
+        """Record the available memory and the tmpfs data before the fault."""
+        memory = read_memory_use(site, self.target)
+        return {"available_mib": memory.available_mib, "tmpfs_mib": memory.tmpfs_mib}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Confirm that MemAvailable has dropped by about the amount filled."""
+        """Confirm that MemAvailable has dropped by about the amount filled.
+
+        A service that dies of the shortage frees its memory, so it is enough if the filler is in
+        RAM. The invariants then judge that service.
+        """
         (fill,) = plan.parameters["changes"]
         held_mib, before_mib = int(fill["mib"]), int(plan.prior["available_mib"])
 
         def check_memory_filled() -> Proof:
-            now_mib = read_memory_use(site, self.target).available_mib
-            fell_mib = before_mib - now_mib
-            if fell_mib < LEAST_SEEN * held_mib:
-                return Proof(
-                    False, f"available memory fell by only {fell_mib} MiB instead of {held_mib} MiB"
-                )
-            available = f"available memory fell from {before_mib} MiB to {now_mib} MiB"
-            return Proof(True, f"{self.target}: {available}; {self.share:.0%} in use")
+            now = read_memory_use(site, self.target)
+            fell_mib = before_mib - now.available_mib
+            if fell_mib >= LEAST_SEEN * held_mib:
+                fell = f"available memory fell from {before_mib} MiB to {now.available_mib} MiB"
+                return Proof(True, f"{self.target}: {fell}; {self.share:.0%} in use")
+            if now.tmpfs_mib - int(plan.prior["tmpfs_mib"]) >= LEAST_SEEN * held_mib:
+                freed = "other programs have since ended or freed memory"
+                return Proof(True, f"{self.target}: the drill holds {held_mib} MiB; {freed}")
+            return Proof(
+                False, f"available memory fell by only {fell_mib} MiB instead of {held_mib} MiB"
+            )
 
         return poll_until_proven(
             site,

@@ -340,3 +340,14 @@ def test_groups_that_oomd_watches(tmp_path: Path) -> None:
         assert running.stdin is not None
         running.stdin.close()
     assert done.stdout == "systemd-oomd /\nsystemd-oomd /x\n"
+
+
+@pytest.mark.parametrize(("shmem_kib", "holds"), [(1_300_000, True), (20_000, False)])
+def test_share_is_proven_although_a_service_died_and_freed_memory(
+    shmem_kib: int, holds: bool
+) -> None:
+    site, shell = scripted(rules(meminfo=f"{MEMINFO}Shmem: 10000 kB\n"))
+    fault = memory_share("a1", "80%")
+    plan = fault.plan(site)
+    shell.rules["MemTotal"] = f"{MEMINFO}Shmem: {shmem_kib} kB\n"
+    assert fault.prove_active(site, plan).holds is holds
