@@ -52,7 +52,7 @@ from blackstart.model.reasons import Reason
 from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.pace import paced
-from blackstart.safety.deadman import Renewal
+from blackstart.safety.deadman import RETRY_S, Renewal
 from blackstart.safety.open_faults import PLANNED
 from blackstart.safety.terms import Note, NoteKind, Terms
 
@@ -169,6 +169,7 @@ class Run:
         clock = self._clock
         renewal = Renewal(self._site.deadmen, deadman, clock.inner, clock.is_hung)
         self._fault_context.enter_context(self._site.every(renewal.period_s, renewal.renew))
+        self._fault_context.enter_context(self._site.every(RETRY_S, renewal.retry))
 
         def abort_if_fired() -> DrillAborted | None:
             trouble = renewal.trouble()

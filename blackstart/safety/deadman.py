@@ -217,6 +217,7 @@ def _removal_command(deadman: DeadMan) -> str:
 # checks that the drill has made progress; a hung drill is treated like a dead one.
 
 RENEWALS_PER_LEASE = 4
+RETRY_S = 5.0
 
 
 @dataclass
@@ -232,6 +233,7 @@ class Renewal:
     is_hung: Callable[[], bool]
     _fired: str | None = None
     _hung: bool = False
+    _failed: bool = False
     _renewed_at: float = field(init=False)
 
     def __post_init__(self) -> None:
@@ -250,15 +252,20 @@ class Renewal:
         if self.is_hung():
             self._hung = True
             return
-        asked_at = self.clock.monotonic()
+        asked_at, self._failed = self.clock.monotonic(), False
         try:
             self.deadmen.renew(self.deadman)
         except Rejected as error:
             self._fired = str(error)
         except DriverError:
-            return
+            self._failed = True
         else:
             self._renewed_at, self._hung = asked_at, False
+
+    def retry(self) -> None:
+        """Repeat a failed renewal, because a host that is out of memory answers only at times."""
+        if self._failed:
+            self.renew()
 
     def trouble(self) -> str | None:
         """Return why the timer has fired or must be assumed to have, or ``None`` if it has not."""

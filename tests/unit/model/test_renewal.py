@@ -283,3 +283,16 @@ def test_network_loss_beyond_the_end_of_the_drill(tmp_path: Path) -> None:
     world.clock.pass_without_harness(1000.0 - world.elapsed_s)
     assert [item.proof.holds for item in harness.recover()] == [True]
     assert not harness.open()
+
+
+def test_only_a_failed_renewal_is_retried(
+    renewal: Renewal, clock: SimulatedClock, answers: Answers
+) -> None:
+    answers.error = TimedOut("late")
+    renewal.renew()
+    answers.error = None
+    for expected in (None, "not renewed"):
+        clock.sleep(10.0)
+        renewal.retry()
+        clock.sleep(3.0)
+        assert (renewal.trouble() and "not renewed") == expected
