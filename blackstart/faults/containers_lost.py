@@ -74,7 +74,11 @@ class ContainersLost(PlannedUndo):
             fault=self.name,
             target=host,
             reversibility=Reversibility.SELF_HEALING,
-            blast_radius=(*(f"compose/{name}" for name in names), *subjects_on(inventory, host)),
+            blast_radius=(
+                *(f"compose/{name}" for name in names),
+                *subjects_on(inventory, host),
+                f"every other Docker container on {host}",
+            ),
             rescue=tuple(manual_command(inventory, host, action.by_hand()) for action in undo),
             parameters={
                 "projects": names,
@@ -123,11 +127,13 @@ class ContainersLost(PlannedUndo):
                 if not site.runner.run(self.target, project.proof(), timeout_s=CHANGE_TIMEOUT_S).ok
             ]
             if missing:
+                first = projects[missing[0]]
                 return Proof(
                     False,
                     f"{', '.join(missing)} was not redeployed; restart policies do not bring back "
-                    "a lost container, so run `docker compose up --detach` from an enabled "
-                    "systemd service with Requires=docker.service and After=docker.service",
+                    f"a lost container, so run `{first.command()}` from an enabled systemd service "
+                    "with Type=oneshot, RemainAfterExit=yes, Requires=docker.service and "
+                    "After=docker.service",
                 )
             return Proof(
                 True, f"{self.target}: {', '.join(projects)} was redeployed by the host itself"

@@ -104,14 +104,14 @@ def test_willing_guest_never_yields_a_node(tmp_path):
 
 def test_lost_containers_on_a_node_need_no_reboot(tmp_path):
     harness, made, block = drill(tmp_path, lose_containers("box"))
-    run_to_end(made, block)
+    assert "every other Docker container on box" in run_to_end(made, block).blast_radius
     assert harness.world.bitten == ["wipe box", "restart-unit box"]
     assert harness.world.differences_from_initial_state() == ()
 
 
 def test_node_that_does_not_redeploy_fails_and_gets_its_containers_back(tmp_path):
     harness, made, block = drill(tmp_path, lose_containers("box"), Lies(no_redeploy=True))
-    with pytest.raises(DrillFailed, match="photos was not redeployed"):
+    with pytest.raises(DrillFailed, match=r"photos was not redeployed.*/srv/photos .*up --det"):
         run_to_end(made, block)
     assert harness.world.differences_from_initial_state() == ()
 
