@@ -54,7 +54,8 @@ def add_drop_in(unit: str, name: str, *lines: str) -> str:
 
 def join_fixes(fixes: Iterable[str]) -> str:
     """Join fixes without duplicates. All comments go last, so that none hides a command."""
-    commands, notes = [], []
+    commands: list[str] = []
+    notes: list[str] = []
     for fix in filter(None, fixes):
         end = match.end() if (match := _COMMANDS.match(fix)) else len(fix)
         commands.append(fix[:end])

@@ -130,7 +130,7 @@ def _ask_services(
             it
             for it in waiting
             if isinstance(answer := answers[it], Answer) and not answer.ok
-            if (service := inventory.services[names[it]]).host in startup_left_s
-            and site.clock.monotonic() - began < min(service.budget, startup_left_s[service.host])
+            if (host := (service := inventory.services[names[it]]).host) and host in startup_left_s
+            if site.clock.monotonic() - began < min(service.budget, startup_left_s[host])
         ]
     return tuple(service_findings(inventory, answers, unreachable))
