@@ -62,12 +62,12 @@ def _describe(directory: Directory) -> str:
 def _compare_directories(
     comparison: Comparison, old: Mapping[str, Directory], new: Mapping[str, Directory]
 ) -> None:
-    reported = set()
+    reported, lost = set(), {it.subject for it in comparison.lost}
     for key, was in old.items():
         now, name = new.get(key), f"{was.path} of {display_name(was.owner)}"
         if reason := was.skipped or was.error or (now.skipped if now and _is_compared(was) else ""):
             comparison.uncompared.append(f"{name}: {reason}")
-        elif now is None and _is_compared(was):
+        elif now is None and _is_compared(was) and was.owner.removeprefix("container ") not in lost:
             comparison.uncompared.append(f"{name}: it has no process now")
         elif now is not None and _is_compared(was) and (was.owner, was.path) not in reported:
             reported.add((was.owner, was.path))

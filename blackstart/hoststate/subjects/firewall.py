@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from ipaddress import ip_interface
+from typing import Any
 
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.hoststate.comparison import Comparison
@@ -33,6 +35,8 @@ _DOCKER_POLICY = (
 )
 """Docker sets this only if it finds forwarding off, which depends on the start order."""
 _NO_EFFECT = re.compile(r"hook \w+ policy accept|.*(-j (NF)?LOG\b.*|\blog( prefix \"[^\"]*\")?)")
+_UNUSED_PORT = 14
+"""A port that IANA has not assigned, so that only a default policy applies to it."""
 _LIST = "nft list ruleset; iptables-save"
 _SAVE = "add it again, and to the file that the firewall loads at boot"
 Rule = tuple[str, str]
@@ -73,6 +77,11 @@ def _compare_firewalls(comparison: Comparison, old: Firewall, new: Firewall) -> 
     added = [it for it in dict.fromkeys(has) if it not in {*had, *_rules(comparison.after, old)}]
     bans = [it for it in (*missing, *added) if SINGLE_BAN.fullmatch(it[1])]
     explained = _compare_effects(comparison, old, new, missing, added)
+    if _stops_blocking_by_default(comparison.before, old, new):
+        text = "the firewall blocked the ports that it had no rule for, and now accepts them"
+        about: dict[str, Any] = {"before": "blocked", "after": "open", "needs": UNITS}
+        comparison.add_missing("firewall", text, _LIST, "default policy", **about)
+        explained |= {it for it in missing if _only_filters_input(old, *it)}
     for chain, rule in (it for it in missing if it not in explained):
         text = (
             f"the {'NAT' if NAT.search(rule) else 'firewall'} rule `{rule}` of {chain} is missing"
@@ -180,6 +189,18 @@ def _network(state: HostState) -> Network:
     ]
     uplinks = {name for name, own in addresses if str(own.ip) in state.uplink_addresses}
     return Network(addresses, uplinks, servers)
+
+
+def _stops_blocking_by_default(state: HostState, old: Firewall, new: Firewall) -> bool:
+    """Return whether the uplink dropped connections to an unused port, and now accepts them."""
+    was, now = (read_ruleset(it.nft, it.iptables) for it in (old, new))
+    network = replace(_network(state), servers=[Server("tcp", _UNUSED_PORT, ANY_ADDRESS)])
+    verdicts = {
+        (ruleset_verdicts(was, packet), ruleset_verdicts(now, packet))
+        for _, packet in network.inbound([INTERNET])
+        if packet.incoming in network.uplinks and packet.source == INTERNET
+    }
+    return verdicts == {(DROP, ACCEPT)}
 
 
 def blocked_ports(state: HostState) -> set[str]:

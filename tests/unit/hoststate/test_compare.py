@@ -69,6 +69,11 @@ LOSSES = {
     "SQLite database a.db": (volume(sqlite={"a.db": 90000}), volume(sqlite={"a.db": 8192})),
     "was blocked for 192.0.2.1": (rules("-A INPUT -p tcp --dport 80 -j DROP"), rules()),
     "was open for 192.0.2.1": (rules(), rules("-A INPUT -p tcp --dport 80 -j DROP")),
+    "ports that it had no rule for": tuple(
+        rules(*it, "-A INPUT -p tcp --dport 80 -j ACCEPT")
+        | {"routes": {"default via 192.0.2.1": "eth0"}}
+        for it in ([":INPUT DROP [0:0]"], [])
+    ),
     "NAT rule": (rules("-A POSTROUTING -o eth0 -j MASQUERADE", table="nat"), rules(table="nat")),
     "ip_forward was 1": (
         {"sysctls": {"net/ipv4/ip_forward": "1"}},
