@@ -20,8 +20,8 @@ from blackstart.model.inventory import Tolerance
 
 EVIDENCE_LINES = 12
 _PROCESSES = ("units", "user_units", "containers", "podman")
-_EXPLANATORY = ("edited", "killed")
-"""The parts that only explain other losses."""
+_EXPLANATORY = ("edited", "killed", "programs")
+"""The parts that only explain other losses, or give warnings."""
 
 
 @dataclass(frozen=True, slots=True)

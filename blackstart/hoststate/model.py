@@ -158,6 +158,7 @@ class EngineContainer(Record):
 
     Attributes:
         published: The host's addresses and ports for each of its own ports.
+        peers: The addresses on its own networks that its environment or command names.
         one_off: Whether it looks like a job: it publishes nothing, and is not meant to be kept.
         on_demand: Whether a proxy starts it for a request, and stops it when it is idle.
     """
@@ -167,6 +168,7 @@ class EngineContainer(Record):
     image: str
     published: dict[str, tuple[tuple[str, int], ...]] = {}
     addresses: tuple[str, ...] = ()
+    peers: tuple[str, ...] = ()
     one_off: bool = False
     on_demand: bool = False
 
@@ -262,6 +264,8 @@ class Answer(Record):
         status: The first HTTP status; ``final`` is that after redirects within the site.
         page: The kind of a page that stands in for an application, such as a set-up page.
         digest: A digest of a page's title, or of the addresses in a DNS reply.
+        size: The bytes of a page, up to the limit of a read.
+        shows_error: Whether a page has the text of a program's error.
         result: The reply in protocols other than HTTP.
         refused: Whether a ban tool may count the request, so that it must not be repeated.
     """
@@ -271,6 +275,8 @@ class Answer(Record):
     redirect: str = ""
     page: str = ""
     digest: str = ""
+    size: int = 0
+    shows_error: bool = False
     values: dict[str, str] = {}
     result: str = ""
     certificate: Certificate | None = None
@@ -377,6 +383,8 @@ class HostState(Record):
     routes: Observed[dict[str, str]] = _NOT_READ
     answers: Observed[dict[str, Exchange]] = _NOT_READ
     shares: Observed[dict[str, str]] = _NOT_READ
+    daemons: Observed[dict[str, str]] = _NOT_READ
+    programs: Observed[dict[str, str]] = _NOT_READ
     databases: Observed[dict[str, DatabaseServer]] = _NOT_READ
     directories: Observed[dict[str, Directory]] = _NOT_READ
     killed: Observed[tuple[str, ...]] = _NOT_READ

@@ -130,7 +130,7 @@ class StateReader:
             self._baseline = baseline
             if baseline is not None:
                 self._refused, self._locked = {}, set()
-        earlier = (baseline.answers.value or {}) if baseline else {}
+        earlier = _exchanges(baseline)
         held = {
             key: it
             for key, it in self._refused.items()
@@ -158,11 +158,12 @@ class StateReader:
             found = dict(answers.value)
             found |= self._ask_from_outside(state, answers.value, baseline, earlier, held)
             found |= {key: it for key, it in held.items() if key in found}
-            # A host answers 404 while a proxy is still finding its routes, so that is asked again.
+            # A proxy answers 404 while it is still finding its routes, so a new 404 is asked again.
+            worked = {key for key, it in _exchanges(baseline).items() if it.answer.final != 404}
             self._refused |= {
                 key: it
                 for key, it in found.items()
-                if it.answer.refused or (it.answer.final == 404 and baseline is None)
+                if it.answer.refused or (it.answer.final == 404 and key not in worked)
             }
             parts["answers"] = answers.model_copy(update={"value": found})
         if (servers := parts.get("databases")) is not None and servers.known:
@@ -244,7 +245,7 @@ class StateReader:
         """Repeat questions from this computer, except those that are known not to arrive."""
         if self.outside is None or not self._reaches_directly(baseline or state):
             return {}
-        known = (earlier.answers.value or {}) if earlier else {}
+        known = _exchanges(earlier)
         if baseline is None:
             questions = self.outside.choose(inside, blocked_ports(state))
         else:
@@ -257,13 +258,18 @@ class StateReader:
         return lost | self.outside.send(questions, held, timeout_s, _answered(earlier))
 
 
+def _exchanges(state: HostState | None) -> Mapping[str, Exchange]:
+    return (state.answers.value or {}) if state else {}
+
+
 def _timed_out(exchange: Exchange) -> bool:
     return exchange.answer.error == TIMED_OUT
 
 
 def _answered(state: HostState | None) -> list[str]:
     """Return the ids of the questions that got an answer which was no refusal."""
-    exchanges = (state.answers.value or {}) if state else {}
     return [
-        key for key, it in exchanges.items() if is_comparable(it.answer) and not it.answer.refused
+        key
+        for key, it in _exchanges(state).items()
+        if is_comparable(it.answer) and not it.answer.refused
     ]

@@ -39,10 +39,10 @@ from blackstart.twin.loss import (
 )
 
 CHECKS: Mapping[str, str] = {
-    **dict.fromkeys(("system", "units", "user_units"), UNITS),
+    **dict.fromkeys(("system", "units", "user_units", "programs"), UNITS),
     **dict.fromkeys(("containers", "podman", "engines", "workloads"), CONTAINERS),
     **dict.fromkeys(("addresses", "routes"), NETWORK),
-    **dict.fromkeys(("answers", "shares"), SERVICES),
+    **dict.fromkeys(("answers", "shares", "daemons"), SERVICES),
     **dict.fromkeys(("databases", "directories", "killed"), DATA),
     **dict.fromkeys(("firewall", "jails", "sysctls", "wireguard"), RULES),
     "ports": PORTS,
@@ -53,7 +53,7 @@ CHECKS: Mapping[str, str] = {
 }
 """The check for each part of a host's state."""
 NOT_COMPARED = Lack("host and twin could not be compared", transient=True)
-_SECONDARY = ("system", "user_units", "podman", "workloads", "killed")
+_SECONDARY = ("system", "user_units", "programs", "podman", "workloads", "daemons", "killed")
 """The parts that are known on any host, and so do not show that their check was carried out."""
 _PREVENTIVE_FIX = re.compile(r" (enable|enable-linger|unmask|--restart) | from a systemd unit")
 """Matches the fixes that apply to a host which has lost nothing yet."""

@@ -27,7 +27,11 @@ _CHECKS = {
     ),
     "files": ("The files in /etc could be compared before and after the upgrade.",),
     "mounts": ("Every file system is mounted as before the upgrade.",),
-    "answers": ("Every identified service answers as it did before the upgrade.", "shares"),
+    "answers": (
+        "Every identified service answers as it did before the upgrade.",
+        "shares",
+        "daemons",
+    ),
     "databases": ("Every database server has the data that it had before the upgrade.",),
     "directories": ("Every service has the files that it had before the upgrade.", "killed"),
     "network_settings": (

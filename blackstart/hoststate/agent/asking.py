@@ -12,10 +12,13 @@ from blackstart.hoststate.agent.jobs import TIMED_OUT, Job, Json, read_text, run
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct, ask
 from blackstart.hoststate.agent.services import LOOPBACK, Endpoint, Services
+from blackstart.hoststate.agent.web_servers import ACTION
 
 MOST_REFUSALS = 2
 """The refusals that a service may give before a fault, and again after it. Bans start at five."""
 MOST_TIMEOUTS = 2
+MOST_PROXIES = 3
+"""The longest chain of local proxies that is followed."""
 MOST_AT_LAN_ADDRESS = 4
 AT_LAN_ADDRESS = " at its LAN address"
 """Ends the id of a question that the host sends to its own address on the LAN."""
@@ -31,9 +34,12 @@ def read_answers(services: Services) -> Json:
     activated |= {*services.request["activated"], "sablier"}
     exchanges: Json = {}
     planned: dict[str, list[Json]] = {}
-    for endpoint, question in _questions(services):
+    found = [*_questions(services)]
+    reasons = {it["id"]: _reason_to_skip(services, at, it, activated) for at, it in found}
+    _skip_proxies([it for _, it in found], reasons)
+    for endpoint, question in found:
         exchanges[question["id"]] = exchange = {"question": question}
-        if reason := _reason_to_skip(services, endpoint, question, activated):
+        if reason := reasons[question["id"]]:
             exchange["answer"] = {"skipped": reason}
         else:
             planned.setdefault(endpoint.owner, []).append(question)
@@ -105,12 +111,29 @@ def _reason_to_skip(
         return "requests are off"
     if own & excluded or _leads_to(upstreams, excluded):
         return "compare.exclude_ports"
+    if ACTION in upstreams:
+        return "a request might trigger an action"
     is_activated = f":{endpoint.port}" in activated and endpoint.is_published
     if is_activated or services.container_of(endpoint.owner).get("on_demand"):
         return _ON_DEMAND
     if _leads_to(upstreams, activated):
         return "it starts a service on demand"
     return next((dormant[it] for it in question.get("roots", ()) if it in dormant), "")
+
+
+def _skip_proxies(questions: Sequence[Json], reasons: dict[str, str]) -> None:
+    """Give each request that a proxy passes to a skipped one the reason of that one."""
+    for _ in range(MOST_PROXIES if any(reasons.values()) else 0):
+        for question in (it for it in questions if it.get("upstreams") and not reasons[it["id"]]):
+            behind = [
+                it
+                for it in questions
+                if it.get("path") == "/" and it["endpoint"] != question["endpoint"]
+                if _leads_to(question["upstreams"], {f":{it['port']}"})
+            ]
+            same_site = [it for it in behind if it.get("name") == question.get("name")]
+            inherited = (reasons[it["id"]] for it in same_site or behind)
+            reasons[question["id"]] = next(filter(None, inherited), "")
 
 
 def send_in_turn(questions: Sequence[Json], request: Json) -> Json:

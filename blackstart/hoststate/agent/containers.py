@@ -86,6 +86,13 @@ def key_by_image(image: str, taken: Container[str]) -> str:
 def _describe(document: Mapping[str, Any], engine: str) -> Json:
     network = document.get("NetworkSettings") or {}
     labels = document["Config"].get("Labels") or {}
+    addresses = {
+        it["IPAddress"]: it.get("Gateway", "")
+        for it in (network.get("Networks") or {}).values()
+        if it.get("IPAddress")
+    }
+    settings = json.dumps([document["Config"].get(it) for it in ("Env", "Cmd")])
+    networks = {it.rpartition(".")[0] for it in addresses}
     return {
         "engine": engine,
         "id": document["Id"],
@@ -97,11 +104,12 @@ def _describe(document: Mapping[str, Any], engine: str) -> Json:
             for port, bindings in (network.get("Ports") or {}).items()
             if bindings
         },
-        "addresses": {
-            it["IPAddress"]: it.get("Gateway", "")
-            for it in (network.get("Networks") or {}).values()
-            if it.get("IPAddress")
-        },
+        "addresses": addresses,
+        "peers": [
+            it
+            for it in re.findall(r"\b\d+\.\d+\.\d+\.\d+\b(?!/\d)", settings)
+            if it.rpartition(".")[0] in networks
+        ],
         "volumes": {
             it["Destination"]: it.get("Source", "")
             for it in document.get("Mounts") or ()

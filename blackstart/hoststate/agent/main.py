@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from blackstart.hoststate.agent.asking import read_answers
+from blackstart.hoststate.agent.daemons import read_daemons, read_programs
 from blackstart.hoststate.agent.data import read_databases, read_directories
 from blackstart.hoststate.agent.jobs import Json
 from blackstart.hoststate.agent.services import Services
@@ -10,7 +11,7 @@ from blackstart.hoststate.agent.shares import read_kernel_exports
 
 
 def read(request: Json) -> Json:
-    """Return the host's containers, answers, shares, databases and directories."""
+    """Return the parts of the host's state that the shell script does not read."""
     services = Services(request)
     shares = read_kernel_exports()
     for found in services.configured.values():
@@ -21,13 +22,15 @@ def read(request: Json) -> Json:
                 name: it[name]
                 for name in ("engine", "name", "image", "published", "one_off", "on_demand")
             }
-            | {"addresses": [*it["addresses"]]}
+            | {"addresses": [*it["addresses"]], "peers": it["peers"]}
             for key, it in services.containers.items()
         },
         "answers": read_answers(services),
         "shares": {name: it["access"] for name, it in shares.items()},
         "databases": read_databases(services),
         "directories": read_directories(services),
+        "daemons": read_daemons(services),
+        "programs": read_programs(services),
         "gaps": services.gaps,
         "failures": services.failures,
     }

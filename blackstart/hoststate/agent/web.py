@@ -39,6 +39,10 @@ _SETUP_BODY = re.compile(
     r"create an (<strong>)?admin account|location(\.href)? *= *[\"'][^\"']*(signup|setup|install)"
     r"|http-equiv=.refresh.[^>]*url=[^>]*(setup|install)"
 )
+_ERROR_BODY = re.compile(
+    r"(database|fatal|parse|connection) error|sqlstate\[|traceback \(most|uncaught \w*(exc|err)"
+    r"|error establishing|(could not|couldn't|cannot|unable to|failed to) (connect|open)"
+)
 _HEADING = re.compile(r"<(title|h1)\b[^>]*>(.{0,300}?)</\1", re.DOTALL)
 _VARYING = re.compile(r"[0-9a-f]{8,}|[\w-]{24,}|\d+")
 
@@ -117,6 +121,8 @@ def describe_page(text: str, fields: tuple[str, ...] | list[str] = ()) -> Json:
     return {
         "page": next(iter(kinds), ""),
         "digest": _digest(_VARYING.sub("", headings[0] if headings else lowered)),
+        "size": len(text),
+        "shows_error": _ERROR_BODY.search(lowered) is not None,
         "values": values,
     }
 

@@ -6,7 +6,7 @@ import glob
 import json
 import posixpath
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -14,15 +14,23 @@ from blackstart.hoststate.agent.jobs import read_text
 from blackstart.hoststate.agent.processes import Process
 
 MOST_DEPTH = 6
+ACTION = "an action"
+"""Stands among the upstreams of a path at which even a GET may switch something."""
 _LEXEME = re.compile(r"""#[^\n]*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[{};]|(?:\$\{|[^\s{};])+""")
 _NAME = re.compile(r"(?i)[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _NGINX_GUARD = re.compile(r"auth_(basic|request) |deny all|return 4|ssl_verify_client on")
 _APPLICATION_PATH = re.compile(r"/[\w-]+/?")
 _ACTION = re.compile(
     r"(?i)hook|trigger|reboot|shutdown|power|wake|wol\b|restart|reload|reset|deploy|exec|toggle"
-    r"|\b(run|open|close|start|stop|print|cron|purge|flush|logout|update|delete)\b"
+    r"|\b(on|off|run|open|close|start|stop|print|cron|purge|flush|logout|update|delete)\b"
 )
-"""Matches a path at which even a GET may do something."""
+_SCHEME = re.compile(r"^\$?\w+://([^/]*@)?")
+_PLACE = re.compile(r"^(?:unix:[^:|]*|(?:(?!\$(?:request_)?uri|\$is_args|\$\d)[^/?])*)")
+"""Matches the host and port, or the socket, at the start of a target without its scheme."""
+_START_PAGE = re.compile(
+    r"(/[\w.-]+/|/)?(index\.\w+)?(\$\d|\$(request_)?uri|\$is_args\$args)*|/[\w-]+"
+)
+"""Matches a URI that is a directory, or the request's own path."""
 _LOCAL_CLIENT = re.compile(r"\b(127\.|all\b|local\b|0\.0\.0\.0/0)")
 
 
@@ -68,12 +76,17 @@ def is_host_name(text: str) -> bool:
     return _NAME.fullmatch(text) is not None and not re.fullmatch(r"[\d.]+", text)
 
 
-def _is_application(path: str, upstreams: list[str]) -> bool:
-    """Return whether a proxied path is the start page of an application, rather than an action."""
-    targets = [path, *(it.partition("/")[2] for it in upstreams)]
-    return bool(upstreams and _APPLICATION_PATH.fullmatch(path)) and not any(
-        map(_ACTION.search, targets)
-    )
+def _upstream(target: str) -> str:
+    """Return the address or socket in a proxy's target; the rest of it may be secret."""
+    return str(_PLACE.findall(_SCHEME.sub("", target))[0])
+
+
+def _mark_action(path: str, targets: Sequence[str], rewrites: Sequence[str] = ()) -> list[str]:
+    """Return ``[ACTION]`` unless a proxy passes a request for ``path`` to a start page."""
+    uris = [_PLACE.sub("", _SCHEME.sub("", it), count=1).lstrip(":") for it in targets]
+    is_plain = all(_START_PAGE.fullmatch(it) for it in (*uris, *rewrites))
+    is_named = any(map(_ACTION.search, (path, *uris, *rewrites)))
+    return [ACTION] if targets and (is_named or not is_plain) else []
 
 
 def _excludes_loopback(allowed: list[str]) -> bool:
@@ -145,24 +158,27 @@ def _directives_for_root(block: list[Directive]) -> list[Directive]:
 def _add_nginx_server(
     server: WebServer, block: list[Directive], groups: dict[str, list[str]]
 ) -> None:
-    def upstreams(inside: list[Directive]) -> list[str]:
-        found = []
-        for words, _ in inside:
-            if len(words) > 1 and (words[0].endswith("_pass") or "sablier" in " ".join(words)):
-                host = re.sub(r"^\w+://", "", words[-1])
-                found += groups.get(host.partition("/")[0], [host])
-            elif words[:1] == ["auth_request"]:
-                found.append(" ".join(words))
-        return found
+    def upstreams(path: str, inside: list[Directive]) -> list[str]:
+        passes = [it[-1] for it, _ in inside if len(it) > 1 and it[0].endswith("_pass")]
+        found = [it for to in map(_upstream, passes) for it in groups.get(to, [to])]
+        found += ["sablier" for words, _ in inside if "sablier" in " ".join(words)]
+        found += [" ".join(words) for words, _ in inside if words[:1] == ["auth_request"]]
+        rewrites = [
+            it[1]
+            for it, _ in (*_find(block, "rewrite"), *_find(inside, "rewrite", deep=True))
+            if len(it) > 1 and not {"redirect", "permanent"} & {*it[2:]}
+        ]
+        rewrites += ["?" for _ in _find(inside, "proxy_method")]
+        return found + _mark_action(path, passes, rewrites)
 
-    paths = {"/": upstreams(block)}
+    paths = {"/": upstreams("/", block)}
     for words, inside in _find(block, "location"):
         path = words[-1] if words else ""
         is_prefix = words[:-1] in ([], ["^~"])
         if path == "/":
-            paths[path] = [*paths[path], *upstreams(inside)]
-        elif is_prefix and _is_application(path, upstreams(inside)):
-            paths[path.rstrip("/") + "/"] = upstreams(inside)
+            paths[path] = [*paths[path], *upstreams(path, inside)]
+        elif is_prefix and _APPLICATION_PATH.fullmatch(path) and upstreams(path, inside):
+            paths[path.rstrip("/") + "/"] = upstreams(path, inside)
     for directive in ("root", "alias"):
         server.roots += [it[0] for it, _ in _find(block, directive, deep=True) if it]
     top = _directives_for_root(block)
@@ -233,9 +249,10 @@ def read_apache(process: Process) -> WebServer:
         elif key == "require" and values[0] == "ip":
             site.lan_only = _excludes_loopback(values[1:])
         elif key == "proxypass":
-            upstreams = [re.sub(r"^\w+://", "", it) for it in values[1:2] if it != "!"]
-            if values[0] == "/" or _is_application(values[0], upstreams):
-                site.paths[values[0].rstrip("/") + "/"] = upstreams
+            path, targets = values[0], [it for it in values[1:2] if it != "!"]
+            if path == "/" or (targets and _APPLICATION_PATH.fullmatch(path)):
+                upstreams = [*map(_upstream, targets), *_mark_action(path, targets)]
+                site.paths[path.rstrip("/") + "/"] = upstreams
         elif key == "remoteipproxyprotocol":
             server.other_ports.add(site.port)
     return server
@@ -273,6 +290,8 @@ def read_caddy(process: Process) -> WebServer:
             text = json.dumps(route)
             names = [it for match in route.get("match", ()) for it in match.get("host", ())]
             upstreams = re.findall(r'"dial": "([^"]+)"', text) + ["sablier"] * ("sablier" in text)
+            rewrites = re.findall(r'"handler": "rewrite", "uri": "([^"{]*)', text)
+            upstreams += _mark_action("/", [""] * bool(upstreams), rewrites)
             roots = re.findall(r'"root": "(/[^"{]*)"', text)
             server.roots += roots
             guarded = '"authentication"' in text

@@ -3,6 +3,7 @@
 from blackstart.hoststate.subjects.addresses import ADDRESSES, ROUTES
 from blackstart.hoststate.subjects.answers import ANSWERS, SHARES
 from blackstart.hoststate.subjects.containers import CONTAINERS, ENGINES, PODMAN
+from blackstart.hoststate.subjects.daemons import DAEMONS, PROGRAMS
 from blackstart.hoststate.subjects.databases import DATABASES
 from blackstart.hoststate.subjects.directories import DIRECTORIES
 from blackstart.hoststate.subjects.files import FILES
@@ -19,9 +20,9 @@ from blackstart.hoststate.subjects.units import UNITS, USER_UNITS
 from blackstart.hoststate.subjects.workloads import GUESTS, WORKLOADS
 
 RUNS = (UNITS, USER_UNITS, PORTS, CONTAINERS, PODMAN, WORKLOADS, GUESTS, MOUNTS, ADDRESSES, ROUTES)
-SERVES = (ANSWERS, SHARES)
+SERVES = (ANSWERS, SHARES, DAEMONS)
 DATA = (DATABASES, DIRECTORIES, KILLED)
 NETWORK = (FIREWALL, JAILS, SYSCTLS, WIREGUARD)
 SOFTWARE = (PACKAGES, MODULES, FILES)
 """These are costly to read, and differ only after an upgrade or in a twin."""
-SUBJECTS = (SYSTEM, *RUNS, *SERVES, *DATA, *NETWORK, *SOFTWARE, ENGINES, EDITED)
+SUBJECTS = (SYSTEM, *RUNS, *SERVES, *DATA, *NETWORK, *SOFTWARE, PROGRAMS, ENGINES, EDITED)

@@ -17,6 +17,7 @@ from blackstart.hoststate.subjects.owners import may_be_stopped
 
 FROM_OUTSIDE = " from the network"
 """Ends the id of a question that this computer sends."""
+LEAST_PAGE_BYTES = 1024
 _RANDOM_NAME = re.compile(r"[0-9a-f]{12,}")
 _LOCAL_UPSTREAM = re.compile(r"unix[:/]|(localhost|127\.[\d.]+|\[::1\])?(:|$|/)|auth_request")
 _PROTECTING = re.compile(r"(?i)^https:|log-?in|sign-?in|auth")
@@ -182,8 +183,12 @@ def _http_differences(question: Question, was: Answer, now: Answer) -> Iterator[
     elif changed := [name for name, value in was.values.items() if now.values.get(name) != value]:
         before, after = (f"{changed[0]}: {it.values.get(changed[0])}" for it in (was, now))
         yield True, "#status", before, after
+    elif now.shows_error and not was.shows_error and 2 * now.size < was.size:
+        yield True, "#error", first, f"{second} with an error message in place of its content"
     elif was.digest != now.digest:
         yield False, "#page", first, f"{second} with another page"
+    elif was.size >= LEAST_PAGE_BYTES and 4 * now.size < was.size:
+        yield False, "#page", f"with {was.size} bytes", f"with {now.size}"
 
 
 def _former_source_of_page(

@@ -165,6 +165,23 @@ def _compare_podman(comparison: Comparison, old: Mapping[str, str], new: Mapping
             _warn_of_image(comparison, "podman", key, had[key].image, has[key].image)
 
 
+def _compare_peers(
+    comparison: Comparison, old: Mapping[str, EngineContainer], new: Mapping[str, EngineContainer]
+) -> None:
+    """Report each container that names another one by an address which that one has lost."""
+    owners = {address: key for key, it in old.items() for address in it.addresses}
+    for key, container in new.items():
+        for address in dict.fromkeys(container.peers if key in old else ()):
+            peer = owners.get(address, key)
+            if peer != key and peer in new and address not in new[peer].addresses:
+                now = ", ".join(new[peer].addresses) or "none"
+                text = f"container {key} names {peer} by the address {address}, which is now {now}"
+                fix = f"put both on a user-defined network, and use the name {new[peer].name}"
+                comparison.add_loss(
+                    "engines", text, fix, f"{key}/{peer}", before=address, after=now, final=True
+                )
+
+
 def _warn_of_ended_job(comparison: Comparison, part: str, key: str) -> None:
     text = f"container {key} no longer runs; it was a one-off job, or is started on demand"
     comparison.add_warning(part, text, key)
@@ -198,7 +215,7 @@ PODMAN = Subject(
 ENGINES = Subject(
     "engines",
     "ports and addresses of containers",
-    lambda *_: None,
+    _compare_peers,
     lambda output: {key: EngineContainer(**it) for key, it in output.agent("containers").items()},
 )
-"""Not compared itself: other subjects use it to name the container behind a port or an address."""
+"""Other subjects use this to name the container behind a port or an address."""

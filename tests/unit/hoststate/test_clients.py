@@ -4,10 +4,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.hoststate.agent.asking import AT_LAN_ADDRESS, _questions, send_in_turn
+from blackstart.hoststate.agent.asking import (
+    AT_LAN_ADDRESS,
+    _questions,
+    _skip_proxies,
+    send_in_turn,
+)
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct, ask
 from blackstart.hoststate.agent.services import Endpoint
+from blackstart.hoststate.agent.web_servers import ACTION
 from blackstart.hoststate.causes import group_by_cause
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Answer, Exchange, Question
@@ -73,13 +79,39 @@ def test_refused_request_is_not_repeated_at_the_lan_address(server, status, coun
     [
         ("/grafana { proxy_pass http://127.0.0.1:3000; }", ["/grafana/"]),
         ("^~ /notes/ { proxy_pass http://127.0.0.1:3000/; }", ["/notes/"]),
+        ("/a/ { proxy_pass http://unix:/run/a.sock:/; }", ["/a/"]),
+        ("/a/ { rewrite ^/a/(.*) /$1 break; proxy_pass http://127.0.0.1:3000; }", ["/a/"]),
+        ("/a/ { proxy_pass http://127.0.0.1:3000/guacamole/; }", ["/a/"]),
+        ("/a/ { proxy_pass http://127.0.0.1:3000/relay/0?turn=on; }", []),
+        ("/a/ { proxy_pass http://127.0.0.1:3000/?turn=on; }", []),
+        ("/a/ { proxy_pass http://127.0.0.1:3000/relay/0/on; }", []),
+        ("/a/ { rewrite ^ /relay/1?turn=on break; proxy_pass http://127.0.0.1:3000; }", []),
+        ("/a/ { proxy_pass $forward_scheme://$server:$port$request_uri; }", ["/a/"]),
+        ("/a/ { proxy_pass $upstream; }", ["/a/"]),
         ("/hooks/ { proxy_pass http://127.0.0.1:3000; }", []),
         ("/garage { proxy_pass http://127.0.0.1:3000/door/open; }", []),
         ("= /go { proxy_pass http://127.0.0.1:3000; }", []),
     ],
 )
 def test_proxied_application_is_requested_but_an_action_is_not(tmp_path, location, paths):
-    assert [it["path"] for it in nginx_questions(tmp_path, f"location {location}")] == ["/", *paths]
+    asked = nginx_questions(tmp_path, f"location {location}")
+    assert [it["path"] for it in asked if ACTION not in it["upstreams"]] == ["/", *paths]
+
+
+def test_only_the_address_of_an_upstream_is_stored(tmp_path):
+    (asked,) = nginx_questions(tmp_path, "location / { proxy_pass http://a:b@c.lan:81/?key=d; }")
+    assert asked["upstreams"] == ["c.lan:81", ACTION]
+
+
+def test_proxy_in_front_of_a_skipped_site_is_skipped_too():
+    def site(port, name, *upstreams):
+        place = {"endpoint": f"{port}/tcp", "port": port, "name": name, "path": "/"}
+        return {"id": f"{port} {name}", "upstreams": upstreams, **place}
+
+    asked = [site(80, it, "127.0.0.1:81") for it in "ab"] + [site(81, it) for it in "ab"]
+    reasons = {"80 a": "", "80 b": "", "81 a": "on demand", "81 b": ""}
+    _skip_proxies(asked, reasons)
+    assert (reasons["80 a"], reasons["80 b"]) == ("on demand", "")
 
 
 def test_redirect_to_another_port_is_a_loss(server):  # noqa: F811

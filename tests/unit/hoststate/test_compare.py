@@ -7,6 +7,7 @@ import pytest
 from blackstart.hoststate.compare import compare, without_variation
 from blackstart.hoststate.logs import messages
 from blackstart.hoststate.model import (
+    EngineContainer,
     HostState,
     Mount,
 )
@@ -35,6 +36,14 @@ def judge(before, after, site=SITE, **record):
     return judge_host(parse(site, "site"), "box", HostRecord(before, after, **record), TODAY)[0]
 
 
+def linked(address):
+    """Return a container at an address, and another one that names 172.17.0.5."""
+    usual = {"engine": "docker", "image": "web"}
+    api = EngineContainer(name="api", addresses=(address,), **usual)
+    dash = EngineContainer(name="dash", peers=("172.17.0.5",), **usual)
+    return {"engines": {"api": api, "dash": dash}}
+
+
 LOSSES = {
     "jail sshd no longer runs": ({"jails": ("nginx", "sshd")}, {"jails": ("nginx",)}),
     "302 to /login, and now 200": (page(302, final=200, redirect="/login"), page()),
@@ -53,6 +62,12 @@ LOSSES = {
         rules("-A FORWARD -j guests"),
     ),
     "answered 200, and now 502": (page(), page(502)),
+    "error message in place of its content": (page(size=4000), page(size=90, shows_error=True)),
+    "forward zone lab. of Unbound is missing": (
+        {"daemons": {"the forward zone lab. of Unbound": "unbound.service"}},
+        {"daemons": {}},
+    ),
+    "dash names api by the address 172.17.0.5": (linked("172.17.0.5"), linked("172.17.0.3")),
     "answered 401, and now 200": (page(401), page()),
     "now 302 to /onboarding.html": (page(), page(302, final=200, redirect="/onboarding.html")),
     "with a set-up page": (page(), page(page="a set-up page")),
@@ -103,6 +118,8 @@ HARMLESS = {
     "rate limit": (page(), page(429)),
     "Docker's forward policy": (rules(":FORWARD DROP [0:0]", *DOCKER_NAT), rules(*DOCKER_NAT)),
     "another page": (page(digest="a"), page(digest="b")),
+    "page that mentions an error": (page(size=4000), page(size=4100, shows_error=True)),
+    "container that keeps its address": (linked("172.17.0.5"), linked("172.17.0.5")),
     "broken before": (page(502), page(503)),
     "renewed certificate": (tls(valid=False), tls()),
     "emptied cache": (database("Redis", cache=True, keys=500), database("Redis", cache=True)),
