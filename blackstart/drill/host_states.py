@@ -16,7 +16,7 @@ from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
 from blackstart.hoststate.assessment import Assessment
 from blackstart.hoststate.changes import Problem
-from blackstart.hoststate.logs import edited_access_files, read_logs
+from blackstart.hoststate.logs import read_logs
 from blackstart.hoststate.model import YOUNG_S, HostState
 from blackstart.hoststate.read import PAUSE_S, READ_S, StateReader
 from blackstart.hoststate.subjects.units import should_stay_active
@@ -74,8 +74,8 @@ class HostStates:
         nodes = self.site.inventory.nodes
         for name, state in (first | second).items():
             if isinstance(state, HostState):
-                runner, is_edited = self._readers[name].runner, edited_access_files(state)
-                risks = read_lockout_risks(runner, name) if is_edited and name in nodes else ()
+                runner = self._readers[name].runner
+                risks = read_lockout_risks(runner, name, state) if name in nodes else ()
                 self._records[name] = HostRecord(state, lockout_risks=risks)
             else:
                 is_optional = name in (self.site.guest_readers or {})

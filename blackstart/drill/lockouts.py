@@ -4,21 +4,33 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from blackstart.collect.host.boot import DEADLINE_S, collect_boot_facts
+from blackstart.collect.host.boot import DEADLINE_S, SECTIONS, collect_boot_facts
 from blackstart.drivers.base import CommandRunner
+from blackstart.hoststate.logs import edited_access_files
+from blackstart.hoststate.model import HostState
 from blackstart.model import mounting
 from blackstart.model.host_boot import HostBootFacts
 
+_LEAST_FREE_BYTES = 1 << 20
 _ACCESS_UNITS = ("ssh.service", "nftables.service", "netfilter-persistent.service")
 
 
-def read_lockout_risks(runner: CommandRunner, host: str) -> tuple[str, ...]:
-    """Return the saved settings that could keep a host from accepting a login after a boot."""
-    return tuple(lockout_risks(collect_boot_facts(runner, host, timeout_s=DEADLINE_S)))
+def read_lockout_risks(runner: CommandRunner, host: str, state: HostState) -> tuple[str, ...]:
+    """Return what could keep a host from accepting a login after a boot.
+
+    Its settings are checked only if one was edited since the last boot, which they passed.
+    """
+    free_space = tuple(it for it in SECTIONS if it.name == "rooms")
+    sections = SECTIONS if edited_access_files(state) else free_space
+    facts = collect_boot_facts(runner, host, timeout_s=DEADLINE_S, sections=sections)
+    return tuple(lockout_risks(facts))
 
 
 def lockout_risks(facts: HostBootFacts) -> Iterator[str]:
-    """Yield a sentence for each such setting; a fact that could not be read yields none."""
+    """Yield a sentence for each risk; a fact that could not be read yields none."""
+    for space in facts.rooms.value or ():
+        if space.path in ("/", "/var") and space.size and space.free < _LEAST_FREE_BYTES:
+            yield f"the file system of {space.path} was full"
     for unit, why in (facts.refused.value or {}).items():
         if unit in _ACCESS_UNITS:
             yield f"{unit} rejects its configuration: {why}"

@@ -7,6 +7,7 @@ from blackstart.invariants.came_back import HostRecord, judge_unreadable
 from blackstart.model.host_access import LoginObstacle, SavedFirewall, SshLogin
 from blackstart.model.host_boot import FstabLine, HostBootFacts
 from blackstart.model.host_network import Card, Stanza
+from blackstart.model.host_storage import Room
 from blackstart.model.observed import Observed, unknown_record
 from tests.unit.hoststate.states import state
 
@@ -31,6 +32,9 @@ def mount(*options):
 OBSTACLE = LoginObstacle(problem="root may not log in", setting="PermitRootLogin")
 RISKS = {
     "ssh.service rejects its configuration: bad option": {"refused": {"ssh.service": "bad option"}},
+    "the file system of / was full": {
+        "rooms": (Room(path="/", size=1 << 30, free=0, inodes=0, inodes_free=0),)
+    },
     "root may not log in": {"ssh_login": SshLogin(state="checked", obstacles=(OBSTACLE,))},
     "in /etc/nftables.conf block tcp/22": {
         "firewalls": (SavedFirewall(file="/etc/nftables.conf", blocked=("tcp/22",)),)
