@@ -203,6 +203,8 @@ class Run:
 
     def _judge_healing(self, fault: Healing) -> bool:
         """Wait for the target to recover by itself, and return whether it did."""
+        waiting = f"waiting for {self._fault.target} to recover by itself, before the undo"
+        self._log.note(Note(waiting, NoteKind.WAITING))
         proof = fault.prove_healed(self._site, self._plan)
         # A dead-man timer that fired meanwhile would look like a recovery.
         self._clock.raise_if_aborted()

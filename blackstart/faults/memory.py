@@ -706,7 +706,11 @@ class MemoryUntilServiceKilled(_UntilOom):
 def _with_fix(name: str, undo: StartKilled) -> str:
     if name in undo.units:
         return f"{name} (set Restart=on-failure: systemctl edit {name})"
-    return f"the container {name} (give it the restart policy unless-stopped)"
+    # After its own crash, Docker 20.10 marks containers as stopped by hand.
+    return (
+        f"the container {name} (docker update --restart always {name}, or `restart: always` in "
+        "its Compose file; unless-stopped may not survive a crash of Docker)"
+    )
 
 
 def _start_killed(plan: Plan) -> StartKilled:

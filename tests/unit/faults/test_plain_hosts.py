@@ -9,9 +9,11 @@ import pytest
 
 from blackstart.errors import Rejected, Unreachable
 from blackstart.faults.address_restore import ROUTE_AND_BOOT
+from blackstart.faults.base import Plan, Reversibility
 from blackstart.faults.containers_lost import find_deployers
 from blackstart.faults.lease_renewal import FOR_EVER, LOOK, LOST_S, renew_lease
-from blackstart.faults.oom_victims import RUNNING, read_workloads, victim_of
+from blackstart.faults.memory import KILLS, MemoryUntilServiceKilled
+from blackstart.faults.oom_victims import RUNNING, StartKilled, read_workloads, victim_of
 from blackstart.model.deadman import DeadMan
 from blackstart.model.undo import Redeploy
 
@@ -89,6 +91,18 @@ def test_running_workloads_include_containers_and_mark_on_demand_services():
 def test_oom_drill_is_refused_where_it_would_be_unsafe_or_blind(obstacle, reason):
     with pytest.raises(Rejected, match=reason):
         read_workloads(scripted({RUNNING: f"obstacle {obstacle}\n\n"})[0], "a1")
+
+
+def test_container_that_stays_down_after_docker_was_killed_fails_with_a_fix():
+    undo = StartKilled(units=("docker.service",), containers=(ID,))
+    kill = "7 oom-kill:constraint=CONSTRAINT_NONE,global_oom,task_memcg=/system.slice/"
+    kernel = f"boot-1\n{kill}docker.service,task=dockerd,pid=419,uid=0\n7 x\n"
+    site, _ = scripted({KILLS: kernel, undo.list_crashed_command(): "web\n", "is-active": ""})
+    prior = {"boot_id": "boot-1", "newest": 1, "on_demand": (), "containers": {ID: "web"}}
+    plan = Plan("memory", "a1", Reversibility.REVERSIBLE, (), (), prior=prior, undo=(undo,))
+    proof = MemoryUntilServiceKilled("a1").prove_healed(site, plan)
+    assert not proof.holds
+    assert "the container web (docker update --restart always web" in proof.detail
 
 
 def addresses(address, lifetime):
