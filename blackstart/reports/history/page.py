@@ -173,7 +173,10 @@ def _add_services_section(parent: Element, site: Status) -> None:
         for it in rows:
             row = _add_element(card, "div", "service", verdict=it.verdict)
             _add_element(row, "b", "state", it.name.removesuffix(".service"))
-            paragraph(row, it.text + (f", {_format_minute(it.at)}" if it.at else ""), "faint")
+            day = f", {it.at.astimezone(UTC):%Y-%m-%d}" if it.at else ""
+            paragraph(row, it.text + day, "faint")
+            if it.at:
+                row.set("title", _format_minute(it.at))
 
 
 def _add_history_section(parent: Element, site: Status) -> None:

@@ -27,6 +27,7 @@ body { max-width: 68rem }
 .state::before, .methods dd:first-of-type::before { content: var(--icon); margin-right: .35em }
 .methods { display: grid; grid-template-columns: repeat(auto-fit, minmax(4.5rem, 1fr));
   gap: .375rem; margin: auto 0 0; padding-top: .75rem; font-size: .75rem }
+.methods:has(> :nth-child(4)) { grid-template-columns: repeat(auto-fit, minmax(6.75rem, 1fr)) }
 .methods div { padding: .3rem .45rem; border-radius: .375rem; background: var(--band);
   border: 1px solid transparent; color: var(--faint); min-height: 4.125rem }
 .methods [data-verdict=none] { background: none; border: 1px dashed var(--line) }

@@ -134,6 +134,7 @@ class Status:
             word, text, detail = "PASS", f"{subject} came back in a drill", ""
         elif set(methods) <= {Method.DRILL, Method.REBOOT}:
             text = f"{subject} came back from a real reboot"
+            detail = f"{detail}." if len(set(methods)) > 1 else ""
         elif set(methods) == {Method.CHECKS}:
             detail = "Checks only: no host was booted."
         elif Method.CHECKS in methods:

@@ -2,8 +2,10 @@
 
 from pathlib import Path
 
+from blackstart.model.finding import Severity
+from blackstart.model.verdict import Verdict
 from tests.unit.reports.test_page import texts
-from tests.unit.verification.home import NGINX, PHOTOS
+from tests.unit.verification.home import NGINX, PHOTOS, finding
 
 
 def services(home):
@@ -25,3 +27,12 @@ def test_reboot_proves_only_the_services_that_ran_before_it(home):
     assert services(home)["nginx"] == "missing or broken now"
     home.reachable = False
     assert services(home)["photos"] == "could not be checked"
+
+
+def test_banner_after_an_observed_reboot_counts_warnings_in_a_sentence_of_its_own(home):
+    home.more = [finding("minor", Verdict.FAIL, "a detail", severity=Severity.WARNING)]
+    home.watch()
+    home.reboot()
+    home.watch()
+    (banner,) = texts(Path("reports/watch/rack.html").read_text(), "banner")
+    assert banner.endswith("came back from a real reboot 1 warning is open.")
