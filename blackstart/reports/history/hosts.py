@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -69,15 +69,18 @@ def hosts_of(
     history: History,
     verified: Verifications,
     boots: Iterable[ObservedBoot] = (),
+    with_losses: Collection[str] = (),
 ) -> tuple[Host, ...]:
-    """Return the nodes of the inventory, the worst first."""
+    """Return the nodes of the inventory, the worst first.
+
+    A failed reboot counts only for the hosts ``with_losses`` that are still open.
+    """
     hosts = []
     latest = {it.host: it for it in boots}
-    # What a reboot lost is a finding of the checks for as long as it is missing.
     observed = {
         host: HostResult(verdict=it.verdict, at=it.at, reason=it.summary)
         for host, it in latest.items()
-        if it.verdict is Verdict.PASS
+        if it.verdict is Verdict.PASS or (it.verdict is Verdict.FAIL and host in with_losses)
     }
     for name in inventory.nodes:
         booted = [verified.twins[name]] if name in verified.twins else []

@@ -54,6 +54,7 @@ STATES: Mapping[tuple[Method | None, Verdict], str] = {
     (Method.DRILL, Verdict.PASS): "Came back in a drill",
     (Method.CHECKS, Verdict.FAIL): "Not safe to reboot",
     (Method.TWIN, Verdict.FAIL): "Its twin failed",
+    (Method.REBOOT, Verdict.FAIL): "Did not fully come back",
     (Method.DRILL, Verdict.FAIL): "Failed a drill",
 }
 LIMITS: Mapping[Method | None, str] = {

@@ -97,7 +97,8 @@ class Status:
     @cached_property
     def hosts(self) -> tuple[Host, ...]:
         """The site's hosts, the worst first."""
-        return hosts_of(self.inventory, self.standing, self.verified, self.book.boots)
+        lost = {it.target for it in self.blockers if it.check == CAME_BACK}
+        return hosts_of(self.inventory, self.standing, self.verified, self.book.boots, lost)
 
     @cached_property
     def problems(self) -> tuple[Headline, ...]:

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from blackstart.model.finding import Severity
+from blackstart.model.finding import CAME_BACK, Severity
 from blackstart.model.verdict import Verdict
 from tests.unit.reports.test_page import texts
 from tests.unit.verification.home import NGINX, PHOTOS, finding
@@ -36,3 +36,21 @@ def test_banner_after_an_observed_reboot_counts_warnings_in_a_sentence_of_its_ow
     home.watch()
     (banner,) = texts(Path("reports/watch/rack.html").read_text(), "banner")
     assert banner.endswith("came back from a real reboot 1 warning is open.")
+
+
+def test_loss_marks_its_service_and_not_one_that_a_file_is_named_after(home):
+    problem = "nginx: port 80 answered 200, and now 502 (edited: /etc/nginx/photos.conf)"
+    home.more = [finding(CAME_BACK, Verdict.FAIL, problem, items=("80/tcp http /",))]
+    assert services(home) == {
+        "nginx": "broken now",
+        "photos": "running; checks only",
+        "ssh": "running; checks only",
+    }
+
+
+def test_tile_names_the_reboot_as_what_failed(home):
+    home.watch()
+    home.broken.add(NGINX)
+    home.reboot()
+    home.watch()
+    assert "Did not fully come back" in Path("reports/watch/rack.html").read_text()
