@@ -7,6 +7,7 @@ same connection, so they are cut off together and each must be declared.
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import dataclass, field
 from ipaddress import ip_address
 from pathlib import PurePosixPath
@@ -30,6 +31,7 @@ MOUNTED = (
 )
 NEEDED = (HOME, "/etc/systemd/system", "/usr/bin")
 """Paths that the dead-man timer reads, which must not be on a share that is cut off."""
+_SERVER = re.compile(r"^(//[^/]*|[^/]*:)")
 
 
 class DropServer(Change):
@@ -86,6 +88,14 @@ class Share:
         source = row["source"].partition("[/")[0]
         return cls(row["target"], source, (address, int(options.get("port", 0)) or usual))
 
+    def is_part_of(self, other: Share) -> bool:
+        """Return whether this is ``other`` or a directory of it, however each names the server.
+
+        The source of a Docker volume has no server name at all: ``:/export``.
+        """
+        own, others = (PurePosixPath(_SERVER.sub("", it.source)) for it in (self, other))
+        return self.server == other.server and own.is_relative_to(others)
+
 
 @dataclass(frozen=True)
 class NasCutOff(NasFault):
@@ -130,7 +140,7 @@ class NasCutOff(NasFault):
                         f"{self.target}: {needed} is on {share.source}, so logins or the dead-man "
                         "timer would hang without that share; drill another client"
                     )
-            if not any(PurePosixPath(share.source).is_relative_to(it.source) for it in declared):
+            if not any(map(share.is_part_of, declared)):
                 raise Rejected(
                     f"{self.target}: {share.source} at {share.path} would be cut off too; "
                     "add it to `mounts:`, or unmount it for the drill"

@@ -57,6 +57,8 @@ def test_parts_of_the_share_and_other_connections_are_no_obstacle() -> None:
     others = (
         "/srv/films nas1:/srv/media[/films] nfs4 addr=10.9.0.13",
         "/mnt/media/music nas1:/srv/media/music nfs4 addr=10.9.0.13",
+        "/var/lib/docker/volumes/films/_data :/srv/media/films nfs4 addr=10.9.0.13",
+        "/mnt/same 10.9.0.13:/srv/media nfs4 addr=10.9.0.13",
         "/root //nas1/root cifs addr=10.9.0.13",
         "/mnt/other nas2:/srv/other nfs4 addr=10.9.0.14",
     )
