@@ -18,8 +18,8 @@ _PROGRAMS = """
     ifreload incus ip ip6tables-save iptables-restore iptables-save iscsiadm journalctl ldd ln
     loginctl ls lsblk lvchange lvconvert lvextend lvs mdadm mkdir modprobe mv namei
     netfilter-persistent netplan nft nmcli passwd pct podman printf proxmox-boot-tool ps pvecm
-    pvenode pvesh pvesm pvesr pveum qm restorecon rm sed setenforce setfacl setsebool snap ss sshd
-    swapon sysctl systemctl systemd-analyze systemd-tmpfiles timedatectl touch tune2fs ufw
+    pvenode pvesh pvesm pvesr pveum qm restorecon rm runuser sed setenforce setfacl setsebool snap
+    ss sshd swapon sysctl systemctl systemd-analyze systemd-tmpfiles timedatectl touch tune2fs ufw
     update-grub update-initramfs useradd usermod vgchange virsh virt-xml vzdump wg wg-quick zfs
     zpool
 """.split()  # noqa: SIM905
@@ -42,7 +42,7 @@ def with_sudo(fix: str) -> str:
             return command
         if "$(" not in command and (written := _WRITES_TEXT.fullmatch(command)):
             return f"{written[1]} | sudo tee {'-a ' * (written[2] == '>>')}{written[3]}"
-        if "--user" in command.split() and not re.search(r" (-M|--machine)", command):
+        if "--user" in command.split() and not re.search(r"^runuser| (-M|--machine)", command):
             return command
         needs_shell = re.search(r"[>|]", re.sub(_QUOTED, "", command))
         return f"sudo sh -c {shlex.quote(command)}" if needs_shell else f"sudo {command}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
+from blackstart.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Verdict
@@ -40,7 +41,9 @@ def key_points_of(recorded: Recorded, summary: Summary) -> Gist:
         )
     elif took_s is not None:
         relation = "over" if took_s > summary.budget_s else "within"
-        said = f"everything recovered in {format_duration(took_s)}, {relation} the {budget} budget"
+        is_lost = any(it.name == CAME_BACK for it in summary.judgements_with(Verdict.FAIL))
+        what = "only the probed hosts and services" if is_lost else "everything"
+        said = f"{what} recovered in {format_duration(took_s)}, {relation} the {budget} budget"
     elif not summary.complete:
         said = f"not measured: the drill did not finish (budget {budget})"
     elif summary.marks.active_at is None:

@@ -76,7 +76,10 @@ def test_unit_without_install_section_is_lost_only_if_the_owner_wrote_it(local):
 def test_lost_unit_of_a_user_has_a_fix_for_that_user():
     before = state(user_units={"media": units(sync_service=running(file="disabled"))})
     (loss,) = compare(before, state(user_units={"media": units()})).lost
-    assert loss.fix == "systemctl --user -M media@ enable --now -- sync.service"
+    assert loss.fix == (
+        "runuser -u media -- bash -c "
+        "'export XDG_RUNTIME_DIR=/run/user/$UID; systemctl --user enable --now -- sync.service'"
+    )
 
 
 def sites(**digests):
