@@ -135,7 +135,8 @@ def analysis(result: dict[str, Any]) -> Iterator[str]:
 def overhead(result: dict[str, Any]) -> Iterator[str]:
     """Describe the time that a drill adds to its outage."""
     yield "The overhead is the time that a drill takes before and after the outage, excluding the"
-    yield "hold time. The rack's machines are emulated.\n"
+    yield "hold time. The rack's machines are emulated. The figures omit the three or more reads of"
+    yield "each host's state (`host_state`).\n"
     yield "| site | drills | overhead | longest phases |"
     yield "|---|---|---|---|"
     for name in ("rack", "one host"):
@@ -157,7 +158,7 @@ def verify(result: dict[str, Any]) -> Iterator[str]:
     """Describe the cost of the whole ``verify`` command."""
     yield "The last two columns show the CPU time of two alternatives in the same run:"
     yield "`pytest checks` with one test per target, and one `ssh HOST sh` per host, which runs no"
-    yield "checks.\n"
+    yield "checks. The figures omit the reading of each host's state, as with `--no-state`.\n"
     yield "| site | hosts | guests | CPU time | elapsed | memory | `pytest checks` | ssh |"
     yield "|---" * 8 + "|"
     figures = {"processor_s": "{:.1f} s", "elapsed_s": "{:.0f} s", "memory_mib": "{:.0f} MiB"}
@@ -254,8 +255,7 @@ def host_state(result: dict[str, Any]) -> Iterator[str]:
     yield "The host is a Debian 12 home server in a container, read over ssh. Each added port is a"
     yield "service of its own. The plain script runs one command for each unit, page and directory."
     yield "The benchmark takes an inventory and the name of a disposable host, whose firewall"
-    yield "admits the ports from 8200. An identified port that the firewall drops adds about a"
-    yield "second to each of the two reads before a fault.\n"
+    yield "admits the ports from 8200.\n"
     yield "| containers | ports | files | one read | plain script |"
     yield "|---|---|---|---|---|"
     for it in result["hosts"]:
