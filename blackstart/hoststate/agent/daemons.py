@@ -50,7 +50,7 @@ def read_daemons(services: Services) -> Json:
         for process in reversed(processes)
         if process.name in _READERS and services.request["requests"]
     }
-    found = {}
+    found: Json = {}
     for owner, items in run_jobs(jobs, 2 * services.timeout_s).items():
         if "failed" in items:
             services.gaps[f"the running configuration of {owner}"] = items.pop("failed")

@@ -262,7 +262,7 @@ class Reader:
         """Count the files at a place. Raises ``OSError``."""
         if found["kind"] == "file" and not found["is_remote"]:
             database = measure_databases({"": place.start})
-            counts = {"files": 1, "empty": int(not os.stat(place.start).st_size)}
+            counts: Json = {"files": 1, "empty": int(not os.stat(place.start).st_size)}
             return counts | database if any(database["sqlite"].values()) else counts
         if found["kind"] != "directory":
             return {}
