@@ -29,5 +29,5 @@ for file in /var/lib/systemd/linger/*; do
     fi
     printf '\nUser=%s\nNow=%s\nSystemState=running\n\n' "$user" "$(date +%s)"
     XDG_RUNTIME_DIR=/run/user/$id "$@" systemctl --user show --all -p @PROPERTIES@ -- '*.service' \
-        '*.timer' || exit
+        '*.timer' default.target || exit
 done

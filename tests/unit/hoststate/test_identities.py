@@ -22,6 +22,7 @@ from blackstart.hoststate.model import (
 )
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.containers import CONTAINERS
+from blackstart.hoststate.subjects.units import USER_UNITS
 from blackstart.model.observed import Observed
 from tests.unit.hoststate.states import page, rules, state
 
@@ -177,3 +178,11 @@ def test_engine_that_cannot_be_queried_is_unread():
     after = HostState(failures={"the inside of the containers of docker": "timed out"})
     (problem,) = compare(HostState(), after).unread
     assert problem.text.endswith("could not be read now: timed out")
+
+
+def test_lingering_user_without_services_is_readable():
+    (section,) = USER_UNITS.sections
+    target = ("Id=default.target", "LoadState=loaded", "ActiveState=active", "SubState=active")
+    lines = ("User=media", "Now=1", "SystemState=running", "", *target)
+    assert "default.target" in section.line
+    assert USER_UNITS.parse(Output({"user_units": Printed(lines)}))["media"].units == {}
