@@ -166,6 +166,8 @@ ALLOWED["docker"] += r"|compose version"
 ALLOWED["ss"] += r"|-H -l -n -t -u -p"
 SEALED["cp"] += r"|-ax --attributes-only /var/log /tmp/log"
 ALLOWED["ip"] += r"|\$family (-details rule show|route show table \S+ proto boot)"
+ALLOWED["dirname"] = ANY
+ALLOWED["wg"] += "|show all preshared-keys"  # only their digests leave the host
 ALLOWED["wg"] += (
     r"|show (interfaces|all allowed-ips|all public-key|all listen-port)"  # no private keys
 )
