@@ -17,11 +17,11 @@ from typing import Any
 
 import results
 
+from blackstart.connect.wiring import connect
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.read import StateReader
 from blackstart.hoststate.readers import reader_for
 from blackstart.loader.inventory import load
-from blackstart.wiring import connect
 
 ROUNDS = 7
 FIRST_PORT = 8200

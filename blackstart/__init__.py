@@ -2,11 +2,11 @@
 
 from importlib import import_module
 
-from . import _moved
+from ._compat import modules as _modules
 
 __version__ = "0.2.0"
 
-_moved.install()
+_modules.install()
 
 # Not from typing: ``python -m blackstart`` imports this with the working directory on sys.path.
 TYPE_CHECKING = False

@@ -8,7 +8,7 @@ if not sys.flags.safe_path and sys.path[0] == os.getcwd():  # noqa: PTH109 - pat
     del sys.path[0]
 
 from blackstart.cli.main import main
-from blackstart.signals import end_with_parent
+from blackstart.runtime.signals import end_with_parent
 
 end_with_parent()
 main()

@@ -26,7 +26,7 @@ import sys
 from pathlib import Path
 
 from blackstart.model.cause import Cause
-from blackstart.redaction import mask, redact
+from blackstart.runtime.redaction import mask, redact
 
 
 class BlackstartError(Exception):
@@ -218,7 +218,7 @@ def describe_error(error: BaseException) -> str:
 
 def missing_dependency_error(error: ModuleNotFoundError) -> UsageError | None:
     """Return an error with the install command if the missing module is an optional dependency."""
-    from blackstart.installation import REQUIREMENTS, install_command  # noqa: PLC0415 - slow, and rare
+    from blackstart.runtime.installation import REQUIREMENTS, install_command  # noqa: PLC0415 - slow, and rare
 
     package = (error.name or "").partition(".")[0]
     if package not in REQUIREMENTS:

@@ -2,7 +2,7 @@
 
 ``env:NAME`` is an environment variable, ``file:/path`` is a file that other users cannot read, and
 ``rack:NAME`` is a secret of the built-in rack. Each resolved secret is registered with
-``blackstart.redaction``, which removes it from output.
+``blackstart.runtime.redaction``, which removes it from output.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from pathlib import Path
 from pydantic import SecretStr
 
 from blackstart.errors import UsageError
-from blackstart.invocation import command_line
 from blackstart.model.saved_text import STRAY, decode, find_markdown_fences, stray_name
-from blackstart.redaction import REDACTED, SHORTEST, register_secret
+from blackstart.runtime.invocation import command_line
+from blackstart.runtime.redaction import REDACTED, SHORTEST, register_secret
 
 MAX_BYTES = 1 << 16
 _WORLD = stat.S_IRWXO

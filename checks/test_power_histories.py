@@ -12,7 +12,6 @@ import pytest
 
 from blackstart.checking import expect
 from blackstart.errors import Unproven
-from blackstart.invocation import command_line
 from blackstart.model.cause import Cause
 from blackstart.model.inventory import Inventory
 from blackstart.power.forecast import (
@@ -23,6 +22,7 @@ from blackstart.power.forecast import (
     group_by_reason,
 )
 from blackstart.power.setup import describe_unsupported_monitor, monitor_of
+from blackstart.runtime.invocation import command_line
 
 pytestmark = pytest.mark.check
 

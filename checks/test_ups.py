@@ -10,7 +10,6 @@ import pytest
 
 from blackstart.checking import HostBoots, boot_facts, expect, value_of
 from blackstart.errors import Unproven
-from blackstart.invocation import command_line
 from blackstart.model.cause import Cause, needs_root_cause
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_power import Appliance, HostPower, UpsSoftware
@@ -27,6 +26,7 @@ from blackstart.power.setup import (
     resolve_machine_name,
     stop_time,
 )
+from blackstart.runtime.invocation import command_line
 
 pytestmark = pytest.mark.check
 

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from execnet import XSpec
 
-from blackstart import redaction
+from blackstart.runtime import redaction
 from tests import fast_disk, fast_metadata, preloaded, programs, reach, suites, untimed  # noqa: F401
 
 programs.to_path()

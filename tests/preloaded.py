@@ -47,7 +47,12 @@ PARTS = (
     *("collect", "drivers", "probes", "upgrades", "forecast", "power", "rehearsal", "monitoring"),
 )
 PRODUCT = (
-    *("blackstart.face", "blackstart.wiring", "blackstart.rack.location", "blackstart.rack.status"),
+    *(
+        "blackstart.face",
+        "blackstart.connect.wiring",
+        "blackstart.rack.location",
+        "blackstart.rack.status",
+    ),
     *(
         ".".join(file.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
         for part in PARTS

@@ -13,7 +13,7 @@ ROOT = Path(__file__).parents[1]
 HOLE = "§"
 """Stands for what a text gets at run time."""
 OWN = "@blackstart"
-"""Stands for the program's name where it comes from ``blackstart.invocation``."""
+"""Stands for the program's name where it comes from ``blackstart.runtime.invocation``."""
 NOT_FOR_PEOPLE = ("rack/standins", "rack/seed", "simulation")
 TOOLS = "systemctl|virsh|ifreload|pveum|pvesh|pvesm|pvecm|pvenode|ha-manager|qm|pct|vzdump"
 _BEGINS = r"(?:^|(?<=[:;&|] )|(?<=then )|(?<=\n))"

@@ -9,7 +9,6 @@ import pytest
 
 from blackstart.checking.accepting import raise_unless_accepted
 from blackstart.errors import Found, Unproven
-from blackstart.invocation import command_line
 from blackstart.model.address_findings import (
     Finding,
     FindingKind,
@@ -27,6 +26,7 @@ from blackstart.model.located import Located
 from blackstart.model.maas_facts import MaasFacts
 from blackstart.model.observed import cache_last_call
 from blackstart.model.quantities import format_duration
+from blackstart.runtime.invocation import command_line
 
 LONGEST_S = 3600
 """The longest DHCP lease, in seconds, whose expiry a drill will wait for."""

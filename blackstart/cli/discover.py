@@ -50,13 +50,13 @@ from blackstart.errors import (
     Unproven,
     UsageError,
 )
-from blackstart.invocation import command_line
 from blackstart.loader.inventory import load, parse
 from blackstart.model.guest_address import reserved_by_mac
 from blackstart.model.inventory import SshAccess
 from blackstart.model.parts import fingerprint as plain
 from blackstart.model.saved_text import encoding_of
 from blackstart.model.survey import Survey
+from blackstart.runtime.invocation import command_line
 from blackstart.secrets import resolve
 from blackstart.ui.output import new_file, write_atomically, write_new
 from blackstart.ui.terminal import count, echo

@@ -12,7 +12,11 @@ from pathlib import Path
 
 import click
 
-from blackstart.access import (
+from blackstart.cli.logins import file_reference, key_reference, local_user, login_for
+from blackstart.collect.here import describe_local_machine
+from blackstart.collect.host.survey import survey_host
+from blackstart.collect.name_round import PAUSE_S
+from blackstart.connect.access import (
     LOCAL,
     SudoLogin,
     local_sudo,
@@ -21,10 +25,6 @@ from blackstart.access import (
     ssh_target,
     sudo_login,
 )
-from blackstart.cli.logins import file_reference, key_reference, local_user, login_for
-from blackstart.collect.here import describe_local_machine
-from blackstart.collect.host.survey import survey_host
-from blackstart.collect.name_round import PAUSE_S
 from blackstart.discover.entrance import Entrance, parse_libvirt_url, parse_ssh_destination
 from blackstart.discover.hosts import NOT_ASKED, HostFound, Hosts, ssh_hypervisors
 from blackstart.discover.served import DNS_PORT, is_dns_name

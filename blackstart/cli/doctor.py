@@ -10,14 +10,14 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import INVENTORY, JSON_AS_WELL
+from blackstart.connect.locate import enter_location
+from blackstart.connect.wiring import contact
 from blackstart.doctor.report import print_results, to_json_data
 from blackstart.doctor.rounds import check_all_endpoints
 from blackstart.loader.inventory import load
-from blackstart.locate import enter_location
 from blackstart.model.reach import verdict_of
-from blackstart.shipped import short_path
+from blackstart.runtime.shipped import short_path
 from blackstart.ui.output import console, write_atomically
-from blackstart.wiring import contact
 
 
 @click.command()

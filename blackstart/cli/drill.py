@@ -16,12 +16,9 @@ import click
 
 from blackstart.cli.options import INVENTORY, prompt_before_pytest
 from blackstart.cli.site import announce_site, is_given
-from blackstart.directories import RACK_INVENTORY, TWIN_DRILLS, site_path
+from blackstart.connect.locate import MAIN_RACK, location_of
 from blackstart.errors import BlackstartError, Refusal, UsageError
-from blackstart.invocation import command_line, module_command, program_command, pytest_command
 from blackstart.loader.inventory import load
-from blackstart.locate import MAIN_RACK, location_of
-from blackstart.location import HERE, Location, give_to_caller
 from blackstart.model.fault_table import kind_of
 from blackstart.model.inventory import Inventory
 from blackstart.monitoring import notify as telling
@@ -31,8 +28,21 @@ from blackstart.monitoring.notify import drills_directory
 from blackstart.plugin.simulated import DRILLS, NOTHING_PROVEN, WORLD_ALONE
 from blackstart.reports.findings.table import truncate_lines
 from blackstart.reports.findings.update import save_findings
+from blackstart.runtime.directories import RACK_INVENTORY, TWIN_DRILLS, site_path
+from blackstart.runtime.invocation import (
+    command_line,
+    module_command,
+    program_command,
+    pytest_command,
+)
+from blackstart.runtime.location import HERE, Location, give_to_caller
+from blackstart.runtime.shipped import (
+    PACKAGE,
+    resolve_test_argument,
+    shipped_module_name,
+    short_path,
+)
 from blackstart.safety.private import private_umask
-from blackstart.shipped import PACKAGE, resolve_test_argument, shipped_module_name, short_path
 from blackstart.ui.console import Console
 from blackstart.ui.terminal import echo, print_line
 

@@ -13,7 +13,6 @@ import click
 
 from blackstart.cli.options import INVENTORY, JSON_AS_WELL, drills_option
 from blackstart.errors import UsageError
-from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
 from blackstart.model.finding import SERVICE_ANSWERS
 from blackstart.reports.findings.book import (
@@ -25,6 +24,7 @@ from blackstart.reports.findings.book import (
     with_new_runs,
 )
 from blackstart.reports.findings.table import findings_as_json, print_findings
+from blackstart.runtime.invocation import command_line
 from blackstart.ui.output import console, write_atomically
 from blackstart.ui.terminal import print_line
 from blackstart.verification.recall import open_fault_findings

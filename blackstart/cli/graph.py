@@ -11,18 +11,18 @@ import click
 
 from blackstart.cli.options import INVENTORY, drills_option, json_option
 from blackstart.collect.looking import boot_inputs_of
+from blackstart.connect.locate import enter_location
+from blackstart.connect.wiring import connect
 from blackstart.forecast.collect import calculate_expectation, read_boots
 from blackstart.forecast.model import Occasion
 from blackstart.graph.build import boot_graph
 from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.loader.inventory import load
-from blackstart.locate import enter_location
 from blackstart.model.act import COLD_START
 from blackstart.reports.boot_graph.outlook import outlook_as_json, print_outlook
 from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
-from blackstart.shipped import short_path
+from blackstart.runtime.shipped import short_path
 from blackstart.ui.output import console, write_atomically
-from blackstart.wiring import connect
 
 
 @click.command()

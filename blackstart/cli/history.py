@@ -15,7 +15,7 @@ from blackstart.loader.inventory import load
 from blackstart.monitoring import publish as monitoring
 from blackstart.reports.history.record import history as read_history
 from blackstart.reports.history.table import MOST, history_as_json, print_history, show_status
-from blackstart.shipped import resolve_shipped
+from blackstart.runtime.shipped import resolve_shipped
 from blackstart.ui.output import console, write_atomically
 from blackstart.ui.terminal import print_line
 

@@ -14,11 +14,10 @@ import click
 
 from blackstart.cli.options import JSON_PRINTED, inventory_option
 from blackstart.cli.site import Fallback, is_given
+from blackstart.connect.locate import MAIN_RACK, location_of
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven, UsageError
-from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
-from blackstart.locate import MAIN_RACK, location_of
 from blackstart.model.inventory import Inventory
 from blackstart.replay import report as told
 from blackstart.replay.bench import RackBench
@@ -29,9 +28,10 @@ from blackstart.replay.records import Records, digest
 from blackstart.replay.run import Replay
 from blackstart.replay.scoring import Score, score
 from blackstart.reports.addresses import WIDE
+from blackstart.runtime.invocation import command_line
+from blackstart.runtime.shipped import PACKAGE, resolve_shipped
+from blackstart.runtime.signals import signals_as_interrupts
 from blackstart.safety.lease import hold_site_lock, lease_directory
-from blackstart.shipped import PACKAGE, resolve_shipped
-from blackstart.signals import signals_as_interrupts
 from blackstart.ui.console import Console
 
 CODE = (PACKAGE, PACKAGE / "checks", PACKAGE / "scenarios")

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import click
 
-from blackstart.directories import SITE_SETTING, save_default_site
 from blackstart.errors import UsageError
-from blackstart.installation import portable_requirement
-from blackstart.invocation import command_line, program_command
 from blackstart.loader.schema import json_schema
-from blackstart.shipped import PACKAGE, resolve_shipped
+from blackstart.runtime.directories import SITE_SETTING, save_default_site
+from blackstart.runtime.installation import portable_requirement
+from blackstart.runtime.invocation import command_line, program_command
+from blackstart.runtime.shipped import PACKAGE, resolve_shipped
 from blackstart.ui.console import Console
 from blackstart.ui.terminal import print_lines
 

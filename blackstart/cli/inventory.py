@@ -11,17 +11,17 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import JSON_PRINTED
-from blackstart.directories import (
+from blackstart.errors import InventoryError, UsageError
+from blackstart.loader.inventory import load
+from blackstart.loader.schema import json_schema
+from blackstart.model.inventory import Inventory
+from blackstart.runtime.directories import (
     SITE_SETTING,
     SITE_VARIABLE,
     default_site,
     save_default_site,
 )
-from blackstart.errors import InventoryError, UsageError
-from blackstart.loader.inventory import load
-from blackstart.loader.schema import json_schema
-from blackstart.model.inventory import Inventory
-from blackstart.shipped import resolve_shipped
+from blackstart.runtime.shipped import resolve_shipped
 
 Counts = dict[str, int]
 

@@ -10,17 +10,17 @@ import click
 from blackstart.cli.options import INVENTORY
 from blackstart.collect.host.boot import SECTIONS
 from blackstart.collect.host.capture import build_pseudonyms, format_capture
+from blackstart.connect.locate import enter_location
+from blackstart.connect.wiring import connect
 from blackstart.drivers.hypervisors import OVER_SSH, ssh_driver_of
 from blackstart.drivers.sections import run
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
-from blackstart.locate import enter_location
 from blackstart.model.document import did_you_mean
 from blackstart.model.subjects import hosts_to_read
 from blackstart.pace import paced
-from blackstart.shipped import PACKAGE
+from blackstart.runtime.shipped import PACKAGE
 from blackstart.upgrades import collect as due
-from blackstart.wiring import connect
 
 TIMEOUT_S = paced(45.0)
 UNNAMED = "CHECK"

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from blackstart.cli.site import Fallback, choose_inventory, enter_site_directories, is_given
-from blackstart.directories import site_path
-from blackstart.invocation import DEFAULTS, repeating_options
-from blackstart.shipped import resolve_shipped
+from blackstart.runtime.directories import site_path
+from blackstart.runtime.invocation import DEFAULTS, repeating_options
+from blackstart.runtime.shipped import resolve_shipped
 
 if TYPE_CHECKING:
     from blackstart.model.inventory import Inventory
@@ -93,7 +93,7 @@ JSON_PRINTED = click.option("--json", "as_json", is_flag=True, help="Print the r
 def prompt_before_pytest(inventory: Inventory) -> None:
     """Prompt for sudo passwords now, because the pytest child process has no terminal."""
     if inventory.rack is None and os.isatty(0):
-        from blackstart.access import ssh_runner
+        from blackstart.connect.access import ssh_runner
 
         with ssh_runner(inventory):
             pass

@@ -11,9 +11,9 @@ import click
 
 from blackstart.cli.options import INVENTORY, drills_option, json_option
 from blackstart.collect.looking import HOSTS, READINESS, require_snapshots
-from blackstart.invocation import command_line
+from blackstart.connect.locate import enter_location
+from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
-from blackstart.locate import enter_location
 from blackstart.model.inventory import Inventory
 from blackstart.model.readiness import Readiness
 from blackstart.model.verdict import Verdict
@@ -23,9 +23,9 @@ from blackstart.power.collect import reread_timed_out
 from blackstart.power.forecast import NO_UPS, Forecast, site_forecast
 from blackstart.power.picture import render_svg_file
 from blackstart.reports.drill.earlier import measured_stops
+from blackstart.runtime.invocation import command_line
 from blackstart.ui.output import console, write_atomically
 from blackstart.ui.terminal import print_text
-from blackstart.wiring import connect
 
 
 @click.command()

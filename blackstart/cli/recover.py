@@ -12,22 +12,22 @@ import click
 
 from blackstart.cli.options import INVENTORY, drills_option
 from blackstart.cli.site import RACK_SITE, is_given
-from blackstart.directories import RACK_INVENTORY
+from blackstart.connect.locate import enter_location, location_of
+from blackstart.connect.wiring import connect
 from blackstart.drill.recover import Recovered, Recovering
 from blackstart.errors import BlackstartError, Unproven
-from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
-from blackstart.locate import enter_location, location_of
-from blackstart.location import Location
 from blackstart.model.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
+from blackstart.runtime.directories import RACK_INVENTORY
+from blackstart.runtime.invocation import command_line
+from blackstart.runtime.location import Location
 from blackstart.safety.halt import halt as halt_site
 from blackstart.safety.halt import resume as resume_site
 from blackstart.safety.lease import lease_directory
 from blackstart.safety.open_faults import find_open_faults, open_faults_of_other_sites
 from blackstart.ui.output import BackgroundPrinter
 from blackstart.ui.terminal import count
-from blackstart.wiring import connect
 
 DRILLS = drills_option(
     "The directory of drill journals. Not needed for drills that ran on this computer.",

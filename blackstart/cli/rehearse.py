@@ -19,7 +19,8 @@ from blackstart.checking.guests import quorum_votes_without_node
 from blackstart.cli.drill import drill
 from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
 from blackstart.collect.looking import boot_inputs_and_readiness
-from blackstart.directories import site_path
+from blackstart.connect.locate import enter_location
+from blackstart.connect.wiring import connect
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, JournalError, Unproven, UsageError
 from blackstart.forecast.collect import calculate_expectation
@@ -27,9 +28,7 @@ from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion
 from blackstart.graph.build import boot_graph
 from blackstart.graph.builder import BootInputs
-from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
-from blackstart.locate import enter_location
 from blackstart.model.boot_graph import BootGraph
 from blackstart.model.document import did_you_mean
 from blackstart.model.facts import SiteFacts
@@ -61,12 +60,13 @@ from blackstart.rehearsal.report import (
 )
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.earlier import past_drills
-from blackstart.shipped import shipped_argument
+from blackstart.runtime.directories import site_path
+from blackstart.runtime.invocation import command_line
+from blackstart.runtime.shipped import shipped_argument
 from blackstart.ui.output import console, write_atomically
 from blackstart.upgrades.collect_guest import read_guest_upgrade
 from blackstart.upgrades.model import Upgrade
 from blackstart.upgrades.pending import DAY_S, OLDEST_DAYS
-from blackstart.wiring import connect
 
 REPORTS = Path("reports")
 SCENARIO, LOST = "scenarios/test_restore.py", "scenarios/test_node_lost.py"

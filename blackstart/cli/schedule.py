@@ -15,7 +15,6 @@ from pydantic import ValidationError
 from blackstart.cli.options import NAMED_INVENTORY
 from blackstart.cli.site import enter_site_directories
 from blackstart.errors import Unproven, UsageError
-from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
 from blackstart.model.quantities import parse_duration
 from blackstart.monitoring import systemd
@@ -32,7 +31,8 @@ from blackstart.monitoring.schedule import (
     unit_name,
 )
 from blackstart.monitoring.schedule_result import delete_outcome, outcome_since, save_outcome
-from blackstart.signals import run_forwarding_signals
+from blackstart.runtime.invocation import command_line
+from blackstart.runtime.signals import run_forwarding_signals
 
 MISSED = "the scheduled time passed while this machine was off, so no drill was run"
 OUTCOMES = {"0": "pass", "1": "FAIL", "3": "unproven"}

@@ -13,7 +13,9 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from blackstart.directories import (
+from blackstart.errors import UsageError
+from blackstart.loader.site_directory import find_site_directories
+from blackstart.runtime.directories import (
     RACK_INVENTORY,
     SITE_SETTING,
     SITE_VARIABLE,
@@ -23,11 +25,9 @@ from blackstart.directories import (
     save_default_site,
     using_directories,
 )
-from blackstart.errors import UsageError
-from blackstart.invocation import program_command
-from blackstart.loader.site_directory import find_site_directories
-from blackstart.location import is_restarted
-from blackstart.shipped import resolve_shipped
+from blackstart.runtime.invocation import program_command
+from blackstart.runtime.location import is_restarted
+from blackstart.runtime.shipped import resolve_shipped
 
 RACK_SITE = "rack"
 """The site name in the inventory of the built-in rack."""

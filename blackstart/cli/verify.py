@@ -23,9 +23,7 @@ from blackstart.cli.site import Fallback, adopt_as_default, is_given
 from blackstart.cli.verify_hosts import read_named
 from blackstart.cli.verify_reboot import await_reboot, read_when_back
 from blackstart.cli.verify_twin import boot_twins, take_twin_options, twin_options
-from blackstart.directories import VERIFIED, site_path
 from blackstart.errors import UsageError
-from blackstart.invocation import command_line, program_command
 from blackstart.loader.inventory import load
 from blackstart.model.act import ACTS, REBOOT, UPGRADE, Act, parse_act
 from blackstart.model.finding import (
@@ -35,7 +33,9 @@ from blackstart.model.inventory import Inventory
 from blackstart.monitoring import publish as monitoring
 from blackstart.reports import verify as result
 from blackstart.reports.drill.terminal import label_style
-from blackstart.shipped import short_path
+from blackstart.runtime.directories import VERIFIED, site_path
+from blackstart.runtime.invocation import command_line, program_command
+from blackstart.runtime.shipped import short_path
 from blackstart.ui.console import Console
 from blackstart.ui.output import console, new_file, write_new
 from blackstart.ui.terminal import echo, print_line

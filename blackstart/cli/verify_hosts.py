@@ -11,12 +11,12 @@ from pathlib import Path
 
 from blackstart.discover.hosts import HostFound
 from blackstart.errors import BlackstartError, Unproven, UsageError
-from blackstart.invocation import program_command
 from blackstart.model.act import REBOOT, UPGRADE
 from blackstart.model.cause import Cause, no_systemd_cause
 from blackstart.model.families import bracket_ipv6
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict
+from blackstart.runtime.invocation import program_command
 from blackstart.verification.named import Named
 
 FILES = (".yaml", ".yml", ".json", ".ini")

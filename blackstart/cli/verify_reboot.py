@@ -48,7 +48,7 @@ def await_reboot(site: Target, after: str, drills: Path) -> tuple[str, tuple[Fin
 
     Raises ``UsageError``.
     """
-    from blackstart.wiring import connect
+    from blackstart.connect.wiring import connect
 
     inventory, named = site.inventory, site.named
     if inventory.rack is not None:

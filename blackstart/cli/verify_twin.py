@@ -20,12 +20,12 @@ import click
 from rich.live import Live
 from rich.text import Text
 
-from blackstart.directories import VERIFIED, site_path
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.act import Act
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
+from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.twin.loss import BOOTS, CLAIMS
 from blackstart.ui.console import Console
 from blackstart.verification.request import Twins
@@ -137,7 +137,7 @@ def boot_twins(
     """
     if options is None:
         return Twins()
-    from blackstart.access import ssh_runner, ssh_targets
+    from blackstart.connect.access import ssh_runner, ssh_targets
     from blackstart.twin import findings
     from blackstart.twin.trial import Trial
     from blackstart.twin.upgrade import findings as upgrade_findings

@@ -16,9 +16,7 @@ from typing import Any, TypeVar
 import click
 
 from blackstart.cli.options import INVENTORY
-from blackstart.directories import site_path, using_directories
 from blackstart.errors import BlackstartError, Unproven, UsageError
-from blackstart.invocation import command_line, module_command
 from blackstart.loader.inventory import load
 from blackstart.loader.site_directory import find_site_directories
 from blackstart.model.inventory import Inventory
@@ -48,8 +46,14 @@ from blackstart.monitoring.watch.timer import (
 )
 from blackstart.monitoring.watch.timing import DEFAULT_TIME, due_and_deadline, format_time, next_run
 from blackstart.monitoring.watch.twins import ALWAYS, POLICIES
+from blackstart.runtime.directories import site_path, using_directories
+from blackstart.runtime.invocation import command_line, module_command
+from blackstart.runtime.signals import (
+    child_environment,
+    run_forwarding_signals,
+    signals_as_interrupts,
+)
 from blackstart.secrets import resolve
-from blackstart.signals import child_environment, run_forwarding_signals, signals_as_interrupts
 from blackstart.ui.output import console
 from blackstart.ui.terminal import count, print_line
 from blackstart.verification.status import read_site_status
@@ -298,7 +302,7 @@ def serve(
 
 def _judge_reboots_until(moment: datetime, file: Path) -> None:
     """Wait for the next scheduled run, and run the watch without twins after each reboot."""
-    from blackstart.access import ssh_runner
+    from blackstart.connect.access import ssh_runner
 
     detector = reboots.RebootDetector()
     while (remaining_s := (moment - datetime.now(UTC)).total_seconds()) > 0:
@@ -369,7 +373,7 @@ def _check_destinations(inventory: Inventory) -> None:
 
 def _read_site_fingerprints(inventory: Inventory) -> Mapping[str, Fingerprint]:
     """Read the fingerprints of a site's hosts; login problems are left for ``verify`` to report."""
-    from blackstart.access import ssh_runner
+    from blackstart.connect.access import ssh_runner
 
     with suppress(BlackstartError), ssh_runner(inventory) as runner:
         return read_fingerprints(runner, hosts_with_login(inventory))

@@ -14,7 +14,6 @@ from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.proxmox.census import find_undeclared
 from blackstart.drivers.proxmox.driver import create_client
 from blackstart.errors import DriverError
-from blackstart.invocation import command_line
 from blackstart.model.cause import Cause
 from blackstart.model.census import Census, FoundGuest, HostCensus, with_hypervisors
 from blackstart.model.guest_address import Known, Shown, address_of
@@ -27,6 +26,7 @@ from blackstart.model.libvirt_guests import CONNECTIONS
 from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.subjects import AT_ONCE, host_batch_count, hosts_with_login
 from blackstart.pace import paced
+from blackstart.runtime.invocation import command_line
 
 HOST_S = paced(40.0)
 GUESTS_S = paced(90.0)

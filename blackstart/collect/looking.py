@@ -18,11 +18,11 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable
 from blackstart.graph.builder import BootInputs, boot_inputs
-from blackstart.invocation import command_line
 from blackstart.model.cause import Cause
 from blackstart.model.readiness import Readiness
 from blackstart.model.subjects import host_batch_count
 from blackstart.pace import paced
+from blackstart.runtime.invocation import command_line
 
 FACTS, HOSTS, READINESS = ALL = ("facts", "hosts", "readiness")
 GREET_S = paced(12.0)

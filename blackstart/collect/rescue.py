@@ -16,7 +16,7 @@ from blackstart.drivers.sections import Answer, program_section, require_outputs
 from blackstart.model.facts import Observed
 from blackstart.model.guest_tools import ROWS
 from blackstart.pace import paced
-from blackstart.redaction import redact_config_lines
+from blackstart.runtime.redaction import redact_config_lines
 
 TIMEOUT_S = paced(40.0)
 _GUESTS = "\n".join(

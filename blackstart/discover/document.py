@@ -26,7 +26,7 @@ from blackstart.model.maas_facts import MaasNode
 from blackstart.model.observed import Observed
 from blackstart.model.parts import Domain, format_fingerprint
 from blackstart.model.survey import BackupJob, Survey
-from blackstart.shipped import example_inventory_path
+from blackstart.runtime.shipped import example_inventory_path
 
 # --- Comments about discovered things that have no entry in the inventory yet.
 

@@ -9,10 +9,10 @@ from typing import Any
 
 from rich.console import Console
 
-from blackstart.invocation import program_command
 from blackstart.model.inventory import Inventory
 from blackstart.model.reach import Reach, State, verdict_of
 from blackstart.model.verdict import Verdict
+from blackstart.runtime.invocation import program_command
 from blackstart.ui.terminal import Line, print_lines
 
 _ORDER = (State.WRONG, State.AWAY, State.CLOSED, State.REACHED)

@@ -20,7 +20,7 @@ from blackstart.model.stopped_boot import (
     waits_for_login,
 )
 from blackstart.pace import paced
-from blackstart.redaction import mask, without_secrets
+from blackstart.runtime.redaction import mask, without_secrets
 from blackstart.safety.terms import Note, NoteKind
 
 LOOK_S = 5.0

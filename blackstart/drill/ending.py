@@ -9,7 +9,7 @@ from typing import Literal
 from blackstart.errors import Refusal, ScenarioError, Unproven, describe_error, scenario_error
 from blackstart.faults.base import Plan
 from blackstart.model.verdict import Judgement, Verdict, worst
-from blackstart.redaction import mask
+from blackstart.runtime.redaction import mask
 
 CAUGHT = (
     "the scenario caught this error, so it cannot pass; if the error is expected, use "

@@ -24,7 +24,7 @@ from blackstart.invariants.came_back import HostRecord, judge_unreadable
 from blackstart.model.quantities import format_duration
 from blackstart.model.subjects import AT_ONCE
 from blackstart.model.verdict import Judgement
-from blackstart.redaction import without_secrets
+from blackstart.runtime.redaction import without_secrets
 from blackstart.safety.terms import Note, NoteKind
 
 FORMAT = 1

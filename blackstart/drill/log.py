@@ -14,11 +14,11 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.errors import JournalError, describe_error
-from blackstart.invocation import command_line
 from blackstart.model.facts import SiteFacts
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict, worst
-from blackstart.redaction import mask, without_secrets
+from blackstart.runtime.invocation import command_line
+from blackstart.runtime.redaction import mask, without_secrets
 from blackstart.safety.journal import Journal
 from blackstart.safety.private import write_private
 from blackstart.safety.terms import DrillObserver, Note

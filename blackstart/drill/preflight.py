@@ -25,7 +25,6 @@ from blackstart.drill.undeclared import add_running_guests_to_plan, with_undecla
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import BlackstartError, Refusal
 from blackstart.faults.base import Fault, Plan, Reversibility
-from blackstart.invocation import inventory_file
 from blackstart.model.closed import is_nas_without_login
 from blackstart.model.deadman import DeadMan
 from blackstart.model.facts import Observed, SiteFacts
@@ -40,6 +39,7 @@ from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Verdict
 from blackstart.pace import paced
 from blackstart.probes.runner import ProbeRunner
+from blackstart.runtime.invocation import inventory_file
 from blackstart.safety.chain import next_chain_link
 from blackstart.safety.etc_pve import save_copies
 from blackstart.safety.guard import Request, run_guards

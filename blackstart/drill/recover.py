@@ -22,8 +22,8 @@ from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, JournalError
 from blackstart.faults.base import Plan, Proof, adapt_to_target
 from blackstart.faults.registry import reverter_of
-from blackstart.invocation import command_line
 from blackstart.pace import paced
+from blackstart.runtime.invocation import command_line
 from blackstart.safety.journal import Entry, Journal
 from blackstart.safety.lease import can_lock_site, hold_site_lock
 from blackstart.safety.open_faults import (

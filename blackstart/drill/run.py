@@ -44,7 +44,6 @@ from blackstart.faults.base import (
 )
 from blackstart.faults.power_loss import PowerLoss
 from blackstart.invariants.base import Evidence, Invariant
-from blackstart.invocation import command_line
 from blackstart.model.facts import SiteFacts
 from blackstart.model.fault_table import kind_of
 from blackstart.model.quantities import format_duration
@@ -52,6 +51,7 @@ from blackstart.model.reasons import Reason
 from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.pace import paced
+from blackstart.runtime.invocation import command_line
 from blackstart.safety.deadman import RETRY_S, Renewal
 from blackstart.safety.open_faults import PLANNED
 from blackstart.safety.terms import Note, NoteKind, Terms

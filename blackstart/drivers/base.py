@@ -422,7 +422,7 @@ class ProbeSession(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """A site's drivers, behind protocols. Only ``blackstart.wiring`` constructs them."""
+    """A site's drivers, behind protocols. Only ``blackstart.connect.wiring`` constructs them."""
 
     inventory: Inventory
     clock: Clock

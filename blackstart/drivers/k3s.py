@@ -19,11 +19,11 @@ from pydantic import BaseModel, Field, ValidationError
 from blackstart.drivers.bounded import combine_errors
 from blackstart.drivers.https import Answer, Bounds, JsonApi, Trust, validate_header_secret
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.invocation import command_line
 from blackstart.model.cause import Cause, shared_cause
 from blackstart.model.families import bracket_ipv6
 from blackstart.model.k3s_facts import K3sNode
 from blackstart.pace import paced
+from blackstart.runtime.invocation import command_line
 
 T = TypeVar("T")
 

@@ -21,7 +21,7 @@ from urllib3.util.ssl_ import create_urllib3_context
 
 from blackstart.errors import UsageError
 from blackstart.model.saved_text import decode, find_markdown_fences, find_stray_characters
-from blackstart.redaction import register_secret
+from blackstart.runtime.redaction import register_secret
 
 MAX_BYTES = 1 << 20
 DEFAULT_PORT = 443

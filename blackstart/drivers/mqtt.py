@@ -10,7 +10,7 @@ from urllib.parse import unquote, urlsplit
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.pace import paced
-from blackstart.redaction import without_secrets
+from blackstart.runtime.redaction import without_secrets
 
 TIMEOUT_S = paced(20.0)
 """The timeout for connecting and publishing all messages."""

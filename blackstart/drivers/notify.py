@@ -14,7 +14,7 @@ from tenacity import Retrying, retry_if_result, stop_after_attempt, wait_fixed
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.pace import paced
-from blackstart.redaction import mask
+from blackstart.runtime.redaction import mask
 
 ATTEMPTS, PAUSE_S = 3, 5.0
 REQUEST_TIMEOUT_S = paced(20.0)

@@ -18,11 +18,11 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
 from blackstart.faults.steps import read_undo
-from blackstart.invocation import program_command
 from blackstart.model.deadman import DeadMan
 from blackstart.model.inventory import Inventory
 from blackstart.model.ssh_access import ssh_command
 from blackstart.model.steps import Undo
+from blackstart.runtime.invocation import program_command
 
 
 class Reversibility(StrEnum):

@@ -18,10 +18,10 @@ from blackstart.faults.base import Plan, Proof, Reversibility
 from blackstart.faults.boot_state import BITE_WINDOW_S, Sighting, read_boot
 from blackstart.faults.outlets import add_switches, uses_switches
 from blackstart.faults.switched_cut import SwitchedCut
-from blackstart.invocation import program_command
 from blackstart.model.inventory import Inventory, NfsMount
 from blackstart.model.subjects import subject
 from blackstart.pace import paced
+from blackstart.runtime.invocation import program_command
 
 POLL_S = 2.0
 LATE_S = paced(30.0)

@@ -17,12 +17,12 @@ from blackstart.faults.on_host import HostFault
 from blackstart.faults.planned_undo import PlannedUndo, run_undo_actions
 from blackstart.faults.redeploying import plan_redeployment
 from blackstart.faults.running_guests import refuse_transient_guests, running_guests
-from blackstart.invocation import command_line
 from blackstart.model.changes import StopGuest
 from blackstart.model.guest_ids import identity
 from blackstart.model.steps import Change
 from blackstart.model.undo import COMPOSE, Redeploy
 from blackstart.pace import paced
+from blackstart.runtime.invocation import command_line
 
 BITE_S = paced(30.0)
 WIPE_TIMEOUT_S = paced(60.0)

@@ -26,7 +26,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.subjects import AT_ONCE, hosts_with_login
 from blackstart.pace import paced
-from blackstart.redaction import mask
+from blackstart.runtime.redaction import mask
 
 READ_S = paced(20.0)
 """The timeout for reading the journals of all hosts."""

@@ -16,7 +16,7 @@ from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.changes import Problem, join_first_names
 from blackstart.hoststate.model import HostState
 from blackstart.model.printable import printable
-from blackstart.redaction import mask
+from blackstart.runtime.redaction import mask
 
 MOST_OWNERS = 40
 LONGEST_LINE = 300

@@ -15,7 +15,7 @@ from pathlib import Path
 from blackstart.errors import InventoryError
 from blackstart.model.document import entries, section
 from blackstart.model.fault_table import UNKNOWN, add, faults
-from blackstart.shipped import PACKAGE
+from blackstart.runtime.shipped import PACKAGE
 
 GROUP = "blackstart.faults"
 FOLDER, BESIDE = "faults", "scenarios"

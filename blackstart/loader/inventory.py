@@ -21,7 +21,7 @@ from blackstart.loader.file import (
 from blackstart.model import consents, contradictions, power_switch, references, tolerances
 from blackstart.model.document import Problem
 from blackstart.model.inventory import Inventory
-from blackstart.shipped import example_inventory_path
+from blackstart.runtime.shipped import example_inventory_path
 
 _TOO_LARGE = (
     "if it is an inventory, leave out guests that need no settings (blackstart finds them by "

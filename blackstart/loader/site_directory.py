@@ -8,8 +8,8 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from blackstart.directories import SiteDirectories, user_state_directory
-from blackstart.shipped import PACKAGE, is_source_copy
+from blackstart.runtime.directories import SiteDirectories, user_state_directory
+from blackstart.runtime.shipped import PACKAGE, is_source_copy
 
 
 def find_site_directories(inventory: Path, site: str) -> tuple[SiteDirectories, list[Path]]:

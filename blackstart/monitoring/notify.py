@@ -11,7 +11,6 @@ from pathlib import Path
 
 import click
 
-from blackstart import directories
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError, missing_dependency_error
 from blackstart.model.inventory import Inventory
@@ -22,6 +21,7 @@ from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.findings.table import truncate_lines
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.record import history
+from blackstart.runtime import directories
 from blackstart.safety.afterwards import TOLD, append_to_finished_journal
 from blackstart.safety.journal import journals
 from blackstart.safety.place import machine_directory

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import click
 
-from blackstart.directories import DRILLS, VERIFIED, site_path, using_directories
 from blackstart.errors import BlackstartError, UsageError, missing_dependency_error
 from blackstart.loader.site_directory import find_site_directories
 from blackstart.model.finding import Finding, decide
@@ -30,6 +29,7 @@ from blackstart.reports.history.verifications import (
     as_of_today,
     read_verifications,
 )
+from blackstart.runtime.directories import DRILLS, VERIFIED, site_path, using_directories
 from blackstart.secrets import resolve
 from blackstart.ui.output import write_atomically
 from blackstart.verification.memory import read_running_services

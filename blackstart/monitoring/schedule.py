@@ -19,9 +19,9 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 
 from blackstart.errors import UsageError
-from blackstart.invocation import command_line
 from blackstart.model.inventory import Inventory
 from blackstart.monitoring import systemd
+from blackstart.runtime.invocation import command_line
 
 PREFIX = "blackstart-"
 SECTION = "[X-Blackstart]"

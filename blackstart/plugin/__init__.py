@@ -21,9 +21,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from blackstart.directories import TWIN_DRILLS
 from blackstart.errors import BlackstartError, Unproven, UsageError
-from blackstart.invocation import command_line, repeating_options
 from blackstart.model.cause import Cause
 from blackstart.model.printable import printable
 from blackstart.pace import SLOWNESS, paced
@@ -66,6 +64,8 @@ from blackstart.plugin.targets import (
     willing_host,
 )
 from blackstart.plugin.together import YOUNG, AllTargets, target_parameters
+from blackstart.runtime.directories import TWIN_DRILLS
+from blackstart.runtime.invocation import command_line, repeating_options
 from blackstart.ui.streams import filter_streams
 
 if TYPE_CHECKING:
@@ -239,13 +239,13 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
         twin.check_options(given)
         if given.inventory is not None:
             # Imported here, because pytest would treat this name as a hook at module level.
-            from blackstart.invocation import pytest_command
+            from blackstart.connect.locate import location_of
             from blackstart.loader.inventory import load
-            from blackstart.locate import location_of
-            from blackstart.location import HERE
             from blackstart.model.pacing import scale_for_slow_hosts
+            from blackstart.runtime.invocation import pytest_command
+            from blackstart.runtime.location import HERE
+            from blackstart.runtime.shipped import resolve_shipped
             from blackstart.safety.private import private_umask
-            from blackstart.shipped import resolve_shipped
 
             twins = twin.drill_process_session() if given.twin else None
             inventory = early_config.stash[INVENTORY] = load(resolve_shipped(given.inventory))
@@ -465,8 +465,8 @@ def site(
 @pytest.fixture
 def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
     """Return the ``Drill`` with which a scenario injects its fault and states its invariants."""
+    from blackstart.connect.locate import location_of
     from blackstart.drill import Drill
-    from blackstart.locate import location_of
     from blackstart.model.quantities import parse_duration
     from blackstart.plugin.display import drill_observers
     from blackstart.plugin.drill_forecast import DrillForecaster

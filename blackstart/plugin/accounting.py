@@ -28,7 +28,7 @@ from blackstart.plugin.together import (
     parameter_names,
     results_by_target,
 )
-from blackstart.shipped import PACKAGE, shipped_module_name
+from blackstart.runtime.shipped import PACKAGE, shipped_module_name
 
 SHIPPED = PACKAGE / "checks"
 SUPPRESSED = Cause(

@@ -19,10 +19,10 @@ import pytest
 from blackstart.errors import BlackstartError, missing_dependency_error
 
 if TYPE_CHECKING:
+    from blackstart.connect.wiring import Purpose
     from blackstart.drivers.base import Site
     from blackstart.model.census import Census
     from blackstart.model.inventory import Inventory
-    from blackstart.wiring import Purpose
 
 SOURCES = ("inventory", "site", "looks", "facts", "host_boots", "readiness")
 """The fixtures that read the site. If a conftest.py overrides one, no census is taken."""
@@ -147,8 +147,8 @@ def _take_census(config: pytest.Config, declared: Inventory) -> Checked:
 def _connect_site(
     config: pytest.Config, declared: Inventory, purpose: Purpose | None
 ) -> Iterator[Site]:
-    from blackstart.locate import location_of
-    from blackstart.wiring import connect
+    from blackstart.connect.locate import location_of
+    from blackstart.connect.wiring import connect
 
     location = location_of(declared)
     with connect(

@@ -22,8 +22,8 @@ from blackstart.model.verdict import Verdict
 from blackstart.plugin.accounting import SUPPRESSED, Accounting, is_shipped, verified_results
 from blackstart.plugin.targets import TARGETS
 from blackstart.plugin.together import AROUND_CALL
-from blackstart.redaction import mask
-from blackstart.shipped import shipped_module_name
+from blackstart.runtime.redaction import mask
+from blackstart.runtime.shipped import shipped_module_name
 
 WHERE = " +  where "
 NOTES = re.compile(r"\n\s*\n\s*Notes:")

@@ -16,8 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.shipped import PACKAGE
-from blackstart.signals import end_with_parent
+from blackstart.runtime.shipped import PACKAGE
+from blackstart.runtime.signals import end_with_parent
 
 OWN_DIRECTORIES = ("checks", "scenarios")
 _INSTALLED = tuple(sys.path)

@@ -19,6 +19,7 @@ from distributed import CancelledError, Client, Future, KilledWorker, get_worker
 
 from blackstart.collect.host.boot import HostBoots
 from blackstart.collect.looking import ALL, FACTS, HOSTS, LOOK_S, READINESS, take_snapshots
+from blackstart.connect.wiring import connect
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable, UsageError
 from blackstart.model.cause import Cause
 from blackstart.model.census import Census
@@ -29,7 +30,6 @@ from blackstart.model.subjects import host_batch_count, hosts_to_read
 from blackstart.pace import paced
 from blackstart.upgrades.collect import LONGEST_S, read_pending_upgrades
 from blackstart.upgrades.pending import HostDue
-from blackstart.wiring import connect
 
 PROTOCOLS = {"dask": "tcp", "dask+tls": "tls"}
 CONNECT_S = paced(15.0)

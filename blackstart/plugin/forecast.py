@@ -18,8 +18,8 @@ from blackstart.forecast.model import Occasion
 from blackstart.graph.builder import boot_inputs
 from blackstart.model.act import parse_act
 from blackstart.plugin.verify import report_step
-from blackstart.redaction import mask
 from blackstart.reports.drill.earlier import past_drills
+from blackstart.runtime.redaction import mask
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

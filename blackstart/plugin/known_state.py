@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.directories import SiteDirectories, using_directories
 from blackstart.errors import BlackstartError
 from blackstart.faults.base import Plan
 from blackstart.hoststate.changes import join_first_names
@@ -24,6 +23,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.plugin.display import DISPLAY
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.reports.history.verifications import describe_problem
+from blackstart.runtime.directories import SiteDirectories, using_directories
 from blackstart.safety.terms import Terms
 from blackstart.verification.status import read_site_status
 

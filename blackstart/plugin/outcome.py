@@ -12,7 +12,7 @@ import pytest
 from blackstart.errors import BlackstartError, Refusal, Unproven, UsageError
 from blackstart.model.printable import printable
 from blackstart.model.site_kind import SiteKind
-from blackstart.redaction import redact
+from blackstart.runtime.redaction import redact
 
 EXIT_CODE, REASONS, REFUSED = "blackstart_exit_code", "blackstart_reasons", "blackstart_refused"
 """Attributes of a failed report: the exit code of its error, the reasons that the drill's own

@@ -10,7 +10,7 @@ from types import ModuleType
 import pytest
 
 from blackstart.plugin.targets import disable_testinfra_hosts
-from blackstart.shipped import (
+from blackstart.runtime.shipped import (
     PACKAGE,
     TESTS,
     is_source_copy,

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import ScenarioError, Unproven, format_location, scenario_error
-from blackstart.signals import signals_as_interrupts
+from blackstart.runtime.signals import signals_as_interrupts
 
 if TYPE_CHECKING:
     from blackstart.drill import Drill

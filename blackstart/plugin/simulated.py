@@ -74,7 +74,7 @@ class Simulated:
         for name, why in EXCLUDED.items():
             if getattr(given, name):
                 raise UsageError(f"--simulated cannot be combined with --{name}: {why}")
-        from blackstart.shipped import resolve_shipped
+        from blackstart.runtime.shipped import resolve_shipped
         from blackstart.simulation.drivers import simulated_site
         from blackstart.simulation.failure_modes import load_world_file
         from blackstart.simulation.world import World

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.directories import SiteDirectories, using_directories
 from blackstart.plugin.looking import HOST_STATES
 from blackstart.plugin.verify import report_step
+from blackstart.runtime.directories import SiteDirectories, using_directories
 from blackstart.safety.private import write_private
 from blackstart.upgrades.collect_states import read_hosts
 from blackstart.upgrades.rollback import READINGS

@@ -11,7 +11,7 @@ import pytest
 from blackstart.errors import Refusal
 from blackstart.model import hosting
 from blackstart.plugin.together import target_parameters
-from blackstart.shipped import shipped_module_name
+from blackstart.runtime.shipped import shipped_module_name
 
 if TYPE_CHECKING:
     from blackstart.drivers.testinfra_host import NamedHost

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from blackstart.errors import BlackstartError
-from blackstart.shipped import shipped_module_name
+from blackstart.runtime.shipped import shipped_module_name
 
 ITEM_HOOKS = (
     *("generate_tests", "itemcollected", "collection_modifyitems", "collection_finish"),

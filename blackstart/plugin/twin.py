@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from blackstart.directories import VERIFIED
 from blackstart.errors import UsageError
+from blackstart.runtime.directories import VERIFIED
 
 if TYPE_CHECKING:
     from blackstart.model.inventory import Inventory
@@ -94,10 +94,10 @@ def become_reader_process(
 
     Returns only with ``--plan``, for which nothing boots. Raises ``BlackstartError``.
     """
-    from blackstart.access import ssh_runner, ssh_targets
-    from blackstart.locate import location_of
+    from blackstart.connect.access import ssh_runner, ssh_targets
+    from blackstart.connect.locate import location_of
     from blackstart.plugin.twin_session import TwinSession
-    from blackstart.signals import signals_as_interrupts
+    from blackstart.runtime.signals import signals_as_interrupts
     from blackstart.twin import stored
     from blackstart.twin.resources import parse_limit
     from blackstart.twin.site import reader_process

@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.access import ssh_targets
+from blackstart.connect.access import ssh_targets
+from blackstart.connect.wiring import Purpose, connect
 from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError, JournalError, Unproven
 from blackstart.model.pacing import scale_for_slow_hosts
@@ -27,7 +28,6 @@ from blackstart.twin.site.plan import SitePlan
 from blackstart.twin.site.record import record_failed_boot
 from blackstart.twin.site.running import Twins, running_twins
 from blackstart.twin.site.sandbox import SCRATCH
-from blackstart.wiring import Purpose, connect
 
 NO_CHECK = "checks read the real hosts, so they do not run in drills on twins"
 NOT_UP = "no drill ran, because the twins do not come up as the site runs"

@@ -12,7 +12,6 @@ from typing import Any
 
 from rich.console import Console
 
-from blackstart.invocation import command_line
 from blackstart.model.power_history import describe_power_history
 from blackstart.model.verdict import Verdict
 from blackstart.power.forecast import (
@@ -23,6 +22,7 @@ from blackstart.power.forecast import (
     group_by_reason,
 )
 from blackstart.power.model import Number
+from blackstart.runtime.invocation import command_line
 from blackstart.ui.terminal import Line, print_line
 
 RED, YELLOW = "bold red", "bold yellow"

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, TypeVar
 
-from blackstart.invocation import command_line
 from blackstart.model import mounting
 from blackstart.model.cause import Cause
 from blackstart.model.host_boot import HostBootFacts
@@ -26,6 +25,7 @@ from blackstart.model.versions import at_least
 from blackstart.power.model import join_with_and
 from blackstart.power.readings import Readings, parse_reading
 from blackstart.power.topology import Machine, Monitor, PowerSetup, Seconds, Supply, Timer
+from blackstart.runtime.invocation import command_line
 
 Hosts = Mapping[str, HostBootFacts]
 T = TypeVar("T")

@@ -11,11 +11,11 @@ from typing import ParamSpec, TypeVar
 
 import click
 
-from blackstart.invocation import command_line, program_command
 from blackstart.rack import client, enter, host, lifecycle, record, ssh, status
 from blackstart.rack.errors import HostError, RackError
 from blackstart.rack.phases import Phases
 from blackstart.rack.topology import MAIN, TOPOLOGIES
+from blackstart.runtime.invocation import command_line, program_command
 
 P = ParamSpec("P")
 R = TypeVar("R")

@@ -7,9 +7,9 @@ import socket
 from http.client import HTTPConnection, HTTPException
 from typing import Any
 
-from blackstart.invocation import command_line
 from blackstart.rack.errors import RackError
 from blackstart.rack.home import CONTROLLER_SOCKET
+from blackstart.runtime.invocation import command_line
 
 SHORT_S = 10.0
 LONG_S = 150.0

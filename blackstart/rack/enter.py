@@ -10,12 +10,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
 
-from blackstart.invocation import command_line
-from blackstart.location import caller_environment, caller_prefix
 from blackstart.pace import VARIABLE
 from blackstart.rack import host, record
 from blackstart.rack.errors import HostError
 from blackstart.rack.network import HANDLE
+from blackstart.runtime.invocation import command_line
+from blackstart.runtime.location import caller_environment, caller_prefix
 
 ENTERED = "BLACKSTART_ENTERED"
 """The environment variable that marks a command as already restarted in the rack's namespace."""

@@ -11,12 +11,12 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from blackstart.invocation import command_line
 from blackstart.rack import ssh
 from blackstart.rack.errors import MachineError
 from blackstart.rack.home import Home
 from blackstart.rack.phases import Say
 from blackstart.rack.topology import Machine, Topology
+from blackstart.runtime.invocation import command_line
 
 DEGRADED = "degraded:"
 """The prefix of a machine's status when its boot ended with failed units; their names follow."""

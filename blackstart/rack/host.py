@@ -14,11 +14,11 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from blackstart.directories import SITE_VARIABLE
-from blackstart.location import caller_environment, caller_prefix, give_to_caller
 from blackstart.rack.command import SYSTEM_PATH, stream
 from blackstart.rack.errors import HostError, RackError
 from blackstart.rack.phases import Say
+from blackstart.runtime.directories import SITE_VARIABLE
+from blackstart.runtime.location import caller_environment, caller_prefix, give_to_caller
 
 # Debian package -> a file or command that it brings.
 NEEDED = {

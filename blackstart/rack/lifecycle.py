@@ -14,8 +14,6 @@ from contextlib import contextmanager
 from dataclasses import asdict, replace
 from pathlib import Path
 
-from blackstart.invocation import command_line
-from blackstart.location import give_to_caller
 from blackstart.pace import VARIABLE
 from blackstart.rack import (
     client,
@@ -36,6 +34,8 @@ from blackstart.rack.home import CLONE, RUNTIME, Home, cache
 from blackstart.rack.phases import Phases
 from blackstart.rack.record import Process, Record
 from blackstart.rack.topology import TOPOLOGIES, Topology
+from blackstart.runtime.invocation import command_line
+from blackstart.runtime.location import give_to_caller
 
 # --- Starts the rack's controller process, and waits for its answer.
 

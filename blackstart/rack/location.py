@@ -7,10 +7,14 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from blackstart.errors import Refusal
-from blackstart.invocation import program_command
-from blackstart.location import Location, caller_prefix
 from blackstart.rack import enter, host, record
-from blackstart.signals import deferring_signals, run_forwarding_signals, signals_as_interrupts
+from blackstart.runtime.invocation import program_command
+from blackstart.runtime.location import Location, caller_prefix
+from blackstart.runtime.signals import (
+    deferring_signals,
+    run_forwarding_signals,
+    signals_as_interrupts,
+)
 
 STAY_ROOT_S = 120.0
 

@@ -16,7 +16,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlencode
 
-from blackstart.invocation import command_line
 from blackstart.rack import client, record, ssh
 from blackstart.rack.doors import readiness_ports
 from blackstart.rack.errors import MachineError
@@ -24,6 +23,7 @@ from blackstart.rack.failed_units import FailedUnits
 from blackstart.rack.home import Home
 from blackstart.rack.phases import Say
 from blackstart.rack.topology import Guest, Machine, Topology
+from blackstart.runtime.invocation import command_line
 
 # --- Diagnose why machines and guests of a rack do not answer.
 

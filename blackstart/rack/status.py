@@ -11,13 +11,13 @@ from itertools import chain
 from typing import Any
 from urllib.parse import urlencode
 
-from blackstart.invocation import command_line
 from blackstart.model.drift_mark import MARK, print_marker_command
 from blackstart.rack import client, record, ssh
 from blackstart.rack.doors import readiness_ports
 from blackstart.rack.errors import HostError, RackError
 from blackstart.rack.record import Record
 from blackstart.rack.topology import TOPOLOGIES, Guest, Machine
+from blackstart.runtime.invocation import command_line
 
 DRIFT_S = 15.0
 REPEATED = "cat /run/blackstart-rack/guests/*/repeated 2>/dev/null; true"

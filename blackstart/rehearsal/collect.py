@@ -7,12 +7,12 @@ from collections.abc import Iterable, Mapping
 from blackstart.checking.guests import find_guest_row, guest_backups
 from blackstart.drivers.base import ArchiveLook
 from blackstart.errors import Unproven
-from blackstart.invocation import command_line
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import GuestRow, ProxmoxFacts, Volume
 from blackstart.model.restore_points import ArchivedConfig, restorable
 from blackstart.rehearsal.model import ArchivedGuest, Point, Refused
+from blackstart.runtime.invocation import command_line
 
 
 def _doctor_hint() -> str:

@@ -13,11 +13,11 @@ from itertools import count
 from types import MappingProxyType
 
 from blackstart.graph.outlook import predict_cold_start
-from blackstart.invocation import command_line
 from blackstart.model.boot_graph import BootGraph, PartKind
 from blackstart.model.inventory import Inventory, Rehearse
 from blackstart.model.proxmox_facts import ProxmoxFacts
 from blackstart.rehearsal.model import Copy, Point, Refused, RehearsalPlan, Room, Turn
+from blackstart.runtime.invocation import command_line
 
 CONTENT = {"qemu": "images", "lxc": "rootdir"}
 GIB = 1 << 30

@@ -21,7 +21,6 @@ from typing import IO, Any
 from ruamel.yaml import YAML
 
 from blackstart.errors import Unproven, UsageError
-from blackstart.invocation import module_command, pytest_command
 from blackstart.model.drift_mark import MARK, print_marker_command
 from blackstart.model.finding import Finding
 from blackstart.model.inventory import Inventory
@@ -29,8 +28,9 @@ from blackstart.model.saved_text import decode
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.replay.model import Changes, DrillOf, Step
 from blackstart.replay.records import Drilled, Verified
-from blackstart.shipped import shipped_argument
-from blackstart.signals import child_environment, deferring_signals
+from blackstart.runtime.invocation import module_command, pytest_command
+from blackstart.runtime.shipped import shipped_argument
+from blackstart.runtime.signals import child_environment, deferring_signals
 
 # --- Runs one of our commands as a child process, and ends it gracefully if possible.
 #

@@ -14,12 +14,12 @@ from pathlib import Path
 from typing import Protocol
 
 from blackstart.errors import BlackstartError, Refusal, Unproven
-from blackstart.invocation import command_line
 from blackstart.model.verdict import Verdict
 from blackstart.replay.judging import GO, label
 from blackstart.replay.loading import Case
 from blackstart.replay.model import Changes, DrillOf, Step
 from blackstart.replay.records import Drilled, Records, Replayed, Verified, replay_digest
+from blackstart.runtime.invocation import command_line
 
 WELL_S = 300.0
 """Seconds in which the site must become healthy: a boot of its machines, and a margin."""

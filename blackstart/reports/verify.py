@@ -21,7 +21,6 @@ from rich.console import Console
 
 from blackstart.forecast import report as forecast
 from blackstart.forecast.expectation import Expectation
-from blackstart.invocation import command_line, program_command
 from blackstart.model.act import COLD_START, UPGRADE
 from blackstart.model.applicability import DECLARED
 from blackstart.model.cause import Cause
@@ -29,6 +28,7 @@ from blackstart.model.finding import OPEN_FAULT, Decision, Finding
 from blackstart.model.printable import printable
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
+from blackstart.runtime.invocation import command_line, program_command
 from blackstart.ui.terminal import LABEL_WIDTH, Line, count, count_rows, print_lines
 
 

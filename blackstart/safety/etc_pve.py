@@ -19,7 +19,7 @@ from blackstart.drivers.sections import require_outputs, run, shell_section
 from blackstart.errors import DriverError, Refusal, Rejected
 from blackstart.model.site_kind import SiteKind
 from blackstart.pace import paced
-from blackstart.redaction import redact_config_lines
+from blackstart.runtime.redaction import redact_config_lines
 from blackstart.safety.private import private_directory, write_private
 
 DIRECTORY = "/etc/pve"

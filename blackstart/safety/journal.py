@@ -18,7 +18,7 @@ from typing import Any
 from blackstart.drivers.base import Clock
 from blackstart.errors import JournalError
 from blackstart.model.site_kind import SiteKind
-from blackstart.redaction import without_secrets
+from blackstart.runtime.redaction import without_secrets
 from blackstart.safety.private import private_directory, private_file, sync_directory
 
 GENESIS = "0" * 64

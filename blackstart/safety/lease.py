@@ -17,7 +17,7 @@ from pathlib import Path
 
 from blackstart.drivers.base import Clock
 from blackstart.errors import Refusal, UsageError
-from blackstart.invocation import command_line
+from blackstart.runtime.invocation import command_line
 from blackstart.safety.place import (
     create_shared_directory,
     earlier_directories,

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from blackstart.errors import JournalError, UsageError
 from blackstart.faults.base import Plan
-from blackstart.invocation import command_line
+from blackstart.runtime.invocation import command_line
 from blackstart.safety.place import (
     read_shared,
     unwritable_state_message,

@@ -31,7 +31,7 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.observed import Observed, propagate_unknown, unknown_record
 from blackstart.model.subjects import AT_ONCE
 from blackstart.pace import paced
-from blackstart.redaction import mask
+from blackstart.runtime.redaction import mask
 from blackstart.upgrades.package_plan import StaleLists, group_by_first_word, read_plan
 from blackstart.upgrades.pending import ForeignRules, Ground, HostDue, Plan, Space
 

@@ -36,7 +36,7 @@ from blackstart.drivers.https import (
 )
 from blackstart.errors import DriverError, Rejected, TimedOut, Unproven, Unreachable, Untrusted
 from blackstart.pace import paced
-from blackstart.redaction import register_secret
+from blackstart.runtime.redaction import register_secret
 from blackstart.upgrades.model import Package
 
 CONNECT_S = paced(10.0)

@@ -14,7 +14,7 @@ from typing import Any
 from blackstart.drivers.sections import NotUnderstood
 from blackstart.hoststate.model import module_name
 from blackstart.model.versions import version_key, without_epoch
-from blackstart.redaction import mask
+from blackstart.runtime.redaction import mask
 from blackstart.upgrades.pending import (
     DAY_S,
     DEB_KERNEL,

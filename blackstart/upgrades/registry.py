@@ -24,7 +24,7 @@ import requests
 from pydantic import BaseModel, Field, ValidationError
 
 from blackstart.errors import DriverError, NotOffered, Rejected, Unproven
-from blackstart.redaction import register_secret
+from blackstart.runtime.redaction import register_secret
 from blackstart.upgrades.downloads import (
     LOGIN_WANTED,
     NOT_FOUND,

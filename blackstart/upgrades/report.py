@@ -10,18 +10,18 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, Protocol
 
-from blackstart.directories import site_path
 from blackstart.hoststate.assessment import Assessment
 from blackstart.hoststate.changes import StateChanges
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import NOT_READ, HostState
 from blackstart.hoststate.subjects import SUBJECTS
-from blackstart.invocation import command_line, program_command
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import hosts_with_login
 from blackstart.model.verdict import Verdict
+from blackstart.runtime.directories import site_path
+from blackstart.runtime.invocation import command_line, program_command
 from blackstart.upgrades import comparison
 from blackstart.upgrades.order import upgrade_order
 from blackstart.upgrades.rollback import (

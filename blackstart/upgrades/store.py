@@ -9,10 +9,10 @@ from pathlib import Path
 
 from pydantic import AwareDatetime
 
-from blackstart.directories import VERIFIED, site_path
 from blackstart.hoststate.model import HostState
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
+from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.safety.private import private_directory, write_private
 
 STATES = VERIFIED / "before-upgrade"

@@ -10,10 +10,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.directories import own_checks_path, site_path
 from blackstart.errors import Unproven, UsageError
 from blackstart.forecast.expectation import Expectation
-from blackstart.invocation import pytest_command
 from blackstart.model.act import Act
 from blackstart.model.census import Census, with_census_additions
 from blackstart.model.finding import (
@@ -24,8 +22,10 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import host_batch_count, hosts_with_login
 from blackstart.pace import paced
 from blackstart.reports import verify as result
-from blackstart.shipped import PACKAGE, is_source_copy
-from blackstart.signals import child_environment
+from blackstart.runtime.directories import own_checks_path, site_path
+from blackstart.runtime.invocation import pytest_command
+from blackstart.runtime.shipped import PACKAGE, is_source_copy
+from blackstart.runtime.signals import child_environment
 from blackstart.ui.progress import last_step, showing_progress
 from blackstart.ui.terminal import count
 from blackstart.upgrades.rollback import READINGS, HostReading

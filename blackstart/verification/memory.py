@@ -10,15 +10,15 @@ from pathlib import Path
 
 from pydantic import AwareDatetime, Field
 
-from blackstart.directories import VERIFIED, site_path, user_state_directory
 from blackstart.errors import UsageError
 from blackstart.hoststate.model import HostState
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.subjects import hosts_with_login
 from blackstart.model.verify_result import ObservedBoot
-from blackstart.redaction import without_secrets
 from blackstart.reports.findings.book import exclusive_lock
+from blackstart.runtime.directories import VERIFIED, site_path, user_state_directory
+from blackstart.runtime.redaction import without_secrets
 from blackstart.safety.private import private_directory, write_private
 
 FORMAT = 1

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from blackstart.directories import VERIFIED
 from blackstart.model.cause import needs_root_cause
 from blackstart.model.finding import Finding
 from blackstart.model.inventory import Inventory
+from blackstart.runtime.directories import VERIFIED
 
 RECORDS = VERIFIED / "hosts"
 """The directory of the latest results for hosts without an inventory."""

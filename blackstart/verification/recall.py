@@ -9,7 +9,6 @@ from datetime import datetime
 from pathlib import Path
 
 from blackstart.errors import UsageError
-from blackstart.invocation import command_line, program_command
 from blackstart.loader.inventory import load
 from blackstart.model.ages import format_age
 from blackstart.model.applicability import apply_not_applicable
@@ -17,6 +16,7 @@ from blackstart.model.finding import CAME_BACK, OPEN_FAULT, Breaks, Finding, Sev
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.reports.findings.deficiency import NEWLY_HIDDEN, ON_TWINS, VERIFY, Deficiency
+from blackstart.runtime.invocation import command_line, program_command
 from blackstart.safety.open_faults import OpenFault, find_open_faults, open_faults_of_other_sites
 from blackstart.safety.place import machine_directory
 

@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from blackstart.directories import VERIFIED, site_path
 from blackstart.errors import UsageError
 from blackstart.model.finding import (
     Finding,
@@ -16,6 +15,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.reports.findings.book import exclusive_lock
 from blackstart.reports.history.verifications import log_file, read_log, with_run
+from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.safety.private import private_directory, write_private
 from blackstart.ui.output import write_atomically
 

@@ -28,7 +28,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.reports import verify as result
-from blackstart.shipped import short_path
+from blackstart.runtime.shipped import short_path
 from blackstart.ui.output import free_name
 from blackstart.upgrades.report import CLAIMS, Upgrading
 from blackstart.verification.checks import (

@@ -12,7 +12,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import subject
 from blackstart.model.verdict import Verdict
 from blackstart.probes.base import Answer
-from blackstart.redaction import mask
+from blackstart.runtime.redaction import mask
 
 _PLUMBING = re.compile(r"(systemd-|dbus|polkit|user@|containerd\.|.*getty).*")
 

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from blackstart.directories import VERIFIED, site_path
 from blackstart.errors import BlackstartError
 from blackstart.model.act import Act
 from blackstart.model.finding import OPEN_FAULT, Decision, Finding, decide
@@ -14,6 +13,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import VerifyResult
 from blackstart.reports.findings.book import Book, load_current_findings
+from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.verification import recall
 
 ONLY_OWN = "own"

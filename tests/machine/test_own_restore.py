@@ -9,6 +9,7 @@ from dataclasses import replace
 
 import pytest
 
+from blackstart.connect.wiring import SystemClock
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import Rejected
@@ -17,7 +18,6 @@ from blackstart.model.verdict import Judgement, Verdict
 from blackstart.rehearsal.file_invariants import files_restored
 from blackstart.rehearsal.file_restore import FileRestore, FilesAsked
 from blackstart.simulation.world import World
-from blackstart.wiring import SystemClock
 from tests.simulation.inventories import small_site
 from tests.simulation.site import site_of
 from tests.unit.invariants.site import good

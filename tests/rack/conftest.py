@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.connect.wiring import connect
 from blackstart.drivers.base import Site
 from blackstart.loader.inventory import load
 from blackstart.rack import enter
-from blackstart.wiring import connect
 from tests.rack.command import COLD_S, rack, status
 from tests.rack.drills import INVENTORY
 from tests.rack.inside import rack_network

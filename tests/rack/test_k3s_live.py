@@ -9,12 +9,12 @@ from shlex import quote
 
 import pytest
 
+from blackstart.connect.wiring import K3S_PORT
 from blackstart.drivers.base import Site
 from blackstart.drivers.k3s import K3sServers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.k3s_facts import K3sFacts
 from blackstart.rack.topology import PVE, Guest
-from blackstart.wiring import K3S_PORT
 from tests.rack.command import eventually, on
 
 GUESTS = tuple(guest for guest in PVE.guests if guest.role == "k3s")

@@ -13,6 +13,7 @@ import pytest
 import requests
 
 from blackstart import battery_low, mains_fail, mains_return, power_history
+from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
 from blackstart.model.observed import Observed
 from blackstart.power.outlook import calculate_outlook
@@ -21,7 +22,6 @@ from blackstart.rack import client
 from blackstart.rack.topology import PVE
 from blackstart.replay.bench import READY, inventory_with_changes
 from blackstart.safety.open_faults import open_faults
-from blackstart.wiring import connect
 from tests.rack.command import eventually, on, rack, slowness
 from tests.rack.drills import BOUND_S, INVENTORY, ROOT, DrillRoom
 

@@ -18,13 +18,13 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from blackstart import location
 from blackstart.cli import schedule as cli_schedule
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError
 from blackstart.monitoring import systemd
 from blackstart.monitoring.schedule import Schedule, format_service
 from blackstart.reports.evidence.pack import PAGE, unzip, verify_pack
+from blackstart.runtime import location
 from tests import preloaded
 from tests.receiver import Receiver
 from tests.unit.plugin.test_plugin import ROOT, inventory_text

@@ -209,7 +209,7 @@ class Clock:
 
 @contextmanager
 def connect(path: Path) -> Iterator[Any]:
-    """The site's drivers, as ``blackstart.wiring`` connects them."""
+    """The site's drivers, as ``blackstart.connect.wiring`` connects them."""
     inventory, clock = load(path / "inventory.yaml"), Clock()
     addresses = {**inventory.guests, **inventory.nodes}
     hosts = {

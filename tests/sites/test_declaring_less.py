@@ -18,8 +18,8 @@ from urllib.parse import quote, unquote
 import pytest
 import yaml
 
-from blackstart import wiring
 from blackstart.cli.verify_hosts import read_named
+from blackstart.connect import wiring
 from blackstart.drill.undeclared import (
     add_running_guests_to_plan,
     with_undeclared_guests_after,

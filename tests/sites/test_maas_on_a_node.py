@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import pytest
 import yaml
 
-from blackstart import wiring
+from blackstart.connect import wiring
 from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.finding import decide

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart import wiring
+from blackstart.connect import wiring
 from blackstart.drivers.sections import Answer
 from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act

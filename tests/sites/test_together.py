@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart import wiring
+from blackstart.connect import wiring
 from blackstart.errors import UsageError
 from blackstart.model.finding import FINDINGS, Finding
 from tests.unit import inner

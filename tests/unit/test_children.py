@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.invocation import module_command, pytest_command
+from blackstart.runtime.invocation import module_command, pytest_command
 from tests.unit.plugin.test_plugin import CONFTEST, ROOT, inventory_text
 
 SCENARIO = """
@@ -79,7 +79,8 @@ def test_a_drill_reverts_and_ends_when_blackstart_is_killed(tmp_path: Path) -> N
 def test_a_child_behind_another_process_ends_when_the_named_parent_is_gone() -> None:
     """With sudo in between, the parent that started the command is not the direct one."""
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as named:
-        code = "from blackstart.signals import *; end_with_parent(); print(flush=True); input()"
+        code = "from blackstart.runtime.signals import *; end_with_parent()"
+        code += "; print(flush=True); input()"
         child = subprocess.Popen(
             [sys.executable, "-c", code],
             env={**os.environ, "BLACKSTART_PARENT": str(named.pid)},
@@ -96,7 +97,7 @@ def test_a_child_behind_another_process_ends_when_the_named_parent_is_gone() -> 
 
 ROLLING_BACK = """
 import time
-from blackstart import signals
+from blackstart.runtime import signals
 signals.ONE_WISH_S, signals.PARENT_POLL_S = 0.0, 0.01
 signals.end_with_parent()
 with signals.signals_as_interrupts():

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.installation import install_command
+from blackstart.runtime.installation import install_command
 
 RACK = """
 sys.modules["aiohttp"] = None

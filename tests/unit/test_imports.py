@@ -16,10 +16,10 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2] / "blackstart"
 
 ORDER = """
-    _moved directories installation pace redaction shipped signals invocation location
+    _compat pace runtime
     model errors secrets loader ui drivers hoststate probes graph collect faults invariants safety
     upgrades forecast power checking reports rehearsal replay drill twin discover doctor
-    verification monitoring access wiring simulation rack locate
+    verification monitoring connect simulation rack locate
 """.split()  # noqa: SIM905
 """Each package or module may import only those before it."""
 PURE = {"model", "graph", "invariants", "checking"}
@@ -33,6 +33,8 @@ NAMES_THE_RACK = {"cli/main.py", "replay/bench.py"}
 
 
 def part_of(module: str) -> str:
+    if module == "blackstart.connect.locate":  # it imports the rack, so it has its own place
+        return "locate"
     return module.split(".")[1] if module.count(".") else "__init__"
 
 
@@ -59,8 +61,8 @@ def imports(path: Path) -> set[str]:
         elif node.level:
             base = package[: len(package) - node.level + 1]
             found.add(".".join([*base, node.module] if node.module else base))
-        elif node.module == "blackstart":
-            found |= {f"blackstart.{name.name}" for name in node.names}
+        elif node.module in {"blackstart", "blackstart.connect"}:
+            found |= {f"{node.module}.{name.name}" for name in node.names}
         else:
             found.add(node.module or "")
     return {part_of(name) for name in found if name.startswith("blackstart.")}
@@ -99,7 +101,7 @@ def test_a_part_imports_only_what_is_below_it() -> None:
 
 
 def test_an_import_the_wrong_way_would_be_seen() -> None:
-    assert "rack" in imports(ROOT / "locate.py")
+    assert "rack" in imports(ROOT / "connect/locate.py")
     assert [part for part in ORDER if "rack" in allowed(part)] == ["rack", "locate"]
     assert "drivers" not in allowed("checking")
 
@@ -183,7 +185,7 @@ def test_no_module_is_part_of_an_import_cycle() -> None:
         for path in FILES
     }
     graph = {name: module_imports(path, set(paths)) - {name} for name, path in paths.items()}
-    assert "blackstart.model.inventory" in graph["blackstart.wiring"]
+    assert "blackstart.model.inventory" in graph["blackstart.connect.wiring"]
     TopologicalSorter(graph).prepare()  # raises CycleError with the cycle
 
 

@@ -15,13 +15,16 @@ from zipfile import ZipFile
 
 import pytest
 
-from blackstart import installation
-from blackstart.installation import REQUIREMENTS, install_command, portable_requirement
+from blackstart.runtime import installation
+from blackstart.runtime.installation import REQUIREMENTS, install_command, portable_requirement
 from tests import wheel
 
 ROOT = Path(__file__).parents[2]
 COMMIT = "3f2a0c8d1e5b4a69788796a5b4c3d2e1f0a9b8c7"
-ASK = "from blackstart.installation import install_command; print(install_command('missing>=1'))"
+ASK = (
+    "from blackstart.runtime.installation import install_command;"
+    "print(install_command('missing>=1'))"
+)
 
 
 def test_requirements_are_those_of_the_package() -> None:

@@ -13,15 +13,15 @@ import pytest
 
 from blackstart.cli.main import COMMANDS, blackstart
 from blackstart.faults.base import manual_command
-from blackstart.invocation import (
+from blackstart.loader.inventory import parse
+from blackstart.runtime.invocation import (
     TAKEN_BY,
     command_line,
     inventory_file,
     program_command,
     repeating_options,
 )
-from blackstart.loader.inventory import parse
-from blackstart.shipped import PACKAGE
+from blackstart.runtime.shipped import PACKAGE
 from tests.simulation.running import run
 
 

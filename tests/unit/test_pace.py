@@ -33,7 +33,7 @@ BOUNDS = {
     "blackstart.rack.qemu": "QMP_TIMEOUT_S",
     "blackstart.safety.deadman": "COMMAND_TIMEOUT_S",
     "blackstart.safety.guards.votes": "ASK_S",
-    "blackstart.wiring": "GREETING_S",
+    "blackstart.connect.wiring": "GREETING_S",
 }
 PRINT = """
 import importlib, json, sys

@@ -9,7 +9,7 @@ from types import FunctionType
 import pytest
 
 from blackstart import __version__, face
-from blackstart._moved import moved_modules
+from blackstart._compat.modules import moved_modules
 from blackstart.drill.source import MAKERS
 
 LINES = Path(__file__).with_name("public_paths.txt").read_text().splitlines()

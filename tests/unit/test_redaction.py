@@ -19,7 +19,7 @@ from blackstart.errors import Rejected
 from blackstart.faults.nas import nas_block
 from blackstart.invariants import mounts_answer
 from blackstart.model.facts import Mount, SiteFacts
-from blackstart.redaction import mask, redact_config_lines, without_secrets
+from blackstart.runtime.redaction import mask, redact_config_lines, without_secrets
 from blackstart.safety.journal import Reading, read
 from blackstart.safety.terms import Terms
 from blackstart.simulation.snapshot import observed

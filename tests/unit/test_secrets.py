@@ -11,9 +11,10 @@ from pathlib import Path
 import pytest
 from pydantic import BaseModel
 
-from blackstart import redaction, secrets
+from blackstart import secrets
 from blackstart.errors import Rejected, UsageError
-from blackstart.redaction import REDACTED, redact, register_secret
+from blackstart.runtime import redaction
+from blackstart.runtime.redaction import REDACTED, redact, register_secret
 from blackstart.secrets import SecretText, resolve, resolve_path
 
 WORD = "correct-horse-battery"

@@ -7,7 +7,7 @@ import signal
 
 import pytest
 
-from blackstart.signals import ENDS, ONE_WISH_S, deferring_signals, signals_as_interrupts
+from blackstart.runtime.signals import ENDS, ONE_WISH_S, deferring_signals, signals_as_interrupts
 
 
 @pytest.mark.usefixtures("hangup")
@@ -26,7 +26,7 @@ def test_one_wish_that_comes_as_several_signals_is_heard_once(
 ) -> None:
     """Ctrl-C reaches the whole group, and ``blackstart drill`` passes it on; later means again."""
     now = [100.0]
-    monkeypatch.setattr("blackstart.signals.time.monotonic", lambda: now[0])
+    monkeypatch.setattr("blackstart.runtime.signals.time.monotonic", lambda: now[0])
     with signals_as_interrupts():
         with pytest.raises(KeyboardInterrupt):
             os.kill(os.getpid(), signal.SIGINT)

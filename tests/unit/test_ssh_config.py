@@ -15,10 +15,10 @@ import dns.query
 import dns.rrset
 import pytest
 
-from blackstart import access
 from blackstart.cli import logins
 from blackstart.cli.discover_hosts import hosts_to_read, parse_discovered_inventory, read_hosts
 from blackstart.cli.logins import default_ssh_access, login_for
+from blackstart.connect import access
 from blackstart.discover.document import render_hosts_inventory
 from blackstart.drivers.names import DnsLookup
 from blackstart.errors import BlackstartError, ProbeBroken, Unproven

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from blackstart.collect.site import SiteCollector
+from blackstart.connect.wiring import connect
 from blackstart.drivers.absent import NoClusterView, NoGuestControl
 from blackstart.drivers.maas.driver import Maas
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
@@ -15,7 +16,6 @@ from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
-from blackstart.wiring import connect
 
 from .drivers.sshd import free_port
 

@@ -16,7 +16,7 @@ from ipaddress import AddressValueError, IPv4Address, IPv6Address
 from blackstart.collect.host.subject import read_files, split_unreadable
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.sections import Answer
-from blackstart.redaction import mask
+from blackstart.runtime.redaction import mask
 
 WHOLE = "whole host"
 HOST, DOMAIN = "a1", "lab.test"

@@ -11,7 +11,7 @@ from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.unit_settings import for_each_service
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.observed import Observed
-from blackstart.redaction import mask
+from blackstart.runtime.redaction import mask
 
 _SH = ShellFile(__file__)
 _LINE = re.compile(r"(unchecked )?(\S+\.service) (.+)")

@@ -28,7 +28,7 @@ from blackstart.errors import (
 )
 from blackstart.model.cause import Cause
 from blackstart.pace import paced
-from blackstart.redaction import redact
+from blackstart.runtime.redaction import redact
 
 PACKET_S = min(paced(1.5), 3.0)
 """The timeout of each login packet. With a longer one, pyghmi drops responses that came in time."""

@@ -20,7 +20,7 @@ from blackstart.drivers.https import Answer, Bounds, ConnectionBroken, JsonApi, 
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import DriverError, Rejected, Unreachable, UsageError
 from blackstart.pace import paced
-from blackstart.redaction import register_secret
+from blackstart.runtime.redaction import register_secret
 
 CONNECT_S = paced(8.0)
 """The connect timeout, including the TLS handshake.

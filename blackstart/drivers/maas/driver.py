@@ -17,7 +17,6 @@ from blackstart.drivers.bounded import gather
 from blackstart.drivers.maas import answers
 from blackstart.drivers.maas.api import CALL_S, NO_SUCH_ENDPOINT, MaasApi
 from blackstart.errors import DriverError, Rejected
-from blackstart.invocation import command_line
 from blackstart.model.cause import Cause
 from blackstart.model.maas_facts import (
     BootImage,
@@ -31,6 +30,7 @@ from blackstart.model.maas_facts import (
 )
 from blackstart.model.observed import Observed, unknown_fact
 from blackstart.pace import paced
+from blackstart.runtime.invocation import command_line
 
 WORKERS = 4
 OBSERVE_S = paced(30.0)

@@ -29,7 +29,7 @@ from blackstart.model.proxmox_facts import (
     Volume,
 )
 from blackstart.model.proxmox_facts import Mapping as DeviceMapping
-from blackstart.redaction import mask
+from blackstart.runtime.redaction import mask
 
 _NEVER_KEPT = frozenset(
     {"cipassword", "digest", "description", "args", "env", "entrypoint", "lxc"},

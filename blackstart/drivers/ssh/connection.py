@@ -29,9 +29,9 @@ from blackstart.drivers.ssh.keys import KeyLogin
 from blackstart.drivers.ssh.known_hosts import KnownHosts
 from blackstart.drivers.sudo import Sudo
 from blackstart.errors import DriverError, TimedOut, Unreachable
-from blackstart.invocation import command_line
 from blackstart.model.cause import SSH_FAILED, Cause
 from blackstart.pace import paced, paced_seconds
+from blackstart.runtime.invocation import command_line
 
 # SYNs are sent after 0, 1, 3 and 7 s (tcp(7)): a host that answers none of them is down or behind
 # a firewall that drops them; waiting for a minute would show nothing more.

@@ -12,7 +12,7 @@ from tempfile import TemporaryFile
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected, TimedOut
 from blackstart.pace import paced
-from blackstart.redaction import redact
+from blackstart.runtime.redaction import redact
 
 TIMEOUT_S = paced(45.0)
 """Fence agents allow 20 seconds for a change of state, after their login."""

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from blackstart.drivers.sections import shell_section
 from blackstart.hoststate.comparison import Comparison
 from blackstart.hoststate.subject import Output, Subject
-from blackstart.redaction import mask
+from blackstart.runtime.redaction import mask
 
 MOST_ITEMS = 1000
 LONGEST_VALUE = 80

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.invocation import command_line
 from blackstart.model.act import REBOOT, Act
 from blackstart.model.finding import Finding, Severity
 from blackstart.model.inventory import Inventory
@@ -18,6 +17,7 @@ from blackstart.monitoring.watch.compare import Comparison
 from blackstart.monitoring.watch.fingerprint import Fingerprint, describe_changes
 from blackstart.monitoring.watch.state import DECISION_WORDS, WatchState
 from blackstart.monitoring.watch.timing import format_time
+from blackstart.runtime.invocation import command_line
 
 MAX_ITEMS = 5
 """How many findings, hosts or changes of one kind are listed; the rest are counted."""

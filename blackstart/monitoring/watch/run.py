@@ -9,7 +9,6 @@ from pathlib import Path
 
 import click
 
-from blackstart.directories import site_path
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.finding import Finding, decide
@@ -44,9 +43,10 @@ from blackstart.monitoring.watch.twins import (
     hosts_due_for_twin,
     updated_twin_result,
 )
-from blackstart.redaction import mask
 from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
+from blackstart.runtime.directories import site_path
+from blackstart.runtime.redaction import mask
 
 FingerprintReader = Callable[[Inventory], Mapping[str, Fingerprint]]
 

@@ -17,12 +17,12 @@ from pathlib import Path
 from socketserver import TCPServer
 from urllib.parse import urlsplit
 
-from blackstart.directories import site_path
 from blackstart.errors import BlackstartError, UsageError
 from blackstart.loader.inventory import load
 from blackstart.monitoring import publish
 from blackstart.monitoring.notify import DRILLS
 from blackstart.monitoring.watch.state import read_state
+from blackstart.runtime.directories import site_path
 
 _TEXT, _HTML = "text/plain; charset=utf-8", "text/html; charset=utf-8"
 Response = tuple[HTTPStatus, str, str]

@@ -11,7 +11,6 @@ from pathlib import Path
 
 from pydantic import AwareDatetime, Field
 
-from blackstart.directories import VERIFIED, site_path
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.finding import Finding
 from blackstart.model.inventory import Notify
@@ -19,6 +18,7 @@ from blackstart.model.observed import Record
 from blackstart.model.verdict import Verdict
 from blackstart.monitoring.watch.fingerprint import Fingerprint
 from blackstart.monitoring.watch.timing import format_time
+from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.safety.private import private_directory, write_private
 
 FORMAT = 2

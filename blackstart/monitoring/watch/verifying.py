@@ -16,14 +16,14 @@ from pathlib import Path
 import click
 
 from blackstart.errors import Unproven
-from blackstart.invocation import module_command
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import VerifyResult
 from blackstart.pace import paced
 from blackstart.reports.history.verifications import TWIN_BOOTS
+from blackstart.runtime.invocation import module_command
+from blackstart.runtime.signals import child_environment
 from blackstart.safety.place import machine_directory
-from blackstart.signals import child_environment
 
 VERIFY_TIMEOUT_S = paced(6 * 3600.0)
 """A last resort: ``verify`` and each twin have shorter timeouts of their own."""

@@ -8,10 +8,10 @@ import struct
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.location import give_to_caller
 from blackstart.rack import image as rack_image
 from blackstart.rack.command import run, stream
 from blackstart.rack.phases import Say
+from blackstart.runtime.location import give_to_caller
 
 PACKAGES = (
     *("linux-image-cloud-amd64", "initramfs-tools", "grub-pc-bin", "e2fsprogs", "zstd"),

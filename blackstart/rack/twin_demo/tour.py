@@ -11,13 +11,13 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from blackstart.invocation import program_command
 from blackstart.rack import host as computer
 from blackstart.rack.errors import MachineError
 from blackstart.rack.home import cache
 from blackstart.rack.phases import Phases
 from blackstart.rack.twin_demo import image
 from blackstart.rack.twin_demo.host import DemoHost, running_demo_host
+from blackstart.runtime.invocation import program_command
 from blackstart.twin import emulator
 
 DRIFT = "sed -i 's/^directory=/directroy=/' /etc/photos.conf"

@@ -17,7 +17,6 @@ from blackstart.forecast.expectation import Expectation
 from blackstart.graph.cycles import Cycle
 from blackstart.graph.failures import Shared
 from blackstart.graph.outlook import Outlook
-from blackstart.invocation import program_command
 from blackstart.model.boot_graph import LinkKind, PartKind
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
@@ -28,6 +27,7 @@ from blackstart.reports.boot_graph.words import (
     title,
 )
 from blackstart.reports.text import join_first
+from blackstart.runtime.invocation import program_command
 from blackstart.ui.terminal import MOST, print_lines
 
 _WORDS = {

@@ -23,7 +23,6 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.errors import UsageError
-from blackstart.invocation import command_line
 from blackstart.reports.drill import allure_program, overview
 from blackstart.reports.drill.allure_program import ALLURE_VERSION, RENDER_TIMEOUT_S, NoReport
 from blackstart.reports.drill.allure_results import (
@@ -38,6 +37,7 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.overview import DRILLS, MARK, Allure
 from blackstart.reports.evidence.page import page
+from blackstart.runtime.invocation import command_line
 
 # --- Patching Allure's page so that it opens from disk or a web server and contacts no other host.
 #

@@ -21,8 +21,8 @@ from pathlib import Path
 from textwrap import shorten
 
 from blackstart.errors import BlackstartError
-from blackstart.installation import REQUIREMENTS, install_command
-from blackstart.invocation import command_line
+from blackstart.runtime.installation import REQUIREMENTS, install_command
+from blackstart.runtime.invocation import command_line
 
 ALLURE_VERSION = "3.18.0"
 WANTED = f"allure@{ALLURE_VERSION}"

@@ -11,13 +11,13 @@ from typing import Any, TypeVar
 from pydantic import TypeAdapter, ValidationError
 
 from blackstart.errors import JournalError
-from blackstart.invocation import command_line
 from blackstart.model.differences import Difference
 from blackstart.model.facts import SiteFacts
 from blackstart.model.samples import Series
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.subjects import Subject
 from blackstart.model.verdict import Judgement
+from blackstart.runtime.invocation import command_line
 from blackstart.safety.afterwards import TOLD
 from blackstart.safety.journal import FILE_NAME, TWIN_OF, Entry, Reading, read, site_kind_in
 from blackstart.safety.open_faults import PUT_BACK

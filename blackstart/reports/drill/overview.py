@@ -14,7 +14,6 @@ from textwrap import shorten
 from urllib.parse import quote
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.invocation import command_line
 from blackstart.model.host_comparison import COLUMNS
 from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS
@@ -26,6 +25,7 @@ from blackstart.reports.drill.allure_results import environments
 from blackstart.reports.drill.contents import Contents, Details, Drill
 from blackstart.reports.text import join_first
 from blackstart.reports.titles import drill_title
+from blackstart.runtime.invocation import command_line
 from blackstart.ui.web import bar, bullet_list, headline, new_page, paragraph, serialise_page, table
 
 STYLE = (

@@ -17,7 +17,6 @@ from rich.console import Console
 from blackstart.errors import BlackstartError
 from blackstart.forecast import report as forecast
 from blackstart.forecast.expectation import Expectation
-from blackstart.invocation import command_line
 from blackstart.model.fault_table import SHIPPED, kind_of
 from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
@@ -25,6 +24,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.directory import NO_PICTURES
 from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.runtime.invocation import command_line
 from blackstart.safety.terms import Note, NoteKind
 from blackstart.ui.terminal import count, format_line, print_line
 

@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from blackstart.directories import TWIN_DRILLS
 from blackstart.errors import JournalError
 from blackstart.model.site_kind import SiteKind
 from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.runtime.directories import TWIN_DRILLS
 from blackstart.safety.journal import journals
 
 

@@ -10,13 +10,13 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from blackstart.invocation import command_line
 from blackstart.model.finding import Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.terminal import COLOURS
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import Deficiency
+from blackstart.runtime.invocation import command_line
 
 MOST = 5
 """The number of overdue findings that a message lists; the rest are counted."""

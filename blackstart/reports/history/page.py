@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.errors import JournalError
-from blackstart.invocation import command_line
 from blackstart.model.finding import Severity
 from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS
@@ -37,6 +36,7 @@ from blackstart.reports.history.table import (
 )
 from blackstart.reports.history.verifications import Verification
 from blackstart.reports.titles import drill_title, operation_title
+from blackstart.runtime.invocation import command_line
 from blackstart.ui.terminal import count
 from blackstart.ui.web import bar, bullet_list, new_page, paragraph, serialise_page, table
 

@@ -14,13 +14,13 @@ from rich.table import Table
 from rich.text import Text
 
 from blackstart.forecast.model import COVERAGE, Calibration
-from blackstart.invocation import command_line
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.terminal import COLOURS
 from blackstart.reports.history.hosts import WORST_FIRST
 from blackstart.reports.history.record import RECENT, History, Line, Period, split_into_periods
 from blackstart.reports.history.status import Status
+from blackstart.runtime.invocation import command_line
 from blackstart.ui.terminal import print_text
 
 COLUMNS = ("drill", "last", "result", "recovery", "earlier", "runs", "last passed")

@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 
-from blackstart.invocation import command_line
 from blackstart.model.closed import GRANT, is_nas_without_login, node_names_and_address
 from blackstart.model.differences import tolerates
 from blackstart.model.drift_mark import MARK, print_marker_command
@@ -19,6 +18,7 @@ from blackstart.model.maas_health import describe_dead_services
 from blackstart.model.mounting import server_in
 from blackstart.model.subjects import host_of_subject, mounts_to_probe
 from blackstart.pace import paced
+from blackstart.runtime.invocation import command_line
 from blackstart.safety.guards.base import GuardResult, Pass, Request, skipped_hosts_note
 from blackstart.safety.guards.undeclared import undeclared_problems
 

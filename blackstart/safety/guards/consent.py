@@ -8,8 +8,8 @@ from pathlib import Path
 
 from blackstart.drivers.base import Site
 from blackstart.faults.base import ONLY_BY_NAME
-from blackstart.invocation import command_line
 from blackstart.model.quantities import format_duration
+from blackstart.runtime.invocation import command_line
 from blackstart.safety.guards.base import GuardResult, Pass, Request
 from blackstart.safety.halt import halt_reason
 from blackstart.safety.journal import journals

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from blackstart.errors import JournalError
 from blackstart.faults.outlets import SWITCHES
-from blackstart.invocation import command_line
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Verdict
+from blackstart.runtime.invocation import command_line
 from blackstart.safety.guards.base import AsksOwner, GuardResult, Pass, Request
 from blackstart.safety.journal import Reading, journals, read
 from blackstart.safety.open_faults import PLANNED

@@ -13,11 +13,11 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.time import SystemClock, every
 from blackstart.errors import DriverError, Refusal, Rejected, Unproven
 from blackstart.faults.base import PLAN, Plan, Reversibility, manual_command
-from blackstart.invocation import command_line, inventory_file
 from blackstart.model.deadman import FIRED, DeadMan
 from blackstart.model.inventory import Inventory
 from blackstart.model.steps import Change
 from blackstart.pace import paced
+from blackstart.runtime.invocation import command_line, inventory_file
 from blackstart.safety.deadman import DeadMen, Renewal
 from blackstart.safety.journal import Journal
 from blackstart.safety.lease import hold_site_lock

@@ -9,8 +9,8 @@ from datetime import UTC, datetime
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unreachable
-from blackstart.invocation import command_line
 from blackstart.model.inventory import Inventory
+from blackstart.runtime.invocation import command_line
 from blackstart.safety.halt import halt_reason
 from blackstart.safety.place import machine_directory
 from blackstart.twin.frozen import btrfs, lvm, zfs

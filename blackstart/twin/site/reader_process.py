@@ -14,7 +14,7 @@ from blackstart import pace
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.pace import paced
-from blackstart.signals import PARENT, end_with_parent
+from blackstart.runtime.signals import PARENT, end_with_parent
 from blackstart.twin import frozen
 from blackstart.twin.launcher import PR_SET_PDEATHSIG
 from blackstart.twin.site import disk_relay, sandbox

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from blackstart.errors import Refusal, Unproven
+from blackstart.runtime.signals import run_forwarding_signals
 from blackstart.safety.place import VARIABLE as STATE
-from blackstart.signals import run_forwarding_signals
 
 VARIABLE = "BLACKSTART_TWINS"
 """The environment variable with the descriptor from which the drill process reads its handover."""

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.location import caller_environment
 from blackstart.rack import command, host
 from blackstart.rack.errors import HostError
+from blackstart.runtime.location import caller_environment
 from tests.rack_support.unit.programs import program
 
 

@@ -89,7 +89,7 @@ IDLE = {"rich", "difflib", "cryptography", "requests", "httpx", "_pytest"}
 IDLE |= {f"blackstart.drivers.{name}" for name in ("base", "sections", "hypervisors")}
 """What is of no use for an inventory without a problem."""
 RACK = Path(__file__).parents[3] / "inventory/rack.yaml"
-CONNECT = "import blackstart.wiring; getattr(blackstart, 'setup_module', None)"
+CONNECT = "import blackstart.connect.wiring; getattr(blackstart, 'setup_module', None)"
 """As a run of checks, for which pytest looks into the package."""
 RUN = "from blackstart.cli.main import blackstart; blackstart({!r}, standalone_mode=False)"
 

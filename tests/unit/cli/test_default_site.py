@@ -10,12 +10,17 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import COMMANDS, GROUPS, blackstart
 from blackstart.cli.site import adopt_as_default
-from blackstart.directories import SITE_SETTING, SITE_VARIABLE, default_site
 from blackstart.errors import Refusal, UsageError
-from blackstart.invocation import CHILD_PLUGIN, command_line, pytest_command, repeating_options
-from blackstart.location import Location
 from blackstart.rack.location import RackLocation
-from blackstart.shipped import PACKAGE, is_source_copy, resolve_shipped
+from blackstart.runtime.directories import SITE_SETTING, SITE_VARIABLE, default_site
+from blackstart.runtime.invocation import (
+    CHILD_PLUGIN,
+    command_line,
+    pytest_command,
+    repeating_options,
+)
+from blackstart.runtime.location import Location
+from blackstart.runtime.shipped import PACKAGE, is_source_copy, resolve_shipped
 
 SITE = """\
 site: {name}

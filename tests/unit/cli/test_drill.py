@@ -15,13 +15,13 @@ from click.testing import CliRunner
 from blackstart.cli import drill
 from blackstart.cli.drill import BOTH, MAIN_JOB, Extent, select_scenarios, wants_pytest_output
 from blackstart.cli.main import blackstart
-from blackstart.location import HERE, Location
 from blackstart.pace import VARIABLE
 from blackstart.rack import enter, host, lifecycle
 from blackstart.rack import location as rack_location
 from blackstart.rack.errors import RackError
 from blackstart.rack.location import RackLocation
-from blackstart.signals import ENDS
+from blackstart.runtime.location import HERE, Location
+from blackstart.runtime.signals import ENDS
 from tests.rack.drills import ROOT
 
 REVERTING = """

@@ -20,7 +20,7 @@ from blackstart.model.host_boot import HostBootFacts, HostsLine
 from blackstart.model.observed import Observed, unknown_record
 from blackstart.model.proxmox_facts import unknown_proxmox_facts
 from blackstart.model.readiness import Readiness
-from blackstart.shipped import resolve_test_argument
+from blackstart.runtime.shipped import resolve_test_argument
 from tests.unit.graph import sites
 from tests.unit.graph.sites import by_name, inputs, lost, seen, with_fstab, with_guest
 

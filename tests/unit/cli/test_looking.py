@@ -19,13 +19,13 @@ import pytest
 
 from blackstart.collect import looking
 from blackstart.collect.looking import FACTS, HOSTS, READINESS, take_snapshots
+from blackstart.connect.wiring import connect
 from blackstart.drivers.base import Site
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.inventory import Inventory
 from blackstart.model.readiness import Readiness
 from blackstart.simulation.world import Lies, World
-from blackstart.wiring import connect
 from tests.simulation.inventories import small_site
 from tests.simulation.site import site_of
 from tests.unit.drivers import sshd as server

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart import location
+from blackstart.runtime import location
 from tests import preloaded
 from tests.sites import loading
 from tests.unit.discover.test_hosts import ME, ONE, TWO, Site, site
@@ -21,7 +21,7 @@ from tests.unit.first_contact import Typed, typed
 MOST_COMMANDS = 10
 SIMULATED = """
 from contextlib import contextmanager
-from blackstart import wiring
+from blackstart.connect import wiring
 from tests.simulation.site import site_of
 from blackstart.simulation.world import Lies, World
 

@@ -10,12 +10,12 @@ import pytest
 from blackstart.cli import discover_hosts
 from blackstart.cli.logins import default_ssh_access
 from blackstart.cli.verify_hosts import read_named
+from blackstart.connect.wiring import connect
 from blackstart.drivers.ssh.connection import LoginRefused
 from blackstart.errors import Unreachable
 from blackstart.model.cause import needs_root_cause
 from blackstart.model.circumstances import Here, Route
 from blackstart.model.observed import Observed
-from blackstart.wiring import connect
 from tests.unit.discover.test_hosts import ME, ONE, TWO, Site, plain, site
 from tests.unit.first_contact import Typed, typed
 

@@ -16,10 +16,10 @@ from tests.unit.plugin.test_plugin import CONFTEST
 STAYS_OFF = "guest_starts_with_its_node"
 """The shipped check that fails for the guest ``box`` on the site of these tests."""
 ONE_FILE = """
-import pathlib, blackstart.plugin.accounting, blackstart.shipped
+import pathlib, blackstart.plugin.accounting, blackstart.runtime.shipped
 glob = pathlib.Path.glob
 def few(self, pattern):  # there are hundreds, which have tests of their own
-    ours = self == blackstart.shipped.PACKAGE / "checks"
+    ours = self == blackstart.runtime.shipped.PACKAGE / "checks"
     return glob(self, "test_guest_boot.py" if ours else pattern)
 pathlib.Path.glob = few
 """

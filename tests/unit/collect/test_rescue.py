@@ -14,7 +14,7 @@ from blackstart.collect.rescue import NEEDED, SECTIONS, collect_rescue_notes, fo
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Answer, run
 from blackstart.errors import Unreachable
-from blackstart.redaction import LEFT_OUT, redact_config_lines
+from blackstart.runtime.redaction import LEFT_OUT, redact_config_lines
 
 from .local import LocalRunner, ScriptedRunner
 

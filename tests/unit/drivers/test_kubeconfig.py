@@ -15,7 +15,7 @@ from ruamel.yaml import YAML
 from blackstart.drivers.k3s import K3sServers
 from blackstart.drivers.kubeconfig import Login, read_login
 from blackstart.errors import Rejected, Unreachable, UsageError
-from blackstart.redaction import redact
+from blackstart.runtime.redaction import redact
 from blackstart.secrets import resolve_path
 
 from . import k3s_answers as answers

@@ -18,7 +18,7 @@ from blackstart.drivers.maas import api as maas_api
 from blackstart.drivers.maas.api import Key, MaasApi, parse_key
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from blackstart.model.reach import State
-from blackstart.redaction import REDACTED, redact
+from blackstart.runtime.redaction import REDACTED, redact
 
 from .sshd import free_port
 from .tls_server import Authority, Reply, Server, serving

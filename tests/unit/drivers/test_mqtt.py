@@ -20,7 +20,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.monitoring import publish as monitoring
 from blackstart.reports.drill.summary import write_summary
-from blackstart.shipped import resolve_shipped
+from blackstart.runtime.shipped import resolve_shipped
 from tests.unit.reports.drill_directory import Story, make
 
 ENTITIES = 6

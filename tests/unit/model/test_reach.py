@@ -51,7 +51,7 @@ def test_calls_and_reads_are_recorded_also_of_a_killed_command(tmp_path: Path) -
     (record := tmp_path / "record").touch()
     program = (
         "import os; from blackstart import pace; from tests import reach;"
-        "reach.record(); import blackstart.signals; pace.paced(1);"
+        "reach.record(); import blackstart.runtime.signals; pace.paced(1);"
         "(reach.ROOT / 'tox.ini').read_text(); os.kill(os.getpid(), 9)"
     )
     environment = os.environ | {reach.RECORD: str(record), "PYTHONPATH": str(reach.ROOT)}

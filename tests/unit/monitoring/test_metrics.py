@@ -23,7 +23,7 @@ from blackstart.monitoring.watch.state import WatchState
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.history.record import history
-from blackstart.shipped import resolve_shipped
+from blackstart.runtime.shipped import resolve_shipped
 from tests.unit.reports.drill_directory import WALL, Story, make
 
 TODAY = date(2026, 3, 1)

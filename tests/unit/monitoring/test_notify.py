@@ -18,11 +18,11 @@ from blackstart.model.inventory import Notify
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.monitoring import notify as telling
 from blackstart.monitoring.message import Message, compose_drill_message, compose_message
-from blackstart.redaction import register_secret
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.findings.book import Book, findings_file, update_under_lock, with_new_runs
+from blackstart.runtime.redaction import register_secret
+from blackstart.runtime.shipped import resolve_shipped
 from blackstart.safety.afterwards import TOLD
-from blackstart.shipped import resolve_shipped
 from tests.receiver import Receiver
 from tests.unit.reports.drill_directory import REBOOT_OF_PVE1, Story, make
 

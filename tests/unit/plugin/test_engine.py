@@ -19,12 +19,12 @@ import pytest
 from distributed import Client, get_worker
 
 from blackstart.collect.looking import ALL, FACTS, HOSTS, take_snapshots
+from blackstart.connect.wiring import connect
 from blackstart.errors import TimedOut, Unproven, UsageError
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_record
 from blackstart.plugin import engine
-from blackstart.wiring import connect
 from tests.unit.drivers import sshd
 
 ROOT = Path(__file__).parents[3]

@@ -276,7 +276,7 @@ REPORTED = """
 import ast, os, sys, warnings
 import pytest
 from blackstart.errors import Rejected, Unproven
-from blackstart.redaction import register_secret
+from blackstart.runtime.redaction import register_secret
 
 pytestmark = pytest.mark.check
 

@@ -16,8 +16,8 @@ from xml.etree import ElementTree
 import pytest
 from click.testing import CliRunner
 
-from blackstart import wiring
 from blackstart.cli.main import blackstart
+from blackstart.connect import wiring
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.sections import NOT_REACHED, Answer
 from blackstart.errors import Found, Unproven, Unreachable

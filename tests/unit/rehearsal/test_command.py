@@ -19,7 +19,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import ProxmoxFacts, Votes
 from blackstart.rehearsal.model import ArchivedGuest, RehearsalPlan
-from blackstart.shipped import resolve_test_argument
+from blackstart.runtime.shipped import resolve_test_argument
 from blackstart.upgrades.model import Package, Upgrade
 from tests.unit import inner
 from tests.unit.invariants.site import lost, seen

@@ -21,7 +21,7 @@ from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history import verifications
-from blackstart.shipped import resolve_shipped
+from blackstart.runtime.shipped import resolve_shipped
 from blackstart.twin import loss
 from blackstart.verification.results import log_verification
 from tests.unit import power_sites

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from blackstart.invocation import repeating_options
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import TerminalSummary, _next_step, show
+from blackstart.runtime.invocation import repeating_options
 from tests.unit.reports import drill_directory as told
 from tests.unit.reports.drill_directory import Story, make
 

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from blackstart.reports.titles import SCENARIOS, drill_title
-from blackstart.shipped import PACKAGE
+from blackstart.runtime.shipped import PACKAGE
 
 
 def test_every_shipped_scenario_has_a_title():

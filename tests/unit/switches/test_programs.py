@@ -13,7 +13,7 @@ from blackstart.drivers.switches import by_hand, program
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import NotOffered, Rejected, TimedOut, UsageError
 from blackstart.model.power_switch import PowerSwitch
-from blackstart.redaction import register_secret
+from blackstart.runtime.redaction import register_secret
 
 SECRET = ' "quoted" = secret '
 needs_fence_agents = pytest.mark.skipif(

@@ -15,7 +15,6 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.directories import DRILLS
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unreachable
 from blackstart.forecast.expectation import Expectation
@@ -33,6 +32,7 @@ from blackstart.monitoring.watch.run import RunOptions, run_watch
 from blackstart.probes.plan import probes_for
 from blackstart.probes.runner import ProbeRunner
 from blackstart.reports.drill.summary import summarise, write_summary
+from blackstart.runtime.directories import DRILLS
 from blackstart.verification.checks import CheckResults
 from blackstart.verification.named import Named
 from blackstart.verification.observe import observe_site

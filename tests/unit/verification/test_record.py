@@ -15,7 +15,6 @@ from ruamel.yaml import YAML
 
 from blackstart.checking import expect
 from blackstart.checking.accepting import deferring_accepted, unaccepted_or_all
-from blackstart.directories import DRILLS
 from blackstart.errors import Found, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.finding import SERVICE_ANSWERS
@@ -23,6 +22,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.monitoring.watch.state import read_state
 from blackstart.reports.findings.deficiency import id_of
 from blackstart.reports.verify import acceptance_entries
+from blackstart.runtime.directories import DRILLS
 from blackstart.verification.evidence import Evidence
 from blackstart.verification.record import SiteRecord
 from tests.unit.reports.drill_directory import Story, make

@@ -7,7 +7,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.directories import TWIN_DRILLS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unproven, Unreachable
 from blackstart.hoststate.model import Container
@@ -18,6 +17,7 @@ from blackstart.model.observed import Observed
 from blackstart.plugin import twin_session
 from blackstart.plugin.display import DISPLAY
 from blackstart.reports.drill.twin_drills import read_twin_drills
+from blackstart.runtime.directories import TWIN_DRILLS
 from blackstart.safety.deadman import DeadMen
 from blackstart.twin.loss import BOOTS, SLOW, UNITS, Loss
 from blackstart.twin.site import catch_up, first_boot, reader_process

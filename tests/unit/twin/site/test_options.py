@@ -4,8 +4,8 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.drill import drill
-from blackstart.location import Location
 from blackstart.plugin import twin
+from blackstart.runtime.location import Location
 from tests.unit.twin.site import home
 
 

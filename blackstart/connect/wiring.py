@@ -13,7 +13,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Literal
 
-from blackstart.access import SUDO_S, local_sudo, ssh_runner, tunnels_of
 from blackstart.collect.census import take_census
 from blackstart.collect.circumstances import HostCircumstances
 from blackstart.collect.host.boot import OF_POWER, HostBoots
@@ -22,6 +21,7 @@ from blackstart.collect.looking import find_silent_endpoints
 from blackstart.collect.readiness import ReadinessCollector
 from blackstart.collect.site import SiteCollector
 from blackstart.collect.undeclared import WithUndeclared
+from blackstart.connect.access import SUDO_S, local_sudo, ssh_runner, tunnels_of
 from blackstart.doctor.contacts import Contacts
 from blackstart.drivers.absent import NoClusterView
 from blackstart.drivers.base import (

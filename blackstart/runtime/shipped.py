@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import cache
 from pathlib import Path
 
-PACKAGE = Path(__file__).parent
+PACKAGE = Path(__file__).parents[1]
 SHIPPED = frozenset({"scenarios", "checks", "incidents", "inventory"})
 TESTS = ("checks", "scenarios")
 """The shipped directories that pytest runs. A user's directory of the same name adds to them."""

@@ -8,8 +8,8 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from blackstart.invocation import module_command
-from blackstart.location import HERE, Location
+from blackstart.runtime.invocation import module_command
+from blackstart.runtime.location import HERE, Location
 
 if TYPE_CHECKING:
     from blackstart.model.inventory import Inventory

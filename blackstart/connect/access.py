@@ -22,7 +22,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.ssh_access import SshAccess, SshLogin
 from blackstart.model.subjects import AT_ONCE, behind_jump_hosts, hosts_with_login
 from blackstart.pace import paced
-from blackstart.redaction import register_secret
+from blackstart.runtime.redaction import register_secret
 from blackstart.secrets import resolve, resolve_path
 
 SWITCH = "BLACKSTART_SUDO"

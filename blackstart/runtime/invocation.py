@@ -15,8 +15,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from blackstart.directories import RACK_INVENTORY, default_site
-from blackstart.shipped import short_path
+from blackstart.runtime.directories import RACK_INVENTORY, default_site
+from blackstart.runtime.shipped import short_path
 
 DEFAULTS: Mapping[str, str] = {"inventory": RACK_INVENTORY, "drills": "reports/drills"}
 """The default values of the options that select the site and its stored drills."""

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from blackstart.signals import run_forwarding_signals
+from blackstart.runtime.signals import run_forwarding_signals
 
 _RESTART_VARIABLES = ("BLACKSTART_ENTERED", "BLACKSTART_ENVIRONMENT_FILE")
 """The rack sets these when it restarts a command in its network, or through sudo."""

@@ -1,0 +1,1 @@
+"""Keep the import paths and names of released versions working."""

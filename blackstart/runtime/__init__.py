@@ -1,0 +1,6 @@
+"""The running program and the computer that it runs on. Nothing here reads an inventory.
+
+``directories``, ``shipped`` and ``installation`` locate the user's files and blackstart's own.
+``invocation`` builds command lines, ``location`` runs them, and ``signals`` handles termination.
+``redaction`` removes secrets from the output.
+"""
