@@ -181,7 +181,7 @@ def test_verify_prints_the_line_of_doctor_for_every_guest_and_store(owner: Owner
 
 
 def test_the_lines_of_the_manual_are_enough(owner: Owner) -> None:
-    page = (Path(__file__).parents[2] / "docs/first-contact.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/proxmox.md").read_text()
     owner.has(f"token:{TOKEN}:0:0::")
     for line in re.findall(r"(?m)^    (pveum (?:role|acl) .*)", page):
         owner.types(line.replace("blackstart@pve", USER))
