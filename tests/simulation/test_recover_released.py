@@ -26,7 +26,7 @@ from .drilling import Harness
 from .families import fault_of, site_for
 
 ROOT = Path(__file__).parents[2]
-RELEASED = ROOT.parent / "shared/released"
+RELEASED = ROOT / "tests/released"
 FAMILY_COUNTS = {"5f579ac": 16, "5cc2fd6e": 21, "befa9636": 27}
 
 
@@ -96,7 +96,6 @@ def test_a_plan_with_an_unknown_step_is_not_closed(tmp_path):
         harness.open()
 
 
-@pytest.mark.skipif(not RELEASED.is_dir(), reason="../shared/released is not here")
 @pytest.mark.parametrize(("version", "count"), [(".", 4), ("5cc2fd6e", 2), ("befa9636", 2)])
 def test_a_stored_journal_that_ends_at_the_injection_is_closed(version, count, tmp_path):
     inventory = load(RELEASED / "site.yaml" if version == "." else ROOT / "inventory/rack.yaml")

@@ -29,9 +29,8 @@ from tests.simulation.drilling import Harness
 from tests.simulation.families import copies, shared_site
 
 ROOT = Path(__file__).parents[2]
-RELEASED = ROOT.parent / "shared/released"
+RELEASED = ROOT / "tests/released"
 FORMAT_1 = "5f579ac"
-stored = pytest.mark.skipif(not RELEASED.is_dir(), reason="../shared/released is not here")
 
 
 @pytest.fixture
@@ -46,7 +45,6 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-@stored
 def test_the_inventory_and_every_drill_are_read_whole(home: Path) -> None:
     site = load(home / "site.yaml")
     drills = sorted((home / "reports/drills").iterdir())
@@ -59,7 +57,6 @@ def test_the_inventory_and_every_drill_are_read_whole(home: Path) -> None:
     assert (found.open, found.unread) == ((), ())
 
 
-@stored
 def test_commands_go_on_where_it_left_off(home: Path) -> None:
     for words in (["inventory", "check", "site.yaml"], ["recover", "--list"], ["explain", "1"]):
         given = [] if words[0] == "inventory" else ["--inventory", "site.yaml"]
@@ -67,7 +64,6 @@ def test_commands_go_on_where_it_left_off(home: Path) -> None:
         assert done.exit_code == 0, (words, done.output)
 
 
-@stored
 @pytest.mark.parametrize(("version", "count"), [(".", 5), ("5cc2fd6e", 2), ("befa9636", 2)])
 def test_history_findings_and_recover_read_every_drill(
     home: Path, version: str, count: int, monkeypatch: pytest.MonkeyPatch
@@ -88,7 +84,6 @@ def test_history_findings_and_recover_read_every_drill(
     assert "has no open faults" in run("recover", "--list")
 
 
-@stored
 def test_findings_verify_results_and_watch_state_of_format_1_keep_their_meaning(home: Path) -> None:
     def run(*words: str) -> str:
         inventory = str(home / "278e0559/site.yaml")
@@ -102,7 +97,6 @@ def test_findings_verify_results_and_watch_state_of_format_1_keep_their_meaning(
     assert ("owner anna" in text, "UNREADABLE" in text) == (True, False)
 
 
-@stored
 @pytest.mark.parametrize("version", ["5cc2fd6e", "278e0559"])
 def test_a_released_evidence_pack_is_intact_and_signed(home: Path, version: str) -> None:
     words = ["evidence", "verify", f"{version}/pack.zip", "--signers", f"{version}/allowed_signers"]
@@ -110,7 +104,6 @@ def test_a_released_evidence_pack_is_intact_and_signed(home: Path, version: str)
     assert (done.exit_code, "signed by " in done.output) == (0, True), done.output
 
 
-@stored
 @pytest.mark.parametrize("version", [".", "5cc2fd6e", "befa9636", "278e0559"])
 def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -> None:
     reports = home / version / "reports"

@@ -21,7 +21,7 @@ from blackstart.power.setup import build_power_setup
 from tests.unit.power_sites import HEALTHY, VALUES
 
 UNRELATED_ADVICE = ("calibrate", "offdelay", "ondelay", "stop_budget", "low_battery_lasts", "lamp")
-RELEASED = Path(__file__).parents[4] / "shared/released/befa9636/reports/power/rack.json"
+RELEASED = Path(__file__).parents[2] / "released/befa9636/reports/power/rack.json"
 HOST_KEYS = {
     name: Cause(name, f"the host key of {name} is unknown", f"add {name} to known_hosts")
     for name in ("pve1", "pve2")
@@ -105,7 +105,6 @@ def test_a_value_that_a_readable_ups_lacks_keeps_its_own_advice() -> None:
     assert "calibrate the UPS" in printed(calculate(home.document(), home.hosts()))
 
 
-@pytest.mark.skipif(not RELEASED.exists(), reason="needs the released samples in ../shared")
 def test_a_forecast_of_a_released_version_keeps_its_reasons() -> None:
     forecast = page.Saved.model_validate_json(RELEASED.read_bytes()).forecast
     reasons = {gap.why for gap in forecast.gaps()}
