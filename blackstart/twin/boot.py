@@ -19,7 +19,7 @@ from blackstart.hoststate.outside import Outside
 from blackstart.hoststate.read import StateReader
 from blackstart.pace import paced
 from blackstart.twin import judge, overlay, probes
-from blackstart.twin.causes import (
+from blackstart.twin.blame.examiner import (
     Examiner,
     clean,
     console_cause,

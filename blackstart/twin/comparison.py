@@ -16,9 +16,9 @@ from blackstart.hoststate.subjects.workloads import VIRTUAL_MACHINE
 from blackstart.hoststate.tolerances import path_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
+from blackstart.twin.blame.lacks import lack_of_problem
 from blackstart.twin.emulator import ARM
 from blackstart.twin.host import Host
-from blackstart.twin.lacks import lack_of_problem
 from blackstart.twin.loss import (
     CONTAINERS,
     CUSTOM,

@@ -23,7 +23,7 @@ from blackstart.model.inventory import Inventory, Service
 from blackstart.pace import paced
 from blackstart.probes.base import Answer
 from blackstart.probes.http import HttpProbe, create_tls_context
-from blackstart.twin.causes import clean
+from blackstart.twin.blame.examiner import clean
 from blackstart.twin.link import Link
 from blackstart.twin.loss import NO_NETWORK, SERVICES, Loss
 

@@ -26,7 +26,7 @@ from blackstart.hoststate.readers import reader_for
 from blackstart.hoststate.subjects.mounts import mount_unit
 from blackstart.model.deadman import UNIT_PREFIX, DeadMan
 from blackstart.pace import paced
-from blackstart.twin.causes import Examiner
+from blackstart.twin.blame.examiner import Examiner
 from blackstart.twin.frozen import CONSENT as SNAPSHOTS
 from blackstart.twin.judge import WARM_UP_S, may_warm_up
 from blackstart.twin.loss import (

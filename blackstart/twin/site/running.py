@@ -13,8 +13,8 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unproven
 from blackstart.pace import paced
 from blackstart.twin import hardware, overlay, stored
+from blackstart.twin.blame.examiner import DAMAGED_FILE_SYSTEM, clean
 from blackstart.twin.blocks import BlockCache
-from blackstart.twin.causes import DAMAGED_FILE_SYSTEM, clean
 from blackstart.twin.machine import Machine
 from blackstart.twin.reader import CHUNK
 from blackstart.twin.site import substitutes, uplink

@@ -12,8 +12,8 @@ from blackstart.errors import DriverError, Unproven
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.read import StateReader
 from blackstart.pace import paced
+from blackstart.twin.blame.examiner import Examiner, clean
 from blackstart.twin.boot import Outcome, twin_target
-from blackstart.twin.causes import Examiner, clean
 from blackstart.twin.loss import (
     OTHER_KERNEL,
     RESEMBLES,

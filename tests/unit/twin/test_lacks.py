@@ -19,9 +19,9 @@ from blackstart.hoststate.model import (
 )
 from blackstart.hoststate.read import RUNNING as RUNNING_PARTS
 from blackstart.twin import probes
-from blackstart.twin.causes import Examiner
+from blackstart.twin.blame.examiner import Examiner
+from blackstart.twin.blame.lacks import UNSAVED_KEYS, inherit_lacks
 from blackstart.twin.comparison import CHECKS
-from blackstart.twin.lacks import UNSAVED_KEYS, inherit_lacks
 from blackstart.twin.loss import (
     DATA,
     GUESTS,

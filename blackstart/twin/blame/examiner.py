@@ -17,7 +17,7 @@ from blackstart.hoststate.assessment import EVIDENCE_LINES
 from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.changes import Problem, join_first_names
 from blackstart.hoststate.model import HostState
-from blackstart.twin.lacks import inherit_lacks, may_need_backend, remote_mounts
+from blackstart.twin.blame.lacks import inherit_lacks, may_need_backend, remote_mounts
 from blackstart.twin.loss import (
     CONTAINERS,
     DATA,
