@@ -11,9 +11,11 @@ import pytest
 from blackstart import COROSYNC, DOCKER, LIBVIRT, Drill, everything_well, restart_service
 
 
-@pytest.mark.drill(fault="service-restart", serving="docker", budget="5m")
+@pytest.mark.drill(
+    fault="service-restart", serving="docker", budget="5m", testinfra="suites/docker_daemon.py"
+)
 def test_docker_restart(drill: Drill, willing_host: str) -> None:
-    """After Docker restarts, every container runs again."""
+    """After Docker restarts, its API responds and every container runs again."""
     with drill.fault(restart_service(willing_host, *DOCKER)):
         drill.recovers(*everything_well(drill.inventory))
 

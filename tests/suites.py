@@ -50,6 +50,8 @@ INTEGRATION = (
     "tests/unit/doctor/test_doctor_hosts.py",
     "tests/unit/drivers/test_ssh.py",
     "tests/unit/drivers/test_ssh_connection.py",
+    "tests/unit/suites/test_drill.py",
+    "tests/unit/suites/test_run.py",
     "tests/unit/test_ssh_config.py",
     # IPMI servers
     "tests/contract/test_ipmi_console.py",

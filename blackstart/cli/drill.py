@@ -65,6 +65,9 @@ VALUE_OPTIONS = frozenset(
         "--junitxml",
         "--junit-xml",
         "--rootdir",
+        "--testinfra",
+        "--hosts",
+        "--ansible-inventory",
     }
 )
 QUIETLY = ("-qq", "--no-header", "--tb=line", "-rN", "-oconsole_output_style=classic")
@@ -148,6 +151,9 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     Other arguments are passed to pytest; -v shows pytest's full output. --each, --all and -k select
     from both the shipped scenarios and yours in scenarios/. To run only yours, give that directory
     as an argument.
+
+    --testinfra PATH requires your testinfra suite to pass before each fault and again after it
+    (docs/testinfra.md).
 
     --simulated needs neither root nor consent, and proves nothing about the real site. Use --world
     FILE to see drills fail (docs/simulated.md).

@@ -49,6 +49,7 @@ from blackstart.safety.journal import Journal
 from blackstart.safety.lease import hold_site_lock
 from blackstart.safety.open_faults import unregister_closed_drills
 from blackstart.safety.terms import DrillObserver, Terms, unused_path
+from blackstart.suites.model import Suite
 
 __all__ = ["Drill", "DrillFailed", "DrillUnproven"]
 EARLY = "call drill.{} inside the `with drill.fault(...)` block"
@@ -74,6 +75,7 @@ class Drill:
     _started: bool = False
     blocks: Blocks = field(default_factory=Blocks)
     _forecaster: Forecaster | None = None
+    _suites: tuple[Suite, ...] = ()
 
     @property
     def begun(self) -> bool:
@@ -250,7 +252,7 @@ class Drill:
             site, self._started = with_progress_marks(self.site, own), True
             forecaster = None if is_twin else self._forecaster  # twins say nothing about timing
             faults = tuple(adapt_to_target(fault, site) for fault in faults)
-            admission = Admission(site, self.terms, faults, log, forecaster)
+            admission = Admission(site, self.terms, faults, log, forecaster, self._suites)
             if self.terms.plan_only:
                 plan, self._before = admission.plan()
                 yield plan

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
@@ -60,7 +60,11 @@ class InvariantEvaluator:
 
     def judge_lost_logins(self, states: HostStates) -> None:
         """Report the hosts that no longer accept a login, with the edits that may explain it."""
-        for judgement in states.judge_lost_logins():
+        self.report_judgements(states.judge_lost_logins())
+
+    def report_judgements(self, judgements: Iterable[Judgement]) -> None:
+        """Record and display judgements that were made elsewhere."""
+        for judgement in judgements:
             self._report_judgement(judgement)
 
     def wait_for_settled_facts(self, before: SiteFacts) -> SiteFacts:

@@ -21,6 +21,7 @@ from blackstart.drill.host_states import HostStates
 from blackstart.drill.ipv6_records import with_ipv6_records_before
 from blackstart.drill.log import DrillLog
 from blackstart.drill.steady_state import RecoveryWait
+from blackstart.drill.suites import DrillSuites
 from blackstart.drill.undeclared import add_running_guests_to_plan, with_undeclared_guests_before
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import BlackstartError, Refusal
@@ -50,6 +51,7 @@ from blackstart.safety.open_drills import register_open_drill
 from blackstart.safety.place import user_at_host
 from blackstart.safety.private import private_directory
 from blackstart.safety.terms import Note, NoteKind, Terms
+from blackstart.suites.model import Suite
 
 
 def with_test_leases(site: Site, log: DrillLog, facts: SiteFacts) -> SiteFacts:
@@ -166,6 +168,7 @@ class Admitted:
     watch: ProbeRecording
     states: HostStates
     has_forecast: bool = False
+    suites: DrillSuites | None = None
 
 
 def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition, ...]:
@@ -207,6 +210,7 @@ class Admission:
     faults: Sequence[Fault]
     log: DrillLog
     forecaster: Forecaster | None = None
+    suites: Sequence[Suite] = ()
 
     def plan(self) -> tuple[Plan, SiteFacts]:
         """Run the guards without probing, and return the first fault's plan and the site's facts.
@@ -216,6 +220,9 @@ class Admission:
         with self._journalling_refusal():
             plans, before = self._plan_and_run_guards()
             self._begin_forecast(plans[0], before)()
+            for suite in self.suites:
+                text = f"the testinfra suite {suite.name} must pass before and after the fault"
+                self.log.note(Note(f"{text}; a plan does not run it", NoteKind.NOTICE))
         self.log.write("drill.end", verdict=Verdict.UNPROVEN, plan_only=True)
         return plans[0], before
 
@@ -231,12 +238,15 @@ class Admission:
             end_forecast = self._begin_forecast(plan, before)
             states = HostStates(self.site, self.log)
             states.read_baselines()  # before the probes, which its load could disturb
+            targets = [it.target for it in self.faults]
+            suites = DrillSuites(self.site, self.log, clock, self.suites, targets)
+            conditions = stop_conditions(self.site, self.terms, self.log)
+            with clock.watching_abort_conditions(*conditions):
+                suites.require_steady_state()
             watch = ProbeRecording(self.site.probes(), self.log)
             watch.session.start()
             try:
-                with clock.watching_abort_conditions(
-                    *stop_conditions(self.site, self.terms, self.log)
-                ):
+                with clock.watching_abort_conditions(*conditions):
                     self.wait_for_steady_baseline(watch.session)
                     end_forecast()
                     clock.raise_if_aborted()
@@ -245,7 +255,8 @@ class Admission:
                 self.log.rolling_back = True
                 watch.stop()
                 raise
-        return Admitted(fault, plan, then, before, watch, states, self.forecaster is not None)
+        has_forecast = self.forecaster is not None
+        return Admitted(fault, plan, then, before, watch, states, has_forecast, suites)
 
     def _begin_forecast(self, plan: Plan, before: SiteFacts) -> Callable[[], None]:
         """Start the forecast, and return a function that finishes it and writes it down."""

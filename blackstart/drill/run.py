@@ -81,7 +81,7 @@ class Run:
         self._fault, self._plan = admitted.fault, admitted.plan
         self._follow_ups = admitted.then
         self._before, self._watch = admitted.before, admitted.watch
-        self._states = admitted.states
+        self._states, self._suites = admitted.states, admitted.suites
         self._has_forecast = admitted.has_forecast
         self._log = log
         self._halted, self._recorded = stop_conditions(site, terms, log)
@@ -358,7 +358,7 @@ class Run:
         self._stop_probes()
         with self._log.phase("judge", "checking the invariants and looking for unexpected changes"):
             judging = InvariantEvaluator(self._site, self._log)
-            bit = bit and self._wait_for_host_states(judging)
+            bit = bit and self._wait_for_hosts_and_suites(judging)
             after = judging.wait_for_settled_facts(self._before)
             if bit:
                 after = with_test_leases(self._site, self._log, after)
@@ -366,6 +366,7 @@ class Run:
             self._log.save_facts("facts-after.json", after)
             if bit:
                 judging.judge(invariants, self._build_evidence(after), self._states.records)
+                judging.report_judgements(self._suites.judgements if self._suites else ())
                 self._judge_unrecovered()
             elif self._injecting:
                 judging.judge_harm(invariants, self._build_evidence(after))
@@ -376,8 +377,11 @@ class Run:
         self.close()
         return tuple(self._log.verdicts)
 
-    def _wait_for_host_states(self, judging: InvariantEvaluator) -> bool:
-        """Give each host until the end of its budget to come back; return false if halted."""
+    def _wait_for_hosts_and_suites(self, judging: InvariantEvaluator) -> bool:
+        """Wait for each host, then for each suite, until its budget ends; false if halted.
+
+        The suites come last, because their commands could start a service or trigger a mount.
+        """
         plan, counted_from = self._plan, self._began_at + (self._withheld_s or 0.0)
         if self._site.twin:
             counted_from = self._ended_at
@@ -391,6 +395,8 @@ class Run:
         try:
             with self._clock.watching_abort_conditions(self._halted):
                 judging.wait_for_hosts(self._states, deadlines)
+                if self._suites is not None:
+                    self._suites.wait_until_passing(counted_from + self._terms.budget_s)
         except DrillAborted as error:
             self.record_error(error)
             self._report_errors()

@@ -25,7 +25,7 @@ from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.cause import Cause
 from blackstart.model.printable import printable
 from blackstart.pace import SLOWNESS, paced
-from blackstart.plugin import twin
+from blackstart.plugin import suites, twin
 from blackstart.plugin.census import checked_inventory, prepare_checks, session_site
 from blackstart.plugin.looking import (
     boot_graph,
@@ -216,6 +216,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="the directory in which drills store their evidence (default: %(default)s)",
     )
     add_options(group)
+    suites.add_options(group)
     twin.add_options(group)
 
 
@@ -236,6 +237,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
     try:
         early_config.stash[WAIVED] = _parse_waivers(given.waive)
         check_options(given)
+        suites.check_options(given)
         twin.check_options(given)
         if given.inventory is not None:
             # Imported here, because pytest would treat this name as a hook at module level.
@@ -512,5 +514,7 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
         terms = with_known_state(request, site.inventory, terms)
     observers = drill_observers(config, site.clock, simulated=simulated is not None)
     forecaster = DrillForecaster.for_site(config, site)
-    made = request.node.stash[DRILL] = Drill(site, terms, observers, _forecaster=forecaster)
+    own = suites.suites_of(request.node, marker)
+    made = Drill(site, terms, observers, _forecaster=forecaster, _suites=own)
+    request.node.stash[DRILL] = made
     return made

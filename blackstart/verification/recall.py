@@ -66,7 +66,8 @@ def _notes(item: Deficiency, inventory: Inventory, now: datetime, hosts: str) ->
     if item.source != VERIFY:
         method = "a drill" + ON_TWINS * item.is_of_twins
         where = "--twin" if item.is_of_twins else f"--arm {inventory.site}"
-        again = command_line(f"drill {where} -k {shlex.quote(item.source.removesuffix(ON_TWINS))}")
+        words = shlex.join([item.source.removesuffix(ON_TWINS), *item.details.options])
+        again = command_line(f"drill {where} -k {words}")
         if item.source.partition("[")[0] in _REHEARSALS:
             again = command_line(f"{_REHEARSALS[item.source.partition('[')[0]]} {where}")
     elif item.results[0].is_of_twin:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import allure
+import pytest
 
 from blackstart.errors import BlackstartError
 from blackstart.model.site_kind import SiteKind
@@ -18,6 +19,8 @@ from blackstart.model.verdict import Verdict
 from blackstart.reports.drill import story
 from blackstart.reports.drill.story import Step
 from blackstart.reports.drill.summary import Summary, summarise
+from blackstart.safety.terms import Note
+from blackstart.suites.model import Outcome
 
 JUDGING = "judge"
 
@@ -32,6 +35,13 @@ class Failed(AssertionError):
     """Marks a step as failed in Allure."""
 
     __module__ = "builtins"
+
+
+TEST_ERRORS: dict[Outcome, type[BaseException]] = {
+    Outcome.FAILED: Failed,
+    Outcome.UNPROVEN: Unproven,
+    Outcome.SKIPPED: pytest.skip.Exception,
+}
 
 
 @dataclass
@@ -60,7 +70,12 @@ class AllureObserver:
 
     def note(self, text: str) -> None:
         """Add a note as a substep of the current phase; judgements become steps at the end."""
-        if self._open and not self._judging:
+        data = Note.of(text).data
+        if "outcome" in data:  # one test of a testinfra suite
+            kind, step = TEST_ERRORS.get(data["outcome"]), allure.step(text)
+            step.__enter__()
+            step.__exit__(kind, kind(data["message"]) if kind else None, None)
+        elif self._open and not self._judging:
             with allure.step(text):
                 pass
 

@@ -13,6 +13,7 @@ from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.earlier import recovery_times_of
 from blackstart.reports.drill.summary import Summary
 from blackstart.reports.findings.deficiency import finding_target, id_of
+from blackstart.suites.judge import NAME as SUITE
 
 MOST = 5
 """How many items of a list are named; the rest are counted."""
@@ -41,7 +42,7 @@ def key_points_of(recorded: Recorded, summary: Summary) -> Gist:
         )
     elif took_s is not None:
         relation = "over" if took_s > summary.budget_s else "within"
-        is_lost = any(it.name == CAME_BACK for it in summary.judgements_with(Verdict.FAIL))
+        is_lost = any(it.name in (CAME_BACK, SUITE) for it in summary.judgements_with(Verdict.FAIL))
         what = "only the probed hosts and services" if is_lost else "everything"
         said = f"{what} recovered in {format_duration(took_s)}, {relation} the {budget} budget"
     elif not summary.complete:

@@ -25,6 +25,7 @@ from blackstart.reports.drill.earlier import fault_took_effect
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.reports.drill.twin_drills import read_twin_drills
 from blackstart.safety.journal import journals
+from blackstart.suites.judge import NAME as SUITE
 
 VERIFY = "verify"
 """The ``source`` of findings from ``blackstart verify``; a drill's findings have its scenario."""
@@ -55,6 +56,7 @@ class Details(Record):
         vanished: Whether the check passes now, but possibly only because something is gone.
         known: What the owner knew of when an entry without an ``item`` accepted the finding.
         drill: The latest drill in which it failed, with that drill's ``fault`` and ``targets``.
+        options: The arguments that add its failed testinfra suites to that drill.
     """
 
     results: tuple[Finding, ...] = ()
@@ -64,6 +66,7 @@ class Details(Record):
     drill: str = ""
     fault: str = ""
     targets: tuple[str, ...] = ()
+    options: tuple[str, ...] = ()
 
 
 class Deficiency(Record):
@@ -299,7 +302,9 @@ def finding_target(summary: Summary, item: Judgement) -> str:
 
 def details_of_drill(summary: Summary) -> Details:
     """Return the details of a failure in this drill."""
-    return Details(drill=summary.id, fault=summary.fault, targets=summary.targets)
+    given = (word for it in summary.invariants if it.name == SUITE for word in it.evidence)
+    options = tuple(dict.fromkeys(given))
+    return Details(drill=summary.id, fault=summary.fault, targets=summary.targets, options=options)
 
 
 def _run_from_drill_summary(summary: Summary) -> Run:

@@ -1,0 +1,9 @@
+"""Run an existing pytest-testinfra suite over blackstart's connections, and compare two runs.
+
+    before = run_suite(site.runner, Suite(paths), Hosts.from_inventory(inventory, ["nas"]))
+    ...
+    judgements = judge_recovery(before, run_suite(...))
+
+``run`` starts pytest with the plugin ``child``, which sends each command back to be run here.
+``judge`` is pure. See ``docs/testinfra.md``.
+"""
