@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 import socket
 import threading
@@ -36,6 +37,8 @@ OVERRIDES = {
     "xmlpath": None,
     "nagios": False,
 }
+NESTED_EXPLANATION = re.compile(r"\n \+ {4,}(where|and) .*")
+"""Matches the lines in which pytest explains the parts of an assertion's parts."""
 
 
 class CommandNotRun(Exception):
@@ -187,7 +190,7 @@ class Reporter:
         if report.failed and known != "failed":
             crash = getattr(report.longrepr, "reprcrash", None)
             text = crash.message if crash else report.longreprtext
-            self._outcomes[report.nodeid] = "failed", text
+            self._outcomes[report.nodeid] = "failed", NESTED_EXPLANATION.sub("", text)
         elif known not in ("", "passed"):
             return
         elif hasattr(report, "wasxfail"):

@@ -83,7 +83,7 @@ def test_suite_keeps_its_conftest_ini_hosts_and_parameters_over_one_login(run, s
         "test_named[ansible://box]": "passed",
     }
     assert done.results[0].test == "infra/check_default.py::test_fails[ssh://box]"
-    assert "/no/such file" in done.results[0].message
+    assert done.results[0].message.endswith("False = <file /no/such file>.exists")
     assert sshd.logins() == 1
 
 
