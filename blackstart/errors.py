@@ -225,8 +225,3 @@ def missing_dependency_error(error: ModuleNotFoundError) -> UsageError | None:
         return None
     install = install_command(REQUIREMENTS[package])
     return UsageError(f"the optional package {package} is not installed; run: {install}")
-
-
-# Earlier names, which copies of released checks and scenarios import.
-described = describe_error
-not_installed = missing_dependency_error

@@ -247,10 +247,3 @@ def expect_no_address_findings(
         fix="; ".join(fixes),
         harms=("cold-start", *reboots) if all(owners) else None,
     )
-
-
-# Earlier names, which copies of released checks and scenarios import.
-has_own_kernel = skip_if_container
-resolves_meanwhile = has_independent_resolver
-addresses_are_well = expect_no_address_findings
-cited = cite_lines

@@ -61,9 +61,3 @@ def interface_configuration(card: Card, facts: HostBootFacts) -> Stanza | None:
     stanzas = (*value_of(facts.interfaces), *value_of(facts.managed))
     names = {card.name, *card.other_names}
     return next((it for it in stanzas if it.name in names and it.by in active), None)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-made_by = units_creating_interface
-is_up_first = is_interface_up_before_unit
-configured = interface_configuration

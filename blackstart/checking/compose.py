@@ -49,8 +49,3 @@ def compose_up_command(containers: Iterable[EngineContainer]) -> str:
     """Return the ``up -d`` command for the Compose version that created these containers."""
     old = {item.old_compose for item in containers if item.project} == {True}
     return f"docker{'-' if old else ' '}compose up -d"
-
-
-# Earlier names, which copies of released checks and scenarios import.
-is_project = matches_compose_project
-compose_up = compose_up_command

@@ -305,18 +305,3 @@ def _is_mounted_before_docker(item: Mounted, facts: HostBootFacts, starter: Unit
         by_maker = any(unit.name == TRUENAS and unit.active == "active" for unit in units)
         return by_maker or bool(earlier & {ZFS_MOUNTS, *ZFS_BY_MAKER})
     return own.name in earlier and bool(earlier & {*own.required_by})
-
-
-# Earlier names, which copies of released checks and scenarios import.
-engine = docker_facts
-engine_of = docker_facts_from_view
-running = running_containers
-started_by_engine = containers_with_restart_policy
-has_its_unit = is_started_by_unit_or_script
-has_its_master = is_managed_by_other_container
-touched = declared_compose_projects
-own_unit = docker_unit
-is_awaited = is_awaited_by_docker
-other_waits = custom_steps_before_docker
-late = mounts_not_awaited
-directories = working_directories

@@ -266,7 +266,3 @@ class NextBoot:
         # The mount point itself exists anyway.
         certain = mounting.is_network(mount.fstype) and need.real != mount.target
         return Trouble(f"is on {mount.target}, which libvirt does not wait for", fix, certain)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-run_by_hooks = files_run_by_hooks

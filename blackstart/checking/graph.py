@@ -12,7 +12,3 @@ def require_graph_parts_known(graph: BootGraph, parts: frozenset[str]) -> None:
     gaps = [gap for gap in graph.unknown if gap.part in parts]
     if gaps:
         raise Unproven("; ".join(map(str, gaps)), because=shared_cause(gap.because for gap in gaps))
-
-
-# Earlier names, which copies of released checks and scenarios import.
-all_seen = require_graph_parts_known

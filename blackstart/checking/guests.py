@@ -306,21 +306,3 @@ def quorum_votes_without_node(
         expected += own
         left += own if votes.device.state in QUIET_DEVICE else 0
     return left, expected // 2 + 1, (source, proxmox.online.source)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-row_of = find_guest_row
-shown = require_visible_to_token
-known_stores = storage_definitions
-config_of = guest_config
-where_configured = guest_config_source
-managed = is_ha_managed
-opened_by = guest_volumes
-store_trouble = storage_problem
-known_active = require_storage_state_known
-store_away = inactive_storage_cause
-gone = missing_volumes
-grant_for = grant_privileges_command
-rights = token_privileges
-backups_of = guest_backups
-votes_without = quorum_votes_without_node

@@ -35,7 +35,3 @@ def _iter_path_users(top: str, facts: HostBootFacts) -> Iterator[str]:
     for line in value_of(facts.fstab):
         if mounting.is_mounted_automatically(line) and line.path != top:
             yield from (line.path for spec in line.spec.split(":") if is_in(spec))
-
-
-# Earlier names, which copies of released checks and scenarios import.
-needed_by = users_of_path_at_boot

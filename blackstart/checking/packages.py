@@ -46,9 +46,3 @@ def save_iptables_rules_fix(facts: HostBootFacts) -> str:
         package_install_command(facts),
         "iptables-save  # add the rule to a unit that starts at boot",
     )
-
-
-# Earlier names, which copies of released checks and scenarios import.
-installing = package_install_command
-new_initrd = rebuild_initrd_command
-saving_rules = save_iptables_rules_fix

@@ -357,10 +357,3 @@ def _write_order_relative_to_docker(
     # Docker waits for all custom units, so for the writer too, unless the host reports a late file.
     waits = {*own} <= earlier and value_of(facts.docker).volatile.get(path) != "file"
     return "early" if waits and not path.startswith(ROOTS[1:]) else "unknown", ", ".join(candidates)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-is_made = is_created_at_boot
-never_made = paths_missing_at_boot
-making = create_path_at_boot_fix
-mounted_inputs = volatile_container_inputs

@@ -435,9 +435,3 @@ def _render_maas_section(
         yield "# No machine above has the URL's address; `--host` adds another machine."
     yield dump_yaml({"maas": section})
     yield ""
-
-
-# Earlier names, which released versions exported.
-machines_text = render_maas_inventory
-hosts_text = render_hosts_inventory
-inventory_text = render_proxmox_inventory

@@ -155,7 +155,3 @@ def _choose_address(item: MaasNode) -> tuple[str | None, str | None, str]:
     address, mac = held[0]
     others = [other for other, _ in held[1:] if family(other) == family(address)]
     return address, mac, ", ".join(others)
-
-
-# Earlier names, which released versions exported.
-domain_of = most_common_domain

@@ -105,7 +105,3 @@ def _render_node(
         else:
             body["fingerprint"] = format_fingerprint(presented)
     yield dump_yaml({node.name: {**body, **hosts.ssh_entry_or_disabled(node.name)}}, 2)
-
-
-# Earlier names, which released versions exported.
-members = choose_node_addresses

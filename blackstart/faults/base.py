@@ -229,7 +229,3 @@ class Restoring(Protocol):
     @property
     def restored_guests(self) -> tuple[str, ...]:
         """The names of the guests whose copies it restores."""
-
-
-# Earlier names, which copies of released checks and scenarios import.
-by_hand = manual_command

@@ -345,7 +345,3 @@ def manual_power_on_command(inventory: Inventory, host: str) -> str:
 def cold_start(site: str, *, off_s: float = 30.0, nas_later_s: float = 120.0) -> ColdStart:
     """Cut the power of a whole site for ``off_s`` seconds, and of its storage for longer."""
     return ColdStart(site, off_s, nas_later_s)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-in_order = nodes_storage_last

@@ -184,7 +184,3 @@ def wipe_command(again: Redeploy) -> str:
 def stop_guest(guest: str, wipe: str | None = None) -> GuestStop:
     """Stop a guest hard; with ``wipe``, also delete that Compose project's containers."""
     return GuestStop(guest, wipe)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-wiping = wipe_command

@@ -427,8 +427,3 @@ ANSWERS: Answers = {
     EXPORTS: lambda host: _format_exports(host.exported),
     DECLARED: lambda host: _format_exports(host.declared_exports),
 }
-
-
-# Earlier names, which copies of released checks and scenarios import.
-as_served = server_path_of_export
-ask = probe_mount

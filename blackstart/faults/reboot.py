@@ -182,7 +182,3 @@ def reboot(node: str) -> Reboot:
 def power_cut(node: str) -> Reboot:
     """Cut and restore a node's power, through its power switch or its BMC."""
     return Reboot(node, power_cut=True)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-look_at = read_boot

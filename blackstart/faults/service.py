@@ -28,8 +28,6 @@ from blackstart.faults.on_host import HostFault
 from blackstart.faults.units import (
     first_active_unit,
     full_unit_names,
-    read_invocation_id,
-    stop_steps_for_unit,
 )
 from blackstart.model.changes import RestartUnit, StopUnit
 from blackstart.model.guest_ids import connection_of
@@ -201,11 +199,3 @@ def restart_service(host: str, *units: str) -> ServiceRestart:
     With ``*MAAS``, every daemon of MAAS on that host is restarted.
     """
     return ServiceRestart(host, full_unit_names(units))
-
-
-# Earlier names, which copies of released checks and scenarios import.
-first_active = first_active_unit
-restartable = first_restartable_unit
-invocation = read_invocation_id
-named = full_unit_names
-stops = stop_steps_for_unit

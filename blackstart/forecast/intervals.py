@@ -226,7 +226,3 @@ def ordered_interval(lower_s: float, likely_s: float, upper_s: float) -> Interva
         likely_s=round(likely_s, 1),
         upper_s=round(max(upper_s, likely_s), 1),
     )
-
-
-# Earlier names, which released versions exported.
-level_of = running_mean

@@ -30,7 +30,7 @@ from blackstart.model.boot_graph import PartKind
 from blackstart.model.quantities import format_duration
 from blackstart.upgrades.order import upgrade_order
 
-__all__ = ["Calculation", "Sources", "calculations", "forecast"]
+__all__ = ["Calculation", "Sources", "calculations", "forecast"]  # noqa: F822 - see renamed.txt
 
 CHANGED = 0.1
 """An extra standard deviation for a recovery time that was adjusted to a changed configuration."""
@@ -363,7 +363,3 @@ class Calculation:
                     queue.append(part.id)
         default = "it is in a dependency cycle, or depends on something that is off"
         return dict.fromkeys(stuck, default) | why
-
-
-# Earlier names, which released versions exported.
-calculations = calculations_per_reboot

@@ -108,7 +108,3 @@ def _binomial_tail(misses: int, trials: int) -> float:
         comb(trials, count) * (1 - COVERAGE) ** count * COVERAGE ** (trials - count)
         for count in range(misses, trials + 1)
     )
-
-
-# Earlier names, which released versions exported.
-calibration = summarise_accuracy

@@ -181,8 +181,3 @@ def _shortest_cycle(before: _IncomingLinks, begin: str) -> tuple[Link, ...]:
     while way[-1].after != begin:
         way.append(onward[way[-1].after])
     return tuple(way)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-stuck = parts_that_never_start
-cycles = find_cycles

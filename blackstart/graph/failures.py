@@ -126,8 +126,3 @@ def _has_enough_members(
 ) -> bool:
     there = sum(member in ready and member not in lost for member in _member_ids(group))
     return there >= group.needed
-
-
-# Earlier names, which copies of released checks and scenarios import.
-failures = single_points_of_failure
-shared = shared_failure_domains

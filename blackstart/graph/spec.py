@@ -38,7 +38,3 @@ def format_fstab_entry(host: str, line: FstabLine) -> str:
     """Format an fstab entry as evidence: host, file, line and text."""
     options = ",".join(line.options)
     return f"{host}:{line.where}: {line.spec} {line.path} {line.fstype} {options}"
-
-
-# Earlier names, which copies of released checks and scenarios import.
-written = format_fstab_entry

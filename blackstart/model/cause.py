@@ -65,9 +65,3 @@ def no_systemd_cause(host: str, container: str = "") -> Cause:
         return Cause(name, what, "verify that host instead: blackstart verify root@HOST")
     what = f"{host} does not run systemd, so blackstart cannot tell what it starts at boot"
     return Cause(name, what, "if it is a container, verify its host: blackstart verify root@HOST")
-
-
-# Earlier names, which copies of released checks and scenarios import.
-common = shared_cause
-offline = offline_node_cause
-only_root = needs_root_cause

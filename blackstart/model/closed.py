@@ -42,8 +42,3 @@ def ssh_none_hint(host: str) -> str:
         f"if {host} has no ssh login, write `ssh: none` below nodes.{host}, so that it is checked "
         "through its clients' mounts"
     )
-
-
-# Earlier names, which copies of released checks and scenarios import.
-is_seen_by_clients = is_nas_without_login
-names_of = node_names_and_address

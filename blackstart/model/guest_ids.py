@@ -128,7 +128,3 @@ def _guests_in_same_id_scope(inventory: Inventory, node: str) -> Iterable[tuple[
     for name, guest in inventory.guests.items():
         if guest_id_scope(inventory, guest.node) == there:
             yield name, identity(inventory, name).id
-
-
-# Earlier names, which copies of released checks and scenarios import.
-is_asked_about = has_queryable_hypervisor

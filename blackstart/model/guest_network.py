@@ -94,8 +94,3 @@ def _parse_ip_setting(ip: str | None, key: str) -> Configured:
     if ip is None or family(ip) is None:  # manual, or auto (SLAAC)
         return Configured(mode="inside", key=key)
     return Configured(mode="static", address=canonical(ip.partition("/")[0]), key=key)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-bridged = nic_bridges
-cards = nic_macs

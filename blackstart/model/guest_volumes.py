@@ -227,9 +227,3 @@ def memory_mib(kind: str, config: Mapping[str, str]) -> tuple[int, int]:
     balloon = config.get("balloon", "")
     least = int(balloon) if kind == "qemu" and balloon.isdigit() and int(balloon) else most
     return min(least, most), most
-
-
-# Earlier names, which copies of released checks and scenarios import.
-opened = volumes_opened_at_start
-boots_from = first_bootable_device
-own_name = volid_without_template

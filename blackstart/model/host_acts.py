@@ -94,10 +94,3 @@ def find_script_with_computed_argument(
         if blind:
             return act.file
     return ""
-
-
-# Earlier names, which copies of released checks and scenarios import.
-starts = boot_script_starts_unit
-named = find_boot_script_running
-behind = unreadable_crontab_cause
-unclear = find_script_with_computed_argument

@@ -213,10 +213,3 @@ def services_awaited_by_network_online(
             or (name == NETWORK_BY_MAKER and unit.active == "active")
         )
     )
-
-
-# Earlier names, which copies of released checks and scenarios import.
-before = units_ordered_before
-came_with = activated_around_target_time
-came_later = missed_target_at_boot
-waits_for_network = services_awaited_by_network_online

@@ -473,22 +473,3 @@ def needs_fstab_entry(item: Mounted) -> bool:
     theirs = any(f"{item.target}/".startswith(f"{directory}/") for directory in owned)
     lasts = item.fstype in DISK or is_network(item.fstype)
     return lasts and not (theirs or item.target == "/" or is_in_memory(item))
-
-
-# Earlier names, which copies of released checks and scenarios import.
-holding = mount_containing
-waits_by_itself = systemd_knows_network_type
-origin = follow_bind_mount
-below = fstab_entry_containing
-at_boot = is_mounted_automatically
-on_demand = is_automount
-mounted_with = units_pulling_in_mount
-is_bounded = has_mount_timeout
-tries_s = mount_retry_duration_s
-is_alone = is_on_only_disk_of_kind
-on_top = visible_mount_at
-holder = non_root_mount_containing
-mounted_by_others = is_mounted_by_other_program
-holds_anothers_data = is_dedicated_engine_disk
-is_lasting = needs_fstab_entry
-same_type = is_compatible_fstype

@@ -63,7 +63,3 @@ def _holder_options(holders: Iterable[str]) -> str:
         f"--{'users' if token_and_its_user(it) == (it,) else 'tokens'} {shlex.quote(it)}"
         for it in holders
     )
-
-
-# Earlier names, which copies of released checks and scenarios import.
-define = define_role_command

@@ -161,7 +161,3 @@ def behind_jump_hosts(inventory: Inventory) -> dict[str, str]:
         if (access := inventory.ssh_of(host)) is not None and access.jump:
             found[str(declared.address)] = host
     return found
-
-
-# Earlier names, which copies of released checks and scenarios import.
-hosts_asked = hosts_to_read

@@ -80,7 +80,3 @@ def _interfaces_without_virtual(
         own = tuple(address for address in addresses if strip_prefix_length(address) not in virtual)
         if own or not card.lower().startswith(_OF_A_GROUP):
             yield card, own
-
-
-# Earlier names, which copies of released checks and scenarios import.
-virtual_of = virtual_addresses_of

@@ -121,9 +121,3 @@ def format_vlan_ranges(vlans: Iterable[int]) -> str:
         else:
             runs.append([vlan, vlan])
     return ", ".join(str(first) if first == last else f"{first}-{last}" for first, last in runs)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-set_by_hand = vlans_lost_at_restart
-as_xml = format_libvirt_vlan_xml
-spans = format_vlan_ranges

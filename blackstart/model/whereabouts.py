@@ -122,8 +122,3 @@ def _configured_guest_addresses(
             has = nic_address_config("lxc" if row.kind == "lxc" else "qemu", config, mac).address
             if has is not None:
                 yield declared_guest(inventory, row.node, row.vmid) or row.path, has
-
-
-# Earlier names, which copies of released checks and scenarios import.
-meanings = possible_addresses_of_name
-inside = cluster_address_owners

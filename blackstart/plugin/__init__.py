@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from blackstart._compat.names import WARNING_PATTERN
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.cause import Cause
 from blackstart.model.printable import printable
@@ -291,6 +292,8 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers", "rack: needs the rack's virtual machines (the built-in practice cluster)"
     )
+    # A copy of a released check must load even in a project that turns warnings into errors.
+    config.addinivalue_line("filterwarnings", f"default:{WARNING_PATTERN}:DeprecationWarning")
     if SIMULATED in config.stash:
         config.pluginmanager.register(config.stash[SIMULATED], "blackstart-simulated")
         if config.option.drills == DRILLS:

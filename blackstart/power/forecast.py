@@ -201,8 +201,3 @@ def _races_by_kind(result: PowerOutlook) -> Iterator[tuple[Kind, Race]]:
         yield "cut", race
     for race in result.nas_first:
         yield "nas", race
-
-
-# Earlier names, which copies of released checks and scenarios import.
-cited = format_input_with_source
-by_reason = group_by_reason

@@ -92,8 +92,3 @@ def _add_section(body: Element, saved: Saved) -> None:
     numbers = SubElement(body, "details")
     SubElement(numbers, "summary").text = "Inputs and their sources"
     web.bullet_list(numbers, map(format_input_with_source, forecast.outlook.numbers))
-
-
-# Earlier names, which released versions exported.
-save = save_forecast
-saved_files = saved_forecast_files

@@ -184,7 +184,3 @@ class Readings:
             return asked
         source = f"{asked.source}, which CyberPower rounds down to minutes"
         return Observed(source=source, value=asked.value // CYBERPOWER_STEP_S * CYBERPOWER_STEP_S)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-number = parse_reading

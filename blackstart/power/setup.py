@@ -522,8 +522,3 @@ def nut_containers(facts: HostBootFacts) -> tuple[str, ...]:
         and {"nut", "upsd", "apcupsd"} & {*re.split(r"[\W_]+", f"{it.name} {it.service}".lower())}
         and any(map(_UPS_DEVICE.match, (*it.devices, *it.paths)))
     )
-
-
-# Earlier names, which copies of released checks and scenarios import.
-machine_called = resolve_machine_name
-unread_monitor = describe_unsupported_monitor

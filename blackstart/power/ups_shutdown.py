@@ -249,7 +249,3 @@ def ups_shutdown(node: str, *, within_s: float | None = None) -> UpsShutdown:
     if within_s is not None and not (isinstance(within_s, int | float) and 60 <= within_s <= 3600):
         raise scenario_error(f"within_s={within_s!r}: expected a number of seconds from 60 to 3600")
     return UpsShutdown(node, within_s)
-
-
-# Earlier names, which released versions exported.
-script = shutdown_script

@@ -41,8 +41,3 @@ def handle_power_request(
 
 if __name__ == "__main__":
     print(handle_power_request(sys.argv[2], sys.argv[3:], call_controller))
-
-
-# Earlier names, which released versions exported.
-call = call_controller
-switch = handle_power_request

@@ -116,9 +116,3 @@ def seed_hash(archive: Path) -> str:
     """Return a short SHA-256 of a seed archive, which tells the initramfs whether to unpack it."""
     with archive.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()[:16]
-
-
-# Earlier names, which released versions exported.
-prepare = create_rack_files
-pack = pack_tar_archive
-home_name = topology_directory_name

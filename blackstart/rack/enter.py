@@ -87,7 +87,3 @@ def ensure_inside(argv: Sequence[str]) -> None:
         )
     os.environ[ENTERED] = entered
     execute(argv)
-
-
-# Earlier names, which released versions exported.
-made_at = machines_creation_time

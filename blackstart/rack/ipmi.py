@@ -109,8 +109,3 @@ async def _stream_log(log: Path, _: asyncio.StreamReader, writer: asyncio.Stream
             writer.write(console.read())
             await writer.drain()
             await asyncio.sleep(LOOK_S)
-
-
-# Earlier names, which released versions exported.
-write = write_emulator_files
-serve = start_emulators

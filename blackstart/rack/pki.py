@@ -164,7 +164,3 @@ def _write_key_pair(
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     _write(directory / f"{name}.key", private)
     _write(directory / f"{name}.crt", certificate.public_bytes(Encoding.PEM), mode=0o644)
-
-
-# Earlier names, which released versions exported.
-fill = generate_secrets

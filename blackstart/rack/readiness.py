@@ -427,7 +427,3 @@ def _set_clock(home: Home, machine: Machine, slowness: float) -> None:
         f"{machine.name}: its clock is still wrong after {slowness * CLOCK_LIMIT_S:.0f} s ({said})",
         command_line("rack up --fresh"),
     )
-
-
-# Earlier names, which released versions exported.
-wait = wait_until_ready

@@ -371,7 +371,3 @@ async def serve(
         await web.TCPSite(runner, str(machine.bmc_address), PORT, ssl_context=tls).start()
         runners.append(runner)
     return runners
-
-
-# Earlier names, which released versions exported.
-application = make_bmc_app

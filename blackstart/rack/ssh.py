@@ -98,7 +98,3 @@ def run(
         timeout=timeout,
         check=False,
     )
-
-
-# Earlier names, which released versions exported.
-arguments = ssh_command_line

@@ -237,9 +237,3 @@ def upgrades_document(
             entry["notes"] = [*upgrade.notes, *outcome.trial.notes]
         guests[guest] = entry
     return {"upgrades": guests}
-
-
-# Earlier names, which released versions exported.
-document = plan_as_json
-show = print_plan
-lines = plan_lines

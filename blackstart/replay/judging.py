@@ -301,7 +301,3 @@ def _labels(keys: Iterable[Key]) -> tuple[str, ...]:
 
 def _keys(claims: Iterable[Claim]) -> set[Key]:
     return {claim.key for claim in claims}
-
-
-# Earlier names, which released versions exported.
-outcome = evaluate_replay

@@ -121,9 +121,3 @@ def score_lines(score: Score) -> Iterator[tuple[str, str, str]]:
         "counting resets",
         "",
     )
-
-
-# Earlier names, which released versions exported.
-show = print_score
-table = results_table
-lines = score_lines

@@ -86,8 +86,3 @@ def _format_cell(cell: Cell) -> str:
     if cell.agrees is None:
         return f"{says} {cell.note}".strip()
     return f"{SAME}{note}"
-
-
-# Earlier names, which released versions exported.
-document = address_book_as_json
-show = print_address_book

@@ -100,7 +100,3 @@ def _has_default_site() -> bool:
     with suppress(OSError):
         return default_site() is not None
     return True
-
-
-# Earlier names, which copies of released checks and scenarios import.
-program = program_command

@@ -242,7 +242,3 @@ def find_simulated_answer(line: str) -> Callable[[Simulated], str] | None:
         if re.fullmatch(r"\S+".join(map(re.escape, asked.split(ANY))), line):
             return answer
     return None
-
-
-# Earlier names, which released versions exported.
-patterns = builtin_command_patterns

@@ -219,7 +219,3 @@ class HostDue(Record):
 def abbreviate_names(names: Iterable[str]) -> str:
     """Join the first few distinct names, followed by "and N more" if there are others."""
     return join_first_names(dict.fromkeys(names), NAMED)
-
-
-# Earlier names, which copies of released checks and scenarios import.
-listed = abbreviate_names

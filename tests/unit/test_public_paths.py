@@ -1,17 +1,27 @@
-"""What owners' checks and scenarios of released versions import is still there."""
+"""The import paths and names of released versions keep working."""
 
 from __future__ import annotations
 
+import ast
+import pickle
+import subprocess
+import sys
 from importlib import import_module
 from pathlib import Path
+from pkgutil import resolve_name
 from types import FunctionType
+from unittest import mock
 
 import pytest
 
 from blackstart import __version__, face
 from blackstart._compat.modules import moved_modules
+from blackstart._compat.names import renamed_names
 from blackstart.drill.source import MAKERS
+from tests.unit.test_imports import statements
 
+ROOT = Path(__file__).parents[2]
+RENAMED = renamed_names()
 LINES = Path(__file__).with_name("public_paths.txt").read_text().splitlines()
 PUBLIC = {
     module: names.split()
@@ -19,6 +29,7 @@ PUBLIC = {
 }
 
 
+@pytest.mark.filterwarnings("ignore:blackstart.* is deprecated")
 @pytest.mark.parametrize("path", PUBLIC)
 def test_a_public_module_has_its_released_names(path: str) -> None:
     module = import_module(path)
@@ -36,6 +47,76 @@ def test_an_unknown_path_is_still_an_import_error() -> None:
         import_module("blackstart.reading.nothing")
 
 
+@pytest.mark.parametrize("path", RENAMED)
+def test_old_name_warns_and_returns_the_renamed_function(path: str) -> None:
+    module = import_module(path)
+    for old, new in RENAMED[path].items():
+        with pytest.warns(DeprecationWarning, match=f"{old} is deprecated; use {new}$") as caught:
+            assert getattr(module, old) is resolve_name(new)
+        assert [it.filename for it in caught] == [__file__]
+
+
+def test_unknown_name_in_a_module_with_old_names_raises_attribute_error() -> None:
+    with pytest.raises(AttributeError, match="errors' has no attribute 'nothing'"):
+        _ = import_module("blackstart.errors").nothing
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "from blackstart.invocation import program",
+        "from blackstart.invocation import *; program",
+        "from blackstart import invocation; invocation.program",
+        "import blackstart.model.mounting; blackstart.model.mounting.holding",
+        "from blackstart.rack.standins.maas.views import iso",
+    ],
+)
+def test_old_name_works_as_the_first_import_of_a_process(statement: str) -> None:
+    done = subprocess.run(
+        [sys.executable, "-c", statement], capture_output=True, text=True, timeout=120, check=False
+    )
+    assert (done.returncode, "is deprecated; use" in done.stderr) == (0, True), done.stderr
+
+
+def test_old_name_loads_in_a_pytest_project_that_treats_warnings_as_errors(pytester) -> None:
+    pytester.makeini("[pytest]\nfilterwarnings = error")
+    pytester.makepyfile("from blackstart.model.mounting import holding\ndef test_it(): pass")
+    result = pytester.runpytest_subprocess(timeout=120)
+    result.assert_outcomes(passed=1, warnings=1)
+
+
+def test_pickle_with_an_old_path_and_name_loads() -> None:
+    with pytest.warns(DeprecationWarning, match="program is deprecated"):
+        loaded = pickle.loads(b"cblackstart.invocation\nprogram\n.")
+    assert loaded is resolve_name("blackstart.runtime.invocation.program_command")
+
+
+def test_patch_through_an_old_path_changes_the_moved_module(monkeypatch) -> None:
+    monkeypatch.setattr("blackstart.shipped.PACKAGE", Path("/patched"))
+    assert resolve_name("blackstart.runtime.shipped.short_path")("/patched/checks") == "checks"
+
+
+@pytest.mark.filterwarnings("ignore:blackstart.* is deprecated")
+def test_old_name_can_be_patched_and_restored() -> None:
+    errors = import_module("blackstart.errors")
+    with mock.patch("blackstart.errors.described", "patched"):
+        assert errors.described == "patched"
+    assert errors.described is errors.describe_error
+
+
+def test_source_imports_no_old_path_or_name() -> None:
+    old = {*moved_modules(), *(f"{path}.{name}" for path in RENAMED for name in RENAMED[path])}
+    outdated = [
+        f"{file.relative_to(ROOT)}:{node.lineno}"
+        for directory in ("blackstart", "checks", "scenarios")
+        for file in (ROOT / directory).rglob("*.py")
+        for node in statements(file)
+        if isinstance(node, ast.ImportFrom)
+        and old & {node.module, *(f"{node.module}.{it.name}" for it in node.names)}
+    ]
+    assert outdated == [], "blackstart/_compat/moved.txt and renamed.txt have the current names"
+
+
 def test_the_scenario_lint_knows_every_public_factory() -> None:
     """A fault or invariant outside ``MAKERS`` would silently lose its checks."""
     public = (getattr(face, name) for name in face.__all__)
@@ -47,5 +128,5 @@ def test_the_scenario_lint_knows_every_public_factory() -> None:
 
 
 def test_the_changelog_begins_with_this_version() -> None:
-    changelog = (Path(__file__).parents[2] / "CHANGELOG.md").read_text()
+    changelog = (ROOT / "CHANGELOG.md").read_text()
     assert changelog.split("\n## ")[1].split()[0] == __version__

@@ -513,15 +513,3 @@ def parse_etc_hosts_names(answer: Json) -> tuple[str, ...]:
     """Parse the names in a node's ``/etc/hosts`` from ``/nodes/NODE/hosts``."""
     lines = (line.partition("#")[0].split() for line in str(answer.get("data", "")).splitlines())
     return tuple(sorted({name.lower() for line in lines for name in line[1:]}))
-
-
-# Earlier names, which released versions exported.
-host_names = parse_etc_hosts_names
-agent_interfaces = parse_agent_interfaces
-container_interfaces = parse_container_interfaces
-guest_rows = parse_guest_rows
-quorum_device = parse_quorum_device
-shutdown_policy = parse_shutdown_policy
-backup_job = parse_backup_job
-node_states = parse_node_states
-config_strings = redacted_config_strings

@@ -227,7 +227,3 @@ def parse_cluster_memory(entries: Iterable[Json]) -> Memory:
     if not nodes:
         raise Rejected(f"{RESOURCES}: no node reports its memory (this needs Sys.Audit on /nodes)")
     return Memory(nodes=nodes, guests=guests)
-
-
-# Earlier names, which released versions exported.
-high_availability = parse_ha_status

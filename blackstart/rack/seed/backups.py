@@ -72,8 +72,3 @@ def _archive_etc_pve(config: Path, directory: Path) -> None:
         if path.is_file() and not path.is_symlink()
     ]
     (directory / "MANIFEST").write_text("".join(sums), "utf-8")
-
-
-# Earlier names, which released versions exported.
-compose = write_initial_backups
-archive = write_guest_backup

@@ -154,12 +154,3 @@ def install_ssh_keys(secrets: Path, name: str, root: Path) -> None:
     write(authorized, (secrets / "id_ed25519.pub").read_text("utf-8"), mode=0o600)
     authorized.parent.chmod(0o700)
     (root / "root").chmod(0o700)
-
-
-# Earlier names, which released versions exported.
-enable = enable_unit
-hosts = render_etc_hosts
-compose = write_common_files
-patience = raise_systemd_timeouts
-resolver = render_resolv_conf
-ssh = install_ssh_keys

@@ -55,10 +55,3 @@ def write_cluster_node_files(topology: Topology, secrets: Path, root: Path) -> N
     key.chmod(0o400)
     for unit in ("corosync.service", "corosync-qdevice.service"):
         base.enable_unit(root, unit)
-
-
-# Earlier names, which released versions exported.
-witness = quorum_device_host
-votes = total_votes
-configuration = render_corosync_conf
-compose = write_cluster_node_files

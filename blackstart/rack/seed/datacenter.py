@@ -117,7 +117,3 @@ def write_cluster_configuration(topology: Topology, root: Path) -> None:
         for kind in ("qemu-server", "lxc"):
             (config / "nodes" / node.name / kind).mkdir(parents=True, exist_ok=True)
     (root / "etc/pve").mkdir(parents=True)
-
-
-# Earlier names, which released versions exported.
-compose = write_cluster_configuration

@@ -131,11 +131,3 @@ def _install_bind(root: Path, configuration: str) -> None:
         "ExecStartPre=/usr/bin/chown root:bind /run/named\n",
     )
     base.enable_unit(root, "named.service")
-
-
-# Earlier names, which released versions exported.
-forward = render_forward_zone
-reverse = render_reverse_zone
-reverse_zone = reverse_zone_name
-compose_primary = configure_primary_server
-compose_secondary = configure_secondary_server

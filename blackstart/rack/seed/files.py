@@ -63,10 +63,3 @@ def make_overlay_directory_opaque(root: Path, path: str) -> None:
     directory = root / path
     directory.mkdir(parents=True, exist_ok=True)
     os.setxattr(directory, "trusted.overlay.opaque", b"y")
-
-
-# Earlier names, which released versions exported.
-lay = copy_packaged_tree
-place = write_shipped_file
-mask = mask_units
-replace_directory = make_overlay_directory_opaque

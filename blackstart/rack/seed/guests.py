@@ -193,8 +193,3 @@ _ROLES: dict[str, Callable[[Topology, Guest, Path, Path], None]] = {
     "app": _write_app_files,
     "router": _write_router_files,
 }
-
-
-# Earlier names, which released versions exported.
-compose = create_guest_disks
-fill = write_guest_files

@@ -83,8 +83,3 @@ def _install_standins(root: Path) -> None:
         link = root / alias.lstrip("/")
         link.parent.mkdir(parents=True, exist_ok=True)
         link.symlink_to(target)
-
-
-# Earlier names, which released versions exported.
-compose = write_hypervisor_files
-mount_stores = add_nas_fstab_entries

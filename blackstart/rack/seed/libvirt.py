@@ -78,8 +78,3 @@ def render_domain_xml(topology: Topology, guest: Guest) -> str:
         mac=guest.mac,
         bridge=base.BRIDGES["libvirt"][0],
     )
-
-
-# Earlier names, which released versions exported.
-compose = write_libvirt_host_files
-definition = render_domain_xml

@@ -45,8 +45,3 @@ def write_maas_files(topology: Topology, guest: Guest, secrets: Path, root: Path
     base.write(root / DIRECTORY / "dhcp/dhcpd.leases", "")
     for unit in ("maas-dhcpd.service", *shipping.enabled_units()):
         base.enable_unit(root, unit)
-
-
-# Earlier names, which released versions exported.
-compose = write_maas_files
-settings = initial_settings

@@ -50,7 +50,3 @@ def write_nas_files(topology: Topology, _machine: Machine, secrets: Path, dest: 
         base.write(root / "etc/default/corosync-qnetd", 'COROSYNC_QNETD_OPTIONS="-s off"\n')
         base.enable_unit(root, "corosync-qnetd.service")
         backups.write_initial_backups(topology, secrets, dest / "data/backups", datetime.now(UTC))
-
-
-# Earlier names, which released versions exported.
-compose = write_nas_files

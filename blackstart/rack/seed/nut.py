@@ -64,7 +64,3 @@ def _configure_primary(topology: Topology, secrets: Path, root: Path) -> None:
 
 def _password(secrets: Path, role: str) -> str:
     return hashlib.sha256((secrets / "bmc-password").read_bytes() + role.encode()).hexdigest()[:24]
-
-
-# Earlier names, which released versions exported.
-compose = configure_nut

@@ -87,8 +87,3 @@ def _create_sparse_file(file: Path, size: int) -> None:
 
 def _run_tool(*words: str) -> None:
     subprocess.run(words, check=True, timeout=TOOL_LIMIT_S, stdin=subprocess.DEVNULL)
-
-
-# Earlier names, which released versions exported.
-path = volume_path
-create = create_guest_volumes

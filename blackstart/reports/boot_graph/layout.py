@@ -334,7 +334,3 @@ def return_line_height(lane: Lane, cycle: Cycle | None) -> float:
     if cycle is not None and cycle in lane.cycles:
         return begins + CYCLE_HEAD * (lane.cycles.index(cycle) + 1) - 0.1
     return begins - BOX / 4
-
-
-# Earlier names, which released versions exported.
-lines = connector_lines

@@ -228,9 +228,3 @@ def outlook_as_json(outlook: Outlook) -> Mapping[str, Any]:
         "failures": [item.model_dump(mode="json") for item in outlook.failures],
         "pairs": [item.model_dump(mode="json") for item in outlook.pairs],
     }
-
-
-# Earlier names, which released versions exported.
-show = print_outlook
-lines = outlook_lines
-document = outlook_as_json

@@ -278,7 +278,3 @@ def _draw_box(axes: Axes, box: Box, marks: Marks) -> None:
         bbox=paper if right and never and not cyclic else None,
         zorder=5,
     )
-
-
-# Earlier names, which released versions exported.
-marks_of = box_labels_and_highlights

@@ -206,7 +206,3 @@ def _split_latest_and_superseded(drills: Iterable[Drill]) -> tuple[list[Drill], 
         if drill.verdict is not Verdict.UNPROVEN:
             proven.add(key)
     return current[::-1], earlier[::-1]
-
-
-# Earlier names, which released versions exported.
-contents = load_report_contents

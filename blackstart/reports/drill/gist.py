@@ -137,7 +137,3 @@ def _next_steps(recorded: Recorded, summary: Summary) -> Iterator[str]:
         yield f"assign an owner and a due date: {assign}"
     elif not summary.plan_only:
         yield "run the drill again, because this one is unproven"
-
-
-# Earlier names, which released versions exported.
-gist_of = key_points_of

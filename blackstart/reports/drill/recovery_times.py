@@ -231,8 +231,3 @@ def _compare_with_budget(recovery: Bounds | None, budget_s: float) -> tuple[bool
     if recovery.upper_s > budget_s:
         return None, "the recovery time is too close to the budget for a verdict"
     return True, "recovered in time"
-
-
-# Earlier names, which released versions exported.
-probes = summarise_probes
-guests = guest_recovery_times

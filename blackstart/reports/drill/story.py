@@ -203,9 +203,3 @@ def html_description(summary: Summary, directory: Path) -> str:
         if parts:
             text.append(f"<p><b>{title}</b>: {escape('; '.join(parts))}</p>")
     return "\n".join(text)
-
-
-# Earlier names, which released versions exported.
-phases = allure_phase_steps
-differences = differences_as_csv
-description = html_description

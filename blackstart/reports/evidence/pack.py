@@ -359,8 +359,3 @@ def _run_ssh_keygen(
 def _last_line(said: bytes) -> str:
     lines = said.decode(errors="replace").strip().splitlines()
     return lines[-1] if lines else "no reason given"
-
-
-# Earlier names, which released versions exported.
-check = verify_pack
-signer = verify_signature

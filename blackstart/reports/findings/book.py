@@ -163,9 +163,3 @@ def exclusive_lock(lock: Path) -> Iterator[None]:
                     raise UsageError(f"{lock.with_suffix('.json')}: {said}") from None
                 time.sleep(LOOK_S)
         yield
-
-
-# Earlier names, which released versions exported.
-file_of = findings_file
-change = update_under_lock
-current = load_current_findings

@@ -151,10 +151,3 @@ def _describe_finding(item: Deficiency, inventory: Inventory, today: date) -> st
     if item.closed is not None:
         return f"closed {item.closed:%Y-%m-%d} by {item.closed_by}"
     return item.acceptance_reason(inventory, today) or item.problem
-
-
-# Earlier names, which released versions exported.
-overdue = overdue_findings
-shortened = truncate_lines
-document = findings_as_json
-show = print_findings

@@ -395,9 +395,3 @@ def _find_undrilled_consents(
             is_due = consent.until >= today and kind_of(fault).has_drill
             if is_due and (scope, fault) not in done:
                 yield Undrilled(target=target, fault=fault)
-
-
-# Earlier names, which released versions exported.
-file_of = missed_runs_file
-slower = slower_than_usual
-periods = split_into_periods

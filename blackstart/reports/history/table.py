@@ -244,9 +244,3 @@ def _describe_drills_with_verdict(history: History, verdict: Verdict) -> Iterato
     for line in history.lines:
         if line.newest_drill.verdict is verdict:
             yield f"{line.scenario}: {line.newest_drill.reason} ({line.newest_drill.drill})"
-
-
-# Earlier names, which released versions exported.
-document = history_as_json
-show = print_history
-result = latest_result_word

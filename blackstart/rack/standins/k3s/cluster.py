@@ -134,7 +134,3 @@ def _not_a_member_message(configuration: Configuration, current: str) -> str:
         f"this server is a not a member of the etcd cluster. Found [{found}], "
         f"expect: {configuration.name}=https://{current}:{PEER_PORT}"
     )
-
-
-# Earlier names, which released versions exported.
-holds = has_local_address

@@ -296,9 +296,3 @@ class Api(BaseHTTPRequestHandler):
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002
         """Log nothing, because probes send several requests a second."""
-
-
-# Earlier names, which released versions exported.
-status = error_status_object
-health = readyz_response
-nodes = node_list_object

@@ -114,9 +114,3 @@ def linked_interfaces(state: State, held: Record) -> list[Record]:
     """Return the interface that an address is linked to, as a list of at most one."""
     card = by_id(state, "interfaces", held["interface"])
     return [card] if card is not None else []
-
-
-# Earlier names, which released versions exported.
-taken = used_address_ranges
-cards_of = linked_interfaces
-holder_of = find_address_record

@@ -192,7 +192,3 @@ class DhcpServer:
             refused = self._units.restart(DHCPD)
         if refused:
             print(f"maas.dhcp: [error] {DHCPD} was not restarted: {refused}", flush=True)
-
-
-# Earlier names, which released versions exported.
-configuration = render_dhcpd_conf

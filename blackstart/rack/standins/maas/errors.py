@@ -59,10 +59,3 @@ def unknown_operation_error(method: str, operation: str | None) -> Refused:
     """Build the 400 error for an unknown operation on a known path."""
     text = f"Unrecognised signature: method={method} op={operation}"
     return Refused(HTTPStatus.BAD_REQUEST, text)
-
-
-# Earlier names, which released versions exported.
-invalid = invalid_field_error
-anonymous = missing_credentials_error
-missing = not_found_error
-unrecognised = unknown_operation_error

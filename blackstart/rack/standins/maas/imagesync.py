@@ -107,7 +107,3 @@ class Job:
             given["size"],
             Parameters(**given["parameters"]),
         )
-
-
-# Earlier names, which released versions exported.
-parameters = load_parameters

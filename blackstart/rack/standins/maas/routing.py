@@ -129,7 +129,3 @@ def select_endpoint(endpoints: Sequence[Endpoint], method: str, operation: str |
 
 def _path_pattern(path: str) -> re.Pattern[str]:
     return re.compile(path.replace("{id}", "(?P<id>[0-9]+)"))
-
-
-# Earlier names, which released versions exported.
-choose = select_endpoint

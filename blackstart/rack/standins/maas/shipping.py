@@ -82,8 +82,3 @@ def _package_files() -> Iterator[Shipped]:
     for source in [*(STANDINS / name for name in SHARED), *sources]:
         path = INSTALL_ROOT / "standins" / source.relative_to(STANDINS).as_posix()
         yield Shipped(path, source.read_bytes(), 0o644)
-
-
-# Earlier names, which released versions exported.
-programs = files_to_install
-first_files = initial_snap_files

@@ -70,7 +70,3 @@ def select(state: State, table: str, **fields: Any) -> list[Record]:
         for record in state[table]
         if all(record.get(name) == value for name, value in fields.items())
     ]
-
-
-# Earlier names, which released versions exported.
-take_id = allocate_id

@@ -159,15 +159,3 @@ def format_iso_time(moment: float) -> str:
 def format_weekday_time(moment: float) -> str:
     """Format a time like ``Fri, 20 Nov. 2026 14:12:55``."""
     return time.strftime("%a, %d %b. %Y %H:%M:%S", time.gmtime(moment))
-
-
-# Earlier names, which released versions exported.
-user = user_json
-vlan = vlan_json
-subnet = subnet_json
-reserved_ip = reserved_ip_json
-interface = interface_json
-link = subnet_link_json
-ip_address = ip_address_json
-iso = format_iso_time
-spoken = format_weekday_time

@@ -168,7 +168,3 @@ def _path_prefixes(path: str) -> Iterator[str]:
     parts = [part for part in path.split("/") if part]
     for count in range(1, len(parts) + 1):
         yield "/" + "/".join(parts[:count])
-
-
-# Earlier names, which released versions exported.
-identify = authenticate_token

@@ -101,7 +101,3 @@ def _storage_figures(node: Node) -> dict[str, dict[str, Any]]:
         if usage:
             stores[section.name] = {"maxdisk": usage.total, "disk": usage.used}
     return stores
-
-
-# Earlier names, which released versions exported.
-collect = publish_node_statistics

@@ -130,9 +130,3 @@ def _boot_disk_bytes(config: GuestConfig) -> int:
         if drive.key == key:
             return size_bytes(drive.properties.get("size", ""))
     return 0
-
-
-# Earlier names, which released versions exported.
-entry = guest_list_row
-current = current_status_json
-resource = cluster_resource_entry

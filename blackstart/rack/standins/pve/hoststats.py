@@ -128,8 +128,3 @@ def _cpu_info() -> dict[str, Any]:
         "user_hz": os.sysconf("SC_CLK_TCK"),
         "vendor": fields.get("vendor_id", ""),
     }
-
-
-# Earlier names, which released versions exported.
-brief = node_summary_stats
-full = node_status_stats

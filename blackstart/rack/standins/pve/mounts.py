@@ -100,7 +100,3 @@ def list_files(directory: Path) -> list[FoundFile]:
 
 def _run_with_timeout(command: list[str], timeout_s: int) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=timeout_s, check=False)
-
-
-# Earlier names, which released versions exported.
-space = file_system_usage

@@ -16,7 +16,3 @@ def notify_systemd_ready() -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as channel:
         channel.connect(address)
         channel.sendall(b"READY=1")
-
-
-# Earlier names, which released versions exported.
-ready = notify_systemd_ready

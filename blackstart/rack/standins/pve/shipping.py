@@ -124,8 +124,3 @@ def shipped_commands(module: str, commands: Mapping[str, str]) -> Iterator[Shipp
         run = f'exec /usr/bin/python3 -m {module} {program} "$@"'
         script = f"#!/bin/sh\nPYTHONPATH={INSTALL_ROOT} {run}\n"
         yield Shipped(PurePosixPath(path), script.encode(), 0o755)
-
-
-# Earlier names, which released versions exported.
-programs = files_to_install
-aliases = unit_aliases

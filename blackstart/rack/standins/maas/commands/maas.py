@@ -93,7 +93,3 @@ def _format_since(text: str, now: float) -> str:
     if days == 0:
         return f"today at {when:%H:%M} {zone}"
     return f"yesterday at {when:%H:%M} {zone}" if days == 1 else f"{when:%Y-%m-%d}"
-
-
-# Earlier names, which released versions exported.
-table = status_table_lines

@@ -156,9 +156,3 @@ COMMON: Mapping[str, Action] = {
     "set": _set_options,
     "unlock": _unlock_guest,
 }
-
-
-# Earlier names, which released versions exported.
-pass_on = write_raw_output
-given_options = parse_options
-as_task = run_as_task
