@@ -145,7 +145,8 @@ def test_released_checks_and_scenarios_are_collected(version: str, tmp_path: Pat
     inventory = ("--inventory", "inventory/example-homelab.yaml")
     done = run_pytest(tmp_path, "--collect-only", "checks", "scenarios", *inventory)
     assert done.returncode == 0, done.stdout[-2000:]
-    own = [line for line in done.stdout.splitlines() if line.startswith(("checks/", "scenarios/"))]
+    ids = [line for line in done.stdout.splitlines() if "::" in line]
+    own = [line for line in ids if line.startswith(("checks/", "scenarios/"))]
     assert len(own) == {FORMAT_1: 437, "5cc2fd6e": 619, "befa9636": 716}[version]
 
 
