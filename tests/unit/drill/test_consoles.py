@@ -77,7 +77,7 @@ def bench(root: Path, make: type[World], ends: str = SHELL) -> Bench:
 
 
 @pytest.mark.parametrize("fault", [reboot("a1"), power_cut("a1")])
-def test_the_drill_ends_early_and_the_machine_is_back(tmp_path: Path, fault) -> None:
+def test_stuck_boot_ends_the_drill_early_and_power_cycles_the_host(tmp_path: Path, fault) -> None:
     made = bench(tmp_path, Stops)
     began = made.world.clock.now
     with pytest.raises(DrillFailed) as caught:
@@ -93,7 +93,7 @@ def test_the_drill_ends_early_and_the_machine_is_back(tmp_path: Path, fault) -> 
     assert "Press Enter" in (tmp_path / "drills/one/console-a1.log").read_text()
 
 
-def test_nothing_is_restarted_before_the_undo_is_sent(
+def test_stuck_host_is_not_power_cycled_before_the_undo_is_sent(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     made, send, boots = bench(tmp_path, Stops), Rollback.send, []
@@ -110,7 +110,7 @@ def test_nothing_is_restarted_before_the_undo_is_sent(
     assert made.world.nodes["a1"].boot == 3
 
 
-def test_one_that_stops_again_is_left_and_told(tmp_path: Path) -> None:
+def test_host_stuck_twice_is_power_cycled_once_and_the_fault_stays_open(tmp_path: Path) -> None:
     made = bench(tmp_path, StopsTwice, "grub rescue> ")
     with pytest.raises(DrillFailed, match="revert could not be confirmed"):
         made.run(reboot("a1"))
@@ -133,7 +133,7 @@ class Kept:
         self.forgotten = True
 
 
-def test_a_login_that_outlives_the_boot_is_no_sign_of_one(tmp_path: Path) -> None:
+def test_stale_ssh_session_does_not_hide_a_stuck_boot(tmp_path: Path) -> None:
     made = bench(tmp_path, World)
     shown = ["", *[SHELL] * 20]
     screen = SimpleNamespace(shown=lambda: shown.pop(0))
@@ -147,7 +147,7 @@ def test_a_login_that_outlives_the_boot_is_no_sign_of_one(tmp_path: Path) -> Non
     assert "its console shows: 'You are in emergency mode" in str(aborted)
 
 
-def test_a_machine_that_answers_a_login_is_never_restarted_for_its_console(tmp_path: Path) -> None:
+def test_host_that_accepts_a_login_is_not_power_cycled_for_console_errors(tmp_path: Path) -> None:
     made = bench(tmp_path, World)
     shown = ["", *[SHELL] * 20]
     screen = SimpleNamespace(shown=lambda: shown.pop(0))
@@ -172,7 +172,7 @@ HUNG = "[  725.1] INFO: task umount:912 blocked for more than 604 seconds."
         (f"{HUNG}\n[    0.0] Linux version 6.12\na1 login: ", []),
     ],
 )
-def test_a_long_wait_shows_the_console_once(tmp_path: Path, console: str, quoted: list) -> None:
+def test_long_boot_wait_quotes_the_console_once(tmp_path: Path, console: str, quoted: list) -> None:
     shown, said = iter([""]), []
     screen = SimpleNamespace(shown=lambda: next(shown, console))
     site = replace(bench(tmp_path, World).site, record_console=lambda host: screen)
@@ -196,7 +196,7 @@ class Old:
     end = shown
 
 
-def test_what_an_earlier_boot_has_said_ends_nothing(tmp_path: Path) -> None:
+def test_console_errors_from_an_earlier_boot_do_not_abort_the_drill(tmp_path: Path) -> None:
     made = bench(tmp_path, World)
     made.site = replace(made.site, record_console=lambda host: Old())
     made.run(reboot("a1"))
@@ -220,7 +220,9 @@ def test_what_an_earlier_boot_has_said_ends_nothing(tmp_path: Path) -> None:
         ("", ""),
     ],
 )
-def test_where_a_boot_has_stopped(console: str, line: str) -> None:
+def test_find_boot_stop_line_returns_the_console_line_of_a_stuck_boot(
+    console: str, line: str
+) -> None:
     found = find_boot_stop_line(console)
     assert found.startswith(line)
     assert bool(found) == bool(line)

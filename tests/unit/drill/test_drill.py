@@ -77,7 +77,9 @@ class Bench:
 
 
 @pytest.mark.parametrize("fault", [reboot("a1"), power_cut("a1"), power_cut("a2")])
-def test_a_site_that_comes_back_passes(tmp_path: Path, fault: Reboot) -> None:
+def test_drill_passes_and_saves_evidence_when_the_site_recovers(
+    tmp_path: Path, fault: Reboot
+) -> None:
     bench = Bench(tmp_path, World(small_site()))
     bench.run(fault)
     assert bench.verdict == "pass"
@@ -97,7 +99,7 @@ def test_a_site_that_comes_back_passes(tmp_path: Path, fault: Reboot) -> None:
         (Lies(reboot_refused=True), reboot("a1")),
     ],
 )
-def test_a_fault_that_did_not_bite_proves_nothing(
+def test_drill_is_unproven_when_the_fault_had_no_effect(
     tmp_path: Path, lies: Lies, fault: Reboot
 ) -> None:
     bench = Bench(tmp_path, World(small_site(), lies))
@@ -117,7 +119,9 @@ def test_a_fault_that_did_not_bite_proves_nothing(
         (Lies(slow={"box": 200.0}), "guests-boot [box]"),
     ],
 )
-def test_a_broken_promise_fails_and_is_named(tmp_path: Path, lies: Lies, named: str) -> None:
+def test_drill_fails_and_names_the_violated_invariant(
+    tmp_path: Path, lies: Lies, named: str
+) -> None:
     bench = Bench(tmp_path, World(small_site(), lies))
     with pytest.raises(DrillFailed) as caught:
         bench.run(reboot("a1"))
@@ -125,7 +129,7 @@ def test_a_broken_promise_fails_and_is_named(tmp_path: Path, lies: Lies, named: 
     assert bench.verdict == "fail"
 
 
-def test_a_wiped_volume_fails(tmp_path: Path) -> None:
+def test_drill_fails_when_a_container_volume_loses_its_data(tmp_path: Path) -> None:
     bench = Bench(tmp_path, World(small_site()))
     drill = bench.drill()
 
@@ -138,7 +142,7 @@ def test_a_wiped_volume_fails(tmp_path: Path) -> None:
         broken()
 
 
-def test_a_guest_nobody_starts_is_not_waited_for(tmp_path: Path) -> None:
+def test_drill_does_not_wait_for_a_guest_that_its_node_did_not_start(tmp_path: Path) -> None:
     bench = Bench(tmp_path, World(small_site(), Lies(never_returns=frozenset({"box"}))))
     began = bench.world.clock.monotonic()
     with pytest.raises(DrillFailed):
@@ -149,7 +153,7 @@ def test_a_guest_nobody_starts_is_not_waited_for(tmp_path: Path) -> None:
     )
 
 
-def test_what_is_past_its_own_budget_is_not_waited_for(tmp_path: Path) -> None:
+def test_drill_stops_waiting_for_a_guest_past_its_budget(tmp_path: Path) -> None:
     lies = Lies(never_answers=frozenset({"guest/box", "service/web"}))
     bench = Bench(tmp_path, World(small_site(services={}), lies))
     began = bench.world.clock.monotonic()
@@ -158,7 +162,7 @@ def test_what_is_past_its_own_budget_is_not_waited_for(tmp_path: Path) -> None:
     assert bench.world.clock.monotonic() - began < 120 + 5 + 60  # its budget, hold; not 300
 
 
-def test_a_boot_that_never_ends_stays_open_and_blocks_the_next_drill(tmp_path: Path) -> None:
+def test_unfinished_boot_leaves_the_fault_open_and_blocks_the_next_drill(tmp_path: Path) -> None:
     bench = Bench(tmp_path, World(small_site(), Lies(never_settles=True)))
     with pytest.raises(DrillFailed, match="revert could not be confirmed"):
         bench.run(reboot("a1"))
@@ -174,7 +178,7 @@ def again_terms(terms: Terms) -> dict[str, object]:
     return {name: getattr(terms, name) for name in Terms.__slots__}
 
 
-def test_a_refusal_touches_nothing(tmp_path: Path) -> None:
+def test_refused_drill_injects_no_fault(tmp_path: Path) -> None:
     bench = Bench(tmp_path, World(small_site()), armed=None)
     with pytest.raises(Refusal, match="--arm lab"):
         bench.run(reboot("a1"))
@@ -182,7 +186,7 @@ def test_a_refusal_touches_nothing(tmp_path: Path) -> None:
     assert all(command != "systemctl reboot --no-block" for _, command in bench.world.commands)
 
 
-def test_a_plan_touches_nothing_and_asks_every_guard(tmp_path: Path) -> None:
+def test_plan_only_drill_runs_every_guard_and_injects_nothing(tmp_path: Path) -> None:
     bench = Bench(tmp_path, World(small_site()), plan_only=True)
     bench.run(power_cut("a1"))
     asked = [entry.data["guard"] for entry in bench.journal.of("guard.answer")]
@@ -194,7 +198,7 @@ def test_a_plan_touches_nothing_and_asks_every_guard(tmp_path: Path) -> None:
     assert bench.world.nodes["a1"].boot == 1
 
 
-def test_an_unsteady_site_is_not_broken_further(tmp_path: Path) -> None:
+def test_drill_is_refused_when_the_site_is_not_in_steady_state(tmp_path: Path) -> None:
     world = World(small_site(services={"web": {"http": "http://10.0.0.102/", "guest": "box"}}))
     world.guests["box"].up_at = world.clock.now + 5000
     bench = Bench(tmp_path, world)
@@ -203,7 +207,7 @@ def test_an_unsteady_site_is_not_broken_further(tmp_path: Path) -> None:
     assert world.nodes["a1"].boot == 1
 
 
-def test_what_nobody_probed_is_unproven(tmp_path: Path) -> None:
+def test_drill_is_unproven_when_a_guest_was_not_probed(tmp_path: Path) -> None:
     bench = Bench(tmp_path, World(small_site()), blind=frozenset({"guest/box"}))
     with pytest.raises(DrillUnproven, match=r"guests-boot \[box\]"):
         bench.run(reboot("a1"))
@@ -221,7 +225,7 @@ class Boom(Exception):
         (KeyboardInterrupt(), KeyboardInterrupt, "unproven"),
     ],
 )
-def test_whatever_the_scenario_raises_everything_is_put_back(
+def test_fault_is_reverted_whatever_the_scenario_raises(
     tmp_path: Path, error: BaseException, raised: type[BaseException], verdict: str
 ) -> None:
     bench = Bench(tmp_path, World(small_site()))
@@ -250,7 +254,7 @@ class Stubborn(Reboot):
 
 
 @pytest.mark.parametrize(("failures", "left_open"), [(2, 0), (3, 1)])
-def test_a_failing_revert_is_tried_again_within_a_bound(
+def test_failing_revert_is_attempted_at_most_three_times(
     tmp_path: Path, failures: int, left_open: int
 ) -> None:
     bench = Bench(tmp_path, World(small_site()))

@@ -27,7 +27,7 @@ def harness(tmp_path: Path, lies: Lies | None = None) -> Harness:
     return Harness(tmp_path, World(load(CASES / "with-dhcp.yaml"), lies))
 
 
-def test_each_has_its_plan_its_proof_and_its_end_and_the_last_ends_first(tmp_path: Path) -> None:
+def test_follow_up_faults_are_injected_in_order_and_closed_in_reverse(tmp_path: Path) -> None:
     one = harness(tmp_path)
     assert one.run(FIRST, then=[renew_lease("box"), reboot_guest("k1")]) == "pass"
     order = ["dns2", "box", "k1"]
@@ -38,7 +38,7 @@ def test_each_has_its_plan_its_proof_and_its_end_and_the_last_ends_first(tmp_pat
     assert one.journal().entries[0].data["fault"] == "service-restart"
 
 
-def test_one_that_would_have_to_be_undone_is_refused_before_anything_is_touched(
+def test_follow_up_fault_that_needs_an_undo_is_rejected_before_injection(
     tmp_path: Path,
 ) -> None:
     one = harness(tmp_path)

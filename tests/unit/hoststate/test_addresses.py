@@ -38,7 +38,7 @@ LOST = {
 
 
 @pytest.mark.parametrize(("before", "after"), LOST.values(), ids=LOST)
-def test_missing_stable_address_is_a_loss(before, after):
+def test_missing_stable_address_is_reported_as_a_loss(before, after):
     (loss,) = compare(state(*before), state(*after)).lost
     assert f"address {before[0].split()[0]} on eth0 is missing" in loss.text
 
@@ -65,7 +65,7 @@ def test_default_route_with_two_routers_is_recorded():
     assert _parse_routes(["", routes, "", ""]) == {IPV6_DEFAULT: "eth0"}
 
 
-def test_one_lost_address_is_not_the_cause_of_another():
+def test_two_lost_addresses_are_reported_as_separate_causes():
     before = state("fd00::53/64", SLAAC)
     assert len(group_by_cause(compare(before, state()).lost, before)) == 2
 

@@ -98,7 +98,7 @@ def test_redirect_to_a_set_up_page_is_recorded_without_its_query(server):
     )
 
 
-def test_harness_stops_asking_a_listener_after_its_first_refusal(server):
+def test_probing_of_a_listener_stops_after_its_first_401(server):
     server.pages = {"/": (401, "")}
     place = {"protocol": "http", "endpoint": "e", "owner": "o", "address": "127.0.0.1"}
     asked = [Question(id=it, port=server.server_port, **place) for it in "abc"]
@@ -128,7 +128,7 @@ def test_nginx_gets_requests_for_virtual_hosts_but_not_for_streams(tmp_path):
     assert questions("nginx", arguments, "82/tcp") == []
 
 
-def test_walk_stops_at_its_limit_and_skips_caches(tmp_path):
+def test_file_count_stops_at_its_limit_and_skips_caches(tmp_path):
     (tmp_path / "cache").mkdir()
     (tmp_path / "cache/page").write_text("x")
     (tmp_path / "empty").touch()
@@ -168,14 +168,14 @@ def send(server, *, guarded=(), answered=(), refused=()):
     return send_in_turn(asked, request)
 
 
-def test_protected_sites_do_not_keep_an_open_one_from_being_compared(server):
+def test_forbidden_sites_do_not_prevent_comparing_an_open_site(server):
     server.pages = {"/a": (403, ""), "/b": (403, ""), "/c": (403, ""), "/open": (200, "hello")}
     send(server, guarded=("/a", "/b", "/c"))
     send(server, answered=("/open",), refused=("/a", "/b"))
     assert server.seen == ["/open", "/a", "/b", "/open"]
 
 
-def test_service_that_now_refuses_everything_gets_two_requests(server):
+def test_service_that_now_answers_403_gets_only_two_requests(server):
     server.pages = {f"/{it}": (403, "") for it in "abcdef"}
     send(server, answered=tuple(server.pages))
     assert server.seen == ["/a", "/b"]
@@ -277,6 +277,6 @@ def test_reply_of_a_file_server_or_broker_is_classified(protocol, reply, result)
         ("8:17 / / rw - ext4 /dev/sdb1 rw", ""),
     ],
 )
-def test_mount_that_a_read_would_wake_is_spared(line, reason):
+def test_mount_on_a_possibly_sleeping_disk_is_not_read(line, reason):
     (mount,) = parse_mountinfo([f"2 1 {line}"])
     assert Disks({}, ["8:17"]).reason_to_spare(mount) == reason

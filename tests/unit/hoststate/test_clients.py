@@ -103,7 +103,7 @@ def test_only_the_address_of_an_upstream_is_stored(tmp_path):
     assert asked["upstreams"] == ["c.lan:81", ACTION]
 
 
-def test_proxy_in_front_of_a_skipped_site_is_skipped_too():
+def test_proxy_in_front_of_a_skipped_site_is_not_requested():
     def site(port, name, *upstreams):
         place = {"endpoint": f"{port}/tcp", "port": port, "name": name, "path": "/"}
         return {"id": f"{port} {name}", "upstreams": upstreams, **place}
@@ -160,7 +160,7 @@ def test_harness_gives_up_when_a_firewall_on_the_way_drops_its_requests():
     assert MOST_TIMEOUTS <= len(tried) < MOST_TIMEOUTS + MOST_REFUSALS
 
 
-def test_site_that_refuses_the_harness_does_not_hide_its_neighbours(server):  # noqa: F811
+def test_site_that_refuses_requests_does_not_stop_requests_to_other_sites(server):  # noqa: F811
     server.pages = {"/open": (200, "hello")}
     place = {"endpoint": "e", "address": "127.0.0.1", "port": server.server_port}
     asked = [question(it, path=it, **place) for it in ("/closed", "/open", "/new")]

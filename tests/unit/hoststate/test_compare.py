@@ -173,7 +173,7 @@ def test_failed_unit_is_one_failure_with_its_log_line_and_its_answer():
 @pytest.mark.parametrize(
     ("until", "verdict"), [("2026-01-01", Verdict.PASS), ("2025-12-31", Verdict.FAIL)]
 )
-def test_tolerated_unit_covers_its_answers_until_the_date(until, verdict):
+def test_tolerated_unit_failure_also_tolerates_its_failed_requests_until_expiry(until, verdict):
     site = f"{SITE}tolerate: [{{path: hosts/box/failed_units, reason: known, until: {until}}}]"
     before, after = (
         state(**nginx("active"), **page()),
@@ -193,7 +193,7 @@ def test_tolerated_unit_covers_its_answers_until_the_date(until, verdict):
         (["a: parameter not set", "systemd: Main process exited, status=1/FAILURE"], "not set"),
     ],
 )
-def test_reason_is_the_programs_message_and_not_that_of_systemd(log, expected):
+def test_failure_reason_quotes_the_program_log_rather_than_systemd(log, expected):
     before, after = state(**nginx("active")), state(**nginx("failed"))
     assert expected in judge(before, after, logs={"nginx.service": log})[0].reason
 
@@ -210,7 +210,7 @@ def test_reason_is_the_programs_message_and_not_that_of_systemd(log, expected):
     ],
     ids=["full disk", "ordering cycle", "cycle of other units"],
 )
-def test_state_of_the_host_explains_a_unit_without_a_log(lines, reason):
+def test_host_state_explains_a_failed_unit_that_has_no_log(lines, reason):
     before, after = state(**nginx("active")), state(**nginx("failed"))
     logs = {"nginx.service": messages(lines, of_unit=True)}
     assert reason in judge(before, after, logs=logs)[0].reason

@@ -61,7 +61,7 @@ def test_docker_container_that_is_recreated_at_each_start_is_named_by_its_image(
     assert [*CONTAINERS.parse(Output({"containers": Printed(("0", json.dumps(row)))}))] == [key]
 
 
-def test_answer_of_a_socket_activated_service_is_not_lost_when_it_is_idle():
+def test_idle_socket_activated_service_is_not_reported_as_lost():
     socket = running(file="enabled", triggers=("nginx.service",))
     before = {"units": units(nginx_service=running(file="static"), nginx_socket=socket), **page()}
     assert losses(before, {"units": units(nginx_socket=socket), "answers": {}}) == []
@@ -174,7 +174,7 @@ def test_changed_or_missing_item_of_a_custom_subject_is_a_loss():
     )
 
 
-def test_engine_that_cannot_be_queried_is_unread():
+def test_container_engine_that_cannot_be_queried_is_reported_as_unreadable():
     after = HostState(failures={"the inside of the containers of docker": "timed out"})
     (problem,) = compare(HostState(), after).unread
     assert problem.text.endswith("could not be read now: timed out")

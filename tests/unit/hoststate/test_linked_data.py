@@ -82,6 +82,6 @@ def test_volume_on_a_pool_named_cache_is_counted(source, is_counted):
     assert ("uncounted" not in found) is is_counted
 
 
-def test_directory_of_an_owner_without_a_process_is_listed_as_not_compared():
+def test_directory_of_a_stopped_container_is_listed_as_not_compared():
     (text,) = compare(state(**volume()), state(directories={})).uncompared
     assert text == "/films of container player: it has no process now"

@@ -87,7 +87,7 @@ def always_prints(text: str) -> dict[str, str]:
     return {"a": f"cat >/dev/null; echo {text}; echo blackstart-exit-status:0 >&2"}
 
 
-def test_other_operating_system_gets_no_script(tmp_path) -> None:
+def test_state_script_is_not_run_on_a_non_linux_guest(tmp_path) -> None:
     nodes = Nodes(tmp_path, always_prints("FreeBSD"))
     with pytest.raises(Rejected, match="does not run Linux"):
         guest_readers(site(), nodes)["web"].read()
@@ -102,6 +102,6 @@ def test_unreadable_parts_of_an_appliance_are_listed_and_not_unproven(tmp_path) 
     assert any("listening ports" in it for it in result.uncompared)
 
 
-def test_guest_with_a_login_or_meant_to_be_off_is_not_entered(tmp_path) -> None:
+def test_guest_with_ssh_or_declared_off_is_not_read_through_the_hypervisor(tmp_path) -> None:
     for inventory in (site(ssh=True), site(running=False)):
         assert guest_readers(inventory, Nodes(tmp_path, {})) == {}

@@ -59,7 +59,7 @@ def judged(evidence: Evidence, predicted: Prediction | None = None) -> dict[str,
     return {item.target: item for item in found}
 
 
-def test_what_went_as_predicted_passes_stage_by_stage() -> None:
+def test_boot_order_passes_each_stage_that_recovered_as_predicted() -> None:
     found = judged(drill())
     assert list(found) == STAGES
     assert {item.verdict for item in found.values()} == {PASS}
@@ -69,7 +69,7 @@ def test_what_went_as_predicted_passes_stage_by_stage() -> None:
     assert "guest/maas: predicted 70s, came back after 69s to 70s" in found["stage 3"].evidence
 
 
-def test_before_what_it_needs_shows_a_graph_that_is_wrong() -> None:
+def test_boot_order_fails_when_a_guest_responds_before_its_dependency() -> None:
     found = judged(drill(guest__docker1=60.0))["stage 5"]
     assert found.verdict is FAIL
     assert found.reason.startswith(
@@ -79,11 +79,11 @@ def test_before_what_it_needs_shows_a_graph_that_is_wrong() -> None:
     )
 
 
-def test_a_second_between_two_samples_is_no_wrong_order() -> None:
+def test_boot_order_tolerates_a_gap_of_one_sampling_interval() -> None:
     assert judged(drill(dns__maas=68.0))["stage 4"].verdict is PASS
 
 
-def test_far_later_than_measured_is_not_as_predicted() -> None:
+def test_boot_order_fails_when_recovery_is_far_later_than_predicted() -> None:
     found = judged(drill(guest__maas=230.0, dns__maas=231.0))
     assert found["stage 3"].verdict is FAIL
     assert found["stage 3"].reason == (
@@ -93,13 +93,13 @@ def test_far_later_than_measured_is_not_as_predicted() -> None:
     assert judged(drill(guest__maas=190.0))["stage 3"].verdict is PASS
 
 
-def test_times_that_nobody_measured_are_told_and_not_judged() -> None:
+def test_boot_order_reports_but_does_not_judge_unmeasured_times() -> None:
     found = judged(drill(guest__maas=230.0), prediction(measured=False))["stage 3"]
     assert found.verdict is PASS
     assert "guest/maas: predicted at least 0.0s, came back after 3m49s to 3m50s" in found.evidence
 
 
-def test_predicted_to_come_back_and_did_not() -> None:
+def test_boot_order_fails_when_a_guest_predicted_to_recover_does_not() -> None:
     found = judged(drill(guest__dns2=9999.0))["stage 3"]
     assert (found.verdict, found.reason) == (
         FAIL,
@@ -107,7 +107,7 @@ def test_predicted_to_come_back_and_did_not() -> None:
     )
 
 
-def test_what_gets_its_power_late_is_not_late() -> None:
+def test_boot_order_allows_for_nodes_that_are_powered_on_later() -> None:
     late = {"node/nas1": 120.0, "mount/pve1-vms": 120.0, "mount/pve2-vms": 120.0}
     evidence = replace(
         drill(node__nas1=150.0, mount__pve1_vms=165.0, mount__pve2_vms=170.0), later_s=late
@@ -115,13 +115,13 @@ def test_what_gets_its_power_late_is_not_late() -> None:
     assert {item.verdict for item in judged(evidence).values()} == {PASS}
 
 
-def test_a_deadlock_that_is_none_is_red() -> None:
+def test_boot_order_fails_when_a_predicted_deadlock_does_not_occur() -> None:
     found = judged(drill(), prediction(by_name(inputs(3), "pve1", "pve2")))["never"]
     assert found.verdict is FAIL
     assert "dns/maas was predicted never to start, but came back after 75s" in found.evidence
 
 
-def test_a_deadlock_that_is_one_is_as_predicted() -> None:
+def test_boot_order_passes_when_a_predicted_deadlock_occurs() -> None:
     dark = {part: 9999.0 for part in BACK_S if not part.startswith("node/")}
     evidence = with_series(drill(), *(came(part, at) for part, at in dark.items()))
     found = judged(evidence, prediction(by_name(inputs(3), "pve1", "pve2")))
@@ -149,13 +149,13 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_what_was_not_seen_is_unproven(name: str) -> None:
+def test_boot_order_is_unproven_when_recovery_was_not_observed(name: str) -> None:
     evidence, reason = UNKNOWN[name]
     found = judged(evidence)["stage 3"]
     assert (found.verdict, found.reason) == (UNPROVEN, reason)
 
 
-def test_what_was_not_known_before_is_unproven() -> None:
+def test_boot_order_is_unproven_when_the_boot_graph_is_incomplete() -> None:
     all_of_it = judged(drill(), prediction(with_fstab(inputs(3), pve1=None)))
     assert all_of_it["stage 1"].verdict is PASS, "a machine boots whatever it mounts"
     found = all_of_it["stage 3"]
@@ -167,13 +167,13 @@ def test_what_was_not_known_before_is_unproven() -> None:
     assert of_guest.verdict is UNPROVEN
 
 
-def test_a_mount_that_answers_late_says_nothing_of_those_who_use_it() -> None:
+def test_boot_order_passes_when_a_mount_responds_later_than_its_users() -> None:
     given = sites.with_guest(inputs(3), "docker1", scsi0="nas-vms:1/x.raw")
     found = judged(drill(mount__pve1_vms=250.0), prediction(given, measured=False))
     assert {item.verdict for item in found.values()} == {PASS}
 
 
-def test_a_name_is_waited_for_until_the_first_resolver_only() -> None:
+def test_boot_order_needs_only_the_first_resolver_for_a_name_dependency() -> None:
     given = by_name(inputs(3), "pve1")
     late_maas = drill(guest__maas=200.0, dns__maas=210.0, mount__pve1_vms=90.0, dhcp__maas=205.0)
     late_maas = with_series(late_maas, came("guest/docker1", 240.0))
@@ -185,7 +185,7 @@ def test_a_name_is_waited_for_until_the_first_resolver_only() -> None:
     assert "name/nas1.lab.test for pve1 was down until at least 3m26s" in early["stage 5"].reason
 
 
-def test_nothing_to_judge_is_unproven() -> None:
+def test_boot_order_is_unproven_when_nothing_is_probed() -> None:
     empty = prediction().model_copy(update={"probed": frozenset()})
     (found,) = boot_order_as_predicted(empty).judge(drill())
     assert (found.verdict, found.reason) == (

@@ -38,7 +38,7 @@ def then(before: tuple[Container, ...], after: tuple[Container, ...]) -> Evidenc
     ],
     ids=["alone", "another order", "a finished one is no loss", "two of one service"],
 )
-def test_all_is_well(evidence: Evidence) -> None:
+def test_containers_run_passes_when_services_and_sentinel_are_unchanged(evidence: Evidence) -> None:
     judged = shop(evidence)
     assert (judged.target, judged.verdict) == ("shop", Verdict.PASS)
     assert judged.reason == "web running as before, and the sentinel file is unchanged"
@@ -93,7 +93,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_a_broken_promise_is_red(name: str) -> None:
+def test_containers_run_fails_when_containers_or_data_changed(name: str) -> None:
     evidence, said = BROKEN[name]
     judged = shop(evidence)
     assert (judged.verdict, judged.reason) == (FAIL, said)
@@ -128,13 +128,13 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_what_is_not_known_is_unproven(name: str) -> None:
+def test_containers_run_is_unproven_when_facts_are_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     judged = shop(evidence)
     assert (judged.verdict, judged.reason) == (UNPROVEN, said)
 
 
-def test_no_project_is_unproven() -> None:
+def test_containers_run_is_unproven_without_a_compose_project() -> None:
     judged = shop(good(inventory=site(compose={})))
     assert (judged.verdict, judged.target) == (UNPROVEN, "home")
     assert judged.reason == "the inventory declares no Compose project"

@@ -48,7 +48,7 @@ def maas(evidence: Evidence) -> Judgement:
     return judged
 
 
-def test_all_is_well() -> None:
+def test_dhcp_answers_passes_when_the_server_recovers_in_budget() -> None:
     judged = maas(drill())
     assert judged.verdict is PASS
     assert judged.reason == (
@@ -57,14 +57,14 @@ def test_all_is_well() -> None:
     )
 
 
-def test_two_that_are_declared_may_share_a_wire() -> None:
+def test_dhcp_answers_passes_with_two_declared_servers_on_one_network() -> None:
     pair = site(dhcp={"maas": SERVER, "spare": {**SERVER, "address": "192.0.2.9"}})
     evidence = replace(drill(before=TWO, after=TWO), inventory=pair)
     evidence = replace(evidence, during=(*evidence.during, series("dhcp/spare")))
     assert {item.verdict for item in dhcp_answers().judge(evidence)} == {PASS}
 
 
-def test_a_partner_that_leaves_new_clients_to_the_other_is_no_failure() -> None:
+def test_dhcp_answers_is_unproven_when_a_partner_leaves_offers_to_its_peer() -> None:
     """One that is gone is told by its own probe."""
     pair = site(dhcp={"maas": SERVER, "spare": {**SERVER, "address": "192.0.2.9"}})
     evidence = replace(drill(before=TWO, after=ALONE), inventory=pair)
@@ -96,7 +96,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_a_broken_promise_is_red(name: str) -> None:
+def test_dhcp_answers_fails_when_offers_are_missing_or_unexpected(name: str) -> None:
     evidence, said = BROKEN[name]
     judged = maas(evidence)
     assert (judged.verdict, judged.reason) == (FAIL, said)
@@ -131,7 +131,7 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_what_is_not_known_is_unproven(name: str) -> None:
+def test_dhcp_answers_is_unproven_when_facts_are_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     judged = maas(evidence)
     assert judged.verdict is UNPROVEN
@@ -209,23 +209,23 @@ LEASES = {
 
 
 @pytest.mark.parametrize("name", LEASES)
-def test_a_lease_is_given_and_renewed_where_it_may_be_tried(name: str) -> None:
+def test_dhcp_answers_judges_lease_and_renewal_where_trials_are_allowed(name: str) -> None:
     evidence, verdict, said = LEASES[name]
     judged = maas(evidence)
     assert (judged.verdict, judged.reason) == (verdict, said)
 
 
-def test_what_nobody_allowed_to_be_tried_is_not_asked_for() -> None:
+def test_dhcp_answers_ignores_lease_trials_that_were_not_allowed() -> None:
     assert maas(replace(leased(ILL, ILL), inventory=INVENTORY)).verdict is PASS
 
 
-def test_no_dhcp_server_is_unproven() -> None:
+def test_dhcp_answers_is_unproven_without_a_dhcp_server() -> None:
     (judged,) = dhcp_answers().judge(good())
     assert (judged.target, judged.verdict) == ("home", UNPROVEN)
 
 
 @pytest.mark.parametrize("name", [*BROKEN, *UNKNOWN])
-def test_losing_evidence_never_makes_a_pass(name: str) -> None:
+def test_dhcp_answers_never_passes_because_evidence_was_removed(name: str) -> None:
     evidence = {**BROKEN, **UNKNOWN}[name][0]
     whens: tuple[When, When] = ("before", "after")
     for losses in (pair for size in (1, 2) for pair in combinations(whens, size)):
@@ -237,7 +237,7 @@ def test_losing_evidence_never_makes_a_pass(name: str) -> None:
     assert maas(replace(evidence, during=good().during)).verdict is not PASS
 
 
-def test_it_is_compared_and_missed_and_has_its_place_in_the_tree() -> None:
+def test_dhcp_offers_are_compared_reported_if_unread_and_tied_to_their_guest() -> None:
     evidence = drill(after=TWO)
     found = compare(evidence.before, evidence.after, rebooted=frozenset({"a1"}))
     (item,) = [item for item in found if item.path.startswith("offers")]

@@ -33,11 +33,11 @@ def promised(inventory: Inventory) -> set[str]:
     return {promise.name for promise in everything_well(inventory)}
 
 
-def test_the_rack_declares_everything_but_an_address_that_moves() -> None:
+def test_everything_well_includes_each_invariant_the_inventory_supports() -> None:
     assert promised(WHOLE) == set(ALL)
     assert promised(RACK) == set(ALL) - {"virtual-addresses-held"}
 
 
 @pytest.mark.parametrize("name", sorted(ALL))
-def test_what_is_not_declared_is_not_promised(name: str) -> None:
+def test_everything_well_omits_invariants_for_undeclared_components(name: str) -> None:
     assert name not in promised(WHOLE.model_copy(update=ALL[name]))

@@ -30,7 +30,7 @@ def only(evidence: Evidence) -> Judgement:
     return judged
 
 
-def test_a_host_that_is_back_in_time() -> None:
+def test_hosts_return_passes_when_the_host_recovers_in_budget() -> None:
     judged = only(drill(101.0, 135.0))
     assert (judged.target, judged.verdict) == ("a1", Verdict.PASS)
     assert judged.reason == "recovered after 34s to 35s, budget 60s"
@@ -49,19 +49,19 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_a_broken_promise_is_red(name: str) -> None:
+def test_hosts_return_fails_when_the_host_does_not_recover(name: str) -> None:
     evidence, said = BROKEN[name]
     judged = only(evidence)
     assert (judged.verdict, judged.reason) == (Verdict.FAIL, said)
 
 
-def test_what_is_not_known_is_unproven() -> None:
+def test_hosts_return_is_unproven_without_system_state_or_samples() -> None:
     unread = put(drill(101.0, 135.0), "after", "hosts.a1.system_state", lost())
     assert only(unread).verdict is Verdict.UNPROVEN
     assert only(good(inventory=PLAIN, during=())).verdict is Verdict.UNPROVEN
 
 
-def test_hypervisors_and_a_nas_are_judged_by_what_they_serve() -> None:
+def test_hosts_return_is_unproven_when_all_hosts_are_hypervisors_or_nas() -> None:
     judged = only(good())
     assert (judged.target, judged.verdict) == ("home", Verdict.UNPROVEN)
     assert judged.reason == "the inventory declares no host without guests or exports"

@@ -148,7 +148,7 @@ def verdicts(invariant: Invariant, evidence: Evidence) -> dict[str, Verdict]:
 @settings(deadline=None, max_examples=400)
 @given(drills(), st.lists(loss(), min_size=1, max_size=3))
 @example(good(), [])
-def test_losing_evidence_never_makes_a_pass(
+def test_no_invariant_passes_because_evidence_was_removed(
     evidence: Evidence, losses: list[Callable[[Evidence], Evidence]]
 ) -> None:
     poorer = evidence
@@ -163,7 +163,7 @@ def test_losing_evidence_never_makes_a_pass(
 
 
 @pytest.mark.parametrize("invariant", INVARIANTS, ids=str)
-def test_the_starting_point_passes(invariant: Invariant) -> None:
+def test_every_invariant_passes_on_complete_healthy_evidence(invariant: Invariant) -> None:
     """Or the property above would hold of nothing."""
     assert set(verdicts(invariant, good()).values()) == {Verdict.PASS}
 
@@ -177,7 +177,7 @@ SINGLE_FAILURES = {
 
 
 @pytest.mark.parametrize("name", SINGLE_FAILURES)
-def test_no_single_answer_can_be_lost_to_make_a_pass(name: str) -> None:
+def test_dropping_one_probe_sample_never_turns_a_verdict_into_pass(name: str) -> None:
     """At a silence that is tolerated, one lost failure must not read as one long good run."""
     whole = series("guest/box")
     samples = tuple(
@@ -209,13 +209,15 @@ NEEDED = {
     [item for item in INVARIANTS[1:] if item.name in NEEDED],
     ids=lambda item: item.name,
 )
-def test_each_fact_an_invariant_rests_on_is_missed(invariant: Invariant, when: When) -> None:
+def test_invariant_is_unproven_when_a_required_fact_is_missing(
+    invariant: Invariant, when: When
+) -> None:
     for path in NEEDED[invariant.name]:
         without = verdicts(invariant, put(good(), when, path, lost()))
         assert Verdict.UNPROVEN in without.values(), path
 
 
-def test_an_empty_drill_proves_nothing() -> None:
+def test_every_invariant_is_unproven_without_evidence() -> None:
     empty = good(during=())
     for when in WHENS:
         for path in PATHS:

@@ -28,14 +28,14 @@ def mounted(when: When, *changes: dict[str, object]) -> Evidence:
     return put(good(), when, "mounts.media", seen(found))
 
 
-def test_all_is_well() -> None:
+def test_mounts_answer_passes_when_the_mount_recovers_in_budget() -> None:
     judged = media(good())
     assert (judged.name, judged.target, judged.verdict) == ("mounts-answer", "media", Verdict.PASS)
     assert judged.reason == "/mnt/media on box: recovered after 34s to 35s, budget 60s"
 
 
 @pytest.mark.parametrize("server", ["192.0.2.20", "nas", "store.lab.test", "store"])
-def test_a_server_may_be_called_by_any_of_its_names(server: str) -> None:
+def test_mounts_answer_accepts_any_name_or_address_of_the_server(server: str) -> None:
     assert media(mounted("after", {"source": f"{server}:/export/media/"})).verdict is Verdict.PASS
 
 
@@ -50,7 +50,9 @@ def test_a_server_may_be_called_by_any_of_its_names(server: str) -> None:
         ("nas:/media", "nfs4", FAIL),
     ],
 )
-def test_an_smb_share_is_the_declared_one(source: str, fstype: str, verdict: Verdict) -> None:
+def test_mounts_answer_matches_an_smb_source_against_the_declared_share(
+    source: str, fstype: str, verdict: Verdict
+) -> None:
     evidence = mounted("before", {"source": "//nas/Media", "fstype": "cifs"})
     now = WELL.model_copy(update={"source": source, "fstype": fstype})
     evidence = put(evidence, "after", "mounts.media", seen((now,)))
@@ -99,7 +101,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_a_broken_promise_is_red(name: str) -> None:
+def test_mounts_answer_fails_when_the_mount_does_not_recover(name: str) -> None:
     evidence, said = BROKEN[name]
     judged = media(evidence)
     assert (judged.verdict, judged.reason) == (FAIL, said)
@@ -141,17 +143,17 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_what_is_not_known_is_unproven(name: str) -> None:
+def test_mounts_answer_is_unproven_when_facts_are_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     judged = media(evidence)
     assert (judged.verdict, judged.reason) == (UNPROVEN, said)
 
 
-def test_a_mount_that_a_fault_leaves_alone_need_not_fall() -> None:
+def test_mounts_answer_passes_when_the_mount_never_went_down() -> None:
     assert media(with_series(good(), series(MEDIA))).verdict is Verdict.PASS
 
 
-def test_no_mount_is_unproven() -> None:
+def test_mounts_answer_is_unproven_without_declared_mounts() -> None:
     judged = media(good(inventory=site(mounts={})))
     assert (judged.verdict, judged.target) == (UNPROVEN, "home")
     assert judged.reason == "the inventory declares no mount"

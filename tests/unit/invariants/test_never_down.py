@@ -43,14 +43,14 @@ def judged(item: Evidence) -> Judgement:
         ((80.0, 99.0), (80.0, 99.0), Verdict.PASS),  # before the fault
     ],
 )
-def test_what_counts_is_the_time_in_which_all_are_down_together(
+def test_never_down_counts_only_time_when_all_members_are_down(
     box: Down, far: Down, verdict: Verdict
 ) -> None:
     members = [series(name, down) for name, down in zip(MEMBERS, (box, far), strict=True)]
     assert judged(evidence(*members)).verdict is verdict
 
 
-def test_a_breach_is_told_with_its_length_and_what_is_allowed() -> None:
+def test_never_down_failure_states_the_outage_length_and_the_limit() -> None:
     both = [series(name, (120.0, 137.0)) for name in MEMBERS]
     assert judged(evidence(*both)).reason == (
         "guest/box, guest/far were all down at once for 16s; at most 5.0s is allowed"
@@ -66,7 +66,7 @@ def answering(whole: Series, at: float, *, ok: bool) -> Series:
     return whole.model_copy(update={"samples": samples})
 
 
-def test_an_outage_that_an_answer_breaks_is_two() -> None:
+def test_never_down_splits_an_outage_at_a_successful_probe() -> None:
     once = series("guest/far", (110.0, 118.0))
     far = answering(once, 114.0, ok=True)  # 3 s, an answer, 2 s
     assert judged(evidence(series("guest/box", (110.0, 118.0)), far)).verdict is Verdict.PASS
@@ -79,19 +79,19 @@ def silent(subject: str, began: float, ended: float) -> Series:
     return whole.model_copy(update={"samples": kept, "asked": len(kept)})
 
 
-def test_a_silence_of_all_is_unproven() -> None:
+def test_never_down_is_unproven_when_all_members_have_a_sampling_gap() -> None:
     found = judged(evidence(*(silent(name, 120.0, 130.0) for name in MEMBERS)))
     assert found.verdict is Verdict.UNPROVEN
     assert "guest/box, guest/far may all have been down at once for 10s" in found.reason
 
 
-def test_a_silence_of_one_beside_an_outage_of_the_other_is_unproven() -> None:
+def test_never_down_is_unproven_when_one_member_is_down_and_one_unsampled() -> None:
     far = series("guest/far", (119.0, 131.0))
     found = judged(evidence(silent("guest/box", 120.0, 130.0), far))
     assert found.verdict is Verdict.UNPROVEN
 
 
-def test_a_silence_between_two_failed_answers_is_unproven() -> None:
+def test_never_down_is_unproven_for_a_sampling_gap_between_failed_probes() -> None:
     members = (silent(name, 120.0, 140.0) for name in MEMBERS)
     both = (answering(answering(it, 120.0, ok=False), 140.0, ok=False) for it in members)
     found = judged(evidence(*both))
@@ -99,30 +99,30 @@ def test_a_silence_between_two_failed_answers_is_unproven() -> None:
     assert "may all have been down" in found.reason
 
 
-def test_a_silence_that_goes_over_into_an_outage_is_one_stretch() -> None:
+def test_never_down_joins_a_sampling_gap_with_the_following_outage() -> None:
     box = silent("guest/box", 120.0, 124.0)
     for at in (124.0, 125.0, 126.0, 127.0, 128.0):
         box = answering(box, at, ok=False)
     assert judged(evidence(box, series("guest/far", (118.0, 132.0)))).verdict is Verdict.UNPROVEN
 
 
-def test_a_member_whom_nobody_asked_is_unproven() -> None:
+def test_never_down_is_unproven_when_a_member_was_not_probed() -> None:
     found = judged(evidence(series("guest/box")))
     assert found.verdict is Verdict.UNPROVEN
     assert "guest/far was not probed" in found.reason
 
 
-def test_a_member_whom_nobody_asked_may_have_answered_while_the_other_was_down() -> None:
+def test_never_down_does_not_fail_when_one_member_is_down_and_one_unprobed() -> None:
     found = judged(evidence(series("guest/box", (120.0, 140.0))))
     assert found.verdict is Verdict.UNPROVEN
     assert "guest/far was not probed" in found.reason
 
 
-def test_a_probe_that_broke_is_unproven() -> None:
+def test_never_down_is_unproven_when_a_probe_crashed() -> None:
     broken = series("guest/far").model_copy(update={"broken": "no such program"})
     assert judged(evidence(series("guest/box"), broken)).verdict is Verdict.UNPROVEN
 
 
-def test_a_cold_start_takes_all_away_by_consent() -> None:
+def test_never_down_is_not_judged_for_a_cold_start() -> None:
     both = [series(name, (BEGAN, ENDED)) for name in MEMBERS]
     assert never_all_down().judge(replace(evidence(*both), fault="cold-start")) == ()

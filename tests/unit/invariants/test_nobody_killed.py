@@ -35,7 +35,7 @@ def with_lines(*lines: str, before: tuple[str, ...] = ()) -> Evidence:
     return put(evidence, "after", "hosts.a1.oom_lines", seen(lines, "journalctl"))
 
 
-def test_nobody_killed_passes_on_each_node_with_guests() -> None:
+def test_nobody_killed_passes_for_each_node_without_oom_kills() -> None:
     found = judged(one_boot())
     assert {name: item.verdict for name, item in found.items()} == {
         "a1": Verdict.PASS,
@@ -43,34 +43,34 @@ def test_nobody_killed_passes_on_each_node_with_guests() -> None:
     }
 
 
-def test_a_killed_guest_fails_with_its_name_and_the_line() -> None:
+def test_oom_killed_guest_fails_with_its_name_and_the_log_line() -> None:
     item = judged(with_lines(BOX))["a1"]
     assert item.verdict is Verdict.FAIL
     assert item.reason == f"the kernel of a1 killed box (journalctl): {BOX}"
 
 
-def test_a_process_of_no_guest_fails_too() -> None:
+def test_oom_kill_of_a_host_process_fails() -> None:
     line = KILL.format(group="/system.slice/pvedaemon.service")
     item = judged(with_lines(line))["a1"]
     assert item.verdict is Verdict.FAIL
     assert "killed a process outside any guest" in item.reason
 
 
-def test_a_guest_that_nobody_declared_is_named_by_its_number() -> None:
+def test_oom_killed_undeclared_guest_is_named_by_vmid() -> None:
     line = KILL.format(group="/lxc/999/ns")
     assert "killed guest 999" in judged(with_lines(line))["a1"].reason
 
 
-def test_what_was_there_before_is_not_of_this_drill() -> None:
+def test_oom_kill_from_before_the_drill_is_ignored() -> None:
     assert judged(with_lines(BOX, before=(BOX,)))["a1"].verdict is Verdict.PASS
 
 
-def test_other_words_about_memory_are_no_kill() -> None:
+def test_oom_reaper_log_line_is_not_counted_as_a_kill() -> None:
     line = "[ 93.4] a1 kernel: oom_reaper: reaped process 1705 (kvm)"
     assert judged(with_lines(line))["a1"].verdict is Verdict.PASS
 
 
-def test_a_kill_that_journald_lost_is_known_by_the_kernels_count() -> None:
+def test_oom_kill_missing_from_the_journal_is_detected_by_the_kernel_counter() -> None:
     for after in (seen((), "journalctl"), lost(error="no journal")):
         evidence = put(one_boot(), "after", "hosts.a1.oom_lines", after)
         evidence = put(evidence, "before", "hosts.a1.oom_kills", seen(3))
@@ -80,12 +80,12 @@ def test_a_kill_that_journald_lost_is_known_by_the_kernels_count() -> None:
         assert "the system journal does not name" in item.reason
 
 
-def test_a_journal_that_was_cut_is_no_alarm_where_the_count_stands_still() -> None:
+def test_unreadable_oom_log_passes_when_the_kill_counter_is_unchanged() -> None:
     evidence = put(one_boot(), "after", "hosts.a1.oom_lines", lost(error="no kernel lines"))
     assert judged(evidence)["a1"].verdict is Verdict.PASS
 
 
-def test_without_the_kernels_count_a_quiet_log_is_unproven_and_a_kill_is_none_the_less() -> None:
+def test_without_oom_counter_a_quiet_log_is_unproven_and_a_logged_kill_fails() -> None:
     for when in ("before", "after"):
         for path, value in (("hosts.a1.oom_kills", lost(error="no such file")), ("hosts.a1", None)):
             item = judged(put(one_boot(), when, path, value))["a1"]  # type: ignore[arg-type]
@@ -94,7 +94,7 @@ def test_without_the_kernels_count_a_quiet_log_is_unproven_and_a_kill_is_none_th
         assert judged(killed)["a1"].verdict is Verdict.FAIL
 
 
-def test_the_newest_kill_is_seen_behind_months_of_others(tmp_path: Path) -> None:
+def test_newest_oom_kill_is_found_in_a_log_with_hundreds_of_older_ones(tmp_path: Path) -> None:
     """A container in a crash loop: three lines a kill, and then a guest is killed."""
     old = ["[ 0.0] a1 kernel: Linux version 6.12"]
     for number in range(700):
@@ -116,20 +116,20 @@ def test_the_newest_kill_is_seen_behind_months_of_others(tmp_path: Path) -> None
     assert item.reason.startswith("the kernel of a1 killed box (ssh here: journalctl -k -b)")
 
 
-def test_a_boot_hides_what_was_before_it() -> None:
+def test_nobody_killed_is_unproven_after_the_node_rebooted() -> None:
     item = judged(good())["a1"]
     assert item.verdict is Verdict.UNPROVEN
     assert "a1 has rebooted" in item.reason
 
 
-def test_a_site_without_guests_proves_nothing() -> None:
+def test_nobody_killed_is_unproven_without_guests() -> None:
     bare = site(**{**document(), "guests": {}, "dns": None, "compose": {}, "services": {},
                    "certificates": {}, "mounts": {}})  # fmt: skip
     (item,) = nobody_killed().judge(good(inventory=bare))
     assert item.verdict is Verdict.UNPROVEN
 
 
-def test_whose_control_group_it_is() -> None:
+def test_killed_guest_extracts_the_vmid_from_the_cgroup() -> None:
     assert killed_guest(BOX) == 101
     assert killed_guest(KILL.format(group="/lxc/102/ns/init.scope")) == 102
     assert killed_guest(KILL.format(group="/user.slice")) is None

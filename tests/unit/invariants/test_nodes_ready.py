@@ -71,7 +71,7 @@ def judged(evidence: Evidence) -> dict[str, Judgement]:
     return found
 
 
-def test_all_is_well() -> None:
+def test_nodes_ready_passes_when_k3s_nodes_and_api_are_ready() -> None:
     found = judged(drill())
     assert {item.verdict for item in found.values()} == {PASS}
     assert found["k3s"].reason == "2 k3s nodes are ready and have kept their addresses"
@@ -114,14 +114,14 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_a_broken_promise_is_red(name: str) -> None:
+def test_nodes_ready_fails_only_the_broken_k3s_target(name: str) -> None:
     evidence, target, said = BROKEN[name]
     found = judged(evidence)
     assert (found[target].verdict, found[target].reason) == (FAIL, said)
     assert {item.verdict for key, item in found.items() if key != target} == {PASS}
 
 
-def test_a_node_more_breaks_no_promise() -> None:
+def test_new_unready_k3s_node_does_not_fail_nodes_ready() -> None:
     later = K3sNode(name="new", ready=False, why="no condition Ready", addresses=())
     found = judged(drill(after=with_nodes(node("box"), node("far"), later)))
     assert found["k3s"].verdict is PASS
@@ -173,13 +173,13 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_what_is_not_known_is_unproven(name: str) -> None:
+def test_nodes_ready_is_unproven_when_facts_are_missing(name: str) -> None:
     evidence, target, said = UNKNOWN[name]
     found = judged(evidence)[target]
     assert (found.verdict, found.reason) == (UNPROVEN, said)
 
 
-def test_no_k3s_is_unproven() -> None:
+def test_nodes_ready_is_unproven_without_k3s() -> None:
     (found,) = nodes_ready().judge(good())
     assert (found.target, found.verdict) == ("home", UNPROVEN)
 
@@ -198,7 +198,7 @@ LOSSES: list[tuple[When, str]] = [(when, leaf) for when in ("before", "after") f
 
 
 @pytest.mark.parametrize("name", [*BROKEN, *UNKNOWN])
-def test_losing_evidence_never_makes_a_pass(name: str) -> None:
+def test_nodes_ready_never_passes_because_evidence_was_removed(name: str) -> None:
     evidence = {**BROKEN, **UNKNOWN}[name][0]
     whole = judged(evidence)
     for losses in (pair for size in (1, 2) for pair in combinations(LOSSES, size)):
@@ -229,7 +229,9 @@ def test_losing_evidence_never_makes_a_pass(name: str) -> None:
         (with_server(verified=seen(False)), "k3s/servers/box/verified", "identity"),
     ],
 )
-def test_every_fact_has_its_class(after: K3sFacts, path: str, klass: str) -> None:
+def test_each_changed_k3s_fact_gets_its_difference_class(
+    after: K3sFacts, path: str, klass: str
+) -> None:
     evidence = drill(after=after)
     found = compare(evidence.before, evidence.after, rebooted=frozenset({"a1"}))
     assert [(item.path, item.klass) for item in found if item.path.startswith("k3s")] == [
@@ -237,7 +239,7 @@ def test_every_fact_has_its_class(after: K3sFacts, path: str, klass: str) -> Non
     ]
 
 
-def test_servers_that_nobody_looked_at_are_told() -> None:
+def test_unread_k3s_server_is_listed_as_not_compared() -> None:
     evidence = drill(after=None)
     told = describe_uncompared_facts(evidence.inventory, evidence.before, evidence.after)
     assert "k3s/servers/far after: not read" in told

@@ -23,7 +23,7 @@ def home(evidence: Evidence) -> Judgement:
     return judged
 
 
-def test_the_boot_of_the_rebooted_node_is_expected() -> None:
+def test_new_boot_id_of_the_rebooted_node_is_an_expected_change() -> None:
     judged = home(good())
     assert (judged.name, judged.target) == ("nothing-else-changed", "home")
     assert judged.verdict is Verdict.PASS
@@ -40,7 +40,7 @@ def test_the_boot_of_the_rebooted_node_is_expected() -> None:
         ("service-restart", "a1", ("a1", "box"), FAIL),
     ],
 )
-def test_a_kill_is_expected_of_the_kernel_that_was_to_kill_only(
+def test_oom_kill_is_an_expected_change_only_on_the_memory_fault_target(
     fault: str, host: str, fallen: tuple[str, ...], verdict: Verdict
 ) -> None:
     evidence = put(good(), "after", "hosts.a1.boot_id", seen("first"))
@@ -79,7 +79,9 @@ CHANGES = [
 
 
 @pytest.mark.parametrize(("path", "value", "said"), CHANGES, ids=[item[0] for item in CHANGES])
-def test_an_undeclared_change_is_red(path: str, value: Any, said: str) -> None:
+def test_nothing_else_changed_fails_on_an_undeclared_change(
+    path: str, value: Any, said: str
+) -> None:
     judged = home(put(good(), "after", path, value))
     assert (judged.verdict, judged.reason) == (FAIL, said)
 
@@ -99,11 +101,11 @@ def test_an_undeclared_change_is_red(path: str, value: Any, said: str) -> None:
         ("guests.lab.interfaces", seen({})),
     ],
 )
-def test_what_changes_by_itself_is_no_matter(path: str, value: Any) -> None:
+def test_nothing_else_changed_ignores_volatile_facts(path: str, value: Any) -> None:
     assert home(put(good(), "after", path, value)).verdict is Verdict.PASS
 
 
-def test_lines_that_left_the_kernels_log_are_no_difference() -> None:
+def test_nothing_else_changed_ignores_lines_rotated_out_of_the_kernel_log() -> None:
     assert home(put(good(), "before", "hosts.a1.oom_lines", seen(("old",)))).verdict is Verdict.PASS
 
 
@@ -116,7 +118,7 @@ def tolerating(path: str, until: str) -> Evidence:
 @pytest.mark.parametrize(
     "path", ["hosts/a1/failed_units", "hosts/*/failed_units/x.*", "hosts/a1/failed_units/x.service"]
 )
-def test_a_tolerated_change_passes_until_its_day_is_over(path: str) -> None:
+def test_tolerated_change_passes_until_its_expiry_date(path: str) -> None:
     assert home(tolerating(path, "2026-06-15")).verdict is Verdict.PASS
     judged = home(tolerating(path, "2026-06-14"))
     assert judged.verdict is FAIL
@@ -124,11 +126,11 @@ def test_a_tolerated_change_passes_until_its_day_is_over(path: str) -> None:
 
 
 @pytest.mark.parametrize("path", ["hosts/a2/failed_units", "hosts/a1/failed", "hosts/a1/mounts"])
-def test_a_tolerance_covers_its_path_and_no_other(path: str) -> None:
+def test_tolerance_does_not_cover_other_paths(path: str) -> None:
     assert home(tolerating(path, "2026-12-31")).verdict is FAIL
 
 
-def test_only_the_act_itself_explains_a_new_boot() -> None:
+def test_reboot_outside_the_blast_radius_fails_nothing_else_changed() -> None:
     assert home(good(blast_radius=("a2",))).verdict is FAIL
 
 
@@ -145,13 +147,17 @@ MISSING = [
 
 
 @pytest.mark.parametrize(("path", "value", "said"), MISSING, ids=[item[2] for item in MISSING])
-def test_what_was_not_compared_is_unproven(path: str, value: Any, said: str) -> None:
+def test_nothing_else_changed_is_unproven_when_a_fact_is_unreadable_afterwards(
+    path: str, value: Any, said: str
+) -> None:
     judged = home(put(good(), "after", path, value))
     assert (judged.verdict, judged.reason) == (UNPROVEN, said)
 
 
 @pytest.mark.parametrize(("path", "value", "said"), MISSING, ids=[item[2] for item in MISSING])
-def test_what_was_seen_neither_time_is_unproven(path: str, value: Any, said: str) -> None:
+def test_nothing_else_changed_is_unproven_when_a_fact_was_never_readable(
+    path: str, value: Any, said: str
+) -> None:
     both = put(put(good(), "before", path, value), "after", path, value)
     judged = home(both)
     assert judged.verdict is UNPROVEN
@@ -166,7 +172,7 @@ def test_what_was_seen_neither_time_is_unproven(path: str, value: Any, said: str
         ("hypervisor", ("a1",), UNPROVEN),  # no client shows anything of it
     ],
 )
-def test_only_a_nas_that_was_left_alone_may_have_no_login(
+def test_nothing_else_changed_skips_only_an_unaffected_nas_without_ssh(
     role: str, fallen: tuple[str, ...], verdict: Verdict
 ) -> None:
     evidence = good()

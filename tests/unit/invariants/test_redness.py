@@ -161,7 +161,7 @@ def poorer(evidence: Evidence) -> Iterator[tuple[str, Evidence]]:
         yield f"{item.subject}: no answer", replace(evidence, during=(*others, mute))
 
 
-def test_every_invariant_has_its_case() -> None:
+def test_every_invariant_class_has_a_test_case() -> None:
     modules = [
         import_module(f"{package.__name__}.{it.name}")
         for it in pkgutil.iter_modules(package.__path__)
@@ -179,7 +179,7 @@ def test_every_invariant_has_its_case() -> None:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_an_invariant_holds_and_does_not(name: str) -> None:
+def test_each_invariant_passes_healthy_evidence_and_fails_broken_evidence(name: str) -> None:
     item = CASES[name]
     assert {*verdicts(item.invariant, item.well).values()} == {PASS}
     assert item.broken
@@ -188,7 +188,7 @@ def test_an_invariant_holds_and_does_not(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_with_less_evidence_it_is_unproven_and_says_no_more(name: str) -> None:
+def test_missing_evidence_gives_unproven_and_never_a_false_fail_or_pass(name: str) -> None:
     item = CASES[name]
     missed = {where: verdicts(item.invariant, less) for where, less in poorer(item.well)}
     assert [where for where, found in missed.items() if FAIL in found.values()] == []
@@ -201,7 +201,7 @@ def test_with_less_evidence_it_is_unproven_and_says_no_more(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_of_nothing_nothing_is_said(name: str) -> None:
+def test_each_invariant_is_unproven_when_all_evidence_is_missing(name: str) -> None:
     item = CASES[name]
     nothing = replace(blinded(item.well), during=())
     assert {*verdicts(item.invariant, nothing).values()} == {UNPROVEN}

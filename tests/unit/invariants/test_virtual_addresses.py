@@ -52,40 +52,40 @@ def held(evidence: Evidence) -> Judgement:
 ALL_WELL = {"box": PASS, "far": PASS, "home": PASS}
 
 
-def test_one_that_moved_is_no_change_of_anybody() -> None:
+def test_virtual_address_that_moves_between_its_holders_passes() -> None:
     assert verdicts(moved()) == ALL_WELL
     assert held(moved()).verdict is PASS
     assert held(moved()).reason == f"{VIP} is held by far; before the fault it was held by box"
 
 
-def test_one_that_stayed_is_held() -> None:
+def test_virtual_address_that_did_not_move_is_reported_with_its_holder() -> None:
     assert held(moved(after=("box",))).reason == f"{VIP} is held by box"
 
 
-def test_without_a_declaration_it_is_an_address_of_a_guest() -> None:
+def test_undeclared_virtual_address_that_moves_fails_both_guests() -> None:
     assert verdicts(moved({})) == {"box": FAIL, "far": FAIL, "home": FAIL}
 
 
-def test_on_the_card_of_somebody_else_it_is_an_address_too_many() -> None:
+def test_virtual_address_on_an_undeclared_holder_fails() -> None:
     own = {"names": {"address": VIP, "held_by": ["box"]}}
     assert verdicts(moved(own)) == {"box": PASS, "far": FAIL, "home": FAIL}
 
 
-def test_one_that_nobody_holds_may_show_up_with_anybody() -> None:
+def test_virtual_address_without_declared_holders_may_move_to_any_host() -> None:
     evidence = moved({"ingress": {"address": VIP}})
     assert verdicts(evidence) == ALL_WELL
     (judged,) = virtual_addresses_held().judge(evidence)
     assert (judged.verdict, judged.target) == (UNPROVEN, "home")
 
 
-def test_a_card_of_the_groups_own_comes_and_goes_with_it() -> None:
+def test_vrrp_virtual_mac_interface_may_move_with_its_address() -> None:
     own = {MACS["box"]: (ADDRESSES["box"],), GROUP: (VIP,)}
     evidence = put(moved(), "before", "guests.box.interfaces", seen(own))
     assert verdicts(evidence) == ALL_WELL
     assert verdicts(put(evidence, "after", "guests.far.interfaces", lost()))["far"] is UNPROVEN
 
 
-def test_on_nodes_it_is_looked_for_by_interface() -> None:
+def test_virtual_address_on_nodes_is_found_on_any_interface() -> None:
     evidence = put(good(), "before", "hosts.a1.addresses", seen({"vmbr0": ("192.0.2.11", VIP)}))
     two = {"vmbr0": ("192.0.2.12",), "vrrp.51": (VIP,)}
     evidence = put(evidence, "after", "hosts.a2.addresses", seen(two))
@@ -99,7 +99,7 @@ def test_on_nodes_it_is_looked_for_by_interface() -> None:
     ("card", "compared"),
     [("00:00:5E:00:02:33", False), ("vrrp6.51", False), ("vrrp6-2-1", False), ("eth1", True)],
 )
-def test_cards_of_a_group_over_ipv6_are_not_compared(card: str, compared: bool) -> None:
+def test_ipv6_vrrp_interfaces_are_excluded_from_the_comparison(card: str, compared: bool) -> None:
     evidence = put(good(), "after", "hosts.a2.addresses", seen({card: ("2001:db8::53",)}))
     inventory = site(virtual_addresses={"names": {"address": "2001:db8::53"}})
     cards = without_virtual(inventory, evidence.after).hosts["a2"].addresses.value
@@ -113,7 +113,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_a_broken_promise_is_red(name: str) -> None:
+def test_virtual_addresses_held_fails_without_exactly_one_holder(name: str) -> None:
     evidence, said = BROKEN[name]
     assert (held(evidence).verdict, held(evidence).reason) == (FAIL, said)
 
@@ -139,6 +139,6 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_what_is_not_known_is_unproven(name: str) -> None:
+def test_virtual_addresses_held_is_unproven_when_facts_are_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     assert (held(evidence).verdict, held(evidence).reason) == (UNPROVEN, said)

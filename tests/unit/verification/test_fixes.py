@@ -25,13 +25,13 @@ def test_sudo_is_added_to_commands_only(expected):
     assert with_sudo(expected.replace("sudo ", "")) == with_sudo(expected) == expected
 
 
-def test_redirection_runs_as_root_too():
+def test_sudo_fix_runs_shell_redirection_as_root():
     assert with_sudo("echo a=1 >>/etc/b") == "echo a=1 | sudo tee -a /etc/b"
     assert with_sudo("iptables-save >/etc/b") == "sudo sh -c 'iptables-save >/etc/b'"
 
 
 @pytest.mark.parametrize(("user", "prefix"), [("root", ""), ("admin", "sudo ")])
-def test_fix_is_for_the_login_in_use(home, user, prefix):
+def test_fix_has_sudo_only_for_a_non_root_login(home, user, prefix):
     home.declare(ssh={"user": user})
     home.more = [finding("enabled", Verdict.FAIL, "it is off", fix="systemctl enable a")]
     assert f"fix: {prefix}systemctl enable a" in home.run("verify").output
@@ -45,7 +45,7 @@ def test_timeouts_on_a_host_are_one_cause_with_a_remedy(home):
     assert "fix: BLACKSTART_SLOWNESS=4 blackstart verify" in done.output
 
 
-def test_long_fix_of_a_blocker_takes_priority_over_warnings(home):
+def test_long_fix_of_a_blocker_is_printed_in_full_despite_many_warnings(home):
     fix = "systemctl enable " + "some-unit.service " * 20
     home.more = [finding("long", Verdict.FAIL, "it is off", fix=fix)]
     home.more += (

@@ -29,7 +29,7 @@ def test_reboot_proves_only_the_services_that_ran_before_it(home):
     assert services(home)["photos"] == "could not be checked"
 
 
-def test_banner_after_an_observed_reboot_counts_warnings_in_a_sentence_of_its_own(home):
+def test_status_banner_after_a_reboot_reports_warning_count_separately(home):
     home.more = [finding("minor", Verdict.FAIL, "a detail", severity=Severity.WARNING)]
     home.watch()
     home.reboot()
@@ -38,7 +38,7 @@ def test_banner_after_an_observed_reboot_counts_warnings_in_a_sentence_of_its_ow
     assert banner.endswith("came back from a real reboot 1 warning is open.")
 
 
-def test_loss_marks_its_service_and_not_one_that_a_file_is_named_after(home):
+def test_status_page_blames_the_broken_service_not_one_named_in_a_file_path(home):
     problem = "nginx: port 80 answered 200, and now 502 (edited: /etc/nginx/photos.conf)"
     home.more = [finding(CAME_BACK, Verdict.FAIL, problem, items=("80/tcp http /",))]
     assert services(home) == {
@@ -48,7 +48,7 @@ def test_loss_marks_its_service_and_not_one_that_a_file_is_named_after(home):
     }
 
 
-def test_tile_names_the_reboot_as_what_failed(home):
+def test_status_page_says_host_did_not_fully_come_back_after_a_bad_reboot(home):
     home.watch()
     home.broken.add(NGINX)
     home.reboot()

@@ -58,7 +58,7 @@ def test_host_that_is_still_starting_is_judged_by_a_later_run(home):
     assert home.run("verify").exit_code == 1
 
 
-def test_unchanged_host_is_read_once_and_not_at_all_on_request(home):
+def test_verify_reads_unchanged_host_state_once_and_never_with_no_state(home):
     home.run("verify")
     home.reads = 0
     home.run("verify")
@@ -66,12 +66,12 @@ def test_unchanged_host_is_read_once_and_not_at_all_on_request(home):
     assert home.reads == 1
 
 
-def test_login_without_root_keeps_no_state(home):
+def test_verify_does_not_read_host_state_without_root(home):
     home.boot = replace(home.boot, is_root=False)
     assert (home.run("verify").exit_code, home.reads) == (0, 0)
 
 
-def test_detector_asks_for_a_run_until_the_reboot_is_judged(home):
+def test_reboot_detector_requests_a_run_until_the_reboot_is_judged(home):
     detector, inventory = RebootDetector(), load(home.file)
     home.watch()
     assert not detector.needs_run(inventory, None)
@@ -115,7 +115,7 @@ def entry(at, message="", unit="", boot="old"):
 
 
 @pytest.mark.parametrize("marker", [entry(100, SHUTDOWN), entry(102, STOPPED, "multi-user.target")])
-def test_only_a_stop_before_the_shutdown_counts_as_the_owners(marker):
+def test_only_units_stopped_before_shutdown_count_as_stopped_by_the_owner(marker):
     units = [
         entry(50, STOPPED, "stopped"),
         entry(60, STOPPED, "restarted"),
@@ -177,7 +177,7 @@ def test_service_started_long_after_the_boot_does_not_close_a_twin_failure(home)
     assert (done.exit_code, f"later, so not proven: {NGINX}" in done.output) == (1, True)
 
 
-def test_forecast_has_the_last_observed_reboot(home):
+def test_verify_before_reboot_shows_the_last_observed_reboot(home):
     home.run("verify")
     home.reboot()
     assert home.run("verify --before reboot:nas").output.count("3 of 3 came back") == 1
@@ -204,7 +204,7 @@ def test_host_that_was_only_unreachable_is_no_longer_reported_as_lost(home):
 
 
 @pytest.mark.parametrize(("rejections", "is_noticed"), [(1, True), (MOST_REJECTIONS, False)])
-def test_detector_outlasts_a_login_rejected_during_the_boot(home, rejections, is_noticed):
+def test_reboot_detector_tolerates_a_few_rejected_logins_during_boot(home, rejections, is_noticed):
     def reject(*_):
         raise Rejected("System is booting up")
 
@@ -217,7 +217,7 @@ def test_detector_outlasts_a_login_rejected_during_the_boot(home, rejections, is
     assert detector.needs_run(inventory, None) is is_noticed
 
 
-def test_detector_waits_briefly_for_other_hosts(home, monkeypatch):
+def test_reboot_detector_waits_briefly_for_other_hosts_to_return(home, monkeypatch):
     def read_boot(_, host):
         if host == "other":
             raise Unreachable("other: timed out")
