@@ -49,7 +49,7 @@ def test_follow_up_fault_that_needs_an_undo_is_rejected_before_injection(
     assert not one.world.bitten
 
 
-def test_each_asks_for_its_own_consent(tmp_path: Path) -> None:
+def test_follow_up_fault_is_refused_without_its_own_consent(tmp_path: Path) -> None:
     declared = load(CASES / "with-dhcp.yaml")
     unwilling = declared.guests["k1"].model_copy(update={"may_break": {}})
     guests = {**declared.guests, "k1": unwilling}
@@ -60,7 +60,7 @@ def test_each_asks_for_its_own_consent(tmp_path: Path) -> None:
     assert not one.open()
 
 
-def test_one_that_did_not_bite_leaves_the_drill_unproven(tmp_path: Path) -> None:
+def test_ineffective_follow_up_fault_makes_the_drill_unproven(tmp_path: Path) -> None:
     one = harness(tmp_path, Lies(guest_reboot_swallowed=True))
     assert one.run(FIRST, then=[reboot_guest("k1")]) == "unproven"
     (said,) = (it for it in one.journal().of("judgement") if it.data["verdict"] != "pass")
@@ -68,21 +68,21 @@ def test_one_that_did_not_bite_leaves_the_drill_unproven(tmp_path: Path) -> None
     assert not one.open()
 
 
-def test_nothing_follows_a_fault_that_did_not_bite(tmp_path: Path) -> None:
+def test_follow_up_fault_is_not_injected_when_the_first_had_no_effect(tmp_path: Path) -> None:
     one = harness(tmp_path, Lies(swallowed=frozenset({"restart-unit"})))
     assert one.run(FIRST, then=[reboot_guest("k1")]) == "unproven"
     assert one.world.bitten == []
     assert len(one.journal().of("fault.planned")) == 1
 
 
-def test_one_that_is_refused_by_its_target_is_closed_and_so_is_the_first(tmp_path: Path) -> None:
+def test_follow_up_fault_rejected_by_its_target_closes_both_faults(tmp_path: Path) -> None:
     one = harness(tmp_path, Lies(guest_reboot_fails=True))
     assert one.run(FIRST, then=[reboot_guest("k1"), renew_lease("box")]) == "unproven"
     assert [it.data["target"] for it in one.journal().of("fault.closed")] == ["k1", "dns2"]
     assert not one.open()
 
 
-def test_one_whose_end_cannot_even_be_asked_stops_no_other(
+def test_crash_while_confirming_one_revert_does_not_block_the_other(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def broken(self: object, site: object, plan: object) -> object:
@@ -101,7 +101,7 @@ def test_one_whose_end_cannot_even_be_asked_stops_no_other(
     ]
 
 
-def test_what_nobody_probes_counts_as_not_answering(tmp_path: Path) -> None:
+def test_follow_up_fault_is_not_injected_when_its_dependency_is_unprobed(tmp_path: Path) -> None:
     one = harness(tmp_path, Lies(blind=frozenset({"dhcp/lan"})))
     assert one.run(FIRST, then=[renew_lease("box")]) == "unproven"
     reasons = [it.data["reason"] for it in one.journal().of("judgement")]
@@ -122,7 +122,9 @@ def ended_by_others(world: World) -> None:
 
 
 @pytest.mark.parametrize("family", ["nas-block", "nas-stop", "nas-stale", "guest-stop", "memory"])
-def test_a_held_fault_that_others_ended_is_unproven(tmp_path: Path, family: str) -> None:
+def test_drill_is_unproven_when_a_held_fault_is_ended_externally(
+    tmp_path: Path, family: str
+) -> None:
     one = Harness(tmp_path, World(shared_site()))
 
     def body(drill: Drill) -> None:
@@ -138,7 +140,7 @@ def test_a_held_fault_that_others_ended_is_unproven(tmp_path: Path, family: str)
 
 
 @pytest.mark.parametrize("family", ["nas-block", "nas-stop", "nas-stale", "guest-stop", "memory"])
-def test_a_held_fault_is_proven_again_at_the_end(tmp_path: Path, family: str) -> None:
+def test_held_fault_is_confirmed_active_at_the_end_of_the_hold(tmp_path: Path, family: str) -> None:
     one = Harness(tmp_path, World(shared_site()))
     assert one.run(fault_of(family), hold_s=20.0) == "pass"
     (asked,) = one.journal().of("fault.lasted")
@@ -146,7 +148,7 @@ def test_a_held_fault_is_proven_again_at_the_end(tmp_path: Path, family: str) ->
     assert asked.at >= one.journal().of("fault.active")[0].at + 20.0
 
 
-def test_a_host_beside_the_blast_radius_that_fell_during_the_hold_is_no_pass(
+def test_outage_outside_the_blast_radius_makes_the_drill_unproven(
     tmp_path: Path,
 ) -> None:
     """It is back long before the hold is over, from which its budget would count."""
@@ -163,7 +165,7 @@ def test_a_host_beside_the_blast_radius_that_fell_during_the_hold_is_no_pass(
     assert "recovered after 54s to 56s" in box["reason"]
 
 
-def test_a_fault_that_did_not_last_is_unproven_and_still_reverted(tmp_path: Path) -> None:
+def test_fault_that_ends_before_its_hold_is_unproven_and_still_reverted(tmp_path: Path) -> None:
     lies = Lies(watched=frozenset({"snap.maas.pebble.service"}), swallowed=frozenset({"hold-unit"}))
     one = Harness(tmp_path, World(shared_site(), lies))
     assert one.run(fault_of("service-stop"), hold_s=20.0) == "unproven"
@@ -172,14 +174,14 @@ def test_a_fault_that_did_not_last_is_unproven_and_still_reverted(tmp_path: Path
     assert not one.open()
 
 
-def test_a_node_may_be_rebooted_meanwhile(tmp_path: Path) -> None:
+def test_node_reboot_as_a_follow_up_fault_passes(tmp_path: Path) -> None:
     """Its new boot is the second fault's, and no undeclared change."""
     one = harness(tmp_path)
     assert one.run(FIRST, then=[reboot("a1")]) == "pass"
     assert "boot a1" in one.world.bitten
 
 
-def test_clients_do_not_renew_unless_the_restarted_server_runs_again(tmp_path: Path) -> None:
+def test_lease_renewal_is_not_injected_when_the_dhcp_server_stays_down(tmp_path: Path) -> None:
     one = harness(tmp_path, Lies(stays_down=frozenset(FIRST.units)))
     assert one.run(FIRST, then=[renew_lease("box")]) == "fail"
     assert "renew-lease box" not in one.world.bitten

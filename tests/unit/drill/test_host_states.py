@@ -52,7 +52,7 @@ class Host:
     ],
     ids=["healthy", "warms up", "broken", "answers only once", "fails within the hold time"],
 )
-def test_only_a_loss_that_lasts_for_the_budget_fails(statuses, verdict):
+def test_host_state_loss_fails_only_if_it_lasts_for_the_whole_budget(statuses, verdict):
     host, inventory = Host(statuses), parse(SITE, "site")
     site = SimpleNamespace(
         inventory=inventory, clock=host, state_readers={"box": host}, guest_readers={}

@@ -45,7 +45,7 @@ RISKS = {
 
 
 @pytest.mark.parametrize("text", RISKS)
-def test_lost_login_names_the_setting(text):
+def test_lost_login_verdict_names_the_setting_that_caused_the_lockout(text):
     record = HostRecord(
         state(), error="refused", lockout_risks=[*lockout_risks(facts(**RISKS[text]))]
     )

@@ -46,13 +46,13 @@ class Gone(Watcher):
         raise BrokenPipeError(errno.EPIPE, "Broken pipe")
 
 
-def test_into_a_closed_pipe(harness: Harness) -> None:
+def test_recover_reverts_the_fault_when_its_output_pipe_is_closed(harness: Harness) -> None:
     harness.watcher = Gone()
     assert roll_back(harness).unwritten == ""
     assert not harness.open()
 
 
-def test_a_journal_that_cannot_be_opened(harness: Harness) -> None:
+def test_recover_reverts_and_reports_when_the_journal_is_read_only(harness: Harness) -> None:
     def refuse(*_: object) -> None:
         raise OSError(errno.EROFS, "Read-only file system")
 
@@ -64,7 +64,9 @@ def test_a_journal_that_cannot_be_opened(harness: Harness) -> None:
 
 
 @pytest.mark.parametrize("after", range(6))
-def test_a_disk_that_is_full_from_some_line_on(harness: Harness, after: int) -> None:
+def test_recover_reverts_when_the_disk_fills_at_any_journal_line(
+    harness: Harness, after: int
+) -> None:
     real, lines = os.write, []
 
     def write(file: int, data: bytes) -> int:
@@ -83,7 +85,7 @@ def put_back_again(harness: Harness) -> bool:
     return all(item.proof.holds for item in harness.recover()) and not harness.open()
 
 
-def test_a_full_disk_that_has_no_lock_yet(harness: Harness) -> None:
+def test_recover_reverts_when_a_full_disk_prevents_creating_the_lock(harness: Harness) -> None:
     def refuse(*_: object) -> None:
         raise NO_SPACE
 
@@ -91,7 +93,7 @@ def test_a_full_disk_that_has_no_lock_yet(harness: Harness) -> None:
         roll_back(harness)
 
 
-def test_a_defect_in_one_undo_never_stops_the_next(harness: Harness) -> None:
+def test_recover_continues_with_the_next_undo_after_an_exception(harness: Harness) -> None:
     broken(harness, "guest-stop", "2")
     real = harness.site.deadmen.disarm
     asked: list[str] = []
@@ -146,7 +148,9 @@ def full_disk() -> int:
 @pytest.mark.parametrize(
     ("stream", "said"), [(closed_pipe, "Broken pipe"), (full_disk, "No space left on device")]
 )
-def test_a_lost_output_is_told_once_and_ends_nothing(stream: Callable[[], int], said: str) -> None:
+def test_unwritable_stdout_is_reported_once_and_the_command_continues(
+    stream: Callable[[], int], said: str
+) -> None:
     handle = stream()
     try:
         done = talking(handle)
@@ -156,7 +160,7 @@ def test_a_lost_output_is_told_once_and_ends_nothing(stream: Callable[[], int], 
     assert done.stderr.decode() == f"to the other stream\nlost: {said}"
 
 
-def test_all_is_printed_in_order() -> None:
+def test_background_printer_keeps_line_order() -> None:
     @click.command()
     def talk() -> None:
         with BackgroundPrinter() as aside:
@@ -167,7 +171,7 @@ def test_all_is_printed_in_order() -> None:
     assert CliRunner().invoke(talk).output.split() == [str(number) for number in range(100)]
 
 
-def test_a_terminal_that_stands_still_keeps_nothing_waiting() -> None:
+def test_background_printer_does_not_block_on_a_paused_terminal() -> None:
     """Ctrl-S: the pipe is full and not read until the work is done."""
     script = """
 import os

@@ -41,11 +41,11 @@ def broken(harness: Harness, family: str, name: str, *, site: str = "lab") -> No
     journal.close()
 
 
-def test_nothing_open_is_nothing_to_do(harness: Harness) -> None:
+def test_recover_does_nothing_without_open_faults(harness: Harness) -> None:
     assert harness.recover() == ()
 
 
-def test_the_newest_first_and_all_of_them(harness: Harness) -> None:
+def test_recover_reverts_all_open_faults_newest_first(harness: Harness) -> None:
     broken(harness, "nas-block", "1")
     broken(harness, "memory-share", "2")
     broken(harness, "guest-stop", "3")
@@ -57,7 +57,7 @@ def test_the_newest_first_and_all_of_them(harness: Harness) -> None:
     assert harness.recover() == ()
 
 
-def test_one_that_fails_never_stops_the_next(harness: Harness) -> None:
+def test_recover_continues_after_one_revert_fails(harness: Harness) -> None:
     broken(harness, "nas-block", "1")
     broken(harness, "guest-stop", "2")
     harness.world.lies.undo_swallowed = frozenset({"start-guest"})
@@ -69,7 +69,7 @@ def test_one_that_fails_never_stops_the_next(harness: Harness) -> None:
     assert left.plan.rescue
 
 
-def test_a_host_that_is_off_is_reported_and_put_back_later(harness: Harness) -> None:
+def test_recover_reports_an_unreachable_host_and_succeeds_on_a_later_run(harness: Harness) -> None:
     broken(harness, "nas-block", "1")
     harness.world.lies.partitions["nas1"] = (0.0, 5000.0)
     (tried,) = harness.recover()
@@ -82,7 +82,7 @@ def test_a_host_that_is_off_is_reported_and_put_back_later(harness: Harness) -> 
 
 
 @pytest.mark.parametrize("family", ["reboot", "power-cut", "cold-start"])
-def test_what_heals_by_itself_is_waited_for(harness: Harness, family: str) -> None:
+def test_recover_waits_for_rebooting_nodes_to_finish_booting(harness: Harness, family: str) -> None:
     broken(harness, family, "1")
     (done,) = harness.recover()
     assert done.proof.holds, done.proof.detail
@@ -90,7 +90,7 @@ def test_what_heals_by_itself_is_waited_for(harness: Harness, family: str) -> No
     assert not harness.open()
 
 
-def test_a_torn_last_line_hides_nothing(harness: Harness) -> None:
+def test_recover_reverts_despite_a_truncated_last_journal_line(harness: Harness) -> None:
     broken(harness, "nas-block", "1")
     with (harness.drills / "1" / "journal.jsonl").open("a") as file:
         file.write('{"seq": 2, "wa')
@@ -98,7 +98,9 @@ def test_a_torn_last_line_hides_nothing(harness: Harness) -> None:
     assert not harness.open()
 
 
-def test_a_damaged_journal_stops_no_other_and_stays_known(harness: Harness) -> None:
+def test_recover_reverts_other_drills_and_keeps_reporting_a_damaged_journal(
+    harness: Harness,
+) -> None:
     broken(harness, "nas-block", "1")
     broken(harness, "guest-stop", "2")
     path = harness.drills / "2" / "journal.jsonl"
@@ -114,7 +116,7 @@ def test_a_damaged_journal_stops_no_other_and_stays_known(harness: Harness) -> N
 @pytest.mark.parametrize(
     ("family", "gone"), [("reboot", "parameters"), ("cold-start", "prior"), ("nas-block", "undo")]
 )
-def test_a_plan_that_lacks_something_stops_no_other(
+def test_recover_reverts_other_drills_when_one_plan_is_incomplete(
     harness: Harness, family: str, gone: str
 ) -> None:
     """Another version's, with a chain that is whole."""
@@ -131,12 +133,12 @@ def test_a_plan_that_lacks_something_stops_no_other(
     assert harness.steps("2")[-1] == "recover.ended"
 
 
-def test_other_sites_are_left_alone(harness: Harness) -> None:
+def test_recover_ignores_faults_of_other_sites(harness: Harness) -> None:
     broken(harness, "nas-block", "1", site="home")
     assert harness.recover() == ()
 
 
-def test_while_a_drill_runs_it_refuses(harness: Harness) -> None:
+def test_recover_is_refused_while_a_drill_holds_the_site_lock(harness: Harness) -> None:
     with (
         hold_site_lock("lab", "a drill", harness.world.clock, harness.leases),
         pytest.raises(Refusal, match="for a drill"),
@@ -144,14 +146,16 @@ def test_while_a_drill_runs_it_refuses(harness: Harness) -> None:
         harness.recover()
 
 
-def test_a_dead_man_that_no_journal_knows_is_a_stray(harness: Harness) -> None:
+def test_deadman_timer_without_a_journal_is_reported_as_a_leftover(harness: Harness) -> None:
     broken(harness, "nas-block", "1")
     (harness.drills / "1" / "journal.jsonl").unlink()
     assert harness.recover() == ()
     assert harness.recovering().leftover_deadman_files() == {"nas1": ("1",)}
 
 
-def test_hosts_are_asked_side_by_side_and_told_in_the_inventorys_order(harness: Harness) -> None:
+def test_leftover_scan_queries_hosts_in_parallel_and_reports_in_inventory_order(
+    harness: Harness,
+) -> None:
     """All of them hang at once, as after a power loss; one after the other took 21 s each."""
     inventory = harness.site.inventory
     names = (*inventory.nodes, *inventory.guests)
@@ -176,7 +180,7 @@ def test_hosts_are_asked_side_by_side_and_told_in_the_inventorys_order(harness: 
     assert found[hosts[1]] == (f"of {hosts[1]}",)
 
 
-def test_a_host_that_never_answers_does_not_keep_the_others(
+def test_leftover_scan_times_out_on_a_hung_host_and_finishes_the_others(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("blackstart.drill.recover.TRACES_S", 0.3)
@@ -196,7 +200,7 @@ def test_a_host_that_never_answers_does_not_keep_the_others(
     assert found == {"a1": ("could not be checked: no answer within 0 s",)}
 
 
-def test_where_nobody_logs_in_nobody_looks_for_strays(harness: Harness) -> None:
+def test_leftover_scan_skips_hosts_without_ssh(harness: Harness) -> None:
     site = harness.site
     closed = site.inventory.nodes["nas1"].model_copy(update={"ssh": "none", "may_break": {}})
     nodes = {**site.inventory.nodes, "nas1": closed}
@@ -215,7 +219,7 @@ def test_where_nobody_logs_in_nobody_looks_for_strays(harness: Harness) -> None:
     assert {"a1", "a2"} <= set(asked)
 
 
-def test_it_writes_down_what_it_does(harness: Harness) -> None:
+def test_recover_records_each_step_in_the_journal(harness: Harness) -> None:
     broken(harness, "nas-block", "1")
     harness.recover()
     assert harness.steps("1")[2:] == [

@@ -57,7 +57,9 @@ def unwind(harness: Harness, journal: Journal, plan: Plan) -> Proof:
     return Rollback(harness.site, journal, harness.watcher.note).revert(plan, PlannedUndo())
 
 
-def test_reverted_proven_disarmed_closed(harness: Harness, journal: Journal, plan: Plan) -> None:
+def test_rollback_reverts_confirms_disarms_and_closes_in_order(
+    harness: Harness, journal: Journal, plan: Plan
+) -> None:
     assert unwind(harness, journal, plan).holds
     assert steps(journal) == [
         "fault.revert-tried",
@@ -69,7 +71,7 @@ def test_reverted_proven_disarmed_closed(harness: Harness, journal: Journal, pla
 
 
 @pytest.mark.parametrize("failures", [1, 2])
-def test_a_command_that_failed_is_sent_again_before_its_proof_is_waited_for(
+def test_failed_undo_command_is_resent_before_waiting_for_confirmation(
     harness: Harness, journal: Journal, plan: Plan, failures: int
 ) -> None:
     harness.world.lies.undo_fails["drop-nft-table"] = failures
@@ -80,7 +82,7 @@ def test_a_command_that_failed_is_sent_again_before_its_proof_is_waited_for(
     assert harness.world.clock.now - began < 15.0
 
 
-def test_one_that_never_succeeds_is_given_up_and_stays_armed(
+def test_rollback_gives_up_on_a_failing_undo_and_leaves_the_deadman_armed(
     harness: Harness, journal: Journal, plan: Plan
 ) -> None:
     harness.world.lies.undo_fails["drop-nft-table"] = 10_000
@@ -93,7 +95,7 @@ def test_one_that_never_succeeds_is_given_up_and_stays_armed(
     assert list(harness.world.deadmen) == ["one"]  # who could still undo it stays
 
 
-def test_a_host_that_is_away_is_asked_once_before_each_proof(
+def test_rollback_sends_one_undo_per_attempt_to_an_unreachable_host(
     harness: Harness, journal: Journal, plan: Plan
 ) -> None:
     """Sent again at once, it would only be silent again: for a minute each time."""
@@ -127,7 +129,7 @@ class Halting:
 
 
 @pytest.mark.parametrize(("alive", "kind"), [(True, Rejected), (False, Unreachable)])
-def test_a_command_that_hangs_stops_the_others_only_where_the_host_hangs(
+def test_hung_undo_command_skips_the_rest_only_if_the_host_is_unresponsive(
     harness: Harness, plan: Plan, alive: bool, kind: type[DriverError]
 ) -> None:
     runner = Halting(alive=alive)
@@ -138,7 +140,7 @@ def test_a_command_that_hangs_stops_the_others_only_where_the_host_hangs(
     assert runner.asked == [plan.undo[0].command(), "true", *others]
 
 
-def test_success_that_is_only_reported_is_not_believed(
+def test_fault_stays_open_when_the_undo_succeeds_without_effect(
     harness: Harness, journal: Journal, plan: Plan
 ) -> None:
     harness.world.lies.undo_swallowed = frozenset({"drop-nft-table"})
@@ -146,7 +148,7 @@ def test_success_that_is_only_reported_is_not_believed(
     assert "fault.closed" not in steps(journal)
 
 
-def test_a_failed_command_whose_effect_is_there_is_proven(
+def test_revert_is_confirmed_when_the_undo_errors_but_took_effect(
     harness: Harness, journal: Journal, plan: Plan
 ) -> None:
     """The connection broke after the command had been run: the proof counts."""
@@ -155,7 +157,7 @@ def test_a_failed_command_whose_effect_is_there_is_proven(
     assert unwind(harness, journal, plan).holds
 
 
-def test_what_cannot_be_written_or_shown_stops_nothing_before_the_last_line(
+def test_rollback_reverts_even_when_journal_and_output_are_unwritable(
     harness: Harness, plan: Plan
 ) -> None:
     """The undo is sent, proven and stood down; only that it is closed cannot be said."""
@@ -172,7 +174,7 @@ def test_what_cannot_be_written_or_shown_stops_nothing_before_the_last_line(
     assert not harness.world.differences_from_initial_state()
 
 
-def test_a_defect_is_no_reason_to_give_up(
+def test_rollback_retries_after_an_unexpected_exception(
     harness: Harness, journal: Journal, plan: Plan, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     real, sent = PlannedUndo.revert, []
@@ -188,7 +190,7 @@ def test_a_defect_is_no_reason_to_give_up(
     assert not harness.world.differences_from_initial_state()
 
 
-def test_a_dead_man_that_cannot_be_taken_away_keeps_it_open(
+def test_fault_stays_open_when_the_deadman_cannot_be_disarmed(
     harness: Harness, journal: Journal, plan: Plan
 ) -> None:
     rollback = Rollback(harness.site, journal, harness.watcher.note)
@@ -199,7 +201,7 @@ def test_a_dead_man_that_cannot_be_taken_away_keeps_it_open(
     assert "fault.closed" not in steps(journal)
 
 
-def test_what_is_left_of_a_dead_man_keeps_it_open(
+def test_fault_stays_open_while_deadman_files_remain(
     harness: Harness, journal: Journal, plan: Plan, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left = ("/etc/systemd/system/blackstart-deadman-one.timer",)

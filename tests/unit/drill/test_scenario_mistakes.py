@@ -434,7 +434,7 @@ WRONG = {
 
 @pytest.mark.parametrize("plan_only", [True, False], ids=["plan", "armed"])
 @pytest.mark.parametrize("name", WRONG)
-def test_it_is_refused_with_its_line_before_anything_is_touched(
+def test_invalid_scenario_is_rejected_with_its_line_before_any_fault(
     scene: Scene, name: str, plan_only: bool
 ) -> None:
     body, line, said = WRONG[name]
@@ -538,7 +538,9 @@ RIGHT = {
 
 @pytest.mark.parametrize("plan_only", [True, False], ids=["plan", "armed"])
 @pytest.mark.parametrize("name", RIGHT)
-def test_what_is_right_passes(scene: Scene, name: str, plan_only: bool) -> None:
+def test_valid_scenario_runs_and_injects_unless_plan_only(
+    scene: Scene, name: str, plan_only: bool
+) -> None:
     scene.run(RIGHT[name].lstrip("\n"), plan_only=plan_only)
     assert (scene.world.nodes["a1"].boot > 1) is not plan_only
 
@@ -633,7 +635,9 @@ ONLY_THEN = {
 
 
 @pytest.mark.parametrize("name", ONLY_THEN)
-def test_what_shows_only_in_the_block_is_put_back_and_unproven(scene: Scene, name: str) -> None:
+def test_scenario_error_inside_the_fault_block_reverts_and_is_unproven(
+    scene: Scene, name: str
+) -> None:
     body, said = ONLY_THEN[name]
     with pytest.raises(DrillUnproven) as caught:
         scene.run(body.lstrip("\n"))
@@ -682,21 +686,21 @@ CAUGHT = {
 
 
 @pytest.mark.parametrize("name", CAUGHT)
-def test_what_a_scenario_catches_is_no_pass(scene: Scene, name: str) -> None:
+def test_scenario_that_catches_the_drill_error_does_not_pass(scene: Scene, name: str) -> None:
     body, kind = CAUGHT[name]
     with pytest.raises(kind, match=r"scenario\.py:\d+: "):
         scene.run(body.lstrip("\n"), before="scenes = []\n")
     assert not open_faults(scene.root / "drills", "lab")
 
 
-def test_the_same_invariant_is_judged_once(scene: Scene) -> None:
+def test_duplicate_invariant_is_judged_once(scene: Scene) -> None:
     scene.run(RIGHT["the same twice"].lstrip("\n"))
     judged = read_journal(scene.root / "drills/one/journal.jsonl").of("judgement")
     targets = [it.data["target"] for it in judged if it.data["name"] == "guests-boot"]
     assert sorted(targets) == ["box", "dns1", "dns2", "k1"]
 
 
-def test_each_of_several_drills_has_its_own_evidence_and_invariants(scene: Scene) -> None:
+def test_consecutive_drills_in_one_scenario_have_separate_verdicts(scene: Scene) -> None:
     scene.run(RIGHT["one after the other"].lstrip("\n"))
     told = {
         path.name: {
@@ -707,14 +711,14 @@ def test_each_of_several_drills_has_its_own_evidence_and_invariants(scene: Scene
     assert told == {"one": {"dns1", "box", "lab"}, "one-2": {"dns2", "k1", "lab"}}
 
 
-def test_a_drill_that_could_judge_nothing_breaks_nothing(scene: Scene) -> None:
+def test_drill_is_refused_when_none_of_its_invariants_applies(scene: Scene) -> None:
     body = "with drill.fault(reboot(node)):\n    drill.recovers(dhcp_answers(), nodes_ready())\n"
     with pytest.raises(Refusal, match="no DHCP server; the inventory declares no k3s"):
         scene.run(body)
     assert not scene.touched
 
 
-def test_a_star_imports_every_public_name() -> None:
+def test_star_import_of_blackstart_provides_the_public_names() -> None:
     names: dict[str, object] = {}
     exec("from blackstart import *", names)
     assert {"reboot", "everything_well", "Drill"} <= names.keys()

@@ -12,7 +12,7 @@ from tests.simulation.families import shared_site
 from tests.simulation.site import site_of
 
 
-def test_a_guest_that_stays_off_does_not_count_among_those_that_answer() -> None:
+def test_recovery_progress_does_not_count_a_stopped_guest_as_responding() -> None:
     held = {"guest/box": None, "guest/k1": None, "guest/k2": 1.0}
     probes: Any = SimpleNamespace(subjects=lambda: frozenset(held), held=held.get)
     told: list[str] = []
@@ -27,7 +27,7 @@ def test_a_guest_that_stays_off_does_not_count_among_those_that_answer() -> None
     assert told == ["1 of 3 probed targets respond; waiting for guest/k1"]
 
 
-def test_a_wait_ends_soon_after_the_hold_time_and_not_before() -> None:
+def test_recovery_wait_ends_just_after_the_hold_time() -> None:
     site = replace(site_of(World(shared_site())), poll_s=0.1)
     back_at = site.clock.monotonic() + 0.25
     probes: Any = SimpleNamespace(

@@ -144,13 +144,13 @@ def uptime() -> int:
     return int(float(Path("/proc/uptime").read_text().split()[0]))
 
 
-def test_armed_is_all_there_and_nobody_elses_business(host: Host) -> None:
+def test_arming_the_deadman_installs_private_files_and_starts_its_timer(host: Host) -> None:
     assert {"check.sh", "lease", "undo.sh"} < set(host.left)
     assert (host.home.stat().st_mode & 0o777) == 0o700
     assert host.calls[-1] == f"systemctl is-active --quiet {host.deadman.unit}.timer"
 
 
-def test_its_link_is_on_disk_before_anything_is_guarded(host: Host) -> None:
+def test_deadman_timer_is_synced_to_disk_before_it_starts(host: Host) -> None:
     """A power cut right after arming must find a dead-man that starts by itself."""
     host.program("sync", f'#!/bin/sh\necho "sync $*: $(ls {safety.WANTS})" >>"$CALLS"\n')
     timer = f"{host.deadman.unit}.timer"
@@ -162,7 +162,7 @@ def test_its_link_is_on_disk_before_anything_is_guarded(host: Host) -> None:
     assert after[0] == f"systemctl start {timer}"
 
 
-def test_while_the_lease_is_fresh_nothing_happens(host: Host) -> None:
+def test_deadman_does_nothing_while_its_lease_is_fresh(host: Host) -> None:
     before = (host.left, host.calls)
     host.tick()
     assert (host.left, host.calls) == before
@@ -185,7 +185,7 @@ def test_while_the_lease_is_fresh_nothing_happens(host: Host) -> None:
         pytest.param(lambda: f"{BOOT_ID} $(touch {{}})\n", id="a command"),
     ],
 )
-def test_what_is_no_fresh_lease_fires_undoes_and_leaves_nothing(
+def test_deadman_runs_the_undo_and_cleans_up_on_a_stale_or_invalid_lease(
     host: Host, lease: Callable[[], str]
 ) -> None:
     host.lease(lease().replace("{}", str(host.root / "hacked")))
@@ -198,14 +198,14 @@ def test_what_is_no_fresh_lease_fires_undoes_and_leaves_nothing(
     assert not host.has("hacked")
 
 
-def test_a_lease_that_is_gone_fires(host: Host) -> None:
+def test_deadman_fires_when_its_lease_file_is_missing(host: Host) -> None:
     (host.marks / "lease").unlink()
     host.tick()
     assert host.undone
     assert host.left == []
 
 
-def test_an_undo_that_fails_is_tried_again_and_only_its_proof_ends_it(host: Host) -> None:
+def test_deadman_retries_a_failing_undo_until_it_is_confirmed(host: Host) -> None:
     (host.root / "refuses").touch()
     host.lease("")
     host.tick()
@@ -218,7 +218,7 @@ def test_an_undo_that_fails_is_tried_again_and_only_its_proof_ends_it(host: Host
     assert host.left == []
 
 
-def test_once_fired_a_late_sign_of_life_does_not_stop_the_undo(host: Host) -> None:
+def test_late_lease_renewal_does_not_stop_a_fired_deadman(host: Host) -> None:
     (host.root / "refuses").touch()
     host.lease("")
     host.tick()
@@ -228,7 +228,7 @@ def test_once_fired_a_late_sign_of_life_does_not_stop_the_undo(host: Host) -> No
     assert host.left == []
 
 
-def test_one_action_that_fails_does_not_stop_the_next(host: Host) -> None:
+def test_deadman_runs_the_next_undo_action_after_one_fails(host: Host) -> None:
     arm(host, EndOwnUnit(unit="blackstart-x.service"), StartUnit(unit="maas.service"))
     host.lease("")
     host.tick()  # the unit is not shown inactive, so the first proof does not hold
@@ -236,14 +236,14 @@ def test_one_action_that_fails_does_not_stop_the_next(host: Host) -> None:
     assert "undo.sh" in host.left
 
 
-def test_a_mark_that_cannot_be_written_does_not_stop_the_undo(host: Host) -> None:
+def test_deadman_runs_the_undo_when_its_fired_marker_is_unwritable(host: Host) -> None:
     (host.marks / "fired").symlink_to(host.root / "nowhere" / "at all")  # as on a full disk
     host.lease("")
     host.tick()
     assert host.undone
 
 
-def test_a_starved_journal_does_not_stop_the_undo(
+def test_deadman_runs_the_undo_when_logger_hangs(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(safety, "LOG_TIMEOUT_S", 1)
@@ -255,7 +255,9 @@ def test_a_starved_journal_does_not_stop_the_undo(
     assert host.left == []
 
 
-def test_an_undo_that_hangs_is_bounded(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_deadman_times_out_a_hanging_undo_action(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(safety, "ACTION_TIMEOUT_S", 1)
     arm(host)
     host.program("systemctl", WRITES_DOWN + "exec sleep 600\n")
@@ -270,18 +272,20 @@ def test_an_undo_that_hangs_is_bounded(host: Host, monkeypatch: pytest.MonkeyPat
 class TestGuarding:
     """A change is made only while the dead-man guards it."""
 
-    def test_it_renews_and_runs(self, host: Host) -> None:
+    def test_guarded_command_renews_the_lease_and_runs(self, host: Host) -> None:
         host.lease(f"{BOOT_ID} 1\n")
         assert host.sh(host.deadman.guarding(f"touch {host.root}/changed")) == 0
         assert host.has("changed")
         assert (host.marks / "lease").read_text().split()[0] == BOOT_ID
         assert int((host.marks / "lease").read_text().split()[1]) > 1
 
-    def test_the_commands_own_failure_is_told(self, host: Host) -> None:
+    def test_guarded_command_returns_its_own_exit_code(self, host: Host) -> None:
         assert host.sh(host.deadman.guarding("exit 3")) == 3
 
     @pytest.mark.parametrize("spoil", ["fired", "removed"])
-    def test_after_it_has_fired_nothing_runs(self, host: Host, spoil: str) -> None:
+    def test_guarded_command_does_not_run_after_the_deadman_fired(
+        self, host: Host, spoil: str
+    ) -> None:
         if spoil == "fired":
             (host.marks / "fired").touch()
         else:
@@ -291,24 +295,24 @@ class TestGuarding:
         with pytest.raises(Rejected, match="has fired"):
             DeadMen(host).renew(host.deadman)
 
-    def test_one_that_fires_meanwhile_is_told(self, host: Host) -> None:
+    def test_guarded_command_reports_a_deadman_that_fires_while_it_runs(self, host: Host) -> None:
         meanwhile = f": >{host.marks}/fired"
         assert host.sh(host.deadman.guarding(meanwhile)) == FIRED
 
-    def test_two_that_renew_at_once_do_not_disturb_each_other(self, host: Host) -> None:
+    def test_concurrent_lease_renewals_all_succeed(self, host: Host) -> None:
         """The heartbeat goes on while a change is made."""
         often = f"for i in $(seq 150); do {{ {host.deadman.renewal_command()}; }} || exit 1; done"
         line = f"sh -c '{often}' & sh -c '{often}' && wait $!"
         assert host.sh(line) == 0
         assert (host.marks / "lease").read_text().startswith(BOOT_ID)
 
-    def test_a_renewal_after_the_removal_brings_nothing_back(self, host: Host) -> None:
+    def test_lease_renewal_after_disarming_recreates_no_files(self, host: Host) -> None:
         DeadMen(host).disarm(host.deadman)
         assert host.sh(host.deadman.guarding("true")) == FIRED
         host.sh(host.deadman.renewal_command())
         assert host.left == []
 
-    def test_a_renewal_within_the_removal_leaves_nothing(self, host: Host) -> None:
+    def test_lease_renewal_during_disarming_leaves_no_files(self, host: Host) -> None:
         """rm(1) empties a directory, then removes it; what is made in between stays."""
         lines = [
             "#!/bin/sh",
@@ -321,14 +325,14 @@ class TestGuarding:
         assert host.left == []
 
 
-def test_disarming_leaves_nothing_and_may_be_repeated(host: Host) -> None:
+def test_disarming_removes_all_files_and_is_idempotent(host: Host) -> None:
     for _ in range(2):
         DeadMen(host).disarm(host.deadman)
         assert host.left == []
         assert not (host.root / "var/blackstart").exists()
 
 
-def test_another_drills_dead_man_stays(host: Host) -> None:
+def test_disarming_keeps_the_deadman_of_another_drill(host: Host) -> None:
     other = replace(host, deadman=replace(host.deadman, id="drill-2"))
     arm(other)
     DeadMen(host).disarm(host.deadman)
@@ -336,7 +340,7 @@ def test_another_drills_dead_man_stays(host: Host) -> None:
     assert not any("drill-1" in name for name in host.left)
 
 
-def test_traces_name_what_is_left(host: Host) -> None:
+def test_deadman_traces_lists_leftover_directories_and_units(host: Host) -> None:
     (host.root / "var/blackstart/drill-9.gone").mkdir()
     found = DeadMen(host).traces("pve1")
     unit = host.deadman.unit
@@ -344,7 +348,7 @@ def test_traces_name_what_is_left(host: Host) -> None:
     assert names == {"drill-1", "drill-9.gone", f"{unit}.service", f"{unit}.timer"}
 
 
-def test_what_runs_elsewhere_is_not_its_own(host: Host) -> None:
+def test_deadman_omits_undo_actions_that_run_on_another_host(host: Host) -> None:
     elsewhere = Redeploy(guest="docker1", directory="/opt/web", services=("web",))
     arm(host, StartUnit(unit="maas.service"), elsewhere)
     assert "docker" not in (host.home / "undo.sh").read_text()
@@ -352,13 +356,13 @@ def test_what_runs_elsewhere_is_not_its_own(host: Host) -> None:
         arm(host, elsewhere)
 
 
-def test_the_service_is_spared_by_the_oom_killer() -> None:
+def test_deadman_service_is_exempt_from_the_oom_killer() -> None:
     texts = deadman_files(DeadMan("drill-1", "pve1", LEASE_S), (StartUnit(unit="maas.service"),))
     (service,) = (text for path, text in texts.items() if path.endswith(".service"))
     assert "OOMScoreAdjust=-1000" in service
 
 
-def test_nobody_else_can_read_what_is_on_the_host(host: Host) -> None:
+def test_deadman_files_are_readable_only_by_their_owner(host: Host) -> None:
     modes = {path.name: path.stat().st_mode & 0o077 for path in host.home.iterdir()}
     assert modes == {"check.sh": 0, "undo.sh": 0}
     assert host.marks.stat().st_mode & 0o077 == 0

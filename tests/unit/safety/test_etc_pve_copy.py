@@ -62,7 +62,7 @@ def program(directory: Path, name: str, text: str) -> Path:
 
 
 @pytest.mark.usefixtures("directory")
-def test_the_copy_has_the_configuration_and_no_secret(tmp_path: Path) -> None:
+def test_etc_pve_copy_contains_the_configuration_without_secrets(tmp_path: Path) -> None:
     request = real(tmp_path)
     assert isinstance(EtcPveBackedUp().refuse(request), Pass)
     (file,) = etc_pve.save_copies(request.site, request.members_down, tmp_path / "rescue")
@@ -76,13 +76,15 @@ def test_the_copy_has_the_configuration_and_no_secret(tmp_path: Path) -> None:
     }
 
 
-def test_encrypted_backups_need_a_declared_copy(tmp_path: Path, directory: Path) -> None:
+def test_encrypted_backups_require_a_declared_etc_pve_backup(
+    tmp_path: Path, directory: Path
+) -> None:
     (directory / "priv/storage").mkdir()
     (directory / "priv/storage/pbs.enc").write_text(SECRET)
     assert "backups on pbs cannot be restored" in EtcPveBackedUp().refuse(real(tmp_path))
 
 
-def test_an_unmounted_directory_is_no_copy(tmp_path: Path, directory: Path) -> None:
+def test_drill_is_refused_when_etc_pve_is_not_mounted(tmp_path: Path, directory: Path) -> None:
     (directory / "nodes").rename(tmp_path / "nodes")
     request = real(tmp_path)
     assert "is not mounted" in EtcPveBackedUp().refuse(request)
@@ -92,7 +94,7 @@ def test_an_unmounted_directory_is_no_copy(tmp_path: Path, directory: Path) -> N
 
 @pytest.mark.usefixtures("directory")
 @pytest.mark.parametrize(("status", "passes"), [(1, True), (2, False)])
-def test_an_unreadable_file_refuses_and_a_changed_one_does_not(
+def test_etc_pve_guard_refuses_an_unreadable_file_but_not_a_changed_one(
     tmp_path: Path, status: int, passes: bool
 ) -> None:
     tools = program(tmp_path / "bin", "tar", f'command -p tar "$@"; exit {status}')
@@ -100,7 +102,7 @@ def test_an_unreadable_file_refuses_and_a_changed_one_does_not(
 
 
 @pytest.mark.parametrize("readable", [True, False])
-def test_the_printed_command_makes_the_declared_backup(
+def test_command_printed_by_the_etc_pve_guard_creates_the_declared_backup(
     tmp_path: Path, directory: Path, readable: bool
 ) -> None:
     request = real(tmp_path, etc_pve={"host": "a2", "path": str(tmp_path / "backups/pve")})

@@ -18,12 +18,14 @@ from tests.simulation.inventories import small_site
 from tests.unit.guarding import damaged, refusal, refusals, request_for, unreverted
 
 
-def test_nothing_refuses_on_a_healthy_armed_site(tmp_path: Path) -> None:
+def test_no_guard_refuses_on_a_healthy_armed_site(tmp_path: Path) -> None:
     assert refusals(request_for(tmp_path)) == {}
 
 
 @pytest.mark.parametrize("armed", [None, "home", ""])
-def test_not_armed_by_its_own_name(tmp_path: Path, armed: str | None) -> None:
+def test_drill_is_refused_unless_armed_with_the_site_name(
+    tmp_path: Path, armed: str | None
+) -> None:
     assert "--arm lab" in refusals(request_for(tmp_path, armed=armed))["armed"]
 
 
@@ -36,7 +38,7 @@ def without_consent(fault: str) -> Inventory:
     return small_site(nodes=nodes)
 
 
-def test_consent_to_a_reboot_is_none_to_a_power_cut(tmp_path: Path) -> None:
+def test_consent_to_reboot_does_not_permit_a_power_cut(tmp_path: Path) -> None:
     said = refusals(request_for(tmp_path, inventory=without_consent("power-cut")))
     assert said == {
         "consent": "a1 has not opted in to power-cut; "
@@ -44,7 +46,7 @@ def test_consent_to_a_reboot_is_none_to_a_power_cut(tmp_path: Path) -> None:
     }
 
 
-def test_an_expired_consent_is_none(tmp_path: Path) -> None:
+def test_drill_is_refused_when_consent_has_expired(tmp_path: Path) -> None:
     def years_later(world: World) -> None:
         world.clock.epoch = 4_102_444_800.0  # 2100-01-01
 
@@ -57,15 +59,15 @@ def test_an_expired_consent_is_none(tmp_path: Path) -> None:
     }
 
 
-def test_something_open_in_a_journal(tmp_path: Path) -> None:
+def test_drill_is_refused_while_an_earlier_fault_is_open(tmp_path: Path) -> None:
     assert "power-cut on a1" in refusals(unreverted(tmp_path))["nothing-open"]
 
 
-def test_a_damaged_journal_refuses(tmp_path: Path) -> None:
+def test_drill_is_refused_when_a_journal_is_damaged(tmp_path: Path) -> None:
     assert "cannot be trusted" in refusals(damaged(tmp_path))["nothing-open"]
 
 
-def test_one_ill_guest_is_no_reason_to_reboot_its_hypervisor(tmp_path: Path) -> None:
+def test_health_guard_advises_starting_a_stopped_guest(tmp_path: Path) -> None:
     def stop_box(world: World) -> None:
         world.guests["box"].up_at = None
 
@@ -75,7 +77,7 @@ def test_one_ill_guest_is_no_reason_to_reboot_its_hypervisor(tmp_path: Path) -> 
     )
 
 
-def test_one_guest_that_hangs_in_its_boot_is_looked_at_by_its_console(tmp_path: Path) -> None:
+def test_health_guard_advises_opening_the_console_of_an_unbooted_guest(tmp_path: Path) -> None:
     request = request_for(tmp_path)
     facts = request.facts.guests["box"]
     hangs = facts.model_copy(update={"booted": facts.booted.model_copy(update={"value": False})})
@@ -91,7 +93,9 @@ def test_one_guest_that_hangs_in_its_boot_is_looked_at_by_its_console(tmp_path: 
     ("state", "command"),
     [("paused", "resume"), ("pmsuspended", "dompmwakeup"), ("stopped", "start")],
 )
-def test_a_guest_of_libvirt_that_does_not_run(tmp_path: Path, state: str, command: str) -> None:
+def test_health_guard_gives_the_virsh_command_for_the_guest_state(
+    tmp_path: Path, state: str, command: str
+) -> None:
     """``virsh start`` refuses one that is only paused: the domain is already active."""
     request = request_for(tmp_path)
     inventory = request.site.inventory
@@ -115,19 +119,19 @@ def test_a_guest_of_libvirt_that_does_not_run(tmp_path: Path, state: str, comman
     assert f"(virsh --connect qemu:///system {command} box on a1, and check its logs)" in said
 
 
-def test_a_host_that_does_not_answer(tmp_path: Path) -> None:
+def test_health_guard_refuses_when_a_host_does_not_respond(tmp_path: Path) -> None:
     def lose_a2(world: World) -> None:
         world.nodes["a2"].up_at = world.clock.now + 1000
 
     assert "a2 does not respond" in refusals(request_for(tmp_path, spoil=lose_a2))["healthy"]
 
 
-def test_quorum_lost_already(tmp_path: Path) -> None:
+def test_quorum_guard_refuses_when_quorum_is_already_lost(tmp_path: Path) -> None:
     said = refusals(request_for(tmp_path, lies=Lies(quorate=False)))
     assert said["quorum"] == "the cluster has no quorum now"
 
 
-def test_why_quorum_cannot_be_seen_is_told(tmp_path: Path) -> None:
+def test_quorum_guard_explains_why_quorum_could_not_be_read(tmp_path: Path) -> None:
     request = request_for(tmp_path)
     why = Observed[Any](source="api GET cluster/status", error="a2 in no cluster with a1")
     for part in ("quorate", "online"):
@@ -140,12 +144,12 @@ def test_why_quorum_cannot_be_seen_is_told(tmp_path: Path) -> None:
         )
 
 
-def test_quorum_that_would_be_lost(tmp_path: Path) -> None:
+def test_quorum_guard_refuses_a_fault_that_would_lose_quorum(tmp_path: Path) -> None:
     said = refusals(request_for(tmp_path, lies=Lies(votes=2)))
     assert "without a1, 1 votes would remain and quorum needs 2" in said["quorum"]
 
 
-def test_votes_that_cannot_be_seen_refuse(tmp_path: Path) -> None:
+def test_quorum_guard_refuses_when_votes_are_unreadable(tmp_path: Path) -> None:
     request = request_for(tmp_path)
     cluster = request.facts.cluster
     assert cluster is not None
@@ -157,12 +161,12 @@ def test_votes_that_cannot_be_seen_refuse(tmp_path: Path) -> None:
     assert "permission denied" in said["quorum"]
 
 
-def test_a_controller_that_says_off(tmp_path: Path) -> None:
+def test_power_cut_is_refused_when_the_bmc_reports_power_off(tmp_path: Path) -> None:
     said = refusals(request_for(tmp_path, lies=Lies(controller_state="off")))
     assert said == {"out-of-band": "the BMC of a1 reports that the power is off"}
 
 
-def test_a_controller_that_does_not_answer(tmp_path: Path) -> None:
+def test_power_cut_is_refused_when_the_bmc_is_unreachable(tmp_path: Path) -> None:
     class Dead(SimulatedPower):
         def state(self, host: str) -> None:  # type: ignore[override]
             raise Unreachable("connection refused")
@@ -172,19 +176,19 @@ def test_a_controller_that_does_not_answer(tmp_path: Path) -> None:
     assert "connection refused" in refusals(replace(request, site=site))["out-of-band"]
 
 
-def test_a_graceful_reboot_needs_no_controller(tmp_path: Path) -> None:
+def test_graceful_reboot_does_not_require_a_bmc(tmp_path: Path) -> None:
     request = request_for(tmp_path, lies=Lies(controller_state="off"), cut=False)
     assert refusals(request) == {}
 
 
-def test_halted_drills_say_who_and_why(tmp_path: Path) -> None:
+def test_halt_refusal_gives_the_reason_and_the_resume_command(tmp_path: Path) -> None:
     halt.halt(tmp_path / "leases", "lab", "guests are coming")
     said = refusal("not-halted", request_for(tmp_path))
     assert "guests are coming" in said
     assert "blackstart resume" in said
 
 
-def test_votes_are_counted_for_every_node_that_falls(tmp_path: Path) -> None:
+def test_quorum_guard_subtracts_the_votes_of_every_affected_node(tmp_path: Path) -> None:
     request = request_for(tmp_path, lies=Lies(votes=3))
     both = replace(request, plan=replace(request.plan, nodes_down=("a1", "a2")))
     assert "without a1, a2, 1 votes would remain and quorum needs 2" in refusal("quorum", both)

@@ -40,7 +40,9 @@ def asked(drills: Path, *mounts: Mount, box: Observed[Any] | None = None, **more
         mounted("storage.lab.test:/srv"),
     ],
 )
-def test_what_a_client_has_mounted_shows_that_it_works(tmp_path: Path, mount: Mount) -> None:
+def test_nas_without_ssh_is_healthy_when_a_client_mount_responds(
+    tmp_path: Path, mount: Mount
+) -> None:
     dns = small_site().model_dump(mode="json", exclude_defaults=True)["dns"]
     dns["names"]["storage.lab.test"] = {"addresses": ["10.0.0.13"]}
     said = answer("healthy", asked(tmp_path, mount, dns=dns))
@@ -51,13 +53,13 @@ def test_what_a_client_has_mounted_shows_that_it_works(tmp_path: Path, mount: Mo
     )
 
 
-def test_the_others_say_what_they_do_not_see(tmp_path: Path) -> None:
+def test_busy_and_storage_guards_say_a_nas_without_ssh_was_not_checked(tmp_path: Path) -> None:
     request = asked(tmp_path, mounted())
     assert answer("busy", request).because.endswith("not checked: maintenance on nas (`ssh: none`)")
     assert "not checked: arrays, pools and disks of nas" in answer("storage", request).because
 
 
-def test_a_mount_that_hangs(tmp_path: Path) -> None:
+def test_health_guard_refuses_when_a_mount_from_a_nas_without_ssh_hangs(tmp_path: Path) -> None:
     said = refusal("healthy", asked(tmp_path, mounted(answers=False)))
     assert "these mounts from nas do not respond: /mnt/m on box" in said
 
@@ -65,13 +67,17 @@ def test_a_mount_that_hangs(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "mount", [mounted("10.0.0.14:/srv"), mounted("/dev/sda1", "ext4"), mounted("nas", "tmpfs")]
 )
-def test_nothing_is_mounted_from_it(tmp_path: Path, mount: Mount) -> None:
+def test_health_guard_refuses_a_nas_without_ssh_that_no_client_mounts(
+    tmp_path: Path, mount: Mount
+) -> None:
     said = refusal("healthy", asked(tmp_path, mount))
     assert "could not determine whether nas works" in said
     assert "declare `ssh:` with a user and a key" in said
 
 
-def test_a_client_that_cannot_be_read(tmp_path: Path) -> None:
+def test_health_guard_refuses_when_the_mounts_of_a_nas_client_are_unreadable(
+    tmp_path: Path,
+) -> None:
     said = refusal("healthy", asked(tmp_path, box=unavailable("no route to host")))
     assert "the mounts on box could not be read (no route to host)" in said
 
@@ -81,7 +87,9 @@ def test_a_client_that_cannot_be_read(tmp_path: Path) -> None:
     [{"target": "nas"}, {"nodes_down": ("a1", "nas")}, {"undo_host": "nas"}],
     ids=["target", "down", "undo"],
 )
-def test_a_drill_that_touches_it_is_refused(tmp_path: Path, hit: dict[str, Any]) -> None:
+def test_drill_that_affects_a_nas_without_ssh_is_refused(
+    tmp_path: Path, hit: dict[str, Any]
+) -> None:
     request = planned(asked(tmp_path, mounted()), **hit)
     said = refusal("healthy", request)
     assert (
@@ -91,7 +99,7 @@ def test_a_drill_that_touches_it_is_refused(tmp_path: Path, hit: dict[str, Any])
     assert "could not determine the state of the storage on nas" in refusal("storage", request)
 
 
-def test_a_hypervisor_without_a_login_is_no_such_nas(tmp_path: Path) -> None:
+def test_client_mounts_do_not_prove_a_hypervisor_without_ssh_healthy(tmp_path: Path) -> None:
     """Nothing that others show says how it is."""
     nodes = {**small_site().model_dump(mode="json", exclude_defaults=True)["nodes"]}
     nodes = {name: {**node, "boot_budget": "90s"} for name, node in nodes.items()}

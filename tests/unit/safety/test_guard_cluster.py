@@ -26,36 +26,44 @@ def memory(free_gib: int, **guests: int) -> Memory:
 class TestSurvivorMemory:
     """A guest that fails over needs memory where it goes."""
 
-    def test_no_guest_that_fails_over_is_no_objection(self, tmp_path: Path) -> None:
+    def test_survivor_memory_guard_passes_when_no_guest_fails_over(self, tmp_path: Path) -> None:
         said = answer("survivor-memory", request_for(tmp_path))
         assert said.display_text == "passed: no guest fails over"
 
-    def test_too_little_is_left(self, tmp_path: Path) -> None:
+    def test_survivor_memory_guard_refuses_when_a_failover_guest_does_not_fit(
+        self, tmp_path: Path
+    ) -> None:
         told = {"high_availability": managing("vm:101"), "memory": observed(memory(3, vm101=4))}
         said = refusal("survivor-memory", cluster(request_for(tmp_path), **told))
         assert said.startswith("vm:101 needs 4.0 GiB to fail over, but a2 has only 3.0 GiB free")
 
-    def test_each_would_fit_alone_and_both_do_not(self, tmp_path: Path) -> None:
+    def test_survivor_memory_guard_refuses_guests_that_fit_only_separately(
+        self, tmp_path: Path
+    ) -> None:
         sure = memory(6, vm101=4, vm102=4)
         told = {"high_availability": managing("vm:101", "vm:102"), "memory": observed(sure)}
         assert "a2 has only 2.0 GiB free" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
-    def test_what_fits_is_no_objection(self, tmp_path: Path) -> None:
+    def test_survivor_memory_guard_passes_when_failover_guests_fit(self, tmp_path: Path) -> None:
         told = {"high_availability": managing("vm:101"), "memory": observed(memory(6, vm101=4))}
         said = answer("survivor-memory", cluster(request_for(tmp_path), **told))
         assert (
             said.because == "the surviving nodes have enough memory for the 1 guests that fail over"
         )
 
-    def test_the_node_that_falls_takes_nobody_in(self, tmp_path: Path) -> None:
+    def test_survivor_memory_guard_ignores_free_memory_of_the_target_node(
+        self, tmp_path: Path
+    ) -> None:
         told = {"high_availability": managing("vm:101"), "memory": observed(memory(0, vm101=1))}
         assert "a2 has only 0.0 GiB" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
-    def test_no_survivor_shows_its_memory(self, tmp_path: Path) -> None:
+    def test_survivor_memory_guard_refuses_when_no_survivor_reports_memory(
+        self, tmp_path: Path
+    ) -> None:
         alone = Memory(nodes={"a1": Capacity(total=9, used=0)}, guests={"vm:101": 1})
         told = {"high_availability": managing("vm:101"), "memory": observed(alone)}
         assert "no node remains" in refusal(
@@ -69,24 +77,26 @@ class TestSurvivorMemory:
             {"high_availability": managing("vm:101"), "memory": unavailable("403 Sys.Audit")},
         ],
     )
-    def test_what_cannot_be_seen_refuses(self, tmp_path: Path, told: dict[str, object]) -> None:
+    def test_survivor_memory_guard_refuses_when_ha_or_memory_is_unreadable(
+        self, tmp_path: Path, told: dict[str, object]
+    ) -> None:
         asked = cluster(request_for(tmp_path), **told)  # type: ignore[arg-type]
         assert "(simulation: 403 Sys.Audit)" in refusal("survivor-memory", asked)
 
-    def test_a_guest_of_unknown_size_refuses(self, tmp_path: Path) -> None:
+    def test_survivor_memory_guard_refuses_a_guest_of_unknown_size(self, tmp_path: Path) -> None:
         told = {"high_availability": managing("vm:101"), "memory": observed(memory(60))}
         assert "could not read the memory size of vm:101" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
     @pytest.mark.parametrize("state", ["stopped", "disabled"])
-    def test_a_guest_that_is_off_stays_off(self, tmp_path: Path, state: str) -> None:
+    def test_survivor_memory_guard_ignores_stopped_guests(self, tmp_path: Path, state: str) -> None:
         off = (Managed(sid="vm:101", node="a1", state=state),)
         told = {"high_availability": managing(managed=off), "memory": unavailable()}
         said = answer("survivor-memory", cluster(request_for(tmp_path), **told))
         assert said.because == "no guest fails over"
 
-    def test_guests_of_other_nodes_stay_where_they_are(self, tmp_path: Path) -> None:
+    def test_survivor_memory_guard_ignores_guests_of_other_nodes(self, tmp_path: Path) -> None:
         told = {"high_availability": managing("vm:103", node="a2"), "memory": unavailable()}
         said = answer("survivor-memory", cluster(request_for(tmp_path), **told))
         assert said.because == "no guest fails over"
@@ -95,28 +105,30 @@ class TestSurvivorMemory:
 class TestFencing:
     """A node that the watchdog resets is no longer our fault but the cluster's own."""
 
-    def test_no_managed_guest_is_no_objection(self, tmp_path: Path) -> None:
+    def test_fencing_guard_passes_without_ha_managed_guests(self, tmp_path: Path) -> None:
         said = answer("ha-fencing", request_for(tmp_path))
         assert said.because == "high availability manages no guest"
 
-    def test_an_armed_cluster_refuses_a_power_cut(self, tmp_path: Path) -> None:
+    def test_fencing_guard_refuses_a_power_cut_while_ha_is_armed(self, tmp_path: Path) -> None:
         asked = cluster(request_for(tmp_path), high_availability=managing("vm:103", node="a2"))
         said = refusal("ha-fencing", asked)
         assert "power-cut may cause it to fence a1" in said
         assert "node-maintenance enable a1" in said
 
     @pytest.mark.parametrize("fault", ["memory", "cold-start", "service-restart"])
-    def test_every_fault_that_may_fence_is_refused(self, tmp_path: Path, fault: str) -> None:
+    def test_fencing_guard_refuses_every_fault_that_may_fence_a_node(
+        self, tmp_path: Path, fault: str
+    ) -> None:
         asked = cluster(request_for(tmp_path), high_availability=managing("vm:101"))
         assert fault in refusal("ha-fencing", planned(asked, fault=fault))
 
-    def test_a_node_that_shuts_down_in_order_is_not_fenced(self, tmp_path: Path) -> None:
+    def test_fencing_guard_allows_a_clean_reboot_that_keeps_quorum(self, tmp_path: Path) -> None:
         asked = cluster(request_for(tmp_path, cut=False), high_availability=managing("vm:101"))
         said = answer("ha-fencing", asked)
         assert said.because == "a1 shuts down cleanly, and the other nodes keep quorum"
 
     @pytest.mark.parametrize("ha", [{"disarmed": True}, {"managed": ()}])
-    def test_survivors_without_quorum_fence_themselves(
+    def test_fencing_guard_refuses_a_reboot_that_leaves_ha_nodes_without_quorum(
         self, tmp_path: Path, ha: dict[str, object]
     ) -> None:
         asked = request_for(tmp_path, cut=False, lies=Lies(votes=2))
@@ -127,30 +139,34 @@ class TestFencing:
         harmless = managing("vm:103", **ha)
         assert answer("ha-fencing", cluster(asked, high_availability=harmless)).refusal is None
 
-    def test_a_guest_or_a_share_fences_no_node(self, tmp_path: Path) -> None:
+    def test_fencing_guard_allows_stopping_a_guest(self, tmp_path: Path) -> None:
         asked = planned(request_for(tmp_path), fault="guest-stop")
         said = answer("ha-fencing", cluster(asked, high_availability=unavailable()))
         assert said.because == "guest-stop of a1 cannot cause a node to be fenced"
 
-    def test_maintenance_of_the_node_itself_spares_it(self, tmp_path: Path) -> None:
+    def test_fencing_guard_passes_only_if_the_target_itself_is_in_maintenance(
+        self, tmp_path: Path
+    ) -> None:
         spared = managing("vm:101", maintenance=("a1",))
         asked = cluster(request_for(tmp_path), high_availability=spared)
         assert answer("ha-fencing", asked).because == "a1 is in HA maintenance mode"
         other = managing("vm:101", maintenance=("a2",))
         assert refusal("ha-fencing", cluster(request_for(tmp_path), high_availability=other))
 
-    def test_a_cold_start_needs_every_node_in_maintenance(self, tmp_path: Path) -> None:
+    def test_fencing_guard_refuses_a_cold_start_unless_all_nodes_are_in_maintenance(
+        self, tmp_path: Path
+    ) -> None:
         one = managing("vm:101", maintenance=("a1",))
         asked = cluster(request_for(tmp_path), high_availability=one)
         dark = planned(asked, fault="cold-start", nodes_down=("a1", "a2"))
         assert "fence a2" in refusal("ha-fencing", dark)
 
-    def test_disarmed_as_a_whole(self, tmp_path: Path) -> None:
+    def test_fencing_guard_passes_when_ha_is_disarmed(self, tmp_path: Path) -> None:
         off = managing("vm:101", disarmed=True)
         asked = cluster(request_for(tmp_path), high_availability=off)
         assert answer("ha-fencing", asked).because == "high availability is disarmed"
 
-    def test_what_cannot_be_seen_refuses(self, tmp_path: Path) -> None:
+    def test_fencing_guard_refuses_when_ha_status_is_unreadable(self, tmp_path: Path) -> None:
         asked = cluster(
             request_for(tmp_path), high_availability=unavailable("no answer within 10 s")
         )
@@ -196,7 +212,7 @@ class TestVotes:
         request = request_for(drills, cut=False, **given)
         return at(planned(request, nodes_down=(node,)), runner=Told(World(small_site())))
 
-    def test_a_node_with_two_votes(self, tmp_path: Path) -> None:
+    def test_quorum_guard_counts_both_votes_of_a_two_vote_node(self, tmp_path: Path) -> None:
         two = "         1          2         NR a1 (local)"
         one = "         2          1         NR a2"
         said = refusal("quorum", self.told(tmp_path / "1", two, one))
@@ -216,7 +232,9 @@ class TestVotes:
             ("", False),
         ],
     )
-    def test_a_device_on_what_goes_down(self, tmp_path: Path, host: str, *, stays: bool) -> None:
+    def test_quorum_guard_subtracts_a_quorum_device_hosted_on_the_target(
+        self, tmp_path: Path, host: str, *, stays: bool
+    ) -> None:
         rows = [
             "    Nodeid      Votes    Qdevice Name",
             "0x00000001          1    A,V,NMW 192.0.2.1 (local)",
@@ -228,19 +246,23 @@ class TestVotes:
         if not stays:
             assert "without a1, the quorum device, 1 votes would remain" in said.display_text
 
-    def test_a_device_that_is_silent_has_no_vote_to_lose(self, tmp_path: Path) -> None:
+    def test_quorum_guard_does_not_subtract_a_quorum_device_with_no_votes(
+        self, tmp_path: Path
+    ) -> None:
         own = "         1          1    A,V,NMW a1 (local)"
         silent = "         0          0            Qdevice (votes 1)"
         asked = self.told(tmp_path, own, silent, "device 10.0.0.11")
         assert answer("quorum", asked).because == "2 votes remain and quorum needs 2"
 
-    def test_a_node_that_does_not_tell_refuses(self, tmp_path: Path) -> None:
+    def test_quorum_guard_refuses_when_the_target_does_not_report_its_votes(
+        self, tmp_path: Path
+    ) -> None:
         said = refusal("quorum", self.told(tmp_path, "         2          1         NR a2"))
         assert (
             said == "this guard could not be evaluated: "
             "the quorum votes of a1 could not be read (corosync-quorumtool -s)"
         )
 
-    def test_a_node_without_a_cluster_takes_no_quorum_from_anyone(self, tmp_path: Path) -> None:
+    def test_quorum_guard_passes_for_a_standalone_node(self, tmp_path: Path) -> None:
         asked = request_for(tmp_path, cut=False, lies=Lies(votes=1))
         assert answer("quorum", asked).because == "the cluster has no other voting node"

@@ -51,7 +51,9 @@ def card(mac: str, name: str = "box") -> Observed[Any]:
         {"config": seen({"hostname": "box.lab.test"}), "interfaces": LOST},
     ],
 )
-def test_the_declared_one(tmp_path: Path, facts: dict[str, Observed[Any]]) -> None:
+def test_identity_guard_passes_when_the_guest_matches_the_inventory(
+    tmp_path: Path, facts: dict[str, Observed[Any]]
+) -> None:
     assert answer(GUARD, of_box(tmp_path, **facts)).refusal is None
 
 
@@ -71,11 +73,13 @@ def test_the_declared_one(tmp_path: Path, facts: dict[str, Observed[Any]]) -> No
         ({"node": seen("a2")}, "box is on a2, but the inventory declares it on a1"),
     ],
 )
-def test_another_guest(tmp_path: Path, facts: dict[str, Observed[Any]], said: str) -> None:
+def test_identity_guard_refuses_a_vmid_that_belongs_to_another_guest(
+    tmp_path: Path, facts: dict[str, Observed[Any]], said: str
+) -> None:
     assert said in refusal(GUARD, of_box(tmp_path, **facts))
 
 
-def test_one_that_goes_down_with_its_node_counts(tmp_path: Path) -> None:
+def test_identity_guard_checks_only_guests_on_the_affected_node(tmp_path: Path) -> None:
     taken = request_for(tmp_path / "1", lies=Lies(replaced={"dns1": 0.0}))
     assert "is not dns1" in refusal(GUARD, taken)
     elsewhere = request_for(tmp_path / "2", lies=Lies(replaced={"k1": 0.0}))
@@ -85,14 +89,14 @@ def test_one_that_goes_down_with_its_node_counts(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("family", ["guest-stop", "guest-reboot", "guest-wipe"])
-def test_no_drill_touches_it(tmp_path: Path, family: str) -> None:
+def test_guest_fault_is_refused_when_the_vmid_was_reassigned(tmp_path: Path, family: str) -> None:
     world = World(shared_site(), Lies(replaced={"box": 0.0}))
     with pytest.raises(Refusal, match="is not box"):
         Harness(tmp_path, world).run(fault_of(family))
     assert world.bitten == []
 
 
-def test_one_that_took_the_number_meanwhile_is_neither_stopped_nor_started(tmp_path: Path) -> None:
+def test_undo_does_not_start_a_guest_that_took_the_vmid_during_the_drill(tmp_path: Path) -> None:
     world = World(shared_site(), Lies(replaced={"box": 10.0}))
     harness = Harness(tmp_path, world)
     harness.run(fault_of("guest-stop"), hold_s=30.0)
@@ -107,6 +111,6 @@ def test_one_that_took_the_number_meanwhile_is_neither_stopped_nor_started(tmp_p
     assert not world.differences_from_initial_state()
 
 
-def test_no_reason_overrules_it() -> None:
+def test_identity_guard_cannot_be_waived() -> None:
     with pytest.raises(UsageError, match="cannot be waived"):
         check_waivers({GUARD: "the inventory is old"})

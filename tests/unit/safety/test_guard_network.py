@@ -43,7 +43,7 @@ def vlan_off(target: str) -> Fault:
     return own_fault("vlan-off", breaks=OFF, active_if="true", undo=back, undone_if="true")(target)
 
 
-def test_a_bridge_is_touched_only_with_a_controller_that_answers(tmp_path: Path) -> None:
+def test_network_fault_on_a_node_requires_a_responding_bmc(tmp_path: Path) -> None:
     request = asked(tmp_path, vlan_off("a1"))
     assert answer("out-of-band", request).refusal is None
     dead = refusal("out-of-band", at(request, power=Dead(request.site.power.world)))  # type: ignore[attr-defined]
@@ -64,7 +64,7 @@ def test_a_bridge_is_touched_only_with_a_controller_that_answers(tmp_path: Path)
     ("given", "needed"),
     [({}, False), ({"cuts_network": True}, True), ({"undo": "ifreload -a"}, True)],
 )
-def test_a_script_needs_a_controller_if_declared_or_undone_by_a_network_change(
+def test_custom_fault_requires_a_bmc_if_it_or_its_undo_changes_the_network(
     given: dict[str, object], needed: bool
 ) -> None:
     lines = {"breaks": "/root/cut", "active_if": "true", "undo": "/root/fix", "undone_if": "true"}
@@ -72,19 +72,19 @@ def test_a_script_needs_a_controller_if_declared_or_undone_by_a_network_change(
     assert plan.needs_out_of_band is needed
 
 
-def test_a_guest_has_the_console_of_its_hypervisor(tmp_path: Path) -> None:
+def test_network_fault_in_a_guest_does_not_require_a_bmc(tmp_path: Path) -> None:
     assert (
         answer("out-of-band", asked(tmp_path, vlan_off("box"))).because
         == "this fault needs no BMC or power switch"
     )
 
 
-def test_a_rehearsal_needs_no_controller(tmp_path: Path) -> None:
+def test_rehearsal_does_not_require_a_bmc(tmp_path: Path) -> None:
     request = asked(tmp_path, rehearse(Turn(host="a1", copies=copies("box"))))
     assert answer("out-of-band", request).because == "this fault needs no BMC or power switch"
 
 
-def test_restarting_a_service_needs_one_where_it_is_the_network(tmp_path: Path) -> None:
+def test_service_restart_requires_a_bmc_only_for_a_network_service(tmp_path: Path) -> None:
     site, _ = scripted({"": "ActiveState=active\nInvocationID=one"})
     network = restart_service("a1", "systemd-networkd.service").plan(site)
     docker = restart_service("a1", "docker.service").plan(site)
@@ -133,7 +133,7 @@ def test_restarting_a_service_needs_one_where_it_is_the_network(tmp_path: Path) 
         "echo 1 > /sys/class/net/eno1/device/remove",
     ],
 )
-def test_what_changes_the_network(line: str) -> None:
+def test_changes_network_is_true_for_commands_that_reconfigure_the_network(line: str) -> None:
     assert changes_network(line)
 
 
@@ -166,5 +166,5 @@ def test_what_changes_the_network(line: str) -> None:
         "cat /sys/class/net/eno1/carrier",
     ],
 )
-def test_what_does_not(line: str) -> None:
+def test_changes_network_is_false_for_read_only_commands(line: str) -> None:
     assert not changes_network(line)

@@ -46,40 +46,46 @@ def named_controllers(**also: Any) -> Inventory:
     return small_site(nodes=nodes)
 
 
-def test_a_machine_beside_the_site_is_no_objection(tmp_path: Path) -> None:
+def test_path_guard_passes_when_blackstart_runs_on_a_separate_machine(tmp_path: Path) -> None:
     said = answer("own-path", under(request_for(tmp_path), **machine()))
     assert said.because == "blackstart connects from 10.0.0.200"
 
 
 @pytest.mark.parametrize(("address", "name"), [("10.0.0.11", "a1"), ("10.0.0.102", "box")])
-def test_the_harness_on_what_goes_down(tmp_path: Path, address: str, name: str) -> None:
+def test_path_guard_refuses_when_blackstart_runs_on_an_affected_host(
+    tmp_path: Path, address: str, name: str
+) -> None:
     asked = under(request_for(tmp_path), **machine(addresses=(IPv4Address(address),)))
     assert f"blackstart runs on {name} itself ({address})" in refusal("own-path", asked)
 
 
-def test_the_harness_on_a_guest_that_stays(tmp_path: Path) -> None:
+def test_path_guard_passes_when_blackstart_runs_on_an_unaffected_guest(tmp_path: Path) -> None:
     asked = under(request_for(tmp_path), **machine(addresses=(IPv4Address("10.0.0.103"),)))
     assert answer("own-path", asked).refusal is None
 
 
-def test_the_harness_in_a_container_of_the_target(tmp_path: Path) -> None:
+def test_path_guard_refuses_when_blackstart_runs_in_a_container_on_the_target(
+    tmp_path: Path,
+) -> None:
     asked = under(request_for(tmp_path), **machine(boot_id="boot-1"))
     assert "runs in a container of a1 (same kernel)" in refusal("own-path", asked)
 
 
 @pytest.mark.parametrize(("gateway", "name"), [("10.0.0.11", "a1"), ("10.0.0.101", "dns1")])
-def test_a_gateway_that_goes_down(tmp_path: Path, gateway: str, name: str) -> None:
+def test_path_guard_refuses_when_the_route_uses_an_affected_gateway(
+    tmp_path: Path, gateway: str, name: str
+) -> None:
     asked = under(request_for(tmp_path), **machine(routes=(through(gateway),)))
     assert f"leads through {name} ({gateway}), which goes down" in refusal("own-path", asked)
 
 
-def test_a_gateway_that_goes_down_and_is_not_needed(tmp_path: Path) -> None:
+def test_path_guard_ignores_an_affected_gateway_that_no_route_needs(tmp_path: Path) -> None:
     routes = (Route(network=LAN, gateway=None, metric=0), through("10.0.0.101"))
     asked = under(request_for(tmp_path), **machine(routes=routes))
     assert answer("own-path", asked).refusal is None
 
 
-def test_no_way_at_all(tmp_path: Path) -> None:
+def test_path_guard_refuses_without_a_route_to_the_target(tmp_path: Path) -> None:
     asked = under(request_for(tmp_path), **machine(routes=()))
     assert "this machine has no route to 10.0.0.11" in refusal("own-path", asked)
 
@@ -89,7 +95,7 @@ def test_loopback_address_needs_no_route() -> None:
     assert here.gateway_to(IPv4Address("127.0.0.1")) is None
 
 
-def test_its_own_network_cannot_be_seen(tmp_path: Path) -> None:
+def test_path_guard_refuses_when_the_local_network_is_unreadable(tmp_path: Path) -> None:
     asked = under(request_for(tmp_path), machine=unavailable("no /proc"))
     assert "could not determine the network of this machine" in refusal("own-path", asked)
 
@@ -98,26 +104,32 @@ class TestNames:
     """A resolver that goes down is no matter, unless a controller is asked by name."""
 
     @pytest.mark.parametrize("left", [("10.0.0.101",), (), ("127.0.0.53",), ("fe80::1",)])
-    def test_no_name_server_is_known_to_stay(self, tmp_path: Path, left: tuple[str, ...]) -> None:
+    def test_path_guard_refuses_a_bmc_hostname_when_no_resolver_stays_up(
+        self, tmp_path: Path, left: tuple[str, ...]
+    ) -> None:
         asked = request_for(tmp_path, inventory=named_controllers())
         said = refusal("own-path", under(asked, **machine(resolvers=left)))
         assert "BMC a1-bmc.lab.test is declared by name" in said
 
-    def test_one_that_stays_is_enough(self, tmp_path: Path) -> None:
+    def test_path_guard_allows_a_bmc_hostname_when_one_resolver_stays_up(
+        self, tmp_path: Path
+    ) -> None:
         asked = request_for(tmp_path, inventory=named_controllers())
         both = machine(resolvers=("10.0.0.101", "10.0.0.103"))
         assert answer("own-path", under(asked, **both)).refusal is None
 
-    def test_addresses_need_no_resolver(self, tmp_path: Path) -> None:
+    def test_path_guard_needs_no_resolver_for_a_bmc_address(self, tmp_path: Path) -> None:
         asked = under(request_for(tmp_path), **machine(resolvers=()))
         assert answer("own-path", asked).refusal is None
 
-    def test_a_second_controller_by_address_needs_none_either(self, tmp_path: Path) -> None:
+    def test_path_guard_needs_no_resolver_when_a_second_bmc_has_an_address(
+        self, tmp_path: Path
+    ) -> None:
         ipmi = {"address": "10.0.0.211", "user": "ops", "password": "env:BMC"}
         asked = request_for(tmp_path, inventory=named_controllers(ipmi=ipmi))
         assert answer("own-path", under(asked, **machine(resolvers=()))).refusal is None
 
-    def test_a_fault_that_needs_no_controller(self, tmp_path: Path) -> None:
+    def test_path_guard_needs_no_resolver_when_the_fault_needs_no_bmc(self, tmp_path: Path) -> None:
         asked = request_for(tmp_path, inventory=named_controllers())
         told = under(planned(asked, needs_out_of_band=False), **machine(resolvers=()))
         assert answer("own-path", told).refusal is None
@@ -129,17 +141,17 @@ class TestTheFirstHop:
     def here(self, *routes: Route) -> Here:
         return HERE.model_copy(update={"routes": routes})
 
-    def test_the_longest_prefix(self) -> None:
+    def test_gateway_lookup_prefers_the_longest_prefix(self) -> None:
         here = self.here(through("10.0.0.1"), Route(network=LAN, gateway=None, metric=9))
         assert here.gateway_to(IPv4Address("10.0.0.11")) is None
         assert here.gateway_to(IPv4Address("10.9.0.1")) == IPv4Address("10.0.0.1")
 
-    def test_the_lowest_metric(self) -> None:
+    def test_gateway_lookup_prefers_the_lowest_metric(self) -> None:
         slow = through("10.0.0.2").model_copy(update={"metric": 600})
         here = self.here(slow, through("10.0.0.1"))
         assert here.gateway_to(IPv4Address("10.9.0.1")) == IPv4Address("10.0.0.1")
 
-    def test_itself(self) -> None:
+    def test_gateway_lookup_returns_none_for_a_local_address(self) -> None:
         assert self.here().gateway_to(IPv4Address("10.0.0.200")) is None
 
 
@@ -151,32 +163,38 @@ class TestTheJournal:
         return machine(mounts=(root, LocalMount(path=str(path), server=server)))
 
     @pytest.mark.parametrize("server", ["10.0.0.11", "nas.elsewhere", "192.0.2.7"])
-    def test_on_a_server_that_is_not_known_to_stay(self, tmp_path: Path, server: str) -> None:
+    def test_path_guard_refuses_a_journal_on_a_file_server_that_may_go_down(
+        self, tmp_path: Path, server: str
+    ) -> None:
         asked = under(request_for(tmp_path), **self.on(tmp_path, server))
         assert f"is on a file system of {server}, which is not known to stay" in refusal(
             "own-path", asked
         )
 
-    def test_on_the_very_store_that_is_stopped(self, tmp_path: Path) -> None:
+    def test_path_guard_refuses_a_journal_on_the_nas_being_stopped(self, tmp_path: Path) -> None:
         asked = under(request_for(tmp_path), **self.on(tmp_path, "10.0.0.12"))
         assert answer("own-path", asked).refusal is None
         stopped = planned(asked, target="a2", undo_host="a2", nodes_down=(), fault="nas-stop")
         assert "a file system of 10.0.0.12" in refusal("own-path", stopped)
 
     @pytest.mark.parametrize("name", ["drills", "directory", "leases"])
-    def test_whichever_directory_it_is(self, tmp_path: Path, name: str) -> None:
+    def test_path_guard_checks_the_mount_of_every_state_directory(
+        self, tmp_path: Path, name: str
+    ) -> None:
         request = request_for(tmp_path / "local")
         away = replace(request.terms, **{name: tmp_path / "away"})  # type: ignore[arg-type]
         asked = under(replace(request, terms=away), **self.on(tmp_path / "away", "10.0.0.11"))
         assert f"{tmp_path / 'away'} is on a file system of 10.0.0.11" in refusal("own-path", asked)
 
-    def test_on_a_local_one_below_it(self, tmp_path: Path) -> None:
+    def test_path_guard_allows_a_local_mount_nested_in_a_network_mount(
+        self, tmp_path: Path
+    ) -> None:
         over = self.on(tmp_path.parent, "10.0.0.11")["machine"].value
         local = LocalMount(path=str(tmp_path), server=None)
         asked = under(request_for(tmp_path), **machine(mounts=(*over.mounts, local)))
         assert answer("own-path", asked).refusal is None
 
-    def test_the_later_of_two_mounts_is_on_top(self, tmp_path: Path) -> None:
+    def test_path_guard_uses_the_later_of_two_mounts_at_one_path(self, tmp_path: Path) -> None:
         local = LocalMount(path=str(tmp_path), server=None)
         hidden = local.model_copy(update={"server": "10.0.0.11"})
         asked = under(request_for(tmp_path), **machine(mounts=(hidden, local)))
@@ -184,6 +202,6 @@ class TestTheJournal:
         asked = under(request_for(tmp_path), **machine(mounts=(local, hidden)))
         assert refusal("own-path", asked)
 
-    def test_on_no_mount_at_all(self, tmp_path: Path) -> None:
+    def test_path_guard_refuses_when_no_mount_contains_the_journal(self, tmp_path: Path) -> None:
         asked = under(request_for(tmp_path), **machine(mounts=()))
         assert "no mount on this machine contains" in refusal("own-path", asked)

@@ -18,27 +18,31 @@ class TestEtcPveBackup:
     def aged(self, days: float) -> dict[str, object]:
         return {"backup": observed(NewestFile(path="./x.tar", age_s=days * DAY_S))}
 
-    def test_a_fresh_one_is_no_objection(self, tmp_path: Path) -> None:
+    def test_backup_guard_passes_with_a_recent_etc_pve_backup(self, tmp_path: Path) -> None:
         said = answer("etc-pve-backup", request_for(tmp_path))
         assert (
             said.because == "the newest backup of /etc/pve in a2:/srv/backups/etc-pve is 24h00m old"
         )
 
-    def test_too_old(self, tmp_path: Path) -> None:
+    def test_backup_guard_refuses_an_outdated_etc_pve_backup(self, tmp_path: Path) -> None:
         said = refusal("etc-pve-backup", under(request_for(tmp_path), **self.aged(9)))
         assert "is 9.0 days old (limit: 8.0); make a backup before the drill" in said
 
-    def test_from_the_future(self, tmp_path: Path) -> None:
+    def test_backup_guard_refuses_an_etc_pve_backup_dated_in_the_future(
+        self, tmp_path: Path
+    ) -> None:
         said = refusal("etc-pve-backup", under(request_for(tmp_path), **self.aged(-1)))
         assert "dated in the future" in said
 
     @pytest.mark.parametrize("why", ["there is no file in it", "no route to host"])
-    def test_none_to_be_seen(self, tmp_path: Path, why: str) -> None:
+    def test_backup_guard_refuses_when_no_etc_pve_backup_is_found(
+        self, tmp_path: Path, why: str
+    ) -> None:
         assert why in refusal(
             "etc-pve-backup", under(request_for(tmp_path), backup=unavailable(why))
         )
 
-    def test_a_fault_that_takes_no_node_down_needs_none(self, tmp_path: Path) -> None:
+    def test_backup_guard_passes_when_no_proxmox_node_goes_down(self, tmp_path: Path) -> None:
         asked = planned(
             request_for(tmp_path, inventory=small_site(backups={})),
             nodes_down=(),
@@ -56,7 +60,9 @@ class TestBusy:
     @pytest.mark.parametrize(
         "kind", ["vzdump", "qmigrate", "vzmigrate", "qmsnapshot", "imgcopy", "aptupdate", "novel"]
     )
-    def test_a_task_of_any_kind(self, tmp_path: Path, kind: str) -> None:
+    def test_busy_guard_refuses_while_any_proxmox_task_runs(
+        self, tmp_path: Path, kind: str
+    ) -> None:
         said = refusal(
             "busy", cluster(request_for(tmp_path), running_tasks=observed((task(kind),)))
         )
@@ -65,22 +71,24 @@ class TestBusy:
             "then try again"
         )
 
-    def test_an_open_console_is_no_work(self, tmp_path: Path) -> None:
+    def test_busy_guard_ignores_an_open_console_task(self, tmp_path: Path) -> None:
         asked = cluster(request_for(tmp_path), running_tasks=observed((task("vncproxy"),)))
         assert answer("busy", asked).refusal is None
 
-    def test_tasks_that_cannot_be_seen(self, tmp_path: Path) -> None:
+    def test_busy_guard_refuses_when_tasks_are_unreadable(self, tmp_path: Path) -> None:
         asked = cluster(
             request_for(tmp_path), running_tasks=unavailable("it needs Sys.Audit on /nodes/a1")
         )
         assert "it needs Sys.Audit on /nodes/a1" in refusal("busy", asked)
 
     @pytest.mark.parametrize("host", ["a1", "a2", "box"])
-    def test_work_on_a_host_or_in_a_guest_that_falls(self, tmp_path: Path, host: str) -> None:
+    def test_busy_guard_refuses_maintenance_on_a_node_or_affected_guest(
+        self, tmp_path: Path, host: str
+    ) -> None:
         asked = under(request_for(tmp_path), at_work={host: observed(("scrub of pool tank",))})
         assert f"{host}: scrub of pool tank" in refusal("busy", asked)
 
-    def test_a_guest_that_stays_is_not_asked(self, tmp_path: Path) -> None:
+    def test_busy_guard_ignores_maintenance_in_an_unaffected_guest(self, tmp_path: Path) -> None:
         guests = small_site().model_dump(mode="json")["guests"]
         for guest in guests.values():
             guest |= {"budget": "2m", "ssh": True}
@@ -90,7 +98,7 @@ class TestBusy:
         fallen = planned(asked, blast_radius=("a2", "k1"))
         assert "k1: apt runs" in refusal("busy", fallen)
 
-    def test_a_host_that_cannot_be_asked(self, tmp_path: Path) -> None:
+    def test_busy_guard_refuses_when_a_host_cannot_be_queried(self, tmp_path: Path) -> None:
         asked = under(
             request_for(tmp_path), at_work={"a2": unavailable("zfs: no answer within 8 s")}
         )
@@ -100,23 +108,23 @@ class TestBusy:
 class TestStorage:
     """A drill must not be the second failure."""
 
-    def test_absence_is_told(self, tmp_path: Path) -> None:
+    def test_storage_guard_reports_which_storage_kinds_are_absent(self, tmp_path: Path) -> None:
         said = answer("storage", request_for(tmp_path))
         assert said.because.startswith(
             "2 storages are active; a1: no md, no zfs, no btrfs, no ceph"
         )
 
-    def test_an_array_without_a_disk(self, tmp_path: Path) -> None:
+    def test_storage_guard_refuses_a_degraded_array(self, tmp_path: Path) -> None:
         ill = StorageHealth(damage=("md0 has 1 of 2 disks",), seen=("md looked at",))
         said = refusal("storage", under(request_for(tmp_path), arrays={"a2": observed(ill)}))
         assert said == "storage is degraded: a2: md0 has 1 of 2 disks; repair that first"
 
-    def test_a_store_that_is_not_active(self, tmp_path: Path) -> None:
+    def test_storage_guard_refuses_inactive_storage(self, tmp_path: Path) -> None:
         stores = observed((Store(node="a2", name="nas", active=False),))
         said = refusal("storage", cluster(request_for(tmp_path), stores=stores))
         assert "storage nas is not active on a2" in said
 
-    def test_what_cannot_be_seen(self, tmp_path: Path) -> None:
+    def test_storage_guard_refuses_when_storage_state_is_unreadable(self, tmp_path: Path) -> None:
         request = request_for(tmp_path)
         assert "403" in refusal("storage", cluster(request, stores=unavailable("403")))
         asked = under(request, arrays={"a1": unavailable("zpool: not found")})
@@ -128,15 +136,15 @@ class TestUps:
 
     SITE = small_site(ups={"host": "a2", "name": "rack-ups"})
 
-    def test_none_declared(self, tmp_path: Path) -> None:
+    def test_ups_guard_passes_when_no_ups_is_declared(self, tmp_path: Path) -> None:
         assert answer("ups", request_for(tmp_path)).because == "no UPS is declared"
 
-    def test_on_mains(self, tmp_path: Path) -> None:
+    def test_ups_guard_passes_on_mains_power(self, tmp_path: Path) -> None:
         said = answer("ups", request_for(tmp_path, inventory=self.SITE))
         assert said.because == "the UPS rack-ups reports OL CHRG"
 
     @pytest.mark.parametrize("status", ["OB", "OB LB", "OB DISCHRG", "OL LB", "FSD OL", "WAIT"])
-    def test_anything_but_mains(self, tmp_path: Path, status: str) -> None:
+    def test_ups_guard_refuses_unless_on_mains_power(self, tmp_path: Path, status: str) -> None:
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=observed(status))
         assert f"reports {status}; wait until the UPS is on mains power (OL)" in refusal(
             "ups", asked
@@ -156,17 +164,19 @@ class TestUps:
             ("COMMLOST", "check the connection"),
         ],
     )
-    def test_no_protection(self, tmp_path: Path, status: str, remedy: str) -> None:
+    def test_ups_guard_refuses_during_calibration_bypass_or_overload(
+        self, tmp_path: Path, status: str, remedy: str
+    ) -> None:
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=observed(status))
         assert remedy in refusal("ups", asked)
 
     @pytest.mark.parametrize("status", ["OL TRIM", "OL BOOST", "OL RB", "ONLINE", "ONLINE SLAVE"])
-    def test_harmless_words(self, tmp_path: Path, status: str) -> None:
+    def test_ups_guard_ignores_harmless_status_flags(self, tmp_path: Path, status: str) -> None:
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=observed(status))
         assert answer("ups", asked).because == f"the UPS rack-ups reports {status}"
 
     @pytest.mark.parametrize("status", ["OL", "OB"])
-    def test_each_is_asked_and_a_secondary_asks_a_server_without_a_login(
+    def test_ups_guard_queries_every_ups_including_through_a_secondary(
         self, tmp_path: Path, status: str, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         attic = {"host": "192.0.2.99", "name": "ups", "feeds": ["a1"], "secondaries": ["a1"]}
@@ -183,12 +193,12 @@ class TestUps:
         else:
             assert "the UPS big reports OB" in refusal("ups", asked)
 
-    def test_one_that_nobody_can_ask(self, tmp_path: Path) -> None:
+    def test_ups_guard_refuses_when_no_host_can_query_the_ups(self, tmp_path: Path) -> None:
         attic = {"host": "192.0.2.99", "name": "ups", "feeds": ["a1"]}
         asked = request_for(tmp_path, inventory=small_site(power={"supplies": {"attic": attic}}))
         assert "no login on 192.0.2.99" in refusal("ups", asked)
 
-    def test_one_that_cannot_be_read(self, tmp_path: Path) -> None:
+    def test_ups_guard_refuses_when_the_ups_status_is_unreadable(self, tmp_path: Path) -> None:
         stale = unavailable("Error: Data stale")
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=stale)
         assert "Data stale" in refusal("ups", asked)

@@ -27,7 +27,7 @@ def waiving(request: Request, **waive: str) -> Request:
     return replace(request, terms=replace(request.terms, waive=named))
 
 
-def test_a_waiver_lets_exactly_one_refusal_pass(tmp_path: Path) -> None:
+def test_waiver_overrides_only_the_named_guard(tmp_path: Path) -> None:
     def lose_a2(world: object) -> None:
         world.nodes["a2"].up_at = 1e9  # type: ignore[attr-defined]
 
@@ -41,7 +41,7 @@ def test_a_waiver_lets_exactly_one_refusal_pass(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(NEVER_WAIVED))
-def test_what_no_reason_overrules(tmp_path: Path, name: str) -> None:
+def test_waiving_a_non_waivable_guard_is_a_usage_error(tmp_path: Path, name: str) -> None:
     with pytest.raises(UsageError, match=f"the guard '{name}' cannot be waived"):
         check_waivers({name: "because"})
     request = request_for(tmp_path, armed=None)
@@ -49,29 +49,29 @@ def test_what_no_reason_overrules(tmp_path: Path, name: str) -> None:
         run_guards(replace(request, terms=replace(request.terms, waive={name: "because"})))
 
 
-def test_a_guard_that_is_not() -> None:
+def test_waiving_an_unknown_guard_suggests_a_similar_name() -> None:
     with pytest.raises(UsageError, match="there is no guard 'helthy' to waive; did you mean 'h"):
         check_waivers({"helthy": "because"})
 
 
 @pytest.mark.parametrize("reason", ["", "  "])
-def test_a_waiver_without_a_reason(reason: str) -> None:
+def test_waiver_without_a_reason_is_a_usage_error(reason: str) -> None:
     with pytest.raises(UsageError, match="waived without a reason; write ups=REASON"):
         check_waivers({"ups": reason})
 
 
-def test_names_are_unique_and_those_never_waived_exist() -> None:
+def test_guard_names_are_unique_and_include_the_non_waivable_ones() -> None:
     assert len(set(guard_names())) == len(GUARDS)
     assert set(guard_names()) >= NEVER_WAIVED - {"lease"}
 
 
-def test_every_guard_has_its_row_in_the_document_in_its_order() -> None:
+def test_docs_list_every_guard_in_evaluation_order() -> None:
     rows = re.findall(r"^\| `([a-z-]+)` \|", DOCUMENT.read_text(), flags=re.M)
     assert tuple(name for name in rows if name != "lease") == guard_names()
     assert "lease" in rows
 
 
-def test_the_document_says_which_cannot_be_waived() -> None:
+def test_docs_mark_exactly_the_non_waivable_guards() -> None:
     for line in DOCUMENT.read_text().splitlines():
         match = re.match(r"\| `([a-z-]+)` \|", line)
         if match:

@@ -165,14 +165,14 @@ TOLD = frozenset({"armed", "consent", "window", "never-down", "witness", "blocke
 """They look at nothing but the terms, the plan and the inventory, which are always there."""
 
 
-def test_every_guard_has_its_case() -> None:
+def test_every_guard_has_a_refusal_test_case() -> None:
     names = {guard.name for guard in GUARDS}
     assert {*REFUSED} == names
     assert {*UNSEEN, *OF_FACTS, *TOLD} == names
 
 
 @pytest.mark.parametrize("name", REFUSED)
-def test_a_guard_has_no_objection_to_a_healthy_site_and_refuses_its_own(
+def test_each_guard_passes_a_healthy_site_and_refuses_its_failure_case(
     name: str, tmp_path: Path
 ) -> None:
     assert answer(name, request_for(tmp_path / "well")).refusal is None
@@ -180,12 +180,12 @@ def test_a_guard_has_no_objection_to_a_healthy_site_and_refuses_its_own(
 
 
 @pytest.mark.parametrize("name", UNSEEN)
-def test_a_guard_refuses_where_it_cannot_see(name: str, tmp_path: Path) -> None:
+def test_each_guard_refuses_when_its_input_is_unreadable(name: str, tmp_path: Path) -> None:
     assert answer(name, UNSEEN[name](tmp_path)).refusal is not None
 
 
 @pytest.mark.parametrize("name", REFUSED)
-def test_a_fact_that_is_lost_lets_nobody_pass(name: str, tmp_path: Path) -> None:
+def test_removing_a_fact_never_turns_a_guard_refusal_into_a_pass(name: str, tmp_path: Path) -> None:
     asked = REFUSED[name](tmp_path)
     passed = [
         where
@@ -196,7 +196,7 @@ def test_a_fact_that_is_lost_lets_nobody_pass(name: str, tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("name", sorted(OF_FACTS | TOLD))
-def test_who_judges_facts_refuses_what_is_lost_and_the_others_need_none(
+def test_only_guards_that_use_site_facts_refuse_when_a_fact_is_missing(
     name: str, tmp_path: Path
 ) -> None:
     asked = of_a_guest(tmp_path) if name == "guest-identity" else request_for(tmp_path)
@@ -208,7 +208,7 @@ def test_who_judges_facts_refuses_what_is_lost_and_the_others_need_none(
     assert bool(refused) is (name in OF_FACTS)
 
 
-def test_who_is_alone_repeats_what_passed_three_times_while_a_person_watched(
+def test_unattended_drill_requires_three_attended_passes_of_the_same_scenario(
     tmp_path: Path,
 ) -> None:
     def refusal(case: str, **given: Any) -> str | None:

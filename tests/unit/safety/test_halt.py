@@ -24,7 +24,7 @@ def harness(tmp_path: Path) -> Harness:
     return Harness(tmp_path, World(shared_site()))
 
 
-def test_a_running_drill_reverts_first_and_proves_nothing(harness: Harness) -> None:
+def test_halt_reverts_a_running_drill_and_makes_it_unproven(harness: Harness) -> None:
     def somebody_halts(drill: Drill) -> None:
         halt(harness.leases, "lab", "guests are coming")
         drill.hold(600.0)
@@ -39,7 +39,7 @@ def test_a_running_drill_reverts_first_and_proves_nothing(harness: Harness) -> N
     assert "guests are coming" in judged[0][1]
 
 
-def test_what_is_no_text_or_no_file_halts_all_the_same(tmp_path: Path) -> None:
+def test_binary_or_directory_halt_file_still_halts_drills(tmp_path: Path) -> None:
     path = tmp_path / "lab.halted"
     path.write_bytes(b"\xff\xfe")
     assert halt_reason(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
@@ -48,7 +48,7 @@ def test_what_is_no_text_or_no_file_halts_all_the_same(tmp_path: Path) -> None:
     assert halt_reason(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
 
 
-def test_where_nothing_can_be_written_it_says_so(tmp_path: Path) -> None:
+def test_halt_and_resume_raise_usage_error_when_state_is_unwritable(tmp_path: Path) -> None:
     """Nobody may believe that a drill was stopped, or may run again."""
     (tmp_path / "lab.halted").mkdir()
     with pytest.raises(UsageError, match="set BLACKSTART_STATE to"):
@@ -61,7 +61,7 @@ def test_where_nothing_can_be_written_it_says_so(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("family", ["nas-block", "reboot", "cold-start", "guest-stop"])
-def test_a_new_one_is_refused_until_resume(harness: Harness, family: str) -> None:
+def test_new_drill_is_refused_after_halt_until_resume(harness: Harness, family: str) -> None:
     halt(harness.leases, "lab", "maintenance")
     with pytest.raises(Refusal, match="maintenance; to allow drills again, run: blackstart resume"):
         harness.run(fault_of(family))
@@ -70,7 +70,7 @@ def test_a_new_one_is_refused_until_resume(harness: Harness, family: str) -> Non
     assert harness.run(fault_of(family), name="two") == "pass"
 
 
-def test_halting_while_the_dead_man_is_armed_breaks_nothing(
+def test_halt_while_arming_the_deadman_prevents_injection(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Arming takes many seconds on a busy host; the last word before the fault is asked then."""
@@ -88,7 +88,7 @@ def test_halting_while_the_dead_man_is_armed_breaks_nothing(
     assert not harness.world.differences_from_initial_state()
 
 
-def test_halting_while_it_waits_for_steady_state_breaks_nothing(harness: Harness) -> None:
+def test_halt_while_waiting_for_steady_state_prevents_injection(harness: Harness) -> None:
     def halts() -> None:
         if harness.world.elapsed_s > 2.0:
             halt(harness.leases, "lab", "stop")
@@ -101,7 +101,7 @@ def test_halting_while_it_waits_for_steady_state_breaks_nothing(harness: Harness
     assert harness.verdict() == "unproven"
 
 
-def test_halting_while_it_waits_for_recovery_ends_it_unproven(harness: Harness) -> None:
+def test_halt_while_waiting_for_recovery_makes_the_drill_unproven(harness: Harness) -> None:
     def halts() -> None:
         if "fault.closed" in harness.steps():
             halt(harness.leases, "lab", "stop")
@@ -113,13 +113,13 @@ def test_halting_while_it_waits_for_recovery_ends_it_unproven(harness: Harness) 
     assert not harness.open()
 
 
-def test_another_site_is_not_halted(tmp_path: Path) -> None:
+def test_halt_does_not_affect_another_site(tmp_path: Path) -> None:
     halt(tmp_path, "lab", "x")
     assert halt_reason(tmp_path, "home") is None
     assert not resume(tmp_path, "home")
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '"x"', '{"who": "me"}'])
-def test_what_cannot_be_read_halts_all_the_same(tmp_path: Path, text: str) -> None:
+def test_malformed_halt_file_still_halts_drills(tmp_path: Path, text: str) -> None:
     (tmp_path / "lab.halted").write_text(text)
     assert halt_reason(tmp_path, "lab") == "drills are halted (the halt file could not be read)"

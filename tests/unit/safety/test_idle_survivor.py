@@ -31,7 +31,7 @@ CHECK = "quorum_survives_without_it"
         ("old timestamp - dead?, watchdog standby", "a1", "conditional", True),
     ],
 )
-def test_a_reboot_of_one_of_two(
+def test_two_node_reboot_is_flagged_only_if_ha_would_reset_the_survivor(
     survivor: str, guest_on: str, policy: str, resets: bool, tmp_path: Path
 ) -> None:
     answers = {
@@ -55,13 +55,13 @@ def test_a_reboot_of_one_of_two(
             call(checks_in("test_cluster")[CHECK], given)
 
 
-def test_the_guard_refuses_without_the_shutdown_policy(tmp_path: Path) -> None:
+def test_fencing_guard_refuses_when_the_shutdown_policy_is_unknown(tmp_path: Path) -> None:
     asked = guarding.request_for(tmp_path, cut=False, lies=Lies(votes=2))
     ha = guarding.managing("vm:101", idle=("a2",))
     assert guarding.refusal("ha-fencing", guarding.cluster(asked, high_availability=ha))
 
 
-def test_disarmed_it_resets_nobody() -> None:
+def test_ha_reset_check_is_skipped_when_ha_is_disarmed() -> None:
     ha = guarding.managing("vm:101", node="a2", disarmed=True)
     with pytest.raises(pytest.skip.Exception, match="is disarmed"):
         call(
@@ -71,6 +71,6 @@ def test_disarmed_it_resets_nobody() -> None:
 
 @needs_captures
 @pytest.mark.parametrize("name", ["200-ha-status-armed", "200-ha-status-lrm-dead"])
-def test_the_recorded_master_is_idle(name: str) -> None:
+def test_recorded_ha_status_shows_the_master_node_as_idle(name: str) -> None:
     ha = parse_ha_status(json.loads(replay(name).body)["data"])
     assert (ha.are_idle(["pve1"]), ha.are_idle(["pve2"])) == (True, False)

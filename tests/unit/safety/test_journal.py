@@ -26,14 +26,14 @@ def written(directory: Path, *steps: str) -> Path:
     return journal.path
 
 
-def test_what_was_written_is_read_back(tmp_path: Path) -> None:
+def test_journal_entries_are_read_back_in_order(tmp_path: Path) -> None:
     reading = read(written(tmp_path, "drill.begin", "drill.end"))
     assert [entry.step for entry in reading.entries] == ["drill.begin", "drill.end"]
     assert [entry.seq for entry in reading.entries] == [0, 1]
     assert not reading.torn
 
 
-def test_a_torn_last_line_hides_nothing_before_it(tmp_path: Path) -> None:
+def test_truncated_last_journal_line_keeps_earlier_entries_readable(tmp_path: Path) -> None:
     path = written(tmp_path, "drill.begin", "fault.planned", "drill.end")
     path.write_bytes(path.read_bytes()[:-20])
     reading = read(path)
@@ -41,7 +41,7 @@ def test_a_torn_last_line_hides_nothing_before_it(tmp_path: Path) -> None:
     assert [entry.step for entry in reading.entries] == ["drill.begin", "fault.planned"]
 
 
-def test_writing_goes_on_after_a_torn_line(tmp_path: Path) -> None:
+def test_journal_can_be_appended_after_a_truncated_line(tmp_path: Path) -> None:
     path = written(tmp_path, "drill.begin", "fault.planned")
     path.write_bytes(path.read_bytes()[:-20])
     written(tmp_path, "fault.revert-proven")
@@ -51,7 +51,7 @@ def test_writing_goes_on_after_a_torn_line(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("line", [0, 1])
-def test_an_altered_line_is_noticed(tmp_path: Path, line: int) -> None:
+def test_altered_journal_line_raises_journal_error(tmp_path: Path, line: int) -> None:
     path = written(tmp_path, "drill.begin", "judgement", "drill.end")
     lines = path.read_text().splitlines()
     record = json.loads(lines[line])
@@ -62,7 +62,7 @@ def test_an_altered_line_is_noticed(tmp_path: Path, line: int) -> None:
         read(path)
 
 
-def test_a_removed_line_is_noticed(tmp_path: Path) -> None:
+def test_removed_journal_line_raises_journal_error(tmp_path: Path) -> None:
     path = written(tmp_path, "drill.begin", "judgement", "drill.end")
     lines = path.read_text().splitlines()
     path.write_text("\n".join([lines[0], lines[2], ""]))
@@ -70,13 +70,15 @@ def test_a_removed_line_is_noticed(tmp_path: Path) -> None:
         read(path)
 
 
-def test_a_journal_that_is_not_there_is_an_error(tmp_path: Path) -> None:
+def test_missing_journal_raises_journal_error(tmp_path: Path) -> None:
     with pytest.raises(JournalError, match="cannot read"):
         read(tmp_path / FILE_NAME)
 
 
 @given(cut=st.integers(min_value=0, max_value=1200))
-def test_any_truncation_gives_a_prefix(tmp_path_factory: pytest.TempPathFactory, cut: int) -> None:
+def test_journal_truncated_anywhere_reads_as_a_prefix(
+    tmp_path_factory: pytest.TempPathFactory, cut: int
+) -> None:
     path = written(tmp_path_factory.mktemp("journal"), "drill.begin", "a", "b", "drill.end")
     whole = read(path).entries
     path.write_bytes(path.read_bytes()[:cut])
@@ -85,7 +87,7 @@ def test_any_truncation_gives_a_prefix(tmp_path_factory: pytest.TempPathFactory,
 
 
 @given(at=st.integers(min_value=0), other=st.binary(min_size=1, max_size=1))
-def test_any_changed_byte_is_noticed(
+def test_any_changed_journal_byte_is_detected(
     tmp_path_factory: pytest.TempPathFactory, at: int, other: bytes
 ) -> None:
     path = written(tmp_path_factory.mktemp("journal"), "drill.begin", "judgement", "drill.end")
@@ -101,7 +103,7 @@ def test_any_changed_byte_is_noticed(
     assert reading.torn or reading.entries == whole
 
 
-def test_a_line_that_another_program_wrote_anew_is_still_the_same(tmp_path: Path) -> None:
+def test_journal_stays_valid_when_its_json_is_reformatted(tmp_path: Path) -> None:
     path = written(tmp_path, "drill.begin", "drill.end")
     whole = read(path).entries
     lines = [json.loads(line) for line in path.read_text().splitlines()]
@@ -133,7 +135,7 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, int]]:
     return seen
 
 
-def test_each_line_is_on_disk_when_it_returns_and_so_is_the_files_name(
+def test_journal_syncs_its_directory_and_every_line(
     tmp_path: Path, calls: list[tuple[str, int]]
 ) -> None:
     journal = Journal(tmp_path / "new", SimulatedClock(Lies()))
@@ -145,7 +147,7 @@ def test_each_line_is_on_disk_when_it_returns_and_so_is_the_files_name(
         assert calls == [("write", file), ("sync", file)]
 
 
-def test_a_file_of_a_drill_is_whole_and_named_on_disk_and_private(
+def test_write_private_replaces_atomically_syncs_and_sets_mode_600(
     tmp_path: Path, calls: list[tuple[str, int]]
 ) -> None:
     path = tmp_path / "nas1.txt"
@@ -161,7 +163,7 @@ def test_a_file_of_a_drill_is_whole_and_named_on_disk_and_private(
     "ended_by", [OSError(errno.ENOSPC, "No space left on device"), KeyboardInterrupt()]
 )
 @pytest.mark.parametrize("part", [0.0, 0.5, 1.0])
-def test_what_was_cut_short_damages_nothing_that_follows(
+def test_interrupted_journal_write_does_not_corrupt_later_entries(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, part: float, ended_by: BaseException
 ) -> None:
     journal, real = Journal(tmp_path, SimulatedClock(Lies())), os.write
@@ -182,7 +184,7 @@ def test_what_was_cut_short_damages_nothing_that_follows(
     assert [entry.seq for entry in seen] == [0, 1, 2]
 
 
-def test_a_disk_that_takes_a_line_in_parts_has_it_whole(
+def test_journal_completes_a_line_after_short_writes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     real = os.write
@@ -192,7 +194,9 @@ def test_a_disk_that_takes_a_line_in_parts_has_it_whole(
     assert not reading.torn
 
 
-def test_a_disk_that_does_not_sync_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failed_journal_fsync_raises_journal_error(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     journal = Journal(tmp_path, SimulatedClock(Lies()))
 
     def fsync(handle: int) -> None:

@@ -60,7 +60,9 @@ def alive(pid: int) -> bool:
 
 
 @pytest.mark.parametrize("step", ["fault.planned", "fault.injected"])
-def test_it_dies_with_the_step_on_disk_and_nothing_after_it(tmp_path: Path, step: str) -> None:
+def test_kill_at_kills_the_process_and_its_children_right_after_the_journal_step(
+    tmp_path: Path, step: str
+) -> None:
     assert run(tmp_path, step) == -signal.SIGKILL
     steps = [entry.step for entry in read(tmp_path / "drill" / "journal.jsonl").entries]
     assert steps[-1] == step
@@ -71,7 +73,7 @@ def test_it_dies_with_the_step_on_disk_and_nothing_after_it(tmp_path: Path, step
     assert not alive(child)
 
 
-def test_at_a_step_that_never_comes_it_lives(tmp_path: Path) -> None:
+def test_kill_at_does_nothing_when_the_step_never_occurs(tmp_path: Path) -> None:
     assert run(tmp_path, "fault.of-nobody") == 0
     steps = [entry.step for entry in read(tmp_path / "drill" / "journal.jsonl").entries]
     assert steps[-1] == "tidied up"

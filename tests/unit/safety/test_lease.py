@@ -17,7 +17,7 @@ from tests.simulation.inventories import small_site
 CLOCK = World(small_site()).clock
 
 
-def test_a_second_drill_is_refused_and_told_who_holds_it(tmp_path: Path) -> None:
+def test_site_lock_refuses_a_second_drill_and_names_the_holder(tmp_path: Path) -> None:
     with hold_site_lock("lab", "a power cut of a1", CLOCK, tmp_path):
         another = hold_site_lock("lab", "another", CLOCK, tmp_path)
         with pytest.raises(Refusal) as caught:
@@ -30,14 +30,16 @@ def test_a_second_drill_is_refused_and_told_who_holds_it(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("left", ["", "[]", '{"who": 1}', '{"since": "x", "who": 1, "pid": 2}'])
-def test_a_holder_that_cannot_be_read_refuses_all_the_same(tmp_path: Path, left: str) -> None:
+def test_site_lock_refuses_even_when_the_holder_record_is_malformed(
+    tmp_path: Path, left: str
+) -> None:
     with hold_site_lock("lab", "x", CLOCK, tmp_path):
         (tmp_path / "lab.json").write_text(left)
         with pytest.raises(Refusal, match="locked by another process"):
             hold_site_lock("lab", "y", CLOCK, tmp_path).__enter__()
 
 
-def test_where_no_lease_can_be_kept_is_a_usage_error(tmp_path: Path) -> None:
+def test_unwritable_lock_directory_is_a_usage_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     (tmp_path / "lab.json").mkdir()
     for directory in (tmp_path / "file" / "leases", tmp_path):
@@ -46,7 +48,7 @@ def test_where_no_lease_can_be_kept_is_a_usage_error(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("error", [KeyError("uid not found: 12345"), OSError("No username")])
-def test_who_has_no_name_holds_it_by_number(
+def test_site_lock_records_the_uid_when_the_user_has_no_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception
 ) -> None:
     def nobody() -> str:
@@ -58,12 +60,12 @@ def test_who_has_no_name_holds_it_by_number(
     assert who.startswith(f"user {os.getuid()}@")
 
 
-def test_another_site_is_free(tmp_path: Path) -> None:
+def test_site_lock_does_not_block_another_site(tmp_path: Path) -> None:
     with hold_site_lock("lab", "x", CLOCK, tmp_path), hold_site_lock("home", "y", CLOCK, tmp_path):
         pass
 
 
-def test_it_is_free_again_afterwards(tmp_path: Path) -> None:
+def test_site_lock_can_be_taken_again_after_release(tmp_path: Path) -> None:
     for _ in range(2):
         with hold_site_lock("lab", "x", CLOCK, tmp_path):
             pass

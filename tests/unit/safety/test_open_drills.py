@@ -73,7 +73,7 @@ def entries(harness: Harness) -> list[Path]:
     return sorted(harness.leases.glob("lab.*.open"))
 
 
-def test_it_is_found_and_put_back_from_another_directory(
+def test_open_drill_is_found_and_recovered_from_another_directory(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left_broken(here, monkeypatch)
@@ -86,7 +86,7 @@ def test_it_is_found_and_put_back_from_another_directory(
     assert there.run(fault_of("guest-stop"), name="two") == "pass"
 
 
-def test_it_is_on_the_list_before_anything_is_touched(here: Harness) -> None:
+def test_drill_is_registered_as_open_before_the_deadman_is_armed(here: Harness) -> None:
     touched: list[str] = []
 
     def on_tick() -> None:
@@ -104,7 +104,7 @@ def test_it_is_on_the_list_before_anything_is_touched(here: Harness) -> None:
     assert not entries(here)
 
 
-def test_where_it_cannot_be_listed_nothing_is_touched(
+def test_no_fault_is_injected_when_the_drill_cannot_be_registered(
     here: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(path: Path, text: str) -> None:
@@ -116,7 +116,7 @@ def test_where_it_cannot_be_listed_nothing_is_touched(
     assert not here.world.bitten
 
 
-def test_a_plan_lists_nothing(here: Harness) -> None:
+def test_plan_only_drill_is_not_registered_as_open(here: Harness) -> None:
     drill = here.drill(plan_only=True)
     with drill.fault(fault_of("nas-block")):
         drill.recovers(mounts_answer())
@@ -137,7 +137,7 @@ LOST: dict[str, tuple[Callable[[Path], object], str]] = {
 
 
 @pytest.mark.parametrize("how", LOST)
-def test_a_journal_that_is_lost_blocks_until_a_person_decides(
+def test_open_drill_with_a_lost_journal_blocks_until_its_entry_is_removed(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch, how: str
 ) -> None:
     left_broken(here, monkeypatch)
@@ -157,7 +157,7 @@ def test_a_journal_that_is_lost_blocks_until_a_person_decides(
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "{}", '{"journal": 1, "said": ""}'])
-def test_an_entry_that_cannot_be_read_blocks(here: Harness, text: str) -> None:
+def test_malformed_open_drill_entry_blocks_new_drills(here: Harness, text: str) -> None:
     here.leases.mkdir(parents=True)
     (here.leases / "lab.0.open").write_text(text)
     with pytest.raises(Refusal, match=r"lab\.0\.open records an open drill but cannot be read"):
@@ -165,20 +165,20 @@ def test_an_entry_that_cannot_be_read_blocks(here: Harness, text: str) -> None:
     assert entries(here)
 
 
-def test_another_sites_drills_are_not_ours(here: Harness) -> None:
+def test_open_drill_of_another_site_does_not_block(here: Harness) -> None:
     here.leases.mkdir(parents=True)
     (here.leases / "lab-2.0.open").write_text("")
     assert here.run(fault_of("guest-stop")) == "pass"
 
 
-def test_a_drill_may_be_thrown_away_once_it_is_closed(here: Harness, there: Harness) -> None:
+def test_deleting_a_closed_drill_does_not_block_new_drills(here: Harness, there: Harness) -> None:
     here.run(fault_of("nas-block"))
     shutil.rmtree(here.drills)
     assert there.run(fault_of("guest-stop")) == "pass"
 
 
 @pytest.mark.parametrize("family", ["guest-stop", "nas-block", "nas-stop", "memory-share"])
-def test_after_a_kill_the_open_drill_is_named_first(
+def test_refusal_after_a_killed_drill_names_the_open_fault_first(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch, family: str
 ) -> None:
     """Also where the same fault is not possible any more, because it is still there."""
@@ -191,7 +191,7 @@ def test_after_a_kill_the_open_drill_is_named_first(
         assert first.endswith("revert it with: blackstart recover")
 
 
-def test_without_an_open_drill_what_is_not_possible_is_said_as_it_is(here: Harness) -> None:
+def test_impossible_fault_reports_its_own_error_when_no_drill_is_open(here: Harness) -> None:
     here.world.guests["box"].up_at = None
     with pytest.raises(Rejected, match="is not running on a1"):
         here.run(fault_of("guest-stop"))
@@ -201,7 +201,7 @@ def test_without_an_open_drill_what_is_not_possible_is_said_as_it_is(here: Harne
 
 
 @needs_root
-def test_root_puts_back_what_the_owner_of_the_inventory_left_and_no_strangers_undo(
+def test_root_recovers_drills_of_the_inventory_owner_but_not_of_other_users(
     shared: Path, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An undo is a command: whoever may list a journal could have root run it."""
@@ -226,7 +226,7 @@ def test_root_puts_back_what_the_owner_of_the_inventory_left_and_no_strangers_un
 
 
 @needs_root
-def test_another_user_is_told_who_can_put_it_back(
+def test_refusal_tells_another_user_to_recover_as_owner_or_root(
     shared: Path, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ours = Elsewhere(shared.parent / "ours", world, machine=shared)
