@@ -34,7 +34,7 @@ def check(pytester: pytest.Pytester, facts: str, name: str, **changes: Any) -> p
     return inner.run(pytester, "--inventory", "lab.yaml", "-k", name)
 
 
-def test_a_site_in_which_all_agree_is_green(pytester: pytest.Pytester) -> None:
+def test_address_checks_pass_when_all_sources_agree(pytester: pytest.Pytester) -> None:
     result = check(pytester, "agreeing()", "")
     result.assert_outcomes(passed=7)
     assert result.ret == 0
@@ -72,7 +72,9 @@ RED = [
 
 
 @pytest.mark.parametrize(("name", "facts", "said"), RED, ids=[item[0] for item in RED])
-def test_red_with_its_fix(pytester: pytest.Pytester, name: str, facts: str, said: str) -> None:
+def test_address_check_fails_and_prints_its_fix(
+    pytester: pytest.Pytester, name: str, facts: str, said: str
+) -> None:
     result = check(pytester, facts, name)
     assert result.ret == 1
     assert result.parseoutcomes()["failed"] == 1
@@ -86,7 +88,7 @@ LEAVE = {
 ONE_SERVER = "agreeing(dhcp={'far': dhcp(partners=seen(()))})"
 
 
-def test_one_server_that_the_owner_accepts_is_green_and_told(pytester: pytest.Pytester) -> None:
+def test_accepted_single_dhcp_server_is_skipped_with_its_reason(pytester: pytest.Pytester) -> None:
     leave = {**LEAVE, "until": "2099-12-31"}
     result = check(pytester, ONE_SERVER, "second_server", accept=[leave])
     result.assert_outcomes(skipped=1)
@@ -98,7 +100,7 @@ def test_one_server_that_the_owner_accepts_is_green_and_told(pytester: pytest.Py
     )
 
 
-def test_one_server_that_was_accepted_until_yesterday_is_red(pytester: pytest.Pytester) -> None:
+def test_single_dhcp_server_fails_after_its_acceptance_expires(pytester: pytest.Pytester) -> None:
     leave = {**LEAVE, "until": "1969-12-31"}
     result = check(pytester, ONE_SERVER, "second_server", accept=[leave])
     result.assert_outcomes(failed=1)
@@ -119,13 +121,15 @@ UNPROVEN = [
 
 
 @pytest.mark.parametrize(("name", "facts"), UNPROVEN, ids=[item[0] for item in UNPROVEN])
-def test_what_cannot_be_read_is_unproven(pytester: pytest.Pytester, name: str, facts: str) -> None:
+def test_address_checks_are_unproven_when_sources_are_unreadable(
+    pytester: pytest.Pytester, name: str, facts: str
+) -> None:
     result = check(pytester, facts, name)
     assert result.ret == 3
     assert "failed" in result.parseoutcomes()
 
 
-def test_a_site_without_maas_is_asked_nothing_of_dhcp(pytester: pytest.Pytester) -> None:
+def test_dhcp_address_checks_are_skipped_without_maas(pytester: pytest.Pytester) -> None:
     """Where it declares no server, there is none whose restart could move anybody."""
     result = check(pytester, "agreeing()", "", maas=None)
     result.assert_outcomes(passed=2, skipped=5)

@@ -82,7 +82,7 @@ def attested(until: str) -> Given:
     return nas(power_returns=said)
 
 
-def test_a_template_in_the_copy_is_not_compared() -> None:
+def test_etc_pve_backup_check_ignores_templates() -> None:
     """Its configuration is not read (``ProxmoxFacts.plans``)."""
     given = site(readiness=copied(parsed={"nodes/a1/qemu-server/900.conf": ("memory",)}))
     assert any(row.vmid == 900 and row.template for row in given["proxmox"].guests.value)
@@ -188,22 +188,22 @@ RED: list[tuple[str, Given, str]] = [
 
 
 @pytest.mark.parametrize(("name", "given", "told"), RED, ids=[name for name, _, _ in RED])
-def test_red(name: str, given: Given, told: str) -> None:
+def test_backup_check_fails_on_its_misconfiguration(name: str, given: Given, told: str) -> None:
     assert_red(FILES, name, given, told)
 
 
 @pytest.mark.parametrize("name", sorted(checks_in(*FILES)))
-def test_green_on_a_well_site(name: str) -> None:
+def test_backup_checks_pass_on_a_healthy_site(name: str) -> None:
     call(checks_in(*FILES)[name], site())
 
 
 @pytest.mark.parametrize("name", sorted(set(checks_in(*FILES)) - {OUT}))
-def test_unproven_when_nobody_answers(name: str) -> None:
+def test_backup_checks_are_unproven_when_nothing_responds(name: str) -> None:
     assert_unproven(FILES, name, nothing_seen())
 
 
 @pytest.mark.parametrize("name", [it for it in checks_in(*FILES) if it.startswith("configuration")])
-def test_a_copy_that_is_not_declared_is_unproven(name: str) -> None:
+def test_etc_pve_backup_checks_are_unproven_without_a_declared_backup(name: str) -> None:
     given = site(inventory=inventory(backups={}))
     assert_unproven(FILES, name, given, "declares no backup of /etc/pve")
 
@@ -211,14 +211,14 @@ def test_a_copy_that_is_not_declared_is_unproven(name: str) -> None:
 class TestPower:
     """What a machine does after a power cut, from whoever says so."""
 
-    def test_an_attestation_of_its_owner(self) -> None:
+    def test_power_restore_check_passes_with_the_owners_attestation(self) -> None:
         call(checks_in(*FILES)[POWER], attested("2099-12-31"))
 
-    def test_nobody_says_anything(self) -> None:
+    def test_power_restore_check_is_unproven_without_bmc_or_attestation(self) -> None:
         told = "nas has no BMC; check in the firmware"
         assert_unproven(FILES, POWER, nas(power_returns=None), told)
 
-    def test_last_state_will_do_without_a_ups(self) -> None:
+    def test_last_state_power_policy_passes_without_a_ups(self) -> None:
         told = controller(restore_policy=seen("LastState", "redfish a1"))
         call(checks_in(*FILES)[POWER], site(readiness=told))
 
@@ -229,7 +229,7 @@ class TestPower:
         told = "the power switch of nas refuses.*correct nodes.nas.power_switch"
         assert_red(FILES, "controller_answers", {**given, "readiness": readiness}, told)
 
-    def test_a_machine_without_a_controller_is_not_asked(self) -> None:
+    def test_bmc_check_is_skipped_for_a_machine_without_a_bmc(self) -> None:
         with pytest.raises(pytest.skip.Exception, match="no BMC or power switch for nas"):
             call(checks_in(*FILES)["controller_answers"], site(machine="nas"))
 
@@ -237,11 +237,11 @@ class TestPower:
 class TestWhatATokenIsNotShown:
     """A backup that is not in the list is missing only to who would see it there."""
 
-    def test_without_the_privilege_on_the_store(self) -> None:
+    def test_backup_freshness_is_unproven_without_the_storage_privilege(self) -> None:
         given = site(saved(rights={**RIGHTS, "/storage/pbs": seen(("Datastore.Audit",))}))
         assert_unproven(FILES, FRESH, given, "Datastore.AllocateSpace.*acl modify /storage/pbs")
 
-    def test_whether_it_is_in_the_pool_of_a_job(self) -> None:
+    def test_pool_backup_job_coverage_is_unproven_without_pool_audit(self) -> None:
         """Without Pool.Audit no guest seems to be in any."""
         by_pool = seen((JOB.model_copy(update={"pool": "prod"}),), "api backup")
         blind = {**RIGHTS, "/pool/prod": seen(("VM.Audit",))}
@@ -251,22 +251,22 @@ class TestWhatATokenIsNotShown:
         given = site(cluster(jobs=by_pool, rights=blind, uncovered=uncovered))
         assert_red(FILES, JOBS, given, "no enabled backup job covers box")
 
-    def test_a_backup_may_lie_in_a_store_that_is_hidden(self) -> None:
+    def test_backup_freshness_is_unproven_when_storage_is_hidden_from_the_token(self) -> None:
         hidden = seen({"/storage/nas2": "pveum acl delete /storage/nas2"}, "api acl")
         given = site(saved(hidden=hidden))
         assert_unproven(FILES, FRESH, given, "no permission to see /storage/nas2")
 
-    def test_without_the_privilege_on_the_guest(self) -> None:
+    def test_backup_freshness_is_unproven_without_the_guest_privilege(self) -> None:
         space = seen(("Datastore.Audit", "Datastore.AllocateSpace"))
         given = site(saved(rights={**RIGHTS, "/storage/pbs": space, "/vms/101": seen(())}))
         assert_unproven(FILES, FRESH, given, "VM.Backup.*acl modify /vms/101")
 
-    def test_a_store_that_nobody_could_look_into(self) -> None:
+    def test_backup_freshness_is_unproven_when_storage_is_inactive_everywhere(self) -> None:
         places = {key: it for key, it in cluster().content.items() if "pbs" not in key}
         given = site(cluster(content=places))
         assert_unproven(FILES, FRESH, given, "pbs could not be read: it is not active on any node")
 
-    def test_a_list_that_could_not_be_read(self) -> None:
+    def test_backup_freshness_is_unproven_when_the_backup_list_is_unreadable(self) -> None:
         places = {**cluster().content, "a1/pbs": lost("api pbs"), "a2/pbs": lost("api pbs")}
         assert_unproven(FILES, FRESH, site(cluster(content=places)), "api pbs: no answer")
 
@@ -274,17 +274,17 @@ class TestWhatATokenIsNotShown:
 class TestPointsToRestore:
     """What counts as one, and how old it may be."""
 
-    def test_an_objective_of_its_own_outweighs_that_of_all(self) -> None:
+    def test_guest_backup_age_limit_overrides_the_site_limit(self) -> None:
         call(checks_in(*FILES)[FRESH], promising("30d", backup(age_s=9 * DAY_S)))
 
-    def test_a_backup_that_is_being_written_is_none_that_was_broken_off(self) -> None:
+    def test_running_backup_is_not_reported_as_incomplete(self) -> None:
         running = backup(age_s=3600.0, size=1)
         for name in (WHOLE, FRESH):
             call(checks_in(*FILES)[name], site(saved(running, backup(age_s=DAY_S))))
         with pytest.raises(pytest.skip.Exception, match="may still be running"):
             call(checks_in(*FILES)[WHOLE], site(saved(running)))
 
-    def test_a_newer_one_may_lie_where_nothing_could_be_read(self) -> None:
+    def test_stale_backup_is_unproven_while_other_backup_storage_is_unreadable(self) -> None:
         second = {"content": ("backup", "iso")}
         old = {f"{node}/pbs": seen((backup(age_s=9 * DAY_S),), "api pbs") for node in ("a1", "a2")}
         away = {f"{node}/nas": lost("api nas") for node in ("a1", "a2")}
@@ -295,27 +295,27 @@ class TestPointsToRestore:
 class TestGroups:
     """Who stands in for whom."""
 
-    def test_a_promise_with_a_member_that_is_no_guest_can_lose_every_guest(self) -> None:
+    def test_never_down_group_with_a_non_guest_member_is_not_a_redundancy_group(self) -> None:
         declared = inventory(never_down={"names": {"any_of": ["dns/one", "dns/two"]}})
         assert groups(declared)["never-down/names"].members == ("box", "far")
         outside = inventory(never_down={"names": {"any_of": ["dns/one", "node/nas"]}})
         assert set(groups(outside)) == {"dns"}
 
-    def test_servers_of_etcd_need_a_majority(self) -> None:
+    def test_k3s_redundancy_group_needs_a_majority_of_servers(self) -> None:
         k3s = {"servers": ["box", "far", "lab"], "token": "env:T", "ca": "file:/etc/ca.pem"}
         group = groups(inventory(k3s=k3s))["k3s"]
         assert (group.members, group.needed) == (("box", "far", "lab"), 2)
 
-    def test_critical_is_what_others_wait_for(self) -> None:
+    def test_dns_guests_are_classified_as_critical(self) -> None:
         assert critical_guests(inventory()) == {"box": "DNS", "far": "DNS"}
 
 
-def test_no_store_encrypts() -> None:
+def test_backup_key_check_is_skipped_without_encrypted_storage() -> None:
     with pytest.raises(pytest.skip.Exception, match="no storage encrypts"):
         call(checks_in(*FILES)["backup_key_is_kept_elsewhere"], site(stores(pbs={"key": False})))
 
 
-def test_no_backup_server() -> None:
+def test_backup_server_checks_are_skipped_without_a_backup_server() -> None:
     plain = site(stores(pbs={"kind": "nfs"}))
     for name in (VERIFIED, "backup_server_is_not_on_what_it_protects"):
         with pytest.raises(pytest.skip.Exception, match="there is no Proxmox Backup Server"):

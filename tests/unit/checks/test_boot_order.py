@@ -40,14 +40,18 @@ def check(
     return inner.run(pytester, "--inventory", "lab.yaml", "-rs", "-v")
 
 
-def test_a_healthy_site_is_green_and_a_nas_starts_no_guests(pytester: pytest.Pytester) -> None:
+def test_boot_order_checks_pass_on_a_healthy_site_and_skip_the_nas(
+    pytester: pytest.Pytester,
+) -> None:
     result = check(pytester, inputs(3))
     result.assert_outcomes(passed=2 + 3, skipped=1)
     result.stdout.fnmatch_lines(["*nas1 is not a hypervisor (inventory: nodes.nas1.role)*"])
     assert result.ret == 0
 
 
-def test_a_boot_that_waits_for_its_own_guest_is_red(pytester: pytest.Pytester) -> None:
+def test_boot_order_check_fails_when_a_node_needs_its_own_dns_guest(
+    pytester: pytest.Pytester,
+) -> None:
     given = by_name(inputs(3), "pve1")
     own = replace(given.names["pve1"], resolvers=seen(("10.0.0.50",), "ssh pve1: resolv.conf"))
     result = check(pytester, replace(given, names={**given.names, "pve1": own}))
@@ -68,7 +72,9 @@ def test_a_boot_that_waits_for_its_own_guest_is_red(pytester: pytest.Pytester) -
     assert "in pve1:/etc/fstab:7, replace the name nas1.lab.test with its IP address" in output
 
 
-def test_a_guest_that_starts_before_what_it_needs_is_red(pytester: pytest.Pytester) -> None:
+def test_boot_order_check_fails_when_a_guest_starts_before_its_dependency(
+    pytester: pytest.Pytester,
+) -> None:
     store = StoreDefinition(name="nfs", kind="nfs", servers=("nas1.lab.test",))
     given = with_guest(inputs(3), "docker1", scsi0="nfs:1/x.raw", startup="order=0")
     own = replace(given.names["pve1"], resolvers=seen(("10.0.0.50",), "ssh pve1: resolv.conf"))
@@ -83,7 +89,9 @@ def test_a_guest_that_starts_before_what_it_needs_is_red(pytester: pytest.Pytest
     )
 
 
-def test_what_cannot_be_read_is_unproven(pytester: pytest.Pytester) -> None:
+def test_boot_order_checks_are_unproven_when_inputs_are_unreadable(
+    pytester: pytest.Pytester,
+) -> None:
     given = with_fstab(inputs(3), pve1=lost("ssh pve1: /etc/fstab", "no route to host"))
     result = check(pytester, unreadable(given, "docker1"))
     assert result.ret == 3
@@ -109,7 +117,9 @@ def test_a_prediction_is_made_of_what_was_looked_at(boot_prediction, boot_graph)
 """
 
 
-def test_where_nobody_looks_at_a_host_its_boot_is_unproven(pytester: pytest.Pytester) -> None:
+def test_boot_order_check_is_unproven_for_a_host_that_was_not_read(
+    pytester: pytest.Pytester,
+) -> None:
     pytester.makefile(".yaml", lab=inventory_text())
     blind = SIMULATED.format(lies="").replace(
         "return site_of(World(inventory, Lies()))",

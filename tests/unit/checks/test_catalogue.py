@@ -68,7 +68,7 @@ def catalogue() -> str:
 CHECKS = {check.name: check for module in MODULES.values() for check in checks_of(module)}
 
 
-def test_every_check_says_what_it_costs_and_what_it_claims() -> None:
+def test_every_check_has_a_severity_an_impact_and_a_docstring() -> None:
     for name, check in CHECKS.items():
         try:
             severity_of(check)
@@ -78,7 +78,7 @@ def test_every_check_says_what_it_costs_and_what_it_claims() -> None:
         assert ast.get_docstring(check), name
 
 
-def test_the_catalogue_is_up_to_date() -> None:
+def test_checks_catalogue_is_up_to_date() -> None:
     if os.environ.get("BLACKSTART_WRITE_GOLDEN"):
         CATALOGUE.write_text(catalogue())
     assert CATALOGUE.read_text() == catalogue(), "its first line says how to renew it"
@@ -92,12 +92,12 @@ def test_the_catalogue_is_up_to_date() -> None:
         ("No disk is /dev/sdb:\n\nit may change.", "No disk is /dev/sdb"),
     ],
 )
-def test_a_row_is_the_beginning_of_a_docstring(docstring: str, row: str) -> None:
+def test_catalogue_row_is_the_first_sentence_of_the_docstring(docstring: str, row: str) -> None:
     assert summary(docstring) == row
 
 
 @pytest.mark.parametrize("page", sorted(ROOT.glob("docs/*.md")), ids=lambda page: page.name)
-def test_a_severity_that_a_page_gives_is_that_of_the_check(page: Path) -> None:
+def test_severity_in_the_docs_matches_the_check(page: Path) -> None:
     rows = re.findall(r"^\| `(\w+)`.*?\| (critical|warning)\b", page.read_text(), re.MULTILINE)
     for name, severity in rows:
         if f"test_{name}" in CHECKS:

@@ -58,7 +58,7 @@ def check(
     return inner.run(pytester, "--inventory", "lab.yaml", "-v", *words)
 
 
-def test_a_well_site_is_green_for_every_target(pytester: pytest.Pytester) -> None:
+def test_cluster_checks_pass_for_every_target_of_a_healthy_site(pytester: pytest.Pytester) -> None:
     result = check(pytester)
     assert result.ret == 0
     outcomes = result.parseoutcomes()
@@ -75,7 +75,7 @@ def test_a_well_site_is_green_for_every_target(pytester: pytest.Pytester) -> Non
     result.stdout.no_fnmatch_line("*[[]lab[]]*")  # a guest that is meant to be off
 
 
-def test_one_ill_guest_is_one_finding(pytester: pytest.Pytester) -> None:
+def test_guest_without_onboot_produces_exactly_one_finding(pytester: pytest.Pytester) -> None:
     off = guest_facts(onboot=seen(False, "api config"))
     result = check(pytester, "--findings", "found.json", facts=off)
     assert result.ret == 1
@@ -102,7 +102,7 @@ def test_that_breaks():
 
 
 @pytest.mark.parametrize("how", ["auto", "long", "short"])
-def test_a_check_that_fails_shows_its_sentence_and_no_source(
+def test_failed_check_prints_its_message_without_a_traceback(
     pytester: pytest.Pytester, how: str
 ) -> None:
     pytester.makepyfile(test_own=OWN)
@@ -123,13 +123,15 @@ def test_a_check_that_fails_shows_its_sentence_and_no_source(
     ]
 
 
-def test_a_check_that_breaks_shows_where(pytester: pytest.Pytester) -> None:
+def test_crashing_check_prints_its_traceback(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(test_own=OWN)
     result = check(pytester, "-k", "that_breaks")
     result.stdout.fnmatch_lines([">*return {}?*ups*", "*KeyError: 'ups'"])
 
 
-def test_what_nobody_could_read_is_unproven_and_nothing_passes(pytester: pytest.Pytester) -> None:
+def test_checks_are_unproven_and_none_fails_when_nothing_is_readable(
+    pytester: pytest.Pytester,
+) -> None:
     dark = nothing_seen()
     result = check(
         pytester, "--findings", "found.json", facts=dark["facts"], readiness=dark["readiness"]
@@ -142,7 +144,7 @@ def test_what_nobody_could_read_is_unproven_and_nothing_passes(pytester: pytest.
     assert [it for it in found if it["verdict"] == "fail"] == []
 
 
-def test_a_site_without_the_api_is_not_applicable(pytester: pytest.Pytester) -> None:
+def test_cluster_checks_are_skipped_without_a_proxmox_api(pytester: pytest.Pytester) -> None:
     nodes = well.document()["nodes"]
     plain = {name: {k: v for k, v in it.items() if k != "api"} for name, it in nodes.items()}
     result = check(pytester, "-rs", "-k", "cluster or volumes", proxmox=None, nodes=plain)
@@ -150,6 +152,6 @@ def test_a_site_without_the_api_is_not_applicable(pytester: pytest.Pytester) -> 
     assert "failed" not in result.parseoutcomes()
 
 
-def test_no_guests_is_unproven(pytester: pytest.Pytester) -> None:
+def test_guest_checks_are_unproven_without_guests(pytester: pytest.Pytester) -> None:
     result = check(pytester, "-k", "guest_boot", guests={}, dns=None)
     assert result.ret == 3

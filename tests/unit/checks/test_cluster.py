@@ -242,19 +242,19 @@ RED: list[tuple[str, Given, str]] = [
 
 
 @pytest.mark.parametrize(("name", "given", "told"), RED, ids=[name for name, _, _ in RED])
-def test_red(name: str, given: Given, told: str) -> None:
+def test_cluster_check_fails_on_its_misconfiguration(name: str, given: Given, told: str) -> None:
     assert_red(FILES, name, given, told)
 
 
 @pytest.mark.parametrize("name", sorted(checks_in(*FILES)))
-def test_green_on_a_well_site(name: str) -> None:
+def test_cluster_checks_pass_on_a_healthy_site(name: str) -> None:
     other = {"guest": "far"} if name == "managed_guest_can_move" else {}
     hypervisor = "a2" if name == "guests_of_a_lost_node_fit_elsewhere" else "a1"
     call(checks_in(*FILES)[name], site(hypervisor=hypervisor, **other))
 
 
 @pytest.mark.parametrize("name", sorted(checks_in(*FILES)))
-def test_unproven_when_nobody_answers(name: str) -> None:
+def test_cluster_checks_are_unproven_when_nothing_responds(name: str) -> None:
     assert_unproven(FILES, name, nothing_seen())
 
 
@@ -274,7 +274,9 @@ class TestWhatIsNotApplicable:
             ("replication_is_fresh", site(node(replication=seen((), "api r"))), "api r"),
         ],
     )
-    def test_skipped(self, name: str, given: Given, why: str) -> None:
+    def test_cluster_check_is_skipped_with_a_reason_when_not_applicable(
+        self, name: str, given: Given, why: str
+    ) -> None:
         with pytest.raises(pytest.skip.Exception, match=why):
             call(checks_in(*FILES)[name], given)
 
@@ -282,22 +284,22 @@ class TestWhatIsNotApplicable:
 class TestMemory:
     """What counts, and what does not."""
 
-    def test_ballooning_is_counted_at_its_least(self) -> None:
+    def test_memory_check_counts_a_ballooning_guest_at_its_minimum(self) -> None:
         call(
             checks_in(*FILES)["guests_fit_their_host"],
             site(config(memory="15360", balloon="2048")),
         )
 
-    def test_the_cache_of_zfs_is_counted(self) -> None:
+    def test_memory_check_subtracts_the_zfs_cache(self) -> None:
         files = {"a1": seen(HostFiles(there={}, arc_least=12 * GIB), "ssh a1")}
         given = site(readiness=readiness(files=files))
         assert_red(FILES, "guests_fit_their_host", given, "only 2.4 GiB is available")
 
-    def test_zfs_without_its_limit_read_is_unproven(self) -> None:
+    def test_memory_check_is_unproven_when_the_zfs_cache_limit_is_unreadable(self) -> None:
         given = site(readiness=readiness(files={"a1": lost("ssh a1")}))
         assert_unproven(FILES, "guests_fit_their_host", given, "its cache could not be read")
 
-    def test_a_guest_that_does_not_start_takes_none(self) -> None:
+    def test_memory_check_ignores_guests_that_do_not_autostart(self) -> None:
         plans = {**cluster().plans, "qemu/103": plan({"memory": "99999"})}
         given = site(cluster(plans=plans), hypervisor="a2")
         call(checks_in(*FILES)["guests_fit_their_host"], given)
@@ -306,32 +308,32 @@ class TestMemory:
 class TestClusters:
     """Shapes of votes."""
 
-    def test_a_device_that_outvotes_survives_a_node(self) -> None:
+    def test_quorum_check_passes_with_a_last_man_standing_device(self) -> None:
         lms = votes("Connected", "LMS", a1=1, a2=1, a3=1)
         call(checks_in(*FILES)[QUORUM], site(lms, facts=UNCOUNTED))
 
-    def test_a_node_that_is_away_already_takes_no_further_vote(self) -> None:
+    def test_quorum_check_does_not_subtract_an_already_offline_node_twice(self) -> None:
         call(checks_in(*FILES)[QUORUM], site(away("a1", a1=1, a2=1, a3=1), facts=UNCOUNTED))
 
-    def test_who_is_online_is_unknown_and_so_is_the_count(self) -> None:
+    def test_quorum_check_is_unproven_when_node_status_is_unreadable(self) -> None:
         unknown = votes(a1=1, a2=1, a3=1).model_copy(update={"online": lost("api status")})
         assert_unproven(FILES, QUORUM, site(unknown, facts=UNCOUNTED), "api status: no answer")
 
-    def test_a_node_that_the_votes_do_not_name(self) -> None:
+    def test_quorum_check_is_unproven_for_a_node_without_listed_votes(self) -> None:
         assert_unproven(FILES, QUORUM, site(votes(b1=1, b2=1)), "no quorum votes are listed for a1")
 
-    def test_a_node_on_its_own_needs_no_corosync(self) -> None:
+    def test_standalone_node_passes_with_corosync_disabled(self) -> None:
         alone = units(corosync=("disabled", "inactive"))
         given = site(
             alone.model_copy(update={"votes": seen(Votes(nodes={}, device=None, links={}), "api")})
         )
         call(checks_in(*FILES)[UNIT], given)
 
-    def test_units_that_are_not_listed(self) -> None:
+    def test_cluster_unit_check_is_unproven_when_a_unit_is_not_listed(self) -> None:
         given = site(node(services=seen(SERVICES[:1], "api services")))
         assert_unproven(FILES, UNIT, given, "does not list pve-cluster")
 
-    def test_an_empty_list_of_stores_proves_nothing(self) -> None:
+    def test_storage_check_is_unproven_for_an_empty_storage_list(self) -> None:
         given = site(node(stores=seen((), "api a1 storage")))
         assert_unproven(
             FILES, "every_enabled_store_is_active", given, "every node has at least one"
@@ -339,7 +341,7 @@ class TestClusters:
 
 
 @pytest.mark.parametrize("name", ["every_enabled_store_is_active", "stores_have_room"])
-def test_a_store_of_which_nobody_knows_is_unproven(name: str) -> None:
+def test_storage_checks_are_unproven_when_storage_is_unknown_or_hidden(name: str) -> None:
     doubted = (state("local"), state("nas", active=None))
     told = "whether storage nas is usable: api a1 storage"
     assert_unproven(FILES, name, site(node(stores=seen(doubted, "api a1 storage"))), told)
@@ -347,7 +349,7 @@ def test_a_store_of_which_nobody_knows_is_unproven(name: str) -> None:
     assert_unproven(FILES, name, site(hidden), "no permission to see /storage/x: pveum")
 
 
-def test_a_name_in_the_nodes_own_file_needs_no_resolver() -> None:
+def test_storage_server_name_in_etc_hosts_needs_no_resolver() -> None:
     well = stores(nas={"servers": ("NAS.lab.test",)})
     hosts = node(host_names=seen(("nas.lab.test",), "api hosts")).hypervisors
     given = site(well.model_copy(update={"hypervisors": hosts}))

@@ -167,7 +167,7 @@ WARNED = {
 
 
 @pytest.mark.parametrize("name", WARNED)
-def test_a_whole_common_host_is_seen_and_nothing_forbids_its_reboot(name: str) -> None:
+def test_common_healthy_host_is_fully_parsed_and_gets_only_warnings(name: str) -> None:
     facts = parse_boot_facts("nas", answers(name))
     assert [item for item in HostBootFacts.model_fields if getattr(facts, item).error] == []
     said = {check: ask(check, facts, host="nas") for check in checks()}
@@ -180,7 +180,7 @@ def test_a_whole_common_host_is_seen_and_nothing_forbids_its_reboot(name: str) -
 
 
 @pytest.mark.parametrize(("check", "host"), WELL, ids=[row[0] for row in WELL])
-def test_a_common_host_is_well(check: str, host: Drift) -> None:
+def test_common_host_configuration_raises_no_false_alarm(check: str, host: Drift) -> None:
     said = ask(check, host())
     assert said.verdict in ("pass", "n/a"), said
 
@@ -202,23 +202,25 @@ ILL: list[tuple[str, Drift, str]] = [
 
 
 @pytest.mark.parametrize(("check", "host", "words"), ILL, ids=[row[0] for row in ILL])
-def test_what_looks_alike_and_is_ill_is_red(check: str, host: Drift, words: str) -> None:
+def test_broken_variant_of_a_common_host_configuration_fails(
+    check: str, host: Drift, words: str
+) -> None:
     said = ask(check, host())
     assert said.verdict == "fail", said
     assert words in said.words
 
 
-def test_a_kill_that_the_journal_has_lost_is_not_taken_for_none() -> None:
+def test_oom_check_fails_for_a_kill_no_longer_in_the_journal() -> None:
     said = ask("nothing_was_killed_for_memory", long_up("2"))
     assert (said.verdict, "the journal no longer names" in said.words) == ("fail", True)
 
 
-def test_a_real_disk_that_nobody_watches_is_red() -> None:
+def test_disk_monitoring_check_fails_for_an_unmonitored_physical_disk() -> None:
     assert ask("disks_are_watched", only_disk("/dev/sda", "usb")).verdict == "fail"
 
 
 @pytest.mark.parametrize("check", ["bridge_ports_exist", "bridge_ports_are_pinned"])
-def test_a_host_without_bridges_needs_no_ip_that_speaks_json(check: str) -> None:
+def test_bridge_checks_skip_a_bridgeless_host_whose_ip_lacks_json(check: str) -> None:
     busybox = Answer(error="exit 1: Usage: ip [OPTIONS] address|route|link")
     facts = interfaces("auto eth0", "iface eth0 inet dhcp")
     unread = parse_boot_facts("a1", {**answers(), "cards": busybox}).cards
@@ -235,7 +237,7 @@ def test_a_host_without_bridges_needs_no_ip_that_speaks_json(check: str) -> None
         ((), "systemd-cryptenroll --tpm2-device=auto /dev/disk/by-uuid/1a,"),
     ],
 )
-def test_a_root_that_waits_for_a_person_gets_the_key_that_its_initrd_takes(
+def test_encrypted_root_fix_matches_the_initrd_of_the_host(
     hook: tuple[str, ...], told: str
 ) -> None:
     files = answers()["files"].lines

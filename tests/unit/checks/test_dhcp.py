@@ -36,7 +36,7 @@ def check(
     return inner.run(pytester, "--inventory", "lab.yaml", "-rs")
 
 
-def test_the_one_that_is_declared_and_a_declared_pair_are_green(pytester: pytest.Pytester) -> None:
+def test_dhcp_checks_pass_for_declared_single_and_paired_servers(pytester: pytest.Pytester) -> None:
     offers = {"eno1": seen("10.0.0.1"), "eno2": seen("10.1.0.1", "10.1.0.2")}
     servers = {"one": ("10.0.0.1", "eno1"), "a": ("10.1.0.1", "eno2"), "b": ("10.1.0.2", "eno2")}
     result = check(pytester, offers, servers)
@@ -44,7 +44,9 @@ def test_the_one_that_is_declared_and_a_declared_pair_are_green(pytester: pytest
     assert result.ret == 0
 
 
-def test_a_silent_partner_of_a_server_that_offers_is_unproven(pytester: pytest.Pytester) -> None:
+def test_dhcp_check_is_unproven_when_only_the_failover_partner_offers(
+    pytester: pytest.Pytester,
+) -> None:
     """A failover partner may leave every new client to the other."""
     servers = {"one": ("10.0.0.1", "eno1"), "two": ("10.0.0.2", "eno1")}
     result = check(pytester, {"eno1": seen("10.0.0.1")}, servers)
@@ -53,7 +55,7 @@ def test_a_silent_partner_of_a_server_that_offers_is_unproven(pytester: pytest.P
     result.stdout.fnmatch_lines(["*10.0.0.2 left the request to 10.0.0.1*"])
 
 
-def test_silence_and_a_stranger_are_red_and_what_is_unknown_unproven(
+def test_dhcp_checks_fail_on_silent_or_rogue_servers_and_are_unproven_if_unasked(
     pytester: pytest.Pytester,
 ) -> None:
     offers = {
@@ -82,7 +84,7 @@ def test_silence_and_a_stranger_are_red_and_what_is_unknown_unproven(
     assert check(pytester, offers, dark).ret == 3
 
 
-def test_a_site_without_dhcp_is_skipped_with_the_reason(pytester: pytest.Pytester) -> None:
+def test_dhcp_checks_are_skipped_without_a_dhcp_server(pytester: pytest.Pytester) -> None:
     result = check(pytester, {}, {})
     result.assert_outcomes(skipped=2)
     result.stdout.fnmatch_lines(["*declares no DHCP server*"])

@@ -63,7 +63,9 @@ def drive(path: str, form: str = "qcow2") -> str:
     ("top", "below", "there"),
     [("qcow2", "qcow2", [True, True, False]), ("qcow2", "raw", [True, True]), ("raw", "", [True])],
 )
-def test_a_chain_ends_at_a_raw_image(tmp_path: Path, top: str, below: str, there: list) -> None:
+def test_backing_file_chain_is_not_followed_past_a_raw_image(
+    tmp_path: Path, top: str, below: str, there: list
+) -> None:
     """A guest may write what looks like a header into its own raw disk."""
     host = Rooted(tmp_path, drive("/srv/$(exit) *", top))
     host.put("/srv/$(exit) *", overlay("it's old", below))
@@ -81,7 +83,9 @@ def test_a_chain_ends_at_a_raw_image(tmp_path: Path, top: str, below: str, there
         (2, "<address bus='1' device='1'/>", True),
     ],
 )
-def test_usb_devices(tmp_path: Path, plugged: int, address: str, there: bool) -> None:
+def test_passthrough_usb_device_is_present_only_when_it_matches_unambiguously(
+    tmp_path: Path, plugged: int, address: str, there: bool
+) -> None:
     source = f"<source><vendor id='0x10c4'/><product id='0xea60'/>{address}</source>"
     host = Rooted(tmp_path, f"<hostdev type='usb'>{source}</hostdev>")
     for number, vendor in enumerate(["1d6b", *["10c4"] * plugged]):
@@ -99,14 +103,16 @@ def test_usb_devices(tmp_path: Path, plugged: int, address: str, there: bool) ->
         ("no", "iommu_group", "is not bound to vfio-pci"),
     ],
 )
-def test_pci_devices(tmp_path: Path, managed: str, file: str, why: str) -> None:
+def test_passthrough_pci_device_needs_an_iommu_group_and_a_driver(
+    tmp_path: Path, managed: str, file: str, why: str
+) -> None:
     source = "<source><address domain='0x0000' bus='0x0a' slot='0x00' function='0x1'/></source>"
     host = Rooted(tmp_path, f"<hostdev type='pci' managed='{managed}'>{source}</hostdev>")
     host.put(f"/sys/bus/pci/devices/0000:0a:00.1/{file}")
     assert [(it.there, it.why) for it in host.needs()] == [(not why, why)]
 
 
-def test_who_makes_a_bridge(tmp_path: Path) -> None:
+def test_domain_bridge_lists_the_files_that_create_or_mention_it(tmp_path: Path) -> None:
     host = Rooted(tmp_path, "<interface type='bridge'><source bridge='br-lab'/></interface>")
     host.put("/etc/rc.local", "ip link add br-lab type bridge")
     host.put("/etc/sysconfig/network/ifcfg-br-lab", "STARTMODE='auto'")
@@ -117,14 +123,14 @@ def test_who_makes_a_bridge(tmp_path: Path) -> None:
     assert need.named_in == ("/etc/libvirt/hooks/qemu", *need.made_in)
 
 
-def test_who_makes_a_directory_in_run(tmp_path: Path) -> None:
+def test_domain_socket_in_run_lists_the_unit_that_creates_its_directory(tmp_path: Path) -> None:
     source = "<source mode='server' path='/var/run/switch/port1'/>"
     host = Rooted(tmp_path, f"<interface type='vhostuser'>{source}</interface>")
     host.put("/etc/systemd/system/switch.service", "RuntimeDirectory=switch")
     assert [it.named_in for it in host.needs()] == [("/etc/systemd/system/switch.service",)]
 
 
-def test_what_is_never_run_sets_no_vlans(tmp_path: Path) -> None:
+def test_vlan_commands_in_inactive_libvirt_hooks_are_ignored(tmp_path: Path) -> None:
     host = Rooted(tmp_path)
     for name in ("qemu.bak", "network", "qemu.d/ports"):
         host.put(f"/etc/libvirt/hooks/{name}", "bridge vlan add")
@@ -159,7 +165,9 @@ class TestLook:
     @pytest.mark.parametrize(
         ("check", "verdict"), [("images_are_there", "fail"), ("needs_of_domains_are_there", "pass")]
     )
-    def test_the_file_says_the_same(self, look: Any, tmp_path: Path, check, verdict) -> None:
+    def test_domain_capture_reproduces_the_verdict_without_private_data(
+        self, look: Any, tmp_path: Path, check, verdict
+    ) -> None:
         assert look("a1", check).exception is None
         text = (tmp_path / "host.look").read_text()
         assert not re.search("granny|hunter22", text)
@@ -174,5 +182,7 @@ class TestLook:
             ("a1", "image_are_there", "images_are_there"),
         ],
     )
-    def test_a_check_that_is_not_recorded(self, look: Any, host, check, said) -> None:
+    def test_look_rejects_a_check_that_it_cannot_capture(
+        self, look: Any, host, check, said
+    ) -> None:
         assert said in str(look(host, check).exception)

@@ -28,7 +28,9 @@ def fix(check: str, facts: HostBootFacts) -> str:
         ("", True, "instead of --rm"),
     ],
 )
-def test_a_restart_policy(compose: str, command: str, *, removed: bool) -> None:
+def test_restart_policy_fix_matches_the_installed_compose_version(
+    compose: str, command: str, *, removed: bool
+) -> None:
     record = ["/app", "running", "no", compose and "app", *[None] * 14, compose, removed]
     facts = saying("docker", "active", "", json.dumps(record))
     assert fix("containers_start_with_the_engine", facts).endswith(command)
@@ -38,7 +40,7 @@ def test_a_restart_policy(compose: str, command: str, *, removed: bool) -> None:
     ("file", "words"),
     [("updates/dkms/zfs", "dkms autoinstall"), ("extra/nvidia/nvidia", "the package with nvidia")],
 )
-def test_a_missing_module(file: str, words: str) -> None:
+def test_missing_kernel_module_fix_names_dkms_or_the_package(file: str, words: str) -> None:
     facts = saying("built_modules", f"/lib/modules/6.1/modules.dep:{file}.ko")
     assert words in fix("next_kernel_has_the_modules_in_use", facts)
 
@@ -46,7 +48,9 @@ def test_a_missing_module(file: str, words: str) -> None:
 @pytest.mark.parametrize(
     ("links", "right"), [((), "pass"), (("file /etc/libvirt/qemu/autostart/a.xml",), "fail")]
 )
-def test_libvirt_may_be_masked_where_it_has_no_guests(links: tuple[str, ...], right: str) -> None:
+def test_masked_libvirt_fails_only_on_a_host_with_autostart_guests(
+    links: tuple[str, ...], right: str
+) -> None:
     masked = saying("unit_files", *answers()["unit_files"].lines, "libvirtd.service masked")
     facts = saying("files", *links).model_copy(update={"unit_files": masked.unit_files})
     assert ask("no_needed_unit_is_masked", facts, host="nas").verdict == right

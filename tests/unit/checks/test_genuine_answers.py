@@ -54,7 +54,7 @@ CLEAN = "No known data errors"
         ("ONLINE", "0", "2 data errors, use '-v'", ("pool tank: 2 data errors, use '-v'",)),
     ],
 )
-def test_a_pool_that_zpool_lists_is_not_always_ill(
+def test_zfs_pool_is_reported_as_damaged_only_for_real_damage(
     state: str, errors: str, said: str, damage: tuple[str, ...]
 ) -> None:
     lines = tuple(POOL.format(state=state, errors=errors, said=said).splitlines())
@@ -74,12 +74,14 @@ def test_a_pool_that_zpool_lists_is_not_always_ill(
         ("  scan: scrub repaired 0B in 00:00:01", ()),
     ],
 )
-def test_every_kind_of_work_on_a_pool_is_work(line: str, work: tuple[str, ...]) -> None:
+def test_zfs_scrub_and_similar_operations_count_as_maintenance(
+    line: str, work: tuple[str, ...]
+) -> None:
     assert parse_running_maintenance({**IDLE, "zfs": ("  pool: tank", line)}) == work
 
 
 @pytest.mark.parametrize(("word", "works"), [("PENDING", False), ("DELAYED", True), ("3.1%", True)])
-def test_an_array_that_waits_to_be_written_to_is_idle(word: str, works: bool) -> None:
+def test_pending_raid_resync_does_not_count_as_maintenance(word: str, works: bool) -> None:
     lines = (
         "Personalities : [raid1]",
         "md0 : active (auto-read-only) raid1 sda1[0] sdb1[1]",
@@ -88,7 +90,7 @@ def test_an_array_that_waits_to_be_written_to_is_idle(word: str, works: bool) ->
     assert bool(parse_running_maintenance({**IDLE, "arrays": lines})) is works
 
 
-def test_a_forced_deletion_waits_as_well() -> None:
+def test_forced_deletion_counts_as_a_pending_config_change() -> None:
     assert [
         item.key
         for item in answers.parse_pending_changes([{"key": "net1", "value": "x", "delete": 2}])
@@ -96,14 +98,14 @@ def test_a_forced_deletion_waits_as_well() -> None:
     assert answers.parse_pending_changes([{"key": "net1", "value": "x", "delete": 0}]) == ()
 
 
-def test_a_missing_stick_is_told_as_errors() -> None:
+def test_device_mapping_errors_are_parsed_as_problems() -> None:
     found = answers.parse_device_mapping(
         {"id": "stick", "errors": [{"severity": "error", "message": "not there"}]}
     )
     assert found.problems == ("not there",)
 
 
-def test_a_lease_file_holds_what_dhcpd_writes() -> None:
+def test_lease_parser_accepts_set_statements_written_by_dhcpd() -> None:
     text = "lease 192.0.2.9 {\n  binding state free;\n  set x = %600;\n}\n"
     assert [lease.address for lease in read_leases(text).leases] == ["192.0.2.9"]
 
@@ -124,7 +126,7 @@ def keys() -> tuple[RSAKey, RSAKey]:
         ("[10.0.0.1]:2222", False),
     ],
 )
-def test_known_hosts_has_patterns_and_several_keys(
+def test_known_hosts_supports_patterns_and_several_keys(
     tmp_path: Path, keys: tuple[RSAKey, RSAKey], hosts: str, counts: bool
 ) -> None:
     file = tmp_path / "known_hosts"
@@ -150,7 +152,7 @@ def rows(*lines: str) -> tuple[tuple[int, str], ...]:
         *(("/^eth.*$/", True), ("eth[2-4]", False), ("/en*", False), ("eth2", False)),
     ],
 )
-def test_interfaces_are_selected_in_many_ways(auto: str, comes_up: bool) -> None:
+def test_interfaces_auto_line_supports_names_patterns_and_ranges(auto: str, comes_up: bool) -> None:
     (stanza,) = read_interfaces({MAIN: rows(f"auto {auto}", "iface eth1 inet dhcp")})
     assert stanza.auto is comes_up
 
@@ -165,20 +167,20 @@ def test_interfaces_are_selected_in_many_ways(auto: str, comes_up: bool) -> None
         ("# source /etc/network/interfaces.d/*", "not read"),
     ],
 )
-def test_what_a_boot_reads_follows_from_the_pattern(line: str, answer: str) -> None:
+def test_sdn_file_counts_as_read_only_if_a_source_line_matches_it(line: str, answer: str) -> None:
     files = {MAIN: rows(line), f"{MAIN}.d/sdn": rows("#version:3")}
     assert sdn_file_state(files) == answer
 
 
 @pytest.mark.parametrize("more", ["fd00:77::35", "192.0.2.161"])
-def test_a_second_address_of_the_same_card_is_no_contradiction(more: str) -> None:
+def test_second_address_of_one_nic_is_not_an_address_conflict(more: str) -> None:
     both = (reservation(), reservation(BOX, more))
     assert judged(agreeing(maas=maas(reservations=seen(both, "maas")))).findings == ()
     entries = (entry(), entry(at=more, name="other"))
     assert judged(agreeing(dhcp={"far": dhcp(declared=seen(entries, "conf"))})).findings == ()
 
 
-def test_what_maas_no_longer_reserves_is_not_safe() -> None:
+def test_dhcp_host_entry_without_a_maas_reservation_is_reported() -> None:
     """Its dhcpd.conf has the host until MAAS writes it anew."""
     found = judged(agreeing(maas=maas(reservations=seen((), "maas"))))
     (gap,) = [item for item in found.gaps if item.kind == "moves"]
@@ -186,7 +188,7 @@ def test_what_maas_no_longer_reserves_is_not_safe() -> None:
 
 
 @pytest.mark.parametrize(("kind", "told"), [("static-link", 0), ("reservedip", 1)])
-def test_a_machine_that_maas_knows_is_nothing_left_over(kind: str, told: int) -> None:
+def test_address_of_a_machine_known_to_maas_is_not_an_orphan(kind: str, told: int) -> None:
     """Neither its link, nor the host entry and the DNS record that MAAS makes of it."""
     at = "192.0.2.70"
     link = reservation(STRANGER, at).model_copy(update={"kind": kind, "hostname": None})
@@ -202,7 +204,7 @@ def test_a_machine_that_maas_knows_is_nothing_left_over(kind: str, told: int) ->
 
 
 @pytest.mark.parametrize(("name", "told"), [("www.lab.test", 0), ("box.lab.test", 1)])
-def test_a_name_may_have_several_addresses_and_no_other_names(name: str, told: int) -> None:
+def test_dns_record_may_point_only_to_addresses_declared_for_its_name(name: str, told: int) -> None:
     """www.lab.test is declared at two addresses, box.lab.test at one of them."""
     site = inventory()
     box = site.guests["box"].model_copy(update={"names": ("box.lab.test", "www.lab.test")})

@@ -23,11 +23,11 @@ def given(facts: HostBootFacts | None = None, **cards: str) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("card", [TAGGED, TAGGED.replace("tag=3", "tag=10"), TAGGED[:-6]])
-def test_a_bridge_that_is_there_and_passes_the_vlan_is_green(card: str) -> None:
+def test_guest_bridge_check_passes_when_the_bridge_carries_the_vlan(card: str) -> None:
     call(CHECK, given(net0=card))
 
 
-def test_a_bridge_that_is_not_vlan_aware_gets_an_interface_for_the_tag() -> None:
+def test_guest_bridge_check_accepts_any_tag_on_a_non_vlan_aware_bridge() -> None:
     plain = rewritten("files", "bridge-vlan-aware yes", "bridge-fd 0")
     call(CHECK, given(plain, net0=TAGGED.replace("tag=3", "tag=77")))
 
@@ -46,13 +46,15 @@ RED: list[tuple[dict[str, Any], str]] = [
 
 
 @pytest.mark.parametrize(("case", "told"), RED, ids=[told for _, told in RED])
-def test_red_with_where_it_is_written(case: dict[str, Any], told: str) -> None:
+def test_guest_bridge_check_fails_and_cites_the_interfaces_file(
+    case: dict[str, Any], told: str
+) -> None:
     with pytest.raises(Found, match=told) as found:
         call(CHECK, case)
     assert "ssh a1: /etc/network/interfaces" in found.value.evidence
 
 
-def test_a_guest_without_a_bridge_does_not_apply() -> None:
+def test_guest_bridge_check_is_skipped_for_a_guest_without_a_bridge() -> None:
     with pytest.raises(pytest.skip.Exception, match="box is not connected to a bridge"):
         call(CHECK, given())
 
@@ -74,6 +76,6 @@ def unwritten() -> HostBootFacts:
     ],
     ids=["written elsewhere", "silent", "not asked", "no api"],
 )
-def test_what_cannot_be_read_is_unproven(case: dict[str, Any]) -> None:
+def test_guest_bridge_check_is_unproven_when_the_host_is_unreadable(case: dict[str, Any]) -> None:
     with pytest.raises(Unproven):
         call(CHECK, case)

@@ -197,18 +197,18 @@ RED: list[tuple[str, Given, str]] = [
 
 
 @pytest.mark.parametrize(("name", "given", "told"), RED, ids=[name for name, _, _ in RED])
-def test_red(name: str, given: Given, told: str) -> None:
+def test_guest_check_fails_on_its_misconfiguration(name: str, given: Given, told: str) -> None:
     assert_red(FILES, name, given, told)
 
 
 @pytest.mark.parametrize("name", sorted(checks_in(*FILES)))
-def test_green_on_a_well_site(name: str) -> None:
+def test_guest_checks_pass_on_a_healthy_site(name: str) -> None:
     given = site(managing()) if name == "guest_is_started_by_high_availability" else site()
     call(checks_in(*FILES)[name], given)
 
 
 @pytest.mark.parametrize("name", sorted(checks_in(*FILES)))
-def test_unproven_when_nobody_answers(name: str) -> None:
+def test_guest_checks_are_unproven_when_nothing_responds(name: str) -> None:
     assert_unproven(FILES, name, nothing_seen())
 
 
@@ -216,34 +216,36 @@ class TestWhatIsNoFinding:
     """Benign things that must stay green."""
 
     @pytest.mark.parametrize("machine", [None, "q35", "q35,viommu=virtio", "pc", "virt"])
-    def test_a_guest_that_takes_any_machine(self, machine: str | None) -> None:
+    def test_pinned_machine_check_is_skipped_for_an_unpinned_machine_type(
+        self, machine: str | None
+    ) -> None:
         with pytest.raises(pytest.skip.Exception, match="box is not pinned"):
             self.green("pinned_machine_is_known", site(config(machine=machine)))
 
     def green(self, name: str, given: Given) -> None:
         call(checks_in(*FILES)[name], given)
 
-    def test_a_guest_that_high_availability_starts_needs_no_onboot(self) -> None:
+    def test_ha_managed_guest_passes_without_onboot(self) -> None:
         given = site(managing(), facts=guest_facts(onboot=seen(False, "api config")))
         self.green("guest_starts_with_its_node", given)
 
     @pytest.mark.parametrize("lock", ["backup", "suspended"])
-    def test_a_lock_of_a_backup_is_cleared_and_a_suspended_guest_resumed(self, lock: str) -> None:
+    def test_guest_lock_check_accepts_backup_and_suspended_locks(self, lock: str) -> None:
         given = site(facts=guest_facts(config=seen({"lock": lock}, "api config")))
         self.green("guest_is_not_locked", given)
 
-    def test_what_is_not_opened_is_not_looked_for(self) -> None:
+    def test_volume_checks_ignore_unused_disks_and_empty_drives(self) -> None:
         for key, text in (("unused0", "gone:x"), ("ide2", "none,media=cdrom"), ("net1", "a=b")):
             for name in (VOLUME, STORE, LASTING):
                 self.green(name, site(config(**{key: text})))
 
-    def test_an_efi_disk_without_a_size(self) -> None:
+    def test_efi_disk_without_a_size_passes(self) -> None:
         self.green(EFI, site(config(efidisk0="local:101/vm-101-disk-0.raw,pre-enrolled-keys=1")))
 
-    def test_spice_and_vendor_ids_are_lasting(self) -> None:
+    def test_usb_passthrough_by_spice_or_vendor_id_passes(self) -> None:
         self.green(LASTING, site(config(usb1="spice", usb2="host=1234:abcd,usb3=1")))
 
-    def test_a_guest_that_moves_by_itself_is_where_it_is(self) -> None:
+    def test_guest_location_check_is_skipped_for_an_ha_managed_guest(self) -> None:
         away = Managed(sid="vm:101", node="a2", state="started")
         moved = ha(managed=(away,)).model_copy(
             update={"guests": seen((row(101, "a2"),), "api resources")}
@@ -262,34 +264,36 @@ class TestWhatATokenIsNotShown:
             ("user.yaml", "Datastore.Allocate.*pveum acl modify /storage/local"),
         ],
     )
-    def test_it_is_unproven_with_the_grant(self, part: str, told: str) -> None:
+    def test_volume_check_without_privileges_is_unproven_and_prints_the_grant(
+        self, part: str, told: str
+    ) -> None:
         audit = {**RIGHTS, "/storage/local": seen(("Datastore.Audit",)), "/vms/101": seen(())}
         given = site(content("a1/local", *without(part), rights=audit))
         assert_unproven(FILES, VOLUME, given, told)
 
-    def test_an_iso_image_is_shown_to_auditors(self) -> None:
+    def test_missing_iso_image_fails_with_only_the_audit_privilege(self) -> None:
         audit = {**RIGHTS, "/storage/local": seen(("Datastore.Audit",)), "/vms/101": seen(())}
         given = site(content("a1/local", *without("debian"), rights=audit))
         assert_red(FILES, VOLUME, given, "debian.iso does not exist")
 
-    def test_rights_that_nobody_read(self) -> None:
+    def test_volume_check_is_unproven_when_token_privileges_are_unknown(self) -> None:
         given = site(content("a1/local", *without("disk-1"), rights={}))
         assert_unproven(FILES, VOLUME, given, "token's privileges on")
 
-    def test_a_store_that_nobody_looked_into(self) -> None:
+    def test_volume_check_is_unproven_when_the_storage_was_not_listed(self) -> None:
         places = {key: it for key, it in cluster().content.items() if key != "a1/local"}
         assert_unproven(
             FILES, VOLUME, site(cluster(content=places)), "local on a1 could not be read"
         )
 
-    def test_a_store_of_which_nobody_knows_whether_it_is_active(self) -> None:
+    def test_guest_storage_check_is_unproven_when_storage_state_is_unknown(self) -> None:
         assert_unproven(FILES, STORE, in_store(active=None), "whether storage local is usable")
 
-    def test_a_list_that_could_not_be_read(self) -> None:
+    def test_efi_check_is_unproven_when_the_volume_list_is_unreadable(self) -> None:
         places = {**cluster().content, "a1/local": lost("api a1 local")}
         assert_unproven(FILES, EFI, site(cluster(content=places)), "api a1 local: no answer")
 
-    def test_a_healthy_guest_needs_no_rights_read(self) -> None:
+    def test_volume_check_passes_without_privileges_when_all_volumes_are_listed(self) -> None:
         call(checks_in(*FILES)[VOLUME], site(content("a1/local", *IN_LOCAL, rights={})))
 
     @pytest.mark.parametrize(
@@ -302,7 +306,7 @@ class TestWhatATokenIsNotShown:
         ],
     )
     @pytest.mark.parametrize("pool", [False, True])
-    def test_what_is_hidden_is_not_gone(
+    def test_resource_hidden_from_the_token_is_unproven_rather_than_missing(
         self, name: str, changes: dict[str, Any] | ProxmoxFacts, pool: bool
     ) -> None:
         """The whole of it, or the pool that it may be in."""
@@ -317,6 +321,6 @@ class TestWhatATokenIsNotShown:
         if name != VOLUME:
             assert_red(FILES, name, site(whole.model_copy(update={"hidden": other})), "box|gone")
 
-    def test_a_guest_that_is_in_no_list(self) -> None:
+    def test_volume_check_is_unproven_for_a_guest_that_the_api_does_not_list(self) -> None:
         given = site(cluster(guests=seen((), "api resources")))
         assert_unproven(FILES, VOLUME, given, "has no qemu guest 101")

@@ -58,17 +58,19 @@ class TestTheDecision:
             ((f"reboot:{OTHER}",), f"reboot:{NODE}", "go"),
         ],
     )
-    def test_blocks_only_what_it_harms(self, harms: Any, act: str, word: str) -> None:
+    def test_failure_blocks_only_the_operations_that_it_endangers(
+        self, harms: Any, act: str, word: str
+    ) -> None:
         found = [finding(GUEST, "fail", harms=harms), finding(NODE)]
         decision = decide(found, parse_act(act, INVENTORY), INVENTORY, TODAY)
         assert decision.word == word
         assert len(decision.warnings) == (word == "go")
 
-    def test_any_act_is_all_of_them(self) -> None:
+    def test_decision_without_an_operation_is_blocked_by_any_failure(self) -> None:
         found = [finding(GUEST, "fail", harms=COLD), finding(NODE)]
         assert decide(found, None, INVENTORY, TODAY).word == "no-go"
 
-    def test_what_was_not_seen_counts_the_same(self) -> None:
+    def test_unproven_finding_affects_only_the_operations_that_it_endangers(self) -> None:
         found = [finding(GUEST, "unproven", harms=COLD), finding(NODE)]
         reboot = decide(found, parse_act(f"reboot:{NODE}", INVENTORY), INVENTORY, TODAY)
         assert (reboot.word, len(reboot.elsewhere)) == ("go", 1)
@@ -77,14 +79,14 @@ class TestTheDecision:
         )
 
 
-def test_every_claim_names_acts_that_there_are() -> None:
+def test_every_check_names_only_known_operations_in_harms() -> None:
     for name, check in EVERY.items():
         marks = [mark for mark in check.pytestmark if mark.name == "claim"]  # type: ignore[attr-defined]
         assert {*marks[0].kwargs.get("harms", ())} <= KINDS, name
 
 
 @pytest.mark.parametrize(("own", "told"), [(None, COLD), (("reboot",), ("reboot",))])
-def test_what_a_finding_says_itself_outranks_its_claim(own: Any, told: Any) -> None:
+def test_harms_of_a_finding_override_those_of_its_check(own: Any, told: Any) -> None:
     marker = SimpleNamespace(kwargs={"harms": COLD})
     item: Any = SimpleNamespace(
         name="test_x",
@@ -154,7 +156,7 @@ def on_host(line: str, **changes: Any) -> Given:
         ),
     ],
 )
-def test_acts_that_depend_on_the_site(
+def test_endangered_operations_depend_on_the_site_layout(
     check: str, given: Callable[[], Given], acts: tuple[str, ...] | None
 ) -> None:
     made = given()
@@ -166,7 +168,7 @@ def test_acts_that_depend_on_the_site(
         assert harmed(check, made) == acts
 
 
-def test_maas_is_harmed_by_what_restarts_it() -> None:
+def test_dead_maas_service_endangers_cold_start_and_reboot_of_its_node() -> None:
     rack = addresses.maas().racks.value
     assert rack is None or rack
     given = region(racks=seen((SimpleNamespace(hostname="m", system_id="r", services=DNS),)))
@@ -176,14 +178,14 @@ def test_maas_is_harmed_by_what_restarts_it() -> None:
 class TestUsualSites:
     """What a usual site has, and no check may take for a fault."""
 
-    def test_a_docker_host_is_no_node_of_proxmox(self) -> None:
+    def test_proxmox_hostname_check_is_skipped_on_a_plain_host(self) -> None:
         nodes = {**document()["nodes"], "a1": {"address": "192.0.2.11"}}
         facts = well().model_copy(update={"unit_files": seen({"ssh.service": "enabled"})})
         given = {"machine": "a1", "host_boots": {"a1": facts}, "inventory": site(nodes=nodes)}
         with pytest.raises(pytest.skip.Exception, match="not a Proxmox VE node"):
             call(EVERY["own_name_is_an_address_of_its_own"], given)
 
-    def test_the_clusters_own_ceph_needs_no_nas(self) -> None:
+    def test_critical_guest_may_use_local_ceph_but_not_external_ceph(self) -> None:
         check = EVERY["critical_guest_is_not_on_the_network"]
         for servers, ends in (((), None), (("192.0.2.40",), Found)):
             ceph = StoreDefinition(name="ceph", kind="rbd", shared=True, servers=servers)
@@ -196,7 +198,7 @@ class TestUsualSites:
                 with pytest.raises(ends, match="ceph"):
                     call(check, given)
 
-    def test_a_guest_without_a_job_is_one_finding_and_not_two(self) -> None:
+    def test_backup_freshness_is_skipped_for_a_guest_without_a_backup_job(self) -> None:
         content = {place: seen(()) for place in cluster().content}
         bare = cluster(jobs=seen((), "api backup"), content=content)
         check = checks_in("test_backups")["backup_of_the_guest_is_fresh"]
@@ -205,7 +207,7 @@ class TestUsualSites:
         with pytest.raises(Found, match="there is no backup"):
             call(check, cluster_site(cluster(content=content)))
 
-    def test_a_dhcp_server_does_not_take_its_address_from_itself(self) -> None:
+    def test_dhcp_server_guest_passes_the_dhcp_restart_check(self) -> None:
         facts = addresses.agreeing()
         far = addresses.with_guest("far", config=seen({"net0": f"virtio={addresses.FAR}"}))
         given = {"facts": far, "guest": "far", "inventory": addresses.inventory()}
@@ -215,7 +217,9 @@ class TestUsualSites:
     @pytest.mark.parametrize(
         ("running", "ends"), [(False, pytest.skip.Exception), (True, Unproven)]
     )
-    def test_a_new_hypervisor_has_no_guest_yet(self, running: bool, ends: type[Exception]) -> None:
+    def test_undeclared_guests_make_guest_checks_unproven_only_if_running(
+        self, running: bool, ends: type[Exception]
+    ) -> None:
         rows = managing().guests.value or ()
         found: ProxmoxFacts = cluster(
             guests=seen(tuple(row.model_copy(update={"running": running}) for row in rows))

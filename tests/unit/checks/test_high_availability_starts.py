@@ -58,14 +58,16 @@ SAID = [
 
 
 @pytest.mark.parametrize(("said", "may_come"), SAID)
-def test_it_is_given_up_only_when_nothing_starts_it(
+def test_stopped_guest_is_given_up_only_if_ha_will_not_start_it(
     said: Observed[HighAvailability], may_come: bool
 ) -> None:
     assert ("k1" in find_guests_left_stopped(booted(said), ("a2",), 0.0)) is not may_come
 
 
 @pytest.mark.parametrize(("said", "may_come"), SAID)
-def test_one_that_is_not_declared_as_well(said: Observed[HighAvailability], may_come: bool) -> None:
+def test_undeclared_guest_is_waited_for_only_if_ha_may_start_it(
+    said: Observed[HighAvailability], may_come: bool
+) -> None:
     site = booted(said)
     runs = seen("runs", "qm list")
     before = SiteFacts(taken_at=site.clock.wall() - 400, undeclared={f"a2/{K1}": runs})

@@ -20,19 +20,21 @@ RED = [*HOST_RED, *STORAGE_RED, *START_RED]
 
 
 @pytest.mark.parametrize("check", checks())
-def test_a_healthy_host_is_green(check: str) -> None:
+def test_host_checks_pass_on_a_healthy_host(check: str) -> None:
     assert ask(check, well()).verdict in ("pass", "n/a")
 
 
 @pytest.mark.parametrize(("check", "drift", "words"), RED, ids=[row[0] for row in RED])
-def test_red_with_its_evidence(check: str, drift: Drift, words: str) -> None:
+def test_host_check_fails_on_its_misconfiguration_with_evidence(
+    check: str, drift: Drift, words: str
+) -> None:
     said = ask(check, drift())
     assert said.verdict == "fail", said
     assert words in said.words
 
 
 @pytest.mark.parametrize("check", checks())
-def test_a_host_that_does_not_answer_is_unproven(check: str) -> None:
+def test_host_checks_are_unproven_when_the_host_is_unreachable(check: str) -> None:
     gone = unknown_record(HostBootFacts, "ssh a1", "No route to host")
     for facts in (gone, None):
         assert ask(check, facts).verdict == "unproven"
@@ -144,7 +146,7 @@ shows a fact that a check stops needing or begins to need, which test_checks_red
 
 
 @pytest.mark.parametrize("check", checks())
-def test_a_source_that_cannot_be_read_is_unproven_and_never_red(check: str) -> None:
+def test_unreadable_fact_makes_a_host_check_unproven_and_never_fails_it(check: str) -> None:
     needed, inventory = set(), site()
     for name in HostBootFacts.model_fields:
         lost = Observed[object](source=f"ssh a1: {name}", error="no answer within 5 s")
@@ -200,7 +202,7 @@ UNSURE: list[tuple[str, Drift, str]] = [
 
 
 @pytest.mark.parametrize(("check", "drift", "words"), UNSURE)
-def test_what_was_seen_in_part_is_unproven(check: str, drift: Drift, words: str) -> None:
+def test_host_check_is_unproven_on_partial_evidence(check: str, drift: Drift, words: str) -> None:
     said = ask(check, drift())
     assert said.verdict == "unproven", said
     assert words in said.words
@@ -237,13 +239,13 @@ FINE: list[tuple[str, Drift]] = [
 
 
 @pytest.mark.parametrize(("check", "drift"), FINE)
-def test_what_is_meant_so_is_green(check: str, drift: Drift) -> None:
+def test_host_check_passes_an_intentional_configuration(check: str, drift: Drift) -> None:
     inventory = site(compose={})
     said = ask(check, drift(), inventory)
     assert said.verdict == "pass", said
 
 
-def test_a_project_that_is_declared_and_has_no_container_is_red() -> None:
+def test_volume_check_fails_for_a_declared_project_without_containers() -> None:
     said = ask("volumes_have_their_containers", engine(), site(), host="box")
     assert said.verdict == "fail"
     assert "it has project shop" in said.words
@@ -296,13 +298,13 @@ NOT_HERE: list[tuple[str, Drift, str]] = [
 
 
 @pytest.mark.parametrize(("check", "drift", "words"), NOT_HERE)
-def test_what_does_not_apply_says_how_that_was_seen(check: str, drift: Drift, words: str) -> None:
+def test_inapplicable_host_check_states_its_evidence(check: str, drift: Drift, words: str) -> None:
     said = ask(check, drift())
     assert said.verdict == "n/a", said
     assert words in said.words
 
 
-def test_an_engine_that_is_installed_and_not_in_use_does_not_apply() -> None:
+def test_container_restart_check_is_skipped_when_docker_is_disabled() -> None:
     facts = rewritten("unit_files", "docker.service enabled", "docker.service disabled")
     files = dict(facts.unit_files.value or {}) | {"docker.socket": "disabled"}
     down = saying("docker", "down").model_copy(
@@ -313,12 +315,12 @@ def test_an_engine_that_is_installed_and_not_in_use_does_not_apply() -> None:
     assert "docker.service disabled, docker.socket disabled" in said.words
 
 
-def test_a_finding_names_the_declared_mounts_it_touches() -> None:
+def test_mount_finding_names_the_affected_declared_mounts() -> None:
     facts = fstab("192.0.2.20:/export/media /mnt/media nfs defaults")
     assert ask("network_mount_is_not_required", facts, host="box").touches == ("media",)
 
 
-def test_a_resolver_that_nothing_here_takes_down_needs_no_second_one() -> None:
+def test_second_resolver_is_required_only_if_the_first_is_part_of_the_site() -> None:
     """A router, as every installer leaves it; with a machine of the site it is another matter."""
     router = ask("host_has_a_second_resolver", but(resolvers=("192.0.2.1",)))
     assert (router.verdict, "not use another machine" in router.words) == ("n/a", True)
@@ -335,11 +337,13 @@ def nodes_with(*measured: str) -> dict[str, HostBootFacts]:
 @pytest.mark.parametrize(
     ("measured", "verdict"), [((), "n/a"), (("a2",), "fail"), (("a1", "a2"), "pass")]
 )
-def test_a_node_is_measured_where_others_are(measured: tuple[str, ...], verdict: str) -> None:
+def test_monitoring_check_fails_only_if_other_nodes_are_monitored(
+    measured: tuple[str, ...], verdict: str
+) -> None:
     assert asked_of_all("node_is_measured", nodes_with(*measured)) == verdict
 
 
-def test_whether_others_are_measured_must_be_seen() -> None:
+def test_monitoring_check_is_unproven_when_another_node_is_unreachable() -> None:
     boots = nodes_with()
     boots["a2"] = unknown_record(HostBootFacts, "ssh a2", "No route to host")
     assert asked_of_all("node_is_measured", boots) == "unproven"
@@ -376,7 +380,9 @@ MD = "md0 : active raid1 sdc1[1] sdd1[0]"
         ("pools_have_their_disks", lambda: saying("pools", f"btrfs DEGRADED {BTRFS}"), False),
     ],
 )
-def test_a_lost_disk_forbids_what_it_endangers(check: str, drift: Drift, works: bool) -> None:
+def test_degraded_mirror_blocks_only_the_operations_that_it_endangers(
+    check: str, drift: Drift, works: bool
+) -> None:
     """A mirror that works boots from the disk that is left: its reboot is warned of."""
     nodes = {**document()["nodes"], "a1": {"address": "192.0.2.11"}}
     given = {"host": "a1", "host_boots": {"a1": drift()}, "inventory": site(nodes=nodes)}
@@ -394,7 +400,7 @@ def md(members: str, counted: str) -> HostBootFacts:
     return saying("arrays", *said.split("\n"))
 
 
-def test_one_of_two_boot_partitions_is_enough_for_a_reboot() -> None:
+def test_missing_second_boot_partition_blocks_only_a_cold_start() -> None:
     two = rewritten("files", "1:8D3F-2A10|", "1:8D3F-2A10|\n2:0000-0000|")
     given = {"host": "a1", "host_boots": {"a1": two}, "inventory": site()}
     with pytest.raises(Found) as caught:
@@ -402,7 +408,7 @@ def test_one_of_two_boot_partitions_is_enough_for_a_reboot() -> None:
     assert caught.value.harms == ("cold-start",)
 
 
-def test_a_kernel_that_says_nothing_of_btrfs_proves_nothing() -> None:
+def test_pool_check_is_unproven_when_btrfs_state_is_unknown() -> None:
     said = ask("pools_have_their_disks", saying("pools", f"btrfs UNKNOWN {BTRFS}"))
     assert (said.verdict, "whether btrfs" in said.words) == ("unproven", True)
 

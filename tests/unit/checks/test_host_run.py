@@ -42,7 +42,7 @@ def site(inventory):
 """
 
 
-def test_every_check_asks_every_host_once(pytester: pytest.Pytester) -> None:
+def test_every_host_check_produces_one_finding_per_host(pytester: pytest.Pytester) -> None:
     guests = document()["guests"]
     guests["box"]["ssh"] = True
     pytester.makefile(".yaml", lab=json.dumps(document(guests=guests)))
@@ -77,7 +77,9 @@ def pytest_configure(config):
 """
 
 
-def test_a_target_is_ours_whichever_plugin_was_installed_first(pytester: pytest.Pytester) -> None:
+def test_host_parameter_comes_from_blackstart_whatever_the_plugin_order(
+    pytester: pytest.Pytester,
+) -> None:
     """testinfra gives a parameter of its own to whatever asks for ``host``."""
     hosts = [*hosts_to_read(small_site())]
     pytester.makefile(".yaml", lab=inventory_text())

@@ -61,7 +61,9 @@ class TestInventory:
             ({"instance": "media_db"}, "db --project media"),
         ],
     )
-    def test_its_name_on_the_command_line(self, guest: dict[str, str], arguments: str) -> None:
+    def test_incus_start_command_names_the_instance_and_project(
+        self, guest: dict[str, str], arguments: str
+    ) -> None:
         own = identity(self.parsed(**guest), "web")
         assert own.tool.start.format(id=own.id) == f"incus --force-local start {arguments}"
 
@@ -76,7 +78,9 @@ class TestInventory:
             ({"name": "12"}, "is a number"),
         ],
     )
-    def test_a_mistake(self, given: dict[str, Any], problem: str) -> None:
+    def test_invalid_incus_guest_is_rejected_by_the_inventory(
+        self, given: dict[str, Any], problem: str
+    ) -> None:
         with pytest.raises(InventoryError, match=problem):
             self.parsed(**given)
 
@@ -97,13 +101,19 @@ class TestBooted:
             ("! Failed to connect to bus: No such file or directory\n= 1", None),
         ],
     )
-    def test_systemd_says_so(self, tmp_path: Path, answer: str, booted: bool | None) -> None:
+    def test_incus_guest_counts_as_booted_according_to_systemd_state(
+        self, tmp_path: Path, answer: str, booted: bool | None
+    ) -> None:
         assert self.web(tmp_path, (NO_SYSTEMD, answer)).booted.value is booted
 
-    def test_another_init_has_not_booted_without_an_address(self, tmp_path: Path) -> None:
+    def test_incus_guest_without_systemd_is_not_booted_until_it_has_an_address(
+        self, tmp_path: Path
+    ) -> None:
         assert self.web(tmp_path, ('"192.0.2.61"', '"fe80::1"')).booted.value is False
 
-    def test_a_machine_whose_agent_is_silent_shows_no_address(self, tmp_path: Path) -> None:
+    def test_incus_vm_without_a_running_agent_is_not_booted_and_has_no_addresses(
+        self, tmp_path: Path
+    ) -> None:
         facts = self.web(
             tmp_path,
             ('"type": "container"', '"type": "virtual-machine"'),
@@ -111,11 +121,11 @@ class TestBooted:
         )
         assert (facts.booted.value, facts.interfaces.value) == (False, None)
 
-    def test_a_deleted_instance_is_unknown(self, tmp_path: Path) -> None:
+    def test_deleted_incus_instance_has_unknown_status(self, tmp_path: Path) -> None:
         facts = self.web(tmp_path, ('"name": "web"', '"name": "other"'))
         assert facts.status.error == "Incus has no instance web"
 
-    def test_an_answer_that_is_cut_off_is_unknown(self, tmp_path: Path) -> None:
+    def test_truncated_incus_output_gives_unknown_status(self, tmp_path: Path) -> None:
         facts = self.web(tmp_path, ('"expanded_config"', '"'))
         assert str(facts.status.error).startswith("the output could not be parsed")
 
@@ -126,11 +136,11 @@ class TestDoctor:
     def ask(self, host: Host) -> Reach:
         return rounds.check_host(contacts(declared(), host), NODE)[1]
 
-    def test_it_answers(self, tmp_path: Path) -> None:
+    def test_doctor_reports_the_incus_version_and_guest_count(self, tmp_path: Path) -> None:
         reach = self.ask(host_with(tmp_path))
         assert (reach.state, reach.said) == (State.REACHED, "Incus 6.0.4, 5 guests")
 
-    def test_it_is_not_woken(self, tmp_path: Path) -> None:
+    def test_stopped_incus_daemon_is_not_started_by_queries(self, tmp_path: Path) -> None:
         host = host_with(tmp_path)
         host.program("systemctl", "exit 3")
         host.program("incus", f"touch {tmp_path}/woken")
@@ -141,7 +151,7 @@ class TestDoctor:
             running_guests(site(host), NODE)
         assert not (tmp_path / "woken").exists()
 
-    def test_a_cluster_is_refused(self, tmp_path: Path) -> None:
+    def test_clustered_incus_is_rejected(self, tmp_path: Path) -> None:
         host = host_with(tmp_path, IN_A_CLUSTER)
         assert (self.ask(host).state, CLUSTERED in self.ask(host).said) == (State.WRONG, True)
         assert IncusGuests(host, declared()).observe()["web"].status.error == CLUSTERED
@@ -157,7 +167,7 @@ class TestDiscovery:
         carrier = replace(carrier, domains=survey_instances(host_with(root), NODE))
         return render_hosts_inventory(Hosts((carrier,)), "today")
 
-    def test_instances_with_an_address_are_guests(self, tmp_path: Path) -> None:
+    def test_discover_declares_incus_instances_that_have_an_address(self, tmp_path: Path) -> None:
         text = self.text(tmp_path, "incus")
         inventory = parse(text, "written")
         assert inventory.nodes[NODE].api == "incus"
@@ -169,7 +179,9 @@ class TestDiscovery:
         assert (str(db.address), db.mac, db.kind) == ("192.0.2.62", mac("db"), "lxc")
         assert "# left out: old (an instance of box1): it is off" in text
 
-    def test_beside_libvirt_a_person_decides(self, tmp_path: Path) -> None:
+    def test_discover_asks_the_user_to_choose_between_libvirt_and_incus(
+        self, tmp_path: Path
+    ) -> None:
         assert "# decide: box1 also runs Incus" in self.text(tmp_path, "libvirt\nincus")
 
 
@@ -186,24 +198,26 @@ class TestStartOrder:
         links = (it for it in graph.links if it.kind is LinkKind.AFTER)
         return [(it.before, it.after, it.delay_s) for it in links if it.before.startswith("start/")]
 
-    def test_by_priority_and_then_by_name(self, tmp_path: Path) -> None:
+    def test_incus_instances_start_by_priority_then_name(self, tmp_path: Path) -> None:
         assert self.turns(self.graph(tmp_path)) == [
             ("start/db", "start/fleeting", 1.0),
             ("start/fleeting", "start/web", 0.0),
         ]
 
     @pytest.mark.parametrize("version", ["6.0.6", "6.21", "7.0.1"])
-    def test_later_versions_order_only_those_with_a_setting(
+    def test_newer_incus_imposes_no_start_order_without_autostart_settings(
         self, tmp_path: Path, version: str
     ) -> None:
         assert self.turns(self.graph(tmp_path, (f'"{VERSION}"', f'"{version}"'))) == []
 
-    def test_one_without_autostart_never_starts(self, tmp_path: Path) -> None:
+    def test_incus_instance_without_autostart_never_starts_in_the_boot_graph(
+        self, tmp_path: Path
+    ) -> None:
         graph = self.graph(tmp_path, ('"boot.autostart.delay": "1"', '"boot.autostart": "false"'))
         assert [it.id for it in graph.parts if it.never] == ["start/db"]
 
 
-def test_a_bug_report_has_no_names_and_gives_the_same_finding(tmp_path: Path) -> None:
+def test_incus_capture_is_anonymised_and_reproduces_the_finding(tmp_path: Path) -> None:
     asked = IncusDriver().query_raw_output(host_with(tmp_path), declared(), NODE)
     whole: dict[str, Answer] = {**answers(), **{f"incus.{key}": it for key, it in asked.items()}}
     text = format_capture(whole, build_pseudonyms(whole, [NODE], "lab.test"))
@@ -214,7 +228,7 @@ def test_a_bug_report_has_no_names_and_gives_the_same_finding(tmp_path: Path) ->
     assert (verdict, "is ephemeral" in problem) == ("fail", True)
 
 
-def test_readiness_has_it_only_where_it_is_declared(tmp_path: Path) -> None:
+def test_incus_facts_are_collected_only_for_nodes_that_declare_incus(tmp_path: Path) -> None:
     host, power = host_with(tmp_path), NoPower()
     assert ReadinessCollector(declared(), host, power)().incus[NODE].instances.known
     whole = {"site": "lab", "domain": "lab.test", "nodes": {NODE: {"address": "192.0.2.11"}}}

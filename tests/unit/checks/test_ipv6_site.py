@@ -59,7 +59,7 @@ virtual_addresses:
 """
 
 
-def test_an_ipv6_site_loads_and_all_of_it_is_probed() -> None:
+def test_ipv6_only_inventory_loads_and_gets_all_probes() -> None:
     inventory = parse(HOME, "home")
     assert inventory.guests["box"].address == IPv6Address("2001:db8::61")
     probes = {probe.name: probe for probe in probes_for(inventory, Path, ScriptedRunner({}))}
@@ -83,14 +83,14 @@ def test_an_ipv6_site_loads_and_all_of_it_is_probed() -> None:
         ("site: home\n", 'site: home\ndhcp: {x: {address: "::1", interface: e}}\n', "not an IPv4"),
     ],
 )
-def test_what_is_wrong_with_one(old: str, new: str, said: str) -> None:
+def test_invalid_ipv6_inventory_is_rejected_with_the_reason(old: str, new: str, said: str) -> None:
     assert old in HOME
     with pytest.raises(InventoryError) as told:
         parse(HOME.replace(old, new), "home")
     assert said in str(told.value)
 
 
-def test_each_family_that_is_declared_is_asked_for() -> None:
+def test_dns_queries_cover_each_declared_address_family() -> None:
     class Both(Server):
         def ask(self, server: str, name: str, kind: str = "A") -> Any:
             self.asked.append((name, kind))
@@ -107,7 +107,7 @@ def test_each_family_that_is_declared_is_asked_for() -> None:
     assert [*found.reverse] == ["ns/2001:db8::61"]
 
 
-async def test_a_name_is_probed_in_both_families() -> None:
+async def test_dns_probe_checks_both_a_and_aaaa_records() -> None:
     zone = {"a.test": ["192.0.2.9", "2001:db8::9"], "b.test": ["2001:db8::8"]}
     async with DnsServer(zone) as server:
         names = {name: frozenset(addresses) for name, addresses in zone.items()}
@@ -121,7 +121,7 @@ async def test_a_name_is_probed_in_both_families() -> None:
         ]
 
 
-async def test_loopback_answers_over_ipv6() -> None:
+async def test_icmp_probe_reaches_ipv6_and_ipv4_loopback() -> None:
     sockets = EchoSocket()
     asking = [IcmpProbe("icmp", "guest/a", at, 5.0, sockets) for at in ("::1", "127.0.0.1")]
     try:
@@ -133,7 +133,7 @@ async def test_loopback_answers_over_ipv6() -> None:
     assert answers == [True, True]
 
 
-async def test_a_port_is_reached_over_ipv6() -> None:
+async def test_tcp_probe_connects_over_ipv6() -> None:
     try:
         server = await asyncio.start_server(lambda _, writer: writer.close(), "::1", 0)
     except OSError:
@@ -161,7 +161,9 @@ CLOUD = {"net0": f"virtio={BOX.upper()},bridge=vmbr0", "ipconfig0": f"ip=dhcp,ip
     ("cards", "verdict"),
     [((V6, "192.0.2.61"), Verdict.PASS), (("2001:db8::62", "192.0.2.61"), Verdict.FAIL)],
 )
-def test_the_address_book_compares_like_with_like(cards: tuple[str, ...], verdict: Verdict) -> None:
+def test_address_book_compares_only_addresses_of_the_same_family(
+    cards: tuple[str, ...], verdict: Verdict
+) -> None:
     """MAAS, dhcpd and the guest all show the IPv4 address of the same card as well."""
     whole = agreeing()
     guests = {**whole.guests, **config("box", **CLOUD)}
@@ -179,7 +181,9 @@ def test_the_address_book_compares_like_with_like(cards: tuple[str, ...], verdic
 
 
 @pytest.mark.parametrize(("now", "verdict"), [(V6, "pass"), ("2001:db8::62", "fail")])
-def test_a_guest_with_an_ipv6_address_keeps_it(now: str, verdict: str) -> None:
+def test_addresses_stable_fails_when_a_declared_ipv6_address_changes(
+    now: str, verdict: str
+) -> None:
     evidence = good(inventory=v6_site())
     for when, has in (("before", V6), ("after", now)):
         cards = seen({BOX: ("192.0.2.61", has, f"2001:db8::{when == 'after':x}:1")})
@@ -189,7 +193,7 @@ def test_a_guest_with_an_ipv6_address_keeps_it(now: str, verdict: str) -> None:
     assert box.verdict == verdict, box
 
 
-def test_what_hosts_and_guests_show() -> None:
+def test_parsers_keep_global_ipv6_addresses_and_drop_link_local_ones() -> None:
     lines = ("lo UNKNOWN 127.0.0.1/8 ::1/128", "eno1@x UP 2001:db8::11/64 fe80::1/64", "eno2 DOWN")
     assert host_addresses(lines) == {"eno1": ("2001:db8::11",)}
     shown = [{"ip-address": at, "ip-address-type": "ipv6"} for at in (V6, "fe80::1")]
@@ -198,7 +202,7 @@ def test_what_hosts_and_guests_show() -> None:
     assert address_of(guest(CARD, {MAC: (V6, "fe80::1")}), {}) == Known(V6, MAC)
 
 
-def test_this_machine_knows_its_way_over_ipv6(tmp_path: Path) -> None:
+def test_local_machine_reads_its_ipv6_addresses_and_routes(tmp_path: Path) -> None:
     whole, link = "20010db8" + 24 * "0", "fe80" + 28 * "0"
     files = {
         "proc/sys/kernel/random/boot_id": "x\n",
@@ -219,7 +223,7 @@ def test_this_machine_knows_its_way_over_ipv6(tmp_path: Path) -> None:
     assert here.gateway_to(IPv6Address("2001:db8:1::9")) == IPv6Address("fe80::1")
 
 
-def test_what_keeps_an_ipv6_address_is_not_seen_and_no_pass() -> None:
+def test_dhcp_restart_check_is_unproven_for_an_ipv6_guest() -> None:
     check = checks_in("test_addresses")["address_outlives_a_dhcp_restart"]
     given = sites.inputs(3).inventory
     name, guest_there = next(iter(given.guests.items()))

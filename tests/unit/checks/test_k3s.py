@@ -76,7 +76,7 @@ def check(
     return inner.run(pytester, "--inventory", "lab.yaml", "-rs")
 
 
-def test_a_healthy_cluster_is_green_by_names_and_by_addresses(pytester: pytest.Pytester) -> None:
+def test_k3s_checks_pass_for_servers_declared_by_name_or_address(pytester: pytest.Pytester) -> None:
     result = check(pytester, WELL, ["k1", "10.0.0.9:6443"])
     result.assert_outcomes(passed=7)
     assert result.ret == 0
@@ -113,7 +113,7 @@ ILL: list[tuple[K3sNode, K3sServer, str]] = [
 ]
 
 
-def test_each_is_red_with_both_sides_and_its_fix(pytester: pytest.Pytester) -> None:
+def test_each_k3s_misconfiguration_fails_with_details_and_a_fix(pytester: pytest.Pytester) -> None:
     servers = {"k1" if item[0].name == "k1" else f"{item[1].address}:6443": item[1] for item in ILL}
     lines = [said for _, _, said in ILL]
     servers["10.0.0.6:6443"] = server("10.0.0.6")
@@ -139,7 +139,7 @@ def test_each_is_red_with_both_sides_and_its_fix(pytester: pytest.Pytester) -> N
         ({"ready": False, "why": "no news"}, "*agent is not ready: no news*delete node*"),
     ],
 )
-def test_an_agent_that_takes_no_pods(
+def test_cordoned_or_unready_k3s_agent_fails(
     pytester: pytest.Pytester, ill: dict[str, Any], told: str
 ) -> None:
     agent = node("agent", "10.0.0.8", **ill)
@@ -153,7 +153,7 @@ def lost(source: str) -> Observed[Any]:
     return Observed[Any](source=source, error="401 Unauthorized")
 
 
-def test_what_cannot_be_read_is_unproven(pytester: pytest.Pytester) -> None:
+def test_k3s_checks_are_unproven_when_the_api_is_unreadable(pytester: pytest.Pytester) -> None:
     dark = {name: lost(f"{name} of k1") for name in ("failing", "carried", "verified")}
     facts = cluster([], {"k1": server("10.0.0.104", **dark)})
     facts = facts.model_copy(update={"nodes": lost("api nodes")})
@@ -169,7 +169,7 @@ def test_what_cannot_be_read_is_unproven(pytester: pytest.Pytester) -> None:
     )
 
 
-def test_a_site_without_k3s_is_skipped_with_the_reason(pytester: pytest.Pytester) -> None:
+def test_k3s_checks_are_skipped_without_k3s(pytester: pytest.Pytester) -> None:
     result = check(pytester, None)
     result.assert_outcomes(skipped=4)
     result.stdout.fnmatch_lines(["*declares no k3s server*"])

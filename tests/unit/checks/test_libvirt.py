@@ -294,11 +294,13 @@ RED: list[tuple[str, Given, str]] = [
 
 
 @pytest.mark.parametrize(("name", "case", "told"), RED)
-def test_a_guest_that_would_stay_off(name: str, case: Given, told: str) -> None:
+def test_libvirt_check_fails_for_a_guest_that_would_stay_off(
+    name: str, case: Given, told: str
+) -> None:
     assert_red(FILES, name, case, told)
 
 
-def test_each_check_has_a_red_case() -> None:
+def test_every_libvirt_check_has_a_failing_case() -> None:
     assert_table_is_whole(FILES, {name for name, _, _ in RED})
 
 
@@ -317,7 +319,7 @@ def test_each_check_has_a_red_case() -> None:
         given(domain(running=False), inventory=inventory(running=False), hooks=(hook("broken"),)),
     ],
 )
-def test_what_is_well(case: Given) -> None:
+def test_libvirt_checks_pass_on_healthy_configurations(case: Given) -> None:
     for check in checks_in(*FILES).values():
         call(check, case)
 
@@ -336,7 +338,7 @@ def test_what_is_well(case: Given) -> None:
         ),
     ],
 )
-def test_vlans_that_come_again(case: Given) -> None:
+def test_libvirt_vlan_check_passes_when_vlans_are_persistent(case: Given) -> None:
     call(checks_in(*FILES)[VLANS], case)
 
 
@@ -352,17 +354,17 @@ def test_vlans_that_come_again(case: Given) -> None:
         given(ends=ended("shutdown", WENT_DOWN - 60)),
     ],
 )
-def test_a_guest_that_is_meant_to_be_off(case: Given) -> None:
+def test_deliberately_stopped_libvirt_guest_passes(case: Given) -> None:
     call(checks_in(*FILES)[AGAIN], case)
 
 
-def test_without_the_journal_it_is_not_known_what_ran() -> None:
+def test_stopped_libvirt_guest_is_unproven_without_the_previous_boot_journal() -> None:
     case = given(OFF, ends=ended("shutdown", WENT_DOWN - 60, before=None))
     with pytest.raises(Unproven, match="whether these guests were running then: box"):
         call(checks_in(*FILES)[AGAIN], case)
 
 
-def test_vlans_that_a_hook_sets_or_that_no_bridge_has() -> None:
+def test_libvirt_vlan_check_is_skipped_for_hook_managed_or_plain_bridges() -> None:
     by_hand = boots(100, untagged=100)
     hooked = given(host_boots=by_hand, scripts=("/etc/libvirt/hooks/qemu.d/vlans",))
     plain = given(host_boots=boots(1, untagged=1, aware=False))
@@ -379,7 +381,7 @@ def test_vlans_that_a_hook_sets_or_that_no_bridge_has() -> None:
         )
 
 
-def test_without_the_cards_of_containers_their_vlans_are_not_known() -> None:
+def test_libvirt_vlan_check_is_unproven_when_guest_nics_are_unreadable() -> None:
     case = given(host_boots=boots(1, 20, untagged=1, of_container=True))
     seen_there = case["readiness"].domains["a1"]
     lost = Observed(source="virsh dumpxml", error="no answer")
@@ -389,17 +391,17 @@ def test_without_the_cards_of_containers_their_vlans_are_not_known() -> None:
         call(checks_in(*FILES)[VLANS], case)
 
 
-def test_where_a_volume_is_is_not_known() -> None:
+def test_libvirt_image_check_is_unproven_for_storage_pool_volumes() -> None:
     with pytest.raises(Unproven, match="storage pool volumes"):
         call(checks_in(*FILES)[IMAGES], given(disks=(disk("box", kind="volume"),)))
 
 
-def test_an_image_that_the_login_may_not_see() -> None:
+def test_libvirt_image_check_is_unproven_without_permission_to_see_the_file() -> None:
     with pytest.raises(Unproven, match="no permission to inspect /var/lib"):
         call(checks_in(*FILES)[THERE], given(disks=(disk(there=None),)))
 
 
-def test_what_was_not_seen_proves_nothing() -> None:
+def test_libvirt_checks_are_unproven_when_domains_are_unreadable() -> None:
     nothing = unknown_record(DomainFacts, "virsh", "no answer")
     for domains in ({}, {"a1": nothing}):
         case = given(readiness=readiness(domains=domains))
@@ -411,7 +413,7 @@ def test_what_was_not_seen_proves_nothing() -> None:
 class TestLook:
     """What the checks are told, read from virsh."""
 
-    def test_domains_and_disks_with_links_resolved(self, tmp_path: Path) -> None:
+    def test_collect_domains_lists_disks_with_symlinks_resolved(self, tmp_path: Path) -> None:
         (tmp_path / "nas").mkdir()
         (tmp_path / "images").symlink_to(tmp_path / "nas")
         (tmp_path / "nas/my web.qcow2").touch()
@@ -427,7 +429,9 @@ class TestLook:
         )
 
     @pytest.mark.parametrize("broken", ["list", "dominfo", "domblklist"])
-    def test_an_error_is_no_empty_list(self, tmp_path: Path, broken: str) -> None:
+    def test_virsh_error_is_reported_rather_than_read_as_an_empty_list(
+        self, tmp_path: Path, broken: str
+    ) -> None:
         host = Host(tmp_path, ANSWERS)
         (tmp_path / f"{broken}.error").write_text("error: failed to connect to the hypervisor")
         facts = collect_domains(host, "kvm1")
@@ -436,13 +440,13 @@ class TestLook:
         assert all("failed to connect" in error for error in errors)
         assert len(errors) == (2 if broken == "list" else 1)
 
-    def test_a_field_that_is_missing(self, tmp_path: Path) -> None:
+    def test_missing_field_in_virsh_output_is_reported_as_an_error(self, tmp_path: Path) -> None:
         host = Host(tmp_path, ANSWERS | {"dominfo": "Id: 1\nUUID: x\n"})
         assert "the output of virsh has no field 'Name'" in str(
             collect_domains(host, "kvm1").domains.error
         )
 
-    def test_vlans_of_each_card(self, tmp_path: Path) -> None:
+    def test_collect_domains_reads_the_vlans_of_each_nic(self, tmp_path: Path) -> None:
         """As virsh prints them; what is below <metadata> or a disk is no card."""
         xml = """\
 <domain type='kvm' id='3'>
@@ -474,7 +478,7 @@ class TestLook:
         )
         assert facts.vlan_scripts.known
 
-    def test_the_last_line_of_each_log(self, tmp_path: Path) -> None:
+    def test_last_guest_event_is_read_from_each_qemu_log(self, tmp_path: Path) -> None:
         """As libvirt writes them, between those of QEMU."""
         (tmp_path / "my web.log").write_text(
             "2026-04-12 20:00:00.100+0000: starting up libvirt version: 9.0.0, qemu version: 7.2\n"

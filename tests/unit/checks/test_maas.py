@@ -38,13 +38,13 @@ def check(
     return inner.run(pytester, "--inventory", "lab.yaml", "-rs")
 
 
-def test_a_healthy_maas_is_green(pytester: pytest.Pytester) -> None:
+def test_maas_checks_pass_on_a_healthy_maas(pytester: pytest.Pytester) -> None:
     result = check(pytester, QUIET)
     result.assert_outcomes(passed=6)
     assert result.ret == 0
 
 
-def test_each_is_red_with_its_fix(pytester: pytest.Pytester) -> None:
+def test_each_maas_misconfiguration_fails_with_its_fix(pytester: pytest.Pytester) -> None:
     torn = IMAGE.model_copy(update={"complete": False})
     ill = rack("off").model_copy(update={"services": {**rack("off").services, **DNS}})
     changes: dict[str, Any] = {
@@ -70,7 +70,9 @@ def test_each_is_red_with_its_fix(pytester: pytest.Pytester) -> None:
     )
 
 
-def test_a_rack_controller_that_tells_of_no_service_is_unproven(pytester: pytest.Pytester) -> None:
+def test_maas_service_check_is_unproven_when_a_rack_reports_no_services(
+    pytester: pytest.Pytester,
+) -> None:
     mute = rack("running").model_copy(update={"services": {}})
     nowhere = seen((), "maas subnets")
     silent = QUIET.model_copy(update={"racks": seen((mute,), "maas racks"), "subnets": nowhere})
@@ -80,7 +82,7 @@ def test_a_rack_controller_that_tells_of_no_service_is_unproven(pytester: pytest
     result.stdout.fnmatch_lines(["*maas racks: no state is reported for any service of maas*"])
 
 
-def test_no_rack_controller_at_all_is_red(pytester: pytest.Pytester) -> None:
+def test_maas_check_fails_without_a_rack_controller(pytester: pytest.Pytester) -> None:
     result = check(pytester, QUIET.model_copy(update={"racks": seen((), "maas racks")}))
     result.assert_outcomes(passed=5, failed=1)
     result.stdout.fnmatch_lines(["*no rack controller, so there is no DHCP server (maas racks)*"])
@@ -97,7 +99,7 @@ def test_no_rack_controller_at_all_is_red(pytester: pytest.Pytester) -> None:
     ],
     ids=["down", "not asked"],
 )
-def test_what_cannot_be_read_is_unproven(
+def test_maas_checks_are_unproven_when_maas_is_unreachable(
     maas: MaasFacts | None, said: str, pytester: pytest.Pytester
 ) -> None:
     result = check(pytester, maas)
@@ -115,7 +117,7 @@ def test_what_cannot_be_read_is_unproven(
     ],
     ids=["unknown", "no dhcpd", "another rack"],
 )
-def test_a_service_of_which_nobody_says_how_it_is_is_unproven(
+def test_maas_service_check_is_unproven_when_a_service_state_is_unknown(
     racks: tuple[RackController, ...], name: str, pytester: pytest.Pytester
 ) -> None:
     result = check(pytester, QUIET.model_copy(update={"racks": seen(racks, "racks")}))
@@ -149,19 +151,19 @@ def services_run(pytester: pytest.Pytester, racks: tuple[RackController, ...]) -
     return check(pytester, QUIET.model_copy(update={"racks": seen(racks, "racks")}))
 
 
-def test_region_and_rack_on_one_machine_are_green(pytester: pytest.Pytester) -> None:
+def test_maas_checks_pass_with_region_and_rack_on_one_machine(pytester: pytest.Pytester) -> None:
     """The region runs four of the rack's services there, and MAAS never gives their state."""
     services_run(pytester, (on_one_machine(),)).assert_outcomes(passed=6)
 
 
-def test_a_dead_service_of_the_region_is_red(pytester: pytest.Pytester) -> None:
+def test_maas_check_fails_when_a_region_service_is_dead(pytester: pytest.Pytester) -> None:
     stopped = on_one_machine(bind9=("dead", "bind9 is currently stopped."))
     result = services_run(pytester, (stopped,))
     result.assert_outcomes(passed=5, failed=1)
     result.stdout.fnmatch_lines(["*bind9 of maas is dead: bind9 is currently stopped.*"])
 
 
-def test_a_rackd_that_is_away_is_red_and_its_dhcpd_is_not_called_dead(
+def test_disconnected_rackd_fails_without_blaming_dhcpd(
     pytester: pytest.Pytester,
 ) -> None:
     result = services_run(pytester, (on_one_machine(**AWAY),))
@@ -176,7 +178,7 @@ def test_a_rackd_that_is_away_is_red_and_its_dhcpd_is_not_called_dead(
     [{**AWAY, **STARTED}, {**AWAY, **STARTED, "rackd": ("running", "")}],
     ids=["rackd not yet back", "rackd back"],
 )
-def test_a_maas_that_started_seconds_ago_is_unproven(
+def test_maas_service_check_is_unproven_just_after_maas_started(
     states: dict[str, tuple[str, str]], pytester: pytest.Pytester
 ) -> None:
     result = services_run(pytester, (on_one_machine(**states),))
@@ -184,7 +186,7 @@ def test_a_maas_that_started_seconds_ago_is_unproven(
     result.stdout.fnmatch_lines(["*no state is reported for*dhcpd of maas*try again*"])
 
 
-def test_a_recorded_maas_on_one_machine_is_green(pytester: pytest.Pytester) -> None:
+def test_maas_checks_pass_on_a_recorded_single_machine_maas(pytester: pytest.Pytester) -> None:
     path = RECORDED / "captures" / "rackcontrollers-region-and-rack.json"
     if not path.exists():
         pytest.skip("the recorded answers of a genuine MAAS are not here")
@@ -193,7 +195,7 @@ def test_a_recorded_maas_on_one_machine_is_green(pytester: pytest.Pytester) -> N
     services_run(pytester, (alike,)).assert_outcomes(passed=6)
 
 
-def test_a_site_without_maas_is_skipped_with_the_reason(pytester: pytest.Pytester) -> None:
+def test_maas_checks_are_skipped_without_maas(pytester: pytest.Pytester) -> None:
     result = check(pytester, None, declared=False)
     result.assert_outcomes(skipped=6)
     result.stdout.fnmatch_lines(["*the inventory does not declare MAAS*"])

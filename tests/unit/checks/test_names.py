@@ -39,12 +39,12 @@ WELL: dict[str, Any] = {
 }
 
 
-def test_a_server_that_gives_what_is_declared_is_green() -> None:
+def test_dns_check_passes_when_answers_match_the_inventory() -> None:
     CHECK("one", answering(**WELL), lab())
 
 
 @pytest.mark.parametrize("said", ["NXDOMAIN", "NODATA", "REFUSED"])
-def test_a_filter_may_block_by_giving_no_address(said: str) -> None:
+def test_dns_check_accepts_an_empty_answer_for_a_blocked_name(said: str) -> None:
     blocked = seen((), f"dns @192.0.2.61: ads.example.net A: {said}")
     CHECK("one", answering(**{**WELL, "ads": blocked}), lab())
 
@@ -65,7 +65,9 @@ def test_a_filter_may_block_by_giving_no_address(said: str) -> None:
         ({"web": seen((), "dns"), "ads": lost("dns")}, "web.lab.test to no address"),
     ],
 )
-def test_another_answer_is_red_and_touches_its_guest(change: dict[str, Any], told: str) -> None:
+def test_dns_check_fails_on_a_wrong_answer_and_names_the_server_guest(
+    change: dict[str, Any], told: str
+) -> None:
     with pytest.raises(Found, match=told) as found:
         CHECK("one", answering(**{**WELL, **change}), lab())
     assert found.value.touches == ("box",)
@@ -78,11 +80,11 @@ def test_another_answer_is_red_and_touches_its_guest(change: dict[str, Any], tol
         (answering(web=WELL["web"]), "one was not queried for ads.example.net"),
     ],
 )
-def test_no_answer_is_unproven(given: SiteFacts, told: str) -> None:
+def test_dns_check_is_unproven_when_a_query_gets_no_answer(given: SiteFacts, told: str) -> None:
     with pytest.raises(Unproven, match=told):
         CHECK("one", given, lab())
 
 
-def test_no_name_to_ask_for_is_unproven() -> None:
+def test_dns_check_is_unproven_without_declared_names() -> None:
     with pytest.raises(Unproven, match="declares no DNS name"):
         CHECK("one", answering(**WELL), site(dns=None))

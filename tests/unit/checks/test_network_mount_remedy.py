@@ -60,7 +60,7 @@ def in_container(line: str) -> HostBootFacts:
 
 
 @pytest.mark.parametrize("line", MOUNTS)
-def test_one_remedy_satisfies_all_of_them(line: str) -> None:
+def test_applying_the_network_mount_fix_satisfies_all_mount_checks(line: str) -> None:
     told = remedies(fstab(line))
     assert told
     assert len({*told}) == 1
@@ -70,13 +70,13 @@ def test_one_remedy_satisfies_all_of_them(line: str) -> None:
 
 
 @pytest.mark.parametrize("line", MOUNTS[:3])
-def test_a_container_has_no_automount_and_gets_another(line: str) -> None:
+def test_network_mount_fix_in_a_container_does_not_use_automount(line: str) -> None:
     told = remedies(in_container(line))
     assert {*told} == {told[0]}
     assert "automount" not in told[0]
     assert remedies(in_container(applied(line, told[0]))) == []
 
 
-def test_what_a_container_cannot_try_again_is_mounted_by_its_node() -> None:
+def test_container_mount_that_cannot_retry_is_advised_to_use_a_node_mount_point() -> None:
     (told, *_) = remedies(in_container(MOUNTS[3]))
     assert "pct set VMID -mpN" in told

@@ -97,12 +97,12 @@ INSIDE: list[tuple[Given, str]] = [
 
 
 @pytest.mark.parametrize(("given", "told"), INSIDE, ids=[told for _, told in INSIDE])
-def test_inside_of_the_cluster(given: Given, told: str) -> None:
+def test_quorum_device_hosted_inside_the_cluster_fails(given: Given, told: str) -> None:
     assert_red(FILES, CHECK, given, told)
 
 
 @pytest.mark.parametrize("host", ["nas", "nas.lab.test", "192.0.2.20", "203.0.113.5", "qnet"])
-def test_a_quorum_device_outside_of_the_cluster(host: str) -> None:
+def test_quorum_device_outside_the_cluster_passes(host: str) -> None:
     given = site(device_at(host), host_boots=tables(a1="203.0.113.5 qnet"))
     call(checks_in(*FILES)[CHECK], given)
 
@@ -116,7 +116,7 @@ def test_a_quorum_device_outside_of_the_cluster(host: str) -> None:
     ],
     ids=["no line", "not read", "of another machine"],
 )
-def test_a_quorum_device_of_whose_name_nobody_knows(
+def test_quorum_device_with_an_unresolvable_name_is_unproven(
     boots: dict[str, HostBootFacts], told: str
 ) -> None:
     given = site(device_at("qnet"), host_boots=boots)

@@ -48,7 +48,7 @@ def less(name: str) -> tuple[list[tuple[str, str]], list[tuple[str, str]]]:
     return [*knowing_less(check, well(name))], fallen
 
 
-def test_every_check_has_a_case_and_every_case_is_of_a_check() -> None:
+def test_every_check_has_a_failing_test_case() -> None:
     assert {name for name, cases in red().items() if cases} == set(EVERY)
     written = "".join(path.read_text() for path in CHECKS.glob("*.py"))
     assert written.count("\ndef test_") == len(EVERY)
@@ -56,13 +56,13 @@ def test_every_check_has_a_case_and_every_case_is_of_a_check() -> None:
 
 
 @pytest.mark.parametrize("name", EVERY)
-def test_a_check_is_green_and_red(name: str) -> None:
+def test_each_check_passes_its_healthy_case_and_fails_its_broken_cases(name: str) -> None:
     assert verdict(EVERY[name], well(name)) == "pass"
     assert {verdict(EVERY[name], case) for case in red()[name]} == {"fail"}
 
 
 @pytest.mark.parametrize("name", EVERY)
-def test_a_check_is_unproven_when_one_of_its_sources_cannot_be_read(name: str) -> None:
+def test_each_check_is_unproven_when_one_of_its_sources_is_unreadable(name: str) -> None:
     good, fallen = less(name)
     lost = {verdict for where, verdict in (*good, *fallen) if "not asked" not in where}
     if name in INVENTORY_ALONE:
@@ -73,7 +73,7 @@ def test_a_check_is_unproven_when_one_of_its_sources_cannot_be_read(name: str) -
 
 
 @pytest.mark.parametrize("name", EVERY)
-def test_who_knows_less_says_no_more(name: str) -> None:
+def test_missing_fact_never_flips_a_check_between_pass_and_fail(name: str) -> None:
     good, fallen = less(name)
     assert [found for found in good if found[1] not in ("pass", "unproven")] == []
     more = [found for found in fallen if found[1] not in ("fail", "unproven")]
@@ -86,7 +86,7 @@ def test_who_knows_less_says_no_more(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", EVERY)
-def test_who_knows_nothing_says_nothing(name: str) -> None:
+def test_each_check_is_unproven_when_all_facts_are_missing(name: str) -> None:
     ends = {verdict(EVERY[name], blinded(case)) for case in red()[name]}
     assert ends <= {"fail", "unproven"}  # what is declared can be wrong by itself
     nothing = "pass" if name in INVENTORY_ALONE else "unproven"
@@ -100,7 +100,7 @@ class TestWhatWouldBeSeen:
     def ends(check: Callable[..., Any], fact: Observed[Any]) -> list[str]:
         return [verdict for _, verdict in knowing_less(check, {"facts": {"failed": fact}})]
 
-    def test_one_that_takes_what_it_cannot_read_for_nothing(self) -> None:
+    def test_fact_removal_exposes_a_check_that_passes_on_missing_data(self) -> None:
         def careless(facts: Mapping[str, Observed[Any]]) -> None:
             units = facts["failed"].value if "failed" in facts else ()
             expect(not units, "failed", evidence="ssh", fix="look")
@@ -108,7 +108,7 @@ class TestWhatWouldBeSeen:
         assert verdict(careless, {"facts": {"failed": seen(("a.mount",))}}) == "fail"
         assert self.ends(careless, seen(("a.mount",))) == ["pass", "pass"]
 
-    def test_one_that_is_red_for_want_of_an_answer(self) -> None:
+    def test_fact_removal_exposes_a_check_that_fails_on_missing_data(self) -> None:
         def hasty(facts: Mapping[str, Observed[Any]]) -> None:
             units = facts["failed"].value if "failed" in facts else None
             expect(units == (), "failed", evidence="ssh", fix="look")
@@ -116,7 +116,7 @@ class TestWhatWouldBeSeen:
         assert verdict(hasty, {"facts": {"failed": seen(())}}) == "pass"
         assert self.ends(hasty, seen(())) == ["fail", "fail"]
 
-    def test_one_that_breaks_is_not_taken_for_unproven(self) -> None:
+    def test_fact_removal_propagates_a_crash_instead_of_calling_it_unproven(self) -> None:
         def broken(facts: Mapping[str, Observed[Any]]) -> None:
             expect(len(facts["failed"].value) == 0, "failed", evidence="ssh", fix="look")
 

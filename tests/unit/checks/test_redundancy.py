@@ -28,13 +28,13 @@ def said(given: BootInputs, group: str = "dns", **changes: Any) -> str:
     return f"{type(error.value).__name__}: {error.value}"
 
 
-def test_a_pair_that_shares_nothing_is_green() -> None:
+def test_redundancy_check_passes_when_a_pair_shares_nothing() -> None:
     given = inputs(3)
     for group in ("dns", "never-down/household-dns"):
         CHECK(group, sites.graph(given), given.inventory)
 
 
-def test_a_server_that_is_no_guest_keeps_the_group_up() -> None:
+def test_dns_servers_form_no_redundancy_group_when_one_is_external() -> None:
     site = inputs(3).inventory
     assert site.dns is not None
     router = site.dns.servers["maas"].model_copy(update={"host": None})
@@ -43,7 +43,7 @@ def test_a_server_that_is_no_guest_keeps_the_group_up() -> None:
     assert "dns" not in groups(site.model_copy(update={"dns": dns}))
 
 
-def test_a_pair_on_one_host_is_one_thing_and_its_local_store_is_none() -> None:
+def test_redundancy_check_blames_the_shared_node_and_not_its_local_storage() -> None:
     told = said(with_guest(inputs(3), "dns2", node=seen("pve1", "api")))
     assert told.startswith(
         "Found: group dns has a single point of failure: it needs 1 of 2 members; without "
@@ -52,13 +52,13 @@ def test_a_pair_on_one_host_is_one_thing_and_its_local_store_is_none() -> None:
     assert "store/local" not in told.partition(" (")[0]
 
 
-def test_a_pair_on_one_nas_names_the_nas_and_not_its_mounts() -> None:
+def test_redundancy_check_blames_the_shared_nas_and_not_its_mounts() -> None:
     given = with_guest(inputs(3), "maas", scsi0="nas-vms:1/x.raw")
     told = said(with_guest(given, "dns2", scsi0="nas-vms:2/x.raw"))
     assert told.partition(" (")[0].endswith("without node/nas1 it loses guest/dns2, guest/maas")
 
 
-def test_a_pair_behind_one_server_that_nobody_declares_is_red() -> None:
+def test_redundancy_check_fails_for_a_shared_undeclared_storage_server() -> None:
     store = StoreDefinition(name="both", kind="nfs", shared=True, servers=("10.0.0.99",))
     stores = seen((*sites.STORES, store), "api GET storage")
     given = with_guest(replace(inputs(3), stores=stores), "maas", scsi0="both:1/x.raw")
@@ -66,18 +66,18 @@ def test_a_pair_behind_one_server_that_nobody_declares_is_red() -> None:
     assert "without outside/10.0.0.99 it loses guest/dns2, guest/maas" in told
 
 
-def test_a_host_with_the_majority_of_k3s_is_red() -> None:
+def test_redundancy_check_fails_when_one_node_holds_the_k3s_majority() -> None:
     told = said(inputs(7), "k3s")
     assert told.startswith(f"{K3S_FAILS} 2 of 3 members; without node/pve2 it loses guest/k3s1")
 
 
-def test_what_cannot_be_read_is_unproven() -> None:
+def test_redundancy_check_is_unproven_when_fstab_is_unreadable() -> None:
     given = with_fstab(inputs(3), pve1=lost("ssh pve1: /etc/fstab", "no route to host"))
     assert said(given).startswith("Unproven: ")
     assert "no route to host" in said(given)
 
 
-def test_a_member_of_which_nobody_sees_where_it_is_now_is_unproven() -> None:
+def test_redundancy_check_is_unproven_when_the_node_of_a_member_is_unreadable() -> None:
     told = said(with_guest(inputs(3), "dns2", node=lost("api GET cluster/resources", "403 no")))
     assert told == (
         "Unproven: start/dns2: could not read which node starts it (403 no) (api GET "
@@ -85,7 +85,7 @@ def test_a_member_of_which_nobody_sees_where_it_is_now_is_unproven() -> None:
     )
 
 
-def test_a_group_that_does_not_start_is_unproven() -> None:
+def test_redundancy_check_is_unproven_when_the_members_do_not_autostart() -> None:
     given = with_guest(inputs(3), "maas", onboot=seen(False, "api"))
     given = with_guest(given, "dns2", onboot=seen(False, "api"))
     assert said(given) == (

@@ -242,7 +242,7 @@ def test_refusal_tells_another_user_to_recover_as_owner_or_root(
     assert "blackstart recover" in said.partition("as its owner or as root, run: ")[2]
 
 
-def test_a_root_shell_and_the_owners_see_the_same(
+def test_site_lock_and_halt_are_shared_between_root_and_the_owner(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Another HOME, as behind sudo -i."""
@@ -274,7 +274,7 @@ def test_a_root_shell_and_the_owners_see_the_same(
 
 
 @pytest.mark.parametrize("how", [None, *LOST])
-def test_what_was_broken_on_an_earlier_rack_has_ended_with_it(
+def test_open_fault_from_a_since_recreated_rack_no_longer_blocks(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch, how: str | None
 ) -> None:
     left_broken(here, monkeypatch)
@@ -287,7 +287,7 @@ def test_what_was_broken_on_an_earlier_rack_has_ended_with_it(
     assert there.run(fault_of("guest-stop")) == "pass"
 
 
-def test_what_was_broken_on_this_rack_stays_open(
+def test_open_fault_on_the_current_rack_still_blocks(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = time.time() - 1.0

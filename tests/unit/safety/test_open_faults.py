@@ -39,7 +39,9 @@ def journal_of(drills: Path, *steps: str, site: str = "lab") -> None:
 @pytest.mark.parametrize(
     "after", [(), ("fault.injected",), ("fault.revert-unproven",), ("fault.revert-proven",)]
 )
-def test_a_fault_is_open_until_it_is_closed(tmp_path: Path, after: tuple[str]) -> None:
+def test_fault_stays_open_until_the_journal_records_it_closed(
+    tmp_path: Path, after: tuple[str]
+) -> None:
     journal_of(tmp_path, PLANNED, *after)
     (found,) = open_faults(tmp_path, "lab")
     assert found.plan.undo[0].by_hand() == "systemctl start 'nfs-server.service'"
@@ -47,7 +49,7 @@ def test_a_fault_is_open_until_it_is_closed(tmp_path: Path, after: tuple[str]) -
     assert "reboot on a1" in str(found)
 
 
-def test_a_closed_fault_is_not_open(tmp_path: Path) -> None:
+def test_closed_fault_is_not_listed_as_open(tmp_path: Path) -> None:
     journal_of(tmp_path, PLANNED, "fault.revert-proven", CLOSED)
     assert open_faults(tmp_path, "lab") == ()
 
@@ -55,7 +57,7 @@ def test_a_closed_fault_is_not_open(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "undo", [{"kind": "shell", "command": "rm -rf /"}, {"kind": "start-unit", "unit": "a; rm b"}]
 )
-def test_an_undo_outside_the_closed_set_is_never_run(
+def test_journal_with_an_unknown_or_unsafe_undo_raises_journal_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, undo: dict[str, str]
 ) -> None:
     monkeypatch.setitem(PLAN, "undo", [undo])
@@ -64,7 +66,7 @@ def test_an_undo_outside_the_closed_set_is_never_run(
         open_faults(tmp_path, "lab")
 
 
-def test_the_newest_fault_of_a_drill_is_undone_first(tmp_path: Path) -> None:
+def test_open_faults_are_listed_newest_first(tmp_path: Path) -> None:
     journal = Journal(tmp_path / "one", SimulatedClock(Lies()))
     journal.write("drill.begin", site="lab")
     for target in ("a1", "a2", "a3"):
@@ -74,7 +76,7 @@ def test_the_newest_fault_of_a_drill_is_undone_first(tmp_path: Path) -> None:
     assert [fault.plan.target for fault in open_faults(tmp_path, "lab")] == ["a3", "a1"]
 
 
-def test_another_sites_fault_is_not_ours(tmp_path: Path) -> None:
+def test_open_faults_excludes_other_sites(tmp_path: Path) -> None:
     journal_of(tmp_path, PLANNED, site="home")
     assert open_faults(tmp_path, "lab") == ()
 
@@ -91,7 +93,7 @@ def test_another_sites_fault_is_not_ours(tmp_path: Path) -> None:
         (CLOSED, {}),
     ],
 )
-def test_another_versions_journal_is_an_error(
+def test_journal_with_an_unexpected_structure_raises_journal_error(
     tmp_path: Path, step: str, data: dict[str, object]
 ) -> None:
     """Its chain is whole, and what it says more or less than ours may belong to the undo."""
@@ -105,7 +107,7 @@ def test_another_versions_journal_is_an_error(
 
 
 @pytest.mark.parametrize("kind", ["pipe", "directory", "link to itself", "link to nothing"])
-def test_what_is_no_file_is_an_error_at_once(tmp_path: Path, kind: str) -> None:
+def test_journal_that_is_not_a_regular_file_raises_journal_error(tmp_path: Path, kind: str) -> None:
     path = tmp_path / "one" / "journal.jsonl"
     path.parent.mkdir()
     if kind == "pipe":
@@ -118,14 +120,14 @@ def test_what_is_no_file_is_an_error_at_once(tmp_path: Path, kind: str) -> None:
         open_faults(tmp_path, "lab")
 
 
-def test_brackets_without_end_are_damage(tmp_path: Path) -> None:
+def test_deeply_nested_json_in_a_journal_is_reported_as_damage(tmp_path: Path) -> None:
     (tmp_path / "one").mkdir()
     (tmp_path / "one" / "journal.jsonl").write_text("[" * 100_000 + "\n")
     with pytest.raises(JournalError, match="damaged"):
         open_faults(tmp_path, "lab")
 
 
-def test_a_journal_that_cannot_be_trusted_is_an_error(tmp_path: Path) -> None:
+def test_unparsable_journal_raises_journal_error(tmp_path: Path) -> None:
     (tmp_path / "one").mkdir()
     (tmp_path / "one" / "journal.jsonl").write_text("nonsense\n{}\n")
     with pytest.raises(JournalError):

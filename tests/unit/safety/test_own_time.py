@@ -11,7 +11,7 @@ from blackstart.safety.journal import FILE_NAME, Journal
 from tests.unit.guarding import refusals, request_for
 
 
-def test_a_clock_behind_its_own_journal_refuses_whatever_has_a_date(tmp_path: Path) -> None:
+def test_consent_is_refused_when_the_clock_is_behind_the_newest_journal(tmp_path: Path) -> None:
     request = request_for(tmp_path)
     assert refusals(request) == {}
     later = request_for(tmp_path).site.clock
@@ -27,14 +27,16 @@ def test_a_clock_behind_its_own_journal_refuses_whatever_has_a_date(tmp_path: Pa
 @pytest.mark.parametrize(
     ("behind_s", "right"), [(0.0, True), (-9e9, True), (3600.0, True), (2e5, False)]
 )
-def test_by_more_than_a_day(tmp_path: Path, behind_s: float, right: bool) -> None:
+def test_clock_counts_as_behind_only_beyond_one_day(
+    tmp_path: Path, behind_s: float, right: bool
+) -> None:
     (tmp_path / "one").mkdir()
     (tmp_path / "one" / FILE_NAME).write_text(f'{{"wall": 1}}\n{{"wall": {1e9 + behind_s}}}\n')
     assert (clock_is_behind(tmp_path, 1e9) is None) is right
 
 
 @pytest.mark.parametrize("text", ["", "x\n", "[]\n", '{"wall": "soon"}\n', '{"at": 1}\n'])
-def test_a_damaged_journal_says_nothing_of_the_time(tmp_path: Path, text: str) -> None:
+def test_clock_check_ignores_damaged_journals(tmp_path: Path, text: str) -> None:
     (tmp_path / "one").mkdir()
     (tmp_path / "one" / FILE_NAME).write_text(text)
     (tmp_path / "two" / FILE_NAME).mkdir(parents=True)

@@ -33,7 +33,7 @@ def mode(path: Path) -> int:
     return stat.S_IMODE(path.lstat().st_mode)
 
 
-def test_it_hangs_on_no_user_and_no_directory(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_state_directory_is_the_same_for_every_user(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("BLACKSTART_STATE")
     found = set()
     for home in ("/root", "/home/anna"):
@@ -44,13 +44,13 @@ def test_it_hangs_on_no_user_and_no_directory(monkeypatch: pytest.MonkeyPatch) -
     assert DEFAULT.is_relative_to("/var/tmp")  # which outlives a reboot (hier(7))
 
 
-def test_a_relative_place_would_be_many(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_relative_state_directory_is_a_usage_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("BLACKSTART_STATE", "state")
     with pytest.raises(UsageError, match="not an absolute path"):
         machine_directory()
 
 
-def test_all_users_may_write_there_and_cleaners_may_not_clean(tmp_path: Path) -> None:
+def test_shared_state_files_are_sticky_and_accessible_to_all_users(tmp_path: Path) -> None:
     before = os.umask(0o077)
     try:
         os.close(open_shared_in(tmp_path / "new" / "place"))
@@ -68,13 +68,13 @@ def open_shared_in(directory: Path) -> int:
     return open_shared(directory / "lock")
 
 
-def test_a_directory_that_was_there_keeps_its_mode(tmp_path: Path) -> None:
+def test_existing_state_directory_keeps_its_mode(tmp_path: Path) -> None:
     tmp_path.chmod(0o750)
     create_shared_directory(tmp_path)
     assert mode(tmp_path) == 0o750
 
 
-def test_nothing_is_followed_out_of_it(tmp_path: Path) -> None:
+def test_symlinks_in_the_state_directory_are_not_followed(tmp_path: Path) -> None:
     """Links that another user has laid there before."""
     (tmp_path / "elsewhere").mkdir()
     (tmp_path / "place").symlink_to(tmp_path / "elsewhere")
@@ -95,7 +95,7 @@ def test_nothing_is_followed_out_of_it(tmp_path: Path) -> None:
     assert "stop" in str(halt_reason(tmp_path, "lab"))
 
 
-def test_a_pipe_keeps_nothing_waiting(tmp_path: Path) -> None:
+def test_fifo_in_the_state_directory_does_not_block_reads(tmp_path: Path) -> None:
     for name in ("lab.json", "lab.halted"):
         os.mkfifo(tmp_path / name)
     with (
@@ -118,7 +118,7 @@ def older(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return made
 
 
-def test_a_stop_of_an_earlier_version_holds_until_resume(older: Path) -> None:
+def test_halt_file_in_the_legacy_directory_applies_until_resume(older: Path) -> None:
     (older / "lab.halted").write_text('{"who": "anna@nuc", "since": "today", "why": "visitors"}')
     place = machine_directory()
     assert halt_reason(place, "lab") == "drills were halted by anna@nuc at today: visitors"
@@ -127,7 +127,7 @@ def test_a_stop_of_an_earlier_version_holds_until_resume(older: Path) -> None:
     assert not (older / "lab.halted").exists()
 
 
-def test_a_drill_of_an_earlier_version_is_not_joined_by_another(older: Path) -> None:
+def test_site_lock_excludes_drills_that_use_the_legacy_directory(older: Path) -> None:
     (older / "lab.json").write_text("")
     with (
         hold_site_lock("lab", "the old one", CLOCK, older),
@@ -143,7 +143,7 @@ def test_a_drill_of_an_earlier_version_is_not_joined_by_another(older: Path) -> 
         pass
 
 
-def test_only_the_machines_own_place_has_forerunners(older: Path, tmp_path: Path) -> None:
+def test_only_the_default_state_directory_has_legacy_locations(older: Path, tmp_path: Path) -> None:
     assert earlier_directories(machine_directory()) == (older,)
     assert earlier_directories(tmp_path) == ()
 
@@ -161,7 +161,7 @@ def stranger_drills(place: Path) -> object:
 
 @needs_root
 @pytest.mark.parametrize("modes", [0o1666, 0o644, 0o444])
-def test_a_lock_counts_for_every_user(shared: Path, modes: int) -> None:
+def test_site_lock_blocks_other_users(shared: Path, modes: int) -> None:
     with hold_site_lock("lab", "a power cut", CLOCK, shared):
         (shared / "lab.json").chmod(modes)
         assert "for a power cut; wait for that run" in str(stranger_drills(shared))
@@ -169,14 +169,14 @@ def test_a_lock_counts_for_every_user(shared: Path, modes: int) -> None:
 
 
 @needs_root
-def test_a_lock_that_cannot_be_looked_at_is_never_taken_for_free(shared: Path) -> None:
+def test_unreadable_site_lock_is_not_treated_as_free(shared: Path) -> None:
     with hold_site_lock("lab", "a power cut", CLOCK, shared):
         (shared / "lab.json").chmod(0o600)
         assert str(stranger_drills(shared)).startswith("UsageError: cannot write")
 
 
 @needs_root
-def test_the_first_user_may_be_any_and_root_takes_the_place_over(shared: Path) -> None:
+def test_root_takes_ownership_of_a_state_directory_that_a_user_created(shared: Path) -> None:
     assert stranger_drills(shared) == "begun"
     assert shared.stat().st_uid == STRANGER
     with hold_site_lock("lab", "x", CLOCK, shared):
@@ -184,7 +184,7 @@ def test_the_first_user_may_be_any_and_root_takes_the_place_over(shared: Path) -
 
 
 @needs_root
-def test_a_stop_counts_for_every_user_and_only_its_own_or_root_lifts_it(shared: Path) -> None:
+def test_halt_applies_to_all_users_and_only_its_owner_or_root_can_resume(shared: Path) -> None:
     halt(shared, "lab", "the heating is off")
     assert "the heating is off" in str(as_stranger(lambda: halt_reason(shared, "lab")))
     assert "only that user or root can resume drills" in str(
@@ -199,7 +199,7 @@ def test_a_stop_counts_for_every_user_and_only_its_own_or_root_lifts_it(shared: 
 
 
 @needs_root
-def test_a_stop_behind_sudo_belongs_to_the_caller(
+def test_halt_under_sudo_can_be_resumed_by_the_calling_user(
     shared: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SUDO_UID", str(STRANGER))

@@ -36,7 +36,7 @@ def shown(root: Path) -> dict[str, tuple[str, int]]:
     return found
 
 
-def test_all_that_a_drill_writes(tmp_path: Path) -> None:
+def test_drill_files_are_readable_only_by_their_owner(tmp_path: Path) -> None:
     harness = Harness(tmp_path, World(shared_site()))
     assert harness.run(fault_of("nas-block")) == "pass"
     (harness.drills / "one" / "recovery.svg").write_text("of a library")
@@ -47,7 +47,7 @@ def test_all_that_a_drill_writes(tmp_path: Path) -> None:
         assert mode == ("0o700" if name in ("one", "one/rescue") else "0o600"), name
 
 
-def test_a_drill_is_closed_to_others_from_its_first_line(tmp_path: Path) -> None:
+def test_drill_files_are_private_while_the_drill_is_still_running(tmp_path: Path) -> None:
     harness = Harness(tmp_path, World(shared_site()))
     seen: list[dict[str, tuple[str, int]]] = []
     harness.run(fault_of("nas-block"), body=lambda _: seen.append(shown(harness.drills)))
@@ -55,7 +55,7 @@ def test_a_drill_is_closed_to_others_from_its_first_line(tmp_path: Path) -> None
     assert {mode for name, (mode, _) in seen[0].items() if "." in name} == {"0o600"}
 
 
-def test_a_file_is_whole_or_as_it_was(tmp_path: Path) -> None:
+def test_failed_write_private_leaves_the_old_content(tmp_path: Path) -> None:
     write_private(tmp_path / "file", "old")
     with pytest.raises(UnicodeEncodeError):
         write_private(tmp_path / "file", "new \ud800")
@@ -64,7 +64,7 @@ def test_a_file_is_whole_or_as_it_was(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["file"]
 
 
-def test_what_another_program_linked_there_is_left_alone(tmp_path: Path) -> None:
+def test_make_tree_private_does_not_follow_symlinks(tmp_path: Path) -> None:
     victim = tmp_path / "victim"
     victim.write_text("")
     (tmp_path / "drill").mkdir()
@@ -78,7 +78,7 @@ def test_what_another_program_linked_there_is_left_alone(tmp_path: Path) -> None
     ("home", "caller", "owner"),
     [(ANNA, None, ANNA), (ANNA, BOB, ANNA), (0, BOB, BOB), (0, None, 0)],
 )
-def test_what_root_writes_belongs_to_the_owner_of_the_place_or_the_caller_of_sudo(
+def test_files_written_as_root_belong_to_the_directory_owner_or_sudo_caller(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     home: int,
@@ -97,7 +97,7 @@ def test_what_root_writes_belongs_to_the_owner_of_the_place_or_the_caller_of_sud
     assert set(owners.values()) == {owner}, owners
 
 
-def test_a_directory_that_is_there_stays_as_it_is(tmp_path: Path) -> None:
+def test_private_directory_keeps_the_mode_of_an_existing_directory(tmp_path: Path) -> None:
     (tmp_path / "there").mkdir(mode=0o755)
     private_directory(tmp_path / "there")
     assert stat.S_IMODE((tmp_path / "there").stat().st_mode) == 0o755

@@ -60,7 +60,9 @@ def seen_by(world: World, inventory: Inventory) -> Site:
 
 @pytest.mark.parametrize("family", ["reboot", "power-cut", "cold-start"])
 @pytest.mark.parametrize("returns", [True, False])
-def test_it_must_run_again(tmp_path: Path, family: str, *, returns: bool) -> None:
+def test_drill_fails_when_an_undeclared_guest_does_not_restart(
+    tmp_path: Path, family: str, *, returns: bool
+) -> None:
     world = World(shared_site(), Lies(never_returns=frozenset() if returns else {"k1"}))
     harness = Harness(tmp_path, world, seen_by(world, without_k1()))
     verdict = harness.run(fault_of(family, "lab" if family == "cold-start" else "a2"))
@@ -74,7 +76,7 @@ def test_it_must_run_again(tmp_path: Path, family: str, *, returns: bool) -> Non
     assert all("tolerate" in reason and "onboot" in reason for reason in named)
 
 
-def test_its_owner_may_accept_that_it_stays_down(tmp_path: Path) -> None:
+def test_tolerated_undeclared_guest_may_stay_down(tmp_path: Path) -> None:
     accepted = {
         "path": "undeclared/a2/*",
         "reason": "a machine to play with",
@@ -96,7 +98,7 @@ def test_its_owner_may_accept_that_it_stays_down(tmp_path: Path) -> None:
     assert harness.run(fault_of("reboot", "a2")) == "pass"
 
 
-def test_one_that_starts_late_is_waited_for(tmp_path: Path) -> None:
+def test_drill_waits_for_a_slow_undeclared_guest(tmp_path: Path) -> None:
     world = World(shared_site(), Lies(slow={"k1": 60.0}))
     harness = Harness(tmp_path, world, seen_by(world, without_k1()))
     assert harness.run(fault_of("reboot", "a2")) == "pass"
@@ -127,27 +129,27 @@ def plan_of(site: Site, *nodes: str, **changes: Any) -> Plan:
     return add_running_guests_to_plan(site, replace(plan, nodes_down=nodes, **changes))
 
 
-def test_a_declared_guest_that_has_moved_there_falls_as_well() -> None:
+def test_blast_radius_includes_a_declared_guest_that_migrated_to_the_target() -> None:
     plan = plan_of(told(a2="qm 101\nname: box\npct 103\n"), "a2")
     assert plan.blast_radius == ("a2", "dns2", "k1", "box")
     assert "undeclared" not in plan.prior
 
 
-def test_one_without_a_name() -> None:
+def test_unnamed_undeclared_guest_is_listed_by_vmid() -> None:
     plan = plan_of(told(a2="qm 999\n"), "a2")
     assert plan.blast_radius[-1] == "undeclared guest 999"
 
 
-def test_storage_has_no_guests_and_is_not_asked() -> None:
+def test_nas_is_not_queried_for_undeclared_guests() -> None:
     assert plan_of(told(), "nas1").blast_radius == ("a2", "dns2", "k1")
 
 
-def test_a_node_that_cannot_be_asked_is_not_broken() -> None:
+def test_planning_fails_when_the_node_cannot_list_its_guests() -> None:
     with pytest.raises(Rejected, match="no route"):
         plan_of(told(a2=Rejected("a2: no route")), "a2")
 
 
-def test_what_the_kernel_may_kill_is_in_the_blast_radius() -> None:
+def test_oom_fault_blast_radius_includes_undeclared_guests() -> None:
     world = World(shared_site())
     plan = memory_until_oom("a2").plan(site_of(world))
     known = add_running_guests_to_plan(seen_by(world, without_k1()), plan)
@@ -167,14 +169,14 @@ class TestAfterwards:
         after = with_undeclared_guests_after(told(**lists), self.BEFORE, SiteFacts(taken_at=9.0))
         return {key: it.value for key, it in after.undeclared.items()}
 
-    def test_it_may_run_on_another_node(self) -> None:
+    def test_undeclared_guest_counts_as_running_on_another_node(self) -> None:
         assert self.seen(a1="qm 999\n", a2="") == {"a2/998": "does not run", "a2/999": "runs"}
 
-    def test_a_silent_node_proves_nothing(self) -> None:
+    def test_undeclared_guest_state_is_unknown_when_its_node_is_unreachable(self) -> None:
         silent = Unreachable("a2: no route")
         assert self.seen(a1="qm 999\n", a2=silent) == {"a2/998": None, "a2/999": "runs"}
 
-    def test_the_terminal_says_who_is_waited_for(self) -> None:
+    def test_progress_names_the_undeclared_guests_being_waited_for(self) -> None:
         still_starting = SimpleNamespace(has_finished_autostart=lambda node, since: False)
         site, said = told(a1="", a2="qm 999\n"), []
         site = replace(site, guests=still_starting, facts=lambda: SiteFacts(taken_at=9.0))
@@ -185,7 +187,7 @@ class TestAfterwards:
         assert 10 <= len(said) <= 13, "a line every 30 s"
         assert all("a2/998" in line and "999" not in line for line in said)
 
-    def test_nobody_waits_for_a_node_that_is_silent(self) -> None:
+    def test_undeclared_guests_of_an_unreachable_node_are_not_waited_for(self) -> None:
         site = told(a1="", a2=Unreachable("a2: no route"))
         began = site.clock.monotonic()
         wait_for_undeclared(site, self.BEFORE)
