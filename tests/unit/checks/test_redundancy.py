@@ -94,7 +94,7 @@ def test_redundancy_check_is_unproven_when_the_members_do_not_autostart() -> Non
     )
 
 
-def test_a_member_of_which_nobody_knows_where_it_runs_is_unproven() -> None:
+def test_redundancy_check_is_unproven_for_a_member_declared_only_by_address() -> None:
     given = inputs(7)
     assert given.inventory.k3s is not None
     k3s = given.inventory.k3s.model_copy(update={"servers": ("10.0.0.9:6443", "k3s1")})
@@ -131,10 +131,10 @@ def test_k3s_with_an_external_database_needs_one_server() -> None:
     assert [it.needed for it in pairs if it.name == "k3s"] == [1]
 
 
-def test_only_members_of_etcd_vote() -> None:
+def test_k3s_majority_counts_only_etcd_members() -> None:
     assert said(with_etcd_on("k3s1", "k3s2", "k3s3"), "k3s").startswith(f"{K3S_FAILS} 2 of 3")
     assert said(with_etcd_on("k3s1"), "k3s").startswith(f"{K3S_FAILS} 1 of 1")
 
 
-def test_a_lost_majority_is_unproven_while_the_database_is_unknown() -> None:
+def test_k3s_redundancy_is_unproven_when_the_datastore_is_unknown() -> None:
     assert said(with_etcd_on(readable=False), "k3s").startswith("Unproven: ")

@@ -138,7 +138,7 @@ WELL: list[tuple[str, Drift]] = [
 
 
 @pytest.mark.parametrize(("check", "host"), WELL, ids=[row[0] for row in WELL])
-def test_what_is_right_is_green(check: str, host: Drift) -> None:
+def test_startup_checks_pass_common_correct_configurations(check: str, host: Drift) -> None:
     said = ask(check, host())
     assert said.verdict in ("pass", "n/a"), said
 
@@ -178,7 +178,9 @@ UNSEEN: list[tuple[str, Drift, str]] = [
 
 
 @pytest.mark.parametrize(("check", "host", "words"), UNSEEN, ids=[row[0] for row in UNSEEN])
-def test_what_cannot_be_seen_is_unproven(check: str, host: Drift, words: str) -> None:
+def test_startup_checks_are_unproven_when_evidence_is_missing(
+    check: str, host: Drift, words: str
+) -> None:
     said = ask(check, host())
     assert (said.verdict, words in said.words) == ("unproven", True), said
 
@@ -234,12 +236,14 @@ ILL: list[tuple[str, Drift, str]] = [
 
 
 @pytest.mark.parametrize(("check", "host", "words"), ILL, ids=[row[0] for row in ILL])
-def test_what_looks_alike_and_is_ill_is_red(check: str, host: Drift, words: str) -> None:
+def test_startup_checks_fail_broken_variants_of_correct_configurations(
+    check: str, host: Drift, words: str
+) -> None:
     said = ask(check, host())
     assert (said.verdict, words in said.words) == ("fail", True), said
 
 
-def test_a_virtual_address_comes_up_later_than_the_network() -> None:
+def test_container_port_published_on_a_virtual_address_fails() -> None:
     """keepalived puts it there seconds after its host's own."""
     well = engine(container(address="192.0.2.11"))
     assert ask("published_addresses_are_up_first", well).verdict == "pass"
@@ -247,7 +251,7 @@ def test_a_virtual_address_comes_up_later_than_the_network() -> None:
     assert ask("published_addresses_are_up_first", well, declared).verdict == "fail"
 
 
-def test_how_long_a_server_boots_is_its_owners_word() -> None:
+def test_mount_timeout_check_is_skipped_without_a_server_boot_budget() -> None:
     nodes = document()["nodes"]
     del nodes["nas"]["boot_budget"]
     facts = rewritten("files", "mount-timeout=15", "mount-timeout=5")
@@ -265,7 +269,7 @@ def test_how_long_a_server_boots_is_its_owners_word() -> None:
         (["compose --ansi never -f /opt/c.yaml up"], "web.service", "web.service"),
     ],
 )
-def test_a_container_of_a_unit_needs_no_restart_policy(
+def test_container_started_by_an_enabled_unit_needs_no_restart_policy(
     starter: list[str], unit: str, file: str
 ) -> None:
     path = f"/etc/systemd/system/{file}"
@@ -277,7 +281,7 @@ def test_a_container_of_a_unit_needs_no_restart_policy(
     assert ask("containers_start_with_the_engine", off).verdict == "fail"
 
 
-def test_who_needs_others_first_is_told_with_them() -> None:
+def test_restart_policy_finding_names_dependencies_that_must_be_healthy_first() -> None:
     facts = engine(container("web", policy="no", needs="db:service_healthy:false,log:x:true"))
     said = ask("containers_start_with_the_engine", facts)
     assert "web has restart: no, and db must be healthy first" in said.words

@@ -15,7 +15,7 @@ from blackstart.plugin.checks import finding_of
 from tests.unit.host_boots import saying, well
 
 
-def test_a_fact_that_was_not_read_is_unproven() -> None:
+def test_host_view_raises_unproven_for_an_unreadable_fact() -> None:
     missing = Observed[Any](source="ssh a1: lsblk", error="no answer")
     boot = HostView({"a1": well().model_copy(update={"devices": missing})}, "a1")
     assert boot.units == well().units.value
@@ -23,12 +23,12 @@ def test_a_fact_that_was_not_read_is_unproven() -> None:
         _ = boot.devices
 
 
-def test_a_misspelt_fact_is_a_defect_of_the_check() -> None:
+def test_host_view_raises_attribute_error_for_an_unknown_fact() -> None:
     with pytest.raises(AttributeError, match="no fact 'unit'"):
         _ = HostView({"a1": well()}, "a1").unit
 
 
-def test_the_evidence_is_the_lines_and_each_other_source_once() -> None:
+def test_host_view_evidence_cites_given_lines_and_each_source_once() -> None:
     boot = HostView({"a1": well()}, "a1")
     boot.skip_in_container()
     shares = [line for line in boot.fstab if line.fstype == "nfs"]
@@ -43,7 +43,7 @@ def test_the_evidence_is_the_lines_and_each_other_source_once() -> None:
     )
 
 
-def test_a_skip_cites_the_fact_that_was_read_last() -> None:
+def test_host_view_skip_cites_the_fact_that_was_read_last() -> None:
     boot = HostView({"a1": well()}, "a1")
     with pytest.raises(pytest.skip.Exception, match=r"^no disk$"):
         boot.skip("no disk")
@@ -52,12 +52,12 @@ def test_a_skip_cites_the_fact_that_was_read_last() -> None:
         boot.skip("no disk")
 
 
-def test_a_container_is_skipped() -> None:
+def test_host_view_skips_the_check_in_a_container() -> None:
     with pytest.raises(pytest.skip.Exception, match="a container"):
         HostView({"a1": saying("container", "container lxc")}, "a1").skip_in_container()
 
 
-def test_the_notes_of_a_docstring_stay_out_of_a_finding() -> None:
+def test_finding_claim_omits_the_notes_section_of_the_docstring() -> None:
     item: Any = SimpleNamespace(
         name="test_x",
         nodeid="checks/test_own.py::test_x",

@@ -32,20 +32,26 @@ def check(pytester: pytest.Pytester, **hosts: HostFacts) -> pytest.RunResult:
     return inner.run(pytester, "--inventory", "lab.yaml", "-rs")
 
 
-def test_two_machines_that_show_themselves(pytester: pytest.Pytester) -> None:
+def test_visibility_check_passes_for_two_distinct_reachable_machines(
+    pytester: pytest.Pytester,
+) -> None:
     result = check(pytester, a1=booted(FIRST), a2=booted(SECOND))
     result.assert_outcomes(passed=2)
     assert result.ret == 0
 
 
-def test_one_machine_under_two_names(pytester: pytest.Pytester) -> None:
+def test_visibility_check_fails_when_two_nodes_are_the_same_machine(
+    pytester: pytest.Pytester,
+) -> None:
     result = check(pytester, a1=booted(FIRST), a2=booted(FIRST))
     result.assert_outcomes(failed=2)
     assert result.ret == 1
     result.stdout.fnmatch_lines(["*a1 and a2 are the same machine*"])
 
 
-def test_a_closed_one_and_one_nobody_looked_at_are_unproven(pytester: pytest.Pytester) -> None:
+def test_visibility_check_is_unproven_for_unreachable_or_uninspected_hosts(
+    pytester: pytest.Pytester,
+) -> None:
     result = check(pytester, a2=unknown_record(HostFacts, "ssh a2", CLOSED))
     result.assert_outcomes(failed=2)
     assert result.ret == 3

@@ -22,7 +22,7 @@ POWER = {"power_returns": {"until": "2999-01-01", "seen": "its firmware"}}
 
 
 @pytest.mark.parametrize("guests", [("box",), ()])
-def test_a_site_without_proxmox_can_be_seen_whole(
+def test_site_without_proxmox_has_no_unproven_checks(
     pytester: pytest.Pytester, guests: tuple[str, ...]
 ) -> None:
     """Of libvirt, or of hosts without guests."""
@@ -63,7 +63,7 @@ READINESS = """def readiness(self):
 """
 
 
-def test_a_site_of_libvirt_can_be_seen_whole(pytester: pytest.Pytester) -> None:
+def test_libvirt_site_has_no_unproven_checks(pytester: pytest.Pytester) -> None:
     """Its guests are asked for what is theirs, and the API's checks do not apply to them."""
     guest = {key: document()["guests"]["box"][key] for key in ("address", "mac", "node")}
     lab = {

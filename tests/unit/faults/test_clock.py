@@ -60,7 +60,7 @@ def clock(tmp_path: Path) -> Clock:
 
 
 @pytest.mark.parametrize("by_s", [3600, -600])
-def test_a_clock_is_set_wrong_and_right_again(clock: Clock, by_s: int) -> None:
+def test_clock_shift_is_applied_and_undone(clock: Clock, by_s: int) -> None:
     shift, right = ShiftClock(by_s=by_s), SetClockRight()
     assert clock.sh(right.proof()) == 0
     assert clock.sh(shift.command()) == 0
@@ -72,7 +72,7 @@ def test_a_clock_is_set_wrong_and_right_again(clock: Clock, by_s: int) -> None:
     assert clock.sh(right.proof()) == 0
 
 
-def test_the_undo_can_be_broken_off_and_repeated(clock: Clock) -> None:
+def test_clock_undo_can_be_repeated_after_an_interruption(clock: Clock) -> None:
     """Set right, and ended before the true time was forgotten."""
     clock.sh(ShiftClock(by_s=3600).command())
     kept = (clock.root / CLOCK_FILE.removeprefix("/")).read_text()
@@ -83,13 +83,13 @@ def test_the_undo_can_be_broken_off_and_repeated(clock: Clock) -> None:
     assert clock.off == pytest.approx(0, abs=1)
 
 
-def test_where_the_true_time_cannot_be_kept_the_clock_is_left_alone(clock: Clock) -> None:
+def test_clock_is_not_shifted_when_the_true_time_cannot_be_saved(clock: Clock) -> None:
     (clock.root / "run/blackstart").write_text("no directory")
     assert clock.sh(ShiftClock(by_s=3600).command()) != 0
     assert clock.off == 0
 
 
-def test_what_keeps_the_time_is_paused_and_resumed() -> None:
+def test_clock_fault_stops_time_sync_and_restarts_it_on_undo() -> None:
     site, _ = scripted({BOOTED_AT: "5.00", "'chrony.service'": 0, "is-active": 3, "virt": 0})
     plan = step_clock("a1", 60).plan(site)
     changes = [StopUnit(unit="chrony.service"), ShiftClock(by_s=60)]
@@ -98,13 +98,13 @@ def test_what_keeps_the_time_is_paused_and_resumed() -> None:
 
 
 @pytest.mark.parametrize(("now", "holds"), [("65.40", True), ("5.10", False)])
-def test_a_clock_that_did_not_move_is_no_proof(now: str, holds: bool) -> None:
+def test_clock_fault_is_not_confirmed_when_the_clock_did_not_move(now: str, holds: bool) -> None:
     seen = iter(["5.00", now])
     site, _ = scripted({BOOTED_AT: lambda: next(seen), "is-active": 3, "virt": 0})
     fault = step_clock("a1", 60)
     assert fault.prove_active(site, fault.plan(site)).holds is holds
 
 
-def test_a_step_too_small_to_be_seen_is_refused() -> None:
+def test_clock_step_below_five_seconds_is_rejected() -> None:
     with pytest.raises(ValueError, match="use 5 or more"):
         step_clock("a1", 2)

@@ -22,7 +22,7 @@ from blackstart.simulation.world import World
 from tests.unit.faults.dark_site import CUT, LIT, MACHINES, STORE, Bench, whole
 
 
-def test_all_go_dark_and_come_back_by_their_timers_storage_last(tmp_path: Path) -> None:
+def test_cold_start_powers_off_all_nodes_and_timers_restore_storage_last(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
     bench.run(cold_start("lab"))
     assert bench.sent(CUT) == list(MACHINES)
@@ -38,7 +38,7 @@ def test_all_go_dark_and_come_back_by_their_timers_storage_last(tmp_path: Path) 
     assert bench.left_open() == 0
 
 
-def test_time_without_power_counts_against_no_budget(tmp_path: Path) -> None:
+def test_cold_start_time_without_power_does_not_count_against_budgets(tmp_path: Path) -> None:
     Bench(tmp_path / "long").run(cold_start("lab", off_s=200.0))  # budgets are 120 s
     slow = Bench(tmp_path / "slow", Lies(slow={"box": 130.0}))
     with pytest.raises(DrillFailed, match=r"guests-boot \[box\]"):
@@ -57,7 +57,9 @@ def with_mount() -> Inventory:
     return whole().model_copy(update={"mounts": {"data": NfsMount.model_validate(declared)}})
 
 
-def test_late_storage_counts_against_no_budget_but_slow_storage_does(tmp_path: Path) -> None:
+def test_cold_start_budget_excludes_delayed_storage_power_but_not_a_slow_boot(
+    tmp_path: Path,
+) -> None:
     class LateExport(World):
         def mount_state(self, mount: NfsMount) -> MountState:
             early = self.clock.now < self.nodes[STORE].up_at + 20.0
@@ -77,13 +79,13 @@ def test_late_storage_counts_against_no_budget_but_slow_storage_does(tmp_path: P
         slow.run(cold_start("lab", nas_later_s=150.0))
 
 
-def test_what_must_never_go_down_goes_down_on_purpose(tmp_path: Path) -> None:
+def test_cold_start_is_allowed_to_take_down_never_down_groups(tmp_path: Path) -> None:
     group = NeverDown.model_validate({"any_of": ["dns/dns1", "dns/dns2"], "grace": "5s"})
     inventory = whole().model_copy(update={"never_down": {"household": group}})
     Bench(tmp_path, inventory=inventory).run(cold_start("lab"))
 
 
-def test_storage_is_held_off_longer_and_so_are_its_mounts(tmp_path: Path) -> None:
+def test_cold_start_plan_keeps_storage_off_longer(tmp_path: Path) -> None:
     plan = ColdStart("lab", 30.0, 90.0).plan(Bench(tmp_path).site)
     assert (plan.off_s, plan.later_s) == (30.0, {"node/a0": 90.0})
     assert plan.parameters["off_s"] == {"a1": 30.0, "a2": 30.0, STORE: 120.0}
@@ -92,7 +94,7 @@ def test_storage_is_held_off_longer_and_so_are_its_mounts(tmp_path: Path) -> Non
     assert plan.needs_out_of_band
 
 
-def test_one_machine_that_swallowed_its_command_is_named(tmp_path: Path) -> None:
+def test_cold_start_is_unproven_and_names_a_node_that_ignored_power_off(tmp_path: Path) -> None:
     bench = Bench(tmp_path, Lies(swallows=frozenset({"a2"})))
     with pytest.raises(
         DrillUnproven, match=r"had no effect: a2 is still running with boot ID boot-1"
@@ -103,7 +105,7 @@ def test_one_machine_that_swallowed_its_command_is_named(tmp_path: Path) -> None
     assert bench.left_open() == 0
 
 
-def test_a_machine_that_stays_off_is_switched_on_and_not_said_to_have_come_back(
+def test_cold_start_switches_on_a_node_whose_timer_failed_and_is_unproven(
     tmp_path: Path,
 ) -> None:
     bench = Bench(tmp_path, Lies(forgets_timer=frozenset({STORE})))
@@ -143,7 +145,7 @@ def killed(tmp_path: Path) -> tuple[Bench, Plan]:
     return bench, PLAN.validate_json(PLAN.dump_json(plan))
 
 
-def test_storage_is_not_asked_for_guests(tmp_path: Path) -> None:
+def test_cold_start_does_not_query_the_nas_for_guest_autostart(tmp_path: Path) -> None:
     asked: list[str] = []
 
     class Asked(SimulatedGuests):
@@ -157,7 +159,7 @@ def test_storage_is_not_asked_for_guests(tmp_path: Path) -> None:
     assert set(asked) == {"a1", "a2"}
 
 
-def test_killed_between_two_commands_every_machine_comes_back_alone(tmp_path: Path) -> None:
+def test_nodes_return_by_timer_when_killed_between_two_power_commands(tmp_path: Path) -> None:
     bench, plan = killed(tmp_path)
     bench.world.clock.sleep(plan.off_s + bench.world.BOOT_S + 10.0)
     reverter = reverter_of(plan)
@@ -168,7 +170,7 @@ def test_killed_between_two_commands_every_machine_comes_back_alone(tmp_path: Pa
     assert (bench.sent(CUT), bench.sent(LIT)) == (["a1"], [])
 
 
-def test_another_process_switches_on_at_once_what_is_still_off(tmp_path: Path) -> None:
+def test_recovering_a_cold_start_immediately_switches_on_nodes_still_off(tmp_path: Path) -> None:
     bench, plan = killed(tmp_path)
     reverter = reverter_of(plan)
     assert not bench.world.is_powered_on("a1")
@@ -179,7 +181,7 @@ def test_another_process_switches_on_at_once_what_is_still_off(tmp_path: Path) -
     assert "switched on by blackstart, not by itself: a1" in proof.detail
 
 
-def test_halted_in_the_dark_it_switches_on_before_the_time(tmp_path: Path) -> None:
+def test_halt_during_a_cold_start_switches_nodes_on_early(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
     until = bench.world.clock.now + 10.0
 
@@ -205,7 +207,9 @@ class ClaimsOff(SimulatedPower):
         self.world.commands.append((host, CUT))
 
 
-def test_a_controllers_word_alone_proves_nothing(tmp_path: Path) -> None:
+def test_cold_start_does_not_trust_a_bmc_that_reports_off_for_a_running_node(
+    tmp_path: Path,
+) -> None:
     bench = Bench(tmp_path, power=ClaimsOff)
     with pytest.raises(
         DrillFailed, match=r"a1 is still off .* did not switch it on again"
@@ -215,7 +219,7 @@ def test_a_controllers_word_alone_proves_nothing(tmp_path: Path) -> None:
     assert bench.left_open() == 1
 
 
-def test_a_boot_that_does_not_end_stays_open(tmp_path: Path) -> None:
+def test_cold_start_stays_open_when_a_boot_never_finishes(tmp_path: Path) -> None:
     bench = Bench(tmp_path, Lies(never_settles=True))
     with pytest.raises(DrillFailed, match="a1: power on, systemd reports starting"):
         bench.run(cold_start("lab"))
@@ -231,14 +235,14 @@ class Slow(SimulatedPower):
         self.world.clock.sleep(20.0)
 
 
-def test_machines_that_were_never_dark_together_are_no_cold_start(tmp_path: Path) -> None:
+def test_cold_start_is_unproven_when_nodes_were_never_off_together(tmp_path: Path) -> None:
     bench = Bench(tmp_path, power=Slow)
     with pytest.raises(DrillUnproven, match="took 60 s: the first machine was on again"):
         bench.run(cold_start("lab"))
     assert bench.left_open() == 0
 
 
-def test_a_person_is_told_how_to_switch_on_storage_first(tmp_path: Path) -> None:
+def test_cold_start_rescue_commands_switch_on_storage_first(tmp_path: Path) -> None:
     rescue = cold_start("lab").plan(Bench(tmp_path).site).rescue
     assert rescue[0] == (
         "curl --user ops -H 'Content-Type: application/json' -d '{\"ResetType\": \"On\"}' "
@@ -247,7 +251,7 @@ def test_a_person_is_told_how_to_switch_on_storage_first(tmp_path: Path) -> None
     assert len(rescue) == len(MACHINES)
 
 
-def test_a_person_is_told_how_to_switch_on_by_ipmi(tmp_path: Path) -> None:
+def test_cold_start_rescue_commands_use_ipmitool_for_ipmi_nodes(tmp_path: Path) -> None:
     site, login = whole(), {"address": "10.0.0.220", "user": "ops", "password": "env:BMC"}
     ipmi = Ipmi.model_validate(login)
     nodes = {

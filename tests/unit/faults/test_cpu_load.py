@@ -26,7 +26,9 @@ def usage(busy: int, before: object, after: object) -> str:
     ],
     ids=["loaded", "throttled", "busy-with-others", "unit-gone"],
 )
-def test_only_our_own_full_load_is_a_proof(shown: str, holds: bool, detail: str) -> None:
+def test_cpu_load_is_confirmed_only_by_full_load_from_its_own_unit(
+    shown: str, holds: bool, detail: str
+) -> None:
     site, _ = scripted({"nproc": "4\n", "systemd-run": 0, "/proc/stat": shown})
     fault = load_cpu("a1")
     proof = fault.prove_active(site, fault.plan(site))
@@ -34,12 +36,12 @@ def test_only_our_own_full_load_is_a_proof(shown: str, holds: bool, detail: str)
     assert detail in proof.detail
 
 
-def test_more_processors_than_the_host_has_are_refused() -> None:
+def test_cpu_load_rejects_more_processors_than_the_host_has() -> None:
     with pytest.raises(Rejected, match="a1 has too few processors"):
         load_cpu("a1", 5).plan(scripted({"nproc": "4\n"})[0])
 
 
 @pytest.mark.parametrize("wrong", [0, 1.5, "50%", True])
-def test_processors_are_a_whole_number(wrong: int) -> None:
+def test_cpu_load_rejects_an_invalid_processor_count(wrong: int) -> None:
     with pytest.raises(ScenarioError, match="is not a number of processors"):
         load_cpu("a1", wrong)

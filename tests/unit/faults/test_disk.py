@@ -30,7 +30,7 @@ def fill(tmp_path: Path) -> FillDisk:
     return FillDisk(path=f"{tmp_path}/{FILL}", mib=MIB)
 
 
-def test_a_disk_is_filled_and_emptied_for_real(fill: FillDisk) -> None:
+def test_disk_fill_allocates_a_real_file_and_undo_removes_it(fill: FillDisk) -> None:
     (undo,) = fill.undo()
     assert sh(fill.possible()) == 0
     assert sh(fill.command()) == 0
@@ -41,13 +41,13 @@ def test_a_disk_is_filled_and_emptied_for_real(fill: FillDisk) -> None:
     assert not Path(fill.path).exists()
 
 
-def test_where_the_space_is_too_small_nothing_is_left(fill: FillDisk) -> None:
+def test_failed_disk_fill_leaves_no_file(fill: FillDisk) -> None:
     huge = fill.model_copy(update={"mib": 1 << 30})
     assert sh(huge.command()) != 0
     assert not Path(fill.path).exists()
 
 
-def test_memory_is_no_disk() -> None:
+def test_disk_fill_is_not_possible_on_tmpfs() -> None:
     assert sh(FillDisk(path=f"/dev/shm/{FILL}", mib=MIB).possible()) != 0
 
 
@@ -55,7 +55,7 @@ def df(used: int, free: int) -> str:
     return f" Used Avail\n{used} {free}\n"
 
 
-def test_it_takes_up_what_is_missing_to_the_share() -> None:
+def test_disk_fill_plans_the_size_needed_to_reach_the_percentage() -> None:
     site, _ = scripted({"df -B1M": df(1000, 3000), "stat -f": 0})
     plan = fill_disk("box", "95%", "/var").plan(site)
     assert plan.parameters["changes"] == [
@@ -65,7 +65,7 @@ def test_it_takes_up_what_is_missing_to_the_share() -> None:
 
 
 @pytest.mark.parametrize(("free", "holds"), [(200, True), (2900, False)])
-def test_a_file_that_takes_no_space_is_no_proof(free: int, holds: bool) -> None:
+def test_disk_fill_is_not_confirmed_when_free_space_did_not_shrink(free: int, holds: bool) -> None:
     """ZFS accepts fallocate(1) and takes nothing up."""
     left = iter([3000, 3000, free])
     site, _ = scripted({"df -B1M": lambda: df(4000 - (now := next(left)), now), "stat -f": 0})
@@ -73,7 +73,7 @@ def test_a_file_that_takes_no_space_is_no_proof(free: int, holds: bool) -> None:
     assert fault.prove_active(site, fault.plan(site)).holds is holds
 
 
-def test_a_disk_that_is_full_already_is_refused() -> None:
+def test_disk_fill_rejects_a_disk_that_is_already_full() -> None:
     site, _ = scripted({"df -B1M": df(3900, 100), "stat -f": 0})
     with pytest.raises(Rejected, match="is already at least 95% full"):
         fill_disk("box", "95%").plan(site)
@@ -82,6 +82,6 @@ def test_a_disk_that_is_full_already_is_refused() -> None:
 @pytest.mark.parametrize(
     ("share", "directory"), [("101%", "/"), ("0%", "/"), ("95", "/"), ("95%", "/a'b"), ("9%", "a")]
 )
-def test_what_is_no_share_or_directory_is_said(share: str, directory: str) -> None:
+def test_disk_fill_rejects_an_invalid_percentage_or_path(share: str, directory: str) -> None:
     with pytest.raises(ValueError, match=r"write it as|use a plain absolute path"):
         fill_disk("box", share, directory)

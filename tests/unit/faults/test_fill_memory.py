@@ -99,7 +99,7 @@ HELD = "echo $(($(cat /run/blackstart/test-fill/* | wc -c) / 1048576))"
 WROTE = '[ "$(du -sm /run/blackstart/test-fill | cut -f1)" -ge {mib} ]'
 
 
-def test_it_holds_what_it_says_and_the_undo_leaves_nothing(bench: Bench) -> None:
+def test_memory_fill_holds_the_requested_size_and_undo_frees_it(bench: Bench) -> None:
     lines = [
         f"{bench.fill.possible()} || echo NOT POSSIBLE",
         bench.fill.command(),
@@ -137,7 +137,9 @@ def after_writing(bench: Bench, event: str) -> tuple[int, int, int]:
         "rm $STATE/vm",
     ],
 )
-def test_it_stops_at_the_first_kill_and_lets_the_host_breathe(bench: Bench, event: str) -> None:
+def test_memory_fill_stops_and_releases_some_memory_at_the_first_kill(
+    bench: Bench, event: str
+) -> None:
     much = replace(bench, fill=FillMemory(name="test-fill", mib=MUCH_MIB))
     held, begun, empty = after_writing(much, event)
     assert begun < MUCH_MIB // CHUNK_MIB
@@ -145,7 +147,7 @@ def test_it_stops_at_the_first_kill_and_lets_the_host_breathe(bench: Bench, even
     assert 0 < held <= (begun - empty) * CHUNK_MIB
 
 
-def test_it_gives_back_and_gives_up_when_the_machine_gets_on_with_nothing(bench: Bench) -> None:
+def test_memory_fill_stops_and_releases_some_memory_when_the_host_stalls(bench: Bench) -> None:
     much = replace(bench, fill=FillMemory(name="test-fill", mib=MUCH_MIB))
     clock = (
         "n=100100; while [ -e $STATE/pid ]; do n=$((n+{step})); echo $n.0 1<>$STATE/uptime; done &"
@@ -157,7 +159,7 @@ def test_it_gives_back_and_gives_up_when_the_machine_gets_on_with_nothing(bench:
 
 
 @pytest.mark.parametrize(("left_kib", "first"), [(8_000_000, False), (200_000, True)])
-def test_the_last_of_it_is_written_before_anybody_else_gets_on(
+def test_memory_fill_uses_realtime_priority_only_when_memory_is_nearly_full(
     bench: Bench, left_kib: int, *, first: bool
 ) -> None:
     (bench.root / "meminfo").write_text(f"MemTotal: 9000000 kB\nMemAvailable: {left_kib} kB\n")
@@ -170,12 +172,12 @@ def test_the_last_of_it_is_written_before_anybody_else_gets_on(
     assert (bench.run("\n".join(lines)).split() == ["RR"]) is first
 
 
-def test_the_undo_of_nothing_is_fine_and_of_a_writer_at_work_too(bench: Bench) -> None:
+def test_memory_fill_undo_succeeds_before_and_during_filling(bench: Bench) -> None:
     assert bench.run(bench.undo()) == ""
     assert bench.run(f"{bench.fill.command()}\nsleep 0.05\n{bench.undo()}") == ""
 
 
-def test_every_dollar_of_the_writer_reaches_its_shell() -> None:
+def test_memory_fill_command_escapes_every_dollar_for_systemd() -> None:
     command = FillMemory(name="x", mib=1).command().partition(" systemd-run ")[2]
     assert "$" in command
     assert not re.search(r"(?<!\$)(\$\$)*\$(?!\$)", command)

@@ -65,7 +65,7 @@ def run(node: Path, line: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_the_guest_with_the_card_is_started_and_stopped(node: Path) -> None:
+def test_guest_with_the_expected_mac_is_started_and_stopped(node: Path) -> None:
     start, stop = StartGuest(vmid=101, tool="qm", mac=MAC), StopGuest(vmid=101, tool="qm", mac=MAC)
     assert run(node, start.proof()).returncode == 1
     assert run(node, start.command()).returncode == 0
@@ -83,7 +83,9 @@ def test_the_guest_with_the_card_is_started_and_stopped(node: Path) -> None:
         None,
     ],
 )
-def test_another_one_is_left_alone(node: Path, config: str | None) -> None:
+def test_guest_with_another_mac_is_neither_started_nor_stopped(
+    node: Path, config: str | None
+) -> None:
     """Its own guest is deleted, so that nothing is left to undo."""
     if config is None:
         (node / "qemu-server/101.conf").unlink()
@@ -99,7 +101,7 @@ def test_another_one_is_left_alone(node: Path, config: str | None) -> None:
     assert not (node / "done").exists()
 
 
-def test_one_that_moved_to_another_node_is_not_undone_here(node: Path) -> None:
+def test_guest_start_undo_fails_when_the_guest_moved_to_another_node(node: Path) -> None:
     (node / "nodes/a2/qemu-server").mkdir(parents=True)
     (node / "qemu-server/101.conf").rename(node / "nodes/a2/qemu-server/101.conf")
     start = StartGuest(vmid=101, tool="qm", mac=MAC)
@@ -109,25 +111,25 @@ def test_one_that_moved_to_another_node_is_not_undone_here(node: Path) -> None:
         assert f"the guest with the MAC {MAC} is not guest 101 of this node" in done.stderr
 
 
-def test_without_the_clusters_files_nothing_is_proven(node: Path) -> None:
+def test_guest_start_is_not_confirmed_when_cluster_files_are_missing(node: Path) -> None:
     (node / "nodes").rename(node / "away")
     start = StartGuest(vmid=101, tool="qm", mac=MAC)
     assert run(node, start.proof()).returncode != 0
 
 
-def test_a_start_that_fails_says_why(node: Path) -> None:
+def test_failed_guest_start_reports_the_error_message(node: Path) -> None:
     (node / "qm").write_text("#!/bin/sh\necho status: stopped\n")
     done = run(node, StartGuest(vmid=101, tool="qm", mac=MAC).command())
     assert (done.returncode, done.stderr) == (1, "storage is not online\n")
 
 
-def test_an_undo_of_an_older_version_knows_no_card(node: Path) -> None:
+def test_stored_guest_start_undo_without_a_mac_still_works(node: Path) -> None:
     start = read_undo({"kind": "start-guest", "vmid": 101, "tool": "qm"})
     assert run(node, start.command()).returncode == 0
     assert (node / "done").read_text() == "start 101\n"
 
 
-def test_every_running_guest_is_found_by_its_vmid_also_without_a_name(node: Path) -> None:
+def test_running_guests_are_listed_by_vmid_with_or_without_a_name(node: Path) -> None:
     (node / "qemu-server/100.conf").write_text("net0: virtio=BC:24:11:00:00:64,bridge=vmbr0\n")
     (node / "qemu-server/117.conf").write_text("name: k3s\n")
     container = "hostname: dns2\nnet0: name=eth0,hwaddr=BC:24:11:00:00:03,bridge=vmbr0\n"
@@ -144,7 +146,7 @@ def test_every_running_guest_is_found_by_its_vmid_also_without_a_name(node: Path
     assert [it.start.mac for it in found] == ["bc:24:11:00:00:64", None, "bc:24:11:00:00:03"]
 
 
-def test_a_node_without_guests_and_one_that_cannot_list_them(node: Path) -> None:
+def test_guest_listing_distinguishes_no_guests_from_a_failed_command(node: Path) -> None:
     for name in ("qm.list", "pct.list"):
         (node / name).write_text("")
     assert (run(node, RUNNING_GUESTS).returncode, run(node, RUNNING_GUESTS).stdout) == (0, "")

@@ -81,7 +81,7 @@ def planned(*shown: Seen) -> tuple[Site, Api, Plan]:
     return site, api, reboot_guest("box").plan(site)
 
 
-def test_the_plan_heals_by_itself_and_says_how_it_is_started_by_hand() -> None:
+def test_guest_reboot_plan_has_no_undo_and_a_manual_start_command() -> None:
     _, _, plan = planned()
     assert plan.reversibility is Reversibility.SELF_HEALING
     assert plan.undo == ()
@@ -89,20 +89,20 @@ def test_the_plan_heals_by_itself_and_says_how_it_is_started_by_hand() -> None:
     assert any("qm start 102" in line for line in plan.rescue)
 
 
-def test_one_that_is_off_refuses() -> None:
+def test_guest_reboot_rejects_a_stopped_guest() -> None:
     site, _ = at(OFF)
     with pytest.raises(Rejected, match="is not running"):
         reboot_guest("box").plan(site)
 
 
-def test_what_the_api_refuses_is_told() -> None:
+def test_guest_reboot_propagates_an_api_rejection() -> None:
     site, api, plan = planned()
     api.refused = Rejected("box: reboot failed: got timeout")
     with pytest.raises(Rejected, match="got timeout"):
         reboot_guest("box").inject(site, plan)
 
 
-def test_a_later_start_proves_it() -> None:
+def test_guest_reboot_is_confirmed_by_a_later_start_time() -> None:
     site, api, plan = planned(runs(5001.0), Unreachable("595"), OFF, runs(1.0))
     reboot_guest("box").inject(site, plan)
     proof = reboot_guest("box").prove_active(site, plan)
@@ -110,7 +110,7 @@ def test_a_later_start_proves_it() -> None:
     assert api.rebooted == ["box"]
 
 
-def test_the_same_start_does_not() -> None:
+def test_guest_reboot_is_not_confirmed_when_the_start_time_is_unchanged() -> None:
     site, _, plan = planned()
     began = site.clock.monotonic()
 
@@ -124,7 +124,7 @@ def test_the_same_start_does_not() -> None:
     assert "did not restart within 120 s: the guest has been running for" in proof.detail
 
 
-def test_one_that_stays_off_was_hit_and_is_not_back() -> None:
+def test_guest_that_stays_off_after_reboot_is_reported_as_not_recovered() -> None:
     site, api, plan = planned(OFF)
     assert reboot_guest("box").prove_active(site, plan).detail == (
         "box was shut down and is still off 120 s later"
@@ -135,7 +135,7 @@ def test_one_that_stays_off_was_hit_and_is_not_back() -> None:
     assert "box did not come back within 120 s: the guest is stopped" in proof.detail
 
 
-def test_an_api_that_says_nothing_proves_nothing() -> None:
+def test_guest_reboot_is_not_confirmed_when_the_api_is_unreachable() -> None:
     site, api, plan = planned(OFF, Unreachable("no route"))
     proof = reboot_guest("box").prove_active(site, plan)
     assert (proof.holds, "no route" in proof.detail) == (False, True)
@@ -144,7 +144,7 @@ def test_an_api_that_says_nothing_proves_nothing() -> None:
 
 
 @pytest.mark.parametrize("booted", [seen(False), lost(error="agent silent")])
-def test_running_is_not_booted(booted: Observed[bool]) -> None:
+def test_guest_reboot_is_not_reverted_until_the_guest_has_booted(booted: Observed[bool]) -> None:
     site, api, plan = planned()
     api.booted = booted
     assert not reverter_of(plan).prove_reverted(site, plan).holds

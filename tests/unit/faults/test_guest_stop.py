@@ -35,7 +35,7 @@ def planned(fault: GuestStop, **changes: Rule) -> tuple[Site, Scripted, Plan]:
     return site, shell, plan
 
 
-def test_it_is_changed_and_undone_on_its_hypervisor() -> None:
+def test_guest_stop_and_its_undo_run_on_the_hypervisor() -> None:
     site, shell, plan = planned(stop_guest("box"))
     assert (plan.target, plan.undo_host) == ("box", "a1")
     assert plan.undo == (StartGuest(vmid=102, tool="qm", mac=MAC),)
@@ -46,20 +46,20 @@ def test_it_is_changed_and_undone_on_its_hypervisor() -> None:
 
 
 @pytest.mark.parametrize("running", ["", "pct 102\n", "qm 101\n"])
-def test_one_that_does_not_run_there_refuses(running: str) -> None:
+def test_guest_stop_rejects_a_guest_that_is_not_running_on_its_node(running: str) -> None:
     site, _ = scripted(rules(qm_list=running))
     with pytest.raises(Rejected, match=r"box \(qm 102\) is not running on a1"):
         stop_guest("box").plan(site)
 
 
-def test_a_card_that_only_the_guest_itself_shows_is_not_looked_for_at_its_node() -> None:
+def test_guest_stop_undo_uses_the_mac_from_the_hypervisor_config() -> None:
     site, _ = scripted(rules(qm_list="qm 102\nnet0: virtio=BC:24:11:00:00:99,bridge=vmbr1\n"))
     assert stop_guest("box").plan(site).undo[0].mac == "bc:24:11:00:00:99"  # type: ignore[union-attr]
     site, _ = scripted(rules(qm_list="qm 102\nname: box\n"))
     assert stop_guest("box").plan(site).undo == (StartGuest(vmid=102, tool="qm"),)
 
 
-def test_lost_containers_need_their_own_consent() -> None:
+def test_guest_stop_with_wipe_has_its_own_fault_name_for_consent() -> None:
     assert (stop_guest("box").name, stop_guest("box", wipe="web").name) == (
         "guest-stop",
         "containers-lost",
@@ -67,19 +67,21 @@ def test_lost_containers_need_their_own_consent() -> None:
 
 
 @pytest.mark.parametrize(("guest", "project"), [("box", "shop"), ("dns1", "web")])
-def test_a_project_that_is_not_its_own_refuses(guest: str, project: str) -> None:
+def test_container_wipe_rejects_a_project_not_declared_on_the_guest(
+    guest: str, project: str
+) -> None:
     site, _ = scripted(rules())
     with pytest.raises(Rejected, match=f"declares no Compose project {project} on {guest}"):
         stop_guest(guest, wipe=project).plan(site)
 
 
-def test_a_project_that_does_not_run_refuses() -> None:
+def test_container_wipe_rejects_a_project_that_is_not_running() -> None:
     site, _ = scripted(rules(docker_inspect="/opt/web\n"))
     with pytest.raises(Rejected, match="web is not running"):
         stop_guest("box", wipe="web").plan(site)
 
 
-def test_records_are_lost_before_the_stop_and_both_are_guarded() -> None:
+def test_containers_are_wiped_before_the_stop_and_only_while_the_deadman_is_armed() -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     fault.inject(site, plan)
@@ -93,7 +95,7 @@ def test_records_are_lost_before_the_stop_and_both_are_guarded() -> None:
     assert shell.asked == []
 
 
-def test_without_a_dead_man_nothing_is_lost() -> None:
+def test_container_wipe_runs_nothing_without_a_deadman() -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     with pytest.raises(Rejected, match="no dead-man"):
@@ -102,7 +104,7 @@ def test_without_a_dead_man_nothing_is_lost() -> None:
 
 
 @pytest.mark.parametrize(("line", "code"), [("docker rm", 1), ("qm stop", 2), ("qm stop", FIRED)])
-def test_a_command_that_fails_is_told(line: str, code: int) -> None:
+def test_guest_stop_raises_when_the_wipe_or_stop_command_fails(line: str, code: int) -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     shell.rules[line] = code
@@ -110,7 +112,7 @@ def test_a_command_that_fails_is_told(line: str, code: int) -> None:
         fault.inject(site, plan)
 
 
-def test_only_the_api_that_says_stopped_proves_it() -> None:
+def test_guest_stop_is_not_confirmed_while_the_api_reports_running() -> None:
     fault = stop_guest("box")
     site, _, plan = planned(fault)
     proof = fault.prove_active(site, plan)
@@ -120,7 +122,7 @@ def test_only_the_api_that_says_stopped_proves_it() -> None:
     )
 
 
-def test_a_site_that_redeploys_by_itself_passes() -> None:
+def test_container_wipe_is_reverted_when_the_guest_redeploys_by_itself() -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     answers = iter([1, 1, 0])
@@ -132,7 +134,7 @@ def test_a_site_that_redeploys_by_itself_passes() -> None:
     assert not any(UP in command for _, command in shell.asked)
 
 
-def test_one_that_does_not_fails_with_the_command_and_recover_runs_it() -> None:
+def test_missing_redeployment_fails_with_the_command_that_recover_then_runs() -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     shell.rules["docker ps"] = 1
@@ -150,14 +152,14 @@ def test_one_that_does_not_fails_with_the_command_and_recover_runs_it() -> None:
     assert reverter_of(plan).prove_reverted(site, plan).holds
 
 
-def test_a_guest_that_does_not_start_is_not_excused_by_its_containers() -> None:
+def test_container_wipe_revert_fails_when_the_guest_does_not_start() -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     shell.rules |= {"qm status": 1, "systemctl is-active --quiet blackstart-start": 1}
     assert "undo not confirmed after 60 s: start-guest" in fault.prove_reverted(site, plan).detail
 
 
-def test_every_service_of_the_project_is_asked_for() -> None:
+def test_redeploy_confirmation_queries_every_service_of_the_project() -> None:
     again = Redeploy(guest="box", directory="/opt/web", services=("web", "db"))
     assert again.proof().count("docker ps") == 2
     assert again.proof().startswith(f"{ENGINE_RUNS} && ")

@@ -36,13 +36,13 @@ def stored(*undo: dict[str, Any]) -> dict[str, Any]:
     return {**named, "blast_radius": [], "rescue": [], "undo": list(undo)}
 
 
-def test_a_released_undo_is_read_and_written_as_it_was() -> None:
+def test_undo_steps_of_released_versions_round_trip_unchanged() -> None:
     plan = PLAN.validate_python(stored(*RELEASED_UNDO))
     assert PLAN.dump_python(plan, mode="json")["undo"] == RELEASED_UNDO
     assert PLAN.validate_json(PLAN.dump_json(plan)) == plan
 
 
-def test_no_released_kind_is_lost() -> None:
+def test_every_released_step_kind_is_still_registered() -> None:
     assert {"redeploy", "destroy-copy", "remove-network", "remove-files"} <= set(
         step_classes_by_kind(Undo)
     )
@@ -53,7 +53,7 @@ def test_no_released_kind_is_lost() -> None:
     } <= set(step_classes_by_kind(Change))
 
 
-def test_two_classes_never_share_a_name_in_journals() -> None:
+def test_step_classes_have_unique_journal_kinds() -> None:
     assert {type(step) for step in example_steps()} <= set(step_classes_by_kind(Step).values())
 
 
@@ -78,18 +78,18 @@ class Reboots(Undo):
         {"unit": "ssh.service"},
     ],
 )
-def test_a_journal_cannot_name_anything_else(undo: dict[str, Any]) -> None:
+def test_plan_rejects_an_unknown_or_unsafe_undo_step(undo: dict[str, Any]) -> None:
     with pytest.raises(ValidationError):
         PLAN.validate_python(stored(undo))
 
 
 @pytest.mark.parametrize("example", example_steps(), ids=lambda step: step.kind)
-def test_a_simulated_host_knows_each_step_by_its_command(example: Change | Undo) -> None:
+def test_simulated_host_recognises_each_step_by_its_exact_command(example: Change | Undo) -> None:
     assert recognise_step(example.command()) == (example, "command")
     assert recognise_step(f"{example.command()}; reboot") is None
 
 
-def test_a_subclass_may_override_apply_by_its_earlier_name() -> None:
+def test_fault_subclass_may_override_apply_by_its_old_name_make() -> None:
     made: list[str] = []
 
     @dataclass(frozen=True)

@@ -102,7 +102,7 @@ def injected(**changes: Rule) -> tuple[Site, Scripted, Outside, Plan, LeaseRenew
 class TestPlan:
     """What is remembered, and what refuses."""
 
-    def test_it_remembers_the_client_its_lease_and_needs_dhcp(self) -> None:
+    def test_lease_renewal_plan_records_the_dhcp_client_and_its_lease(self) -> None:
         site, _, _ = site_with()
         plan = renew_lease("box").plan(site)
         assert plan.prior == {"invocation": "aaa", "address": HOME, "ends_at": 1090.0}
@@ -110,7 +110,7 @@ class TestPlan:
         assert plan.needs == ()
         assert plan.undo == ()
 
-    def test_declared_servers_must_answer_first_and_give_the_bound(self) -> None:
+    def test_lease_renewal_waits_for_declared_dhcp_servers_and_uses_their_budget(self) -> None:
         site, _, _ = site_with()
         dhcp = {"lan": {"address": "10.0.0.9", "interface": "eno1", "budget": "90s"}}
         plan = renew_lease("box").plan(replace(site, inventory=small_site(dhcp=dhcp)))
@@ -127,17 +127,17 @@ class TestPlan:
             (f'[{{"address": "{MAC}"}}]\n990.0\n', "could not be read"),
         ],
     )
-    def test_without_a_lease_it_refuses(self, lease: str, said: str) -> None:
+    def test_lease_renewal_rejects_a_guest_without_a_lease(self, lease: str, said: str) -> None:
         site, _, _ = site_with(lease=lease)
         with pytest.raises(Rejected, match=said):
             renew_lease("box").plan(site)
 
-    def test_a_guest_nobody_may_log_into_refuses(self) -> None:
+    def test_lease_renewal_rejects_a_guest_without_ssh(self) -> None:
         site, _, _ = site_with()
         with pytest.raises(Rejected, match="set `ssh: true`"):
             renew_lease("dns1").plan(site)
 
-    def test_only_who_opted_in_renews(self) -> None:
+    def test_everyone_renews_selects_only_running_guests_that_opted_in(self) -> None:
         guests = small_site().guests
         willing = guests["box"].model_copy(
             update={"may_break": {"lease-renewal": {"until": "2099-12-31"}}}
@@ -153,24 +153,24 @@ class TestPlan:
 class TestProof:
     """A lease that ends later, of a client that was started anew."""
 
-    def test_a_renewed_lease_proves_it(self) -> None:
+    def test_lease_renewal_is_confirmed_by_a_renewed_lease(self) -> None:
         site, shell, _, plan, fault = injected()
         shell.rules["ip -j address"] = shown(118, 1003)
         proof = fault.prove_active(site, plan)
         assert proof.holds
         assert proof.detail == f"box renewed its lease: {HOME} for 118 s ({CLIENT})"
 
-    def test_it_is_one_command_that_no_cut_connection_stops(self) -> None:
+    def test_lease_renewal_reads_and_renews_in_a_single_command(self) -> None:
         _, shell, _, _, _ = injected()
         sent = [line for _, line in shell.asked if "renew" in line or "restart" in line]
         assert sent == [f"{LOOK} && networkctl renew eth0"]
 
-    def test_a_connection_that_breaks_is_expected_and_a_no_is_not(self) -> None:
+    def test_lease_renewal_tolerates_a_dropped_connection_but_not_a_failed_command(self) -> None:
         injected(renew=GONE)
         with pytest.raises(Rejected, match="renew the DHCP lease failed: refused"):
             injected(renew=1)
 
-    def test_a_lease_renewed_before_the_restart_does_not(self) -> None:
+    def test_lease_renewal_is_not_confirmed_by_a_lease_renewed_before_injection(self) -> None:
         """It ends later than in the plan, and not later than when the client was asked."""
         site, shell, _, plan, fault = injected(renew=shown(120, 1000))
         shell.rules["ip -j address"] = shown(115, 1005)
@@ -185,7 +185,9 @@ class TestProof:
             ({"ip -j address": GONE}, "no route to host"),
         ],
     )
-    def test_anything_else_does_not(self, changes: dict[str, Rule], said: str) -> None:
+    def test_lease_renewal_is_not_confirmed_without_a_new_lease(
+        self, changes: dict[str, Rule], said: str
+    ) -> None:
         site, shell, _, plan, fault = injected()
         shell.rules |= {"ip -j address": shown(118, 1003), **changes}
         proof = fault.prove_active(site, plan)
@@ -197,7 +199,7 @@ class TestProof:
         ("addresses", "said"),
         [((AWAY,), f"has {AWAY} (read)"), ((), "has no address (read) after 120 s")],
     )
-    def test_a_guest_that_moved_or_has_nothing_is_seen_from_outside(
+    def test_lease_renewal_is_confirmed_when_the_hypervisor_sees_a_changed_address(
         self, addresses: tuple[str, ...], said: str
     ) -> None:
         site, shell, outside, plan, fault = injected()
@@ -208,7 +210,7 @@ class TestProof:
         assert proof.detail == f"box requested a new lease and now {said}"
 
     @pytest.mark.parametrize("interfaces", [seen({MAC: (HOME,)}), lost(error="agent silent")])
-    def test_from_outside_the_same_address_or_nothing_proves_nothing(
+    def test_lease_renewal_is_not_confirmed_by_an_unchanged_address_seen_from_outside(
         self, interfaces: Interfaces
     ) -> None:
         site, shell, outside, plan, fault = injected()
@@ -241,7 +243,9 @@ class TestClients:
             ("networking.service", "systemctl restart --no-block 'networking.service'"),
         ],
     )
-    def test_it_is_asked_in_its_own_way(self, unit: str, command: str) -> None:
+    def test_lease_renewal_uses_the_command_of_the_active_dhcp_client(
+        self, unit: str, command: str
+    ) -> None:
         """systemd-networkd is active beside each of them, and does not have the card."""
         site, shell = self.client(unit)
         fault = renew_lease("box")
@@ -250,7 +254,7 @@ class TestClients:
         assert shell.asked[-1] == ("box", f"{LOOK} && {command}")
         assert any(command.partition("'")[0] in line for line in plan.rescue)
 
-    def test_a_client_that_was_to_be_restarted_must_show_another_invocation(self) -> None:
+    def test_lease_renewal_by_restart_requires_a_new_invocation_id(self) -> None:
         site, shell = self.client("guest-network.service")
         fault = renew_lease("box")
         plan = fault.plan(site)
@@ -270,14 +274,14 @@ class TestClients:
             {"lease": shown(100, 990).replace('"addr_info": [{"family": "inet6"', VIRTUAL)},
         ],
     )
-    def test_ifupdown_refuses_where_it_would_lose_what_others_have_set(
+    def test_lease_renewal_rejects_ifupdown_when_foreign_routes_would_be_lost(
         self, rules: dict[str, Rule]
     ) -> None:
         site, _ = self.client("networking.service", **rules)
         with pytest.raises(Rejected, match="would lose these settings"):
             renew_lease("box").plan(site)
 
-    def test_a_virtual_address_is_no_obstacle_where_the_lease_alone_is_renewed(self) -> None:
+    def test_lease_renewal_with_networkd_allows_a_virtual_address(self) -> None:
         lease = shown(100, 990).replace('"addr_info": [{"family": "inet6"', VIRTUAL)
         site, _, _ = site_with(lease=lease)
         assert renew_lease("box").plan(site).parameters["command"] == "networkctl renew eth0"
@@ -297,7 +301,7 @@ class TestEnd:
             ({"lease": GONE}, lost(error="agent silent"), False),
         ],
     )
-    def test_proven_by_a_lease_or_from_outside(
+    def test_lease_renewal_revert_is_confirmed_by_a_lease_or_by_the_hypervisor(
         self, changes: dict[str, Any], interfaces: Interfaces, holds: bool
     ) -> None:
         site, shell, outside, plan, _ = injected()
@@ -309,7 +313,7 @@ class TestEnd:
         assert reverter_of(plan).prove_reverted(site, plan).holds is holds
 
 
-def test_the_look_is_what_this_kernel_prints() -> None:
+def test_lease_query_output_of_the_real_ip_command_can_be_parsed() -> None:
     """Through a real shell; a machine without ip(8) has no such guest either."""
     done = subprocess.run(
         ["/bin/sh", "-c", LOOK], capture_output=True, text=True, timeout=10, check=False

@@ -56,7 +56,7 @@ def rules(**changes: Rule) -> dict[str, Rule]:
 class TestUntilOom:
     """A hypervisor, until its kernel kills a guest."""
 
-    def test_the_undo_ends_the_writer_frees_memory_and_starts_who_ran(self) -> None:
+    def test_oom_undo_stops_the_writer_frees_memory_and_starts_the_guests(self) -> None:
         site, _ = scripted(rules())
         plan = memory_until_oom("a1").plan(site)
         assert plan.undo == (
@@ -71,7 +71,7 @@ class TestUntilOom:
         assert len(plan.rescue) == len(plan.undo)
         assert PLAN.validate_python(PLAN.dump_python(plan, mode="json")) == plan
 
-    def test_swap_is_filled_too_and_told(self) -> None:
+    def test_oom_fault_also_fills_free_swap_and_says_so(self) -> None:
         site, _ = scripted(rules(meminfo=MEMINFO.replace("SwapFree: 0", "SwapFree: 1048576")))
         plan = memory_until_oom("a1").plan(site)
         assert plan.parameters["swap_mib"] == 1024
@@ -100,22 +100,24 @@ class TestUntilOom:
             ({"meminfo": ""}, "memory use of a1 could not be read"),
         ],
     )
-    def test_what_refuses_it(self, changes: dict[str, Any], said: str) -> None:
+    def test_oom_fault_is_rejected_on_a_host_where_it_would_be_unsafe(
+        self, changes: dict[str, Any], said: str
+    ) -> None:
         site, _ = scripted(rules(**changes))
         with pytest.raises(Rejected, match=said):
             memory_until_oom("a1").plan(site)
 
     @pytest.mark.parametrize("sshd", ["-900\n", "-1000\n", "socket\n"])
-    def test_an_sshd_that_is_spared_does_not(self, sshd: str) -> None:
+    def test_oom_fault_is_allowed_when_sshd_is_protected(self, sshd: str) -> None:
         site, _ = scripted(rules(sshd=sshd))
         memory_until_oom("a1").plan(site)
 
-    def test_an_oomd_that_watches_no_guest_does_not(self) -> None:
+    def test_oom_fault_is_allowed_when_oomd_watches_no_guest(self) -> None:
         users = "systemd-oomd /user.slice/user-1000.slice/user@1000.service\n"
         site, _ = scripted(rules(killers=users))
         memory_until_oom("a1").plan(site)
 
-    def test_a_guest_that_something_else_killed_ends_it_at_once(self) -> None:
+    def test_oom_fault_gives_up_quickly_when_something_else_killed_a_guest(self) -> None:
         site, shell = scripted(rules())
         fault = memory_until_oom("a1")
         plan = fault.plan(site)
@@ -128,7 +130,7 @@ class TestUntilOom:
         )
         assert site.clock.monotonic() - began < 10
 
-    def test_a_record_that_comes_after_the_kill_is_waited_for(self) -> None:
+    def test_oom_fault_waits_for_a_kernel_log_line_that_follows_the_kill(self) -> None:
         site, shell = scripted(rules(groups="2\n"))
         fault = memory_until_oom("a1")
         plan = fault.plan(site)
@@ -151,7 +153,9 @@ class TestUntilOom:
             ),
         ],
     )
-    def test_a_guest_that_the_kernel_killed_proves_it(self, group: str, name: str) -> None:
+    def test_oom_fault_is_confirmed_when_the_kernel_kills_a_guest(
+        self, group: str, name: str
+    ) -> None:
         site, shell = scripted(rules())
         fault = memory_until_oom("a1")
         plan = fault.plan(site)
@@ -177,7 +181,9 @@ class TestUntilOom:
             ),
         ],
     )
-    def test_anything_else_did_not_bite(self, kills: tuple[str, ...], said: str) -> None:
+    def test_oom_fault_is_not_confirmed_without_a_new_guest_kill(
+        self, kills: tuple[str, ...], said: str
+    ) -> None:
         site, shell = scripted(rules())
         fault = memory_until_oom("a1")
         plan = fault.plan(site)
@@ -187,21 +193,23 @@ class TestUntilOom:
         assert said in proof.detail
 
     @pytest.mark.parametrize("status", ["status: running\n", 255, "\n"])
-    def test_a_guest_that_is_not_seen_down_did_not_fall(self, status: Rule) -> None:
+    def test_oom_fault_is_not_confirmed_unless_the_guest_is_seen_stopped(
+        self, status: Rule
+    ) -> None:
         site, shell = scripted(rules(qm=status))
         fault = memory_until_oom("a1")
         plan = fault.plan(site)
         shell.rules["/dev/kmsg"] = kernel(oom(450, "/qemu.slice/101.scope"))
         assert not fault.prove_active(site, plan).holds
 
-    def test_another_boot_is_no_proof(self) -> None:
+    def test_oom_fault_is_not_confirmed_after_the_host_rebooted(self) -> None:
         site, shell = scripted(rules())
         fault = memory_until_oom("a1")
         plan = fault.plan(site)
         shell.rules["/dev/kmsg"] = kernel(oom(450, "/qemu.slice/101.scope"), boot="other")
         assert fault.prove_active(site, plan).detail == "a1 has rebooted"
 
-    def test_a_host_that_answers_late_is_asked_again(self) -> None:
+    def test_oom_fault_confirmation_retries_an_unreachable_host(self) -> None:
         site, shell = scripted(rules())
         fault = memory_until_oom("a1")
         plan = fault.plan(site)
@@ -214,14 +222,14 @@ class TestUntilOom:
 class TestShare:
     """A share of memory, held."""
 
-    def test_it_fills_what_is_missing_to_the_share(self) -> None:
+    def test_memory_share_fills_only_up_to_the_requested_percentage(self) -> None:
         site, _ = scripted(rules())
         plan = memory_share("a1", "80%").plan(site)
         assert plan.parameters["changes"][0]["mib"] == round(0.8 * 4096) - 2048
         assert plan.blast_radius == ("a1",)
         assert not any(isinstance(action, StartGuest) for action in plan.undo)
 
-    def test_a_containers_own_limit_counts(self) -> None:
+    def test_memory_share_uses_the_memory_limit_of_a_container(self) -> None:
         limit = (
             "memory.max:536870912\nmemory.current:268435456\n"
             "inactive_file 67108864\nactive_file 0\n"
@@ -231,24 +239,26 @@ class TestShare:
         assert (seen.total_mib, seen.available_mib) == (512, 320)
         assert memory_share("box", "80%").mib_to_fill(site) == round(0.8 * 512) - 192
 
-    def test_more_in_use_already_refuses(self) -> None:
+    def test_memory_share_is_rejected_when_usage_already_exceeds_it(self) -> None:
         site, _ = scripted(rules())
         with pytest.raises(Rejected, match=r"at least 50% of its memory .2048 of 4096 MiB"):
             memory_share("a1", "50%").plan(site)
 
-    def test_another_killer_matters_only_to_a_share_that_wakes_it(self) -> None:
+    def test_memory_share_is_rejected_only_if_it_would_trigger_earlyoom(self) -> None:
         site, _ = scripted(rules(killers="earlyoom /\n"))
         memory_share("a1", "80%").plan(site)
         with pytest.raises(Rejected, match="earlyoom kills"):
             memory_share("a1", "90%").plan(site)
 
-    def test_an_sshd_that_may_be_killed_refuses(self) -> None:
+    def test_memory_share_is_rejected_when_sshd_could_be_killed(self) -> None:
         site, _ = scripted(rules(sshd="0\n"))
         with pytest.raises(Rejected, match="could kill sshd"):
             memory_share("a1", "80%").plan(site)
 
     @pytest.mark.parametrize(("now_mib", "holds"), [(700, True), (1060, True), (1080, False)])
-    def test_memory_that_is_missing_proves_it(self, now_mib: int, *, holds: bool) -> None:
+    def test_memory_share_is_confirmed_by_the_drop_in_available_memory(
+        self, now_mib: int, *, holds: bool
+    ) -> None:
         site, shell = scripted(rules())
         fault = memory_share("a1", "80%")
         plan = fault.plan(site)
@@ -258,12 +268,12 @@ class TestShare:
         assert str(now_mib) in proof.detail or str(2048 - now_mib) in proof.detail
 
     @pytest.mark.parametrize("share", ["80", "0%", "96%", "100%", "eighty", "", "-5%", "80%\n"])
-    def test_a_share_that_is_none(self, share: str) -> None:
+    def test_memory_share_rejects_an_invalid_percentage(self, share: str) -> None:
         with pytest.raises(ValueError, match="is not a percentage"):
             memory_share("a1", share)
 
 
-def test_the_kernels_records_are_read_by_number(tmp_path: Path) -> None:
+def test_oom_kills_are_read_from_kmsg_with_their_sequence_numbers(tmp_path: Path) -> None:
     """The very lines of a hypervisor's kernel, through the real shell; dd(1) alone is ours."""
     records = (
         "6,41,900,-;oom-kill:constraint=CONSTRAINT_NONE,nodemask=(null),global_oom,"
@@ -287,7 +297,7 @@ def test_the_kernels_records_are_read_by_number(tmp_path: Path) -> None:
     assert [(kill.number, kill.guest, kill.task) for kill in seen.kills] == [(41, 102, "kvm")]
 
 
-def test_killers_of_this_host_are_found_and_those_in_containers_are_not(tmp_path: Path) -> None:
+def test_earlyoom_is_detected_on_the_host_but_not_inside_containers(tmp_path: Path) -> None:
     """A process called so, here and in a PID namespace of its own, through the real shell."""
     program = tmp_path / "earlyoom"
     program.write_text("#!/bin/sh\nread -r line\n")
@@ -322,7 +332,7 @@ def named(program: str) -> bool:
     return False
 
 
-def test_groups_that_oomd_watches(tmp_path: Path) -> None:
+def test_cgroups_watched_by_systemd_oomd_are_read_from_oomctl(tmp_path: Path) -> None:
     """The lines of oomctl(1), through the shell that reads them."""
     said = "Swap Monitored CGroups:\n\tPath: /\nMemory Pressure Monitored CGroups:\n\t\tPath: /x\n"
     for name, text in (("oomctl", f"cat <<'E'\n{said}E"), ("systemd-oomd", "read -r line")):
@@ -343,7 +353,7 @@ def test_groups_that_oomd_watches(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("shmem_kib", "holds"), [(1_300_000, True), (20_000, False)])
-def test_share_is_proven_although_a_service_died_and_freed_memory(
+def test_memory_share_is_confirmed_although_a_dying_service_freed_memory(
     shmem_kib: int, holds: bool
 ) -> None:
     site, shell = scripted(rules(meminfo=f"{MEMINFO}Shmem: 10000 kB\n"))

@@ -93,7 +93,7 @@ def planned(fault: NasFault, site: Site) -> Plan:
 
 
 @pytest.mark.parametrize("make", ALL)
-def test_it_bites_and_is_undone_to_the_letter(
+def test_nas_fault_takes_effect_and_undo_restores_the_exports_exactly(
     machine: NasMachine, make: Callable[[str], NasFault]
 ) -> None:
     fault, site = make("nas"), site_with(machine)
@@ -111,7 +111,7 @@ def test_it_bites_and_is_undone_to_the_letter(
     assert nas.probe_mount(site, site.inventory.mounts["vms"]).state == "answers"
 
 
-def test_what_a_client_shows_is_the_proof(machine: NasMachine) -> None:
+def test_nas_fault_confirmation_quotes_the_mount_state_of_each_client(machine: NasMachine) -> None:
     site = site_with(machine)
     said = {}
     for make in ALL:
@@ -133,7 +133,7 @@ def test_what_a_client_shows_is_the_proof(machine: NasMachine) -> None:
 
 
 @pytest.mark.parametrize("make", ALL)
-def test_a_change_that_does_nothing_did_not_bite(
+def test_nas_fault_is_not_confirmed_when_all_mounts_still_respond(
     machine: NasMachine, make: Callable[[str], NasFault]
 ) -> None:
     fault, site = make("nas"), site_with(machine)
@@ -148,7 +148,7 @@ def test_a_change_that_does_nothing_did_not_bite(
     )
 
 
-def test_half_of_the_clients_is_not_bitten(machine: NasMachine) -> None:
+def test_nas_fault_is_not_confirmed_when_one_mount_still_responds(machine: NasMachine) -> None:
     fault, site = nas_stale("nas"), site_with(machine)
     plan = planned(fault, site)
     machine.exported(MEDIA)
@@ -158,7 +158,7 @@ def test_half_of_the_clients_is_not_bitten(machine: NasMachine) -> None:
 
 
 @pytest.mark.parametrize("make", ALL)
-def test_a_client_that_is_away_proves_nothing(
+def test_nas_fault_is_not_confirmed_when_a_client_is_unreachable(
     machine: NasMachine, make: Callable[[str], NasFault]
 ) -> None:
     fault, site = make("nas"), site_with(machine)
@@ -170,7 +170,7 @@ def test_a_client_that_is_away_proves_nothing(
     assert "mount/vms could not be tested: pve: No route to host" in proof.detail
 
 
-def test_a_soft_mount_fails_in_place_of_hanging(machine: NasMachine) -> None:
+def test_nas_stop_is_confirmed_by_an_io_error_on_a_soft_mount(machine: NasMachine) -> None:
     fault, site = nas_stop("nas"), site_with(machine)
     plan = planned(fault, site)
     machine.does("soft")
@@ -180,7 +180,7 @@ def test_a_soft_mount_fails_in_place_of_hanging(machine: NasMachine) -> None:
     assert proof.detail.startswith("mount/vms on pve fails: Input/output error; ")
 
 
-def test_a_hang_is_not_the_stale_handle_that_was_asked_for(machine: NasMachine) -> None:
+def test_nas_stale_is_not_confirmed_by_a_hanging_mount(machine: NasMachine) -> None:
     fault, site = nas_stale("nas"), site_with(machine)
     plan = planned(fault, site)
     fault.inject(site, plan)
@@ -191,7 +191,7 @@ def test_a_hang_is_not_the_stale_handle_that_was_asked_for(machine: NasMachine) 
 
 
 @pytest.mark.parametrize("make", ALL)
-def test_without_a_declared_mount_nobody_could_see_it(
+def test_nas_fault_is_rejected_without_a_declared_mount(
     machine: NasMachine, make: Callable[[str], NasFault]
 ) -> None:
     with pytest.raises(Rejected, match=r"declares no mount from.*add mounts: {NAME: {host: HOST"):
@@ -199,7 +199,9 @@ def test_without_a_declared_mount_nobody_could_see_it(
     assert machine.ran == []
 
 
-def test_an_export_that_is_a_link_is_found(machine: NasMachine, tmp_path: Path) -> None:
+def test_nas_stale_resolves_an_export_declared_through_a_symlink(
+    machine: NasMachine, tmp_path: Path
+) -> None:
     """exportfs names what it leads to, and a client may mount either."""
     (tmp_path / "tank").mkdir()
     (tmp_path / "link").symlink_to("tank")
@@ -211,7 +213,7 @@ def test_an_export_that_is_a_link_is_found(machine: NasMachine, tmp_path: Path) 
 
 
 @pytest.mark.parametrize("make", ALL)
-def test_a_mount_that_is_dead_already_refuses(
+def test_nas_fault_is_rejected_when_a_mount_is_already_broken(
     machine: NasMachine, make: Callable[[str], NasFault]
 ) -> None:
     machine.exported(VMS)
@@ -222,7 +224,7 @@ def test_a_mount_that_is_dead_already_refuses(
         make("nas").plan(site_with(machine))
 
 
-def test_a_client_without_the_programs_refuses(machine: NasMachine) -> None:
+def test_nas_fault_is_rejected_when_a_client_lacks_the_timeout_program(machine: NasMachine) -> None:
     tool(machine.root, "timeout", "echo 'sh: 1: timeout: not found' >&2; exit 127")
     with pytest.raises(
         Rejected, match=r"the mounts on pve could not be tested: .*timeout: not found"
@@ -230,19 +232,19 @@ def test_a_client_without_the_programs_refuses(machine: NasMachine) -> None:
         nas_block("nas").plan(site_with(machine))
 
 
-def test_a_server_that_is_not_active_cannot_be_stopped(machine: NasMachine) -> None:
+def test_nas_stop_is_rejected_without_an_active_nfs_unit(machine: NasMachine) -> None:
     (machine.state / "nfs-server.service").write_text("inactive\n")
     with pytest.raises(Rejected, match=r"no active NFS server unit .*use the fault nas-block"):
         nas_stop("nas").plan(site_with(machine))
 
 
-def test_an_export_that_a_restart_would_lose_refuses(machine: NasMachine) -> None:
+def test_nas_stop_is_rejected_when_an_export_is_not_in_etc_exports(machine: NasMachine) -> None:
     machine.etc_exports = "# by hand: exportfs 10.0.0.0/24:/export/media\n/export/vms *(rw)\n"
     with pytest.raises(Rejected, match="/export/media is not listed in /etc/exports"):
         nas_stop("nas").plan(site_with(machine))
 
 
-def test_a_table_of_ours_that_is_there_already_refuses(machine: NasMachine) -> None:
+def test_nas_block_is_rejected_when_its_nftables_table_already_exists(machine: NasMachine) -> None:
     (machine.state / "table").touch()
     with pytest.raises(
         Rejected, match=r"nas-block cannot be injected on nas.* in its current state"
@@ -250,7 +252,7 @@ def test_a_table_of_ours_that_is_there_already_refuses(machine: NasMachine) -> N
         nas_block("nas").plan(site_with(machine))
 
 
-def test_only_what_is_declared_is_unexported(machine: NasMachine) -> None:
+def test_nas_stale_unexports_only_declared_exports(machine: NasMachine) -> None:
     fault, site = nas_stale("nas"), site_with(machine)
     fault.inject(site, planned(fault, site))
     assert machine.exports == [OTHER]
@@ -263,7 +265,7 @@ def test_only_what_is_declared_is_unexported(machine: NasMachine) -> None:
 
 
 @pytest.mark.parametrize("root", ["fsid=0", "fsid=root"])
-def test_below_a_root_a_client_names_exports_otherwise_than_their_server(
+def test_nas_faults_resolve_client_paths_under_an_nfsv4_pseudo_root(
     machine: NasMachine, root: str
 ) -> None:
     """NFSv4 with a pseudo-root: ``mount nas:/vms`` is the server's ``/export/vms``."""
@@ -283,7 +285,7 @@ def test_below_a_root_a_client_names_exports_otherwise_than_their_server(
     assert machine.exports == sorted([top, OTHER])
 
 
-def test_a_name_below_no_root_is_no_export(machine: NasMachine) -> None:
+def test_nas_faults_reject_a_relative_export_without_a_pseudo_root(machine: NasMachine) -> None:
     mounts = {"vms": {"host": "pve", "path": "/mnt/vms", "server": "nas", "export": "/vms"}}
     for make in (nas_stale, nas_stop):
         with pytest.raises(Rejected, match="/vms"):
@@ -291,21 +293,25 @@ def test_a_name_below_no_root_is_no_export(machine: NasMachine) -> None:
 
 
 @pytest.mark.parametrize("text", ["rw'; reboot; '", 'x"}; reboot; {"', "$(reboot)", "rw`reboot`"])
-def test_an_export_that_is_no_plain_text_refuses(machine: NasMachine, text: str) -> None:
+def test_nas_stale_rejects_export_options_with_shell_metacharacters(
+    machine: NasMachine, text: str
+) -> None:
     machine.exported(MEDIA, f"/export/vms  *({text.replace(' ', '')})")
     with pytest.raises(Rejected, match="an export that the drill could not restore"):
         nas_stale("nas").plan(site_with(machine))
 
 
 @pytest.mark.parametrize("make", ALL)
-def test_rescue_commands_are_the_undo(machine: NasMachine, make: Callable[[str], NasFault]) -> None:
+def test_nas_fault_has_one_ssh_rescue_command_per_undo_step(
+    machine: NasMachine, make: Callable[[str], NasFault]
+) -> None:
     plan = make("nas").plan(site_with(machine))
     assert all(line.startswith("ssh root@10.0.0.20 ") for line in plan.rescue)
     assert len(plan.rescue) == len(plan.undo) > 0
 
 
 @pytest.mark.parametrize("make", ALL)
-def test_a_client_that_has_booted_meanwhile_shows_that_it_lasts(
+def test_nas_fault_still_counts_as_active_when_a_rebooted_client_has_no_mount(
     machine: NasMachine, monkeypatch: pytest.MonkeyPatch, make: Callable[[str], NasFault]
 ) -> None:
     """Its mount is not there, which alone proves nothing: the change must be there."""

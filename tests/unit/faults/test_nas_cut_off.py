@@ -47,13 +47,15 @@ def client(*mounts: str, home: str = "/root") -> Site:
     ],
     ids=["storage-network", "port-0", "own-port", "smb-over-ipv6"],
 )
-def test_it_cuts_what_the_kernel_really_uses(mount: str, server: tuple[str, int]) -> None:
+def test_nas_cut_off_blocks_the_address_and_port_of_the_actual_mount(
+    mount: str, server: tuple[str, int]
+) -> None:
     plan = nas_cut_off("a2").plan(client(mount))
     assert [(it.address, it.port) for it in changes_of(plan)] == [server]
     assert (plan.undo_host, plan.blast_radius) == ("a2", ("mount/media",))
 
 
-def test_parts_of_the_share_and_other_connections_are_no_obstacle() -> None:
+def test_nas_cut_off_allows_submounts_and_mounts_from_other_servers() -> None:
     others = (
         "/srv/films nas1:/srv/media[/films] nfs4 addr=10.9.0.13",
         "/mnt/media/music nas1:/srv/media/music nfs4 addr=10.9.0.13",
@@ -84,13 +86,15 @@ def test_parts_of_the_share_and_other_connections_are_no_obstacle() -> None:
     ],
     ids=["undeclared", "home", "dead-man", "elsewhere", "no-address"],
 )
-def test_it_refuses(mounts: list[str], home: str, refusal: str) -> None:
+def test_nas_cut_off_is_rejected_when_it_would_cut_off_other_data(
+    mounts: list[str], home: str, refusal: str
+) -> None:
     with pytest.raises(Rejected, match=refusal):
         nas_cut_off("a2").plan(client(*mounts, home=home))
 
 
 @pytest.mark.parametrize("arguments", [("a1",), ("a2", "a1")])
-def test_without_a_declared_mount_it_refuses(arguments: tuple[str, ...]) -> None:
+def test_nas_cut_off_is_rejected_without_a_declared_mount(arguments: tuple[str, ...]) -> None:
     with pytest.raises(Rejected, match=r"declares no mount on .* from"):
         nas_cut_off(*arguments).plan(client(MEDIA))
 
@@ -103,18 +107,18 @@ def smb_site(*, login: bool) -> World:
     )
 
 
-def test_an_smb_share_of_a_nas_without_a_login_is_drilled(tmp_path: Path) -> None:
+def test_nas_cut_off_passes_for_an_smb_share_of_a_nas_without_ssh(tmp_path: Path) -> None:
     world = smb_site(login=False)
     assert Harness(tmp_path, world, without_login(world)).run(nas_cut_off("a2")) == "pass"
     assert world.bitten == ["drop-server a2"]
     assert world.differences_from_initial_state() == ()
 
 
-def test_a_rule_without_an_effect_is_unproven(tmp_path: Path) -> None:
+def test_nas_cut_off_is_unproven_when_the_firewall_rule_has_no_effect(tmp_path: Path) -> None:
     world = World(shared_site(), Lies(swallowed=frozenset({"drop-server"})))
     assert Harness(tmp_path, world, site_of(world)).run(nas_cut_off("a2")) == "unproven"
 
 
-def test_faults_of_the_nfs_server_do_not_count_an_smb_share() -> None:
+def test_nfs_server_fault_is_rejected_when_only_smb_shares_are_declared() -> None:
     with pytest.raises(Rejected, match="declares no mount from"):
         nas_block("nas1").plan(site_of(smb_site(login=True)))

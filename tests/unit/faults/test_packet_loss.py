@@ -55,29 +55,31 @@ def host(*links: dict[str, Any], **rules: Any) -> Any:
     ],
     ids=["card", "bridge", "bond", "vlan"],
 )
-def test_the_uplink_is_below_the_address(links: list[dict[str, Any]], uplinks: list[str]) -> None:
+def test_packet_loss_targets_the_physical_uplinks_of_the_host_address(
+    links: list[dict[str, Any]], uplinks: list[str]
+) -> None:
     changes = changes_of(lose_packets("a1").plan(host(*links)))
     assert [change.interface for change in changes] == uplinks
     assert len({change.table for change in changes}) == len(uplinks)
 
 
-def test_the_ports_of_guests_are_never_taken_for_it() -> None:
+def test_packet_loss_never_selects_guest_ports_as_the_uplink() -> None:
     with pytest.raises(Rejected, match="could not find the uplink"):
         lose_packets("a1").plan(host(BRIDGE, *GUESTS))
 
 
-def test_an_interface_that_was_named_must_exist() -> None:
+def test_packet_loss_rejects_an_unknown_interface() -> None:
     with pytest.raises(Rejected, match="a1 has no interface eth7; it has eno1"):
         lose_packets("a1", interface="eth7").plan(host())
 
 
-def test_without_nftables_netem_drops() -> None:
+def test_packet_loss_falls_back_to_netem_without_nftables() -> None:
     plan = lose_packets("a1").plan(host(**{"--check": 127}))
     assert [change.kind for change in changes_of(plan)] == ["add-netem"]
     assert plan.needs_out_of_band
 
 
-def test_what_is_missing_is_named() -> None:
+def test_packet_loss_names_the_missing_kernel_feature() -> None:
     with pytest.raises(Rejected, match="a delay needs netem"):
         lose_packets("a1", delay_ms=20).plan(host(sch_netem=1))
     with pytest.raises(Rejected, match="neither nftables nor netem"):
@@ -93,7 +95,7 @@ def test_what_is_missing_is_named() -> None:
     ],
     ids=["dropped", "only-delayed", "not-ours"],
 )
-def test_only_what_our_qdisc_dropped_is_a_proof(shown: str, holds: bool) -> None:
+def test_packet_loss_is_confirmed_only_by_drops_in_its_own_qdisc(shown: str, holds: bool) -> None:
     fault, site = lose_packets("a1", delay_ms=20), host(**{"-statistics": shown})
     assert fault.prove_active(site, fault.plan(site)).holds is holds
 
@@ -103,6 +105,6 @@ def test_only_what_our_qdisc_dropped_is_a_proof(shown: str, holds: bool) -> None
     [{"loss": "51%"}, {"loss": 10}, {"loss": "0%"}, {"delay_ms": 0.1}, {"interface": "a;reboot"}],
     ids=str,
 )
-def test_wrong_arguments_are_refused(wrong: dict[str, Any]) -> None:
+def test_packet_loss_rejects_invalid_arguments(wrong: dict[str, Any]) -> None:
     with pytest.raises(ScenarioError):
         lose_packets("a1", **wrong)

@@ -49,7 +49,7 @@ def test_only_enabled_units_that_deploy_the_project_are_restarted(jobs, expected
     assert find_deployers(f"Id=ssh.service\nUnitFileState=enabled\n\n{jobs}", PROJECT) == expected
 
 
-def test_project_that_only_cron_deploys_is_refused():
+def test_container_wipe_rejects_a_project_deployed_only_by_cron():
     with pytest.raises(Rejected, match="only an @reboot job of cron deploys /srv/pics"):
         find_deployers("\nCron=@reboot cd /srv/pics && docker compose up -d\n", PROJECT)
 
@@ -69,7 +69,7 @@ def test_project_that_only_cron_deploys_is_refused():
         ("/user.slice/user-0.slice/session-4.scope", None),
     ],
 )
-def test_kill_in_a_login_session_is_not_a_victim(group, victim):
+def test_oom_victim_is_a_service_or_container_and_never_a_login_session(group, victim):
     assert victim_of(group, ["unbound.service"], {ID: "pics_web_1"}) == victim
 
 
@@ -124,7 +124,7 @@ def test_node_with_a_static_address_has_no_lease_to_renew():
         fault.plan(site)
 
 
-def test_node_that_stops_answering_fails_before_its_dead_man_fires():
+def test_node_unreachable_after_lease_renewal_fails_before_its_deadman_fires():
     site, shell, address, fault = node_with_lease()
     plan = fault.plan(site)
     (undo,) = plan.undo

@@ -36,7 +36,7 @@ def planned() -> tuple[Bench, Plan]:
     return one, plan
 
 
-def test_both_machines_consent_and_memory_is_free_before_anybody_is_started() -> None:
+def test_pressed_sync_needs_both_consents_and_frees_memory_before_starting_guests() -> None:
     _, plan = planned()
     assert plan.consents == ("dns1", "a1")
     assert plan.undo == (
@@ -49,7 +49,7 @@ def test_both_machines_consent_and_memory_is_free_before_anybody_is_started() ->
     assert plan.blast_radius == ("a1", "dns1", "box")
 
 
-def test_the_import_begins_once_memory_is_short() -> None:
+def test_pressed_sync_starts_the_import_after_filling_memory() -> None:
     one, plan = planned()
     one.shell.rules["MemTotal"] = SHORT
     FAULT.inject(one.site, plan)
@@ -57,21 +57,21 @@ def test_the_import_begins_once_memory_is_short() -> None:
     assert one.images.asked == ["start"]
 
 
-def test_without_that_it_does_not_begin() -> None:
+def test_pressed_sync_does_not_start_the_import_when_filling_memory_fails() -> None:
     one, plan = planned()
     with pytest.raises(Rejected, match="import was not started, because filling memory failed"):
         FAULT.inject(one.site, plan)
     assert one.images.asked == []
 
 
-def test_what_is_in_use_already_refuses() -> None:
+def test_pressed_sync_is_rejected_when_memory_usage_already_exceeds_the_share() -> None:
     one, _ = planned()
     one.shell.rules["MemTotal"] = SHORT
     with pytest.raises(Rejected, match="already uses at least 50% of its memory"):
         sync_images_pressed("dns1", "50%").plan(one.site)
 
 
-def test_another_process_can_undo_it() -> None:
+def test_pressed_sync_can_be_reverted_from_its_stored_plan() -> None:
     one, plan = planned()
     one.shell.rules |= {"systemctl --quiet stop": 0, "mountpoint -q": 0}
     reverter_of(plan).revert(one.site, plan)

@@ -10,7 +10,7 @@ from blackstart.faults.reboot import has_booted, reboot
 from .dark_site import Bench
 
 
-def test_a_node_has_booted_once_it_answers_and_has_reached_its_target(tmp_path: Path) -> None:
+def test_node_has_booted_once_it_responds_and_systemd_has_finished(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
     site, world = bench.site, bench.world
     assert has_booted(site, "a1")
@@ -23,7 +23,7 @@ def test_a_node_has_booted_once_it_answers_and_has_reached_its_target(tmp_path: 
     assert world.has_finished_booting("a1")
 
 
-def test_a_node_that_has_yet_to_go_down_is_not_back(tmp_path: Path) -> None:
+def test_reboot_confirmation_waits_for_a_delayed_shutdown(tmp_path: Path) -> None:
     """logind may hold a shutdown up for seconds, in which the node runs as before."""
     bench = Bench(tmp_path)
     site, world = bench.site, bench.world
@@ -42,7 +42,7 @@ def test_a_node_that_has_yet_to_go_down_is_not_back(tmp_path: Path) -> None:
     assert world.has_finished_booting("a1")
 
 
-def test_a_node_that_never_went_down_is_well(tmp_path: Path) -> None:
+def test_reboot_counts_as_reverted_when_the_node_never_went_down(tmp_path: Path) -> None:
     site = Bench(tmp_path).site
     fault = reboot("a1")
     proof = fault.prove_reverted(site, fault.plan(site))

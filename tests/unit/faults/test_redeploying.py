@@ -58,7 +58,7 @@ def changed(service: str, **parts: Any) -> dict[str, Any]:
 class TestAsDeployed:
     """Name, files and environment are those on the containers' labels."""
 
-    def test_it_names_the_project_its_files_and_all_that_ran(self) -> None:
+    def test_redeploy_command_names_the_project_files_and_running_services(self) -> None:
         again = planned(engine())
         assert again.compose == (
             "docker compose --project-name web --project-directory /opt/web "
@@ -68,11 +68,11 @@ class TestAsDeployed:
         assert again.proof().count("label=com.docker.compose.project=web ") == 2
         assert read_undo(again.model_dump()) == again
 
-    def test_of_two_projects_in_a_directory_the_one_that_runs_what_is_declared(self) -> None:
+    def test_redeploy_picks_the_project_that_runs_the_declared_services(self) -> None:
         other = container("cache", project="tools")
         assert planned(engine(other, WEB, DATABASE)).project == "web"
 
-    def test_of_two_that_could_be_meant_the_one_with_the_name(self) -> None:
+    def test_ambiguous_compose_project_is_chosen_by_name_or_rejected(self) -> None:
         twin = container("web", project="staging")
         assert planned(engine(twin, WEB, DATABASE)).project == "web"
         site, _ = scripted(engine(twin, WEB, DATABASE))
@@ -81,17 +81,17 @@ class TestAsDeployed:
         ):
             plan_redeployment(site, "shop", DECLARED)
 
-    def test_a_directory_behind_a_link(self) -> None:
+    def test_redeploy_resolves_a_symlinked_project_directory(self) -> None:
         moved = container("web", project__working_dir="/srv/web")
         assert planned(engine(moved, real="/srv/web")).directory == "/srv/web"
         assert "is not running" in refused(engine(moved))
 
-    def test_paths_of_an_older_compose_are_relative_to_the_project(self) -> None:
+    def test_redeploy_resolves_relative_compose_paths_against_the_project(self) -> None:
         old = container("web", project__config_files="a.yml", project__environment_file="")
         again = planned(engine(old))
         assert (again.files, again.environment) == (("/opt/web/a.yml",), ())
 
-    def test_paths_reach_the_shell_whole(self) -> None:
+    def test_redeploy_quotes_paths_for_the_shell(self) -> None:
         odd = container("web", project__config_files="/opt/web/it's $HOME.yaml")
         words = subprocess.run(
             ["/bin/sh", "-c", f"set -- {planned(engine(odd)).compose}; printf '%s|' \"$@\""],
@@ -110,17 +110,17 @@ class TestAsDeployed:
             container("worker"),
         ],
     )
-    def test_what_is_declared_must_run(self, gone: str) -> None:
+    def test_redeploy_is_rejected_when_a_declared_service_is_not_running(self, gone: str) -> None:
         assert "web is not running: no Compose project in /opt/web" in refused(engine(gone))
 
-    def test_an_engine_that_cannot_be_asked_refuses(self) -> None:
+    def test_redeploy_is_rejected_when_docker_cannot_be_queried(self) -> None:
         said = refused({"docker inspect": CommandResult(1, "", "docker.service is not active\n")})
         assert (
             said == "box: could not determine which containers belong to web: "
             "docker.service is not active"
         )
 
-    def test_a_plan_of_an_older_version_still_leads_back(self) -> None:
+    def test_stored_redeploy_step_without_a_project_name_still_works(self) -> None:
         old = {"kind": "redeploy", "guest": "box", "directory": "/opt/web", "services": ["web"]}
         again = read_undo(old)
         assert again.command() == "docker compose --project-directory /opt/web up --detach"
@@ -130,7 +130,7 @@ class TestAsDeployed:
 class TestDefinition:
     """What is on disk now must start the same again."""
 
-    def test_one_that_compose_refuses(self) -> None:
+    def test_redeploy_is_rejected_when_compose_rejects_the_definition(self) -> None:
         wrong = CommandResult(15, "", "a warning\nno such file: a.yaml\n")
         said = refused(engine(definition=wrong))
         assert "Compose rejects its definition: no such file: a.yaml; fix the definition" in said
@@ -148,7 +148,9 @@ class TestDefinition:
             ),
         ],
     )
-    def test_other_data_or_settings(self, definition: Any, what: str | None) -> None:
+    def test_redeploy_is_rejected_when_the_definition_changed_volumes_or_settings(
+        self, definition: Any, what: str | None
+    ) -> None:
         if what is None:  # without a name of its own a volume is called after the project
             planned(engine(definition=definition))
             return
@@ -157,7 +159,7 @@ class TestDefinition:
         assert "up --detach db web" in said
         assert "=shop" not in said
 
-    def test_a_host_with_compose_1_alone(self) -> None:
+    def test_redeploy_works_with_docker_compose_v1(self) -> None:
         """Its own words (1.29.2): YAML, and volumes as they are written."""
         missing = CommandResult(125, "", "unknown flag: --project-name\n")
         rules = {
@@ -180,7 +182,7 @@ volumes:
         rules["docker-compose --project-name web"] = "services: {web: {}}"
         assert "service db differs from its current definition" in refused(rules)
 
-    def test_a_dollar_is_written_twice_by_compose(self) -> None:
+    def test_redeploy_treats_a_doubled_dollar_in_the_definition_as_unchanged(self) -> None:
         paid = container("web", environment=["PRICE=5$"])
         definition = changed("web", environment={"PRICE": "5$$"})
         assert planned(engine(paid, definition=definition)).services == ("web",)
@@ -203,7 +205,7 @@ class TestData:
             written("/etc/passwd", STARTED + 2),
         ],
     )
-    def test_what_every_start_makes_is_none(self, line: str) -> None:
+    def test_volume_and_temporary_files_do_not_count_as_container_data(self, line: str) -> None:
         assert planned(engine(data=line)).project == "web"
 
     @pytest.mark.parametrize(
@@ -217,18 +219,18 @@ class TestData:
             written("/var/library", STARTED + DAY_S),
         ],
     )
-    def test_a_file_in_a_containers_own_layer(self, line: str) -> None:
+    def test_redeploy_is_rejected_when_data_is_in_the_container_layer(self, line: str) -> None:
         said = refused(engine(data=line))
         assert f"(db: {line.strip().rpartition('root')[2]})" in said
         assert "`volumes:`" in said
 
-    def test_an_anonymous_volume_that_is_not_empty(self) -> None:
+    def test_redeploy_is_rejected_when_an_anonymous_volume_has_data(self) -> None:
         kept = container("web", volume(ANONYMOUS, "/data"))
         assert planned(engine(kept)).project == "web"
         full = f"web-web-1 volume /var/lib/docker/volumes/{ANONYMOUS}/_data\n"
         assert "(web: /data)" in refused(engine(kept, data=full))
 
-    def test_a_stopped_container_counts_unless_its_work_is_done(self) -> None:
+    def test_data_check_includes_crashed_containers_but_not_finished_jobs(self) -> None:
         crashed = container("mail", running=False, code=1)
         data = "web-mail-1 /var\nweb-mail-1 /var/spool\nweb-mail-1 /var/spool/letter\n"
         assert "(mail: /var/spool/letter)" in refused(engine(WEB, crashed, data=data))
@@ -236,11 +238,11 @@ class TestData:
         assert "ended web-migrate-1" not in list_container_data_command([done])
         assert "ended web-mail-1" in list_container_data_command([parse_container(crashed)])
 
-    def test_many_files_are_counted(self) -> None:
+    def test_container_data_refusal_lists_three_files_and_counts_the_rest(self) -> None:
         data = "".join(written(f"/app/{n}", STARTED + DAY_S) for n in range(5))
         assert "(db: /app/0, /app/1, /app/2 and 2 more)" in refused(engine(data=data))
 
-    def test_what_cannot_be_seen_refuses(self) -> None:
+    def test_redeploy_is_rejected_when_container_data_cannot_be_inspected(self) -> None:
         said = refused(engine() | {"docker diff": 1})
         assert "could not determine whether web keeps data in its containers" in said
 
@@ -263,7 +265,9 @@ class TestInTheShell:
         )
         return CommandResult(done.returncode, done.stdout, done.stderr)
 
-    def test_containers_are_inspected_all_at_once(self, tmp_path: Path) -> None:
+    def test_list_containers_command_inspects_all_containers_in_one_call(
+        self, tmp_path: Path
+    ) -> None:
         question = list_containers_command(str(tmp_path))
         seen = self.run(tmp_path, question, ps="echo one; echo two", inspect='echo "$@"')
         assert seen.stdout.splitlines()[0] == str(tmp_path)
@@ -271,7 +275,9 @@ class TestInTheShell:
         assert self.run(tmp_path, question, ps="exit 1").exit_code == 1
         assert self.run(tmp_path, question, ps=":").stdout == f"{tmp_path}\n"
 
-    def test_times_and_kinds_of_what_changed(self, tmp_path: Path) -> None:
+    def test_container_data_command_lists_added_files_and_nonempty_volumes(
+        self, tmp_path: Path
+    ) -> None:
         (tmp_path / "a file").write_text("x")
         (tmp_path / "kept").mkdir()
         (tmp_path / "empty").mkdir()
@@ -287,7 +293,7 @@ class TestInTheShell:
         assert lines[1].endswith(f"regular file:/proc/self/root{tmp_path}/a file")
         assert lines[2:] == [f"c volume {tmp_path}/kept"]
 
-    def test_a_container_that_has_gone_is_no_proof(self, tmp_path: Path) -> None:
+    def test_container_data_command_fails_when_the_container_is_gone(self, tmp_path: Path) -> None:
         question = list_container_data_command([parse_container(DATABASE)]).replace(
             "4711", "nobody"
         )

@@ -45,26 +45,26 @@ def host_with(*names: str) -> Host:
     return host
 
 
-def test_first_active_unit_is_restarted() -> None:
+def test_service_restart_picks_the_first_active_unit() -> None:
     plan = restart_service("a1", *DNS).plan(host_with("bind9", "dnsmasq").site)
     assert plan.parameters["changes"] == [{"kind": "restart-unit", "unit": "bind9.service"}]
     assert plan.undo == (StartUnit(unit="bind9.service"),)
     assert plan.reversibility is Reversibility.SELF_HEALING
 
 
-def test_host_without_the_service_is_refused() -> None:
+def test_service_restart_rejects_a_host_without_the_service() -> None:
     with pytest.raises(Rejected, match=r"none of these units is active: docker\.service, snap"):
         restart_service("a1", *DOCKER).plan(host_with("x").site)
 
 
-def test_unit_without_invocation_id_is_refused() -> None:
+def test_service_restart_rejects_a_unit_without_an_invocation_id() -> None:
     host = host_with("docker")
     host.set("docker", invocation="")
     with pytest.raises(Rejected, match="reports no invocation id"):
         restart_service("a1", *DOCKER).plan(host.site)
 
 
-def test_scenario_must_name_a_unit() -> None:
+def test_service_restart_requires_at_least_one_unit() -> None:
     with pytest.raises(ValueError, match="name at least one unit"):
         restart_service("a1")
 

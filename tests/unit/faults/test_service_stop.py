@@ -52,7 +52,7 @@ MAAS_SHOWN: dict[str, Rule] = {
 class TestPlan:
     """What is stopped, and in which order it comes back."""
 
-    def test_what_falls_with_it_is_started_again_too(self) -> None:
+    def test_service_stop_undo_also_restarts_dependent_units(self) -> None:
         site, _ = scripted(rules(MAAS_SHOWN))
         plan = stop_service("dns1", *MAAS).plan(site)
         *stopped, held = [change["unit"] for change in plan.parameters["changes"]]
@@ -62,7 +62,7 @@ class TestPlan:
         assert plan.reversibility is Reversibility.REVERSIBLE
         assert (plan.blast_radius, len(plan.rescue)) == (("dns1",), 5)
 
-    def test_a_socket_goes_last_and_comes_back_first(self) -> None:
+    def test_service_stop_undo_starts_the_socket_before_its_service(self) -> None:
         shown: dict[str, Rule] = {
             "'docker.service'": blocks(unit("docker.service", TriggeredBy="docker.socket t.timer")),
             "'docker.socket' 't.timer'": blocks(
@@ -75,7 +75,7 @@ class TestPlan:
             *("docker.socket", "docker.service")
         ]
 
-    def test_a_circle_of_dependencies_ends(self) -> None:
+    def test_dependent_unit_search_terminates_on_a_cycle(self) -> None:
         one = unit("one.service", ConsistsOf="two.service")
         two = unit("two.service", ConsistsOf="one.service")
         site, _ = scripted(rules({"'one.service'": blocks(one), "'two.service'": blocks(two)}))
@@ -99,24 +99,24 @@ class TestPlan:
             ),
         ],
     )
-    def test_what_could_not_be_started_again_refuses(
+    def test_service_stop_rejects_dependents_that_could_not_be_restarted(
         self, shown: dict[str, Rule], said: str
     ) -> None:
         site, _ = scripted(rules(shown))
         with pytest.raises(Rejected, match=said):
             stop_service("dns1", *MAAS).plan(site)
 
-    def test_one_that_is_still_starting_refuses(self) -> None:
+    def test_service_stop_is_rejected_while_a_dependent_unit_is_still_starting(self) -> None:
         site, _ = scripted(rules(MAAS_SHOWN, others=3))
         with pytest.raises(Rejected, match=r"cannot be injected on .* in its current state"):
             stop_service("dns1", *MAAS).plan(site)
 
-    def test_a_host_without_it_refuses(self) -> None:
+    def test_service_stop_rejects_a_host_without_the_service(self) -> None:
         site, _ = scripted({"is-active": 3})
         with pytest.raises(Rejected, match="none of these units is active"):
             stop_service("dns1", *DNS).plan(site)
 
-    def test_no_unit_is_an_error_of_the_scenario(self) -> None:
+    def test_service_stop_requires_at_least_one_unit(self) -> None:
         with pytest.raises(ValueError, match="name at least one unit"):
             stop_service("a1")
 
@@ -137,25 +137,27 @@ class TestProof:
         return proof.holds, proof.detail
 
     @pytest.mark.parametrize("state", ["inactive", "failed"])
-    def test_a_unit_that_is_stopped_proves_it(self, state: str) -> None:
+    def test_service_stop_is_confirmed_by_an_inactive_or_failed_unit(self, state: str) -> None:
         assert self.prove(blocks(unit(NAMED, state))) == (True, f"dns1: {NAMED} is {state}")
 
-    def test_it_may_take_its_time(self) -> None:
+    def test_service_stop_confirmation_waits_for_a_slow_shutdown(self) -> None:
         slow = [blocks(unit(NAMED, state)) for state in ("deactivating", "inactive")]
         answers: Iterator[Answer] = iter([Unreachable("dns1: busy"), *slow])
         assert self.prove(lambda: next(answers))[0]
 
     @pytest.mark.parametrize("state", ["active", "activating", "deactivating", "reloading"])
-    def test_one_that_runs_does_not(self, state: str) -> None:
+    def test_service_stop_is_not_confirmed_while_the_unit_runs(self, state: str) -> None:
         holds, detail = self.prove(blocks(unit(NAMED, state)))
         assert not holds
         assert f"within 90 s: still running: {NAMED}" in detail
 
     @pytest.mark.parametrize("answer", ["", 1, Unreachable("dns1: gone")])
-    def test_nor_one_that_cannot_be_seen(self, answer: Rule) -> None:
+    def test_service_stop_is_not_confirmed_when_the_unit_state_is_unreadable(
+        self, answer: Rule
+    ) -> None:
         assert not self.prove(answer)[0]
 
-    def test_somebody_who_started_it_is_told(self) -> None:
+    def test_service_stop_reports_a_unit_that_something_else_restarted(self) -> None:
         site, shell = scripted(rules(ALONE, NAMED))
         plan = self.fault.plan(site)
         assert isinstance(self.fault, Lasting)

@@ -150,7 +150,9 @@ def contents(upgrade: Upgrade) -> list[str]:
 
 @needs_apt
 @pytest.mark.parametrize("kind", [None, "lxc", "qemu"])
-def test_the_upgrade_is_read_and_the_guest_is_untouched(machine: Machine, kind: str | None) -> None:
+def test_pending_apt_upgrade_is_read_without_changing_the_guest(
+    machine: Machine, kind: str | None
+) -> None:
     machine.install("vim 1:1", "g++ 1", "old 1", "held 1", "same 1", "lib 1 i386", held="held 1")
     machine.offer(
         ("vim 2:9.1~rc1+deb1", "Depends: new", "Conflicts: old"),
@@ -179,7 +181,7 @@ def test_the_upgrade_is_read_and_the_guest_is_untouched(machine: Machine, kind: 
 
 
 @needs_apt
-def test_a_phased_update_is_not_due_and_old_lists_are_told(machine: Machine) -> None:
+def test_phased_update_is_not_pending_and_stale_package_lists_are_noted(machine: Machine) -> None:
     machine.write("etc/machine-id", "0123456789abcdef0123456789abcdef\n")
     machine.write("etc/apt/apt.conf.d/phased", 'APT::Get::Never-Include-Phased-Updates "true";\n')
     machine.offer(("vim 2", "Phased-Update-Percentage: 0"))
@@ -191,7 +193,7 @@ def test_a_phased_update_is_not_due_and_old_lists_are_told(machine: Machine) -> 
 
 
 @needs_apt
-def test_mirrors_are_tried_by_priority(machine: Machine) -> None:
+def test_apt_mirrors_are_ordered_by_priority(machine: Machine) -> None:
     url = machine.server.url
     mirrors = f"# all\n{url}/last\n{url}/lists\ttype:index\nfile:/none\n{url}/\tpriority:1\n"
     listed = machine.write("etc/apt/mirrors/debian.list", mirrors)
@@ -203,7 +205,9 @@ def test_mirrors_are_tried_by_priority(machine: Machine) -> None:
 
 
 @needs_apt
-def test_passwords_stay_on_the_guest(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_apt_source_and_proxy_passwords_never_leave_the_guest(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     machine.offer("vim 2", source=machine.server.url.replace("//", "//me:hunter22@"))
     proxy = 'Acquire::http::Proxy "http://me:hunter22@localhost:3142";\n'
     machine.write("etc/apt/apt.conf.d/proxy", proxy)
@@ -220,7 +224,7 @@ def test_passwords_stay_on_the_guest(machine: Machine, monkeypatch: pytest.Monke
 
 
 @needs_apt
-def test_sha512_is_taken_where_there_is_no_sha256(machine: Machine) -> None:
+def test_package_is_verified_by_sha512_when_sha256_is_missing(machine: Machine) -> None:
     machine.offer("vim 2", by="SHA512")
     assert contents(machine.due()) == ["vim 2"]
 
@@ -234,7 +238,7 @@ def test_sha512_is_taken_where_there_is_no_sha256(machine: Machine) -> None:
         ("", "MD5sum", "lists neither SHA-256 nor SHA-512"),
     ],
 )
-def test_what_cannot_be_fetched_is_unproven(
+def test_package_that_cannot_be_downloaded_makes_the_upgrade_unproven(
     machine: Machine, source: str, by: str, message: str
 ) -> None:
     machine.offer("vim 2", source=source.format(machine.root), by=by)
@@ -262,7 +266,7 @@ def test_what_cannot_be_fetched_is_unproven(
         ),
     ],
 )
-def test_an_apt_that_cannot_know_is_unproven(
+def test_upgrade_is_unproven_when_apt_sources_are_unusable(
     machine: Machine, path: str, text: str, message: str
 ) -> None:
     machine.offer("vim 2")
@@ -271,7 +275,9 @@ def test_an_apt_that_cannot_know_is_unproven(
         machine.due()
 
 
-def test_a_guest_without_apt_is_unproven(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_upgrade_is_unproven_on_a_guest_without_apt(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for name in ("sh", "timeout"):
         (machine.tools / name).symlink_to(shutil.which(name))
     monkeypatch.setenv("PATH", str(machine.tools))
@@ -279,7 +285,7 @@ def test_a_guest_without_apt_is_unproven(machine: Machine, monkeypatch: pytest.M
         machine.due()
 
 
-def test_a_guest_that_cannot_be_asked_is_unproven(machine: Machine) -> None:
+def test_upgrade_is_unproven_without_ssh_or_a_guest_agent(machine: Machine) -> None:
     with pytest.raises(Unproven, match="no ssh login") as raised:
         machine.due(ssh=False)
     assert "`ssh: true`" in raised.value.fix
@@ -294,7 +300,7 @@ def test_a_guest_that_cannot_be_asked_is_unproven(machine: Machine) -> None:
 
 
 @pytest.mark.parametrize("kind", ["lxc", "qemu"])
-def test_a_command_inside_keeps_its_input_output_and_status(machine: Machine, kind: str) -> None:
+def test_guest_runner_preserves_stdin_output_and_exit_code(machine: Machine, kind: str) -> None:
     inside = GuestRunner(LocalRunner(machine.tools), "pve", 101, kind)
     result = inside.run("web", "cat; printf no >&2; exit 255", timeout_s=60, stdin="'$(id)' %s\n")
     assert result == CommandResult(255, "'$(id)' %s\n", "no")
@@ -310,7 +316,7 @@ def test_a_command_inside_keeps_its_input_output_and_status(machine: Machine, ki
         ("qemu", CommandResult(0, "", ""), Rejected),
     ],
 )
-def test_a_command_whose_end_was_not_seen_has_no_result(
+def test_guest_runner_raises_when_the_command_result_is_unknown(
     kind: str, result: CommandResult, error: type[Exception]
 ) -> None:
     with pytest.raises(error):
@@ -384,7 +390,7 @@ def shop(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> Shop:
     return Shop(machine, Registry(machine.server), f"127.0.0.1:{machine.server.port}")
 
 
-def test_an_image_is_due_when_its_tag_has_moved(shop: Shop) -> None:
+def test_image_upgrade_is_pending_when_its_tag_has_moved(shop: Shop) -> None:
     assert shop.due("image: {}/app:1") == Upgrade(guest="web")
     shop.registry.image("app", "new", "1")
     (image,) = shop.due("image: {}/app:1").images
@@ -392,7 +398,7 @@ def test_an_image_is_due_when_its_tag_has_moved(shop: Shop) -> None:
     assert image.config == shop.registry.config_of("app", "1") != shop.first
 
 
-def test_an_edited_tag_is_due_from_the_engines_mirror(shop: Shop) -> None:
+def test_edited_image_tag_is_resolved_through_the_docker_mirror(shop: Shop) -> None:
     digests = shop.registry.index("library/app", "2", "linux/amd64", "linux/arm64")
     (image,) = shop.due('image: "app:2", platform: linux/arm64', running="app:1").images
     assert (image.reference, image.name) == ("app:2", "hub.test/library/app:2")
@@ -410,7 +416,7 @@ def test_an_edited_tag_is_due_from_the_engines_mirror(shop: Shop) -> None:
         ("image: app:1", "app:1", "built or loaded on the guest"),
     ],
 )
-def test_no_registry_is_asked_for_what_is_not_pulled(
+def test_registry_is_not_queried_for_images_that_are_never_pulled(
     shop: Shop, keys: str, running: str, reason: str
 ) -> None:
     upgrade = shop.due(keys, running=running, pulled=False)
@@ -419,21 +425,21 @@ def test_no_registry_is_asked_for_what_is_not_pulled(
     assert reason in upgrade.notes[0]
 
 
-def test_a_missing_image_is_unproven_unless_it_was_built_there(shop: Shop) -> None:
+def test_image_missing_from_the_registry_is_unproven_unless_built_locally(shop: Shop) -> None:
     with pytest.raises(Unproven, match="HTTP 404; correct the image in the Compose file"):
         shop.due("image: {}/own:1", running="{}/own:1")
     (note,) = shop.due("image: {}/own:1", running="{}/own:1", pulled=False).notes
     assert "built or loaded on the guest" in note
 
 
-def test_plain_http_needs_the_engines_consent(shop: Shop) -> None:
+def test_plain_http_registry_is_used_only_if_docker_lists_it_as_insecure(shop: Shop) -> None:
     shop.insecure = False
     with pytest.raises(Unproven, match="could not check"):
         shop.due("image: {}/app:1")
     assert not shop.machine.server.asked
 
 
-def test_a_stopped_engine_is_not_woken(shop: Shop) -> None:
+def test_upgrade_collection_does_not_start_a_stopped_docker_daemon(shop: Shop) -> None:
     tool(shop.machine.tools, "systemctl", "exit 3")
     tool(shop.machine.tools, "docker", f"touch {shop.machine.root}/woken")
     with pytest.raises(Unproven, match=r"docker\.service is not active"):
@@ -441,6 +447,6 @@ def test_a_stopped_engine_is_not_woken(shop: Shop) -> None:
     assert not (shop.machine.root / "woken").exists()
 
 
-def test_a_tag_from_an_unset_variable_is_unproven(shop: Shop) -> None:
+def test_image_tag_from_an_unset_variable_is_unproven(shop: Shop) -> None:
     with pytest.raises(Unproven, match="'app:' is not a valid image reference; correct the"):
         shop.due("image: 'app:'")

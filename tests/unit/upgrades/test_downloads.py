@@ -82,7 +82,9 @@ def fetched(*servers: str, **changes: object) -> bytes:
         (Reply(302, location="http://[/"), "invalid URL", 1),
     ],
 )
-def test_a_bad_download_is_unproven(server: Web, reply: Reply, message: str, requests: int) -> None:
+def test_failed_package_download_is_unproven_and_hides_the_password(
+    server: Web, reply: Reply, message: str, requests: int
+) -> None:
     server.otherwise = reply
     with pytest.raises(Unproven, match=message) as raised:
         fetched(server.url)
@@ -90,27 +92,27 @@ def test_a_bad_download_is_unproven(server: Web, reply: Reply, message: str, req
     assert "s3cret" not in str(raised.value)
 
 
-def test_a_broken_download_starts_again(server: Web) -> None:
+def test_truncated_download_is_retried(server: Web) -> None:
     cut = Reply(body=BODY[:999], headers={"Content-Length": str(len(BODY))})
     replies = [Reply(body=BODY), cut]
     server.otherwise = lambda _: replies.pop()
     assert fetched(server.url) == BODY
 
 
-def test_a_download_has_a_deadline(server: Web, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_slow_download_times_out(server: Web, monkeypatch: pytest.MonkeyPatch) -> None:
     server.otherwise = Reply(body=BODY)
     monkeypatch.setattr(downloads, "SLOWEST_BYTES_PER_S", -1)
     with pytest.raises(Unproven, match="the download timed out"):
         fetched(server.url)
 
 
-def test_the_next_mirror_replaces_a_corrupt_one(server: Web) -> None:
+def test_corrupt_download_is_retried_from_the_next_mirror(server: Web) -> None:
     server.otherwise = Reply(body=BODY.upper())
     server.answers["GET /good/s3cret/vim.deb"] = Reply(body=BODY)
     assert fetched(server.url, f"{server.url}/good") == BODY
 
 
-def test_the_proxy_of_the_guest_comes_first(server: Web) -> None:
+def test_download_tries_the_guest_proxy_before_a_direct_connection(server: Web) -> None:
     server.otherwise = Reply(body=BODY)
     with web() as proxy:
         assert fetched(server.url, proxy=proxy.url) == BODY
@@ -120,28 +122,30 @@ def test_the_proxy_of_the_guest_comes_first(server: Web) -> None:
     assert len(server.asked) == 1
 
 
-def test_no_room_is_told_before_the_download(server: Web) -> None:
+def test_download_fails_early_without_enough_disk_space(server: Web) -> None:
     with pytest.raises(Unproven, match="set TMPDIR"):
         fetched(server.url, size=1 << 62)
     assert not server.asked
 
 
 @pytest.mark.usefixtures("secure")
-def test_an_unknown_certificate_is_refused(tmp_path: Path) -> None:
+def test_download_rejects_an_untrusted_certificate(tmp_path: Path) -> None:
     with web(Authority.make(tmp_path, "other").issue(tmp_path, "127.0.0.1")) as stranger:
         with pytest.raises(Unproven, match=r"certificate verify failed.*SSL_CERT_FILE"):
             fetched(stranger.url)
         assert not stranger.asked
 
 
-def test_https_is_not_redirected_to_http(secure: tuple[Web, Web], server: Web) -> None:
+def test_download_rejects_a_redirect_from_https_to_http(
+    secure: tuple[Web, Web], server: Web
+) -> None:
     secure[0].otherwise = Reply(302, location=server.url)
     with pytest.raises(Unproven, match="without TLS"):
         fetched(secure[0].url)
     assert not server.asked
 
 
-def test_a_login_goes_only_to_its_https_server(
+def test_netrc_credentials_are_sent_only_to_their_own_https_server(
     secure: tuple[Web, Web], server: Web, tmp_path: Path
 ) -> None:
     repository, storage = secure
@@ -179,7 +183,9 @@ def members(image: Image) -> dict[str, bytes]:
 
 
 @pytest.mark.parametrize("types", [OCI, DOCKER], ids=["oci", "docker"])
-def test_the_archive_serves_both_image_stores(server: Web, types: dict[str, str]) -> None:
+def test_image_archive_is_valid_in_both_docker_and_oci_formats(
+    server: Web, types: dict[str, str]
+) -> None:
     digests = Registry(server, types).index("app", "2", "unknown/unknown", "linux/arm64", AMD64)
     files = members(image := newest(server))
     blobs = {name: body for name, body in files.items() if name.startswith("blobs/")}
@@ -203,13 +209,13 @@ def test_the_archive_serves_both_image_stores(server: Web, types: dict[str, str]
         ("linux/arm/v6", "linux/arm/v5"),
     ],
 )
-def test_the_platform_chooses_the_image(server: Web, wanted: str, chosen: str) -> None:
+def test_image_manifest_is_selected_by_platform(server: Web, wanted: str, chosen: str) -> None:
     offered = ("linux/amd64/v3", AMD64, "linux/arm64/v8", "linux/arm/v5", "linux/arm/v7")
     digests = Registry(server).index("app", "2", *offered)
     assert newest(server, wanted).manifest == digests[chosen]
 
 
-def test_another_platform_is_not_taken(server: Web) -> None:
+def test_image_without_the_wanted_platform_raises_driver_error(server: Web) -> None:
     Registry(server).index("app", "2", "linux/arm64")
     with pytest.raises(DriverError, match="no image for linux/amd64"):
         newest(server)
