@@ -51,7 +51,7 @@ def only(*returns):
 
 
 @pytest.mark.parametrize("journal", [one_slow_boot, one_slow_shutdown])
-def test_a_useless_interval_is_not_known_and_not_scored(journal):
+def test_too_wide_forecast_is_shown_as_unknown_and_not_scored(journal):
     known = sources(pve1=journal())
     made = forecast(known, REBOOT)
     node = next(it for it in made.returns if it.subject == "node/pve1")
@@ -63,7 +63,7 @@ def test_a_useless_interval_is_not_known_and_not_scored(journal):
     assert longest_chain(known, REBOOT) is None
 
 
-def test_drills_that_differ_widely_give_the_time_of_the_last():
+def test_widely_varying_drills_report_only_the_last_recovery_time():
     drills = [drill(GUEST_STOP, took=lambda it: it * 100), drill(GUEST_STOP)]
     guest = next(it for it in forecast(sources(drills=drills), GUEST_STOP).returns)
     assert (guest.back, guest.source) == (None, "recovery took 16s in the last drill")
@@ -72,7 +72,7 @@ def test_drills_that_differ_widely_give_the_time_of_the_last():
 @pytest.mark.parametrize(
     ("lower_s", "upper_s", "counted"), [(36, 2813, 0), (0, 12660, 0), (2, 240, 1), (900, 2400, 1)]
 )
-def test_a_stored_forecast_is_scored_only_if_it_was_useful(lower_s, upper_s, counted):
+def test_stored_forecast_is_scored_only_if_it_was_narrow_enough(lower_s, upper_s, counted):
     back = Interval(lower_s=lower_s, likely_s=lower_s, upper_s=upper_s)
     made = only(Return(subject="node/pve1", basis=Basis.BOOTS, source="2 boots", back=back))
     scored = score(made, drill(REBOOT).measured)
@@ -80,7 +80,7 @@ def test_a_stored_forecast_is_scored_only_if_it_was_useful(lower_s, upper_s, cou
 
 
 @pytest.mark.parametrize("everything", [False, True])
-def test_a_single_return_is_printed_once(everything):
+def test_forecast_for_a_single_subject_prints_its_interval_once(everything):
     back = Interval(lower_s=36, likely_s=40, upper_s=50)
     made = only(Return(subject="node/pve1", basis=Basis.BOOTS, source="2 boots", back=back))
     lines = report.lines(Expectation(forecast=made), everything=everything)
@@ -89,7 +89,7 @@ def test_a_single_return_is_printed_once(everything):
 
 @pytest.mark.parametrize("occasion", [REBOOT, COLD_START], ids=lambda it: it.fault)
 @pytest.mark.parametrize("factor", [1, 2, 4, 7])
-def test_a_forecast_from_one_boot_under_load_holds_or_is_not_given(occasion, factor):
+def test_forecast_from_one_slow_boot_is_either_correct_or_withheld(occasion, factor):
     journals = {
         host: with_boots(past, slowed(past.boots[0], factor))
         for host, past in {"pve1": journal_of_pve1(1), "maas": journal_of_maas(1)}.items()

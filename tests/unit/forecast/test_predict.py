@@ -47,14 +47,14 @@ def measuring(past, **seen):
 # --- Sources.
 
 
-def test_without_evidence_a_budget_is_a_limit_and_no_forecast():
+def test_without_measurements_the_budget_is_shown_as_a_limit_and_not_a_forecast():
     web = returns(sources(), REBOOT)["service/app2"]
     assert (web.basis, web.back, web.budget_s) == (Basis.BUDGET, None, 300)
     assert web.not_before_s >= 30, "maas has up=30"
     assert "not a forecast" in web.source
 
 
-def test_a_reboot_takes_down_what_its_node_carries_and_a_nas_its_mounts():
+def test_reboot_forecast_covers_the_guests_of_a_node_and_the_mounts_of_a_nas():
     names = returns(sources(), REBOOT)
     assert {"node/pve1", "guest/maas", "dns/maas", "dhcp/maas", "mount/pve1-vms"} <= {*names}
     assert not {"guest/k3s1", "dns/dns2", "mount/pve2-vms"} & {*names}, "k3s1 keeps its lease"
@@ -62,7 +62,7 @@ def test_a_reboot_takes_down_what_its_node_carries_and_a_nas_its_mounts():
     assert {*nas} == {"node/nas1", "mount/pve1-vms", "mount/pve2-vms"}
 
 
-def test_more_drills_of_an_act_narrow_its_forecast():
+def test_more_drills_of_an_operation_narrow_its_forecast():
     widths = []
     for count in (1, 2, 3, 20):
         known = sources(drills=[drill(REBOOT)] * count)
@@ -77,14 +77,14 @@ def test_more_drills_of_an_act_narrow_its_forecast():
 
 @pytest.mark.parametrize("given", [SITE, thin(SITE)], ids=["whole", "thin"])
 @pytest.mark.parametrize("occasion", [POWER_CUT, GUEST_STOP, REBOOT], ids=lambda it: it.fault)
-def test_a_cold_start_tells_of_other_acts(given, occasion):
+def test_cold_start_drill_informs_forecasts_of_other_operations(given, occasion):
     known = sources(given, [drill(COLD_START)])
     assert holds(known, occasion)
     bases = {item.basis for item in forecast(known, occasion).returns}
     assert bases == {Basis.ESTIMATE if occasion is REBOOT else Basis.OTHER_DRILLS}, "its shutdown"
 
 
-def test_journals_alone_give_a_forecast():
+def test_system_journals_alone_give_a_forecast():
     known = sources(pve1=journal_of_pve1(), maas=journal_of_maas())
     scored = score(forecast(known, REBOOT), drill(REBOOT).measured)
     assert str(scored) == "9 of 9 recovery times were within the forecast range (1 had no forecast)"
@@ -99,7 +99,7 @@ def test_journals_alone_give_a_forecast():
     assert by_name["service/app2"].basis is Basis.BUDGET
 
 
-def test_the_present_boot_says_what_it_does_not_show():
+def test_forecast_from_the_current_boot_lists_its_assumed_times():
     node = returns(sources(pve1=journal_of_pve1(1)), REBOOT)["node/pve1"]
     assert node.basis is Basis.ESTIMATE
     assert (
@@ -111,14 +111,14 @@ def test_the_present_boot_says_what_it_does_not_show():
     assert (node.basis, node.back.likely_s) == (Basis.PRESENT_BOOT, 50)
 
 
-def test_drills_go_before_journals():
+def test_forecast_prefers_drills_to_system_journals():
     known = sources(drills=[drill(COLD_START)], pve1=journal_of_pve1(), maas=journal_of_maas())
     assert returns(known, COLD_START)["dns/maas"].basis is Basis.DRILLS
     power_cut = Occasion(fault="power-cut", target="pve1")
     assert returns(known, power_cut)["dns/maas"].basis is Basis.OTHER_DRILLS
 
 
-def test_an_upgrade_counts_from_the_reboot_of_each_node():
+def test_upgrade_forecast_counts_from_the_reboot_of_each_node():
     known = sources(drills=[drill(REBOOT), drill(OTHER_REBOOT)])
     by_name = returns(known, Occasion(fault="upgrade"))
     assert (by_name["dns/maas"].during, by_name["dns/dns2"].during) == ("pve1", "pve2")
@@ -126,7 +126,7 @@ def test_an_upgrade_counts_from_the_reboot_of_each_node():
     assert (by_name["mount/pve1-vms"].during, by_name["mount/pve1-vms"].back) == ("nas1", None)
 
 
-def test_a_rehearsal_forecasts_its_copies():
+def test_rehearsal_forecast_uses_earlier_restore_times_of_each_copy():
     occasion = Occasion(fault="rehearsal", target="pve1", held=True, copies=("maas", "vault"))
     seen = {"copy/maas": Seen(gone_s=0, lower_s=90, upper_s=90)}
     measured = Measured(held_s=120, seen=seen)
@@ -136,7 +136,7 @@ def test_a_rehearsal_forecasts_its_copies():
     assert by_name["copy/vault"].basis is Basis.UNKNOWN
 
 
-def test_another_scenario_of_the_same_fault_tells_nothing():
+def test_forecast_ignores_drills_of_another_scenario_with_the_same_fault():
     docker = Occasion(fault="service-restart", target="app1", scenario="test_docker_restart")
     measured = Measured(seen={"service/app1": Seen(gone_s=0, lower_s=9, upper_s=10)})
     past = drill(REBOOT).model_copy(update={"occasion": docker, "measured": measured})
@@ -151,7 +151,7 @@ def test_another_scenario_of_the_same_fault_tells_nothing():
 # --- What gets no number.
 
 
-def test_what_would_never_return_says_why():
+def test_forecast_explains_why_a_guest_would_never_return():
     off = sites.with_guest(SITE, "maas", onboot=sites.seen(False))
     by_name = returns(sources(off, [drill(COLD_START)]), REBOOT)
     for name in ("guest/maas", "dns/maas", "service/app2"):  # app2 gets no lease
@@ -162,13 +162,13 @@ def test_what_would_never_return_says_why():
     assert returns(sources(off), stop)["guest/maas"].basis is Basis.BUDGET, "the drill starts it"
 
 
-def test_a_cycle_stops_a_cold_start_and_not_one_reboot():
+def test_dependency_cycle_blocks_a_cold_start_but_not_a_single_power_cut():
     known = sources(sites.by_name(SITE, "pve1", "pve2"), [drill(OTHER_REBOOT)])
     assert returns(known, COLD_START)["guest/dns2"].basis is Basis.NEVER
     assert returns(known, POWER_CUT)["guest/dns2"].back is not None
 
 
-def test_what_was_not_read_or_not_back_is_unknown():
+def test_forecast_is_unknown_for_an_unreadable_or_unrecovered_guest():
     unread = returns(sources(sites.unreadable(SITE, "vault"), [drill(COLD_START)]), REBOOT)
     assert (unread["guest/vault"].basis, unread["guest/vault"].back) == (Basis.UNKNOWN, None)
     failed = measuring(drill(REBOOT), guest_vault=Seen(gone_s=8, lower_s=600, upper_s=None))
@@ -182,14 +182,14 @@ def test_what_was_not_read_or_not_back_is_unknown():
 # --- What is not spread.
 
 
-def test_the_hold_of_a_fault_is_not_recovery():
+def test_forecast_excludes_the_fault_hold_time_from_recovery():
     known = sources(drills=[drill(GUEST_STOP, held_s=it) for it in (10, 300, 60)])
     guest = returns(known, GUEST_STOP)["guest/app1"]
     assert (guest.counted_from, guest.back.likely_s) == ("revert", pytest.approx(16, abs=0.5))
     assert holds(known, GUEST_STOP, held_s=1000)
 
 
-def test_a_configured_delay_has_no_spread():
+def test_configured_start_delay_does_not_widen_the_forecast():
     def width_s(up):
         given = with_startup(maas=f"order=1,up={up}")
         known = sources(given, [drill(REBOOT, given)] * 2)
@@ -207,7 +207,7 @@ def test_a_configured_delay_has_no_spread():
         ({"vault": "order=7"}, {"vault": "order=7,down=30"}),
     ],
 )
-def test_old_drills_are_corrected_for_another_configuration(then, now):
+def test_old_drill_times_are_adjusted_for_changed_startup_settings(then, now):
     deaf = "vault" if "down" in now.get("vault", "") else ""
     past = [drill(REBOOT, with_startup(**then), deaf=deaf)] * 6
     given = with_startup(**now)
@@ -219,7 +219,7 @@ def test_old_drills_are_corrected_for_another_configuration(then, now):
     assert "adjusted" in expected["guest/docker1"].source
 
 
-def test_a_guest_that_has_moved_is_not_forecast_from_its_old_place():
+def test_migrated_guest_is_not_forecast_from_drills_on_its_old_node():
     moved = sites.with_guest(SITE, "vault", node=sites.seen("pve2"))
     known = sources(moved, [drill(REBOOT), drill(OTHER_REBOOT)])
     assert "guest/vault" not in returns(known, REBOOT)
@@ -234,7 +234,7 @@ def slow(seconds):
     return 2 * seconds
 
 
-def test_one_outlier_widens_the_next_forecast_only():
+def test_single_outlier_widens_only_the_next_forecast():
     usual, odd = [drill(REBOOT)] * 5, drill(REBOOT, took=slow)
     after = sources(drills=[*usual, odd])
     assert holds(after, REBOOT)
@@ -244,7 +244,7 @@ def test_one_outlier_widens_the_next_forecast_only():
     assert not holds(later, REBOOT, took=slow)
 
 
-def test_two_slow_drills_are_the_new_usual_and_one_warns_other_acts():
+def test_two_slow_drills_shift_the_forecast_and_one_widens_other_operations():
     usual, odd = [drill(REBOOT), drill(POWER_CUT)] * 4, drill(REBOOT, took=slow)
     assert not holds(sources(drills=usual), POWER_CUT, took=slow)
     assert holds(sources(drills=[*usual, odd]), POWER_CUT, took=slow)
@@ -253,7 +253,7 @@ def test_two_slow_drills_are_the_new_usual_and_one_warns_other_acts():
     assert not holds(changed, REBOOT)
 
 
-def test_a_guest_that_was_slow_once_says_little_of_a_nodes_boot():
+def test_one_slow_guest_start_barely_affects_the_node_reboot_forecast():
     usual = [drill(REBOOT), drill(GUEST_STOP)] * 5
     calm, odd = (sources(drills=[*usual, drill(GUEST_STOP, took=it)]) for it in (float, slow))
     before, after = (returns(it, REBOOT)["dns/maas"].back for it in (calm, odd))
@@ -262,7 +262,7 @@ def test_a_guest_that_was_slow_once_says_little_of_a_nodes_boot():
     assert holds(odd, GUEST_STOP, took=slow)
 
 
-def test_an_act_that_was_drilled_once_is_as_steady_as_the_other_acts_until_it_shows_its_own():
+def test_rarely_drilled_operation_borrows_the_variance_of_other_operations():
     def width(paces, reboots):
         stops = [drill(GUEST_STOP, took=lambda it, pace=pace: it * pace) for pace in paces]
         back = returns(sources(drills=stops + [drill(REBOOT)] * reboots), REBOOT)["dns/maas"].back
@@ -274,7 +274,7 @@ def test_an_act_that_was_drilled_once_is_as_steady_as_the_other_acts_until_it_sh
     assert width(restless, 8) < 0.15
 
 
-def test_past_boots_say_how_steady_a_node_is_however_late_they_ended():
+def test_variance_of_past_boots_sets_the_forecast_width_until_drills_outweigh_it():
     def width_s(*changes, drills=1):
         past = journal_of_pve1()
         boots = (it.model_copy(update=new) for it, new in zip(past.boots, changes, strict=True))
@@ -290,11 +290,11 @@ def test_past_boots_say_how_steady_a_node_is_however_late_they_ended():
     assert width_s(*mixed, drills=3) < steady_s, "drills that agree soon outweigh them"
 
 
-def test_a_guest_starts_faster_alone_than_with_all_of_its_node():
+def test_forecast_allows_a_guest_to_start_faster_alone_than_in_a_cold_start():
     assert holds(sources(drills=[drill(COLD_START)]), GUEST_STOP, took=lambda it: it / 4)
 
 
-def test_a_node_may_boot_faster_alone_than_with_all_others_and_not_the_reverse():
+def test_forecast_allows_a_node_to_boot_faster_but_not_slower_alone():
     alone, together = (sources(drills=[drill(it)] * 3) for it in (POWER_CUT, COLD_START))
     assert holds(together, POWER_CUT, took=lambda it: it * 0.6)
     assert not holds(together, POWER_CUT, took=lambda it: it / 0.6)
@@ -303,20 +303,20 @@ def test_a_node_may_boot_faster_alone_than_with_all_others_and_not_the_reverse()
     assert node.likely_s / 0.6 < node.upper_s
 
 
-def test_what_was_back_only_after_a_machine_that_was_kept_off_may_have_waited_for_it():
+def test_forecast_allows_that_a_late_guest_waited_for_a_powered_off_nas():
     cold = drill(COLD_START.model_copy(update={"later_s": {"node/nas1": 200.0}}))
     late = Seen(gone_s=0, lower_s=300, upper_s=300.5)
     assert holds(sources(drills=[measuring(cold, guest_app1=late, service_app1=late)]), GUEST_STOP)
 
 
-def test_the_journal_of_a_guest_goes_before_a_drill_in_which_it_may_have_waited():
+def test_guest_journal_outranks_a_drill_in_which_the_guest_may_have_waited():
     cold = drill(COLD_START.model_copy(update={"later_s": {"node/nas1": 200.0}}))
     late = measuring(cold, guest_app1=Seen(gone_s=0, lower_s=300, upper_s=300.5))
     back = returns(sources(drills=[late], app1=journal_of_maas()), GUEST_STOP)["guest/app1"].back
     assert back.lower_s < 16 < back.upper_s < 30
 
 
-def test_a_boot_that_waited_for_its_nas_is_not_a_slow_mount():
+def test_one_boot_that_waited_for_the_nas_does_not_inflate_the_mount_forecast():
     def mounted_s(*times):
         past = journal_of_pve1(len(times))
         boots = (
@@ -341,7 +341,7 @@ def narrowed(made: Forecast, by: float) -> Forecast:
     return made.model_copy(update={"returns": tuple(changed)})
 
 
-def test_past_misses_widen_it():
+def test_repeated_forecast_misses_widen_the_interval():
     wrong = forecast(sources(drills=[drill(REBOOT, took=slow)] * 9), REBOOT)
     plain, missed = drill(REBOOT), drill(REBOOT).model_copy(update={"forecast": wrong})
     never, once, often = (
@@ -377,7 +377,7 @@ def history(seed: int, drift=0.0, spread=0.04, stalls=0.04, kinds=BOOTS):
     return scored[1:]
 
 
-def test_nine_of_ten_returns_lie_within_and_too_narrow_is_noticed():
+def test_forecasts_cover_nine_in_ten_recoveries_and_too_narrow_ones_are_flagged():
     histories = [history(seed, drift) for seed, drift in enumerate([0.0, 0.01, -0.01] * 2)]
     scores = [[score(*pair) for pair in one] for one in histories]
     whole = summarise_accuracy(it for one in scores for it in one)
@@ -391,7 +391,7 @@ def test_nine_of_ten_returns_lie_within_and_too_narrow_is_noticed():
 
 @pytest.mark.parametrize("kinds", [BOOTS, AS_ON_THE_RACK], ids=["boots", "as on the rack"])
 @pytest.mark.parametrize(("spread", "width"), [(0.01, 1 / 3), (0.25, 1.6)])
-def test_the_width_follows_how_well_a_site_repeats_itself(kinds, spread, width):
+def test_forecast_width_follows_the_variance_of_the_site(kinds, spread, width):
     histories = (history(seed, spread=spread, stalls=0.0, kinds=kinds) for seed in range(6))
     whole = summarise_accuracy(score(*pair) for one in histories for pair in one)
     assert whole.coverage >= 0.9
@@ -401,7 +401,7 @@ def test_the_width_follows_how_well_a_site_repeats_itself(kinds, spread, width):
 # --- Scores.
 
 
-def test_only_what_had_an_interval_and_was_measured_counts():
+def test_score_counts_only_recoveries_that_were_both_forecast_and_measured():
     made = forecast(sources(drills=[drill(GUEST_STOP)] * 3), GUEST_STOP)
     measured = drill(GUEST_STOP).measured
     assert str(score(made, measured)) == "2 of 2 recovery times were within the forecast range"
@@ -424,7 +424,7 @@ def test_only_what_had_an_interval_and_was_measured_counts():
         (0, 33, Outcome.NOT_MEASURED),
     ],
 )
-def test_a_measurement_is_an_interval_itself(lower_s, upper_s, outcome):
+def test_score_treats_a_measured_recovery_as_an_interval(lower_s, upper_s, outcome):
     made = forecast(sources(drills=[drill(GUEST_STOP)] * 5), GUEST_STOP)
     measured = Measured(seen={"guest/app1": Seen(gone_s=0, lower_s=lower_s, upper_s=upper_s)})
     assert score(made, measured).returns[0].outcome is outcome
@@ -434,7 +434,7 @@ def test_a_measurement_is_an_interval_itself(lower_s, upper_s, outcome):
     ("missed", "drills", "alarm"),
     [(1, 1, False), (1, 10, False), (2, 10, False), (4, 20, False), (3, 4, True), (7, 20, True)],
 )
-def test_a_drill_is_one_trial_however_many_returns_it_has(missed, drills, alarm):
+def test_too_narrow_warning_counts_missed_drills_and_not_missed_subjects(missed, drills, alarm):
     made = forecast(sources(drills=[drill(REBOOT)] * 5), REBOOT)
     hit, miss = (score(made, drill(REBOOT, took=it).measured) for it in (float, slow))
     assert (hit.hit_count, miss.hit_count, miss.scored_count) == (10, 0, 10)

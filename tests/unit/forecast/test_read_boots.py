@@ -156,7 +156,9 @@ NEXT = DAY + HOUR + 20 + 45
         *("corrected late", "never corrected before"),
     ],
 )
-def test_the_gap(before: Journal, after: Journal, ending: str, gap_s: float | None) -> None:
+def test_journal_gives_the_kind_of_shutdown_and_the_gap_between_boots(
+    before: Journal, after: Journal, ending: str, gap_s: float | None
+) -> None:
     first, second = past(before, after).boots
     assert (second.after, second.gap_s) == (ending, gap_s)
     assert (first.shutdown and first.shutdown.took_s) == (None if ending == "abrupt" else 20)
@@ -173,7 +175,9 @@ def test_the_gap(before: Journal, after: Journal, ending: str, gap_s: float | No
         (Journal(usual=False).say(3, JOURNAL_STARTED), "unfinished"),
     ],
 )
-def test_a_boot_that_was_held_up_is_marked(journal: Journal, reason: str) -> None:
+def test_delayed_boot_is_marked_unusual_and_excluded_from_typical_boots(
+    journal: Journal, reason: str
+) -> None:
     quick = Journal(NEXT, early_s=20).start("systemd-fsck@dev-sdb1.service", 21, 23)
     quick.start("systemd-cryptsetup@root.service", 2, 7)
     boots = past(journal, quick)
@@ -181,14 +185,14 @@ def test_a_boot_that_was_held_up_is_marked(journal: Journal, reason: str) -> Non
     assert boots.typical_boots == boots.boots[1:]
 
 
-def test_a_boot_whose_start_is_rotated_away_still_has_its_shutdown() -> None:
+def test_shutdown_is_measured_even_if_the_boot_start_was_rotated_away() -> None:
     old = Journal(usual=False).say(HOUR - 60, JOURNAL_STARTED).end()
     boots = past(old, Journal(NEXT))
     assert [it.took_s for it in boots.shutdowns] == [20]
     assert (boots.reboot_gaps_s, len(boots.typical_boots)) == ((45,), 1)
 
 
-def test_when_things_were_there() -> None:
+def test_boot_records_when_network_ssh_docker_and_mounts_became_ready() -> None:
     journal = Journal().say(2, STARTED, "network.target").say(12, STARTED, "network.target")
     journal.say(13, STARTING, "mnt-nas.mount").start("mnt-nas.mount", 25, 26)
     journal.start("docker.service", 14, 22).start("docker.service", 100, 101)
@@ -206,7 +210,7 @@ def test_when_things_were_there() -> None:
     assert not {"late.service", "user@0.service"} & {*boot.units}
 
 
-def test_a_shutdown_without_logind_begins_with_its_first_stop() -> None:
+def test_shutdown_without_logind_is_measured_from_its_first_unit_stop() -> None:
     journal = Journal().say(3, STOPPED, "timers.target").stop("other.service", 900, 901)
     journal.stop("upgraded.service", 998, 999).start("upgraded.service", 999, 999.5)
     journal.stop("last.service", 1000, 1030).say(1030, STOPPED, "multi-user.target")
@@ -216,7 +220,7 @@ def test_a_shutdown_without_logind_begins_with_its_first_stop() -> None:
     assert "other.service" not in shutdown.units
 
 
-def test_a_journal_that_ends_where_var_is_unmounted() -> None:
+def test_reboot_gap_is_measured_when_the_journal_ends_at_its_flush_stop() -> None:
     journal = Journal().say(HOUR, SHUTDOWN, SHUTDOWN="reboot")
     journal.say(HOUR + 20, STOPPING, "systemd-journal-flush.service")
     assert past(journal, Journal(NEXT)).reboot_gaps_s == (45,)
@@ -226,7 +230,7 @@ def task(kind: str, vmid: int, begun_s: float, done_s: float) -> str:
     return f"{int(DAY + begun_s):08X}:{kind}:{vmid}: {int(DAY + done_s):08X}"
 
 
-def test_the_guests_of_proxmox_by_units_and_tasks() -> None:
+def test_proxmox_guest_start_and_stop_times_come_from_units_and_tasks() -> None:
     journal = Journal().say(22, STARTED, "100.scope").say(30, STARTED, "pve-container@120.service")
     journal.say(35, STARTED, "777.scope").say(HOUR - 100, STARTED, "778.scope")
     journal.end().say(HOUR + 12, EXITED, "100.scope")
@@ -246,7 +250,7 @@ def test_the_guests_of_proxmox_by_units_and_tasks() -> None:
     assert boots.shutdowns[0].guests == {"app": span(1.5, 4.5), "dns": span(5.5, 12)}
 
 
-def test_the_guests_of_libvirt_and_incus() -> None:
+def test_libvirt_and_incus_guest_start_times_are_read() -> None:
     journal = Journal().say(22, STARTED, r"machine-qemu\x2d1\x2dwebshop\x2d1.scope")
     assert past(journal, host="kvm1").boots[0].guests == {"web": span(22, 22)}
     files = (
@@ -256,7 +260,7 @@ def test_the_guests_of_libvirt_and_incus() -> None:
     assert past(Journal(), host="box", started=files).boots[0].guests == {"db": span(25.5, 25.5)}
 
 
-def test_restarts_are_a_stop_and_a_start_at_once() -> None:
+def test_only_a_stop_followed_directly_by_a_start_counts_as_a_restart() -> None:
     journal = Journal(usual=False).stop("app.service", 100, 103).start("app.service", 103, 110)
     journal.stop("app.service", 200, 201).start("app.service", 300, 301)
     journal.say(400, STOPPED, "app.service").start("app.service", 400, 401)
@@ -268,7 +272,7 @@ def test_restarts_are_a_stop_and_a_start_at_once() -> None:
     }
 
 
-def test_the_present_boot_from_systemd_alone() -> None:
+def test_current_boot_is_read_from_systemd_when_the_journal_lacks_it() -> None:
     journal = Journal(usual=False).say(50 * HOUR, "")
     journal.lines += [
         *("FirmwareTimestampMonotonic=31000000", "UserspaceTimestampMonotonic=4000000"),
@@ -282,7 +286,7 @@ def test_the_present_boot_from_systemd_alone() -> None:
     assert past(journal) == PastBoots(boots=(expected,), persistent=False)
 
 
-def test_a_guest_s_boots_are_tied_to_those_of_its_host() -> None:
+def test_guest_boots_are_matched_to_the_boots_of_their_host() -> None:
     def boots(*began_s: float, **guests: Span) -> PastBoots:
         made = (Boot(began_at=DAY + it, finished_s=40, guests=guests) for it in began_s)
         return PastBoots(boots=tuple(made))
@@ -302,11 +306,11 @@ def test_a_guest_s_boots_are_tied_to_those_of_its_host() -> None:
 @pytest.mark.parametrize(
     "text", ["", "part=index", "boot=a\npart=index", "boot=a\nclock=x y\npart=index"]
 )
-def test_an_answer_that_is_not_understood_is_unknown(text: str) -> None:
+def test_unparsable_boot_history_is_reported_as_an_error(text: str) -> None:
     assert "could not parse" in str(observed(answering({"boots": text})).error)
 
 
-def test_a_host_that_is_away_is_unknown_and_one_without_a_login_is_not_asked() -> None:
+def test_boot_history_reports_an_unreachable_host_and_skips_one_without_ssh() -> None:
     def away(script: str) -> CommandResult:
         raise Unreachable("no route to host")
 
@@ -322,7 +326,7 @@ def recorded(name: str) -> PastBoots:
     return fact.value
 
 
-def test_a_recorded_reboot_of_a_starved_virtual_machine() -> None:
+def test_recorded_journal_of_a_slow_vm_gives_its_boot_and_shutdown_times() -> None:
     """Debian 13; the ends of the boots are those that ``systemd-analyze`` printed."""
     boots = recorded("systemd-257")
     first, second = boots.boots

@@ -23,7 +23,7 @@ def only(*returns: Return) -> Expectation:
     return Expectation(forecast=made)
 
 
-def test_a_few_lines_say_when_all_is_back_why_and_what_to_do() -> None:
+def test_short_forecast_shows_downtime_critical_path_and_one_speedup() -> None:
     assert forecast.lines(expectation(*FIVE), everything=False) == [
         (
             "downtime",
@@ -54,7 +54,7 @@ def test_a_few_lines_say_when_all_is_back_why_and_what_to_do() -> None:
     ]
 
 
-def test_all_of_it_has_every_return_step_and_undo() -> None:
+def test_full_forecast_shows_every_subject_step_and_undo_command() -> None:
     given = expectation(*FIVE, others=(BUDGET,)).model_copy(update={"unread": {"maas": "no right"}})
     texts = [text.strip() for _, text in forecast.lines(given, everything=True)]
     assert all(any(text.startswith(f"{name}: ") for text in texts) for name in FIVE)
@@ -80,7 +80,7 @@ def test_all_of_it_has_every_return_step_and_undo() -> None:
         ),
     ],
 )
-def test_the_headline_promises_nothing_for_what_has_no_interval(
+def test_forecast_headline_makes_no_promise_for_subjects_without_an_interval(
     given: Expectation, headline: str
 ) -> None:
     assert forecast.headline(given) == headline
@@ -94,7 +94,9 @@ def test_the_headline_promises_nothing_for_what_has_no_interval(
         ({"during": "pve2"}, "back 40s to 50s into the reboot of pve2"),
     ],
 )
-def test_it_says_from_when_the_seconds_count(given: dict[str, object], words: str) -> None:
+def test_forecast_line_says_from_which_event_the_time_counts(
+    given: dict[str, object], words: str
+) -> None:
     item = Return(subject="guest/a", basis=Basis.BOOTS, source="2 boots", back=between(40, 50))
     assert (
         forecast.format_subject_forecast(item.model_copy(update=given))
@@ -110,7 +112,7 @@ def screen(found: list[Finding], expected: Expectation) -> tuple[verify.Line, ..
 
 
 @pytest.mark.parametrize("name", SITES)
-def test_its_details_take_no_row_from_a_finding(name: str) -> None:
+def test_forecast_details_never_displace_a_finding_on_screen(name: str) -> None:
     whole = screen(SITES[name][0], expectation(*FIVE))
     bare = screen(SITES[name][0], only(BUDGET.model_copy(update={"basis": Basis.NEVER})))
     assert {line for line in bare if line[0] != "downtime"} <= {*whole}

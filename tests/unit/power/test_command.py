@@ -93,7 +93,7 @@ def site(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Site:
     return Site(pytester, monkeypatch)
 
 
-def test_power_reads_a_section_that_timed_out_again(site: Site, monkeypatch) -> None:
+def test_power_command_rereads_a_section_that_timed_out(site: Site, monkeypatch) -> None:
     hosts = HEALTHY.hosts()
     late = Observed(source="ssh pve1", error=NOT_REACHED)
     site.of(HEALTHY).hosts = lambda: (
@@ -116,7 +116,7 @@ def ending(check: str, home: Home) -> Found | Unproven | None:
     return None
 
 
-def test_a_healthy_site_is_a_go_and_says_where_its_numbers_come_from(site: Site) -> None:
+def test_power_is_go_for_a_healthy_site_and_cites_its_inputs(site: Site) -> None:
     code, output = site.of(HEALTHY).power()
     assert code == 0, output
     assert output.startswith("GO        power failure on home: everything comes back")
@@ -135,7 +135,7 @@ def test_a_healthy_site_is_a_go_and_says_where_its_numbers_come_from(site: Site)
     assert lines(output, "next")[0].endswith("verify --before cold-start --inventory home.yaml")
 
 
-def test_a_dead_window_comes_with_its_fix_and_the_shortest_history(site: Site) -> None:
+def test_power_reports_a_dead_window_with_its_fix_and_shortest_outage_sequence(site: Site) -> None:
     code, output = site.of(DEAD_WINDOW).power("--json", "out.json", "--svg", "out.svg")
     assert code == 1
     assert output.startswith("NO-GO     power failure on home: 1 dead window")
@@ -159,7 +159,9 @@ def test_a_dead_window_comes_with_its_fix_and_the_shortest_history(site: Site) -
     assert len(svg.findall(".//*[@class='dead']")) == len(sites.NODES) + 1  # and the legend
 
 
-def test_a_short_battery_is_named_with_both_times(site: Site) -> None:
+def test_power_reports_shutdown_time_and_battery_time_when_the_battery_is_too_short(
+    site: Site,
+) -> None:
     code, output = site.of(SHORT_BATTERY).power()
     assert code == 1
     assert lines(output, "too short") == [
@@ -167,14 +169,14 @@ def test_a_short_battery_is_named_with_both_times(site: Site) -> None:
     ]
 
 
-def test_a_window_that_polling_decides_is_not_safe() -> None:
+def test_power_forecast_is_unproven_when_polling_timing_decides_the_outcome() -> None:
     forecast = sites.forecast(HEALTHY.setup())
     close = forecast.outlook.windows[0].model_copy(update={"close_calls": ("pve1",)})
     told = forecast.outlook.model_copy(update={"windows": (close,)})
     assert forecast.model_copy(update={"outlook": told}).verdict == "unproven"
 
 
-def test_a_site_that_does_not_answer_is_unproven(site: Site) -> None:
+def test_power_is_unproven_when_the_site_is_unreachable(site: Site) -> None:
     def nobody() -> None:
         raise Unreachable("no route to host")
 
@@ -185,7 +187,7 @@ def test_a_site_that_does_not_answer_is_unproven(site: Site) -> None:
 
 @pytest.mark.parametrize("key", ["battery.runtime", "battery.runtime.low"])
 @pytest.mark.parametrize("value", ["65535", "-1", "0", None])
-def test_a_wrong_number_of_the_ups_never_ends_in_a_promise(
+def test_power_is_unproven_when_the_ups_reports_an_implausible_runtime(
     site: Site, key: str, value: str | None
 ) -> None:
     home = Home(values={key: value})
@@ -204,7 +206,7 @@ def test_a_wrong_number_of_the_ups_never_ends_in_a_promise(
 
 
 @pytest.mark.parametrize("check", OURS)
-def test_a_check_is_red_for_its_own_cause_with_a_fix_and_sources(check: str) -> None:
+def test_each_power_check_fails_only_for_its_own_cause_with_a_fix_and_sources(check: str) -> None:
     assert ending(check, HEALTHY) is None
     found = ending(check, RED[check])
     assert isinstance(found, Found)
@@ -214,7 +216,7 @@ def test_a_check_is_red_for_its_own_cause_with_a_fix_and_sources(check: str) -> 
     assert [other for other in OURS if isinstance(ending(other, RED[check]), Found)] == [check]
 
 
-def test_a_nas_that_goes_last_is_quiet() -> None:
+def test_nas_shutdown_order_check_passes_when_the_nas_stops_last() -> None:
     assert ending("nas_stops_after_its_clients", sites.NAS_LAST) is None
 
 
@@ -222,7 +224,9 @@ def test_a_nas_that_goes_last_is_quiet() -> None:
     ("home", "verdict"),
     [(replace(HEALTHY, cycles_on_mains=None), "unproven"), (DEAD_WINDOW, "fail")],
 )
-def test_verify_warns_and_keeps_its_go(site: Site, home: Home, verdict: str) -> None:
+def test_dead_window_finding_does_not_block_go_in_verify(
+    site: Site, home: Home, verdict: str
+) -> None:
     """No host shows whether a UPS cycles on mains, so every site begins with that unproven."""
     found = site.of(home).findings()
     assert {it.check: it.verdict for it in found if it.verdict != "pass"} == {
@@ -235,7 +239,9 @@ def test_verify_warns_and_keeps_its_go(site: Site, home: Home, verdict: str) -> 
     assert not (site.path / "reports/power").exists()
 
 
-def test_stop_times_of_drills_count(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_power_forecast_uses_shutdown_times_measured_in_drills(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def measured(name: str, drills: Path) -> dict[str, Observed[float]]:
         assert (name, drills.absolute()) == ("home", site.path / "old/drills")
         return {"pve2": Observed(source="drill 7", value=400.0)}
@@ -248,7 +254,7 @@ def test_stop_times_of_drills_count(site: Site, monkeypatch: pytest.MonkeyPatch)
     assert any("(drill 7)" in line for line in found["battery_outlasts_the_shutdown"].evidence)
 
 
-def test_a_ups_that_is_monitored_but_not_declared_is_unproven(site: Site) -> None:
+def test_monitored_but_undeclared_ups_is_unproven(site: Site) -> None:
     found = site.of(HEALTHY, ups=False).findings()
     (unproven,) = (it for it in found if not it.not_applicable)
     assert (unproven.check, unproven.verdict) == ("power_failure_has_no_dead_window", "unproven")
@@ -259,7 +265,7 @@ def test_a_ups_that_is_monitored_but_not_declared_is_unproven(site: Site) -> Non
         assert decide((*found, good), act, inventory, today).word == "go"
 
 
-def test_a_site_without_a_ups_hears_nothing(site: Site) -> None:
+def test_site_without_a_ups_gets_no_power_findings_or_pages(site: Site) -> None:
     site.of(DEAD_WINDOW).power()
     site.of(HEALTHY, ups=False).hosts = lambda: dict.fromkeys(sites.NODES, well())
     assert all(it.not_applicable for it in site.findings("--keep-forecast"))

@@ -141,21 +141,21 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_difference_from_the_original_gets_its_verdict(compared, case: str) -> None:
+def test_restored_copy_is_judged_by_its_difference_from_the_original(compared, case: str) -> None:
     expected, original, copy, options = CASES[case]
     assert verdict(compared(original, copy, **options)) == expected
 
 
-def test_service_that_warms_up_passes(compared) -> None:
+def test_restored_service_that_recovers_from_initial_503s_passes(compared) -> None:
     assert verdict(compared(page(200), page(503), page(503), page(200))) == "pass"
 
 
-def test_failure_names_the_database_and_the_excluded_disk(compared) -> None:
+def test_restore_failure_names_the_empty_database_and_the_excluded_disk(compared) -> None:
     (reason,) = compared(database(20), database(0), **NO_DISK).failed
     assert "database shop had data in 20 of 20 tables" in reason
     assert reason.endswith("not in the backup: mp0")
 
 
-def test_pass_says_what_was_excused_or_not_compared(compared) -> None:
+def test_restore_pass_lists_what_was_excused_or_not_compared(compared) -> None:
     assert compared(app(age_s=60), app("")).summary.endswith("(app.service)")
     assert compared(Rejected("no agent"), {}).summary.endswith("were not compared: no agent")

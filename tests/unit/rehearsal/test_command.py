@@ -87,7 +87,7 @@ def typed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     return run
 
 
-def test_every_guest_has_its_backup_its_place_and_its_id(typed: Any) -> None:
+def test_rehearse_plan_shows_each_guests_backup_host_and_vmid(typed: Any) -> None:
     code, told = typed("--all", rehearse={"share": 0.9})
     assert code == 0, told
     assert told.startswith("PLAN      rehearsal of home: 3 guests in 1 batch")
@@ -97,7 +97,7 @@ def test_every_guest_has_its_backup_its_place_and_its_id(typed: Any) -> None:
     assert "nothing was changed" in told
 
 
-def test_a_turn_takes_as_long_as_its_last_rehearsals(
+def test_rehearse_plan_forecasts_duration_from_earlier_rehearsals(
     typed: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert "forecast  duration unknown" in typed("box")[1]
@@ -112,7 +112,7 @@ def test_a_turn_takes_as_long_as_its_last_rehearsals(
     assert back["lower_s"] < 200 < back["upper_s"]
 
 
-def test_as_json(typed: Any) -> None:
+def test_rehearse_plan_is_written_as_json(typed: Any) -> None:
     code, _ = typed("box", "--json", "plan.json")
     told = json.loads(Path("plan.json").read_text())
     assert code == 0
@@ -124,7 +124,7 @@ def test_as_json(typed: Any) -> None:
 
 
 @pytest.mark.parametrize("onboot", [False, True])
-def test_what_a_guest_needs_comes_along(
+def test_rehearse_plan_includes_the_dependencies_of_a_guest(
     typed: Any, monkeypatch: pytest.MonkeyPatch, onboot: bool
 ) -> None:
     """The router's DHCP server is no alternative for a copy."""
@@ -147,7 +147,7 @@ def test_what_a_guest_needs_comes_along(
     ) == (0, True), told
 
 
-def test_what_does_not_fit_is_refused_with_its_remedy(typed: Any) -> None:
+def test_guest_that_does_not_fit_in_memory_is_refused_with_a_fix(typed: Any) -> None:
     code, told = typed("--all", rehearse={"share": 0.5})
     assert code == 1
     assert "FAIL" in told
@@ -155,7 +155,7 @@ def test_what_does_not_fit_is_refused_with_its_remedy(typed: Any) -> None:
     assert "fix: shut down unneeded guests there, or raise `rehearse: {share: ...}`" in told
 
 
-def test_a_guest_without_a_backup_and_one_that_is_too_old(typed: Any) -> None:
+def test_rehearse_plan_fails_for_a_missing_or_outdated_backup(typed: Any) -> None:
     old = BACKUPS[0].model_copy(update={"made_at": NOW - 9 * DAY_S})
     code, told = typed("box", "far", given=saved(old))
     assert code == 1
@@ -164,14 +164,14 @@ def test_a_guest_without_a_backup_and_one_that_is_too_old(typed: Any) -> None:
     assert "fix: vzdump 102 --storage STORE --mode snapshot" in told
 
 
-def test_a_broken_backup_is_passed_over(typed: Any) -> None:
+def test_rehearse_plan_skips_a_backup_that_failed_verification(typed: Any) -> None:
     bad = {"volid": "pbs:backup/vm/101/new", "made_at": NOW - 60, "verified": "failed"}
     code, told = typed("box", given=saved(BACKUPS[0].model_copy(update=bad), BACKUPS[0]))
     assert code == 0
     assert "from pbs:backup/vm/101, " in told
 
 
-def test_what_could_not_be_read_is_unproven(typed: Any) -> None:
+def test_rehearse_plan_is_unproven_when_a_backup_is_unreadable(typed: Any) -> None:
     code, told = typed("box", archives={"box": lost("api extractconfig", "500 cut off")})
     assert code == 3
     assert "unproven  box: pbs:backup/vm/101 could not be opened: api extractconfig: 500" in told
@@ -180,14 +180,14 @@ def test_what_could_not_be_read_is_unproven(typed: Any) -> None:
     assert (code, "api pbs: no answer" in told) == (3, True)
 
 
-def test_a_host_that_tells_nothing_takes_no_copy(typed: Any) -> None:
+def test_no_copy_is_planned_on_a_host_with_unreadable_capacity(typed: Any) -> None:
     silent = hypervisor("a1", memory=lost("api a1 status"))
     code, told = typed("box", given=cluster(hypervisors={"a1": silent, "a2": hypervisor("a2")}))
     assert code == 0
     assert "on a2, uses" in told
 
 
-def test_the_guests_of_a_lost_host_are_restored_on_the_others(typed: Any) -> None:
+def test_guests_of_a_lost_host_are_planned_on_the_other_hosts(typed: Any) -> None:
     code, told = typed("--lost", "a1", rehearse={"share": 0.9})
     assert code == 0, told
     assert "on a2, uses" in told
@@ -196,7 +196,7 @@ def test_the_guests_of_a_lost_host_are_restored_on_the_others(typed: Any) -> Non
     assert "far (102)" in typed("--lost", "a1", "far", rehearse={"share": 0.9})[1]
 
 
-def test_a_lost_host_that_takes_the_quorum_with_it(typed: Any) -> None:
+def test_rehearse_lost_is_refused_when_the_host_loss_would_break_quorum(typed: Any) -> None:
     """Proxmox VE refuses to restore anything then; the guests' backups are well all the same."""
     votes = Votes(nodes={"a1": 2, "a2": 1}, device=None, links={})
     code, told = typed("--lost", "a1", given=cluster(votes=seen(votes)), rehearse={"share": 0.9})
@@ -218,12 +218,14 @@ def test_a_lost_host_that_takes_the_quorum_with_it(typed: Any) -> None:
         (("bax",), "bax is not a guest of home.*box"),
     ],
 )
-def test_a_wrong_command_line(typed: Any, words: tuple[str, ...], told: str) -> None:
+def test_invalid_rehearse_arguments_are_usage_errors(
+    typed: Any, words: tuple[str, ...], told: str
+) -> None:
     with pytest.raises(UsageError, match=told):
         typed(*words)
 
 
-def test_a_site_without_proxmox(typed: Any) -> None:
+def test_rehearse_without_proxmox_is_a_usage_error(typed: Any) -> None:
     with pytest.raises(UsageError, match="has no Proxmox VE"):
         typed(
             "--all",
@@ -254,7 +256,7 @@ class TestArmed:
         monkeypatch.setattr("blackstart.cli.rehearse.drill", drill)
         return asked
 
-    def test_every_turn_is_a_drill(
+    def test_armed_rehearsal_runs_its_batches_as_drills(
         self, typed: Any, drilled: list[dict[str, Any]], pytester: pytest.Pytester
     ) -> None:
         code, told = typed("--all", plan=("--arm", "home"), rehearse={"share": 0.65})
@@ -267,7 +269,7 @@ class TestArmed:
         assert [line for line in result.outlines if "test_restore[" in line] != []
 
     @pytest.mark.usefixtures("drilled")
-    def test_a_possible_plan_is_not_called_a_pass(self, typed: Any) -> None:
+    def test_feasible_rehearsal_plan_is_not_reported_as_a_pass(self, typed: Any) -> None:
         code, told = typed("box", "--json", "plan.json")
         assert (code, "PASS" in told) == (0, False)
         assert json.loads(Path("plan.json").read_text())["plan_only"] is True
@@ -276,7 +278,7 @@ class TestArmed:
         done = json.loads(Path("done.json").read_text())
         assert (done["verdict"], done["plan_only"]) == ("fail", False)
 
-    def test_the_plan_is_gone_once_it_is_read(
+    def test_rehearsal_plan_file_is_deleted_once_read(
         self, typed: Any, drilled: list[dict[str, Any]], pytester: pytest.Pytester
     ) -> None:
         """So that a drill that is killed does not leave it."""
@@ -286,7 +288,7 @@ class TestArmed:
         assert inner.run(pytester, scenario, f"--rehearsal={plan}", "--collect-only").ret == 0
         assert not plan.exists()
 
-    def test_two_at_the_same_time_have_a_plan_each(
+    def test_concurrent_rehearsals_use_separate_plan_files(
         self, typed: Any, drilled: list[dict[str, Any]], monkeypatch: pytest.MonkeyPatch
     ) -> None:
         for process in (41, 42):
@@ -294,7 +296,7 @@ class TestArmed:
             typed("box", plan=("--arm", "home"))
         assert len({words["plan"] for words in drilled}) == 2
 
-    def test_a_lost_host_has_a_scenario_of_its_own(
+    def test_rehearse_lost_runs_the_node_lost_scenario(
         self, typed: Any, drilled: list[dict[str, Any]], pytester: pytest.Pytester
     ) -> None:
         typed("--lost", "a1", plan=("--arm", "home"), rehearse={"share": 0.9})
@@ -302,7 +304,7 @@ class TestArmed:
         result = inner.run(pytester, scenario, str(option), "--collect-only", "-q")
         assert [line for line in result.outlines if "test_node_lost[a1-1]" in line] != []
 
-    def test_a_container_with_raw_entries_is_rehearsed_without_them(
+    def test_raw_lxc_entries_are_removed_from_a_rehearsed_container(
         self, typed: Any, drilled: list[dict[str, Any]]
     ) -> None:
         held = ArchivedGuest(
@@ -312,12 +314,14 @@ class TestArmed:
         assert len(drilled) == 1
         assert "removed from the copy's configuration: lxc.mount.entry" in told
 
-    def test_without_a_plan_the_scenario_is_left_out(self, pytester: pytest.Pytester) -> None:
+    def test_restore_scenario_is_skipped_without_a_rehearsal_plan(
+        self, pytester: pytest.Pytester
+    ) -> None:
         result = inner.run(pytester, resolve_test_argument("scenarios/test_restore.py"), "-rs")
         result.assert_outcomes(skipped=1)
         result.stdout.fnmatch_lines(["*runs only as part of `blackstart rehearse`*"])
 
-    def test_one_of_the_two_is_needed(self, typed: Any) -> None:
+    def test_rehearse_requires_exactly_one_of_plan_and_arm(self, typed: Any) -> None:
         for words in ((), ("--plan", "--arm", "home")):
             with pytest.raises(UsageError, match=r"give --plan .* or --arm SITE"):
                 typed("--all", plan=words)
@@ -328,7 +332,7 @@ RESTORES = {
 }
 
 
-def test_what_an_owners_command_restores_is_planned_with_the_guests_and_alone(typed: Any) -> None:
+def test_custom_restore_is_planned_alone_or_with_all_guests(typed: Any) -> None:
     line = "restore   photos on a1, below /var/tmp: restic restore latest"
     unchanged = "plan      nothing was changed"
     code, told = typed("photos", restores=RESTORES)
@@ -340,7 +344,7 @@ def test_what_an_owners_command_restores_is_planned_with_the_guests_and_alone(ty
     assert json.loads(Path("plan.json").read_text())["restores"]["photos"]["host"] == "a1"
 
 
-def test_it_is_done_as_a_drill_of_its_own(typed: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_custom_restore_runs_as_its_own_drill(typed: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     given: list[str] = []
 
     def callback(**words: Any) -> None:
@@ -354,7 +358,7 @@ def test_it_is_done_as_a_drill_of_its_own(typed: Any, monkeypatch: pytest.Monkey
     assert test.endswith("scenarios/test_own_restore.py::test_own_restore[photos]")
 
 
-def test_a_guest_that_cannot_be_restored_outranks_a_drill_that_proved_nothing(
+def test_unrestorable_guest_fails_the_rehearsal_even_if_its_drills_are_unproven(
     typed: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("blackstart.cli.rehearse._run_as_drills", lambda *_: 3)
@@ -386,7 +390,9 @@ class TestUpgrade:
 
         monkeypatch.setattr("blackstart.cli.rehearse.read_guest_upgrade", upgrade_of)
 
-    def test_the_plan_says_what_each_copy_would_get(self, typed: Any) -> None:
+    def test_upgrade_rehearsal_plan_lists_the_pending_changes_of_each_guest(
+        self, typed: Any
+    ) -> None:
         code, told = typed("--all", "--upgrade", "--json", "plan.json")
         assert code == 3
         for line in (
@@ -402,13 +408,15 @@ class TestUpgrade:
         written = json.loads(Path("plan.json").read_text())
         assert (written["verdict"], written["upgrades"]["box"]["removed"]) == ("unproven", ["old"])
 
-    def test_nothing_due_restores_nothing(self, typed: Any, monkeypatch: Any) -> None:
+    def test_upgrade_rehearsal_restores_nothing_without_pending_upgrades(
+        self, typed: Any, monkeypatch: Any
+    ) -> None:
         monkeypatch.delattr("blackstart.cli.rehearse._run_as_drills")
         code, told = typed("far", "--upgrade", plan=("--arm", "home"))
         assert (code, told) == (0, "current   far: no pending upgrades; its lists are 2h old\n")
 
     @pytest.mark.parametrize(("days", "exit_code"), [(7, 0), (8, 3)])
-    def test_old_lists_do_not_prove_that_nothing_is_due(
+    def test_stale_package_lists_make_an_empty_upgrade_unproven(
         self, typed: Any, monkeypatch: Any, days: int, exit_code: int
     ) -> None:
         upgrade = Upgrade(guest="far", lists_age_s=days * DAY_S)
@@ -416,7 +424,9 @@ class TestUpgrade:
         code, told = typed("far", "--upgrade", plan=("--arm", "home"))
         assert (code, "apt-get update" in told) == (exit_code, bool(exit_code)), told
 
-    def test_a_drill_without_a_judgement_is_no_pass(self, typed: Any, monkeypatch: Any) -> None:
+    def test_upgrade_rehearsal_without_a_verdict_is_unproven(
+        self, typed: Any, monkeypatch: Any
+    ) -> None:
         def drill(**words: Any) -> None:
             scenario, option = words["pytest_args"]
             plan = RehearsalPlan.model_validate_json(Path(option.partition("=")[2]).read_text())
@@ -430,6 +440,6 @@ class TestUpgrade:
             "UNPROVEN  upgrade of box: the rehearsal ended before the upgrade finished\n"
         )
 
-    def test_not_with_a_lost_host(self, typed: Any) -> None:
+    def test_rehearse_upgrade_and_lost_are_mutually_exclusive(self, typed: Any) -> None:
         with pytest.raises(UsageError, match="--upgrade or --lost, not both"):
             typed("--upgrade", "--lost", "a1")

@@ -121,7 +121,7 @@ def node(tmp_path: Path) -> Node:
     return Node(tmp_path)
 
 
-def test_a_copy_is_restored_started_and_destroyed(node: Node) -> None:
+def test_copy_is_restored_started_and_destroyed(node: Node) -> None:
     assert node.holds(RESTORE.possible())
     assert node.holds(RESTORE.command())
     assert not node.holds(RESTORE.possible())
@@ -136,7 +136,9 @@ def test_a_copy_is_restored_started_and_destroyed(node: Node) -> None:
 
 
 @pytest.mark.parametrize("whose", ["name: web\n", "#blackstart-copy-x2-9000\n", f"#{MARK}0\n"])
-def test_another_guest_with_the_id_is_never_touched(node: Node, whose: str) -> None:
+def test_unrelated_guest_with_the_copy_vmid_is_never_started_or_destroyed(
+    node: Node, whose: str
+) -> None:
     node.guest.write_text(whose)
     assert node.holds(DESTROY.command())
     assert node.holds(DESTROY.proof())
@@ -145,7 +147,7 @@ def test_another_guest_with_the_id_is_never_touched(node: Node, whose: str) -> N
     assert (node.guest.read_text(), node.said) == (whose, "")
 
 
-def test_a_copy_whose_restore_failed_is_known_and_destroyed(node: Node) -> None:
+def test_partly_restored_copy_is_recognised_and_destroyed(node: Node) -> None:
     (node.pve / "cut-off").touch()
     assert not node.holds(failure_log_command(MARK))
     assert node.holds(RESTORE.command())
@@ -159,7 +161,7 @@ def test_a_copy_whose_restore_failed_is_known_and_destroyed(node: Node) -> None:
     assert not Path(node.here(claim_file_path(MARK))).exists()
 
 
-def test_a_copy_that_does_not_start_fails_alone(node: Node) -> None:
+def test_copy_that_fails_to_start_is_logged_without_aborting_the_batch(node: Node) -> None:
     (node.pve / "no-init").touch()
     assert node.holds(RESTORE.command())
     assert node.holds(START.command()), "others may start"
@@ -171,7 +173,7 @@ def test_a_copy_that_does_not_start_fails_alone(node: Node) -> None:
     assert node.holds(DESTROY.proof())
 
 
-def test_a_start_that_hangs_is_given_up(node: Node) -> None:
+def test_hanging_copy_start_times_out(node: Node) -> None:
     (node.pve / "hangs").touch()
     assert node.holds(RESTORE.command())
     assert node.holds(START.model_copy(update={"within_s": 1}).command())
@@ -182,7 +184,9 @@ def test_a_start_that_hangs_is_given_up(node: Node) -> None:
 
 
 @pytest.mark.parametrize("text", ["memory: 128\n", "memory: 128\nlock: create", "name: web\n"])
-def test_what_others_restore_under_the_id_is_theirs(node: Node, text: str) -> None:
+def test_guest_created_concurrently_under_the_copy_vmid_is_left_alone(
+    node: Node, text: str
+) -> None:
     node.guest.write_text(text)
     assert node.holds(DESTROY.command())
     assert node.holds(RESTORE.command()), "it was free when we asked"
@@ -193,7 +197,7 @@ def test_what_others_restore_under_the_id_is_theirs(node: Node, text: str) -> No
     assert "destroy" not in node.said
 
 
-def test_nothing_is_proven_while_the_cluster_file_system_is_down(node: Node) -> None:
+def test_copy_removal_is_not_confirmed_while_the_cluster_file_system_is_down(node: Node) -> None:
     (node.pve / "nodes").rename(node.pve / "gone")
     assert not node.holds(DESTROY.proof())
     assert not node.holds(RESTORE.possible())
@@ -214,7 +218,7 @@ def test_nothing_is_proven_while_the_cluster_file_system_is_down(node: Node) -> 
         ("scsi0: local:9000/vm-9000-disk-0.raw,size=8G\n", "", "has no disk"),
     ],
 )
-def test_a_copy_with_something_of_the_running_site_is_not_started(
+def test_copy_that_references_production_resources_is_not_started(
     node: Node, before: str, after: str, why: str
 ) -> None:
     node.guest.write_text(RESTORED)
@@ -227,14 +231,14 @@ def test_a_copy_with_something_of_the_running_site_is_not_started(
     assert not node.holds(START.active())
 
 
-def test_devices_of_the_host_are_taken_out_first(node: Node) -> None:
+def test_host_devices_are_removed_before_the_copy_starts(node: Node) -> None:
     node.guest.write_text(f"{RESTORED}usb0: host=0bda:8153\n")
     assert not node.holds(START.command())
     assert node.holds(START.model_copy(update={"left_out": ("usb0",)}).command())
     assert "usb0" not in node.guest.read_text()
 
 
-def test_a_store_without_room_says_nothing_about_the_backup() -> None:
+def test_restore_failure_quotes_the_disk_full_error_over_the_generic_one() -> None:
     last = "command 'set -o pipefail && zstd ...' failed: exit code 2"
     full = "tar: ./upper: Cannot write: No space left on device"
     assert explain_restore_failure(f"map 'x'\n{last}\n{NOT_RESTORED}\n") == f"{BROKEN}: {last}"
@@ -242,7 +246,7 @@ def test_a_store_without_room_says_nothing_about_the_backup() -> None:
     assert explain_restore_failure(f"{NOT_RESTORED}\n") == f"{BROKEN}: no output"
 
 
-def test_a_container_keeps_its_card_and_loses_its_network() -> None:
+def test_container_copy_keeps_its_mac_but_loses_its_bridge_and_vlan() -> None:
     net = "name=eth0,bridge=vmbr0,firewall=1,hwaddr=BC:24:11:00:00:02,ip=dhcp,tag=7,type=veth"
     kept = ArchivedGuest(config={"net0": net, "rootfs": "local:1/x,size=1G"}).cards
     assert kept == {"net0": "name=eth0,hwaddr=BC:24:11:00:00:02,ip=dhcp,type=veth"}
@@ -256,7 +260,7 @@ def test_a_container_keeps_its_card_and_loses_its_network() -> None:
         ("lxc.mount.entry: /srv srv none bind\n", "has a device of its host"),
     ],
 )
-def test_a_container_with_something_of_its_host_is_not_started(
+def test_container_copy_with_host_mounts_or_devices_is_not_started(
     node: Node, line: str, why: str
 ) -> None:
     start = START.model_copy(update={"tool": "pct"})
@@ -268,7 +272,7 @@ def test_a_container_with_something_of_its_host_is_not_started(
     assert "the copy" not in node.run(start.command()).stderr
 
 
-def test_destroying_that_lasts_is_no_failed_undo_and_proves_nothing_yet(node: Node) -> None:
+def test_slow_copy_removal_is_neither_an_error_nor_confirmed(node: Node) -> None:
     assert node.holds(RESTORE.command())
     (node.pve.parent / "bin/systemctl").write_text('#!/bin/sh\n[ "$*" != "${*%-destroy*}" ]\n')
     at_once = DESTROY.command().replace(f"--foreground {PATIENCE_S}", "--foreground 0.1")

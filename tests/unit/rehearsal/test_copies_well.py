@@ -60,13 +60,13 @@ def lost(error: str) -> CopyFacts:
         ({"box": lost("container '9000' not running!")}, "fail"),
     ],
 )
-def test_a_copy_that_says_little(facts, verdict) -> None:
+def test_copy_verdict_follows_the_cause_of_its_missing_facts(facts, verdict) -> None:
     (judgement,) = copies_well(TURN, facts).judge(good())
     assert judgement.verdict == verdict, judgement.reason
 
 
 @pytest.mark.parametrize(("stayed", "verdict"), [(True, "pass"), (False, "unproven")])
-def test_one_that_serves_must_go_on(stayed, verdict) -> None:
+def test_serving_copy_passes_only_if_it_was_seen_to_stay_up(stayed, verdict) -> None:
     evidence = good()
     box = evidence.inventory.guests["box"]
     ports = declared_ports(evidence.inventory, "box").values()
@@ -81,7 +81,7 @@ def test_one_that_serves_must_go_on(stayed, verdict) -> None:
 
 
 @pytest.mark.parametrize(("ports", "verdict"), [((67,), "pass"), ((), "fail")])
-def test_a_dhcp_server_must_listen(ports, verdict) -> None:
+def test_dhcp_server_copy_fails_unless_it_listens_on_port_67(ports, verdict) -> None:
     evidence = good()
     box = evidence.inventory.guests["box"]
     lan = DhcpServer(address=str(box.address), interface="br0", guest="box")
@@ -108,7 +108,9 @@ def test_a_dhcp_server_must_listen(ports, verdict) -> None:
         ("box", (), "fail", "the copy has no address, not 192.0.2.61"),
     ],
 )
-def test_a_copy_without_a_dhcp_server_beside_it(giving, addresses, verdict, told) -> None:
+def test_copy_without_an_address_is_unproven_if_its_dhcp_server_was_not_restored(
+    giving, addresses, verdict, told
+) -> None:
     evidence = good()
     box = evidence.inventory.guests["box"]
     lan = DhcpServer(address="192.0.2.62", interface="br0", guest=giving)
@@ -123,7 +125,7 @@ def test_a_copy_without_a_dhcp_server_beside_it(giving, addresses, verdict, told
     assert (judgement.verdict, told in judgement.reason) == (verdict, True), judgement
 
 
-def test_a_turn_without_copies_proves_nothing() -> None:
+def test_batch_without_copies_is_unproven() -> None:
     (judgement,) = copies_well(Turn(host="a1", copies=()), {}).judge(good())
     assert judgement.verdict == "unproven"
 
@@ -207,13 +209,15 @@ CAUGHT = """dynamic
         (None, "unproven", "the network of the copies"),
     ],
 )
-def test_their_network_has_no_way_out(said, verdict, reason) -> None:
+def test_isolation_passes_only_if_nothing_but_copies_was_on_the_bridge(
+    said, verdict, reason
+) -> None:
     seen = {"a1": Observed(source="ls", value=parse_isolation(said, (9000, 9001)))} if said else {}
     (judgement,) = copies_cut_off(TURN, seen).judge(good())
     assert (judgement.verdict, reason in judgement.reason) == (verdict, True), judgement
 
 
-def test_the_evidence_has_what_was_captured() -> None:
+def test_isolation_evidence_includes_captured_frame_counts() -> None:
     seen = {"a1": Observed(source="ls", value=parse_isolation(f"tap9000i0\n{TABLE}", (9000,)))}
     (judgement,) = copies_cut_off(TURN, seen).judge(good())
     assert (
@@ -242,7 +246,7 @@ FSTAB = "# <file system>\nUUID=1-2 / {} {} 0 1\nUUID=3-4 /srv ext4 ro 0 2\n"
         (ROOT.format("ro", "ext4", "ro"), False),
     ],
 )
-def test_a_root_that_has_become_read_only(inside, read_only) -> None:
+def test_read_only_root_file_system_of_a_copy_is_detected(inside, read_only) -> None:
     seen = parse_sockets_and_root({"out-data": SOCKETS + inside, "exitcode": 0})
     assert (seen.sockets, seen.read_only) == ((Listening(port=80),), read_only)
 
@@ -263,7 +267,7 @@ def test_a_root_that_has_become_read_only(inside, read_only) -> None:
         ("017AA8C0:0035 00000000:0000 07", set()),
     ],
 )
-def test_what_another_machine_reaches_is_served(socket, served) -> None:
+def test_copy_service_counts_only_if_it_listens_on_a_reachable_address(socket, served) -> None:
     inventory = good().inventory
     box = inventory.guests["box"]
     services = {
@@ -291,7 +295,7 @@ def test_what_another_machine_reaches_is_served(socket, served) -> None:
         ('lxc-attach: 9000: Failed to exec "sha256sum": No such file or directory', None),
     ],
 )
-def test_a_program_that_is_not_there_is_no_file_that_is_gone(said, found) -> None:
+def test_missing_sha256sum_program_is_not_mistaken_for_a_missing_file(said, found) -> None:
     answer = {"out-data": "", "err-data": said, "exitcode": 1}
     if found is None:
         with pytest.raises(Rejected):
@@ -309,13 +313,15 @@ def test_a_program_that_is_not_there_is_no_file_that_is_gone(said, found) -> Non
         ("", "unproven", NO_AGENT),
     ],
 )
-def test_without_an_agent_the_console_decides(shown: str, verdict: str, said: str) -> None:
+def test_copy_without_a_guest_agent_is_judged_by_its_console(
+    shown: str, verdict: str, said: str
+) -> None:
     facts = lost(NO_AGENT).model_copy(update={"console": shown})
     (judgement,) = copies_well(Turn(host="a1", copies=copies("far")), {"far": facts}).judge(good())
     assert (judgement.verdict, said in judgement.reason) == (verdict, True), judgement
 
 
-def test_a_login_passes_where_nothing_else_is_promised() -> None:
+def test_console_login_prompt_passes_a_copy_without_declared_services() -> None:
     facts = lost(NO_AGENT).model_copy(update={"console": "lab login: "})
     (judgement,) = copies_well(Turn(host="a1", copies=copies("lab")), {"lab": facts}).judge(good())
     assert (judgement.verdict, "nothing else was checked" in judgement.reason) == (
@@ -325,7 +331,7 @@ def test_a_login_passes_where_nothing_else_is_promised() -> None:
 
 
 @pytest.mark.parametrize(("status", "verdict"), [("running", "unproven"), ("stopped", "fail")])
-def test_an_agent_that_is_silent_in_the_running_guest_proves_nothing(
+def test_silent_agent_in_a_copy_is_unproven_if_also_silent_in_the_original(
     status: str, verdict: str
 ) -> None:
     before = put(good(), "before", "guests.box.booted", seen(False))
@@ -335,7 +341,7 @@ def test_an_agent_that_is_silent_in_the_running_guest_proves_nothing(
     assert judgement.verdict == verdict, judgement
 
 
-def test_a_login_says_nothing_of_a_projects_data() -> None:
+def test_console_login_prompt_leaves_compose_data_unproven() -> None:
     evidence = good()
     alone = evidence.inventory.model_copy(update={"services": {}})
     facts = {"box": lost(NO_AGENT).model_copy(update={"console": "box login: "})}
@@ -353,7 +359,9 @@ def test_a_login_says_nothing_of_a_projects_data() -> None:
         ("affinity", "fail"),
     ],
 )
-def test_a_copy_that_lacks_a_device_does_not_blame_its_backup(left_out: str, verdict: str) -> None:
+def test_copy_that_lacks_a_passthrough_device_is_unproven_and_not_failed(
+    left_out: str, verdict: str
+) -> None:
     (copy,) = copies("box")
     point = copy.point.model_copy(update={"left_out": (left_out,)})
     turn = Turn(host="a1", copies=(copy.model_copy(update={"point": point}),))

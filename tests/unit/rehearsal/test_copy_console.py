@@ -36,7 +36,7 @@ def shown(place: Path, monkeypatch: pytest.MonkeyPatch) -> subprocess.CompletedP
         (b"", False),
     ],
 )
-def test_it_answers_to_the_enter_key(
+def test_console_reader_sends_enter_and_detects_a_login_prompt(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, answer: bytes, booted: bool
 ) -> None:
     place = tmp_path / "serial0"
@@ -59,13 +59,15 @@ def test_it_answers_to_the_enter_key(
     assert waits_for_login(done.stdout) is booted
 
 
-def test_one_that_is_not_there_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_console_reader_reports_a_missing_serial_socket(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     done = shown(tmp_path / "serial0", monkeypatch)
     assert done.returncode != 0
     assert "it has no serial console: No such file or directory" in done.stderr
 
 
-def test_a_copy_without_an_agent_is_asked_there_until_its_boot_has_ended() -> None:
+def test_copy_without_an_agent_is_polled_on_its_console_until_login() -> None:
     shown = iter(["", "Booting...", "box login: "])
     line = console_command(9000)
     site, shell = scripted(
@@ -87,7 +89,9 @@ def test_a_copy_without_an_agent_is_asked_there_until_its_boot_has_ended() -> No
     ("agent", "by_console"),
     [("0", True), ("type=isa,enabled=0", True), ("1,type=isa", False), ("enabled=on", False)],
 )
-def test_an_agent_that_is_switched_off_in_the_backup_is_none(agent: str, by_console: bool) -> None:
+def test_console_is_used_when_the_backup_has_the_guest_agent_disabled(
+    agent: str, by_console: bool
+) -> None:
     silent = CommandResult(255, "", "QEMU guest agent is not running")
     site, _ = scripted(
         {"qm guest cmd": silent, "tail -n 1": 1, "perl": "box login: ", "ls /sys/class/net": 1}

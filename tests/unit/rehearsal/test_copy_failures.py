@@ -31,7 +31,7 @@ def error_of(*lines: str) -> str:
         "volume 'local:iso/setup.iso' does not exist",
     ],
 )
-def test_what_says_nothing_about_the_backup(cause: str) -> None:
+def test_restore_error_caused_by_the_environment_does_not_blame_the_backup(cause: str) -> None:
     assert error_of(cause, "tar: Unexpected EOF in archive", COMMAND) == cause
     assert SAYS_NOTHING.search(cause)
 
@@ -46,20 +46,20 @@ def test_what_says_nothing_about_the_backup(cause: str) -> None:
         "tar: This does not look like a tar archive",
     ],
 )
-def test_a_bad_backup_shows_its_cause_and_no_warning_excuses_it(cause: str) -> None:
+def test_corrupt_backup_error_is_reported_despite_unrelated_warnings(cause: str) -> None:
     assert error_of(THIN, "extracting archive", cause, cause, COMMAND) == cause
     assert not SAYS_NOTHING.search(cause)
 
 
-def test_a_timeout_after_damage_does_not_excuse_it() -> None:
+def test_corruption_error_takes_priority_over_a_later_timeout() -> None:
     assert error_of("premature end", "command 'vma' failed: got timeout") == "premature end"
 
 
-def test_a_long_command_is_shortened() -> None:
+def test_long_command_in_a_restore_error_is_shortened() -> None:
     assert error_of(COMMAND).endswith("--option ...' failed: exit code 2")
 
 
-def test_a_failed_start_shows_its_cause() -> None:
+def test_failed_copy_start_reports_the_underlying_qemu_error() -> None:
     cause = "kvm: -drive id=scsi0: Image is not in qcow2 format"
     log = f"{cause}\nstart failed: QEMU exited with code 1\n{NOT_STARTED}"
     assert explain_restore_failure(log) == f"{NEVER_RAN}: {cause}"

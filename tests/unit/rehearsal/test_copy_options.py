@@ -59,7 +59,7 @@ def started_with(node: Node, start: StartCopy) -> str:
         ("pct", "mp0: volume=/srv,mp=/srv,backup=1\ndev0: /dev/dri/card0", ""),
     ],
 )
-def test_what_the_start_would_refuse_is_taken_out(
+def test_unsafe_options_are_removed_before_the_copy_starts(
     tmp_path: Path, tool: CopyTool, entry: str, left: str
 ) -> None:
     node, start = restored(tmp_path, tool, entry)
@@ -81,18 +81,22 @@ def test_what_the_start_would_refuse_is_taken_out(
         ("pct", "mp0: tank:subvol-9000-disk-1,mp=/Bücher,backup=1,size=1G"),
     ],
 )
-def test_what_is_harmless_stays(tmp_path: Path, tool: CopyTool, entries: str) -> None:
+def test_harmless_options_are_kept_in_the_copy(
+    tmp_path: Path, tool: CopyTool, entries: str
+) -> None:
     node, start = restored(tmp_path, tool, entries)
     assert start.left_out == ()
     assert started_with(node, start) == entries
 
 
 @pytest.mark.parametrize("section", ["PENDING", "pve:pending", "before-upgrade"])
-def test_sections_are_cut_off(tmp_path: Path, section: str) -> None:
+def test_pending_and_snapshot_sections_are_removed_from_the_copy_config(
+    tmp_path: Path, section: str
+) -> None:
     assert started_with(*restored(tmp_path, "qm", f"\n[{section}]\nhostpci0: 01:00")) == ""
 
 
-def test_only_what_the_restore_has_written_is_deleted(tmp_path: Path) -> None:
+def test_only_options_present_in_the_restored_config_are_deleted(tmp_path: Path) -> None:
     """An older node drops an option that it does not know, and refuses to delete it."""
     node, start = restored(tmp_path, "qm", "ivshmem: size=1")
     started_with(node, start.model_copy(update={"left_out": ("ivshmem", "newer")}))
@@ -110,7 +114,9 @@ def test_only_what_the_restore_has_written_is_deleted(tmp_path: Path) -> None:
         ("tank:vm-101-cloudinit,media=cdrom", False),
     ],
 )
-def test_the_store_is_asked_whose_a_disk_is(tmp_path: Path, volume: str, own: bool) -> None:
+def test_disk_ownership_of_a_copy_is_verified_with_pvesm(
+    tmp_path: Path, volume: str, own: bool
+) -> None:
     node, _ = restored(tmp_path, "qm", f"scsi1: {volume}")
     pvesm = tmp_path / "bin/pvesm"
     pvesm.write_text('#!/bin/sh\n[ "$*" = "list san --vmid 9000" ] && echo "san:4f1c raw images"\n')
@@ -118,19 +124,21 @@ def test_the_store_is_asked_whose_a_disk_is(tmp_path: Path, volume: str, own: bo
     assert node.holds(START.command()) is own
 
 
-def test_a_disk_of_the_host_that_the_backup_has_is_restored() -> None:
+def test_backed_up_passthrough_disk_is_not_removed_from_the_copy() -> None:
     assert (
         archived_guest(f"{DISK['qm']}scsi1: /dev/disk/by-id/ata-X,size=1G").options_to_remove == ()
     )
 
 
-def test_a_card_keeps_only_what_is_listed() -> None:
+def test_copy_nic_keeps_only_allowed_options() -> None:
     card = "macaddr=BC:24:11:00:00:01,model=virtio,link_down=1"
     assert archived_guest(f"net0: bridge=vmbr0,{card},mtu=9000,new=1").cards == {"net0": card}
 
 
 @pytest.mark.parametrize(("sizes", "mtu"), [((4000, 9000), 9000), ((1280,), 1500)])
-def test_the_bridge_has_the_largest_mtu_whatever_joins_it(sizes: tuple[int, ...], mtu: int) -> None:
+def test_isolated_bridge_keeps_the_largest_mtu_of_its_copies(
+    sizes: tuple[int, ...], mtu: int
+) -> None:
     def isolated(line: str) -> subprocess.CompletedProcess[str]:
         words = ["sh", "-c", 'unshare -rn sh -c "$0"', line]
         return subprocess.run(words, capture_output=True, text=True, timeout=60, check=False)

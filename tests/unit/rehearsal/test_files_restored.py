@@ -38,7 +38,7 @@ def judged(found: RestoredFiles | None) -> Judgement:
     return judgement
 
 
-def test_what_is_as_declared_passes() -> None:
+def test_file_restore_passes_when_the_result_matches_the_declaration() -> None:
     assert judged(WELL).verdict == "pass"
 
 
@@ -57,13 +57,15 @@ def test_what_is_as_declared_passes() -> None:
         ({"proof": seen("exit 1 torn page")}, "fail", "command failed: exit 1 torn page"),
     ],
 )
-def test_what_is_not_says_why(changes: dict[str, object], verdict: str, said: str) -> None:
+def test_unsuccessful_file_restore_states_the_reason(
+    changes: dict[str, object], verdict: str, said: str
+) -> None:
     judgement = judged(WELL.model_copy(update=changes))
     assert (judgement.verdict, said in judgement.reason) == (verdict, True), judgement
 
 
 @pytest.mark.parametrize("fact", ["ended", "sentinel", "running", "age_s", "proof"])
-def test_what_nobody_could_read_proves_nothing(fact: str) -> None:
+def test_file_restore_is_unproven_when_a_fact_is_unreadable(fact: str) -> None:
     for nothing in (lost(), None):
         if fact == "ended" and nothing is None:
             continue
@@ -71,6 +73,6 @@ def test_what_nobody_could_read_proves_nothing(fact: str) -> None:
     assert judged(None).verdict == "unproven"
 
 
-def test_a_restore_that_nothing_would_prove_is_refused() -> None:
+def test_custom_restore_without_any_verification_is_rejected() -> None:
     with pytest.raises(ValidationError, match="nothing to verify it"):
         OwnRestore(host="box", command="true")

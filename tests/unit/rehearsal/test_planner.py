@@ -61,7 +61,7 @@ def refused(made: RehearsalPlan) -> dict[str, str]:
     return {item.guest: item.why for item in made.refused}
 
 
-def test_guests_that_fit_are_one_turn_in_the_order_of_the_boot() -> None:
+def test_guests_that_fit_form_one_batch_in_boot_order() -> None:
     given = sites.inputs(4, 2)
     order = boot_order(sites.graph(given), given.inventory)
     assert order.index("maas") < order.index("docker1")
@@ -72,7 +72,7 @@ def test_guests_that_fit_are_one_turn_in_the_order_of_the_boot() -> None:
     assert made.verdict is Verdict.PASS
 
 
-def test_what_others_need_is_there_in_each_of_their_turns() -> None:
+def test_dependency_is_restored_in_every_batch_that_needs_it() -> None:
     """``docker1`` and ``k3s1`` take their leases from ``maas``."""
     made = planned(room("pve1", memory=6))
     assert turns(made)[0] == ("pve1", ("maas", "dns2", "docker1"))
@@ -83,7 +83,7 @@ def test_what_others_need_is_there_in_each_of_their_turns() -> None:
     assert len(set(ids)) == len(ids)
 
 
-def test_a_backup_that_only_the_lost_host_can_read_is_lost_with_it() -> None:
+def test_backup_readable_only_by_the_lost_host_counts_as_lost() -> None:
     shared, own = point("maas"), point("k3s1", readers=("pve1",), archive="local:backup/x.vma")
     (kept,), (lost,) = points_surviving_host_loss([shared, own], "pve1")
     assert (kept.guest, kept.readers) == ("maas", ("pve2",))
@@ -93,13 +93,13 @@ def test_a_backup_that_only_the_lost_host_can_read_is_lost_with_it() -> None:
     assert lost.known
 
 
-def test_a_guest_that_fits_only_alone_lacks_what_it_needs() -> None:
+def test_guest_that_fits_only_alone_is_planned_without_its_dependency() -> None:
     made = planned(room("pve1", memory=3), points=(point("maas"), point("docker1")))
     assert turns(made) == [("pve1", ("maas",)), ("pve1", ("docker1",))]
     assert "maas" in made.turns[1].copies[0].without
 
 
-def test_no_turn_takes_more_than_its_host_has() -> None:
+def test_no_batch_exceeds_the_memory_of_its_host() -> None:
     sizes = {"maas": 3, "dns2": 1, "docker1": 5, "k3s1": 4}
     points = tuple(point(name, memory=size * GIB) for name, size in sizes.items())
     for memory in range(12):
@@ -111,7 +111,7 @@ def test_no_turn_takes_more_than_its_host_has() -> None:
         assert not done & refused(made).keys()
 
 
-def test_many_guests_are_planned_at_once() -> None:
+def test_planner_handles_a_hundred_guests() -> None:
     """Half of them fit nowhere, and a turn has room for two."""
     given = sites.inputs(100, 2)
     names = list(given.inventory.guests)
@@ -146,7 +146,9 @@ class TestRefusals:
             (point("maas"), room("pve1", memory=-3), "only 0.0 GiB .* on pve1"),
         ],
     )
-    def test_no_room(self, given: Point, where: Room, why: str) -> None:
+    def test_guest_that_fits_nowhere_is_refused_with_a_remedy(
+        self, given: Point, where: Room, why: str
+    ) -> None:
         made = planned(where, points=(given,))
         assert made.turns == ()
         assert made.refused[0].remedy
@@ -154,17 +156,17 @@ class TestRefusals:
             raise AssertionError(made.refused[0].why)
         assert made.verdict is Verdict.FAIL
 
-    def test_memory_on_one_host_and_disk_on_the_other(self) -> None:
+    def test_guest_is_refused_when_no_single_host_has_both_memory_and_disk(self) -> None:
         made = planned(room("pve1", memory=1), room("pve2", local=1), points=(point("maas"),))
         assert "no single host has 2.0 GiB of memory and 10.0 GiB of disk" in refused(made)["maas"]
 
-    def test_the_only_host_with_the_backup_tells_nothing(self) -> None:
+    def test_plan_is_unproven_when_the_only_host_with_the_backup_is_unreadable(self) -> None:
         made = planned(room("pve2"), points=(point("maas", readers=("pve1",)),))
         assert "only pve1 can read" in refused(made)["maas"]
         assert made.verdict is Verdict.UNPROVEN
 
 
-def test_a_declared_share_counts_what_runs_already() -> None:
+def test_rehearsal_capacity_subtracts_current_usage_from_the_share() -> None:
     """Of 16 GiB of memory 8 are used, of 100 GiB of each store 40."""
     found = {it.host: it for it in host_capacities(cluster(), Rehearse(share=0.75))}
     assert found["a1"].memory == 4 * GIB
@@ -174,7 +176,7 @@ def test_a_declared_share_counts_what_runs_already() -> None:
     assert host_capacities(cluster(), Rehearse(share=0.3))[0].memory < 0
 
 
-def test_a_store_that_is_not_active_takes_no_copy() -> None:
+def test_inactive_storage_has_no_capacity_for_copies() -> None:
     nodes = cluster().hypervisors
     away = seen((state("local", active=None), state("fast", enabled=False)))
     changed = nodes["a1"].model_copy(update={"stores": away})
@@ -182,20 +184,20 @@ def test_a_store_that_is_not_active_takes_no_copy() -> None:
     assert found[0].stores["images"] == {}
 
 
-def test_an_id_is_free_when_neither_a_guest_nor_a_volume_has_it() -> None:
+def test_free_vmids_skip_those_of_existing_guests_and_volumes() -> None:
     ids = free_ids(cluster(), 900)
     assert next(ids) == 901
     assert next(free_ids(cluster(), 101)) == 104
 
 
-def test_a_host_that_has_consented_goes_before_one_with_more_room() -> None:
+def test_planner_prefers_a_consenting_host_to_one_with_more_capacity() -> None:
     large = room("pve1").model_copy(update={"willing": False})
     made = planned(large, room("pve2", memory=4))
     assert made.turns[0].host == "pve2"
     assert {name for _, names in turns(made) for name in names} == {*GUESTS}
 
 
-def test_why_a_host_does_not_tell_its_room_is_told() -> None:
+def test_plan_refusal_says_why_host_capacity_was_unreadable() -> None:
     nodes = cluster().hypervisors
     away = nodes["a1"].model_copy(update={"stores": lost(error="no answer within 10 s")})
     silent = capacity_errors(cluster(hypervisors={**nodes, "a1": away}))
@@ -206,7 +208,7 @@ def test_why_a_host_does_not_tell_its_room_is_told() -> None:
 
 
 @pytest.mark.parametrize(("memory", "along"), [(2, ("maas",)), (99, ())])
-def test_only_what_a_guest_needs_comes_along_if_it_fits(
+def test_dependency_is_added_to_the_batch_only_if_it_fits(
     memory: int, along: tuple[str, ...]
 ) -> None:
     points = [point("maas", memory=memory * GIB), *map(point, GUESTS[1:])]

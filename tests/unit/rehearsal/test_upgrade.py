@@ -49,7 +49,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_nothing_runs_in_a_guest_without_the_mark(host: Path) -> None:
+def test_no_command_runs_in_a_guest_that_is_not_marked_as_a_copy(host: Path) -> None:
     inside = InsideCopy(HERE, "a1", CONTAINER, MARK)
     assert inside.run('echo "$1"', "$(a 'text')").stdout == "$(a 'text')\n"
     (host / "ran").unlink()
@@ -68,7 +68,9 @@ def test_nothing_runs_in_a_guest_without_the_mark(host: Path) -> None:
 
 
 @pytest.mark.parametrize("damaged", [False, True])
-def test_files_arrive_whole_also_when_a_piece_is_repeated(host: Path, damaged: bool) -> None:
+def test_file_transfer_to_a_copy_survives_a_repeated_chunk_and_detects_damage(
+    host: Path, damaged: bool
+) -> None:
     files = {"a.deb": bytes(range(256)), "b.deb": b"b", "c.deb": b"c" * 243}
     parcel, inside = Parcel(), InsideCopy(HERE, "a1", CONTAINER, MARK)
     for name, content in files.items():
@@ -93,7 +95,7 @@ def reported(directory: Path, log: str) -> Log:
     return Log.read(subprocess.run(words, capture_output=True, text=True, check=True).stdout)
 
 
-def test_the_package_that_failed_is_named_and_not_the_last_one(tmp_path: Path) -> None:
+def test_dpkg_log_names_the_failed_package_and_not_the_last_one(tmp_path: Path) -> None:
     log = reported(
         tmp_path,
         "Setting up first (1) ...\nall is well\nSetting up app:amd64 (2) ...\n"
@@ -111,7 +113,7 @@ def test_the_package_that_failed_is_named_and_not_the_last_one(tmp_path: Path) -
     )
 
 
-def test_a_package_that_cannot_be_unpacked(tmp_path: Path) -> None:
+def test_dpkg_log_names_a_package_that_could_not_be_unpacked(tmp_path: Path) -> None:
     log = reported(
         tmp_path,
         "Preparing to unpack .../3-linux-image_2_amd64.deb ...\nUnpacking linux-image (2) ...\n"
@@ -122,11 +124,11 @@ def test_a_package_that_cannot_be_unpacked(tmp_path: Path) -> None:
     assert log.words == "cannot copy to '/boot/vmlinuz': No space left on device"
 
 
-def test_repeated_last_words_are_said_once() -> None:
+def test_repeated_last_log_lines_are_quoted_once() -> None:
     assert join_last_lines(["begin", *["old format"] * 4]) == "old format"
 
 
-def test_the_terminal_has_every_reason_once() -> None:
+def test_upgrade_outcome_prints_each_failure_reason_once() -> None:
     console = Console(file=io.StringIO())
     trial = Trial(failed=("a has failed", "b has failed"), took={"boot": 3.0})
     show_outcomes(console, {"box": Outcome(Verdict.FAIL, "a has failed; and 1 more", trial)})
@@ -137,7 +139,7 @@ def test_the_terminal_has_every_reason_once() -> None:
     ]
 
 
-def test_a_long_line_is_not_cut_inside_a_secret() -> None:
+def test_long_log_line_is_redacted_before_it_is_truncated() -> None:
     assert "hunter" not in join_last_lines(["x " * 110 + "https://me:hunter22222222@example.org"])
 
 
@@ -151,7 +153,7 @@ def test_a_long_line_is_not_cut_inside_a_secret() -> None:
         ("universe/libs", "old", ", ", []),
     ],
 )
-def test_a_removed_package_is_missed_if_the_owner_wanted_it_and_nothing_replaces_it(
+def test_removed_manual_package_is_reported_unless_another_replaces_it(
     section: str, manual: str, new: str, expected: list[str]
 ) -> None:
     before = Installed.read(f"installed\told:all\t1\t{section}\t, \n{manual}")

@@ -221,7 +221,7 @@ def test_image_without_the_wanted_platform_raises_driver_error(server: Web) -> N
         newest(server)
 
 
-def test_an_image_is_known_by_any_of_its_digests(server: Web) -> None:
+def test_image_is_up_to_date_if_any_of_its_digests_is_known(server: Web) -> None:
     registry = Registry(server)
     digests = registry.index("app", "2", AMD64)
     for known in (*digests.values(), registry.config_of("app", digests[AMD64])):
@@ -229,7 +229,7 @@ def test_an_image_is_known_by_any_of_its_digests(server: Web) -> None:
 
 
 @pytest.mark.parametrize("part", ["manifests/sha256", "blobs/sha256"])
-def test_an_altered_image_is_refused(server: Web, part: str) -> None:
+def test_image_with_a_wrong_digest_is_rejected(server: Web, part: str) -> None:
     Registry(server).image("app", "new", "2")
     image = newest(server)
     for line, reply in server.answers.items():
@@ -243,7 +243,7 @@ def test_an_altered_image_is_refused(server: Web, part: str) -> None:
 @pytest.mark.parametrize(
     "body", [b"<html>", b'{"schemaVersion": 1}', b'{"config": {"digest": "../x", "size": 1}}']
 )
-def test_a_strange_manifest_is_an_error(server: Web, body: bytes) -> None:
+def test_invalid_image_manifest_raises_driver_error(server: Web, body: bytes) -> None:
     server.otherwise = Reply(body=body)
     with pytest.raises(DriverError, match=r"invalid manifest|neither OCI"):
         newest(server)
@@ -273,7 +273,7 @@ def require_tokens(server: Web, storage: Web, login: str | None) -> None:
     server.answers["GET /token"], server.otherwise = issue, answer
 
 
-def test_a_token_is_renewed_and_stays_with_its_registry(secure: tuple[Web, Web]) -> None:
+def test_registry_token_is_renewed_and_not_sent_to_blob_storage(secure: tuple[Web, Web]) -> None:
     require_tokens(*secure, login=None)
     assert members(newest(secure[0]))
     assert ["Authorization" in it.headers for it in secure[1].asked] == [False, False]
@@ -284,7 +284,7 @@ def docker_login(directory: Path, server: Web) -> None:
     (directory / "config.json").write_text(json.dumps({"auths": auths}))
 
 
-def test_a_private_image_needs_docker_login(secure: tuple[Web, Web], tmp_path: Path) -> None:
+def test_private_image_requires_docker_login(secure: tuple[Web, Web], tmp_path: Path) -> None:
     require_tokens(*secure, login=LOGIN)
     docker_login(tmp_path, secure[0])
     image = newest(secure[0])
@@ -294,7 +294,7 @@ def test_a_private_image_needs_docker_login(secure: tuple[Web, Web], tmp_path: P
         members(image)
 
 
-def test_a_password_goes_neither_over_http_nor_to_a_redirect(
+def test_registry_password_is_not_sent_over_http_or_to_a_redirect(
     secure: tuple[Web, Web], server: Web, tmp_path: Path
 ) -> None:
     registry, storage = secure
@@ -319,7 +319,7 @@ def test_a_password_goes_neither_over_http_nor_to_a_redirect(
         ("192.0.2.1:5000/app", "https://192.0.2.1:5000/v2/app"),
     ],
 )
-def test_registries_are_those_of_the_engine(reference: str, urls: str) -> None:
+def test_registry_urls_follow_the_docker_mirror_configuration(reference: str, urls: str) -> None:
     mirrors = ("https://mirror.test/",)
     engine = Engine("hub.test", "index.hub.test", mirrors, ["nas:5000"], ["127.0.0.0/8"])
     assert engine.urls(Reference.parse(reference)) == urls.split()

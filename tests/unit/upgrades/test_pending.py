@@ -193,7 +193,7 @@ def troubled(tmp_path_factory: pytest.TempPathFactory) -> HostDue:
 
 @needs_apt
 class TestRealApt:
-    def test_the_plan(self, troubled: HostDue) -> None:
+    def test_apt_plan_lists_changes_held_packages_and_sizes(self, troubled: HostDue) -> None:
         plan = troubled.plan.value
         assert {it.name: it.action for it in plan.changes} == {
             **dict.fromkeys(("base-files", "web", "far", "linux-image-amd64"), "upgrade"),
@@ -211,15 +211,19 @@ class TestRealApt:
             f"new kernel {NEXT}; restarts ssh"
         )
 
-    def test_only_a_file_that_both_have_changed_is_certain(self, troubled: HostDue) -> None:
+    def test_conffile_conflict_is_certain_only_if_owner_and_package_changed_it(
+        self, troubled: HostDue
+    ) -> None:
         edited = {Path(it.path).name: it.certain for it in troubled.plan.value.edited}
         assert edited == {"asks.conf": True, "far.conf": False, "made": False}
 
-    def test_a_downloaded_kernel_shows_its_modules(self, troubled: HostDue) -> None:
+    def test_downloaded_kernel_package_shows_which_modules_it_ships(
+        self, troubled: HostDue
+    ) -> None:
         shipped = {it.name: it.shipped for it in troubled.plan.value.modules}
         assert shipped == {"veth": True, "dm_crypt": True, "vxlan": False, "zfs": False}
 
-    def test_the_checks_find_it(self, troubled: HostDue) -> None:
+    def test_upgrade_checks_fail_on_a_troubled_apt_plan(self, troubled: HostDue) -> None:
         red = {name for name, it in DUE.items() if verdict(it, _given(troubled)) == "fail"}
         assert red >= {
             *("no_package_is_half_installed", "upgrade_removes_nothing_vital"),
@@ -228,7 +232,9 @@ class TestRealApt:
             "upgrade_keeps_changed_configuration",
         }
 
-    def test_a_routine_upgrade_is_quiet_while_the_lists_are_fresh(self, tmp_path: Path) -> None:
+    def test_routine_upgrade_passes_and_stale_package_lists_are_an_error(
+        self, tmp_path: Path
+    ) -> None:
         debian = Debian(tmp_path)
         debian.has("libc6")
         debian.offers("libc6", suite="bookworm-security")
@@ -243,7 +249,7 @@ class TestRealApt:
         lists.mkdir()
         assert debian.read().plan.error == "there are no package lists"
 
-    def test_a_deleted_conffile_raises_the_same_question(self, tmp_path: Path) -> None:
+    def test_deleted_conffile_counts_as_an_edited_one(self, tmp_path: Path) -> None:
         debian = Debian(tmp_path)
         shipped = hashlib.md5(b"old").hexdigest()
         files = {it: f"{debian.root}/etc/{it}.conf" for it in ("asks", "same", "diverted")}
@@ -258,7 +264,7 @@ class TestRealApt:
         edited = debian.read().plan.value.edited
         assert [(Path(it.path).name, it.certain) for it in edited] == [("asks.conf", True)]
 
-    def test_phased_updates_are_not_held_back(self, tmp_path: Path) -> None:
+    def test_phased_updates_are_not_reported_as_held_back(self, tmp_path: Path) -> None:
         debian = Debian(tmp_path)
         phased = "Phased-Update-Percentage: 0"
         for name, more in {"phased": phased, "waits": "Depends: phased (>= 2)"}.items():
@@ -273,7 +279,9 @@ class TestRealApt:
         ("release", "kernels", "result"),
         [(NEXT, (NEXT,), "fail"), ("", ("board-linux 2",), "fail"), (NOW, (), "pass")],
     )
-    def test_a_kernel_that_is_replaced_in_place(self, release, kernels, result, tmp_path) -> None:
+    def test_kernel_replaced_in_place_is_checked_for_missing_modules(
+        self, release, kernels, result, tmp_path
+    ) -> None:
         debian = Debian(tmp_path)
         write(debian.root / f"lib/modules/{NOW}/modules.dep", "updates/dkms/zfs.ko:\n")
         (debian.root / "sys/module/zfs").mkdir(parents=True)
@@ -287,7 +295,7 @@ class TestRealApt:
         found = verdict(DUE["due_kernel_has_the_modules_in_use"], _given(host))
         assert (found == "fail") == (result == "fail")
 
-    def test_dependencies_that_are_broken(self, tmp_path: Path) -> None:
+    def test_broken_apt_dependencies_are_reported_as_an_error(self, tmp_path: Path) -> None:
         debian = Debian(tmp_path)
         debian.has("web", more="Depends: gone")
         debian.offers("other")
@@ -309,7 +317,7 @@ def _given(host: HostDue) -> dict[str, object]:
     }
 
 
-def test_the_vendors_checker_cannot_write() -> None:
+def test_proxmox_release_checker_runs_on_a_read_only_file_system() -> None:
     probe = ["unshare", "--mount", "mount", "-n", "--rbind", "/etc", "/etc"]
     if not shutil.which("unshare") or subprocess.run(probe, check=False).returncode:
         pytest.skip("a mount namespace needs root")
@@ -327,7 +335,7 @@ def test_the_vendors_checker_cannot_write() -> None:
         assert not (top / "written").exists()
 
 
-def test_sessions_outlive_an_upgrade_of_systemd() -> None:
+def test_systemd_upgrade_does_not_list_user_sessions_as_restarting() -> None:
     plan = Plan(
         manager="apt",
         changes=(Change(name="systemd", action="upgrade"),),
@@ -338,7 +346,7 @@ def test_sessions_outlive_an_upgrade_of_systemd() -> None:
     assert plan.summary(running) == "1 package to upgrade or install; restarts systemd-journald"
 
 
-def test_a_host_that_is_away_is_not_asked_again() -> None:
+def test_pending_upgrades_are_not_queried_on_an_unreachable_host() -> None:
     away = unknown_record(HostBootFacts, "ssh a1", Unreachable("no route"))
     dues = due.read_pending_upgrades(ScriptedRunner({}), {"a1": away})
     assert due.summarise_pending_upgrades(dues, {"a1": away}) == {
@@ -346,7 +354,7 @@ def test_a_host_that_is_away_is_not_asked_again() -> None:
     }
 
 
-def test_a_declaration_is_not_needless_where_its_check_did_not_run() -> None:
+def test_not_applicable_entry_is_not_flagged_when_its_upgrade_check_did_not_run() -> None:
     assert {name for name in EVERY if DUE_CHECKS.fullmatch(name)} == {*DUE}
     entry = {"check": "upgrade_has_room", "targets": ["a1"], "reason": "the disk grows by itself"}
     assert apply_not_applicable((), site(not_applicable=[entry])) == ()
@@ -370,7 +378,7 @@ def site():
 """
 
 
-def test_the_checks_exist_only_where_they_are_asked_for(pytester: pytest.Pytester) -> None:
+def test_upgrade_checks_run_only_with_the_due_option(pytester: pytest.Pytester) -> None:
     pytester.makefile(".yaml", lab=json.dumps(LAB))
     pytester.makeconftest(CONFTEST)
     shutil.copy(CHECKS / "test_due_packages.py", pytester.path)
@@ -383,7 +391,7 @@ def test_the_checks_exist_only_where_they_are_asked_for(pytester: pytest.Pyteste
 
 
 @pytest.mark.parametrize("check", ["upgrade_has_room", "boot_has_room"])
-def test_look_records_what_is_due_only_for_a_check_of_it(
+def test_look_captures_pending_upgrades_only_for_an_upgrade_check(
     check: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     said = answers() | healthy.answers()

@@ -24,7 +24,7 @@ printf '%s\n' 'Installing:' ' board-linux  noarch  3-1  base  5 M' 'Operation ab
 """
 
 
-def test_kernels_and_installonly_packages_are_found_by_what_they_provide(tmp_path):
+def test_dnf_kernels_and_installonly_packages_are_found_by_their_provides(tmp_path):
     tool(tmp_path, "rpm", RPM)
     tool(tmp_path, "dnf", DNF)
     (tmp_path / "etc/dnf").mkdir(parents=True)

@@ -231,7 +231,7 @@ UNDECIDED = {
 
 
 @pytest.mark.parametrize("text", LOSSES)
-def test_a_loss_is_named_with_a_fix(text: str) -> None:
+def test_loss_after_an_upgrade_is_reported_with_a_fix(text: str) -> None:
     result = changes(*LOSSES[text])
     (loss,) = result.lost
     assert text in loss.text
@@ -240,26 +240,26 @@ def test_a_loss_is_named_with_a_fix(text: str) -> None:
 
 
 @pytest.mark.parametrize("case", HARMLESS)
-def test_what_differs_after_any_reboot_is_no_loss(case: str) -> None:
+def test_normal_reboot_differences_are_not_losses(case: str) -> None:
     result = changes(*HARMLESS[case])
     assert (result.describe_regressions, result.describe_unknowns) == ((), ())
 
 
 @pytest.mark.parametrize("text", UNDECIDED)
-def test_what_is_unread_or_unsettled_is_unknown(text: str) -> None:
+def test_unreadable_or_still_starting_state_is_unknown_and_not_a_loss(text: str) -> None:
     result = changes(*UNDECIDED[text])
     assert result.describe_regressions == ()
     assert text in " ".join(result.describe_unknowns)
 
 
-def test_output_that_is_cut_off_is_unknown_and_not_empty() -> None:
+def test_truncated_state_output_is_unreadable_and_not_empty() -> None:
     text = output()
     assert read_state(text[: text.index("end files")]).unread.keys() == {"files"}
     assert read_state("sh: not found").unread.keys() == {*PARTS}
     assert read_state(text.replace("end ports 0", "end ports 124")).unread.keys() == {"ports"}
 
 
-def test_changes_are_told_in_words() -> None:
+def test_upgrade_summary_lists_changed_packages_images_and_files() -> None:
     before = {"packages": ["installed web 1", "installed old 3"], **container()}
     after = {
         "system": system("6.1.0-27-amd64", "a", "6.1.0-28-amd64"),
@@ -279,7 +279,7 @@ def test_changes_are_told_in_words() -> None:
     )
 
 
-def test_the_script_ends_well_with_hardly_any_tool(tmp_path: Path) -> None:
+def test_state_script_reports_unreadable_parts_when_tools_are_missing(tmp_path: Path) -> None:
     """Without timeout(1) and everything else it still says what it could not read."""
     for tool in ("sh", "head"):
         found = subprocess.run(["sh", "-c", f"command -v {tool}"], capture_output=True, check=True)
@@ -300,7 +300,7 @@ def test_the_script_ends_well_with_hardly_any_tool(tmp_path: Path) -> None:
     assert {"packages", "units", "ports", "files"} <= unread.keys()
 
 
-def test_the_scripts_only_look() -> None:
+def test_state_and_rollback_scripts_are_read_only() -> None:
     """Beside what collection may do anyway."""
     more = ("rpm -qa ", "ss -H -l ", "find /etc ", "btrfs subvolume show ", "lvs --readonly ")
     for section in (*SECTIONS, *way_back.SECTIONS):

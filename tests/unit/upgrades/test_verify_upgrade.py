@@ -88,20 +88,20 @@ def text(run: Upgrading) -> str:
     return "\n".join(line for _, line in run.lines)
 
 
-def test_without_any_login_nothing_is_proven_after_an_upgrade() -> None:
+def test_verify_after_upgrade_is_unproven_without_any_login() -> None:
     run = Upgrading(SITE, None, EVENING)
     run.after({})
     assert wrong(run) == [("state_is_kept", "unproven", "critical")]
 
 
-def test_a_node_that_is_not_upgraded_yet_passes_and_says_so() -> None:
+def test_verify_after_upgrade_passes_and_says_so_when_nothing_was_upgraded() -> None:
     before(reading())
     run = after(reading())
     assert wrong(run) == []
     assert "box: nothing has been upgraded since 2027-01-15 20:00 UTC" in text(run)
 
 
-def test_a_loss_fails_with_its_fix_and_the_way_back() -> None:
+def test_loss_after_an_upgrade_fails_with_a_fix_and_rollback_advice() -> None:
     before(reading())
     run = after(reading(**UPGRADED, **units(FAILED)))
     assert wrong(run) == [("units_survive_the_upgrade", "fail", "critical")]
@@ -110,7 +110,7 @@ def test_a_loss_fails_with_its_fix_and_the_way_back() -> None:
     assert "rollback: reinstall the earlier package" in loss.evidence[-1]
 
 
-def test_a_state_that_befa9636_saved_is_compared() -> None:
+def test_pre_upgrade_state_saved_by_release_befa9636_is_compared() -> None:
     FILE.parent.mkdir(parents=True)
     FILE.write_bytes(Path(__file__).with_name("state-befa9636.json").read_bytes())
     same = reading(**port("443/tcp", program="nginx"), **container(), **loaded("igb"))
@@ -120,7 +120,7 @@ def test_a_state_that_befa9636_saved_is_compared() -> None:
     assert lost == {f"{part}_survive_the_upgrade" for part in parts}
 
 
-def test_format_1_is_migrated_whole_and_claims_nothing_about_newer_parts() -> None:
+def test_format_1_state_is_migrated_fully_and_newer_parts_are_not_compared() -> None:
     released = json.loads(Path(__file__).with_name("state-befa9636.json").read_text())
     FILE.parent.mkdir(parents=True)
     FILE.write_text(json.dumps(released))
@@ -172,13 +172,13 @@ def test_guest_without_a_login_is_required_only_if_its_state_was_saved() -> None
     assert verdicts(reading()) == [("state_is_kept", "unproven", "critical")]
 
 
-def test_a_kernel_that_waits_is_a_warning() -> None:
+def test_installed_but_unbooted_kernel_is_a_warning() -> None:
     before(reading())
     run = after(reading(**UPGRADED, system=system(RUNNING, "a", NEW)))
     assert wrong(run) == [("new_kernel_runs", "fail", "warning")]
 
 
-def test_nothing_to_compare_is_unproven() -> None:
+def test_verify_after_upgrade_is_unproven_without_both_states() -> None:
     unproven = [("state_is_kept", "unproven", "critical")]
     run = after(reading())
     assert wrong(run) == unproven
@@ -189,7 +189,7 @@ def test_nothing_to_compare_is_unproven() -> None:
 
 
 @pytest.mark.parametrize("content", ['{"format": 2}', '{"format": 1}', "[", "[]"])
-def test_a_file_that_cannot_be_read_is_neither_trusted_nor_overwritten(content: str) -> None:
+def test_damaged_pre_upgrade_state_is_neither_used_nor_overwritten(content: str) -> None:
     before(reading())
     FILE.write_text(content)
     assert ("state_is_kept", "fail", "warning") in wrong(before(reading()))
@@ -207,14 +207,16 @@ def test_a_file_that_cannot_be_read_is_neither_trusted_nor_overwritten(content: 
     ],
     ids=["upgraded", "read in part", "booting", "away"],
 )
-def test_a_later_run_does_not_destroy_the_state_from_before(later: HostReading) -> None:
+def test_second_verify_before_upgrade_keeps_the_state_if_the_host_changed(
+    later: HostReading,
+) -> None:
     before(reading())
     kept = FILE.read_text()
     assert "is kept" in text(before(later, hours=48))
     assert FILE.read_text() == kept
 
 
-def test_the_state_is_renewed_until_the_upgrade_and_after_it_has_passed() -> None:
+def test_pre_upgrade_state_is_refreshed_before_and_after_a_passed_upgrade() -> None:
     def taken() -> datetime:
         return datetime.fromisoformat(json.loads(FILE.read_text())["taken_at"])
 
@@ -228,7 +230,7 @@ def test_the_state_is_renewed_until_the_upgrade_and_after_it_has_passed() -> Non
     assert "was moved" in text(before(reading(), hours=24 * 9))
 
 
-def test_what_others_need_is_upgraded_last() -> None:
+def test_upgrade_order_puts_nodes_that_others_depend_on_last() -> None:
     assert [(it.node, it.carries) for it in upgrade_order(SITE)] == [
         ("box", ()),
         ("spare", ()),
@@ -246,7 +248,7 @@ def test_what_others_need_is_upgraded_last() -> None:
         ("--after upgrade --engine dask://127.0.0.1:1", "leave out --engine"),
     ],
 )
-def test_a_wrong_command_line_is_refused(words: str, said: str) -> None:
+def test_invalid_before_and_after_options_are_usage_errors(words: str, said: str) -> None:
     done = typed("verify", *words.split())
     assert done.code == 2
     assert said in done.stderr
@@ -315,13 +317,15 @@ GRUB_REBOOT = f"grub-reboot 'gnulinux-advanced-1f>gnulinux-{RUNNING}-advanced-1f
         ({}, "apt_get", "offers an earlier kernel"),
     ],
 )
-def test_the_running_kernel_can_be_booted_again(tmp_path, files, tool, end) -> None:
+def test_kernel_rollback_gives_the_command_to_boot_the_running_kernel(
+    tmp_path, files, tool, end
+) -> None:
     host = host_with(tmp_path, files, lvs="", **{tool: ""})
     assert str(kernel_rollback(host, RUNNING)).endswith(end)
     assert wrong(before(host)) == []
 
 
-def test_a_kernel_that_the_menu_lacks_or_that_is_removed_is_a_warning(tmp_path: Path) -> None:
+def test_kernel_missing_from_the_boot_menu_gives_a_rollback_warning(tmp_path: Path) -> None:
     host = host_with(tmp_path, grub(NEW))
     assert wrong(before(host)) == [("way_back_is_open", "fail", "warning")]
     assert kernel_rollback(host, RUNNING).repair == "grub-mkconfig -o /boot/grub/grub.cfg"
@@ -347,14 +351,16 @@ def test_a_kernel_that_the_menu_lacks_or_that_is_removed_is_a_warning(tmp_path: 
         ("/dev/mapper/v-r / xfs", "  /dev/mapper/v-r|v|r|||0 ", "no space for a new one"),
     ],
 )
-def test_a_snapshot_is_named_or_offered(tmp_path, root, answer, end) -> None:
+def test_snapshot_rollback_names_an_existing_snapshot_or_suggests_one(
+    tmp_path, root, answer, end
+) -> None:
     tools = dict.fromkeys(("zfs", "btrfs", "lvs"), f"echo '{answer}'")
     host = host_with(tmp_path, {"proc/self/mounts": f"{root} rw 0 0\n"}, **tools)
     assert str(snapshot_rollback(host.root, "new")).endswith(end)
 
 
 @pytest.mark.parametrize("verdict", list(Verdict))
-def test_the_commands_that_upgrade_and_reboot_are_shown_only_on_go(verdict: Verdict) -> None:
+def test_upgrade_and_reboot_commands_are_shown_only_on_go(verdict: Verdict) -> None:
     run = before(reading())
     run.decided(verdict)
     go = verdict is Verdict.PASS
