@@ -72,7 +72,7 @@ INTEGRATION = (
     "tests/unit/test_children.py",
     "tests/unit/test_extras.py",
     "tests/unit/test_pace.py::test_the_bounds_of_a_process_follow_the_computer",
-    "tests/simulation/test_simulated_drills.py::test_it_asks_no_host_reads_no_secret_and_writes_only_reports",
+    "tests/simulation/test_simulated_drills.py::test_simulation_contacts_no_host_reads_no_secret_and_writes_only_reports",
 )
 """Directories, files, and single functions or classes, relative to the repository's root."""
 

@@ -43,11 +43,11 @@ def compare(folder: Path, told: str) -> None:
 
 
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda path: path.name)
-def test_case(folder: Path, root: Path) -> None:
+def test_drill_case_matches_its_golden_journal(folder: Path, root: Path) -> None:
     compare(folder, tell(folder, root))
 
 
-def test_there_are_cases() -> None:
+def test_at_least_fourteen_drill_cases_are_found() -> None:
     assert len(FOLDERS) >= 14
 
 
@@ -55,7 +55,7 @@ def copied(tmp_path: Path) -> Path:
     return Path(shutil.copytree(CASES / "nas-block", tmp_path / "nas-block"))
 
 
-def test_a_missing_golden_fails(
+def test_drill_case_fails_without_its_golden_journal(
     tmp_path: Path, root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv(WRITE, raising=False)
@@ -65,7 +65,7 @@ def test_a_missing_golden_fails(
         compare(folder, tell(folder, root))
 
 
-def test_a_changed_golden_fails_with_the_difference(
+def test_drill_case_fails_with_a_diff_when_its_golden_journal_differs(
     tmp_path: Path, root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv(WRITE, raising=False)
@@ -76,7 +76,7 @@ def test_a_changed_golden_fails_with_the_difference(
         compare(folder, tell(folder, root))
 
 
-def test_an_expectation_that_does_not_hold_fails(tmp_path: Path, root: Path) -> None:
+def test_drill_case_fails_when_its_expected_verdict_is_wrong(tmp_path: Path, root: Path) -> None:
     folder = copied(tmp_path)
     commands = folder / "commands"
     commands.write_text(commands.read_text().replace("verdict pass", "verdict fail"))
@@ -84,7 +84,7 @@ def test_an_expectation_that_does_not_hold_fails(tmp_path: Path, root: Path) -> 
         tell(folder, root)
 
 
-def test_an_unknown_lie_fails(tmp_path: Path, root: Path) -> None:
+def test_drill_case_fails_on_an_unknown_failure_mode(tmp_path: Path, root: Path) -> None:
     folder = copied(tmp_path)
     (folder / "world.yaml").write_text("no_such_lie: true\n")
     with pytest.raises(ValueError, match="no_such_lie"):

@@ -42,7 +42,9 @@ def harness(root: Path, world: World) -> Harness:
 
 
 @pytest.mark.parametrize("family", ["reboot", "power-cut", "guest-stop"])
-def test_a_drill_beside_it_passes_and_says_what_was_not_seen(tmp_path: Path, family: str) -> None:
+def test_drill_beside_a_nas_without_ssh_passes_and_lists_what_was_not_checked(
+    tmp_path: Path, family: str
+) -> None:
     world = World(closed_site())
     here = harness(tmp_path, world)
     assert here.run(fault_of(family)) == "pass"
@@ -63,7 +65,7 @@ def test_a_drill_beside_it_passes_and_says_what_was_not_seen(tmp_path: Path, fam
     assert any("hosts/nas1/boot_id" in line for line in judged["evidence"])
 
 
-def test_one_that_does_not_serve_its_clients_prevents_it(tmp_path: Path) -> None:
+def test_drill_is_refused_when_a_nas_without_ssh_does_not_serve_its_mounts(tmp_path: Path) -> None:
     world = World(closed_site())
     world.hosts["nas1"].exported = set()
     with pytest.raises(Refusal, match="these mounts from nas1 do not respond: /mnt/media on a2"):
@@ -72,7 +74,7 @@ def test_one_that_does_not_serve_its_clients_prevents_it(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("family", ["nas-stop", "nas-stale", "cold-start"])
-def test_it_is_never_broken_itself(tmp_path: Path, family: str) -> None:
+def test_faults_are_never_injected_on_a_nas_without_ssh(tmp_path: Path, family: str) -> None:
     world = World(closed_site())
     with pytest.raises(BlackstartError, match="nas1"):
         harness(tmp_path, world).run(fault_of(family))

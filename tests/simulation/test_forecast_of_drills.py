@@ -78,20 +78,20 @@ def shown(directory: Path) -> str:
     return next(it.text for it in lines(summarise(directory), directory) if it.label == "forecast")
 
 
-def test_it_is_written_before_the_fault_and_scored_before_the_end(made: Path) -> None:
+def test_forecast_is_journaled_before_the_fault_and_scored_before_the_end(made: Path) -> None:
     steps = [entry.step for entry in read_directory(made / "2").journal.entries]
     assert steps.index(STEP) < steps.index("fault.planned")
     assert steps[-2:] == [SCORED, "drill.end"]
 
 
-def test_a_first_drill_has_nothing_to_go_by_and_says_so(made: Path) -> None:
+def test_first_drill_reports_that_it_had_no_forecast(made: Path) -> None:
     assert (
         shown(made / "1")
         == "no recovery time could be compared with a forecast (5 had no forecast)"
     )
 
 
-def test_the_second_drill_ends_with_how_its_forecast_did(made: Path) -> None:
+def test_second_drill_reports_the_accuracy_of_its_forecast(made: Path) -> None:
     directory, result = made / "2", "5 of 5 recovery times were within the forecast range"
     summary = summarise(directory)
     assert f"forecast  {result}" in brief_result_lines(summary, directory)
@@ -99,25 +99,27 @@ def test_the_second_drill_ends_with_how_its_forecast_did(made: Path) -> None:
     assert Summary.model_validate_json((directory / "summary.json").read_bytes()) == summary
 
 
-def test_the_summary_in_its_evidence_pack_leaves_out_the_forecast(made: Path) -> None:
+def test_evidence_pack_summary_omits_the_forecast(made: Path) -> None:
     files = pack(made / "2", made_at=NOW.isoformat(), made_by="a test")
     assert verify_pack(files).format == 3
     assert {"forecast", "score"}.isdisjoint(json.loads(files["drill/summary.json"]))
 
 
-def test_a_miss_is_named_and_the_drill_still_passes(made: Path) -> None:
+def test_forecast_miss_is_reported_without_failing_the_drill(made: Path) -> None:
     assert shown(made / "3").startswith(
         "1 of 5 recovery times were within the forecast range: guest/"
     )
     assert summarise(made / "3").verdict is Verdict.PASS
 
 
-def test_the_score_needs_nothing_but_the_journal(made: Path, tmp_path: Path) -> None:
+def test_forecast_score_is_computed_from_the_journal_alone(made: Path, tmp_path: Path) -> None:
     shutil.copy(made / "3/journal.jsonl", tmp_path)
     assert summarise(tmp_path).score == summarise(made / "3").score
 
 
-def test_a_plan_shows_every_return_and_touches_nothing(made: Path, tmp_path: Path) -> None:
+def test_plan_only_drill_shows_the_full_forecast_and_injects_nothing(
+    made: Path, tmp_path: Path
+) -> None:
     shutil.copytree(made / "1", tmp_path / "drills/1")
     harness = harness_at(tmp_path)
     drill = harness.drill("plan", plan_only=True)
@@ -131,7 +133,7 @@ def test_a_plan_shows_every_return_and_touches_nothing(made: Path, tmp_path: Pat
     assert "fault.planned" not in harness.steps("plan")
 
 
-def test_a_simulated_drill_is_the_same_beside_real_ones(made: Path, tmp_path: Path) -> None:
+def test_simulated_drill_forecast_ignores_real_drills(made: Path, tmp_path: Path) -> None:
     shutil.copytree(made, tmp_path / "beside/drills")
     alone, beside = (
         drilled(harness_at(tmp_path / it, simulated=True), "4") for it in ("alone", "beside")
@@ -140,7 +142,7 @@ def test_a_simulated_drill_is_the_same_beside_real_ones(made: Path, tmp_path: Pa
     assert (alone.forecast, alone.score) == (beside.forecast, beside.score)
 
 
-def test_a_first_restart_on_a_node_is_not_said_to_be_harmless() -> None:
+def test_first_service_restart_on_a_node_has_an_unknown_forecast() -> None:
     inventory = small_site(services={"ui": {"http": "http://10.0.0.11/"}})
     given = inputs_of_a_drill(inventory, site_of(World(inventory)).facts())
     expected = calculate_expectation(
@@ -160,7 +162,7 @@ class Broken:
 
 
 @pytest.mark.parametrize("begin", [defect, lambda *_: defect], ids=["at first", "at last"])
-def test_a_forecast_that_breaks_stops_no_drill(tmp_path: Path, begin: Any) -> None:
+def test_crash_in_the_forecast_does_not_stop_the_drill(tmp_path: Path, begin: Any) -> None:
     harness = replace(harness_at(tmp_path), forecaster=Broken(begin))
     summary = drilled(harness, "one")
     assert (summary.verdict, summary.forecast, summary.score) == (Verdict.PASS, None, None)
@@ -168,7 +170,7 @@ def test_a_forecast_that_breaks_stops_no_drill(tmp_path: Path, begin: Any) -> No
     assert not {"forecast", "score"} & json.loads(summary.model_dump_json()).keys()
 
 
-def test_a_score_that_breaks_changes_no_verdict(
+def test_crash_in_forecast_scoring_does_not_change_the_verdict(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("blackstart.reports.drill.scoring.score", defect)
@@ -177,7 +179,7 @@ def test_a_score_that_breaks_changes_no_verdict(
 
 
 @pytest.mark.parametrize("hangs", [True, False])
-def test_journals_are_kept_if_they_come_in_time_and_are_not_waited_for(
+def test_past_boots_are_saved_if_read_in_time_and_never_waited_for(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, hangs: bool
 ) -> None:
     over = threading.Event()
@@ -202,7 +204,7 @@ def test_journals_are_kept_if_they_come_in_time_and_are_not_waited_for(
     assert [*kept] == ([] if hangs else ["a1", "box"])
 
 
-def test_a_host_that_is_away_is_not_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_past_boots_are_not_read_from_an_unreachable_host(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("blackstart.forecast.collect.past_boots", defect)
     site = site_of(World(SITE))
     facts = site.facts()
@@ -228,7 +230,7 @@ def history_of(made: Path, into: Path, order: str) -> tuple[str, Any]:
     return console.export_text(), history_as_json(found)
 
 
-def test_history_shows_coverage_and_width_over_time(made: Path, tmp_path: Path) -> None:
+def test_history_shows_forecast_coverage_and_width_over_time(made: Path, tmp_path: Path) -> None:
     text, plain = history_of(made, tmp_path, "13222222222")
     assert "2026-01-02 to 2026-01-06, 5 drills: 21 of 25 recovery times as forecast (84%)" in text
     assert "2026-01-07 to 2026-01-11, 5 drills: 25 of 25 recovery times as forecast (100%)" in text
@@ -239,7 +241,7 @@ def test_history_shows_coverage_and_width_over_time(made: Path, tmp_path: Path) 
     assert (plain["forecasts"]["coverage"], len(plain["forecasts"]["each"])) == (0.92, 10)
 
 
-def test_too_many_misses_are_a_warning_about_blackstart_not_a_verdict(
+def test_frequent_forecast_misses_give_a_warning_and_do_not_fail_the_history(
     made: Path, tmp_path: Path
 ) -> None:
     text, plain = history_of(made, tmp_path, "33332")
@@ -248,6 +250,6 @@ def test_too_many_misses_are_a_warning_about_blackstart_not_a_verdict(
     assert (plain["verdict"], plain["forecasts"]["too_narrow"]) == ("pass", True)
 
 
-def test_a_history_without_forecasts_says_nothing_of_them(made: Path, tmp_path: Path) -> None:
+def test_history_omits_the_forecast_section_without_forecasts(made: Path, tmp_path: Path) -> None:
     text, plain = history_of(made, tmp_path, "1")
     assert ("forecast" in text, "forecasts" in plain) == (False, False)

@@ -29,7 +29,7 @@ def incus_site() -> Inventory:
 
 
 @pytest.mark.parametrize("family", ["reboot", "cold-start", "guest-stop", "guest-reboot"])
-def test_a_healthy_site_passes(tmp_path: Path, family: str) -> None:
+def test_drills_pass_on_a_healthy_incus_site(tmp_path: Path, family: str) -> None:
     world = World(incus_site())
     assert Harness(tmp_path, world).run(fault_of(family)) == "pass"
     assert world.bitten
@@ -37,12 +37,12 @@ def test_a_healthy_site_passes(tmp_path: Path, family: str) -> None:
 
 
 @pytest.mark.parametrize("family", ["reboot", "guest-reboot"])
-def test_an_instance_that_stays_off_fails_it(tmp_path: Path, family: str) -> None:
+def test_drill_fails_when_an_incus_instance_stays_off(tmp_path: Path, family: str) -> None:
     world = World(incus_site(), Lies(never_returns=frozenset({"box"})))
     assert Harness(tmp_path, world).run(fault_of(family)) == "fail"
 
 
-def test_another_instance_of_that_name_is_not_touched(tmp_path: Path) -> None:
+def test_drill_is_refused_when_another_incus_instance_has_the_guest_name(tmp_path: Path) -> None:
     world = World(incus_site(), Lies(replaced={"box": 0.0}))
     with pytest.raises(Refusal, match="media_box is not box"):
         Harness(tmp_path, world).run(fault_of("guest-stop"))

@@ -34,7 +34,7 @@ def libvirt_site() -> Inventory:
 
 
 @pytest.mark.parametrize("family", [*FAMILIES, "memory"])
-def test_it_ends_as_on_proxmox(tmp_path: Path, family: str) -> None:
+def test_drill_verdicts_on_libvirt_match_those_on_proxmox(tmp_path: Path, family: str) -> None:
     verdicts = {}
     for name, site in (("pve", shared_site()), ("kvm", libvirt_site())):
         world = World(site)
@@ -46,12 +46,12 @@ def test_it_ends_as_on_proxmox(tmp_path: Path, family: str) -> None:
 
 
 @pytest.mark.parametrize("family", ["reboot", "guest-reboot"])
-def test_a_guest_that_stays_off_fails_it(tmp_path: Path, family: str) -> None:
+def test_drill_fails_when_a_libvirt_guest_stays_off(tmp_path: Path, family: str) -> None:
     world = World(libvirt_site(), Lies(never_returns=frozenset({"box"})))
     assert Harness(tmp_path, world).run(fault_of(family)) == "fail"
 
 
-def test_another_domain_of_that_name_is_not_touched(tmp_path: Path) -> None:
+def test_drill_is_refused_when_another_libvirt_domain_has_the_guest_name(tmp_path: Path) -> None:
     world = World(libvirt_site(), Lies(replaced={"box": 0.0}))
     with pytest.raises(Refusal, match=r"qemu box is not box"):
         Harness(tmp_path, world).run(fault_of("guest-stop"))
@@ -78,7 +78,9 @@ def without_k1(world: World) -> Site:
 
 
 @pytest.mark.parametrize("returns", [True, False])
-def test_a_domain_that_is_not_declared_must_run_again(tmp_path: Path, *, returns: bool) -> None:
+def test_drill_fails_when_an_undeclared_libvirt_domain_does_not_restart(
+    tmp_path: Path, *, returns: bool
+) -> None:
     world = World(libvirt_site(), Lies(never_returns=frozenset() if returns else {"k1"}))
     harness = Harness(tmp_path, world, without_k1(world))
     assert harness.run(fault_of("reboot", "a2")) == ("pass" if returns else "fail")

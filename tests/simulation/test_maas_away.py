@@ -68,14 +68,14 @@ def test_drill_is_refused_while_maas_reports_dhcpd_as_dead(
         Harness(tmp_path, World(shared_site())).run(fault_of("service-restart"))
 
 
-def test_a_maas_that_is_back_in_time_is_compared(tmp_path: Path) -> None:
+def test_drill_passes_when_maas_recovers_in_time(tmp_path: Path) -> None:
     story = told(tmp_path, REASONS["503"], MID_DRILL, MID_DRILL + 4, "pass")
     assert "nothing-else-changed x1" in story
 
 
 @pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
 @pytest.mark.parametrize("begins", [6.2, MID_DRILL], ids=["at the import", "while it imports"])
-def test_an_import_is_reverted_although_maas_says_nothing_more(
+def test_image_import_is_reverted_when_maas_stops_answering(
     reason: str, begins: float, tmp_path: Path
 ) -> None:
     folder = Path(shutil.copytree(CASES / "image-sync", tmp_path / "case"))
@@ -93,7 +93,7 @@ def test_an_import_is_reverted_although_maas_says_nothing_more(
 
 
 @pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
-def test_no_import_is_begun_by_a_maas_that_says_nothing(reason: str, tmp_path: Path) -> None:
+def test_image_import_is_not_started_when_maas_does_not_answer(reason: str, tmp_path: Path) -> None:
     harness = Harness(tmp_path, World(shared_site(), Lies(maas_refuses={reason: (0.0, FOR_EVER)})))
     with pytest.raises(DriverError, match=re.escape(reason)):
         harness.run(fault_of("image-sync"))

@@ -67,12 +67,12 @@ def reasons(harness: Harness, verdict: str) -> str:
     )
 
 
-def test_every_scenario_has_its_turn() -> None:
+def test_every_maas_scenario_has_a_test_case() -> None:
     assert SCENARIOS.keys() == {*TARGETS, *(ill[0] for ill in ILL)}
 
 
 @pytest.mark.parametrize(("name", "target"), TARGETS.items(), ids=TARGETS)
-def test_a_site_that_is_well_passes(tmp_path: Path, name: str, target: str) -> None:
+def test_maas_scenario_passes_on_a_healthy_site(tmp_path: Path, name: str, target: str) -> None:
     harness = run(tmp_path, name, target)
     assert harness.verdict() == "pass", harness.watcher.notes
     assert not harness.open()
@@ -83,7 +83,9 @@ RESTARTS = [name for name in TARGETS if name.endswith(("_restart", "_guest_reboo
 
 
 @pytest.mark.parametrize("name", RESTARTS)
-def test_after_each_restart_everybody_who_consents_renews(tmp_path: Path, name: str) -> None:
+def test_maas_restart_scenarios_renew_the_lease_of_every_consenting_guest(
+    tmp_path: Path, name: str
+) -> None:
     harness = run(tmp_path, name, TARGETS[name])
     active = [entry.data for entry in harness.journal().of("fault.active")]
     assert [it["target"] for it in active] == [TARGETS[name], "box", "k1"]
@@ -139,7 +141,7 @@ ILL: tuple[tuple[str, str, dict[str, Any], str, str], ...] = (
 
 
 @pytest.mark.parametrize("ill", ILL, ids=lambda ill: f"{ill[0]}-{ill[1]}-{ill[3]}")
-def test_each_says_what_is_wrong(
+def test_maas_scenario_reports_the_simulated_failure(
     tmp_path: Path, ill: tuple[str, str, dict[str, Any], str, str]
 ) -> None:
     name, target, lies, verdict, said = ill
@@ -149,20 +151,20 @@ def test_each_says_what_is_wrong(
     assert not harness.open()
 
 
-def test_whom_they_are_about() -> None:
+def test_maas_and_dhcp_scenarios_target_the_hosts_that_run_those_services() -> None:
     assert SERVING["maas"](site()) == ["dns1"]
     assert SERVING["dhcp"](site()) == ["dns1", "dns2"]
     bare = site().model_copy(update={"maas": None, "dhcp": {}})
     assert SERVING["maas"](bare) == SERVING["dhcp"](bare) == []
 
 
-def test_name_server_stays_down_although_maas_starts_it(tmp_path: Path) -> None:
+def test_name_server_outage_is_held_although_maas_restarts_the_unit(tmp_path: Path) -> None:
     harness = run(tmp_path, "test_name_server_away", "dns1", watched=frozenset({"named.service"}))
     assert harness.verdict() == "pass"
     assert not harness.world.differences_from_initial_state()
 
 
-def test_further_controller_gets_maas_drills_but_no_dhcp_drills() -> None:
+def test_additional_maas_controller_gets_maas_drills_but_no_dhcp_drills() -> None:
     region = site().guests["box"].model_copy(update={"runs": ("maas",)})
     apart = site().model_copy(update={"guests": site().guests | {"box": region}})
     assert SERVING["maas"](apart) == ["box", "dns1"]

@@ -39,7 +39,7 @@ def simulated(tmp_path_factory: pytest.TempPathFactory) -> Recorded:
     return drill(tmp_path_factory.mktemp("simulated"), simulated=True)
 
 
-def test_the_summary_says_so_and_that_of_a_real_drill_is_as_ever(
+def test_only_a_simulated_drill_summary_has_the_simulated_fields(
     simulated: Recorded, tmp_path: Path
 ) -> None:
     told, real = (
@@ -50,18 +50,20 @@ def test_the_summary_says_so_and_that_of_a_real_drill_is_as_ever(
     assert told.keys() - real.keys() == {"simulated", "not_permitted"}
 
 
-def test_a_message_says_so(simulated: Recorded) -> None:
+def test_notification_marks_a_simulated_drill(simulated: Recorded) -> None:
     said = compose_drill_message("lab", [simulated])
     assert "SIMULATED, proves nothing about the site" in said.title
     assert "PASS SIMULATED one" in said.body
 
 
-def test_it_is_no_evidence(simulated: Recorded) -> None:
+def test_simulated_drill_cannot_be_packed_as_evidence(simulated: Recorded) -> None:
     with pytest.raises(UsageError, match="one is a simulated drill, so it is not evidence"):
         pack(simulated.directory, made_at="", made_by="")
 
 
-def test_a_pack_of_one_proves_nothing(simulated: Recorded, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_evidence_pack_of_a_simulated_drill_verifies_as_unproven(
+    simulated: Recorded, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def taken_for_real(recorded: Recorded) -> Summary:
         return summary_of(recorded).model_copy(update={"simulated": False})
 
@@ -72,7 +74,7 @@ def test_a_pack_of_one_proves_nothing(simulated: Recorded, monkeypatch: pytest.M
         verify_pack(made)
 
 
-def test_allure_says_so_live_and_afterwards(tmp_path: Path) -> None:
+def test_allure_results_mark_a_simulated_drill_live_and_when_regenerated(tmp_path: Path) -> None:
     """Both are the same test to Allure, and another one than the real drill."""
     scenario = f"{ROOT}/scenarios/test_node_reboot.py::test_node_reboot[pve1]"
     site = f"--inventory={ROOT}/inventory/rack.yaml"

@@ -19,13 +19,15 @@ SCENARIO = runpy.run_path(str(Path(__file__).parents[2] / "scenarios/test_nas_ou
 ]
 
 
-def test_a_client_that_boots_without_it_passes(tmp_path: Path) -> None:
+def test_nas_away_at_boot_passes_when_the_client_boots_without_the_nas(tmp_path: Path) -> None:
     world = World(load(CASES / "inventory.yaml"))
     SCENARIO(Harness(tmp_path, world).drill(budget_s=900.0), "nas1")
     assert world.differences_from_initial_state() == ()
 
 
-def test_a_client_that_waits_for_it_fails(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nas_away_at_boot_fails_when_the_client_hangs_waiting_for_the_nas(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setitem(SCENARIO.__globals__, "has_booted", lambda *_: False)
     world = World(load(CASES / "inventory.yaml"))
     with pytest.raises(DrillFailed, match="did not finish booting within"):
@@ -33,7 +35,9 @@ def test_a_client_that_waits_for_it_fails(tmp_path: Path, monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize("change", [{"host": "a1", "protocol": "smb"}, {"host": "nas1"}])
-def test_only_another_node_with_an_nfs_mount_is_rebooted(tmp_path: Path, change: dict) -> None:
+def test_nas_away_at_boot_reboots_only_another_node_with_an_nfs_mount(
+    tmp_path: Path, change: dict
+) -> None:
     site = load(CASES / "inventory.yaml")
     mounts = {"other": site.mounts["media"].model_copy(update=change), **site.mounts}
     world = World(site.model_copy(update={"mounts": mounts}))

@@ -46,7 +46,7 @@ def run_to_end(made, block):
 
 
 @pytest.mark.parametrize("text", [TEXT, TEXT.replace("guest: box", "host: box")])
-def test_services_may_name_a_node_with_either_key(text):
+def test_services_may_name_their_node_with_the_host_or_guest_key(text):
     site = parse(text, "site")
     entries = [site.maas, site.dns.servers["main"], site.dhcp["main"], site.compose["photos"]]
     assert {(it.host, it.guest) for it in entries} == {("box", "box")}
@@ -58,7 +58,7 @@ def test_host_and_guest_together_are_rejected():
         parse(TEXT.replace("eth0, guest: box", "eth0, guest: box, host: box"), "site")
 
 
-def test_every_service_drill_runs_on_the_node_and_every_skip_is_true(tmp_path):
+def test_service_drills_run_on_a_plain_host_and_skips_give_accurate_reasons(tmp_path):
     chosen = "dns_restart or dhcp_restart or docker or full_disk or memory or guest_stop"
     chosen += " or maas_restart or image_sync or dhcp_away or nas_stops"
     ran = run(
@@ -91,7 +91,7 @@ def test_plan_names_the_drills_that_a_nodes_consent_allows(tmp_path):
     assert ran.code == 0, ran.said
 
 
-def test_willing_guest_never_yields_a_node(tmp_path):
+def test_willing_guest_fixture_never_yields_a_node(tmp_path):
     (tmp_path / "test_own.py").write_text(
         "import pytest\n"
         "@pytest.mark.drill(fault='service-restart', serving='compose', budget='5m')\n"
@@ -102,7 +102,7 @@ def test_willing_guest_never_yields_a_node(tmp_path):
     assert "the scenario is for guests only, and compose runs on box" in ran.said
 
 
-def test_lost_containers_on_a_node_need_no_reboot(tmp_path):
+def test_container_loss_on_a_node_restarts_docker_without_a_reboot(tmp_path):
     harness, made, block = drill(tmp_path, lose_containers("box"))
     assert "every other Docker container on box" in run_to_end(made, block).blast_radius
     assert harness.world.bitten == ["wipe box", "restart-unit box"]
@@ -116,7 +116,7 @@ def test_node_that_does_not_redeploy_fails_and_gets_its_containers_back(tmp_path
     assert harness.world.differences_from_initial_state() == ()
 
 
-def test_lost_containers_on_a_guest_still_include_a_hard_stop(tmp_path):
+def test_container_loss_on_a_guest_includes_a_hard_stop(tmp_path):
     harness, made, block = drill(tmp_path, lose_containers("box"), inventory=shared_site())
     run_to_end(made, block)
     assert harness.world.bitten == ["wipe box", "stop-guest a1"]

@@ -19,7 +19,7 @@ from .test_rehearsal import SCENARIO, TURN
 from .test_upgrade import Told, tried  # noqa: F401 - a fixture
 
 
-def test_a_rehearsal_names_the_copy_and_what_it_lacks(tmp_path: Path) -> None:
+def test_rehearsal_progress_names_the_copy_and_what_it_is_waiting_for(tmp_path: Path) -> None:
     lies = LiesOfCopies(never_answers=frozenset({"dns1"}))
     harness = Harness(tmp_path, World(shared_site(), lies))
     with suppress(DrillFailed):
@@ -30,7 +30,9 @@ def test_a_rehearsal_names_the_copy_and_what_it_lacks(tmp_path: Path) -> None:
     assert 15 <= notes.count(line) <= 20
 
 
-def test_an_upgrade_names_its_step(tried, monkeypatch: pytest.MonkeyPatch) -> None:  # noqa: F811
+def test_upgrade_rehearsal_progress_names_the_current_step(
+    tried, monkeypatch: pytest.MonkeyPatch
+) -> None:  # noqa: F811
     notes: list[str] = []
     monkeypatch.setattr("blackstart.drill.reminder.EVERY_S", 0.0)
     monkeypatch.setattr(Watcher, "note", lambda _, text: notes.append(text))
@@ -40,7 +42,7 @@ def test_an_upgrade_names_its_step(tried, monkeypatch: pytest.MonkeyPatch) -> No
     assert steps >= {"to boot", "to stay up", "to finish the step 'install packages'"}
 
 
-def test_an_own_condition_is_named_and_a_recovery_is_repeated(
+def test_progress_reminders_name_a_custom_condition_and_repeat_recovery_status(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def never() -> bool:

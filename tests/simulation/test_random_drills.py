@@ -108,7 +108,7 @@ def no_loose_end(world: World, harness: Harness) -> None:
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_drill(seed: int, root: Path) -> None:
+def test_random_drill_never_passes_falsely_and_leaves_nothing_behind(seed: int, root: Path) -> None:
     drawn = draw(seed)
     world = World(shared_site(), drawn.lies)
     harness = Harness(root, world)
@@ -123,7 +123,9 @@ def test_drill(seed: int, root: Path) -> None:
     no_loose_end(world, harness)
 
 
-def test_enough_of_them_pass(capsys: pytest.CaptureFixture[str]) -> None:
+def test_random_drills_reach_every_verdict_and_enough_pass(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     drawn = sum(VERDICTS.values())
     if drawn < SEEDS:
         pytest.skip(f"only {drawn} of {SEEDS} drills ran in this process")
@@ -133,7 +135,7 @@ def test_enough_of_them_pass(capsys: pytest.CaptureFixture[str]) -> None:
     assert set(VERDICTS) == {"pass", "fail", "unproven", "refused"}
 
 
-def test_every_family_and_many_lies_are_drawn() -> None:
+def test_random_drills_cover_every_fault_and_many_failure_modes() -> None:
     every = [draw(seed) for seed in range(SEEDS)]
     assert {item.family for item in every} == set(TARGETS)
     assert sum(item.honest for item in every) >= 0.2 * SEEDS

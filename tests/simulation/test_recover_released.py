@@ -52,7 +52,7 @@ def accept_redeploy_without_project_name(world, plan):
             world.run = lambda host, line, run=run, lines=lines: run(host, lines.get(line, line))
 
 
-def test_every_release_has_all_its_plans():
+def test_stored_plans_exist_for_every_fault_of_each_release():
     assert {version: len(released_plans(version)) for version in FAMILY_COUNTS} == FAMILY_COUNTS
 
 
@@ -64,7 +64,7 @@ def test_every_release_has_all_its_plans():
         for row in released_plans(version)
     ],
 )
-def test_an_active_fault_is_reverted_from_a_released_plan(family, stored, tmp_path):
+def test_recover_reverts_a_fault_from_a_plan_stored_by_a_release(family, stored, tmp_path):
     # Only recover may undo the fault, and no release held a unit down.
     world = World(site_for(family), Lies(deadman_idle=True, swallowed=frozenset({"hold-unit"})))
     harness, plan = Harness(tmp_path, world), PLAN.validate_python(stored)
@@ -87,7 +87,7 @@ def test_an_active_fault_is_reverted_from_a_released_plan(family, stored, tmp_pa
     assert world.differences_from_initial_state() == ()
 
 
-def test_a_plan_with_an_unknown_step_is_not_closed(tmp_path):
+def test_recover_does_not_close_a_plan_with_an_unknown_undo_step(tmp_path):
     stored = next(row["plan"] for row in released_plans("5f579ac") if row["family"] == "nas-block")
     harness = Harness(tmp_path, World(site_for("nas-block")))
     leave_open(harness, {**stored, "undo": [{"kind": "of-a-later-version"}]})
@@ -97,7 +97,7 @@ def test_a_plan_with_an_unknown_step_is_not_closed(tmp_path):
 
 
 @pytest.mark.parametrize(("version", "count"), [(".", 4), ("5cc2fd6e", 2), ("befa9636", 2)])
-def test_a_stored_journal_that_ends_at_the_injection_is_closed(version, count, tmp_path):
+def test_recover_closes_a_released_journal_that_ends_at_injection(version, count, tmp_path):
     inventory = load(RELEASED / "site.yaml" if version == "." else ROOT / "inventory/rack.yaml")
     closed = 0
     for journal in sorted((RELEASED / version / "reports/drills").glob(f"*/{FILE_NAME}")):

@@ -52,27 +52,27 @@ def rehearsed(
     return harness.verdict(), said
 
 
-def test_copies_that_are_as_promised(tmp_path: Path) -> None:
+def test_rehearsal_passes_when_copies_boot_and_serve(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path)
     assert verdict == "pass", said
     assert said["dns1"] == "pass: the copy booted with the declared address and serves dns/dns1"
     assert set(said) == {"box", "dns1"}
 
 
-def test_the_forecast_of_a_rehearsal_covers_its_copies(tmp_path: Path) -> None:
+def test_rehearsal_forecast_covers_its_copies(tmp_path: Path) -> None:
     harness = Harness(tmp_path, World(shared_site(), LiesOfCopies()))
     for fault, guests in ((rehearse(TURN), ("box", "dns1")), (reboot("a1"), ())):
         plan = fault.plan(harness.site)
         assert describe_drill_for_forecast(harness.drill().terms, [fault], plan).copies == guests
 
 
-def test_the_evidence_says_how_long_a_copy_took(tmp_path: Path) -> None:
+def test_rehearsal_evidence_records_the_restore_time_of_each_copy(tmp_path: Path) -> None:
     rehearsed(tmp_path)
     (journal,) = tmp_path.rglob("journal.jsonl")
     assert journal.read_text().count("restored, booted and serving after at most ") == 2
 
 
-def test_a_restore_that_takes_longer_than_it_may_fails(tmp_path: Path) -> None:
+def test_rehearsal_fails_when_the_restore_exceeds_its_budget(tmp_path: Path) -> None:
     assert rehearsed(tmp_path / "enough", budget_s=600.0)[0] == "pass"
     verdict, said = rehearsed(tmp_path / "late", budget_s=1.0)
     assert verdict == "fail"
@@ -82,7 +82,7 @@ def test_a_restore_that_takes_longer_than_it_may_fails(tmp_path: Path) -> None:
     )
 
 
-def test_the_guests_of_a_lost_host_and_what_they_lose(tmp_path: Path) -> None:
+def test_lost_host_rehearsal_reports_how_much_data_would_be_lost(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path, TURN.model_copy(update={"lost": "a2"}))
     assert verdict == "pass", said
     assert re.fullmatch(
@@ -91,7 +91,7 @@ def test_the_guests_of_a_lost_host_and_what_they_lose(tmp_path: Path) -> None:
     )
 
 
-def test_a_copy_that_serves_nothing_fails(tmp_path: Path) -> None:
+def test_rehearsal_fails_for_a_copy_whose_service_does_not_listen(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path, never_answers=frozenset({"dns1"}))
     assert verdict == "fail"
     assert said["dns1"] == "fail: dns/dns1: nothing listens on port 53"
@@ -99,7 +99,9 @@ def test_a_copy_that_serves_nothing_fails(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("other", ["pass", "fail"])
-def test_a_copy_that_ends_soon_after_it_served_fails(tmp_path: Path, other: str) -> None:
+def test_rehearsal_fails_for_a_copy_that_stops_soon_after_serving(
+    tmp_path: Path, other: str
+) -> None:
     silent = frozenset({"box"} if other == "fail" else ())
     verdict, said = rehearsed(tmp_path, ended=frozenset({"dns1"}), never_answers=silent)
     assert verdict == "fail"
@@ -107,21 +109,21 @@ def test_a_copy_that_ends_soon_after_it_served_fails(tmp_path: Path, other: str)
     assert said["box"].startswith(other)
 
 
-def test_a_backup_that_ends_in_the_middle_fails_alone(tmp_path: Path) -> None:
+def test_truncated_backup_fails_only_its_own_guest(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path, cut_off=frozenset({"dns1"}))
     assert verdict == "fail"
     assert said["dns1"] == f"fail: the backup could not be restored: {CUT_OFF}"
     assert said["box"].startswith("pass")
 
 
-def test_a_backup_without_the_data_of_its_guest_fails(tmp_path: Path) -> None:
+def test_rehearsal_fails_when_the_backup_lacks_the_sentinel_file(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path, emptied=frozenset({"box"}))
     assert verdict == "fail"
     assert said["box"].startswith("fail: sentinel ")
     assert said["box"].endswith(" is missing from the backup")
 
 
-def test_a_backup_older_than_its_guest_may_lose_fails(tmp_path: Path) -> None:
+def test_rehearsal_fails_when_the_backup_is_older_than_allowed(tmp_path: Path) -> None:
     box, dns1 = TURN.copies
     old = dns1.point.model_copy(update={"made_at": dns1.point.made_at - 60 * 86400.0})
     turn = Turn(host="a1", copies=(box, dns1.model_copy(update={"point": old})))
@@ -146,7 +148,9 @@ def test_a_backup_older_than_its_guest_may_lose_fails(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_a_way_out_of_their_network_ends_it_at_once(tmp_path: Path, lies, reason) -> None:
+def test_rehearsal_ends_immediately_when_network_isolation_is_broken(
+    tmp_path: Path, lies, reason
+) -> None:
     verdict, _ = rehearsed(tmp_path, **lies, never_answers=frozenset({"box"}))
     assert verdict == "fail"
     (journal,) = tmp_path.rglob("journal.jsonl")
@@ -157,7 +161,7 @@ def test_a_way_out_of_their_network_ends_it_at_once(tmp_path: Path, lies, reason
     assert at["fault.revert-proven"] - at["fault.active"] < 60
 
 
-def test_what_a_copy_lacks_for_want_of_another_proves_nothing(tmp_path: Path) -> None:
+def test_copy_failure_is_unproven_when_its_dependency_was_not_restored(tmp_path: Path) -> None:
     box, dns1 = TURN.copies
     alone = Turn(host="a1", copies=(box, dns1.model_copy(update={"without": ("dns2",)})))
     verdict, said = rehearsed(tmp_path, alone, never_answers=frozenset({"dns1"}))
@@ -172,11 +176,13 @@ def test_what_a_copy_lacks_for_want_of_another_proves_nothing(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("step", ["restore-copy", "start-copy"])
-def test_a_copy_that_is_not_there_proves_nothing(tmp_path: Path, step: str) -> None:
+def test_rehearsal_is_unproven_when_a_copy_was_not_restored_or_started(
+    tmp_path: Path, step: str
+) -> None:
     assert rehearsed(tmp_path, swallowed=frozenset({step}))[0] == "unproven"
 
 
-def test_a_copy_that_nothing_gives_an_address_proves_nothing(
+def test_copy_without_an_address_is_unproven_without_its_dhcp_server(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     read = copy_look.addresses_by_mac

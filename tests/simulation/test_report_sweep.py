@@ -140,7 +140,7 @@ def root() -> Iterator[Path]:
 
 
 @pytest.mark.parametrize("name", DRILLS)
-def test_a_terminal_that_is_gone_stops_no_undo(root: Path, name: str) -> None:
+def test_fault_is_reverted_when_the_terminal_closes_at_any_line(root: Path, name: str) -> None:
     clean = Run(root / "clean", DRILLS[name]())
     assert clean.passes(), clean.terminal.notes
     wrong: list[str] = []
@@ -151,7 +151,7 @@ def test_a_terminal_that_is_gone_stops_no_undo(root: Path, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", DRILLS)
-def test_a_full_disk_stops_no_undo(root: Path, name: str) -> None:
+def test_fault_is_reverted_when_the_disk_fills_at_any_journal_line(root: Path, name: str) -> None:
     clean = Run(root / "clean", DRILLS[name]())
     assert clean.passes(), clean.terminal.notes
     steps = clean.harness.steps()
@@ -163,7 +163,7 @@ def test_a_full_disk_stops_no_undo(root: Path, name: str) -> None:
     assert not wrong, "\n".join(wrong)
 
 
-def test_a_terminal_that_closes_while_machines_are_switched_off_leaves_none_off(
+def test_sighup_during_a_cold_start_leaves_no_machine_off(
     root: Path,
 ) -> None:
     """With SIGHUP, and every line after it fails; no controller has a timer."""
@@ -185,7 +185,7 @@ def test_a_terminal_that_closes_while_machines_are_switched_off_leaves_none_off(
     assert run.harness.verdict() == "unproven"
 
 
-def test_the_undo_is_sent_before_anything_is_written_or_shown(root: Path) -> None:
+def test_undo_is_sent_before_anything_is_journaled_or_printed(root: Path) -> None:
     """A journal on a mount that hangs with the fault would otherwise never let it be sent."""
     run = Run(root, DRILLS["nas-block"]())
     real, seen = Journal.write, []
@@ -206,7 +206,7 @@ def test_the_undo_is_sent_before_anything_is_written_or_shown(root: Path) -> Non
     assert not any(active for _, active in seen[held:])
 
 
-def test_a_drill_that_can_no_longer_pass_holds_its_fault_no_longer(root: Path) -> None:
+def test_broken_output_pipe_ends_the_fault_hold_early(root: Path) -> None:
     run = Run(root, DRILLS["nas-block"]())
     drill, clock = run.harness.drill(), run.harness.world.clock
     began = clock.now
@@ -221,7 +221,7 @@ def test_a_drill_that_can_no_longer_pass_holds_its_fault_no_longer(root: Path) -
     assert clock.now - began < 60.0
 
 
-def test_a_drill_whose_end_cannot_be_shown_is_no_pass(root: Path) -> None:
+def test_error_while_reporting_the_result_fails_the_test_but_keeps_the_verdict(root: Path) -> None:
     """All is judged and the journal closed; then the files or the summary fail."""
     run = Run(root, DRILLS["nas-block"]())
 
@@ -233,7 +233,7 @@ def test_a_drill_whose_end_cannot_be_shown_is_no_pass(root: Path) -> None:
     assert run.harness.verdict() == "pass"  # of the site; the exit code tells of the record
 
 
-def test_a_disk_that_has_room_again_leaves_a_whole_journal(root: Path) -> None:
+def test_briefly_full_disk_leaves_a_valid_journal_and_an_unproven_drill(root: Path) -> None:
     """Only the lines that had no room are missing, and the drill says so."""
     run = Run(root, DRILLS["nas-block"]())
     real = Journal.write

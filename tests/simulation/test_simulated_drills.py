@@ -49,7 +49,7 @@ def failing(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     return run(home, "blackstart", "drill", "--simulated", "--world", FAILING, "--junitxml=it.xml")
 
 
-def test_the_short_tour_passes_and_proves_nothing(tmp_path: Path) -> None:
+def test_simulated_tour_passes_and_says_that_the_real_site_was_not_tested(tmp_path: Path) -> None:
     ran = run(tmp_path, "blackstart", "drill", "--simulated")
     assert ran.code == 0, ran.said
     assert [it["scenario"] for it in ran.summaries] == [
@@ -62,18 +62,18 @@ def test_the_short_tour_passes_and_proves_nothing(tmp_path: Path) -> None:
     assert [path.name for path in (tmp_path / "reports").iterdir()] == ["simulated"]
 
 
-def test_the_reason_of_a_verdict_is_printed_once(failing: Ran) -> None:
+def test_failure_reason_of_a_simulated_drill_is_printed_once(failing: Ran) -> None:
     assert failing.said.count("guests-boot [docker1]") == 1, failing.said
 
 
-def test_a_broken_promise_fails(failing: Ran) -> None:
+def test_simulated_drill_exits_1_when_an_invariant_fails(failing: Ran) -> None:
     assert failing.code == 1, failing.said
     assert "guests-boot [docker1]: docker1 is stopped" in failing.said
     assert [it["verdict"] for it in failing.summaries] == ["fail", "pass"]
     assert failing.last_line == NOTHING_PROVEN
 
 
-def test_journal_page_and_test_results_say_that_it_is_simulated(failing: Ran) -> None:
+def test_journal_pages_and_junit_results_mark_the_drill_as_simulated(failing: Ran) -> None:
     for drill in failing.drills:
         first = json.loads((drill / "journal.jsonl").read_text().splitlines()[0])
         assert first["data"]["simulated"] is True
@@ -84,7 +84,7 @@ def test_journal_page_and_test_results_say_that_it_is_simulated(failing: Ran) ->
     assert [it.find(".//property[@name='simulated']") is not None for it in cases] == [True, True]
 
 
-def test_a_scenario_of_ones_own(tmp_path: Path) -> None:
+def test_custom_scenarios_run_in_the_simulation(tmp_path: Path) -> None:
     (tmp_path / "test_own.py").write_text(OWN)
     ran = run(tmp_path, "pytest", "--simulated", RACK, "test_own.py", "-k", "pve1 or app1")
     told = {it["scenario"]: (it["verdict"], it["reason"]) for it in ran.summaries}
@@ -98,7 +98,7 @@ def test_a_scenario_of_ones_own(tmp_path: Path) -> None:
     assert (ran.code, ran.last_line) == (1, NOTHING_PROVEN)
 
 
-def test_an_unknown_command_alone_is_unproven(tmp_path: Path) -> None:
+def test_command_that_the_simulation_does_not_support_exits_3(tmp_path: Path) -> None:
     (tmp_path / "test_own.py").write_text(OWN)
     words = ["--simulated", RACK, "test_own.py", "-k", "unknown and pve1"]
     assert run(tmp_path, "pytest", *words).code == 3
@@ -121,7 +121,7 @@ def test_an_unknown_command_alone_is_unproven(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_what_makes_no_sense_is_refused_with_the_reason(
+def test_invalid_use_of_simulated_is_a_usage_error(
     words: list[str], said: str, tmp_path: Path
 ) -> None:
     (tmp_path / "it.yaml").write_text("\nnever_returns: [dokcer1]\n")
@@ -131,7 +131,7 @@ def test_what_makes_no_sense_is_refused_with_the_reason(
     assert ran.drills == []
 
 
-def test_checks_are_skipped(tmp_path: Path) -> None:
+def test_checks_are_skipped_in_the_simulation(tmp_path: Path) -> None:
     ran = run(tmp_path, "pytest", "--simulated", RACK, str(ROOT / "checks"), "-k", "quorum", "-rs")
     assert ran.code == 3, ran.said
     assert "real hosts" in ran.said
@@ -158,7 +158,9 @@ sys.addaudithook(watch)
 """
 
 
-def test_it_asks_no_host_reads_no_secret_and_writes_only_reports(tmp_path: Path) -> None:
+def test_simulation_contacts_no_host_reads_no_secret_and_writes_only_reports(
+    tmp_path: Path,
+) -> None:
     secret = tmp_path / "secret"
     secret.write_text("hunter2")
     given = Path(__file__).with_name("mixed.yaml").read_text()

@@ -144,7 +144,9 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Home]:
         receiver.shutdown()
 
 
-def test_ten_drills_are_told_as_they_were(home: Home, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ten_scheduled_and_manual_drills_are_notified_and_reported_accurately(
+    home: Home, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for _ in range(3):
         done = home.watched()
         assert done.exit_code == 0, done.output

@@ -219,7 +219,9 @@ def waited_s(told: Told) -> float:
     return told.done[-1][1] - (told.at("start") or 0.0)
 
 
-def test_a_good_upgrade_says_its_times_changes_and_questions(tried: Any, tmp_path: Path) -> None:
+def test_passed_upgrade_rehearsal_reports_times_changes_and_debconf_questions(
+    tried: Any, tmp_path: Path
+) -> None:
     ended = tried(Told(log="file /etc/app.conf\nquestion app/port"), drilled=True, images=(WEB,))
     assert list(ended) == ["box"], "dns1 only comes along"
     trial = ended["box"].trial
@@ -370,7 +372,7 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_each_cause_is_told_apart(tried: Any, case: str) -> None:
+def test_upgrade_rehearsal_distinguishes_each_cause_of_failure(tried: Any, case: str) -> None:
     inside, due, expected = CASES[case]
     told = Told(**inside)
     assert said(tried(told, drilled=case == "failed unit", **due)["box"]).startswith(expected)
@@ -380,21 +382,21 @@ def test_each_cause_is_told_apart(tried: Any, case: str) -> None:
         assert told.at("start") is None
 
 
-def test_a_backup_that_does_not_serve_is_not_upgraded_and_stops_no_other(tried: Any) -> None:
+def test_unhealthy_copy_is_not_upgraded_and_does_not_block_the_others(tried: Any) -> None:
     dns1 = Told()
     ended = tried(Told(), dns1, lies={"never_answers": frozenset({"dns1"})})
     assert said(ended["dns1"]).endswith("already unhealthy: dns/dns1: nothing listens on port 53")
     assert (ended["box"].verdict, dns1.done) == ("pass", [])
 
 
-def test_copies_go_side_by_side(tried: Any) -> None:
+def test_copies_are_upgraded_concurrently(tried: Any) -> None:
     box, dns1 = Told(job="running 9", log=SETTING_UP), Told()
     ended = tried(box, dns1)
     assert [it.verdict for it in ended.values()] == ["fail", "pass"]
     assert dns1.done[-1][1] < box.at("report")
 
 
-def test_a_copy_is_not_blamed_for_one_that_it_needs(tried: Any) -> None:
+def test_copy_failure_is_unproven_when_its_dependency_failed_the_upgrade(tried: Any) -> None:
     box, dns1 = (Told(after={"unit": {"active": "failed"}}) for _ in range(2))
     ended = tried(box, dns1, needs=True)
     assert ended["box"].verdict == "fail"
@@ -405,7 +407,7 @@ def test_a_copy_is_not_blamed_for_one_that_it_needs(tried: Any) -> None:
     assert dns1.at("reboot") >= box.done[-1][1]
 
 
-def test_nothing_is_touched_when_nothing_could_be_fetched(
+def test_upgrade_rehearsal_restores_nothing_when_a_download_fails(
     tried: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     def refuse(_: Package) -> None:
@@ -417,7 +419,7 @@ def test_nothing_is_touched_when_nothing_could_be_fetched(
     assert not list(tmp_path.rglob("journal.jsonl"))
 
 
-def test_slow_commands_do_not_make_the_dead_man_fire(tried: Any, monkeypatch: Any) -> None:
+def test_slow_upgrade_commands_do_not_make_the_deadman_fire(tried: Any, monkeypatch: Any) -> None:
     """Each takes most of a step's time, and one look has several."""
     box, run = Told(), Told.run
 

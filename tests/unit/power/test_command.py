@@ -277,7 +277,9 @@ def test_site_without_a_ups_gets_no_power_findings_or_pages(site: Site) -> None:
 
 
 @pytest.mark.parametrize("way", ["power", "--keep-forecast", "--alluredir=reports/results"])
-def test_the_pages_have_the_picture_and_the_shortest_history(site: Site, way: str) -> None:
+def test_report_pages_include_the_power_chart_and_shortest_outage_sequence(
+    site: Site, way: str
+) -> None:
     site.of(DEAD_WINDOW)
     _ = site.power() if way == "power" else site.findings(way)
     for page in site.pages():
@@ -299,7 +301,9 @@ def looks():
 """
 
 
-def test_verify_prints_the_window_and_keeps_it_beside_its_drills(tmp_path: Path) -> None:
+def test_verify_prints_the_dead_window_and_saves_the_forecast_beside_the_drills(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "checks").mkdir()
     shutil.copy(CHECKS / "test_power_histories.py", tmp_path / "checks")
     (tmp_path / "conftest.py").write_text(ANSWERS + FEW)
@@ -313,25 +317,25 @@ def test_verify_prints_the_window_and_keeps_it_beside_its_drills(tmp_path: Path)
     assert (tmp_path / "old/power/home.json").exists()
 
 
-def test_a_damaged_file_is_no_forecast(site: Site) -> None:
+def test_damaged_power_forecast_file_is_reported_on_the_pages(site: Site) -> None:
     site.of(HEALTHY).power()
     (site.path / "reports/power/home.json").write_text("{")
     assert all("home.json cannot be read" in page for page in site.pages())
 
 
-def test_an_unproven_window_does_not_look_safe() -> None:
+def test_power_chart_marks_an_unproven_window_as_doubtful() -> None:
     svg = render_svg_file(sites.forecast(replace(HEALTHY, cycles_on_mains=None).setup()))
     assert (svg.count('class="doubt"'), svg.count('class="dead"')) == (len(sites.NODES) + 1, 1)
 
 
-def test_names_stay_text() -> None:
+def test_power_chart_escapes_site_and_machine_names() -> None:
     forecast = sites.forecast(DEAD_WINDOW.setup())
     svg = render_svg_file(forecast.model_copy(update={"site": ODD, "machines": {ODD: None}}))
     assert "<script" not in svg
     assert "$x$" in "".join(ElementTree.fromstring(svg).itertext())
 
 
-def test_a_long_wait_on_battery_leaves_room_for_the_shutdown() -> None:
+def test_power_chart_axis_compresses_a_long_wait_on_battery() -> None:
     axis = Axis([3000.0, 3010.0, 3100.0])
     assert axis.x_position(3100.0) - axis.x_position(3000.0) > 2 * axis.x_position(3000.0)
     assert len(axis.breaks) == 1

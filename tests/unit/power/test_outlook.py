@@ -20,11 +20,11 @@ from tests.unit.power.sites import UNSEEN, random_history, random_site, site, ti
 DEAF = {"cycles_on_mains": False}
 
 
-def test_a_site_without_a_ups_has_no_outlook() -> None:
+def test_power_outlook_is_empty_without_a_ups() -> None:
     assert calculate_outlook(PowerSetup(supplies={}, machines={})) == PowerOutlook()
 
 
-def test_a_healthy_site_is_quiet() -> None:
+def test_power_outlook_of_a_healthy_site_has_no_dead_window() -> None:
     ahead = calculate_outlook(site())
     assert [str(it) for it in ahead.windows] == [
         "If mains power returns at any time: every machine comes back by itself."
@@ -37,7 +37,7 @@ def test_a_healthy_site_is_quiet() -> None:
     assert (runtime.of, runtime.value, runtime.source) == ("ups/ups", "10m00s", "test")
 
 
-def test_the_dead_window_is_from_fsd_to_the_cut() -> None:
+def test_dead_window_spans_from_forced_shutdown_to_the_outlet_cut() -> None:
     ahead = calculate_outlook(site(ups=DEAF))
     before, dead, after = ahead.windows
     assert str(dead) == (
@@ -53,25 +53,25 @@ def test_the_dead_window_is_from_fsd_to_the_cut() -> None:
 
 
 @pytest.mark.parametrize("changes", [{"supply": None, "watches": None}, {"watches": None}], ids=str)
-def test_a_machine_that_nothing_protects_is_no_alarm(changes: dict[str, Any]) -> None:
+def test_machine_without_ups_protection_is_an_expected_loss(changes: dict[str, Any]) -> None:
     ahead = calculate_outlook(site(pc=changes))
     assert list(ahead.windows[-1].hard_cut) == ["pc"]
     assert not any(it.has_unexpected_loss for it in ahead.windows)
 
 
-def test_a_stop_time_is_held_against_the_battery() -> None:
+def test_outlook_reports_a_shutdown_that_outlasts_the_battery() -> None:
     ahead = calculate_outlook(site(ups={"low_s": 180}, pve1={"stop_s": 233}))
     (need,) = (it for it in ahead.needs if it.battery_runs_out)
     assert str(need) == "pve1 needs 4m10s to shut down, and has 3m00s of battery to do it."
     assert "override.battery.runtime.low = 300" in need.fix
 
 
-def test_after_a_timer_the_rest_of_the_battery_counts() -> None:
+def test_shutdown_started_by_a_timer_has_the_rest_of_the_battery() -> None:
     ahead = calculate_outlook(site(nas1={"timers": (timer(60, "force"),)}))
     assert {it.gives_s for it in ahead.needs} == {540}
 
 
-def test_a_cut_before_a_secondary_is_down() -> None:
+def test_outlook_reports_an_outlet_cut_before_a_secondary_has_stopped() -> None:
     (race,) = calculate_outlook(site(pc={"stop_s": 100})).early_cuts
     assert (race.machine, race.other, race.late_s) == ("pc", "ups", 20)
     assert "on nas1 set FINALDELAY" in race.fix
@@ -80,7 +80,7 @@ def test_a_cut_before_a_secondary_is_down() -> None:
     assert "nodes.pc.stop_budget" in race.unproven
 
 
-def test_a_nas_that_goes_before_its_clients() -> None:
+def test_outlook_reports_a_nas_that_stops_before_its_clients() -> None:
     races = calculate_outlook(site(nas1={"final_delay_s": 5})).nas_first
     assert [(it.machine, it.other, it.late_s) for it in races] == [
         ("pve1", "nas1", 15),
@@ -88,18 +88,18 @@ def test_a_nas_that_goes_before_its_clients() -> None:
     ]
 
 
-def test_an_end_that_polling_decides_is_a_close_call() -> None:
+def test_outcome_that_depends_on_polling_is_a_close_call() -> None:
     assert calculate_outlook(site(ups={"low_s": 73})).windows[-1].close_calls == ("nas1",)
 
 
-def test_a_loss_is_found_without_a_runtime() -> None:
+def test_outlook_finds_a_loss_even_when_battery_runtime_is_unknown() -> None:
     shortest = calculate_outlook(site(ups={"runtime_s": UNSEEN, **DEAF})).shortest
     assert shortest
     assert [it.what for it in shortest.history] == ["mains-fail", "battery-low", "mains-return"]
     assert list(shortest.outcome.lost) == ["nas1", "pve1", "pve2"]
 
 
-def test_a_loss_that_needs_a_second_failure_is_found() -> None:
+def test_outlook_finds_a_loss_that_needs_a_second_mains_failure() -> None:
     ahead = calculate_outlook(random_site(Random(227)))
     assert not any(it.lost for it in ahead.windows)
     assert ahead.shortest
@@ -108,7 +108,7 @@ def test_a_loss_that_needs_a_second_failure_is_found() -> None:
 
 @pytest.mark.parametrize("wrong", [65535, -1, 0, None, float("nan"), UNSEEN], ids=repr)
 @pytest.mark.parametrize("field", ["runtime_s", "low_s", "off_delay_s"])
-def test_a_wrong_number_ends_in_no_promise(field: str, wrong: Any) -> None:
+def test_implausible_ups_value_makes_the_outlook_unproven(field: str, wrong: Any) -> None:
     setup = site(ups={field: wrong, **DEAF}, pc={"supply": None, "watches": None})
     ahead = calculate_outlook(setup)
     (number,) = (it for it in ahead.numbers if it.missing)
@@ -143,7 +143,7 @@ def _hide(setup: PowerSetup, dice: Random) -> PowerSetup:
     return PowerSetup.model_validate(data)
 
 
-def test_in_a_thousand_histories_every_fix_works() -> None:
+def test_suggested_fixes_prevent_the_loss_in_random_outage_sequences() -> None:
     fixes = 0
     for seed in range(1000):
         dice = Random(seed)
@@ -159,7 +159,7 @@ def test_in_a_thousand_histories_every_fix_works() -> None:
     assert fixes > 500
 
 
-def test_what_is_told_of_a_half_known_site_is_true_of_the_real_one() -> None:
+def test_outcomes_proven_with_partial_data_match_those_with_full_data() -> None:
     told = 0
     for seed in range(200):
         dice = Random(seed)
@@ -173,7 +173,7 @@ def test_what_is_told_of_a_half_known_site_is_true_of_the_real_one() -> None:
 
 
 @pytest.mark.parametrize("seed", range(18))
-def test_the_outlook_agrees_with_play(seed: int) -> None:
+def test_outlook_windows_agree_with_the_outage_simulation(seed: int) -> None:
     dice = Random(seed)
     setup = random_site(dice) if seed % 3 else _hide(random_site(dice), dice)
     ahead = calculate_outlook(setup)
@@ -194,7 +194,7 @@ def test_the_outlook_agrees_with_play(seed: int) -> None:
 @pytest.mark.parametrize(
     "setup", [site(ups=DEAF), site(pve2={"timers": (timer(60, "stop"),)})], ids=["UPS", "timer"]
 )
-def test_beyond_its_margin_an_edge_holds_however_the_programs_poll(setup: PowerSetup) -> None:
+def test_window_edges_hold_beyond_their_margin_for_any_polling_phase(setup: PowerSetup) -> None:
     ahead = calculate_outlook(setup)
     for edge in (it.start for it in ahead.windows[1:]):
         for seconds in (edge.at_s - edge.margin_s - 0.1, edge.at_s + edge.margin_s + 0.1):

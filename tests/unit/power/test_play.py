@@ -49,7 +49,7 @@ def is_well(outcome: Outcome) -> bool:
     return not (outcome.lost or outcome.hard_cut or outcome.unproven)
 
 
-def test_a_clean_cycle_returns_by_itself() -> None:
+def test_machines_return_by_themselves_after_a_full_ups_shutdown_cycle() -> None:
     outcome = play(site(), back(1000))
     assert is_well(outcome)
     returns = [(391, "dark"), (1000, "booting"), (1040, "running")]
@@ -72,28 +72,30 @@ def test_a_clean_cycle_returns_by_itself() -> None:
     ],
     ids=["on battery", "low, before FSD", "from FSD to the hook", "off delay", "outlets off"],
 )
-def test_the_mains_return_in_each_stage(seconds: float, stopped: bool, lost_if_deaf: bool) -> None:
+def test_outage_outcome_depends_on_the_stage_in_which_mains_returns(
+    seconds: float, stopped: bool, lost_if_deaf: bool
+) -> None:
     good, deaf = play(site(), back(seconds)), play(site(ups=DEAF), back(seconds))
     assert is_well(good)
     assert when(good, "pve2", "booting") == [401] * stopped, "the on delay counts from the order"
     assert causes(deaf.lost) == dict.fromkeys(ALL * lost_if_deaf, "ignores-cut-on-mains")
 
 
-def test_the_phase_spans_what_polling_allows() -> None:
+def test_polling_phase_shifts_shutdown_within_the_poll_intervals() -> None:
     stops = [when(play(site(), back(999), it), "pve1", "stopping") for it in (0, 1)]
     assert stops == [[305], [317]]
     assert play(site(ups=DEAF), back(302), 0).lost
     assert not play(site(ups=DEAF), back(306), 1).lost
 
 
-def test_a_secondary_without_a_primary_goes_alone_after_hostsync() -> None:
+def test_secondary_without_a_primary_shuts_down_after_hostsync() -> None:
     setup = site(nas1={"primary": False})
     assert when(play(setup, back(999)), "pve1", "stopping") == [303.5 + 20 + 5]
     assert not row(play(setup, back(315)), "pve1"), "it calms down"
 
 
 @pytest.mark.parametrize(("version", "at_s"), [("2.8.0", [351]), ("2.8.1", []), ("2.8.5", [359])])
-def test_a_secondary_that_stays_logged_in_holds_the_primary(
+def test_secondary_that_stays_logged_in_delays_the_primary_shutdown(
     version: str, at_s: list[float]
 ) -> None:
     setup = site(pve1={"stays_logged_in": True, "version": version})
@@ -103,53 +105,53 @@ def test_a_secondary_that_stays_logged_in_holds_the_primary(
 @pytest.mark.parametrize(
     ("version", "after_s"), [("2.8.0", 22.5), ("2.8.1", 7.5), ("2.8.2", 7.5), ("2.8.3", 22.5)]
 )
-def test_a_server_that_is_lost_on_battery_counts_as_empty(version: str, after_s: float) -> None:
+def test_losing_the_ups_server_on_battery_triggers_shutdown(version: str, after_s: float) -> None:
     outcome = play(
         site(every={"version": version}, nas1={"timers": (timer(60, "stop"),)}), back(200)
     )
     assert when(outcome, "pve1", "stopping") == [63.5 + after_s]
 
 
-def test_a_server_that_is_lost_on_mains_stops_nothing() -> None:
+def test_losing_the_ups_server_while_on_mains_triggers_no_shutdown() -> None:
     outcome = play(site(nas1={"supply": None}), back(500))
     assert not row(outcome, "pve1")
     assert causes(outcome.hard_cut) == {"nas1": "no-ups"}
 
 
-def test_a_timer_is_cancelled_only_if_it_says_so() -> None:
+def test_upssched_timer_is_cancelled_on_mains_return_only_if_configured() -> None:
     for cancelled in (True, False):
         setup = site(pve2={"timers": (timer(60, "stop", cancelled=cancelled),)})
         assert bool(play(setup, back(30)).lost) != cancelled
 
 
-def test_a_secondary_that_reboots_into_fsd_stops_again_until_upsd_has_restarted() -> None:
+def test_secondary_that_reboots_during_fsd_shuts_down_again() -> None:
     setup = site(ups=DEAF, every={"reboots_after_s": 20, "boot_s": 10}, nas1={"final_delay_s": 90})
     outcome = play(setup, EARLY)
     assert when(outcome, "pve1", "stopping") == [21, 76]
     assert is_well(outcome)
 
 
-def test_an_unmount_hangs_until_the_nas_is_back() -> None:
+def test_client_shutdown_hangs_on_unmount_until_the_nas_returns() -> None:
     setup = site(ups=DEAF, every={"reboots_after_s": 60}, nas1={"final_delay_s": 5})
     outcome = play(setup, EARLY)
     assert when(outcome, "pve1", "waiting") == when(outcome, "nas1", "running") == [146]
     assert is_well(outcome)
 
 
-def test_last_state_starts_a_machine_that_was_still_waiting() -> None:
+def test_last_state_policy_restarts_a_machine_that_was_waiting_to_reboot() -> None:
     assert is_well(play(site(pve2={"restore_policy": "LastState", "reboots_after_s": 80}), EARLY))
 
 
-def test_the_battery_is_used_up_over_several_failures() -> None:
+def test_battery_drain_accumulates_over_consecutive_outages() -> None:
     outcome = play(site(), (*back(200), mains_fail(after_s=100), mains_return(after_s=400)))
     assert when(outcome, "ups/ups", "low") == [400]
 
 
-def test_the_battery_is_not_used_while_the_outlets_are_off() -> None:
+def test_battery_does_not_drain_while_the_outlets_are_off() -> None:
     assert is_well(play(site(), (*back(5000), mains_fail(after_s=100), mains_return(after_s=400))))
 
 
-def test_apcupsd_confirms_the_low_battery_and_waits_for_nobody() -> None:
+def test_apcupsd_shuts_all_hosts_down_together_after_confirming_low_battery() -> None:
     outcome = play(site(every=APCUPSD), back(999))
     assert when(outcome, "nas1", "stopping") == when(outcome, "pve1", "stopping") == [306.5]
     assert when(outcome, "ups/ups", "ordered") == [336.5]
@@ -340,7 +342,7 @@ CUTS: list[tuple[str, str, PowerSetup, History, str]] = [
         for it in cases
     ],
 )
-def test_each_cause_has_a_fix_that_works(  # noqa: PLR0917
+def test_each_power_loss_cause_has_a_fix_that_prevents_it(  # noqa: PLR0917
     kind: str, cause: str, name: str, setup: PowerSetup, history: History, words: str
 ) -> None:
     loss = getattr(play(setup, history), kind)[name]
@@ -353,16 +355,16 @@ def test_each_cause_has_a_fix_that_works(  # noqa: PLR0917
     assert name not in {*fixed.lost, *fixed.hard_cut, *fixed.unproven}
 
 
-def test_every_cause_is_shown() -> None:
+def test_every_power_loss_cause_has_a_test_case() -> None:
     assert {it[0] for it in LOSSES + CUTS} == set(CAUSES)
 
 
-def test_the_wait_that_is_advised_does_not_spoil_a_long_outage() -> None:
+def test_suggested_poweroff_wait_is_safe_in_a_long_outage() -> None:
     fixed = apply_edits(site(ups=DEAF), play(site(ups=DEAF), EARLY).lost["pve1"].edits)
     assert all(is_well(play(fixed, back(999), phase)) for phase in (0, 0.5, 1))
 
 
-def test_a_flag_that_is_not_known_matters_only_where_it_decides() -> None:
+def test_unknown_ups_behaviour_is_unproven_only_where_it_affects_the_outcome() -> None:
     unknown = {"cycles_on_mains": UNSEEN}
     outcome = play(site(ups=unknown), EARLY)
     assert (tuple(outcome.unproven), outcome.lost) == (ALL, {})
@@ -385,19 +387,19 @@ def test_a_flag_that_is_not_known_matters_only_where_it_decides() -> None:
     ],
     ids=str,
 )
-def test_what_is_unknown_of_one_machine_leaves_the_others_proven(changes: dict[str, Any]) -> None:
+def test_unknown_setting_makes_only_its_own_machine_unproven(changes: dict[str, Any]) -> None:
     outcome = play(site(pc=changes, pve2={"restore_policy": "LastState"}), back(999))
     assert (list(outcome.unproven), list(outcome.lost)) == (["pc"], ["pve2"])
     assert " of pc is not known" in outcome.unproven["pc"]
 
 
-def test_a_timer_whose_script_is_not_understood_is_played_every_way() -> None:
+def test_timer_with_an_unrecognised_script_is_unproven_once_it_fires() -> None:
     setup = site(pve2={"timers": (timer(60, "unknown"),)})
     assert is_well(play(setup, back(30)))
     assert list(play(setup, back(99)).unproven) == ["pve2"]
 
 
-def test_a_server_that_is_not_a_node_is_not_trusted() -> None:
+def test_outage_is_unproven_when_the_ups_server_is_not_a_declared_node() -> None:
     setup = PowerSetup(supplies={"ups": ups(host="10.0.0.9")}, machines={"pc": machine()})
     outcome = play(setup, back(400))
     assert "10.0.0.9, which is not a declared node" in outcome.unproven["pc"]
@@ -414,7 +416,7 @@ def test_a_server_that_is_not_a_node_is_not_trusted() -> None:
         (PowerSetup(supplies={}, machines={}), back(5), "no UPS"),
     ],
 )
-def test_a_history_that_cannot_be_played_is_refused(
+def test_impossible_outage_sequence_raises_value_error(
     setup: PowerSetup, history: History, message: str
 ) -> None:
     with pytest.raises(ValueError, match=message):
@@ -423,13 +425,13 @@ def test_a_history_that_cannot_be_played_is_refused(
 
 @pytest.mark.parametrize("version", ["2.8.0", "2.8.1"])
 @pytest.mark.parametrize("name", histories("2.8.0"))
-def test_the_real_programs_did_the_same(version: str, name: str) -> None:
+def test_outage_simulation_matches_recordings_of_real_nut(version: str, name: str) -> None:
     """``tox -e bench -- nut_histories --record`` plays them again."""
     seen = json.loads((RECORDED / f"nut-{version}.json").read_text())[name]
     assert differences(*histories(version)[name], seen)[1] <= SLACK_S
 
 
-def test_the_recordings_tell_the_two_releases_apart() -> None:
+def test_nut_2_8_1_recording_differs_from_the_2_8_0_simulation() -> None:
     name = "the server goes on battery"
     seen = json.loads((RECORDED / "nut-2.8.1.json").read_text())[name]
     assert differences(*histories("2.8.0")[name], seen)[1] > 5

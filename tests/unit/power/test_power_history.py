@@ -28,7 +28,7 @@ def world() -> World:
     return World(site_for(FAMILY))
 
 
-def test_an_owners_ups_gets_no_order(world: World) -> None:
+def test_power_history_fault_is_rejected_outside_the_rack(world: World) -> None:
     with pytest.raises(Rejected, match="only runs on the rack"):
         fault_of(FAMILY).plan(simulated_site(world))
 
@@ -42,20 +42,20 @@ def test_an_owners_ups_gets_no_order(world: World) -> None:
         (([mains_fail(), mains_return()],), "one step per argument"),
     ],
 )
-def test_wrong_steps_are_a_mistake_of_the_scenario(
+def test_invalid_outage_sequence_raises_scenario_error(
     history: tuple[PowerStep, ...], reason: str
 ) -> None:
     with pytest.raises(ScenarioError, match=reason):
         power_history("lab", *history)
 
 
-def test_a_step_that_waits_for_no_machine_of_the_site_is_refused(world: World) -> None:
+def test_outage_step_that_names_an_unknown_machine_is_rejected(world: World) -> None:
     fault = power_history("lab", mains_fail(), mains_return(while_stopping="a9"))
     with pytest.raises(Rejected, match="a machine that this site does not have"):
         fault.plan(site_of(world))
 
 
-def test_it_is_refused_until_an_earlier_history_is_restored(world: World) -> None:
+def test_power_history_is_rejected_until_the_previous_one_is_reverted(world: World) -> None:
     site, fault = site_of(world), fault_of(FAMILY)
     plan = fault.plan(site)
     fault.inject(site, plan)
@@ -65,7 +65,7 @@ def test_it_is_refused_until_an_earlier_history_is_restored(world: World) -> Non
     assert fault.plan(site).parameters["lost"] == []
 
 
-def test_a_ups_whose_numbers_are_not_known_is_not_played(world: World) -> None:
+def test_power_history_is_rejected_when_the_ups_values_are_unknown(world: World) -> None:
     site = site_of(world)
     hosts = {name: facts for name, facts in site.host_boots().items() if name == "box"}
     fault = power_history("lab", mains_fail(), mains_return(after_s=5))
@@ -73,7 +73,7 @@ def test_a_ups_whose_numbers_are_not_known_is_not_played(world: World) -> None:
         fault.plan(replace(site, host_boots=lambda: hosts))
 
 
-def test_a_loss_and_its_fix_are_shown_before_anything_is_touched(tmp_path: Path) -> None:
+def test_predicted_power_loss_and_its_fix_are_shown_before_injection(tmp_path: Path) -> None:
     harness = Harness(tmp_path, World(site_for(FAMILY), Lies(restore_policy={"a1": "LastState"})))
     assert harness.run(fault_of(FAMILY)) == "fail"
     notes = harness.watcher.notes
@@ -92,7 +92,7 @@ def test_a_loss_and_its_fix_are_shown_before_anything_is_touched(tmp_path: Path)
     ],
     ids=["orderly", "the monitor slept", "never came to rest", "a hung shutdown is a loss"],
 )
-def test_a_history_counts_only_if_nut_answered_and_it_ended(
+def test_power_history_is_confirmed_only_if_nut_reacted_and_the_outage_ended(
     world: World, states: str, trouble: str, holds: bool
 ) -> None:
     site, fault = site_of(world), fault_of(FAMILY)
@@ -102,7 +102,7 @@ def test_a_history_counts_only_if_nut_answered_and_it_ended(
     assert fault.prove_active(ended, fault.plan(site)).holds is holds
 
 
-def test_an_outage_that_the_battery_bridges_stops_nothing(tmp_path: Path, world: World) -> None:
+def test_short_outage_on_battery_stops_no_machine(tmp_path: Path, world: World) -> None:
     fault = power_history("lab", mains_fail(), mains_return(after_s=45))
     assert Harness(tmp_path, world).run(fault) == "pass"
     assert not world.bitten

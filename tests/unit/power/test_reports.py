@@ -35,7 +35,7 @@ def forecast(parts: dict[str, str], stop: str = "10s") -> Forecast:
     )
 
 
-def test_a_secondary_logs_out_long_before_it_has_stopped() -> None:
+def test_long_hostsync_does_not_protect_a_slow_secondary_from_the_outlet_cut() -> None:
     """rgc2000/NutClient-ESXi 14, networkupstools/nut 2133: a long HOSTSYNC does not help."""
     patient = {f"a2: {UPSMON}": "HOSTSYNC 150"}
     (cut,) = forecast(patient, stop="2m").problems("cut")
@@ -44,13 +44,13 @@ def test_a_secondary_logs_out_long_before_it_has_stopped() -> None:
 
 
 @pytest.mark.parametrize(("version", "right"), [("2.8.4", "unproven"), ("2.8.5", "pass")])
-def test_shutdownexit_is_trusted_from_the_release_that_mends_it(version: str, right: str) -> None:
+def test_shutdownexit_is_trusted_only_from_nut_2_8_5(version: str, right: str) -> None:
     """networkupstools/nut 3086."""
     parts = {f"a2: {UPSMON}": "HOSTSYNC 120", UPSMON: "SHUTDOWNEXIT -1", "nut version": version}
     assert forecast(parts, stop="90s").verdict == right
 
 
-def test_a_share_is_unmounted_after_its_server_has_gone() -> None:
+def test_nfs_client_that_outlasts_its_server_at_shutdown_is_reported() -> None:
     """systemd/systemd 6115."""
     mounted = {"mounted +": "192.0.2.12:/vms /mnt/vms nfs4 rw,hard 0 0"}
     (problem,) = forecast(mounted, stop="25s").problems("nas")
@@ -66,13 +66,13 @@ def test_a_share_is_unmounted_after_its_server_has_gone() -> None:
     ],
     ids=["networkupstools/nut 731", "networkupstools/nut 983", "networkupstools/nut 2190"],
 )
-def test_a_runtime_that_is_no_reading_promises_nothing(upsc: str) -> None:
+def test_implausible_battery_runtime_leaves_the_battery_unproven(upsc: str) -> None:
     told = forecast({"a2: upsc": upsc})
     assert {gap.machine for gap in told.gaps("battery")} == {"a1", "a2"}
     assert not told.problems()
 
 
-def test_a_synology_without_clients_needs_no_cut() -> None:
+def test_synology_without_ups_clients_need_not_cut_the_outlets() -> None:
     settings = 'ups_enabled="yes"\nups_safeshutdown="no"'
     given = powered({"inventory": "", "file /usr/syno/etc/ups/synoups.conf": settings})
     given["host_boots"]["nas"] = given["host_boots"]["a2"]

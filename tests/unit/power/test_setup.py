@@ -50,7 +50,7 @@ def timed(script: str, rules: str = "AT ONLINE * CANCEL-TIMER early") -> dict[st
     }
 
 
-def test_a_healthy_pair() -> None:
+def test_power_setup_is_built_from_a_healthy_primary_and_secondary() -> None:
     made = setup(PAIR | declared("cycles_on_mains: true"))
     supply, a1, a2 = made.supplies["cellar"], made.machines["a1"], made.machines["a2"]
     numbers = (supply.runtime_s, supply.low_s, supply.off_delay_s, supply.on_delay_s, supply.poll_s)
@@ -69,7 +69,7 @@ def test_a_healthy_pair() -> None:
 
 
 @pytest.mark.parametrize("parts", [{"inventory": "{}"}, {"nut installed": ""}])
-def test_a_site_without_a_ups_has_no_supplies(parts: dict[str, str]) -> None:
+def test_power_setup_has_no_supplies_without_a_ups(parts: dict[str, str]) -> None:
     made = setup(parts)
     assert made.supplies == {}
     a1 = made.machines["a1"]
@@ -77,20 +77,20 @@ def test_a_site_without_a_ups_has_no_supplies(parts: dict[str, str]) -> None:
 
 
 @pytest.mark.parametrize("inventory", ["{}", "ups: {host: a2, name: ups}"])
-def test_a_host_is_assumed_to_hang_on_the_ups_that_it_monitors(inventory: str) -> None:
+def test_host_is_assumed_to_be_fed_by_the_ups_that_it_monitors(inventory: str) -> None:
     made = setup(PAIR | {"inventory": inventory})
     assert [(label, it.host) for label, it in made.supplies.items()] == [("ups", "a2")]
     assert (made.machines["a1"].supply, made.machines["a2"].supply) == ("ups", "ups")
     assert "assumed to feed a1, a2" in made.supplies["ups"].runtime_s.source
 
 
-def test_a_server_that_is_no_node_is_read_through_its_secondary() -> None:
+def test_undeclared_ups_server_is_read_through_its_secondary() -> None:
     line = f"MONITOR ups@192.0.2.99 1 monuser {PASSWORD} slave"
     made = setup({"nut secondary": "", "file /etc/nut/upsmon.conf -MONITOR": line})
     assert (made.supplies["ups"].host, made.supplies["ups"].low_s.value) == ("192.0.2.99", 180)
 
 
-def test_a_host_that_does_not_answer_is_not_one_without_a_monitor() -> None:
+def test_unreachable_host_is_marked_unread_and_not_as_unmonitored() -> None:
     gone = unknown_record(HostBootFacts, "ssh a1", "No route to host")
     made = build_power_setup(site(ups={"host": "a2", "name": "ups"}), {"a1": gone}, {})
     assert "No route to host" in made.machines["a1"].unread
@@ -99,7 +99,7 @@ def test_a_host_that_does_not_answer_is_not_one_without_a_monitor() -> None:
 
 
 @pytest.mark.parametrize("wrong", ["65535", "3932100", "-1", "0", "", "none", "nan", "inf"])
-def test_a_value_that_a_ups_gives_wrongly_is_not_known(wrong: str) -> None:
+def test_implausible_ups_value_is_treated_as_unknown(wrong: str) -> None:
     said = f" {wrong}".rstrip()
     delays = f"ups.delay.shutdown:{said}\nups.delay.start:{said}"
     supply = alone({"upsc": f"battery.runtime:{said}\n{delays}"}).supplies["ups"]
@@ -122,12 +122,14 @@ def test_a_value_that_a_ups_gives_wrongly_is_not_known(wrong: str) -> None:
         ("!", "", None),
     ],
 )
-def test_how_long_a_low_battery_lasts(upsc: str, conf: str, low_s: float | None) -> None:
+def test_low_battery_duration_is_derived_from_the_ups_thresholds(
+    upsc: str, conf: str, low_s: float | None
+) -> None:
     made = alone({"upsc": upsc, "file /etc/nut/ups.conf +": conf})
     assert made.supplies["ups"].low_s.value == low_s
 
 
-def test_what_the_owner_has_measured_replaces_the_guess() -> None:
+def test_declared_low_battery_duration_overrides_the_ups_estimate() -> None:
     made = setup(PAIR | declared("low_battery_lasts: 2m") | {"a2: upsc": "battery.runtime: 65535"})
     assert (made.supplies["cellar"].low_s.value, made.supplies["cellar"].runtime_s.value) == (
         120,
@@ -136,11 +138,13 @@ def test_what_the_owner_has_measured_replaces_the_guess() -> None:
 
 
 @pytest.mark.parametrize(("commands", "cycles"), [("load.off", False), ("shutdown.return", None)])
-def test_only_the_lack_of_a_command_proves_something(commands: str, cycles: bool | None) -> None:
+def test_ups_cannot_cycle_on_mains_only_if_it_lacks_the_command(
+    commands: str, cycles: bool | None
+) -> None:
     assert alone({"upscmd": commands}).supplies["ups"].cycles_on_mains.value is cycles
 
 
-def test_cyberpower_rounds_its_delays_down() -> None:
+def test_cyberpower_delays_are_rounded_down_to_whole_minutes() -> None:
     parts = {"upsc": "ups.vendorid: 0764", "file /etc/nut/ups.conf +": "ondelay = 150"}
     supply = alone(parts).supplies["ups"]
     assert (supply.off_delay_s.value, supply.on_delay_s.value) == (0, 120)
@@ -156,7 +160,9 @@ def test_cyberpower_rounds_its_delays_down() -> None:
         ({UPSMON: "POWERDOWNFLAG /run/nut/killpower"}, True),
     ],
 )
-def test_whether_the_hook_acts(parts: dict[str, str], runs: bool) -> None:
+def test_shutdown_hook_runs_only_if_it_is_installed_and_enabled(
+    parts: dict[str, str], runs: bool
+) -> None:
     assert alone(parts).machines["a1"].monitor.runs_hook.value is runs
 
 
@@ -172,13 +178,15 @@ def test_whether_the_hook_acts(parts: dict[str, str], runs: bool) -> None:
         ("/usr/local/bin/missing", None),
     ],
 )
-def test_whether_the_shutdown_command_stops(command: str, stops: bool | None) -> None:
+def test_shutdowncmd_is_classified_by_whether_it_stops_the_host(
+    command: str, stops: bool | None
+) -> None:
     script = f"#!/bin/bash\nTOKEN={PASSWORD}\nqm shutdown 100\nshutdown -h now"
     made = alone({UPSMON: f'SHUTDOWNCMD "{command}"', "file /usr/local/bin/down": script})
     assert made.machines["a1"].monitor.stops.value is stops
 
 
-def test_a_timer_that_upssched_never_starts_is_not_played() -> None:
+def test_upssched_timer_without_pipe_settings_is_ignored() -> None:
     parts = timed("upsmon -c fsd")
     assert alone(parts).machines["a1"].monitor.timers
     broken = {title: text.replace(PIPES, "") for title, text in parts.items()}
@@ -191,7 +199,9 @@ def test_a_timer_that_upssched_never_starts_is_not_played() -> None:
     ids=["unprivileged", "upsmon -p"],
 )
 @pytest.mark.skipif(os.geteuid() == 65534, reason="the files must not belong to nobody")
-def test_a_timer_needs_a_pipe_that_upsmon_may_create(change: dict[str, str], starts: bool) -> None:
+def test_upssched_timer_counts_only_if_upsmon_may_create_its_pipe(
+    change: dict[str, str], starts: bool
+) -> None:
     parts = {
         key: it.replace("/run/nut/", "/etc/nut/") for key, it in timed("upsmon -c fsd").items()
     }
@@ -199,14 +209,14 @@ def test_a_timer_needs_a_pipe_that_upsmon_may_create(change: dict[str, str], sta
     assert bool(alone(parts | change).machines["a1"].monitor.timers) == starts
 
 
-def test_minsupplies_and_the_hook_timeout_reach_the_setup() -> None:
+def test_power_setup_includes_minsupplies_and_the_hook_timeout() -> None:
     made = alone({UPSMON: "MINSUPPLIES 0", "file /etc/os-release": "ID=fedora\nVERSION_ID=42"})
     monitor = made.machines["a1"].monitor
     assert (monitor.ignores_ups, monitor.hook_timeout_s) == (True, 45)
 
 
 @pytest.mark.parametrize(("written", "seconds"), [("20", 20), ('"1m"', 60), ("soon", 0)])
-def test_poweroff_wait(written: str, seconds: float | None) -> None:
+def test_poweroff_wait_is_parsed_into_seconds(written: str, seconds: float | None) -> None:
     made = alone({NUT_CONF: f"POWEROFF_WAIT={written}"})
     assert made.machines["a1"].monitor.reboots_after_s == seconds
 
@@ -229,19 +239,19 @@ def test_poweroff_wait(written: str, seconds: float | None) -> None:
         (f'case $1 in early) curl -d "on battery" https://u:{PASSWORD}@ntfy.test ;; esac', None),
     ],
 )
-def test_what_a_timer_does(script: str, action: str | None) -> None:
+def test_upssched_timer_action_is_derived_from_its_script(script: str, action: str | None) -> None:
     timers = alone(timed(script)).machines["a1"].monitor.timers
     expected = [(30, action, True)] if action else []
     assert [(it.after_s.value, it.action, it.cancelled) for it in timers] == expected
 
 
-def test_a_timer_counts_only_if_upsmon_starts_it() -> None:
+def test_upssched_timer_counts_only_if_upsmon_starts_it() -> None:
     assert not alone(timed("poweroff", "")).machines["a1"].monitor.timers[0].cancelled
     silent = timed("poweroff") | {UPSMON: "NOTIFYCMD /sbin/upssched"}
     assert alone(silent).machines["a1"].monitor.timers == ()
 
 
-def test_apcupsd() -> None:
+def test_power_setup_is_built_from_apcupsd_configuration() -> None:
     made = setup({"apcupsd": "", "file /etc/apcupsd/apcupsd.conf +": "TIMEOUT 60"})
     supply, monitor = made.supplies["ups"], made.machines["a1"].monitor
     assert (supply.runtime_s.value, supply.low_s.value, supply.off_delay_s.value) == (1200, 180, 90)
@@ -259,7 +269,7 @@ def test_apcupsd() -> None:
         ((), None, None, None),
     ],
 )
-def test_the_stop_time_is_the_longest_measured_then_the_budget(
+def test_stop_time_is_the_longest_measurement_or_else_the_budget(
     journal: tuple[float, ...], drilled: float | None, budget: str | None, seconds: float | None
 ) -> None:
     nodes = document()["nodes"]
@@ -269,13 +279,13 @@ def test_the_stop_time_is_the_longest_measured_then_the_budget(
     assert made.machines["a1"].stop_s.value == seconds
 
 
-def test_after_a_shutdown_that_hung_no_shorter_time_is_promised() -> None:
+def test_stop_time_is_unknown_after_a_hung_shutdown_in_a_drill() -> None:
     hung = Observed[float](source="drill", error="a1 was not off after 10m00s")
     made = build_power_setup(site(), {"a1": but(shutdowns=(40.0,))}, {}, {"a1": hung})
     assert made.machines["a1"].stop_s == hung
 
 
-def test_a_shutdown_that_did_not_reach_its_end_is_not_measured() -> None:
+def test_unfinished_shutdown_in_the_journal_is_not_measured() -> None:
     begun = {"MESSAGE_ID": "98268866d1d54a499c4e98921d93bc40"}
     stopped = {"MESSAGE_ID": "d93fb3c9c24d451a97cea615ce59c00b"}
     entries = [
@@ -290,7 +300,7 @@ def test_a_shutdown_that_did_not_reach_its_end_is_not_measured() -> None:
 
 
 @pytest.mark.parametrize("wrong", ["65535", "-1", "0", "none"])
-def test_a_wrong_runtime_never_ends_in_a_promise(wrong: str) -> None:
+def test_implausible_battery_runtime_makes_the_battery_margin_unproven(wrong: str) -> None:
     nodes = {name: body | {"stop_budget": "10s"} for name, body in document()["nodes"].items()}
     supply = {"host": "a1", "name": "ups", "feeds": ["a1"], "cycles_on_mains": True}
     inventory = site(nodes=nodes, power={"supplies": {"ups": supply}})
@@ -305,7 +315,7 @@ def test_a_wrong_runtime_never_ends_in_a_promise(wrong: str) -> None:
     assert (gives(wrong), gives("600")) == (None, 180)
 
 
-def test_pauses_in_scripts_count() -> None:
+def test_sleeps_in_shutdown_scripts_add_to_the_delays() -> None:
     assert (
         alone(timed("sleep 1m; upsmon -c fsd")).machines["a1"].monitor.timers[0].after_s.value == 90
     )
@@ -319,7 +329,7 @@ def test_pauses_in_scripts_count() -> None:
 
 
 @pytest.mark.parametrize("check", checks_in("test_ups"))
-def test_a_healthy_pair_hears_nothing(check: str) -> None:
+def test_ups_checks_pass_on_a_healthy_primary_and_secondary(check: str) -> None:
     """With a repeater for a driver, which lists no command that cycles the outlets."""
     supply = (
         "{host: a2, name: ups, feeds: [a1, a2, switch], secondaries: [a1], cycles_on_mains: true}"
@@ -335,6 +345,6 @@ def test_a_healthy_pair_hears_nothing(check: str) -> None:
 
 
 @pytest.mark.parametrize("check", checks_in("test_ups"))
-def test_nut_that_is_only_installed_is_quiet_without_root(check: str) -> None:
+def test_ups_checks_are_skipped_without_root_when_nut_is_not_in_use(check: str) -> None:
     closed = Observed[object](source="ssh a1", error="no right", because=needs_root_cause("a1"))
     assert ask(check, well().model_copy(update={"power": closed})).verdict == "n/a"

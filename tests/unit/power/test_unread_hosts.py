@@ -59,7 +59,7 @@ def nothing_read() -> Forecast:
     return calculate(document, {name: unreachable(it) for name, it in HOST_KEYS.items()})
 
 
-def test_the_terminal_has_one_line_for_each_cause(nothing_read: Forecast) -> None:
+def test_power_output_has_one_unproven_line_per_cause(nothing_read: Forecast) -> None:
     assert nothing_read.verdict == "unproven"
     lines = unproven_lines(nothing_read)
     fixes = ("`ssh:` login", "power_returns", *(it.fix for it in HOST_KEYS.values()))
@@ -68,7 +68,7 @@ def test_the_terminal_has_one_line_for_each_cause(nothing_read: Forecast) -> Non
 
 
 @pytest.mark.parametrize("view", ["terminal", "svg", "page"])
-def test_no_view_repeats_a_cause_or_gives_unrelated_advice(
+def test_power_views_state_each_cause_once_without_unrelated_advice(
     nothing_read: Forecast, view: str, tmp_path: Path
 ) -> None:
     if view == "terminal":
@@ -86,7 +86,7 @@ def test_no_view_repeats_a_cause_or_gives_unrelated_advice(
     assert "simulated outage sequences" not in text
 
 
-def test_a_login_without_root_is_the_only_cause() -> None:
+def test_missing_root_access_is_the_only_unproven_cause_reported() -> None:
     hosts, cause = HEALTHY.hosts(), needs_root_cause("pve1")
     closed = Observed(source="ssh pve1", error="no right", because=cause)
     hosts["pve1"] = hosts["pve1"].model_copy(update={"power": closed})
@@ -94,18 +94,18 @@ def test_a_login_without_root_is_the_only_cause() -> None:
     assert line.endswith(f"{cause.problem}; fix: {cause.fix}")
 
 
-def test_a_ups_that_reports_nothing_is_one_cause() -> None:
+def test_ups_without_any_values_is_reported_as_one_cause() -> None:
     silent = replace(HEALTHY, values=dict.fromkeys(VALUES))
     (line,) = unproven_lines(calculate(silent.document(), silent.hosts()))
     assert "`upsc ups@localhost`" in line
 
 
-def test_a_value_that_a_readable_ups_lacks_keeps_its_own_advice() -> None:
+def test_missing_battery_runtime_advises_calibrating_the_ups() -> None:
     home = replace(HEALTHY, values={"battery.runtime": None})
     assert "calibrate the UPS" in printed(calculate(home.document(), home.hosts()))
 
 
-def test_a_forecast_of_a_released_version_keeps_its_reasons() -> None:
+def test_power_forecast_stored_by_a_release_keeps_its_unproven_reasons() -> None:
     forecast = page.Saved.model_validate_json(RELEASED.read_bytes()).forecast
     reasons = {gap.why for gap in forecast.gaps()}
     assert reasons == {it.missing for it in forecast.outlook.numbers if it.missing}

@@ -37,14 +37,14 @@ def drilled(root: Path, name: str, stop_s: float, *, simulated: bool = False) ->
     return harness.drills / name
 
 
-def test_the_summary_shows_the_stop_time(tmp_path: Path) -> None:
+def test_ups_shutdown_summary_shows_the_stop_time(tmp_path: Path) -> None:
     directory = drilled(tmp_path, "1", 10)
     assert "shutdown  a2 powered off 10s after its shutdown command" in brief_result_lines(
         summarise(directory), directory
     )
 
 
-def test_the_longest_of_the_last_three_real_stops_counts(tmp_path: Path) -> None:
+def test_measured_stop_time_is_the_longest_of_the_last_three_real_drills(tmp_path: Path) -> None:
     for name, stop_s in enumerate((50, 5, 12, 8), start=1):
         drilled(tmp_path, str(name), stop_s)
     drilled(tmp_path, "5", 40, simulated=True)
@@ -54,7 +54,7 @@ def test_the_longest_of_the_last_three_real_stops_counts(tmp_path: Path) -> None
     assert not measured_stops("lab", tmp_path / "missing")
 
 
-def test_after_a_shutdown_that_hung_the_stop_time_is_not_known(tmp_path: Path) -> None:
+def test_measured_stop_time_is_unknown_after_a_hung_shutdown(tmp_path: Path) -> None:
     drilled(tmp_path, "1", 100)
     drilled(tmp_path, "2", 10)
     stop = measured_stops("lab", tmp_path / "drills")["a2"]
@@ -70,7 +70,9 @@ def test_after_a_shutdown_that_hung_the_stop_time_is_not_known(tmp_path: Path) -
         (Lies(votes=2), True, "quorum: without a2, 1 vote"),
     ],
 )
-def test_it_is_refused_untouched(tmp_path: Path, lies: Lies, attended: bool, reason: str) -> None:
+def test_ups_shutdown_is_refused_when_the_node_could_not_be_switched_on_again(
+    tmp_path: Path, lies: Lies, attended: bool, reason: str
+) -> None:
     world = World(shared_site(), lies)
     drill = Harness(tmp_path, world).drill(attended=attended)
     with pytest.raises(Refusal, match=reason), drill.fault(ups_shutdown("a2")):
@@ -78,7 +80,9 @@ def test_it_is_refused_untouched(tmp_path: Path, lies: Lies, attended: bool, rea
     assert not world.bitten
 
 
-def test_a_simulated_drill_needs_no_person_and_says_that_a_real_one_does(tmp_path: Path) -> None:
+def test_simulated_ups_shutdown_runs_unattended_but_notes_that_a_real_one_cannot(
+    tmp_path: Path,
+) -> None:
     world = World(shared_site())
     harness = Harness(tmp_path, world, simulated_site(world))
     drill = harness.drill()
@@ -88,14 +92,14 @@ def test_a_simulated_drill_needs_no_person_and_says_that_a_real_one_does(tmp_pat
     assert "--attended" in reason
 
 
-def test_a_machine_of_the_rack_needs_no_person() -> None:
+def test_ups_shutdown_on_the_rack_may_run_unattended() -> None:
     site = site_of(World(RACK))
     terms = Terms("test", 600.0, "rack", Path(), Path(), Path())
     request = Request(site, terms, ups_shutdown("pve2").plan(site), SiteFacts(taken_at=0.0))
     assert isinstance(Witnessed().refuse(request), Pass)
 
 
-def test_a_flag_that_appears_after_the_plan_stops_the_command() -> None:
+def test_ups_shutdown_is_rejected_when_the_killpower_flag_appears_after_planning() -> None:
     world = World(shared_site())
     site, fault = site_of(world), ups_shutdown("a2")
     plan = fault.plan(site)
@@ -130,7 +134,7 @@ class SaysOn(SimulatedPower):
         (SaysOn, Lies(), "instead of staying off"),
     ],
 )
-def test_a_stop_that_was_not_seen_is_not_measured(
+def test_ups_shutdown_measures_no_stop_time_when_power_off_is_unconfirmed(
     power: type[SimulatedPower], lies: Lies, detail: str
 ) -> None:
     world = World(shared_site(), lies)
@@ -144,13 +148,15 @@ def test_a_stop_that_was_not_seen_is_not_measured(
 
 
 @pytest.mark.parametrize(("stop_budget", "within_s"), [(None, 600), (60, 600), (900, 1800)])
-def test_a_node_that_is_declared_slow_gets_longer(stop_budget: float | None, within_s: int) -> None:
+def test_ups_shutdown_timeout_grows_with_the_declared_stop_budget(
+    stop_budget: float | None, within_s: int
+) -> None:
     site = shared_site()
     a2 = site.nodes["a2"].model_copy(update={"stop_budget": stop_budget})
     world = World(site.model_copy(update={"nodes": {**site.nodes, "a2": a2}}))
     assert ups_shutdown("a2").plan(site_of(world)).parameters["within_s"] == within_s
 
 
-def test_a_bound_out_of_range_is_a_mistake_of_the_scenario() -> None:
+def test_ups_shutdown_timeout_out_of_range_raises_scenario_error() -> None:
     with pytest.raises(ScenarioError, match="from 60 to 3600"):
         ups_shutdown("a2", within_s=5)

@@ -106,7 +106,7 @@ def own_script(text: str) -> dict[str, str]:
     return {**command("ROOT/stop.sh"), "stop.sh": f"#!/bin/bash\n{text}\n"}
 
 
-def test_asking_changes_nothing_and_starting_sets_the_alarm(node: Node) -> None:
+def test_ups_script_query_changes_nothing_and_start_sets_the_wake_alarm(node: Node) -> None:
     assert node.ask("ask") == "program upsmon\nclock 1800000000\n"
     assert not node.text(ALARM)
     assert not (node.root / "started").exists()
@@ -118,7 +118,7 @@ def test_asking_changes_nothing_and_starting_sets_the_alarm(node: Node) -> None:
     assert node.text(ALARM) == "0"
 
 
-def test_an_owners_alarm_is_neither_overwritten_nor_cleared(node: Node) -> None:
+def test_ups_script_neither_overwrites_nor_clears_an_existing_wake_alarm(node: Node) -> None:
     node.write({ALARM: "1800050000\n"})
     assert node.ask("ask") == "program upsmon\n"
     assert node.ask("start 1800000900") == "started upsmon\n"
@@ -126,7 +126,7 @@ def test_an_owners_alarm_is_neither_overwritten_nor_cleared(node: Node) -> None:
     assert node.text(ALARM) == "1800050000"
 
 
-def test_a_node_without_an_alarm_is_shut_down_too(node: Node) -> None:
+def test_ups_script_shuts_down_a_node_without_a_wake_alarm(node: Node) -> None:
     (node.root / ALARM).unlink()
     assert node.ask("start 0") == "started upsmon\n"
 
@@ -135,7 +135,7 @@ def test_a_node_without_an_alarm_is_shut_down_too(node: Node) -> None:
     "files",
     [{"run/systemd/shutdown/scheduled": ""}, {"active": "blackstart-ups-shutdown.service\n"}],
 )
-def test_a_shutdown_that_has_not_begun_yet_is_seen(node: Node, files: dict[str, str]) -> None:
+def test_ups_script_detects_a_scheduled_shutdown(node: Node, files: dict[str, str]) -> None:
     assert node.ask("look") == "under-way no\n"
     node.write(files)
     assert node.ask("look") == "under-way yes\n"
@@ -166,7 +166,9 @@ exec systemctl poweroff \\
         ({**APCUPSD, "etc/apcupsd/doshutdown": "#!/bin/sh\nsync\n"}, "doshutdown; [ $$? != 99 ]"),
     ],
 )
-def test_what_stays_on_the_node_is_started(node: Node, files: dict[str, str], started: str) -> None:
+def test_ups_script_runs_a_shutdown_command_that_affects_only_the_node(
+    node: Node, files: dict[str, str], started: str
+) -> None:
     node.write(files)
     assert node.ask("start 0").startswith("started ")
     assert started.replace("ROOT", str(node.root)) in node.text("started")
@@ -228,7 +230,7 @@ SERVES = {"clients": "127.0.0.1\n10.0.0.11\n"}
         ),
     ],
 )
-def test_what_could_reach_further_is_refused_at_the_last_moment(
+def test_ups_script_refuses_a_shutdown_that_could_affect_other_machines(
     node: Node, files: dict[str, str], reason: str
 ) -> None:
     node.write(files)
