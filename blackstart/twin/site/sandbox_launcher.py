@@ -24,23 +24,30 @@ libc = ctypes.CDLL(None, use_errno=True)
 def check(result: int, what: str) -> None:
     """Raise ``OSError`` if a system call has failed."""
     if result != 0:
-        raise OSError(f"{what}: {os.strerror(ctypes.get_errno())}")
+        raise OSError(number := ctypes.get_errno(), f"{what}: {os.strerror(number)}")
 
 
-def mount(source: str, target: object, kind: bytes | None, flags: int) -> None:
+def mount(source: str, target: object, kind: bytes | None, flags: int, options: str = "") -> None:
     """Call mount(2)."""
     paths = os.fsencode(source), os.fsencode(str(target))
-    check(libc.mount(*paths, kind, ctypes.c_ulong(flags), None), f"mount {target}")
+    data = options.encode() or None
+    check(libc.mount(*paths, kind, ctypes.c_ulong(flags), data), f"mount {target}")
 
 
-def enter_namespaces() -> None:
+def enter_namespaces(more: int = 0, *, as_root: bool = True) -> None:
     """Become root of new namespaces. That root has no privilege outside them, even if we are root.
 
     Real root keeps every id, so that it can still read other users' files. Only a process that
     stays outside may write such a map.
+
+    Args:
+        more: The flags of namespaces besides user, network and mount.
+        as_root: If false, the process keeps its ids, and has its capabilities only until exec.
     """
     process, (entered, tell) = Path(f"/proc/{os.getpid()}"), os.pipe()
-    maps = {"setgroups": "deny", "uid_map": f"0 {os.geteuid()} 1", "gid_map": f"0 {os.getegid()} 1"}
+    maps = {"setgroups": "deny"}
+    for name, own in (("uid_map", os.geteuid()), ("gid_map", os.getegid())):
+        maps[name] = f"{0 if as_root else own} {own} 1"
     if os.geteuid() == 0:
         for name in ("uid_map", "gid_map"):
             ranges = map(str.split, (process / name).read_text().splitlines())
@@ -54,7 +61,7 @@ def enter_namespaces() -> None:
             status = 0
         finally:
             os._exit(status)
-    check(libc.unshare(CLONE_NEWUSER | CLONE_NEWNET | CLONE_NEWNS), "unshare")
+    check(libc.unshare(CLONE_NEWUSER | CLONE_NEWNET | CLONE_NEWNS | more), "unshare")
     os.write(tell, b"1")
     if os.waitpid(helper, 0)[1] != 0:
         raise OSError("the user and group ids could not be mapped")
@@ -110,6 +117,6 @@ if __name__ == "__main__":
     except OSError as error:
         sys.stderr.write(
             f"no twin was booted, because the drills could not be isolated from the real network "
-            f"({error}). Allow unprivileged user namespaces; see docs/twin-drills.md\n"
+            f"({error.strerror or error}). Allow unprivileged user namespaces; see docs/twin-drills.md\n"
         )
     sys.exit(3)
