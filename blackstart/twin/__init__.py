@@ -12,4 +12,5 @@ The entry point is ``trial.Trial``, which ``cli/verify_twin.py`` runs for each h
   twin itself causes a ``loss``), ``judge`` (the pure verdicts).
 - Output: ``findings``, and ``shell`` for ``--shell``.
 - ``upgrade/`` installs the pending packages in the twin, for ``--before upgrade``.
+- ``change/`` applies an owner's script or command to the twin.
 """

@@ -345,6 +345,37 @@ def _read_compose_project(runner: CommandRunner, guest: str, directory: str) -> 
     return answer.lines
 
 
+def parse_engine(info: str, platform: str) -> tuple[Engine, str]:
+    """Parse the ``engine`` and ``platform`` lines of the script ``project``, without their tags."""
+    server, config, machine = json.loads(info)
+    indexes = config["IndexConfigs"]
+    if platform.endswith("/arm") and (arm := re.match(r"arm(v\d)", machine)):
+        platform += f"/{arm[1]}"
+    default_host = urlsplit(server).netloc
+    engine = Engine(
+        default_name=next((it for it in indexes if indexes[it].get("Official")), default_host),
+        default_host=default_host,
+        mirrors=tuple(config.get("Mirrors") or ()),
+        insecure=[name for name, index in indexes.items() if not index["Secure"]],
+        insecure_networks=config.get("InsecureRegistryCIDRs") or (),
+    )
+    return engine, platform
+
+
+def query_registries(
+    engine: Engine, address: str, reference: Reference, known: set[str], platform: str
+) -> tuple[str, Manifest | None]:
+    """Look for a newer image; return the URL and result of the first server that answers."""
+    errors: list[DriverError] = []
+    for url in (_rewrite_loopback_url(it, address) for it in engine.urls(reference)):
+        try:
+            return url, Repository(url).fetch_manifest_if_new(known, reference.tag, platform)
+        except DriverError as error:
+            errors.append(error)
+    # If an insecure registry's certificate was refused, its plain http error is only noise.
+    raise next((it for it in errors if isinstance(it, Untrusted)), errors[-1])
+
+
 class _Container(NamedTuple):
     service: str
     reference: str
@@ -370,18 +401,7 @@ class _Project:
         def lines_with_tag(word: str) -> list[str]:
             return [it.removeprefix(f"{word} ") for it in lines if it.startswith(f"{word} ")]
 
-        server, config, machine = json.loads(lines_with_tag("engine")[0])
-        indexes, platform = config["IndexConfigs"], lines_with_tag("platform")[0]
-        if platform.endswith("/arm") and (arm := re.match(r"arm(v\d)", machine)):
-            platform += f"/{arm[1]}"
-        default_host = urlsplit(server).netloc
-        engine = Engine(
-            default_name=next((it for it in indexes if indexes[it].get("Official")), default_host),
-            default_host=default_host,
-            mirrors=tuple(config.get("Mirrors") or ()),
-            insecure=[name for name, index in indexes.items() if not index["Secure"]],
-            insecure_networks=config.get("InsecureRegistryCIDRs") or (),
-        )
+        engine, platform = parse_engine(lines_with_tag("engine")[0], lines_with_tag("platform")[0])
         pulled_as = {
             image_id: [it.partition("@")[2] for it in digests or ()]
             for image_id, digests in map(json.loads, lines_with_tag("image"))
@@ -423,8 +443,8 @@ class _Project:
         ids = {it.image_id for it in containers}
         known = {*ids, *self.pulled_as.get(min(ids), ())} if len(ids) == 1 else set()
         try:
-            url, manifest = self._query_registries(
-                reference, known, keys.get("platform", self.platform)
+            url, manifest = query_registries(
+                self.engine, self.address, reference, known, keys.get("platform", self.platform)
             )
         except DriverError as error:
             unknown = isinstance(error, HttpError) and error.status in (*NOT_FOUND, *LOGIN_WANTED)
@@ -447,19 +467,6 @@ class _Project:
             config=manifest.config.digest,
             size=sum(manifest.blob_sizes.values()),
         )
-
-    def _query_registries(
-        self, reference: Reference, known: set[str], platform: str
-    ) -> tuple[str, Manifest | None]:
-        """Look for a newer image; return the URL and result of the first server that answers."""
-        errors: list[DriverError] = []
-        for url in (_rewrite_loopback_url(it, self.address) for it in self.engine.urls(reference)):
-            try:
-                return url, Repository(url).fetch_manifest_if_new(known, reference.tag, platform)
-            except DriverError as error:
-                errors.append(error)
-        # If an insecure registry's certificate was refused, its plain http error is only noise.
-        raise next((it for it in errors if isinstance(it, Untrusted)), errors[-1])
 
 
 _LOCAL = "the image was built or loaded on the guest"

@@ -1,8 +1,4 @@
-"""Point a twin's apt sources to another release, and fetch that release's package lists.
-
-The twin's own ``apt-get update`` chooses the files and verifies their signatures. Its http
-transport is replaced by a script that waits until this computer has supplied each file.
-"""
+"""Point a twin's apt sources to another release, and fetch that release's package lists."""
 
 from __future__ import annotations
 
@@ -15,6 +11,7 @@ from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
 from blackstart.rehearsal.copy_shell import Parcel
 from blackstart.rehearsal.upgrade import SHELL
+from blackstart.twin.upgrade import transport
 from blackstart.twin.upgrade.session import Session
 from blackstart.upgrades.collect_guest import AptSources, read_sources
 from blackstart.upgrades.downloads import HttpError, fetch_index
@@ -41,18 +38,13 @@ def switch_release(session: Session, release: str, timeout_s: float) -> None:
         session.run(SH("switch"), present, release)
     sources = read_sources(session.runner, session.name, session.address, session.slowness)
     with closing(Parcel()) as parcel:
-        parcel.add("method", BytesIO(f"#!/bin/sh\n{SH('method')}".encode()))
+        transport.add_method(parcel)
         parcel.add_job_and_digests(SH("update"))
         session.transfer(parcel, DIRECTORY, "package lists")
-    numbers = count(1)
+    server = transport.Transport(session, sources, DIRECTORY, "package lists", MOST_REQUESTS)
 
     def serve() -> bool:
-        requests = session.run(SH("requests"), DIRECTORY).splitlines()
-        for request in requests:
-            if next(numbers) > MOST_REQUESTS:
-                raise Unproven(f"apt requested more than {MOST_REQUESTS} package lists")
-            _reply(session, sources, *request.split(" ", 1))
-        return bool(requests)
+        return server.serve(session.run(transport.SH("requests"), DIRECTORY).splitlines())
 
     code, log = session.run_job("lists", DIRECTORY, timeout_s, serve)
     if code:
@@ -62,16 +54,3 @@ def switch_release(session: Session, release: str, timeout_s: float) -> None:
             f"{release}, and install the release's signing keys",
         )
     session.run(SHELL("clean"), DIRECTORY)
-
-
-def _reply(session: Session, sources: AptSources, request: str, uri: str) -> None:
-    url = sources.index_url(uri)
-    reply = b"blackstart fetches only files of the apt sources"
-    with closing(Parcel()) as parcel:
-        if url is not None:
-            reply = b"404 Not Found"
-            with suppress(HttpError), fetch_index(url, sources.proxy(url), session.name) as file:
-                parcel.add(f"{request}.body", file)
-                reply = b"found"
-        parcel.add(f"{request}.reply", BytesIO(reply))
-        session.transfer(parcel, DIRECTORY, "package lists")

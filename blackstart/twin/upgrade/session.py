@@ -61,8 +61,11 @@ class Session:
 
     def run(self, script: str, *arguments: str) -> str:
         """Run a script that is safe to repeat, and return its output."""
-        command = _command(script, *arguments)
-        result = self._retry(lambda: self.runner.run(self.name, command, timeout_s=COMMAND_S))
+        return self._retry(partial(self.run_once, script, *arguments))
+
+    def run_once(self, script: str, *arguments: str) -> str:
+        """Run a script and return its output. Raises ``DriverError`` if the twin is unreachable."""
+        result = self.runner.run(self.name, _command(script, *arguments), timeout_s=COMMAND_S)
         if not result.ok:
             error = join_last_lines(result.stderr.splitlines()) or f"exit {result.exit_code}"
             raise Unproven(f"a command failed in the twin: {error}")

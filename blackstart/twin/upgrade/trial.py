@@ -25,6 +25,7 @@ from blackstart.twin.loss import (
 )
 from blackstart.twin.trial import EMULATION_FACTOR, Settings, Trial, boot_until_confirmed
 from blackstart.twin.upgrade import attribution, devices, install
+from blackstart.twin.upgrade.modifying import ModifyingTrial
 from blackstart.twin.upgrade.release import codename, switch_release
 from blackstart.twin.upgrade.session import Session
 from blackstart.upgrades.model import Upgrade
@@ -35,7 +36,7 @@ PACKAGE_S = 5.0
 """The time that each package adds to the inventory's ``upgrade_budget``."""
 
 
-class UpgradeTrial(Trial):
+class UpgradeTrial(ModifyingTrial):
     """The twin of one host, which is also upgraded.
 
     Attributes:
@@ -45,6 +46,8 @@ class UpgradeTrial(Trial):
         booted_kernel: The kernel of the upgraded twin.
     """
 
+    BOOT_KIND = "upgrade"
+
     def __init__(
         self, name: str, target: SshTarget, runner: SshRunner, settings: Settings, release: str = ""
     ) -> None:
@@ -53,12 +56,7 @@ class UpgradeTrial(Trial):
         self.upgrade: Upgrade | None = None
         self.prompts: tuple[str, ...] = ()
         self.booted_kernel = ""
-        self._rebooting = False
         self._supported: dict[str, str] = {}
-
-    def follow(self, kind: str) -> Outcome:
-        """Follow the boot that has just begun."""
-        return super().follow("upgrade" if self._rebooting and kind == "reboot" else kind)
 
     def _try_change(self) -> None:
         if not self.logged_in:
@@ -71,20 +69,6 @@ class UpgradeTrial(Trial):
             check = UPGRADE_BOOTS if self._rebooting else UPGRADE_INSTALLS
             lack = Lack(str(error).removeprefix(f"{self.name}: "))
             self.losses.append(Loss(check, "trial", "the upgrade's test did not finish", lack=lack))
-
-    @contextmanager
-    def _session(self) -> Iterator[Session]:
-        """Log in to the twin. The runner of the real host is never used in this package."""
-        machine = self.machine
-        with closing(SshRunner({self.name: twin_target(machine, self.expected)})) as runner:
-            yield Session(
-                runner,
-                self.name,
-                self._target.address,
-                report=lambda stage: setattr(self, "stage", stage),
-                has_stopped=machine.has_stopped,
-                slowness=1 if machine.plan.emulator.kvm else EMULATION_FACTOR,
-            )
 
     def _install(self, before: Sequence[Loss]) -> bool:
         """Upgrade the twin, and report whether it should reboot."""
