@@ -33,6 +33,7 @@ INTEGRATION = (
     "tests/unit/test_wheel.py",
     "tests/unit/test_installation.py::test_the_printed_command_installs_with_pip_and_without",
     "tests/unit/cli/test_verify.py::test_an_installed_package_has_its_checks_with_it",
+    "tests/unit/twin/change/test_in_twin.py",
     "tests/unit/twin/upgrade/test_install.py",
     "tests/unit/twin/upgrade/test_release.py",
     "tests/unit/upgrades/test_collect_guest.py",
@@ -63,6 +64,7 @@ INTEGRATION = (
     "tests/unit/drivers/test_mqtt.py",
     "tests/unit/twin/test_machine.py",
     "tests/unit/twin/site/test_sandbox.py",
+    "tests/unit/twin/change/test_isolation.py",
     "tests/unit/twin/frozen/test_btrfs.py",
     "tests/unit/faults/test_fill_memory.py",
     # New Python processes: real signals, a real terminal, and imports that start from nothing

@@ -50,7 +50,7 @@ from blackstart.verification.named import RECORDS
 from blackstart.verification.request import VerifyRequest
 from blackstart.verification.results import load_result
 from blackstart.verification.run import run_verify, save_result
-from blackstart.verification.status import ONLY_OWN, result_file
+from blackstart.verification.status import OF_CHANGE, ONLY_OWN, result_file
 
 
 @click.command()
@@ -134,6 +134,7 @@ def verify(  # noqa: PLR0913 - an option each
       blackstart verify root@nas root@192.0.2.7:2222
       blackstart verify root@nas --twin
       blackstart verify root@nas --twin --before upgrade
+      blackstart verify root@nas --twin --change-command 'ansible-playbook site.yml'
       blackstart verify root@nas --save home.yaml
       blackstart verify --inventory home.yaml --before reboot:pve1
       blackstart verify --inventory home.yaml --after reboot
@@ -170,6 +171,7 @@ def verify(  # noqa: PLR0913 - an option each
         is_unattended=unattended,
         boot_twins=partial(boot_twins, twin),
         twin_arguments=twin.arguments if twin else (),
+        tries_change=twin is not None and twin.change is not None,
         waited=waited,
     )
     run = run_verify(request)
@@ -263,9 +265,11 @@ def explain(inventory_file: str, number: int) -> None:
     if is_given("inventory_file"):
         site = load(Path(inventory_file)).site
         files = [result_file(site, only_own=alone) for alone in (False, True)]
+        files.append(result_file(site, of_change=True))
         missing = f"there is no result for {site} in {site_path(VERIFIED)}"
     else:
-        folders = [it / own for it in (VERIFIED, site_path(VERIFIED)) for own in ("", ONLY_OWN)]
+        kinds = ("", ONLY_OWN, OF_CHANGE)
+        folders = [it / kind for it in (VERIFIED, site_path(VERIFIED)) for kind in kinds]
         files = [file for folder in (*folders, RECORDS) for file in folder.glob("*.json")]
         missing = f"there is no result in {VERIFIED}"
     stored = filter(None, map(load_result, files))

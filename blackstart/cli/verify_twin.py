@@ -5,6 +5,7 @@ from __future__ import annotations
 import getpass
 import os
 import re
+import shlex
 import sys
 import termios
 import threading
@@ -20,12 +21,14 @@ import click
 from rich.live import Live
 from rich.text import Text
 
+from blackstart.cli import verify_change
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.act import Act
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.runtime.directories import VERIFIED, site_path
+from blackstart.twin.change.model import Change
 from blackstart.twin.loss import BOOTS, CLAIMS
 from blackstart.ui.console import Console
 from blackstart.verification.request import Twins
@@ -44,7 +47,8 @@ F = TypeVar("F", bound=Callable[..., Any])
 class TwinOptions:
     """The options of ``--twin``; ``limit`` is in bytes.
 
-    With ``upgrade``, each twin is also upgraded: to ``release``, or within its present one.
+    With ``upgrade``, each twin is also upgraded: to ``release``, or within its present one. With
+    ``change``, that is applied to each twin.
     """
 
     shell: bool
@@ -52,11 +56,13 @@ class TwinOptions:
     cache: Path | None
     upgrade: bool = False
     release: str = ""
+    change: Change | None = None
 
     @property
     def arguments(self) -> tuple[str, ...]:
         """The options that select the same test in another run."""
-        return ("--twin", *(("--release", self.release) if self.release else ()))
+        release = ("--release", self.release) if self.release else ()
+        return ("--twin", *release, *(self.change.arguments if self.change else ()))
 
 
 def twin_options(command: F) -> F:
@@ -94,6 +100,7 @@ def twin_options(command: F) -> F:
                 "and user data."
             ),
         ),
+        *verify_change.OPTIONS,
     )
     for option in reversed(options):
         command = option(command)
@@ -110,6 +117,7 @@ def take_twin_options(given: dict[str, Any], *, upgrade: bool = False) -> TwinOp
         raise UsageError("--release needs --twin --before upgrade")
     if release is not None and not re.fullmatch(r"[a-z]{2,30}", release):
         raise UsageError(f"--release {release!r}: write the release's codename, such as trixie")
+    change = verify_change.take_change(given, twin=given["twin"], upgrade=upgrade)
     values = {name: given.pop(name) for name in ("shell", "twin_limit", "twin_cache")}
     if not given.pop("twin"):
         if stray := next((name for name, value in values.items() if value), None):
@@ -119,7 +127,7 @@ def take_twin_options(given: dict[str, Any], *, upgrade: bool = False) -> TwinOp
     from blackstart.twin.stored import cache_directory
 
     limit, kept = parse_limit(values["twin_limit"]), cache_directory(values["twin_cache"])
-    return TwinOptions(values["shell"], limit, kept, upgrade, release or "")
+    return TwinOptions(values["shell"], limit, kept, upgrade, release or "", change)
 
 
 def boot_twins(
@@ -139,7 +147,8 @@ def boot_twins(
         return Twins()
     from blackstart.connect.access import ssh_runner, ssh_targets
     from blackstart.twin import findings
-    from blackstart.twin.trial import Trial
+    from blackstart.twin.change import findings as change_findings
+    from blackstart.twin.change.trial import ChangeTrial
     from blackstart.twin.upgrade import findings as upgrade_findings
     from blackstart.twin.upgrade.trial import UpgradeTrial
 
@@ -165,7 +174,7 @@ def boot_twins(
         if len(skipped) < len(names):
             with ssh_runner(inventory, None, here) as runner:
                 settings = _settings(options, inventory, display)
-                new = partial(UpgradeTrial, release=options.release) if options.upgrade else Trial
+                new = _trial_factory(options, display)
                 trials += (new(it, targets[it], runner, settings) for it in names if it in targets)
                 display.run()
     except Unproven as error:
@@ -178,21 +187,37 @@ def boot_twins(
     documents = {trial.name: _document(trial) for trial in trials}
     for trial in upgraded:
         documents[trial.name]["upgrade"] = upgrade_findings.document(trial)
+    changed = [trial for trial in trials if isinstance(trial, ChangeTrial)]
+    retry = f"{command} {shlex.join(options.arguments)}"
+    for each in changed:
+        documents[each.name]["change"] = change_findings.document(each)
     return Twins(
         findings=(
             *(item for trial in trials for item in findings.findings(trial, f"{command} --twin")),
             *(item for trial in upgraded for item in upgrade_findings.findings(trial, again)),
+            *(item for trial in changed for item in change_findings.findings(trial, retry)),
             *(_no_twin(name, reason) for name, reason in skipped.items()),
         ),
         lines=(
             *map(findings.summary, trials),
             *(line for trial in upgraded for line in upgrade_findings.summary(trial)),
+            *(line for trial in changed for line in change_findings.summary(trial)),
             *(f"no twin of {it} was booted in QEMU" for it in skipped),
         ),
         booted=any(trial.boots for trial in trials),
         screenshots={it.name: it.screenshot for it in trials if it.screenshot},
         document={"twins": {**{name: {"boots": []} for name in skipped}, **documents}},
     )
+
+
+def _trial_factory(options: TwinOptions, display: _Progress) -> Callable[..., Trial]:
+    from blackstart.twin.change.trial import ChangeTrial
+    from blackstart.twin.trial import Trial
+    from blackstart.twin.upgrade.trial import UpgradeTrial
+
+    if options.change is not None:
+        return partial(ChangeTrial, change=options.change, echo=display.echo)
+    return partial(UpgradeTrial, release=options.release) if options.upgrade else Trial
 
 
 def _settings(options: TwinOptions, inventory: Inventory, display: _Progress) -> Settings:

@@ -39,6 +39,7 @@ class VerifyRequest:
         upgrade_stage: ``BEFORE`` or ``AFTER`` for an upgrade.
         is_unattended: Whether the watch runs it, so that ``before`` announces no real reboot.
         boot_twins: Takes the inventory, the operation, the local hosts and this run's command.
+        tries_change: Whether the twins are changed, so that the decision is not the site's.
         waited: The findings from waiting for a reboot.
     """
 
@@ -56,6 +57,7 @@ class VerifyRequest:
     is_unattended: bool = False
     boot_twins: Callable[[Inventory, Act | None, Collection[str], str], Twins] = lambda *_: Twins()
     twin_arguments: tuple[str, ...] = ()
+    tries_change: bool = False
     waited: tuple[Finding, ...] = ()
 
     @property
@@ -66,4 +68,5 @@ class VerifyRequest:
     @property
     def planned_node(self) -> str | None:
         """The node that the owner is about to reboot."""
-        return self.act.node if self.before and self.act and not self.is_unattended else None
+        is_real = self.before and not (self.is_unattended or self.tries_change)
+        return self.act.node if is_real and self.act else None

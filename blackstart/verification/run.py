@@ -106,6 +106,8 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     decision = decide(found, act, inventory, today)
     if only_own:
         decision = downgrade_partial_decision(decision)
+    if request.tries_change:
+        decision = decision.model_copy(update={"act": "change"})
     upgrade.decided(decision.verdict, request.twin_arguments)
     findings, own = result.sort_findings(decision, found), own_checks(request.checks)
     boots = _boots_to_show(request, observe, read.observations)
@@ -154,12 +156,14 @@ def save_result(request: VerifyRequest, run: VerifyRun, output: Path | None = No
     if request.target.named is not None:
         return save_host_result(_file_of(request), output, run.document)
     save_site_result(_file_of(request), output, run.document)
-    return "" if request.only_own else log_verification(run.inventory, run.document)
+    is_of_site = not (request.only_own or request.tries_change)
+    return log_verification(run.inventory, run.document) if is_of_site else ""
 
 
 def _file_of(request: VerifyRequest) -> Path:
     named, site = request.target.named, request.target.inventory.site
-    return named.record if named else result_file(site, only_own=request.only_own)
+    file = result_file(site, only_own=request.only_own, of_change=request.tries_change)
+    return named.record if named else file
 
 
 def _what_to_observe(request: VerifyRequest, record: SiteRecord) -> ObservationRequest | None:
@@ -190,11 +194,11 @@ def _add_to_record(
     read: CheckResults,
     began: datetime,
 ) -> list[Finding]:
-    """Record a run, except the findings of an upgrade, which no later run could close."""
+    """Record a run, except the findings of an upgrade or a change, which no later run closes."""
     hosts = read.observations.hosts
     evidence = Evidence(
         began,
-        [it for it in found if not _is_of_upgrade(it)],
+        [it for it in found if not _is_of_one_run(it)],
         {host: it.state for host, it in read.hosts.items()}
         | {host: it.state for host, it in hosts.items()},
         {host: it.memory.boot for host, it in hosts.items() if it.memory.boot},
@@ -205,7 +209,7 @@ def _add_to_record(
         host: with_planned_reboot(it.memory) if host == request.planned_node else it.memory
         for host, it in hosts.items()
     }
-    return [*record.add(evidence, memories), *filter(_is_of_upgrade, found)]
+    return [*record.add(evidence, memories), *filter(_is_of_one_run, found)]
 
 
 def _with_remedies(found: list[Finding], request: VerifyRequest, run: Upgrading) -> list[Finding]:
@@ -219,8 +223,8 @@ def _operation_options(before: str | None, after: str | None) -> list[str]:
     return ["--before", before] if before else ["--after", after] if after else []
 
 
-def _is_of_upgrade(finding: Finding) -> bool:
-    return finding.check in CLAIMS or finding.check.startswith("twin_upgrade_")
+def _is_of_one_run(finding: Finding) -> bool:
+    return finding.check in CLAIMS or finding.check.startswith(("twin_upgrade_", "twin_change_"))
 
 
 def _boots_to_show(
@@ -251,6 +255,8 @@ def _with_observed_boots(
 def _next_step(request: VerifyRequest, upgrade: Upgrading, seen: Observations) -> str:
     if request.upgrade_stage == BEFORE:
         return f"after each upgrade: {upgrade.command('--after upgrade')}"
+    if request.tries_change:
+        return f"apply the change, then: {upgrade.command('').strip()}"
     if request.planned_node in seen.hosts:
         return f"reboot {request.planned_node}, then: {upgrade.command(f'--after {request.act}')}"
     return ""

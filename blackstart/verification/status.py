@@ -16,8 +16,8 @@ from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.verification import recall
 
-ONLY_OWN = "own"
-"""The subdirectory for results of ``--only-own``, which are not the site's."""
+ONLY_OWN, OF_CHANGE = "own", "change"
+"""The subdirectories for results of ``--only-own`` and of a change, which are not the site's."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,9 +42,10 @@ class SiteStatus:
         return decide(self.findings, act, self.inventory, self.now.date())
 
 
-def result_file(site: str, *, only_own: bool = False) -> Path:
+def result_file(site: str, *, only_own: bool = False, of_change: bool = False) -> Path:
     """Return the file that stores the latest result for a site."""
-    return site_path(VERIFIED) / (ONLY_OWN if only_own else "") / f"{site}.json"
+    folder = ONLY_OWN if only_own else OF_CHANGE if of_change else ""
+    return site_path(VERIFIED) / folder / f"{site}.json"
 
 
 def read_site_status(inventory: Inventory, drills: Path) -> SiteStatus:

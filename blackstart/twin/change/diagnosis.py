@@ -62,23 +62,30 @@ def _is_offline(text: str) -> bool:
 
 
 def _lack(output: str, change: Change, new_ports: Collection[int]) -> Lack | None:
-    if NOT_A_SOURCE in output:
-        return Lack("packages are downloaded only from the sources that the host already has")
-    if _APT_IS_OFFLINE.search(output) and not change.packages:
-        return Lack("the twin cannot reach its package sources; add --download-packages")
-    if upgrade_model.NO_NETWORK.search(output):
-        if _PULLS_AN_IMAGE.search(output):
-            return Lack("the twin cannot pull; add --download-image, and use the local image")
-        limit = f"; limit Ansible with --limit ${VARIABLE}" * ("UNREACHABLE!" in output)
-        return Lack(f"the change can reach only the twin, and no other machine{limit}")
-    if not change.command:
-        return None
-    if _LOGIN_FAILS.search(output):
-        return Lack("the command's own login failed, and it cannot ask for a password")
-    named = [it for it in sorted(new_ports) if re.search(rf"\b{it}\b", output)]
-    if named and _NO_CONNECTION.search(output):
-        return Lack(f"the command cannot reach a new port; add --change-port {named[0]}")
-    return None
+    is_offline = upgrade_model.NO_NETWORK.search(output)
+    ports = [it for it in sorted(new_ports) if re.search(rf"\b{it}\b", output)]
+    limit = f"; limit Ansible with --limit ${VARIABLE}" * ("UNREACHABLE!" in output)
+    rules = (
+        (NOT_A_SOURCE in output, "packages are downloaded only from the host's present sources"),
+        (
+            _APT_IS_OFFLINE.search(output) and not change.packages,
+            "the twin cannot reach its package sources; add --download-packages",
+        ),
+        (
+            is_offline and _PULLS_AN_IMAGE.search(output),
+            "the twin cannot pull an image; add --download-image, and use the local image",
+        ),
+        (is_offline, f"the change can reach only the twin, and no other machine{limit}"),
+        (
+            change.command and _LOGIN_FAILS.search(output),
+            "the command's own login failed, and it cannot ask for a password",
+        ),
+        (
+            change.command and ports and _NO_CONNECTION.search(output),
+            f"the command cannot reach a new port; add --change-port {min(ports, default=0)}",
+        ),
+    )
+    return next((Lack(reason) for applies, reason in rules if applies), None)
 
 
 def _cause(lines: Sequence[str]) -> str:

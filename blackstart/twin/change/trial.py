@@ -69,6 +69,7 @@ class ChangeTrial(ModifyingTrial):
         self.downloaded: list[str] = []
         self._check = ""
         self._has_rebooted_itself = False
+        self._latest = HostState()
 
     def _report(self, stage: str) -> None:
         if self._check in (APPLIES, KEEPS):
@@ -97,7 +98,11 @@ class ChangeTrial(ModifyingTrial):
             try:
                 self._apply(session, before, apt)
                 self._await_login()
-                self._read_effects(session, before)
+                try:
+                    self._read_effects(session, before)
+                except DriverError:  # its last step may have begun a shutdown
+                    self._await_login()
+                    self._read_effects(session, before)
                 if not self._judge_run(earlier, before):
                     return
                 self._check = KEEPS
@@ -296,4 +301,6 @@ class ChangeTrial(ModifyingTrial):
 
 def _tcp_ports(state: HostState) -> set[int]:
     listeners = state.ports.value.listeners if state.ports.value else {}
-    return {int(key[:-4]) for key, it in listeners.items() if key.endswith("/tcp") and not it.loopback}
+    return {
+        int(key[:-4]) for key, it in listeners.items() if key.endswith("/tcp") and not it.loopback
+    }

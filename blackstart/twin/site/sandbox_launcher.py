@@ -117,6 +117,7 @@ if __name__ == "__main__":
     except OSError as error:
         sys.stderr.write(
             f"no twin was booted, because the drills could not be isolated from the real network "
-            f"({error.strerror or error}). Allow unprivileged user namespaces; see docs/twin-drills.md\n"
+            f"({error.strerror or error}). Allow unprivileged user namespaces; "
+            "see docs/twin-drills.md\n"
         )
     sys.exit(3)

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import re
-from contextlib import closing, suppress
-from io import BytesIO
-from itertools import count
+from contextlib import closing
 
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
@@ -13,8 +11,7 @@ from blackstart.rehearsal.copy_shell import Parcel
 from blackstart.rehearsal.upgrade import SHELL
 from blackstart.twin.upgrade import transport
 from blackstart.twin.upgrade.session import Session
-from blackstart.upgrades.collect_guest import AptSources, read_sources
-from blackstart.upgrades.downloads import HttpError, fetch_index
+from blackstart.upgrades.collect_guest import read_sources
 
 SH = ShellFile(__file__)
 DIRECTORY = "/var/cache/apt/blackstart-lists"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
 from dataclasses import replace
 
 from blackstart.drivers.ssh.connection import SshTarget
@@ -13,7 +12,7 @@ from blackstart.hoststate.compare import compare
 from blackstart.hoststate.read import StateReader
 from blackstart.pace import paced
 from blackstart.twin.blame.examiner import Examiner, clean
-from blackstart.twin.boot import Outcome, twin_target
+from blackstart.twin.boot import Outcome
 from blackstart.twin.loss import (
     OTHER_KERNEL,
     RESEMBLES,
@@ -23,11 +22,10 @@ from blackstart.twin.loss import (
     Lack,
     Loss,
 )
-from blackstart.twin.trial import EMULATION_FACTOR, Settings, Trial, boot_until_confirmed
+from blackstart.twin.trial import Settings, boot_until_confirmed
 from blackstart.twin.upgrade import attribution, devices, install
 from blackstart.twin.upgrade.modifying import ModifyingTrial
 from blackstart.twin.upgrade.release import codename, switch_release
-from blackstart.twin.upgrade.session import Session
 from blackstart.upgrades.model import Upgrade
 from blackstart.upgrades.pending import DEB_KERNEL, IN_PLACE_KERNEL
 
