@@ -23,7 +23,7 @@ from rich.text import Text
 
 from blackstart.cli import verify_change
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.act import Act
+from blackstart.model.act import UPGRADE, Act
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
@@ -36,6 +36,7 @@ from blackstart.verification.request import Twins
 if TYPE_CHECKING:
     from blackstart.twin.emulator import Emulator
     from blackstart.twin.trial import Settings, Trial
+    from blackstart.twin.upgrade.modifying import ModifyingTrial
 
 RECORDS = VERIFIED / "twin"
 LOG_INTERVAL_S = 60.0
@@ -57,12 +58,14 @@ class TwinOptions:
     upgrade: bool = False
     release: str = ""
     change: Change | None = None
+    suites: tuple[Path, ...] = ()
 
     @property
     def arguments(self) -> tuple[str, ...]:
         """The options that select the same test in another run."""
         release = ("--release", self.release) if self.release else ()
-        return ("--twin", *release, *(self.change.arguments if self.change else ()))
+        suites = (f"--testinfra={it}" for it in self.suites)
+        return ("--twin", *release, *(self.change.arguments if self.change else ()), *suites)
 
 
 def twin_options(command: F) -> F:
@@ -101,6 +104,13 @@ def twin_options(command: F) -> F:
             ),
         ),
         *verify_change.OPTIONS,
+        click.option(
+            "--testinfra",
+            metavar="PATH",
+            type=click.Path(exists=True, path_type=Path),
+            multiple=True,
+            help="With --twin: run this testinfra suite against the copy. Can be repeated.",
+        ),
     )
     for option in reversed(options):
         command = option(command)
@@ -119,6 +129,7 @@ def take_twin_options(given: dict[str, Any], *, upgrade: bool = False) -> TwinOp
         raise UsageError(f"--release {release!r}: write the release's codename, such as trixie")
     change = verify_change.take_change(given, twin=given["twin"], upgrade=upgrade)
     values = {name: given.pop(name) for name in ("shell", "twin_limit", "twin_cache")}
+    suites = values["testinfra"] = given.pop("testinfra", ())
     if not given.pop("twin"):
         if stray := next((name for name, value in values.items() if value), None):
             raise UsageError(f"--{stray.replace('_', '-')} needs a twin; add --twin")
@@ -127,7 +138,7 @@ def take_twin_options(given: dict[str, Any], *, upgrade: bool = False) -> TwinOp
     from blackstart.twin.stored import cache_directory
 
     limit, kept = parse_limit(values["twin_limit"]), cache_directory(values["twin_cache"])
-    return TwinOptions(values["shell"], limit, kept, upgrade, release or "", change)
+    return TwinOptions(values["shell"], limit, kept, upgrade, release or "", change, suites)
 
 
 def boot_twins(
@@ -146,8 +157,10 @@ def boot_twins(
     if options is None:
         return Twins()
     from blackstart.connect.access import ssh_runner, ssh_targets
+    from blackstart.suites.model import Suite
     from blackstart.twin import findings
     from blackstart.twin.change import findings as change_findings
+    from blackstart.twin.change import suites
     from blackstart.twin.change.trial import ChangeTrial
     from blackstart.twin.upgrade import findings as upgrade_findings
     from blackstart.twin.upgrade.trial import UpgradeTrial
@@ -168,7 +181,7 @@ def boot_twins(
         for name in names
         if name not in targets
     }
-    trials: list[Trial] = []
+    trials: list[ModifyingTrial] = []
     display = _Progress(trials)
     try:
         if len(skipped) < len(names):
@@ -176,26 +189,29 @@ def boot_twins(
                 settings = _settings(options, inventory, display)
                 new = _trial_factory(options, display)
                 trials += (new(it, targets[it], runner, settings) for it in names if it in targets)
+                for trial in trials:
+                    trial.suites = [Suite((path,)) for path in options.suites]
                 display.run()
     except Unproven as error:
         skipped = dict.fromkeys(names, str(error))
-    command = command.strip()
+    command = command.replace("verify  ", "verify ", 1).strip()
     if act is not None and act.node and len(inventory.nodes) > 1:
         command += f" --before {act}"
     upgraded = [trial for trial in trials if isinstance(trial, UpgradeTrial)]
-    again = " ".join([command, "--before upgrade", *options.arguments])
+    before = ("--before", UPGRADE) * options.upgrade
+    again = f"{command} {shlex.join([*before, *options.arguments])}"
     documents = {trial.name: _document(trial) for trial in trials}
     for trial in upgraded:
         documents[trial.name]["upgrade"] = upgrade_findings.document(trial)
     changed = [trial for trial in trials if isinstance(trial, ChangeTrial)]
-    retry = f"{command} {shlex.join(options.arguments)}"
     for each in changed:
         documents[each.name]["change"] = change_findings.document(each)
     return Twins(
         findings=(
             *(item for trial in trials for item in findings.findings(trial, f"{command} --twin")),
             *(item for trial in upgraded for item in upgrade_findings.findings(trial, again)),
-            *(item for trial in changed for item in change_findings.findings(trial, retry)),
+            *(item for trial in changed for item in change_findings.findings(trial, again)),
+            *(item for trial in trials for item in suites.findings(trial, again, before[1:])),
             *(_no_twin(name, reason) for name, reason in skipped.items()),
         ),
         lines=(
@@ -210,14 +226,14 @@ def boot_twins(
     )
 
 
-def _trial_factory(options: TwinOptions, display: _Progress) -> Callable[..., Trial]:
+def _trial_factory(options: TwinOptions, display: _Progress) -> Callable[..., ModifyingTrial]:
     from blackstart.twin.change.trial import ChangeTrial
-    from blackstart.twin.trial import Trial
+    from blackstart.twin.upgrade.modifying import ModifyingTrial
     from blackstart.twin.upgrade.trial import UpgradeTrial
 
     if options.change is not None:
         return partial(ChangeTrial, change=options.change, echo=display.echo)
-    return partial(UpgradeTrial, release=options.release) if options.upgrade else Trial
+    return partial(UpgradeTrial, release=options.release) if options.upgrade else ModifyingTrial
 
 
 def _settings(options: TwinOptions, inventory: Inventory, display: _Progress) -> Settings:

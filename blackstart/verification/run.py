@@ -224,7 +224,8 @@ def _operation_options(before: str | None, after: str | None) -> list[str]:
 
 
 def _is_of_one_run(finding: Finding) -> bool:
-    return finding.check in CLAIMS or finding.check.startswith(("twin_upgrade_", "twin_change_"))
+    prefixes = ("twin_upgrade_", "twin_change_", "twin_tests_")
+    return finding.check in CLAIMS or finding.check.startswith(prefixes)
 
 
 def _boots_to_show(
@@ -256,7 +257,7 @@ def _next_step(request: VerifyRequest, upgrade: Upgrading, seen: Observations) -
     if request.upgrade_stage == BEFORE:
         return f"after each upgrade: {upgrade.command('--after upgrade')}"
     if request.tries_change:
-        return f"apply the change, then: {upgrade.command('').strip()}"
+        return f"apply the change, then: {upgrade.command('').replace('  ', ' ', 1).strip()}"
     if request.planned_node in seen.hosts:
         return f"reboot {request.planned_node}, then: {upgrade.command(f'--after {request.act}')}"
     return ""

@@ -8,5 +8,5 @@ The entry point is ``trial.ChangeTrial``.
   ``seccomp``. ``relay`` connects it to the twin and the ssh agent, and ``client_files`` lets it
   find the twin by name.
 - Judging it: ``diagnosis`` (why a change failed), ``effects`` (what it changed).
-- Output: ``findings``.
+- Output: ``findings``, and ``suites`` for ``--testinfra``.
 """

@@ -17,7 +17,8 @@ END
 command -v apt-get || :
 
 #: engine
-docker info --format '[{{json .IndexServerAddress}},{{json .RegistryConfig}},{{json .Architecture}}]' &&
+docker ps -q >/dev/null &&
+    docker info --format '[{{json .IndexServerAddress}},{{json .RegistryConfig}},{{json .Architecture}}]' &&
     docker version --format '{{.Server.Os}}/{{.Server.Arch}}'
 
 #: load

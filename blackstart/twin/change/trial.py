@@ -77,9 +77,7 @@ class ChangeTrial(ModifyingTrial):
         else:
             super()._report(stage)
 
-    def _try_change(self) -> None:
-        if not self.logged_in:
-            return
+    def _modify(self) -> bool:
         earlier, expected, self._check = (*self.losses,), self.expected, APPLIES
         try:
             self._change_and_compare(earlier)
@@ -89,6 +87,7 @@ class ChangeTrial(ModifyingTrial):
             self.losses.append(Loss(self._check, "trial", text, lack=lack))
         finally:
             self.expected, self._check = expected, ""
+        return self.compared >= {APPLIES, BOOTS}
 
     def _change_and_compare(self, earlier: Sequence[Loss]) -> None:
         # This login stays open, so that it can still find the cause if new ones are refused.
@@ -269,6 +268,7 @@ class ChangeTrial(ModifyingTrial):
         assessments = (it.assessment for it in (running, self.last) if it.assessment)
         old = {it.key for it in self.assessment.warnings} if self.assessment else set()
         warnings = {it.key: it.text for each in assessments for it in each.warnings}
+        old |= {f"ports/{it}/tcp" for it in _tcp_ports(self._latest)}  # the effects list them
         self.warnings = tuple(clean(text) for key, text in warnings.items() if key not in old)
         if self.last.logged_in:
             self.compared |= {BOOTS, KEEPS}

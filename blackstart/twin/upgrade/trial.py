@@ -56,9 +56,7 @@ class UpgradeTrial(ModifyingTrial):
         self.booted_kernel = ""
         self._supported: dict[str, str] = {}
 
-    def _try_change(self) -> None:
-        if not self.logged_in:
-            return
+    def _modify(self) -> bool:
         before = (*self.losses,)
         try:
             if self._install(before):
@@ -67,6 +65,8 @@ class UpgradeTrial(ModifyingTrial):
             check = UPGRADE_BOOTS if self._rebooting else UPGRADE_INSTALLS
             lack = Lack(str(error).removeprefix(f"{self.name}: "))
             self.losses.append(Loss(check, "trial", "the upgrade's test did not finish", lack=lack))
+            return False
+        return UPGRADE_INSTALLS in self.compared
 
     def _install(self, before: Sequence[Loss]) -> bool:
         """Upgrade the twin, and report whether it should reboot."""
