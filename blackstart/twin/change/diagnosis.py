@@ -32,13 +32,17 @@ _NO_CONNECTION = re.compile(r"Connection refused|Timeout when waiting for|Could(
 _ANSIBLE_ERROR = re.compile(r'^(?:fatal|failed): \[.*?"(?:msg|stderr)": "((?:\\.|[^"])+)"')
 
 
+def lines_of(run: Run) -> list[str]:
+    """Return a change's output, without sudo's complaints about the missing DNS."""
+    return [it for it in run.output if it.strip() and not it.startswith("sudo: unable to resolve")]
+
+
 def failure_of(run: Run, change: Change, name: str, new_ports: Collection[int]) -> Loss | None:
     """Return why a change that has ended was not applied completely, or ``None`` if it was.
 
     ``new_ports`` are the twin's TCP ports that the command could not reach.
     """
-    lines = [it for it in run.output if it.strip() and not it.startswith("sudo: unable to resolve")]
-    what = "the script" if change.script else "the command"
+    lines, what = lines_of(run), "the script" if change.script else "the command"
     evidence = tuple(f"output: {clean(it)}" for it in lines[-EVIDENCE_LINES:])
     if run.exit_code:
         last = lines[-LAST_LINES:]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
+from dataclasses import replace
 
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import DriverError, Unproven
@@ -29,7 +30,8 @@ def offer_packages(session: Session) -> transport.Transport:
         transport.add_method(parcel)
         session.transfer(parcel, PACKAGES, "apt's transport")
     session.run(SH("use_transport"), PACKAGES)
-    return transport.Transport(session, sources, PACKAGES, "files for apt", MOST_REQUESTS)
+    quiet = replace(session, report=lambda _stage: None)
+    return transport.Transport(quiet, sources, PACKAGES, "files for apt", MOST_REQUESTS)
 
 
 def serve(apt: transport.Transport) -> bool:

@@ -166,7 +166,7 @@ class ChangeTrial(ModifyingTrial):
         if loss is None:
             self.compared.add(APPLIES)
             return True
-        output = "\n".join([*run.output][-diagnosis.LAST_LINES :])
+        output = "\n".join(diagnosis.lines_of(run)[-diagnosis.LAST_LINES :])
         lack = loss.lack or attribution.lack_of_script(output, earlier, self.machine.plan)
         self.losses.append(replace(loss, lack=lack))
         return run.has_reached_twin

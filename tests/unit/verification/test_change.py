@@ -1,0 +1,32 @@
+"""The result of a change on a twin is not the site's."""
+
+from dataclasses import replace
+
+from blackstart.cli import verify
+from blackstart.model.verdict import Verdict
+from tests.unit.verification.home import finding
+
+
+def test_failed_change_is_a_no_go_for_its_own_run_only(home, monkeypatch):
+    def boot_twins(*arguments):
+        twins = home.boot_twins(*arguments)
+        failure = finding("twin_change_boots", Verdict.FAIL, "ssh is lost")
+        return replace(twins, findings=(*twins.findings, failure))
+
+    assert home.run("verify --twin").exit_code == 0
+    script = home.path / "change.sh"
+    script.write_text("true\n")
+    with monkeypatch.context() as patch:
+        patch.setattr(verify, "boot_twins", boot_twins)
+        result = home.run(f"verify --twin --change-script {script}")
+    assert (result.exit_code, result.stdout.split()[:2]) == (1, ["NO-GO", "change"])
+    assert set(home.views().values()) == {"go"}
+    assert not home.needs_attention()
+    assert home.run("verify").exit_code == 0
+
+
+def test_explain_finds_the_result_of_a_change(home):
+    script = home.path / "change.sh"
+    script.write_text("true\n")
+    assert "apply the change" in home.run(f"verify --twin --change-script {script}").stdout
+    assert home.run("explain 1").exit_code == 0
