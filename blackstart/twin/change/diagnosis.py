@@ -23,6 +23,7 @@ from blackstart.twin.upgrade.transport import NOT_A_SOURCE
 
 SH = ShellFile(__file__)
 LAST_LINES = 40
+NO_ANSWER = "no answer, as when a firewall drops the packets or the address is gone"
 _APT_IS_OFFLINE = re.compile(
     r"Temporary failure resolving|Failed to (fetch https?:|update apt cache)|Unable to fetch some"
 )
@@ -107,7 +108,7 @@ def lockout(address: str, port: int, error: DriverError) -> Loss:
     """Return the loss of a running twin whose login fails with this error."""
     refusal = clean(re.sub(r"^\S+( \(\S+\))?: ", "", str(error)))
     if isinstance(error, ConnectTimeout):
-        refusal = "no answer, as when a firewall drops the packets or the address is gone"
+        refusal = NO_ANSWER
     text = f"the change locks out ssh to {address} port {port}: {refusal}"
     return judge.no_login(LOGIN, text, SLOW if isinstance(error, TimedOut) else None)
 
@@ -117,5 +118,6 @@ def with_sshd_log(loss: Loss, session: Session, since: int) -> Loss:
     lines = []
     with suppress(DriverError, Unproven):
         lines = [*map(clean, session.run_once(SH("ssh"), str(since)).splitlines())]
-    evidence = (*(f"sshd: {it}" for it in lines), *loss.evidence)
-    return replace(loss, cause="".join(lines[:1]), evidence=evidence)
+    evidence = (*(f"sshd: {it}" for it in dict.fromkeys(lines)), *loss.evidence)
+    cause = "" if NO_ANSWER in loss.text else "".join(lines[:1])
+    return replace(loss, cause=cause, evidence=evidence)

@@ -30,8 +30,8 @@ from blackstart.twin.upgrade.session import Session
 from blackstart.twin.upgrade.transport import Transport
 
 TIMEOUT_S = paced(1800.0)
-LOCKOUT_S = paced(120.0)
-"""How long the login may fail. A shutdown that the change began can wait 90 s for a service."""
+REFUSAL_S, LOCKOUT_S = paced(120.0), 2 * judge.IDLE_S
+"""How long sshd may refuse the login, and how long it may be gone, as during a slow shutdown."""
 POLL_S = paced(1.0)
 MOST_COMPARISONS = 3
 ALREADY_LOST = Lack("the twin also had this loss before the change, perhaps for another reason")
@@ -193,18 +193,19 @@ class ChangeTrial(ModifyingTrial):
 
     def _await_login(self) -> None:
         """Return once a new login as root works."""
-        deadline, reboots = time.monotonic() + LOCKOUT_S, 0
+        since, reboots = time.monotonic(), 0
         while True:
             if self._boot_if_stopped() and (reboots := reboots + 1) <= boot.MOST_RESETS:
-                deadline = time.monotonic() + LOCKOUT_S
+                since = time.monotonic()
             try:
                 return self._log_in()
             except DriverError as error:
                 self.stage = "after the change: waiting for ssh"
-                if time.monotonic() > deadline:
+                is_refused = isinstance(error, LoginRefused)
+                if time.monotonic() - since > (REFUSAL_S if is_refused else LOCKOUT_S):
                     expected = self.expected
                     raise Stuck(diagnosis.lockout(expected.address, expected.port, error)) from None
-                time.sleep(REFUSED_PAUSE_S if isinstance(error, LoginRefused) else POLL_S)
+                time.sleep(REFUSED_PAUSE_S if is_refused else POLL_S)
 
     def _log_in(self) -> None:
         with closing(SshRunner({self.name: twin_target(self.machine, self.expected)})) as runner:

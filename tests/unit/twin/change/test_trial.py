@@ -93,6 +93,7 @@ def ended(code=0, output="", *, reached=True, has_ended=True):
 @pytest.fixture
 def try_change(monkeypatch):
     monkeypatch.setattr(module, "LOCKOUT_S", 0)
+    monkeypatch.setattr(module, "REFUSAL_S", 0)
     monkeypatch.setattr(module, "POLL_S", 0.01)
 
     def try_change(changed, *boots, before=HEALTHY, run=None, **script):
