@@ -36,7 +36,7 @@ atexit.register(shutil.rmtree, STATE, ignore_errors=True)
 LONG = frozenset(
     f"tests/unit/{name}.py"
     for name in (
-        *("checks/test_redness", "cli/test_interrupted", "cli/test_stopped_terminal"),
+        *("checks/test_every_check_can_fail", "cli/test_interrupted", "cli/test_stopped_terminal"),
         *("cli/test_verify", "cli/test_verify_isolation", "forecast/test_predict"),
         *("plugin/test_plugin", "power/test_outlook", "reports/test_browser"),
         *("reports/test_report", "test_stored", "test_wheel"),

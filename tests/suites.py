@@ -16,7 +16,7 @@ INTEGRATION = (
     # systemd, Docker, libvirt and Incus. These take longest, so they start first.
     "tests/machine",
     # Whole runs of drills or checks, each in a process of its own
-    "tests/simulation/test_any_site.py",
+    "tests/simulation/test_example_inventories.py",
     "tests/simulation/test_ten_drills.py",
     "tests/unit/test_stored.py::test_released_checks_and_scenarios_are_collected",
     "tests/unit/test_stored.py::test_released_checks_judge_a_site",

@@ -31,8 +31,9 @@ def test_rehearsal_progress_names_the_copy_and_what_it_is_waiting_for(tmp_path: 
 
 
 def test_upgrade_rehearsal_progress_names_the_current_step(
-    tried, monkeypatch: pytest.MonkeyPatch
-) -> None:  # noqa: F811
+    tried,  # noqa: F811
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     notes: list[str] = []
     monkeypatch.setattr("blackstart.drill.reminder.EVERY_S", 0.0)
     monkeypatch.setattr(Watcher, "note", lambda _, text: notes.append(text))

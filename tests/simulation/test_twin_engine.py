@@ -24,7 +24,7 @@ from blackstart.safety.halt import halt
 from blackstart.safety.lease import hold_site_lock
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
-from tests.unit.safety.test_guards_redness import REFUSED
+from tests.unit.safety.test_every_guard_can_refuse import REFUSED
 
 from .drilling import Harness
 from .families import mark, shared_site

@@ -19,7 +19,7 @@ from blackstart.simulation.world import Lies, World
 from tests.simulation.drilling import Harness
 from tests.simulation.families import CASES, shared_site
 from tests.simulation.site import site_of
-from tests.simulation.test_closed_nas import site as without_login
+from tests.simulation.test_nas_without_ssh import site as without_login
 
 from .scripted import scripted
 

@@ -19,7 +19,7 @@ from blackstart.simulation.world import Lies, World
 from blackstart.ui.output import BackgroundPrinter
 from tests.simulation.drilling import Harness, Watcher
 from tests.simulation.families import shared_site
-from tests.unit.drill.test_recovering import broken
+from tests.unit.drill.test_recover import broken
 
 NO_SPACE = OSError(errno.ENOSPC, "No space left on device")
 
