@@ -228,13 +228,21 @@ def _others() -> Iterator[Row]:
             yield shown, _said(value)
 
 
+def _alias(function: FunctionType) -> str:
+    return f"The older name of `{function.__name__}`."
+
+
 def _helpers(module: ModuleType) -> str:
     own = (
         (name, value)
         for name, value in vars(module).items()
         if isinstance(value, FunctionType) and value.__module__ == module.__name__
     )
-    rows = ((_signed(value, name), _said(value)) for name, value in own if name[0] != "_")
+    rows = (
+        (_signed(value, name), _said(value) if name == value.__name__ else _alias(value))
+        for name, value in own
+        if name[0] != "_"
+    )
     return _table((f"`from {module.__name__} import ...`", "purpose"), rows)
 
 
