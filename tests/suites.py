@@ -32,7 +32,7 @@ INTEGRATION = (
     # An installed package, pip and apt
     "tests/unit/test_wheel.py",
     "tests/unit/test_installation.py::test_the_printed_command_installs_with_pip_and_without",
-    "tests/unit/cli/test_verify.py::test_an_installed_package_has_its_checks_with_it",
+    "tests/unit/cli/test_verify.py::test_installed_package_runs_its_checks_without_a_checkout",
     "tests/unit/twin/change/test_in_twin.py",
     "tests/unit/twin/upgrade/test_install.py",
     "tests/unit/twin/upgrade/test_release.py",

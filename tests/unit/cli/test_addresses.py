@@ -58,7 +58,9 @@ def line(output: str, begins: str) -> str:
     return found
 
 
-def test_all_agree(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_addresses_exits_0_when_all_sources_agree(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     code, output = typed(tmp_path, monkeypatch, agreeing())
     assert code == 0
     assert line(output, "PASS").endswith("addresses of home: 0 problems, 0 unproven")
@@ -68,7 +70,9 @@ def test_all_agree(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ]
 
 
-def test_what_the_owner_accepts_is_shown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_addresses_shows_accepted_findings_with_reason_and_expiry(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     leave = {"check": "dhcp_has_a_second_server", "target": "home", "until": "1970-01-01"}
     accept = [{**leave, "reason": "the second arrives in spring"}]
     alone = agreeing(dhcp={"far": dhcp(partners=seen(()))})
@@ -80,7 +84,9 @@ def test_what_the_owner_accepts_is_shown(tmp_path: Path, monkeypatch: pytest.Mon
     assert (told["until"], told["reason"]) == ("1970-01-01", "the second arrives in spring")
 
 
-def test_a_guest_that_would_move(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_addresses_fails_for_a_guest_whose_address_would_change(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     code, output = typed(tmp_path, monkeypatch, MOVES)
     assert code == 1
     assert line(output, "FAIL").endswith("1 problem, 0 unproven")
@@ -89,21 +95,25 @@ def test_a_guest_that_would_move(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     assert line(output, "    fix: ").endswith("configure a static address in the guest")
 
 
-def test_another_address_is_marked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_addresses_marks_an_address_that_differs_from_the_inventory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     facts = with_guest("box", interfaces=seen({BOX: ("192.0.2.7",)}))
     code, output = typed(tmp_path, monkeypatch, facts)
     assert code == 1
     assert "! 192.0.2.7" in line(output, "box")
 
 
-def test_what_is_not_known_is_3(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_addresses_exits_3_when_a_source_is_unreadable(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     code, output = typed(tmp_path, monkeypatch, with_guest("box", interfaces=lost()))
     assert code == 3
     assert "?" in line(output, "box")
     assert line(output, "unproven (disagrees): box").endswith("no answer (read)")
 
 
-def test_json_has_every_source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_addresses_json_lists_every_source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     code, _ = typed(tmp_path, monkeypatch, MOVES, "--json", "out.json")
     assert code == 1
     found = json.loads((tmp_path / "out.json").read_text())
@@ -114,14 +124,18 @@ def test_json_has_every_source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
     assert (cell["says"], cell["note"], cell["source"]) == ([BOX_AT], "dynamic", f"{LOG} line 7")
 
 
-def test_colour_in_a_pipe_folds_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_addresses_table_is_not_folded_in_a_coloured_pipe(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("FORCE_COLOR", "1")
     _, output = typed(tmp_path, monkeypatch, agreeing())
     header = next(line for line in output.splitlines() if "guest" in line)
     assert "certificate" in header
 
 
-def test_a_wrong_inventory_is_2(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_addresses_exits_2_for_an_invalid_inventory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "lab.yaml").write_text("site: [")
     result = CliRunner().invoke(blackstart, ["addresses", "--inventory", "lab.yaml"])

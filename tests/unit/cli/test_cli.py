@@ -24,7 +24,7 @@ from blackstart.errors import UsageError
         (OSError(28, "No space left on device"), "blackstart: No space left on device", 2),
     ],
 )
-def test_what_goes_wrong_is_one_line(
+def test_cli_error_is_printed_as_one_line_with_its_exit_code(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     error: Exception,
@@ -44,7 +44,7 @@ def test_what_goes_wrong_is_one_line(
 
 
 @pytest.mark.parametrize(("encoding", "name"), [("ascii", "müßig"), ("utf-8", "m\udcfc")])
-def test_what_a_terminal_cannot_show_is_escaped(
+def test_characters_that_the_terminal_cannot_encode_are_escaped(
     monkeypatch: pytest.MonkeyPatch, encoding: str, name: str
 ) -> None:
     """``LANG=C`` without UTF-8 mode, or a file whose name is not UTF-8: no traceback, and no exit
@@ -61,7 +61,7 @@ def test_what_a_terminal_cannot_show_is_escaped(
     assert out.buffer.getvalue() == f"GO {name}\n".encode(encoding, "backslashreplace")
 
 
-def test_what_is_broken_off_is_unproven_and_no_no_go(
+def test_ctrl_c_exits_3_and_not_as_no_go(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def ctrl_c(*_: object, **__: object) -> None:
@@ -76,7 +76,7 @@ def test_what_is_broken_off_is_unproven_and_no_no_go(
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_help_says_of_a_command_what_the_command_says(name: str) -> None:
+def test_help_summary_matches_the_docstring_of_each_command(name: str) -> None:
     context = click.Context(blackstart)
     command = blackstart.get_command(context, name)
     assert command is not None
@@ -105,7 +105,7 @@ RUN = "from blackstart.cli.main import blackstart; blackstart({!r}, standalone_m
     ],
     ids=["plugin", "help", "inventory-check", "verify", "checks"],
 )
-def test_a_start_imports_no_driver_and_no_chart(start: str, unwanted: set[str]) -> None:
+def test_startup_imports_no_heavy_modules(start: str, unwanted: set[str]) -> None:
     """Every run of pytest where this is installed imports the plugin."""
     code = f"{start}; import sys; print(*sys.modules, file=sys.stderr)"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

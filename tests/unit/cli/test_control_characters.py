@@ -43,12 +43,12 @@ def test_control_characters_become_visible_and_text_stays() -> None:
     assert printable("Grüße\t日本\r\n") == "Grüße\t日本\r\n"
 
 
-def test_json_keeps_its_meaning() -> None:
+def test_escaping_control_characters_keeps_json_equivalent() -> None:
     text = json.dumps(HOSTILE + "\x7f", ensure_ascii=False)
     assert json.loads(printable(text)) == HOSTILE + "\x7f"
 
 
-def test_the_console_keeps_its_own_colours() -> None:
+def test_console_escapes_foreign_colour_codes_but_keeps_its_own() -> None:
     out = io.StringIO()
     console = Console(
         file=FilteredStream(out), force_terminal=True, color_system="standard", no_color=False
@@ -86,7 +86,9 @@ def test_an_error_escapes_what_the_user_typed(home: Home) -> None:
 
 
 @pytest.mark.parametrize("color", ["yes", "no"])
-def test_pytest_escapes_it_too(home: Home, pytester: pytest.Pytester, color: str) -> None:
+def test_pytest_output_escapes_control_characters_from_checks(
+    home: Home, pytester: pytest.Pytester, color: str
+) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(home.path)
         result = inner.run_forked(pytester, "checks", "--inventory=lab.yaml", f"--color={color}")

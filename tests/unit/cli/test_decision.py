@@ -32,35 +32,35 @@ GUEST = next(iter(INVENTORY.guests_of(NODE)))
 OTHER = next(name for name in INVENTORY.nodes if name != NODE)
 
 
-def test_go_when_all_that_was_looked_at_holds() -> None:
+def test_decision_is_go_when_all_checks_pass() -> None:
     decision = decide([finding(GUEST)], None, INVENTORY, TODAY)
     assert (decision.word, decision.good) == ("go", 1)
 
 
-def test_nothing_looked_at_is_no_go_and_no_pass() -> None:
+def test_decision_is_unproven_without_applicable_findings() -> None:
     assert decide([], None, INVENTORY, TODAY).word == "unproven"
     absent = finding(GUEST, not_applicable="there is none")
     assert decide([absent], None, INVENTORY, TODAY).word == "unproven"
 
 
-def test_only_what_the_act_leaves_alone_looked_at_is_no_go() -> None:
+def test_decision_is_unproven_when_only_unrelated_targets_were_checked() -> None:
     act = parse_act(f"reboot:{NODE}", INVENTORY)
     assert decide([finding(OTHER)], act, INVENTORY, TODAY).word == "unproven"
 
 
-def test_one_critical_finding_forbids_the_act() -> None:
+def test_one_critical_failure_makes_the_decision_no_go() -> None:
     found = [finding(GUEST, Verdict.FAIL), finding(OTHER)]
     decision = decide(found, parse_act(f"reboot:{NODE}", INVENTORY), INVENTORY, TODAY)
     assert (decision.word, [item.target for item in decision.blockers]) == ("no-go", [GUEST])
 
 
-def test_a_warning_is_told_and_forbids_nothing() -> None:
+def test_failed_warning_is_reported_without_blocking() -> None:
     found = [finding(GUEST, Verdict.FAIL, severity=Severity.WARNING), finding(OTHER)]
     decision = decide(found, None, INVENTORY, TODAY)
     assert (decision.word, len(decision.warnings)) == ("go", 1)
 
 
-def test_what_was_not_seen_blocks_only_an_act_that_touches_it() -> None:
+def test_unproven_finding_blocks_only_operations_on_its_target() -> None:
     found = [finding(OTHER, Verdict.UNPROVEN), finding(GUEST)]
     here = decide(found, parse_act(f"reboot:{NODE}", INVENTORY), INVENTORY, TODAY)
     there = decide(found, parse_act(f"reboot:{OTHER}", INVENTORY), INVENTORY, TODAY)
@@ -68,14 +68,14 @@ def test_what_was_not_seen_blocks_only_an_act_that_touches_it() -> None:
     assert [item.target for item in here.elsewhere] == [OTHER]
 
 
-def test_what_would_be_a_warning_at_most_is_told_as_unread_and_forbids_nothing() -> None:
+def test_unproven_warning_is_listed_without_blocking() -> None:
     advice = finding(GUEST, Verdict.UNPROVEN, severity=Severity.WARNING)
     decision = decide([advice, finding(OTHER)], None, INVENTORY, TODAY)
     assert (decision.word, decision.unread, decision.unseen) == ("go", (advice,), ())
     assert decision.verdict.exit_code == 0
 
 
-def test_a_source_that_a_critical_check_needs_too_stays_unproven() -> None:
+def test_unproven_critical_check_blocks_beside_an_unproven_warning() -> None:
     found = [
         finding(GUEST, Verdict.UNPROVEN, severity=Severity.WARNING, check="advice"),
         finding(GUEST, Verdict.UNPROVEN),
@@ -86,23 +86,23 @@ def test_a_source_that_a_critical_check_needs_too_stays_unproven() -> None:
     assert (decision.word, len(decision.unseen), len(decision.unread)) == ("unproven", 1, 1)
 
 
-def test_unread_warnings_alone_are_no_go() -> None:
+def test_decision_is_unproven_with_only_unproven_warnings() -> None:
     advice = finding(GUEST, Verdict.UNPROVEN, severity=Severity.WARNING)
     assert decide([advice], None, INVENTORY, TODAY).word == "unproven"
 
 
-def test_a_critical_finding_outranks_what_was_not_seen() -> None:
+def test_critical_failure_outranks_an_unproven_finding() -> None:
     found = [finding(OTHER, Verdict.UNPROVEN), finding(GUEST, Verdict.FAIL)]
     assert decide(found, None, INVENTORY, TODAY).word == "no-go"
 
 
 @pytest.mark.parametrize("act", ["cold-start", "upgrade"])
-def test_an_act_on_all_of_it_touches_everything(act: str) -> None:
+def test_site_wide_operation_is_blocked_by_a_failure_on_any_target(act: str) -> None:
     found = [finding(OTHER, Verdict.FAIL)]
     assert decide(found, parse_act(act, INVENTORY), INVENTORY, TODAY).word == "no-go"
 
 
-def test_what_concerns_the_site_or_is_touched_along_concerns_every_act() -> None:
+def test_site_finding_or_one_that_touches_an_affected_guest_blocks_a_reboot() -> None:
     act = Act(kind="reboot", node=NODE)
     whole = finding(INVENTORY.site, Verdict.FAIL)
     along = finding(OTHER, Verdict.FAIL, touches=(GUEST,))
@@ -114,7 +114,7 @@ ACCEPT = {"check": "guest_starts_with_its_node", "target": GUEST, "reason": "tic
 
 
 @pytest.mark.parametrize("verdict", [Verdict.FAIL, Verdict.UNPROVEN])
-def test_an_accepted_finding_is_shown_and_decides_nothing_until_its_day_is_over(
+def test_accepted_finding_does_not_block_until_its_acceptance_expires(
     verdict: Verdict,
 ) -> None:
     accepting = small_site(accept=[ACCEPT | {"until": "2026-06-15"}])
@@ -129,7 +129,7 @@ def test_an_accepted_finding_is_shown_and_decides_nothing_until_its_day_is_over(
     assert "expired after 2026-06-15" in late.problem
 
 
-def test_what_would_not_start_comes_first() -> None:
+def test_boot_blockers_are_listed_before_data_blockers() -> None:
     found = [
         finding("a", Verdict.FAIL, breaks=Breaks.DATA),
         finding("b", Verdict.FAIL),
@@ -139,6 +139,6 @@ def test_what_would_not_start_comes_first() -> None:
 
 
 @pytest.mark.parametrize("text", ["reboot", "reboot:", "reboot:nobody", "shutdown", "upgrade:x"])
-def test_another_act_is_refused_with_what_can_be_written(text: str) -> None:
+def test_invalid_operation_is_rejected_with_the_valid_forms(text: str) -> None:
     with pytest.raises(ValueError, match="write"):
         parse_act(text, INVENTORY)

@@ -53,7 +53,7 @@ def site_of_history(*words):
     return json.loads(run("history", "--json", "-", *words).stdout)["site"]
 
 
-def test_the_option_outranks_the_variable_and_that_the_setting(monkeypatch):
+def test_inventory_option_overrides_the_variable_which_overrides_the_setting(monkeypatch):
     assert site_of_history() == "rack"
     assert run("inventory", "use", "home.yaml").exit_code == 0
     assert site_of_history() == "home"
@@ -107,7 +107,7 @@ def test_arming_the_rack_never_arms_a_real_default_site(started, name):
     assert f"--inventory={PACKAGE / 'inventory/rack.yaml'}" in started[0]
 
 
-def test_a_schedule_needs_its_inventory_named(monkeypatch):
+def test_schedule_requires_an_explicit_inventory(monkeypatch):
     monkeypatch.setattr("blackstart.cli.schedule.load", lambda *_: pytest.fail("it went ahead"))
     run("inventory", "use", "home.yaml")
     error = run("schedule", "add", "weekly", "--on", "Sat 03:00").exception

@@ -67,7 +67,9 @@ def written(done: Typed) -> Inventory:
     return inventory
 
 
-def test_one_node_without_a_cluster(node: Server, authority: Authority) -> None:
+def test_discover_writes_an_inventory_for_a_standalone_node(
+    node: Server, authority: Authority
+) -> None:
     done = discover(node.port, authority.ca)
     inventory = written(done)
     assert (inventory.site, inventory.domain, inventory.ssh) == (
@@ -86,7 +88,7 @@ def test_one_node_without_a_cluster(node: Server, authority: Authority) -> None:
     assert (guest.vmid, guest.kind, guest.node, guest.running) == (100, "qemu", "pve1", True)
 
 
-def test_a_person_is_told_what_to_decide_and_what_has_no_place_yet(
+def test_discover_comments_on_open_decisions_and_sends_only_get_requests(
     node: Server, authority: Authority
 ) -> None:
     said = discover(node.port, authority.ca).stdout.splitlines()
@@ -103,7 +105,9 @@ def test_a_person_is_told_what_to_decide_and_what_has_no_place_yet(
     assert all(asked.method == "GET" for asked in node.asked)
 
 
-def test_a_guest_whose_only_job_is_disabled_is_named(node: Server, authority: Authority) -> None:
+def test_discover_names_a_guest_whose_only_backup_job_is_disabled(
+    node: Server, authority: Authority
+) -> None:
     """The vendor's own list of what no job covers leaves it out."""
     node.answers |= {
         f"{BASE}/cluster/backup-info/not-backed-up": data([]),
@@ -116,7 +120,9 @@ def test_a_guest_whose_only_job_is_disabled_is_named(node: Server, authority: Au
     assert "would cover" not in discover(node.port, authority.ca).stdout
 
 
-def test_what_cannot_be_read_beside_the_guests_is_told(node: Server, authority: Authority) -> None:
+def test_discover_comments_on_api_endpoints_that_it_could_not_read(
+    node: Server, authority: Authority
+) -> None:
     node.answers[f"{BASE}/storage"] = Reply(501, "Method 'GET /storage' not implemented")
     node.answers[f"{BASE}/nodes/pve1/dns"] = data({"dns1": "192.0.2.53"})
     done = discover(node.port, authority.ca)
@@ -127,12 +133,14 @@ def test_what_cannot_be_read_beside_the_guests_is_told(node: Server, authority: 
     assert "# decide: the site's domain (the node has no DNS search domain)." in done.stdout
 
 
-def test_a_domain_of_one_word_is_kept(node: Server, authority: Authority) -> None:
+def test_discover_keeps_a_single_label_domain(node: Server, authority: Authority) -> None:
     node.answers[f"{BASE}/nodes/pve1/dns"] = data({"search": "lan", "dns1": "192.0.2.1"})
     assert written(discover(node.port, authority.ca)).domain == "lan"
 
 
-def test_nothing_is_overwritten(node: Server, authority: Authority, tmp_path: Path) -> None:
+def test_discover_never_overwrites_an_existing_file(
+    node: Server, authority: Authority, tmp_path: Path
+) -> None:
     file = tmp_path / "home.yaml"
     first = discover(node.port, authority.ca, "-o", str(file))
     assert (first.code, first.stdout) == (0, "")
@@ -152,7 +160,9 @@ def test_nothing_is_overwritten(node: Server, authority: Authority, tmp_path: Pa
     assert new.exists(), "in an empty folder, too"
 
 
-def test_a_separated_token_that_sees_nothing(node: Server, authority: Authority) -> None:
+def test_discover_fails_with_the_grant_command_for_a_token_without_privileges(
+    node: Server, authority: Authority
+) -> None:
     """Recorded: permissions ``{}``, one bare node, no guest. That is no empty cluster."""
     node.answers[f"{BASE}/access/permissions"] = replay("200-token-permissions")
     node.answers[f"{BASE}/cluster/resources"] = replay("200-token-resources")
@@ -163,7 +173,7 @@ def test_a_separated_token_that_sees_nothing(node: Server, authority: Authority)
     assert f"run: {GRANT}" in done.stderr
 
 
-def test_what_is_hidden_from_the_token_is_told(node: Server, authority: Authority) -> None:
+def test_discover_reports_guests_hidden_from_the_token(node: Server, authority: Authority) -> None:
     entries = [{"path": "/vms/101", "type": "token", "ugid": "bob@pve!t1", "roleid": "NoAccess"}]
     node.answers[f"{BASE}/access/acl"] = data(entries)
     done = discover(node.port, authority.ca)
@@ -177,7 +187,9 @@ def test_what_is_hidden_from_the_token_is_told(node: Server, authority: Authorit
     assert "its rights were not read: 500 no answer today\n" in done.stdout
 
 
-def test_a_privilege_that_does_not_reach_below_its_path(node: Server, authority: Authority) -> None:
+def test_discover_treats_a_non_propagating_privilege_as_missing(
+    node: Server, authority: Authority
+) -> None:
     """0 is the vendor's way to say: here, and not below (no propagation)."""
     paths = ("/", "/access", "/nodes", "/pool", "/vms", "/storage")
     privileges = ("Sys.Audit", "VM.Audit", "VM.GuestAgent.Audit", "Datastore.Audit", "Pool.Audit")
@@ -190,9 +202,7 @@ def test_a_privilege_that_does_not_reach_below_its_path(node: Server, authority:
     assert "Sys.Audit on" not in done.stderr
 
 
-def test_before_release_9_the_agent_needs_another_privilege(
-    node: Server, authority: Authority
-) -> None:
+def test_discover_requires_vm_monitor_before_proxmox_9(node: Server, authority: Authority) -> None:
     node.answers[f"{BASE}/version"] = data({"version": "8.4.1"})
     done = discover(node.port, authority.ca)
     assert done.code == 1
@@ -200,7 +210,9 @@ def test_before_release_9_the_agent_needs_another_privilege(
     assert "VM.Config.Disk,VM.Monitor,VM.PowerMgmt && pveum acl modify /" in done.stderr
 
 
-def test_a_node_that_is_away(node: Server, authority: Authority) -> None:
+def test_discover_declares_an_offline_node_without_querying_it(
+    node: Server, authority: Authority
+) -> None:
     half_dead(node)
     done = discover(node.port, authority.ca)
     inventory = written(done)
@@ -218,7 +230,9 @@ def test_a_node_that_is_away(node: Server, authority: Authority) -> None:
     assert not any("/nodes/pve2/qemu" in line for line in node.lines())
 
 
-def test_a_node_that_the_others_cannot_reach_yet_show(node: Server, authority: Authority) -> None:
+def test_discover_omits_guests_of_an_unreachable_node_with_the_reason(
+    node: Server, authority: Authority
+) -> None:
     """595 while the cluster still calls it online: its guests are left out, with the reason."""
     half_dead(node)
     status = [
@@ -239,7 +253,7 @@ def test_a_node_that_the_others_cannot_reach_yet_show(node: Server, authority: A
     assert "595 No route to host" in done.stdout
 
 
-def test_templates_and_guests_without_a_known_address_are_left_out(
+def test_discover_omits_templates_and_guests_without_a_known_address(
     node: Server, authority: Authority
 ) -> None:
     card = {"net0": "virtio=BC:24:11:00:00:01,bridge=vmbr0", "name": "quiet"}
@@ -265,7 +279,7 @@ def test_templates_and_guests_without_a_known_address_are_left_out(
     assert not any("/103/" in line for line in node.lines())
 
 
-def test_names_that_an_inventory_does_not_allow_or_that_occur_twice(
+def test_discover_renames_invalid_and_duplicate_guest_names(
     node: Server, authority: Authority
 ) -> None:
     names = {101: "Web.LAN", 102: "web", 103: "pve1", 104: "on", 105: "_", 106: "1e3", 107: "null"}
@@ -283,7 +297,7 @@ def test_names_that_an_inventory_does_not_allow_or_that_occur_twice(
     assert "  # web is called Web.LAN in Proxmox VE.\n" in done.stdout
 
 
-def test_an_address_or_a_card_that_two_have_is_nobodys_for_sure(
+def test_discover_omits_guests_with_a_duplicate_address_or_mac(
     node: Server, authority: Authority
 ) -> None:
     entries = [{"type": "node", "node": "pve1", "status": "online"}, listed(101), listed(102)]
@@ -297,7 +311,7 @@ def test_an_address_or_a_card_that_two_have_is_nobodys_for_sure(
     assert "vm101 has the same address or MAC: 192.0.2.51 (bc:24:11:00:00:01)" in done.stdout
 
 
-def test_maas_is_the_guest_that_has_the_address_of_its_url(
+def test_discover_identifies_the_maas_guest_by_the_address_in_its_url(
     node: Server, authority: Authority
 ) -> None:
     api = proxmox_api.ProxmoxApi(
@@ -320,7 +334,7 @@ def test_maas_is_the_guest_that_has_the_address_of_its_url(
 class TestTls:
     """Whose certificate is believed, and that the token goes to nobody else."""
 
-    def test_a_self_signed_one_is_shown_to_be_compared(
+    def test_discover_shows_the_fingerprint_of_a_self_signed_certificate(
         self, node: Server, certificate: Path
     ) -> None:
         done = discover(node.port, None)
@@ -328,7 +342,7 @@ class TestTls:
         assert "certificate verify failed" in done.stderr
         assert f"fingerprint {fingerprint(certificate)}: compare it with" in done.stderr
 
-    def test_the_pinned_one_is_written_down_for_every_node(
+    def test_discover_writes_a_pinned_fingerprint_for_every_node(
         self, node: Server, certificate: Path
     ) -> None:
         half_dead(node)
@@ -341,7 +355,7 @@ class TestTls:
         assert "AB:6E:4B:15:E6:DE" in done.stdout
         assert "decide: a pinned certificate is rejected once renewed" in done.stdout
 
-    def test_another_than_the_pinned_one_hears_nothing(
+    def test_discover_sends_no_request_when_the_fingerprint_is_wrong(
         self, node: Server, certificate: Path
     ) -> None:
         done = discover(node.port, None, "--fingerprint", "AB:" * 31 + "CD")
@@ -349,7 +363,7 @@ class TestTls:
         told = f"pinned one: its fingerprint is {fingerprint(certificate)}; see --fingerprint"
         assert told in done.stderr
 
-    def test_over_ipv6_nodes_have_the_clusters_own_addresses(
+    def test_discover_over_ipv6_uses_the_cluster_addresses_of_the_nodes(
         self, authority: Authority, tmp_path: Path
     ) -> None:
         with serving(authority.issue(tmp_path, "::1"), "::1") as server:
@@ -359,7 +373,7 @@ class TestTls:
             done = typed("discover", *words)
             assert str(written(done).nodes["pve1"].address) == "192.0.2.2"
 
-    def test_a_redirect_is_not_followed(
+    def test_discover_does_not_follow_redirects(
         self, node: Server, authority: Authority, certificate: Path
     ) -> None:
         with serving(certificate) as other:
@@ -373,12 +387,16 @@ class TestTls:
 @pytest.mark.parametrize(
     "form", ["127.0.0.1:{}", "https://127.0.0.1:{}/", "127.0.0.1:{}/api2/json"]
 )
-def test_the_url_however_it_is_typed(node: Server, authority: Authority, form: str) -> None:
+def test_discover_accepts_common_forms_of_the_proxmox_url(
+    node: Server, authority: Authority, form: str
+) -> None:
     words = ("--token", "env:PVE_TOKEN", "--ca", str(authority.ca))
     written(typed("discover", "--proxmox", form.format(node.port), *words))
 
 
-def test_a_token_that_is_refused(node: Server, authority: Authority) -> None:
+def test_discover_explains_a_rejected_token_without_printing_it(
+    node: Server, authority: Authority
+) -> None:
     node.otherwise = replay("401-token-bad")
     node.answers.clear()
     done = discover(node.port, authority.ca)
@@ -388,7 +406,7 @@ def test_a_token_that_is_refused(node: Server, authority: Authority) -> None:
     assert SECRET not in done.stderr
 
 
-def test_a_refusal_in_the_middle(node: Server, authority: Authority) -> None:
+def test_discover_prints_the_grant_command_on_a_403(node: Server, authority: Authority) -> None:
     refused = "Permission check failed (/, Sys.Audit)"
     node.answers[f"{BASE}/cluster/status"] = Reply(403, refused)
     done = discover(node.port, authority.ca)
@@ -396,7 +414,7 @@ def test_a_refusal_in_the_middle(node: Server, authority: Authority) -> None:
     assert f"403 {refused}; pveum role add Blackstart" in done.stderr
 
 
-def test_an_api_that_hangs_is_away(
+def test_discover_exits_3_when_the_api_hangs(
     node: Server, authority: Authority, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(proxmox_api, "READ_S", 0.5)
@@ -406,7 +424,7 @@ def test_an_api_that_hangs_is_away(
     assert "no answer within" in done.stderr
 
 
-def test_nobody_there(authority: Authority) -> None:
+def test_discover_exits_3_when_the_connection_is_refused(authority: Authority) -> None:
     done = discover(free_port(), authority.ca)
     assert (done.code, done.stderr) == (3, "127.0.0.1: Connection refused")
 
@@ -428,7 +446,9 @@ def test_nobody_there(authority: Authority) -> None:
         (("--key", "env:PVE_TOKEN"), "must be given together"),
     ],
 )
-def test_a_wrong_command_line_is_2_and_shows_no_secret(words: tuple[str, ...], said: str) -> None:
+def test_invalid_discover_arguments_exit_2_without_printing_secrets(
+    words: tuple[str, ...], said: str
+) -> None:
     usual = ("--proxmox", "https://127.0.0.1:9", "--token", "env:PVE_TOKEN")
     done = typed("discover", *usual, *words)
     assert (done.code, done.stdout) == (2, "")

@@ -51,7 +51,7 @@ pathlib.Path("reverted").write_text(" ".join(heard))
         ("each", ("scenarios/test_nas_outage.py",), ["--tour"]),
     ],
 )
-def test_the_short_tour_unless_somebody_chooses(
+def test_drill_runs_the_short_tour_unless_scenarios_are_selected(
     extent: Extent,
     words: tuple[str, ...],
     chosen: list[str],
@@ -61,13 +61,13 @@ def test_the_short_tour_unless_somebody_chooses(
     assert select_scenarios(extent, words) == chosen
 
 
-def test_the_main_job_is_there() -> None:
+def test_default_tour_scenario_file_exists() -> None:
     assert (ROOT / MAIN_JOB).is_file()
 
 
 @pytest.mark.usefixtures("hangup")
 @pytest.mark.parametrize("number", ENDS, ids=lambda number: number.name)
-def test_a_signal_is_passed_on_and_the_revert_waited_for(
+def test_signal_is_forwarded_to_the_drill_and_its_revert_awaited(
     number: signal.Signals, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -84,7 +84,7 @@ def test_a_signal_is_passed_on_and_the_revert_waited_for(
     assert Path("reverted").read_text() == number.name
 
 
-def test_the_exit_code_is_that_of_the_drills() -> None:
+def test_drill_command_returns_the_exit_code_of_its_child() -> None:
     assert HERE.run([sys.executable, "-c", "raise SystemExit(3)"]) == 3
 
 
@@ -100,7 +100,9 @@ def test_the_exit_code_is_that_of_the_drills() -> None:
         (("--collect-only",), True),
     ],
 )
-def test_who_asks_for_pytests_own_words_gets_them(words: tuple[str, ...], more: bool) -> None:
+def test_pytest_output_is_shown_only_when_its_options_are_given(
+    words: tuple[str, ...], more: bool
+) -> None:
     assert wants_pytest_output(words) is more
 
 
@@ -130,7 +132,7 @@ class Rack:
 SLOWNESS = [sys.executable, "-c", f"import os, sys; sys.exit(int('{VARIABLE}' in os.environ))"]
 
 
-def test_a_rack_goes_down_with_the_drill_that_brought_it_up(
+def test_rack_started_for_a_drill_is_stopped_afterwards_unless_kept(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     rack = Rack(monkeypatch)
@@ -140,7 +142,7 @@ def test_a_rack_goes_down_with_the_drill_that_brought_it_up(
     assert rack.downs == 1, "kept"
 
 
-def test_a_rack_of_another_call_is_left_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rack_started_by_another_command_is_left_running(monkeypatch: pytest.MonkeyPatch) -> None:
     rack = Rack(monkeypatch)
     rack.up = lifecycle.ALREADY
     RackLocation("pve").run(SLOWNESS)
@@ -150,7 +152,7 @@ def test_a_rack_of_another_call_is_left_alone(monkeypatch: pytest.MonkeyPatch) -
     assert rack.downs == 0
 
 
-def test_a_drill_broken_off_takes_its_rack_down(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_drill_stops_the_rack_that_it_started(monkeypatch: pytest.MonkeyPatch) -> None:
     rack = Rack(monkeypatch)
 
     def broken_off(*_: object) -> int:
@@ -162,7 +164,7 @@ def test_a_drill_broken_off_takes_its_rack_down(monkeypatch: pytest.MonkeyPatch)
     assert rack.downs == 1
 
 
-def test_an_owners_site_keeps_its_bounds_beside_a_slow_rack(
+def test_slow_rack_does_not_scale_the_timeouts_of_a_real_site(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     Rack(monkeypatch)
@@ -171,7 +173,7 @@ def test_an_owners_site_keeps_its_bounds_beside_a_slow_rack(
 
 
 @pytest.mark.parametrize("words", [(MAIN_JOB,), ("-k", "reboot"), ()])
-def test_from_an_empty_folder_reports_are_written_there_and_not_beside_the_package(
+def test_drill_writes_reports_to_the_working_directory(
     words: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ran: list[list[str]] = []
@@ -185,7 +187,7 @@ def test_from_an_empty_folder_reports_are_written_there_and_not_beside_the_packa
     assert f"--rootdir={tmp_path}" in ran[0]
 
 
-def test_a_copy_of_the_short_tour_runs_in_its_place_and_is_named(
+def test_local_copy_of_the_tour_scenario_replaces_the_shipped_one_with_a_notice(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -225,7 +227,7 @@ class Tour:
         (True, ("-k", "dns"), ["real"]),
     ],
 )
-def test_a_simulated_drill_comes_first_where_machines_have_yet_to_be_built(
+def test_simulated_drill_runs_first_while_the_rack_is_not_built_yet(
     new: bool,
     words: tuple[str, ...],
     ran: list[str],
@@ -238,7 +240,7 @@ def test_a_simulated_drill_comes_first_where_machines_have_yet_to_be_built(
     assert tour.ran == ran
 
 
-def test_a_simulated_drill_remains_where_no_machine_can_run_and_proves_nothing(
+def test_drill_falls_back_to_simulation_and_exits_3_when_the_rack_cannot_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)

@@ -78,7 +78,7 @@ def test_a_run_ends_with_each_cause_once_and_a_tally(home):
     assert not re.search(r"(?m)^[.sFE]+( |$)|===|[\x1b\r]", ran.said)
 
 
-def test_a_refused_plan_is_only_a_plan(home):
+def test_refused_plan_is_reported_as_a_plan_without_pytest_noise(home):
     (home / "home.yaml").write_text(
         (home / "home.yaml").read_text()
         + "guests:\n  web: {node: nuc1, kind: qemu, vmid: 100, address: 192.0.2.30, "

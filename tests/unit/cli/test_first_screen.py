@@ -106,7 +106,7 @@ def screen(
 
 @pytest.mark.parametrize("full", [False, True], ids=["", "and all else"])
 @pytest.mark.parametrize("name", SITES)
-def test_it_fits(name: str, full: bool) -> None:
+def test_verify_summary_fits_on_one_screen(name: str, full: bool) -> None:
     found, site, down = SITES[name]
     shown = screen(found, site, down, full=full)
     print("\n".join(shown))
@@ -114,7 +114,7 @@ def test_it_fits(name: str, full: bool) -> None:
 
 
 @pytest.mark.parametrize("name", SITES)
-def test_first_comes_the_decision_then_blockers_what_goes_down_gaps_news_the_next_command(
+def test_verify_summary_sections_are_in_priority_order(
     name: str,
 ) -> None:
     found, site, down = SITES[name]
@@ -126,7 +126,7 @@ def test_first_comes_the_decision_then_blockers_what_goes_down_gaps_news_the_nex
     assert {"downtime", "history", "next"} <= {*told}
 
 
-def test_at_most_five_blockers_each_with_its_fix_below_it() -> None:
+def test_verify_summary_shows_at_most_five_blockers_each_with_a_fix() -> None:
     rows = screen(*SITES["forty different findings"])
     at = [number for number, row in enumerate(rows) if row.startswith("blocker")]
     assert 3 <= len(at) <= 5
@@ -135,7 +135,7 @@ def test_at_most_five_blockers_each_with_its_fix_below_it() -> None:
     assert any(row.lstrip().startswith("... and ") for row in rows)
 
 
-def test_a_fix_is_whole_or_not_there() -> None:
+def test_verify_summary_never_truncates_a_fix() -> None:
     """Half a command may be another one."""
     rows = screen(*SITES["long names"])
     fixes = [row.strip() for row in rows if "fix: " in row]

@@ -79,7 +79,7 @@ def typed(
     return result.exit_code, result.output
 
 
-def test_the_next_command_works_without_a_checkout(
+def test_graph_next_command_works_without_a_checkout(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """From an empty folder: ``blackstart drill`` finds the scenarios that came with the package."""
@@ -96,7 +96,9 @@ def lines(output: str, begins: str) -> list[str]:
     return [line[10:] for line in output.splitlines() if line.startswith(begins)]
 
 
-def test_all_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_graph_is_go_when_everything_would_start(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     code, output = typed(tmp_path, monkeypatch, inputs(3))
     assert code == 0, output
     assert output.startswith("GO        cold start of lab: 22 components, 33 dependencies")
@@ -111,7 +113,7 @@ def test_all_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "no drill has booted a machine here yet" in output
 
 
-def test_it_says_what_is_known_of_each_return(
+def test_graph_shows_the_recovery_forecast_of_each_component(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     _, output = typed(tmp_path, monkeypatch, inputs(3), "--all", "--json", "out.json")
@@ -121,7 +123,7 @@ def test_it_says_what_is_known_of_each_return(
     assert (outage["forecast"]["counted_from"], outage["error"]) == ("power", None)
 
 
-def test_a_deadlock_is_no_go_with_its_two_lines(
+def test_graph_is_no_go_for_a_boot_deadlock_and_cites_its_causes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     code, output = typed(tmp_path, monkeypatch, by_name(inputs(3), "pve1", "pve2"))
@@ -142,7 +144,7 @@ def test_a_deadlock_is_no_go_with_its_two_lines(
     assert "fix: in pve1:/etc/fstab:7, replace the name nas1.lab.test with its IP" in output
 
 
-def test_what_is_not_onboot_would_not_start(
+def test_graph_reports_a_guest_without_onboot_and_its_dependents(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     given = with_guest(inputs(3), "maas", onboot=seen(False, "api GET config"))
@@ -157,7 +159,9 @@ def test_what_is_not_onboot_would_not_start(
     )
 
 
-def test_what_cannot_be_read_is_unproven(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_graph_is_unproven_when_fstab_is_unreadable(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     given = with_fstab(inputs(3), pve1=lost("ssh pve1: /etc/fstab", "no route to host"))
     code, output = typed(tmp_path, monkeypatch, given)
     assert code == 3
@@ -167,7 +171,7 @@ def test_what_cannot_be_read_is_unproven(tmp_path: Path, monkeypatch: pytest.Mon
     ]
 
 
-def test_a_site_that_does_not_answer_is_unproven(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_graph_is_unproven_when_the_site_is_unreachable(monkeypatch: pytest.MonkeyPatch) -> None:
     def nobody(_: Connected) -> Any:
         raise Unreachable("no route to host")
 
@@ -178,7 +182,7 @@ def test_a_site_that_does_not_answer_is_unproven(monkeypatch: pytest.MonkeyPatch
         boot_inputs_of(site)
 
 
-def test_json_and_picture_say_the_same(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_graph_writes_json_and_svg_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     given = by_name(inputs(3), "pve1", "pve2")
     code, _ = typed(tmp_path, monkeypatch, given, "--json", "out.json", "--svg", "boot.svg")
     assert code == 1
@@ -193,7 +197,9 @@ def test_json_and_picture_say_the_same(tmp_path: Path, monkeypatch: pytest.Monke
     assert not list(tmp_path.glob("*.part"))
 
 
-def test_all_shows_the_rest(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_graph_all_shows_the_lines_that_the_summary_omits(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     given = by_name(inputs(12), "pve1")
     _, short = typed(tmp_path, monkeypatch, given)
     _, whole = typed(tmp_path, monkeypatch, given, "--all")

@@ -34,7 +34,9 @@ def error(*words: str) -> BlackstartError:
 @pytest.mark.parametrize(
     "words", [("list",), ("run", "hypervisor-down"), ("score",)], ids=lambda words: words[0]
 )
-def test_a_site_that_is_no_rack_is_refused(tmp_path: Path, words: tuple[str, ...]) -> None:
+def test_incidents_refuses_a_site_that_is_not_a_rack(
+    tmp_path: Path, words: tuple[str, ...]
+) -> None:
     lab = tmp_path / "lab.yaml"
     lab.write_text(inventory_text())
     found = error(*words, "--inventory", str(lab))
@@ -44,7 +46,7 @@ def test_a_site_that_is_no_rack_is_refused(tmp_path: Path, words: tuple[str, ...
     )
 
 
-def test_the_list_says_what_proves_each() -> None:
+def test_incidents_list_shows_the_check_or_drill_of_each_incident() -> None:
     said = run("list", "--inventory", RACK).output
     assert "2025-12-07-missing-efi-disk efi-file-gone: k3s1's EFI disk file is deleted" in said
     assert "before reboot:pve1: no-go; test_node_reboot.py::test_node_reboot[pve1]" in said
@@ -55,7 +57,7 @@ def test_the_list_says_what_proves_each() -> None:
     assert all(item["drill"] is None or item["predict_only"] is None for item in found)
 
 
-def test_an_owners_own_checks_are_not_those_that_incidents_name(
+def test_incidents_list_ignores_a_local_checks_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tmp_path.joinpath("checks").mkdir()
@@ -63,7 +65,7 @@ def test_an_owners_own_checks_are_not_those_that_incidents_name(
     assert run("list", "--inventory", RACK).exit_code == 0
 
 
-def test_what_there_is_not_cannot_be_run() -> None:
+def test_unknown_incident_is_a_usage_error_with_a_suggestion() -> None:
     assert "did you mean 'hypervisor-down'" in str(
         error("run", "--inventory", RACK, "hypervisor-dwn")
     )
@@ -72,14 +74,14 @@ def test_what_there_is_not_cannot_be_run() -> None:
     )
 
 
-def test_help_teaches() -> None:
+def test_incidents_help_has_examples_and_exit_codes() -> None:
     said = run("--help").output
     assert "blackstart incidents run 2025-12-07-missing-efi-disk efi-file-gone" in said
     assert "Exit code 0: every result is as expected; 1: one is not" in said
     assert "  blackstart rack reset\n" in run("run", "--help").output
 
 
-def test_without_an_inventory_each_rack_counts(tmp_path: Path) -> None:
+def test_incidents_covers_every_rack_without_an_inventory(tmp_path: Path) -> None:
     whole = [
         json.loads(run("list", "--json", *named).output) for named in ([], ["--inventory", RACK])
     ]
@@ -93,7 +95,7 @@ def test_without_an_inventory_each_rack_counts(tmp_path: Path) -> None:
     assert "there is no incident" in str(refused)
 
 
-def test_the_score_of_nothing_is_unproven(tmp_path: Path) -> None:
+def test_incident_score_is_unproven_without_replays(tmp_path: Path) -> None:
     done = run("score", "--inventory", RACK, "--results", str(tmp_path))
     assert done.exit_code == 3
     assert "not replayed  hypervisor-down@loopback-name" in done.output
@@ -105,7 +107,7 @@ def test_the_score_of_nothing_is_unproven(tmp_path: Path) -> None:
     )
 
 
-def test_records_are_judged_by_what_is_expected_now(tmp_path: Path) -> None:
+def test_stored_replays_are_judged_against_current_expectations(tmp_path: Path) -> None:
     replays = Replays.from_inventory_file(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
     record = drifts.record(
@@ -129,7 +131,7 @@ def test_records_are_judged_by_what_is_expected_now(tmp_path: Path) -> None:
     assert replays.load_outcomes((case,)) == ((), (case.id,))
 
 
-def test_what_was_otherwise_is_told(tmp_path: Path) -> None:
+def test_incident_score_lists_unexpected_and_unproven_replays(tmp_path: Path) -> None:
     replays = Replays.from_inventory_file(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
     done = replay_digest(replays.records.code, case)
@@ -151,7 +153,7 @@ def test_what_was_otherwise_is_told(tmp_path: Path) -> None:
     )
 
 
-def test_the_rack_of_another_topology_is_not_reset(
+def test_replay_is_refused_on_a_rack_of_another_topology(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(host, "ask_for_root", lambda: None)

@@ -23,7 +23,7 @@ def write(folder: Path) -> int:
     return CliRunner().invoke(init, [str(folder)]).exit_code
 
 
-def test_a_new_folder_shows_its_plan_before_there_is_a_rack(tmp_path: Path) -> None:
+def test_initialised_folder_shows_its_drill_plan_without_a_rack(tmp_path: Path) -> None:
     if enter.rack_home() is not None:
         pytest.skip("a rack is up, and would be asked")
     assert write(tmp_path) == 0
@@ -42,19 +42,19 @@ def test_a_new_folder_shows_its_plan_before_there_is_a_rack(tmp_path: Path) -> N
     assert not (tmp_path / "reports").exists()
 
 
-def test_the_next_command_is_found_in_an_environment(tmp_path: Path) -> None:
+def test_init_suggests_rack_up_as_the_next_command(tmp_path: Path) -> None:
     """sudo looks for commands in the system's folders alone; ``rack up`` calls it by itself."""
     said = CliRunner().invoke(init, [str(tmp_path / "lab")]).output
     assert "&& blackstart rack up" in said
 
 
-def test_nothing_is_written_over(tmp_path: Path) -> None:
+def test_init_never_overwrites_existing_files(tmp_path: Path) -> None:
     (tmp_path / "conftest.py").write_text("# mine\n")
     assert write(tmp_path) != 0
     assert [path.name for path in tmp_path.iterdir()] == ["conftest.py"]
 
 
-def test_its_own_check_passes_on_every_machine_of_a_healthy_site(pytester: pytest.Pytester) -> None:
+def test_starter_check_passes_on_a_healthy_site(pytester: pytest.Pytester) -> None:
     assert write(pytester.path) == 0
     pytester.makeconftest(CONFTEST.format(lies=""))
     pytester.path.joinpath("lab.yaml").write_text(inventory_text())
@@ -71,7 +71,7 @@ def job(folder: Path) -> dict[str, Any]:
     return read
 
 
-def test_the_nightly_job_installs_what_this_computer_has(
+def test_nightly_job_installs_the_same_blackstart_as_this_computer(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     known = "blackstart[report] @ git+https://git.example.org/ops/blackstart@3f2a0c8d"
@@ -81,7 +81,7 @@ def test_the_nightly_job_installs_what_this_computer_has(
     assert "nightly:" not in done.output
 
 
-def test_a_nightly_job_that_does_not_know_what_to_install_says_so(
+def test_nightly_job_without_a_known_source_asks_for_it_and_fails(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cli_init, "portable_requirement", lambda *_: None)

@@ -58,7 +58,7 @@ def in_memory() -> Iterator[Path]:
 
 
 @pytest.mark.parametrize("family", ["nas-block", "guest-stop", "memory", "reboot"])
-def test_the_first_reverts(harness: Harness, family: str) -> None:
+def test_first_ctrl_c_reverts_the_fault(harness: Harness, family: str) -> None:
     with pytest.raises(KeyboardInterrupt):
         harness.run(fault_of(family), body=ctrl_c)
     assert harness.verdict() == "unproven"
@@ -67,7 +67,7 @@ def test_the_first_reverts(harness: Harness, family: str) -> None:
     assert not harness.world.differences_from_initial_state()
 
 
-def test_the_second_says_what_it_leaves(harness: Harness) -> None:
+def test_second_ctrl_c_abandons_the_revert_and_reports_the_open_fault(harness: Harness) -> None:
     with patch.object(PlannedUndo, "revert", second_ctrl_c), pytest.raises(KeyboardInterrupt):
         harness.run(fault_of("nas-block"), body=ctrl_c)
     said = "\n".join(harness.watcher.notes)
@@ -84,7 +84,9 @@ def test_the_second_says_what_it_leaves(harness: Harness) -> None:
 
 
 @pytest.mark.parametrize(("signals", "left_open"), [(1, 0), (2, 1)])
-def test_one_during_the_revert_is_the_first(harness: Harness, signals: int, left_open: int) -> None:
+def test_ctrl_c_during_the_revert_abandons_it_only_the_second_time(
+    harness: Harness, signals: int, left_open: int
+) -> None:
     """The drill reverts by itself when it comes: it reverts whole, and only the next one leaves."""
     real, sent = PlannedUndo.revert, []
 
@@ -105,7 +107,7 @@ def test_one_during_the_revert_is_the_first(harness: Harness, signals: int, left
 
 
 @pytest.mark.parametrize("between", ["record_error", "roll_back"])
-def test_one_between_two_steps_leaves_nothing(
+def test_ctrl_c_between_two_steps_leaves_no_open_fault(
     harness: Harness, monkeypatch: pytest.MonkeyPatch, between: str
 ) -> None:
     """It may come before the drill has begun to put things back, where nothing catches it."""
@@ -125,7 +127,7 @@ def test_one_between_two_steps_leaves_nothing(
     assert not harness.world.differences_from_initial_state()
 
 
-def test_a_defect_in_the_rollback_is_tried_again_and_then_left_to_the_dead_man(
+def test_crashing_rollback_is_retried_and_then_left_to_the_deadman(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def defect(self: Run) -> None:
@@ -172,7 +174,7 @@ class EndOfDrill(Exception):
 
 
 @pytest.mark.parametrize("family", ["nas-block", "guest-stop", "memory", "reboot"])
-def test_anywhere(in_memory: Path, family: str) -> None:
+def test_ctrl_c_at_any_point_leaves_nothing_broken(in_memory: Path, family: str) -> None:
     wrong: list[str] = []
     for number in itertools.count(1, STRIDE[family]):
         harness = Harness(in_memory / str(number), World(shared_site()))

@@ -17,7 +17,7 @@ def check(*arguments: str) -> Result:
     return CliRunner().invoke(inventory, ["check", *arguments])
 
 
-def test_a_right_one_is_one_line() -> None:
+def test_inventory_check_prints_one_line_for_a_valid_inventory() -> None:
     result = check(str(RIGHT))
     assert result.exit_code == 0
     assert result.stderr == ""
@@ -27,7 +27,7 @@ def test_a_right_one_is_one_line() -> None:
     )
 
 
-def test_without_consent_it_says_so(tmp_path: Path) -> None:
+def test_inventory_check_says_when_no_faults_are_allowed(tmp_path: Path) -> None:
     path = tmp_path / "home.yaml"
     text = RIGHT.read_text()
     begin, end = text.index("    may_break:"), text.index("  nas:")
@@ -35,7 +35,7 @@ def test_without_consent_it_says_so(tmp_path: Path) -> None:
     assert check(str(path)).stdout.endswith("; no faults are allowed\n")
 
 
-def test_json_of_a_right_one() -> None:
+def test_inventory_check_json_describes_a_valid_inventory() -> None:
     document = json.loads(check(str(RIGHT), "--json").stdout)
     assert document["ok"] is True
     assert document["site"] == "lab"
@@ -44,7 +44,7 @@ def test_json_of_a_right_one() -> None:
     assert willing == {"a1": {"reboot": "2099-12-31"}}
 
 
-def test_a_consent_that_has_ended_is_shown_apart(tmp_path: Path) -> None:
+def test_inventory_check_lists_expired_consent_separately(tmp_path: Path) -> None:
     path = tmp_path / "home.yaml"
     ended = (
         "      reboot:\n        until: 2020-01-31\n      power-cut:\n        until: 2099-12-31\n"
@@ -58,7 +58,7 @@ def test_a_consent_that_has_ended_is_shown_apart(tmp_path: Path) -> None:
     assert document["expired"] == {"a1": {"reboot": "2020-01-31"}, "nas": {}, "dns1": {}, "box": {}}
 
 
-def test_where_every_consent_has_ended_nothing_may_be_broken(tmp_path: Path) -> None:
+def test_inventory_check_allows_no_faults_when_all_consent_has_expired(tmp_path: Path) -> None:
     path = tmp_path / "home.yaml"
     path.write_text(RIGHT.read_text().replace("until: 2099-12-31", "until: 2020-01-31"))
     said = "; no faults are allowed; consent expired for a1 (reboot on 2020-01-31)\n"
@@ -73,7 +73,7 @@ def wrong(tmp_path: Path) -> Path:
     return path
 
 
-def test_a_wrong_one_says_everything_on_stderr(wrong: Path) -> None:
+def test_inventory_check_prints_every_problem_on_stderr(wrong: Path) -> None:
     result = check(str(wrong))
     assert result.exit_code == 2
     assert result.stdout == ""
@@ -83,7 +83,7 @@ def test_a_wrong_one_says_everything_on_stderr(wrong: Path) -> None:
     ]
 
 
-def test_json_of_a_wrong_one(wrong: Path) -> None:
+def test_inventory_check_json_lists_the_problems(wrong: Path) -> None:
     result = check(str(wrong), "--json")
     assert result.exit_code == 2
     document = json.loads(result.stdout)
@@ -91,11 +91,11 @@ def test_json_of_a_wrong_one(wrong: Path) -> None:
     assert document["problems"] == result.stderr.splitlines()
 
 
-def test_a_missing_one_is_a_problem_and_no_traceback(tmp_path: Path) -> None:
+def test_inventory_check_reports_a_missing_file_without_a_traceback(tmp_path: Path) -> None:
     result = check(str(tmp_path / "no.yaml"))
     assert result.exit_code == 2
     assert result.stderr.count("\n") == 1
 
 
-def test_no_file_named_is_a_usage_error() -> None:
+def test_inventory_check_without_a_file_is_a_usage_error() -> None:
     assert check().exit_code == 2

@@ -41,13 +41,13 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return path
 
 
-def test_nothing_tells_whose_host_it_is(written: Path) -> None:
+def test_capture_contains_no_identifying_names(written: Path) -> None:
     text = written.read_text()
     assert not [word for word in OWNERS.values() if word in text]
     assert "== content !\nno answer within 8 s of a1\n" in text
 
 
-def test_every_check_says_the_same_of_the_file(written: Path) -> None:
+def test_every_check_gives_the_same_verdict_on_the_anonymised_capture(written: Path) -> None:
     facts = _host(Look.read(written).parts)
     healthy = _host({"content !": "no answer within 8 s of a1"})
     differing = [
@@ -69,7 +69,7 @@ def test_every_check_says_the_same_of_the_file(written: Path) -> None:
         ("/etc/pve/nodes", "/etc/pve/nodes"),
     ],
 )
-def test_a_line(line: str, hidden: str) -> None:
+def test_capture_pseudonymises_names_and_removes_passwords(line: str, hidden: str) -> None:
     said = {"own_name": Answer(("orion",)), "files": Answer(())}
     names = build_pseudonyms(said, ["lyra", "pve"], "smallville.example")
     shown = names.hide(line)
@@ -78,7 +78,7 @@ def test_a_line(line: str, hidden: str) -> None:
 
 
 @pytest.mark.parametrize("own", ["pve", "pve.smallville"])
-def test_a_usual_name_leaves_paths_alone_and_a_domain_of_one_word_is_hidden(own: str) -> None:
+def test_pseudonyms_keep_system_paths_and_hide_a_single_label_domain(own: str) -> None:
     said = {"own_name": Answer((own,)), "files": Answer(())}
     names = build_pseudonyms(said, [], "smallville")
     assert names.hide("/etc/pve on nas.smallville") == "/etc/pve on nas.lab.test"

@@ -79,7 +79,7 @@ def timed(site: Site) -> tuple[Mapping[str, Any], float]:
 
 
 @pytest.mark.parametrize("at_once", [1, 3])
-def test_a_hung_host_and_a_hung_api_are_waited_for_once(
+def test_hung_host_and_hung_api_share_one_timeout(
     sshd: server.Sshd, tmp_path: Path, at_once: int
 ) -> None:
     with (
@@ -98,7 +98,7 @@ def test_a_hung_host_and_a_hung_api_are_waited_for_once(
     assert sshd.logins() == 1, "a greeting is the login of all that follows"
 
 
-def test_a_closed_api_leaves_the_hosts(sshd: server.Sshd, tmp_path: Path) -> None:
+def test_hosts_are_read_when_the_api_refuses_connections(sshd: server.Sshd, tmp_path: Path) -> None:
     closed = lab(sshd, server.free_port(), tmp_path, 1)
     with silent("127.0.0.2", sshd.port), connect(closed) as site:
         found, took_s = timed(site)
@@ -107,7 +107,9 @@ def test_a_closed_api_leaves_the_hosts(sshd: server.Sshd, tmp_path: Path) -> Non
     assert "refused" in found[READINESS].proxmox.online.error
 
 
-def test_nobody_is_away_any_more_after_the_looks(sshd: server.Sshd, tmp_path: Path) -> None:
+def test_hosts_are_no_longer_marked_unreachable_after_the_snapshots(
+    sshd: server.Sshd, tmp_path: Path
+) -> None:
     with connect(lab(sshd, server.free_port(), tmp_path, 1)) as site:
         take_snapshots(site)  # 127.0.0.2 refuses
         with (
@@ -130,7 +132,7 @@ def frozen(certificate: Path, address: str, port: int) -> Iterator[int]:
 
 
 @pytest.mark.parametrize("kind", ["no TLS", "no answer"])
-def test_one_endpoint_that_hangs_is_not_the_whole_api(tmp_path: Path, kind: str) -> None:
+def test_one_hung_api_endpoint_does_not_block_the_other_nodes(tmp_path: Path, kind: str) -> None:
     """The first of two nodes takes every call and answers none; the other one is not late."""
     authority = Authority.make(tmp_path)
     with ExitStack() as stack:
@@ -234,7 +236,7 @@ def slow_site(at_once: int, away: bool, **needs_s: float) -> tuple[Site, Slow]:
     ("away", "declared", "at_once"),
     [(False, 1, 1), (False, 2, 2), (False, 3, 3), (True, 1, 2), (True, 2, 2), (True, 3, 3)],
 )
-def test_so_many_looks_go_on_at_once_and_no_more(away: bool, declared: int, at_once: int) -> None:
+def test_snapshot_concurrency_is_limited(away: bool, declared: int, at_once: int) -> None:
     """While somebody is waited for, another look goes on."""
     site, slow = slow_site(declared, away, facts=0.3, hosts=0.3, readiness=0.3)
     slow.together = at_once
@@ -242,7 +244,7 @@ def test_so_many_looks_go_on_at_once_and_no_more(away: bool, declared: int, at_o
     assert slow.most == at_once
 
 
-def test_a_look_that_hangs_leaves_each_other_one_its_share() -> None:
+def test_hung_snapshot_leaves_time_for_the_others() -> None:
     site, slow = slow_site(1, True, facts=99, hosts=1, readiness=1)
     found, took_s = timed(site)
     assert dict(found) == {READINESS: "done", FACTS: "cut", HOSTS: "done"}
@@ -250,20 +252,20 @@ def test_a_look_that_hangs_leaves_each_other_one_its_share() -> None:
     assert took_s < WHOLE_S + looking.GRACE_S
 
 
-def test_where_all_hang_it_ends_all_the_same() -> None:
+def test_snapshots_end_in_time_when_all_of_them_hang() -> None:
     site, _ = slow_site(3, False, facts=99, hosts=99, readiness=99)
     found, took_s = timed(site)
     assert set(found.values()) == {"cut"}
     assert took_s < WHOLE_S + looking.GRACE_S
 
 
-def test_a_slow_site_of_which_everybody_answers_has_the_time_that_it_needs() -> None:
+def test_responsive_slow_site_gets_the_full_snapshot_timeout() -> None:
     site, slow = slow_site(1, False, facts=0.1, hosts=0.1, readiness=0.1)
     assert set(take_snapshots(site).values()) == {"done"}
     assert set(slow.given.values()) == {60.0}
 
 
-def test_who_answers_and_says_no_is_not_away() -> None:
+def test_host_that_rejects_a_request_is_not_treated_as_unreachable() -> None:
     site, slow = slow_site(1, False, facts=0, hosts=0, readiness=0)
 
     def refuses() -> None:
@@ -273,7 +275,7 @@ def test_who_answers_and_says_no_is_not_away() -> None:
     assert set(slow.given.values()) == {60.0}
 
 
-def test_what_a_look_raises_is_what_it_gave() -> None:
+def test_snapshot_error_is_returned_as_its_result() -> None:
     site, _ = slow_site(3, False, facts=0, hosts=0, readiness=0)
 
     def fails() -> Readiness:

@@ -64,7 +64,7 @@ class Person:
         return str(found[0])
 
 
-def test_from_an_empty_folder_to_a_drill_by_what_is_printed(
+def test_printed_commands_lead_a_new_user_from_an_empty_folder_to_a_drill(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     folder = tmp_path / "new"

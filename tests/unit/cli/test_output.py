@@ -13,7 +13,7 @@ import pytest
 from blackstart.ui.output import STDOUT, console, write_atomically
 
 
-def test_a_file_is_new_and_nothing_is_left_beside_it(tmp_path: Path) -> None:
+def test_atomic_write_replaces_the_file_and_leaves_no_temporary_file(tmp_path: Path) -> None:
     file = tmp_path / "out.json"
     file.write_text("old")
     write_atomically("new\n", file)
@@ -21,7 +21,7 @@ def test_a_file_is_new_and_nothing_is_left_beside_it(tmp_path: Path) -> None:
     assert [it.name for it in tmp_path.iterdir()] == ["out.json"]
 
 
-def test_a_link_stays_a_link(tmp_path: Path) -> None:
+def test_atomic_write_preserves_a_symlink(tmp_path: Path) -> None:
     link = tmp_path / "latest.json"
     link.symlink_to("out.json")
     write_atomically("new\n", link)
@@ -29,7 +29,7 @@ def test_a_link_stays_a_link(tmp_path: Path) -> None:
     assert (tmp_path / "out.json").read_text() == "new\n"
 
 
-def test_a_pipe_is_written_to_and_never_replaced(tmp_path: Path) -> None:
+def test_atomic_write_writes_into_a_fifo_without_replacing_it(tmp_path: Path) -> None:
     """As ``/dev/stdout`` and ``/dev/null`` are, which root could replace."""
     pipe, read = tmp_path / "pipe", []
     os.mkfifo(pipe)
@@ -42,19 +42,21 @@ def test_a_pipe_is_written_to_and_never_replaced(tmp_path: Path) -> None:
     assert read == ["new\n"]
 
 
-def test_standard_output_is_for_the_program_alone(capsys: pytest.CaptureFixture[str]) -> None:
+def test_human_output_goes_to_stderr_when_json_goes_to_stdout(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     console(STDOUT).print("for a person")
     write_atomically("{}\n", STDOUT)
     assert capsys.readouterr() == ("{}\n", "for a person\n")
 
 
-def test_a_person_reads_standard_output_otherwise(capsys: pytest.CaptureFixture[str]) -> None:
+def test_human_output_goes_to_stdout_by_default(capsys: pytest.CaptureFixture[str]) -> None:
     console(None).print("for a person")
     assert capsys.readouterr() == ("for a person\n", "")
 
 
 @pytest.mark.parametrize("name", ["-", "/dev/stdout", "/dev/fd/1"])
-def test_standard_output_that_goes_into_a_file_is_continued(tmp_path: Path, name: str) -> None:
+def test_json_to_redirected_stdout_appends_to_the_file(tmp_path: Path, name: str) -> None:
     """``--json /dev/stdout >>history`` must neither replace that file nor cut it."""
     history = tmp_path / "history"
     history.write_text("before\n")
@@ -67,7 +69,7 @@ def test_standard_output_that_goes_into_a_file_is_continued(tmp_path: Path, name
     assert history.read_text() == "before\nnew"
 
 
-def test_what_cannot_be_written_leaves_the_old_one_alone(tmp_path: Path) -> None:
+def test_failed_atomic_write_keeps_the_old_file(tmp_path: Path) -> None:
     file = tmp_path / "out.json"
     file.write_text("old")
     with pytest.raises(UnicodeEncodeError):
@@ -76,7 +78,7 @@ def test_what_cannot_be_written_leaves_the_old_one_alone(tmp_path: Path) -> None
     assert [it.name for it in tmp_path.iterdir()] == ["out.json"]
 
 
-def test_who_may_read_it_stays(tmp_path: Path) -> None:
+def test_atomic_write_preserves_the_file_mode(tmp_path: Path) -> None:
     file = tmp_path / "out.json"
     file.write_text("old")
     file.chmod(0o600)

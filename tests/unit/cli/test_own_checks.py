@@ -51,7 +51,7 @@ def files(tests: list[str], below: str) -> set[str]:
     return {path.name for path in found if str(path.parent) == below}
 
 
-def test_every_shipped_check_runs_beside_one_in_a_file_of_the_same_name(
+def test_shipped_checks_run_beside_a_user_file_of_the_same_name(
     folder: pytest.Pytester,
 ) -> None:
     folder.path.joinpath("checks/test_last_boot.py").write_text(CHECK)
@@ -62,7 +62,7 @@ def test_every_shipped_check_runs_beside_one_in_a_file_of_the_same_name(
     assert {test.partition("::")[0] for test in alone} == {"checks/test_last_boot.py"}
 
 
-def test_one_file_that_is_named_runs_alone(folder: pytest.Pytester) -> None:
+def test_explicitly_named_check_file_runs_alone(folder: pytest.Pytester) -> None:
     folder.path.joinpath("checks/test_last_boot.py").write_text(CHECK)
     found = collected(folder, "checks/test_last_boot.py")
     assert {test.partition("::")[0] for test in found} == {"checks/test_last_boot.py"}
@@ -87,7 +87,7 @@ def test_own_scenarios_run_beside_the_shipped_ones_when_a_drill_asks_for_both(
     assert files(both, "blackstart/scenarios") == shipped("scenarios")
 
 
-def test_an_old_copy_of_a_scenario_breaks_nothing_twice(folder: pytest.Pytester) -> None:
+def test_user_copy_of_a_scenario_replaces_the_shipped_one(folder: pytest.Pytester) -> None:
     folder.mkdir("scenarios")
     shutil.copy(ROOT / "scenarios/test_node_reboot.py", folder.path / "scenarios")
     words = ("--inventory", "lab.yaml", "scenarios", "--shipped=all", "--collect-only", "-q")
@@ -125,7 +125,7 @@ PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
         ((UNPROVEN, "away"), (FAIL, "off"), [(UNPROVEN, None), (FAIL, "checks/test_a.py")]),
     ],
 )
-def test_a_claim_that_two_make_counts_once_and_neither_hides_the_other(
+def test_duplicate_findings_are_merged_only_when_they_agree(
     ours: tuple[Verdict, str], theirs: tuple[Verdict, str], left: list[tuple[Verdict, str | None]]
 ) -> None:
     copied = finding(*theirs, own="checks/test_a.py")
@@ -188,7 +188,7 @@ def found_by(folder: pytest.Pytester, *words: str) -> dict[tuple[str, str], list
     return found
 
 
-def test_testinfras_words_ask_each_host_of_the_inventory(reached: pytest.Pytester) -> None:
+def test_testinfra_checks_run_on_each_host_of_the_inventory(reached: pytest.Pytester) -> None:
     found = found_by(reached, "--shipped=none")
     verdicts = {key: [str(item.verdict) for item in items] for key, items in found.items()}
     of_a1 = {check: said for (check, target), said in verdicts.items() if target == "a1"}
@@ -216,7 +216,7 @@ def test_testinfras_words_ask_each_host_of_the_inventory(reached: pytest.Pyteste
     assert missing.claim == "It has a file that nobody has."
 
 
-def test_who_gives_testinfra_its_hosts_keeps_them(reached: pytest.Pytester) -> None:
+def test_testinfra_hosts_option_overrides_the_inventory_hosts(reached: pytest.Pytester) -> None:
     words = ("--inventory", "lab.yaml", "checks", "--shipped=none", "-v", "-k", "passwd")
     said = inner.run(reached, *words, "--hosts=local://")
     said.stdout.fnmatch_lines(["*::test_passwd_is_there[[]local[]] PASSED*"])
@@ -237,7 +237,7 @@ def test_node(node):
 """
 
 
-def test_what_is_about_no_name_of_the_site_concerns_every_act(folder: pytest.Pytester) -> None:
+def test_finding_on_an_unknown_target_affects_the_whole_site(folder: pytest.Pytester) -> None:
     folder.path.joinpath("checks/test_words.py").write_text(OWN_WORDS)
     found = found_by(folder, "--shipped=none")
     assert found["page", "https://a1.lab.test"][0].touches == ("lab",)
@@ -260,13 +260,15 @@ def test_unmarked(host, machine):
 """
 
 
-def test_an_owners_fixture_of_the_same_name_stays_the_owners(folder: pytest.Pytester) -> None:
+def test_user_fixture_overrides_a_blackstart_fixture_of_the_same_name(
+    folder: pytest.Pytester,
+) -> None:
     folder.path.joinpath("checks/test_mine.py").write_text(MINE)
     found = found_by(folder, "--shipped=none")
     assert [(key, item.verdict) for key, (item,) in found.items()] == [(("unmarked", "lab"), PASS)]
 
 
-def test_a_command_that_needs_a_scenario_takes_no_other_of_its_name(
+def test_shipped_argument_ignores_a_user_scenario_of_the_same_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """``blackstart rehearse`` and replays of incidents read what the shipped one writes."""

@@ -79,11 +79,11 @@ def left_open(here: Path, world: World, **begin: str) -> Path:
     return journal.path
 
 
-def test_nothing_open_is_said_and_is_0(here: Path) -> None:
+def test_recover_exits_0_without_open_faults(here: Path) -> None:
     assert typed("recover") == (0, "lab has no open faults (reports/drills does not exist)\n")
 
 
-def test_a_list_touches_nothing_and_is_3(here: Path, world: World) -> None:
+def test_recover_list_changes_nothing_and_exits_3(here: Path, world: World) -> None:
     path = left_open(here, world)
     before = path.read_bytes()
     code, said = typed("recover", "--list")
@@ -92,7 +92,7 @@ def test_a_list_touches_nothing_and_is_3(here: Path, world: World) -> None:
     assert (path.read_bytes(), world.commands) == (before, [])
 
 
-def test_what_is_open_is_put_back_and_proven(here: Path, world: World) -> None:
+def test_recover_reverts_an_open_fault_and_updates_its_summary(here: Path, world: World) -> None:
     path = left_open(here, world)
     code, said = typed("recover")
     assert code == 0, said
@@ -104,7 +104,7 @@ def test_what_is_open_is_put_back_and_proven(here: Path, world: World) -> None:
     assert typed("recover") == (0, "lab has no open faults\n")
 
 
-def test_what_cannot_be_put_back_is_3_with_the_way_by_hand(here: Path, world: World) -> None:
+def test_failed_recover_exits_3_with_the_manual_command(here: Path, world: World) -> None:
     left_open(here, world)
     world.nodes["a1"].up_at = world.clock.now + 100_000
     code, said = typed("recover")
@@ -120,7 +120,9 @@ def follow(printed: str) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize("words", [["recover"], ["recover", "--list"]])
-def test_without_an_inventory_it_names_the_command_that_helps(here, world, monkeypatch, words):
+def test_recover_without_an_inventory_prints_the_command_for_the_open_site(
+    here, world, monkeypatch, words
+):
     path = left_open(here, world, inventory=str(here / "lab.yaml"))
     register_open_drill(lease_directory(), "lab", path, ())
     (here / "another place").mkdir()
@@ -134,18 +136,18 @@ def test_without_an_inventory_it_names_the_command_that_helps(here, world, monke
     assert read(path).entries[-1].step == "recover.ended"
 
 
-def test_the_command_that_halt_prints_resumes_that_site(here: Path) -> None:
+def test_resume_command_printed_by_halt_resumes_that_site(here: Path) -> None:
     assert follow(typed("halt")[1]) == (0, "lab: drills may run again\n")
 
 
-def test_halt_and_resume(here: Path) -> None:
+def test_resume_lifts_a_halt_and_reports_when_there_is_none(here: Path) -> None:
     assert typed("halt", "--why", "visitors")[0] == 0
     assert "drills may run again" in typed("resume")[1]
     assert "was not halted" in typed("resume")[1]
 
 
 @pytest.mark.parametrize("words", [("recover",), ("recover", "--list")])
-def test_a_damaged_journal_is_3_and_said(here: Path, world: World, words: tuple[str]) -> None:
+def test_recover_exits_3_for_a_damaged_journal(here: Path, world: World, words: tuple[str]) -> None:
     left_open(here, world).write_text("nonsense\n{}\n")
     code, said = typed(*words)
     assert code == 3
@@ -154,7 +156,7 @@ def test_a_damaged_journal_is_3_and_said(here: Path, world: World, words: tuple[
     assert "no open faults" not in said
 
 
-def test_drills_that_are_no_directory_are_3(here: Path) -> None:
+def test_recover_exits_3_when_the_drills_path_is_not_a_directory(here: Path) -> None:
     (here / "reports").mkdir()
     (here / "reports" / "drills").write_text("")
     code, said = typed("recover")
@@ -162,7 +164,7 @@ def test_drills_that_are_no_directory_are_3(here: Path) -> None:
     assert "cannot list the journals in reports/drills" in said
 
 
-def test_it_is_found_without_being_told_where(
+def test_recover_finds_a_registered_drill_from_any_directory(
     here: Path, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """pytest writes below its rootdir, and a person types this anywhere."""
@@ -178,7 +180,7 @@ def test_it_is_found_without_being_told_where(
     assert typed("recover") == (0, "lab has no open faults (reports/drills does not exist)\n")
 
 
-def test_output_that_is_lost_is_3_and_the_undo_is_sent(
+def test_recover_reverts_and_exits_3_when_its_output_is_lost(
     here: Path, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = left_open(here, world)
@@ -196,7 +198,7 @@ def test_output_that_is_lost_is_3_and_the_undo_is_sent(
     assert "fault.closed" in [entry.step for entry in read(path).entries]
 
 
-def test_what_cannot_be_written_down_is_3_and_said(
+def test_recover_exits_3_when_it_cannot_write_its_records(
     here: Path, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left_open(here, world)
@@ -217,7 +219,7 @@ def test_what_cannot_be_written_down_is_3_and_said(
     assert typed("recover") == (0, "lab has no open faults\n")
 
 
-def test_a_terminal_that_closes_meanwhile_ends_nothing(
+def test_recover_continues_after_sighup(
     here: Path, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left_open(here, world)

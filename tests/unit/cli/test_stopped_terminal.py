@@ -36,7 +36,7 @@ def read_all(terminal: int, printed: list[bytes]) -> None:
             return
 
 
-def test_it_is_closed_before_the_terminal_goes_on(tmp_path: Path) -> None:
+def test_drill_reverts_while_its_terminal_is_paused(tmp_path: Path) -> None:
     (tmp_path / "lab.yaml").write_text(inventory_text())
     (tmp_path / "conftest.py").write_text(CONFTEST.format(lies=""))
     (tmp_path / "test_stopped.py").write_text(SCENARIO)

@@ -43,7 +43,7 @@ def test_a_unit_is_a_service_unless_it_has_another_suffix(fault):
 
 
 @pytest.mark.parametrize(("unit", "code"), [("pihole-FTL", 0), ("pi hole", 2), ("a.target", 2)])
-def test_a_unit_name_never_ends_in_a_traceback(pytester, unit, code):
+def test_invalid_unit_name_gives_a_scenario_error_without_a_traceback(pytester, unit, code):
     result = simulate(pytester, unit=unit)
     assert result.ret == code
     assert "pydantic" not in result.stdout.str()
@@ -74,11 +74,11 @@ def test_a_simulation_says_that_it_assumed_a_quorum_device(pytester):
         ("mnt", "is not an absolute path"),
     ],
 )
-def test_a_refused_path_names_the_cause(path, cause):
+def test_invalid_path_error_names_the_cause(path, cause):
     with pytest.raises(ValidationError) as refused:
         TypeAdapter(Path).validate_python(path)
     assert cause in str(refused.value)
 
 
-def test_the_reference_shows_how_arguments_are_passed():
+def test_api_reference_shows_positional_only_and_keyword_arguments():
     assert authoring._signed(Drill.note, "drill.note") == "`drill.note(text, /, **data)`"

@@ -118,7 +118,7 @@ def home(tmp_path: Path) -> Home:
     return Home(tmp_path)
 
 
-def test_a_healthy_site_is_go(home: Home) -> None:
+def test_verify_is_go_on_a_healthy_site(home: Home) -> None:
     home.site()
     done = home.verify("--before", "reboot:a1")
     assert done.returncode == 0, done.stderr
@@ -170,7 +170,7 @@ def test_a_go_says_that_a_twin_was_booted(home: Home) -> None:
         ("--after upgrade --twin", False),
     ],
 )
-def test_a_twin_is_upgraded_only_before_an_upgrade(
+def test_twin_is_upgraded_only_with_before_upgrade(
     home: Home, arguments: str, upgrade: bool
 ) -> None:
     home.site()
@@ -220,7 +220,7 @@ def test_a_go_lists_the_services_that_changed_after_they_started(home: Home) -> 
     }
 
 
-def test_an_act_is_forecast_from_its_drills(home: Home) -> None:
+def test_verify_forecasts_downtime_from_earlier_drills(home: Home) -> None:
     home.site()
     harness = Harness(home.path / "reports", World(small_site()))
     harness.run(reboot("a1"))
@@ -233,7 +233,7 @@ def test_an_act_is_forecast_from_its_drills(home: Home) -> None:
     assert {"node/a1", "dns/dns1", "service/web"} <= {it["subject"] for it in returns if it["back"]}
 
 
-def test_a_forecast_that_breaks_changes_no_decision(home: Home) -> None:
+def test_crashing_forecast_does_not_change_the_verify_decision(home: Home) -> None:
     home.site()
     with home.path.joinpath("conftest.py").open("a") as conftest:
         conftest.write("import blackstart.forecast.collect as f\nf.forecast = lambda *_: 1/0\n")
@@ -257,7 +257,7 @@ def test_no_go_names_the_guest_its_evidence_and_its_fix(home: Home) -> None:
     assert "unrelated 1 other finding with no effect on this operation" in elsewhere.stdout
 
 
-def test_json_says_the_same(home: Home) -> None:
+def test_verify_json_contains_the_decision_and_finding_details(home: Home) -> None:
     home.site("not_onboot=frozenset({'box'})")
     document = home.document()
     assert document["decision"] == "no-go"
@@ -270,14 +270,14 @@ def test_json_says_the_same(home: Home) -> None:
     assert wrong["evidence"]
 
 
-def test_what_cannot_be_read_is_unproven_for_acts_that_touch_it(home: Home) -> None:
+def test_verify_is_unproven_only_for_operations_on_an_unreadable_guest(home: Home) -> None:
     home.site("unreadable=frozenset({'box'})")
     done = home.verify("--before", "reboot:a1")
     assert (done.returncode, done.stdout.split()[0]) == (3, "UNPROVEN")
     assert home.verify("--before", "reboot:a2").returncode == 0
 
 
-def test_what_is_new_since_last_time(home: Home) -> None:
+def test_verify_reports_findings_that_are_new_since_the_last_run(home: Home) -> None:
     home.site()
     assert "first run" in home.verify().stdout
     home.site("not_onboot=frozenset({'box'})")
@@ -287,7 +287,7 @@ def test_what_is_new_since_last_time(home: Home) -> None:
     assert (home.path / "reports/verify/history/lab.json").exists()
 
 
-def test_an_accepted_ill_is_shown_with_its_end(home: Home) -> None:
+def test_accepted_finding_is_shown_and_blocks_again_after_expiry(home: Home) -> None:
     document = json.loads(inventory_text())
     entry = {"check": "guest_starts_with_its_node", "target": "box", "reason": "on loan"}
     document["accept"] = [{**entry, "until": "2099-12-31"}]
@@ -303,7 +303,7 @@ def test_an_accepted_ill_is_shown_with_its_end(home: Home) -> None:
     assert "acceptance_has_not_expired [box]" in late.stdout
 
 
-def test_an_overdue_finding_is_told_until_it_is_green(home: Home) -> None:
+def test_overdue_finding_is_reported_until_its_check_passes(home: Home) -> None:
     home.site("not_onboot=frozenset({'box'})")
     home.verify()
     known = json.loads(home.path.joinpath("reports/findings/lab.json").read_text())
@@ -334,7 +334,7 @@ def test_explain_shows_a_finding_and_rejects_an_unknown_number(home: Home) -> No
     assert codes == [0, 2]
 
 
-def test_a_check_that_breaks_has_seen_nothing(home: Home) -> None:
+def test_verify_is_unproven_when_a_check_crashes(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_own.py").write_text(
         "import pytest\n@pytest.mark.check\ndef test_own():\n    '''Own.'''\n    1 / 0\n"
@@ -344,7 +344,7 @@ def test_a_check_that_breaks_has_seen_nothing(home: Home) -> None:
     assert "own [lab]: the check crashed: ZeroDivisionError" in done.stdout
 
 
-def test_a_run_that_broke_off_proves_nothing(home: Home) -> None:
+def test_verify_is_unproven_when_pytest_exits_early(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_an_early_one.py").write_text(
         "import pytest\n@pytest.mark.check\ndef test_own():\n"
@@ -356,7 +356,7 @@ def test_a_run_that_broke_off_proves_nothing(home: Home) -> None:
     )
 
 
-def test_checks_that_were_left_out_prove_nothing(
+def test_verify_is_unproven_when_checks_are_deselected(
     home: Home, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     home.site("not_onboot=frozenset({'box'})")
@@ -366,7 +366,7 @@ def test_checks_that_were_left_out_prove_nothing(
 
 
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"findings": 1}'])
-def test_a_file_that_is_no_decision_is_told(home: Home, text: str) -> None:
+def test_explain_reports_a_damaged_verify_result_file(home: Home, text: str) -> None:
     kept = home.path / "reports/verify/lab.json"
     kept.parent.mkdir(parents=True)
     kept.write_text(text)
@@ -383,13 +383,15 @@ def test_a_file_that_is_no_decision_is_told(home: Home, text: str) -> None:
         (("--before", "lunch"), "'lunch' is not a known operation"),
     ],
 )
-def test_a_wrong_act_is_refused(home: Home, words: tuple[str, ...], said: str) -> None:
+def test_invalid_before_operation_is_a_usage_error(
+    home: Home, words: tuple[str, ...], said: str
+) -> None:
     home.site()
     done = home.verify(*words)
     assert (done.returncode, said in done.stderr) == (2, True)
 
 
-def test_what_is_declared_not_applicable_is_shown_and_forbids_nothing(home: Home) -> None:
+def test_check_declared_not_applicable_is_shown_and_does_not_block(home: Home) -> None:
     entry = {
         "check": "guest_starts_with_its_node",
         "targets": ["box"],
@@ -403,14 +405,14 @@ def test_what_is_declared_not_applicable_is_shown_and_forbids_nothing(home: Home
     assert line in done.stdout.splitlines()
 
 
-def test_an_owners_own_checks_come_before_those_of_the_checkout(tmp_path: Path) -> None:
+def test_user_checks_directory_takes_priority_over_the_checkout(tmp_path: Path) -> None:
     own, shipped = tmp_path / "checks", ROOT / "checks"
     assert checks_directory((own, *CHECKS[1:])).resolve() == shipped
     own.mkdir()
     assert checks_directory((own, *CHECKS[1:])) == own
 
 
-def test_an_owners_own_checks_hide_none_of_blackstarts(home: Home) -> None:
+def test_user_checks_never_hide_the_shipped_ones(home: Home) -> None:
     """Neither a check in a file of the same name, nor an old copy, nor settings of pytest."""
     home.path.joinpath("checks/test_last_boot.py").write_text(OWN)
     home.site()
@@ -427,7 +429,7 @@ def test_an_owners_own_checks_hide_none_of_blackstarts(home: Home) -> None:
     assert document["own_checks"] is None
 
 
-def test_it_says_whose_checks_were_asked_and_what_is_a_copy() -> None:
+def test_verify_reports_which_user_checks_ran_and_which_are_copies() -> None:
     shipped = Finding(
         check="starts",
         target="a1",
@@ -447,7 +449,7 @@ def test_it_says_whose_checks_were_asked_and_what_is_a_copy() -> None:
     )
 
 
-def test_a_decision_on_an_owners_own_checks_alone_is_never_a_go(home: Home) -> None:
+def test_only_own_never_gives_go(home: Home) -> None:
     own = home.path / "checks"
     own.joinpath("test_guest_boot.py").unlink()
     own.joinpath("test_own.py").write_text(OWN)
@@ -470,7 +472,7 @@ def test_a_decision_on_an_owners_own_checks_alone_is_never_a_go(home: Home) -> N
     assert not home.path.joinpath("reports/verify/lab.json").exists(), "the site's own decision"
 
 
-def test_there_must_be_own_checks_to_ask_them_alone(home: Home) -> None:
+def test_only_own_without_user_checks_is_a_usage_error(home: Home) -> None:
     shutil.rmtree(home.path / "checks")
     home.site()
     done = home.verify("--only-own")
@@ -478,7 +480,7 @@ def test_there_must_be_own_checks_to_ask_them_alone(home: Home) -> None:
     assert "--only-own needs your own checks" in done.stderr
 
 
-def test_a_test_without_our_marker_counts_too(home: Home) -> None:
+def test_unmarked_user_test_counts_as_a_check(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_own.py").write_text(
         "def test_the_lamp_is_on():\n    assert 0, 'it is off'\n"
@@ -488,7 +490,7 @@ def test_a_test_without_our_marker_counts_too(home: Home) -> None:
     assert "#1 the_lamp_is_on [lab]: it is off" in done.stdout
 
 
-def test_a_file_that_cannot_be_read_is_named_with_the_reason(home: Home) -> None:
+def test_uncollectable_check_file_is_named_with_the_error(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_own.py").write_text("import pytest\nimport no_such_module\n")
     home.path.joinpath("checks/test_typo.py").write_text("def test_own(:\n")
@@ -502,16 +504,16 @@ def test_a_file_that_cannot_be_read_is_named_with_the_reason(home: Home) -> None
     )
 
 
-def test_the_checks_of_blackstart_are_nobodys_own() -> None:
+def test_shipped_checks_are_not_classified_as_user_checks() -> None:
     assert [own_checks(directory) for directory in CHECKS[1:]] == [None]
 
 
-def test_checks_are_installed_where_they_are_looked_for() -> None:
+def test_packaged_checks_directory_resolves_to_the_checkout() -> None:
     """The package links to them, and the wheel has what the link leads to."""
     assert CHECKS[1].resolve() == ROOT / "checks"
 
 
-def test_an_installed_package_has_its_checks_with_it(home: Home, tmp_path: Path) -> None:
+def test_installed_package_runs_its_checks_without_a_checkout(home: Home, tmp_path: Path) -> None:
     """From an empty folder, with no checkout beside it."""
     installed = tmp_path / "site-packages" / "blackstart"
     compiled = shutil.ignore_patterns("__pycache__")
@@ -529,7 +531,7 @@ def test_an_installed_package_has_its_checks_with_it(home: Home, tmp_path: Path)
     assert "\nchecks " not in done.stdout
 
 
-def test_without_checks_it_says_where_to_run(tmp_path: Path) -> None:
+def test_missing_checks_directory_is_a_usage_error(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="no checks/ directory was found"):
         checks_directory((tmp_path / "checks", tmp_path / "elsewhere"))
 
@@ -545,7 +547,7 @@ def site(inventory):
 """
 
 
-def test_a_mistake_that_keeps_every_check_from_beginning_is_told_once(home: Home) -> None:
+def test_setup_error_shared_by_all_checks_is_printed_once(home: Home) -> None:
     home.site()
     with home.path.joinpath("conftest.py").open("a") as conftest:
         conftest.write(REFERENCE)
@@ -556,7 +558,7 @@ def test_a_mistake_that_keeps_every_check_from_beginning_is_told_once(home: Home
     )
 
 
-def test_a_mistake_is_told_once_whatever_the_length_of_the_names() -> None:
+def test_setup_errors_are_deduplicated_for_test_names_of_any_length() -> None:
     """pytest fills up to the width of the screen, so that a long name leaves a single line."""
     names = ["test_short", "test_somebody_can_log_in_when_a_mount_fails[store-local]"]
     heads = [f" ERROR at setup of {name} ".center(80, "_") for name in names]
@@ -564,7 +566,7 @@ def test_a_mistake_is_told_once_whatever_the_length_of_the_names() -> None:
     assert _setup_errors(f"{said}\n=== short test summary info ===") == "wrong; do this\nand that"
 
 
-def test_json_for_a_program_is_all_there_is_on_standard_output(home: Home) -> None:
+def test_verify_json_to_stdout_contains_nothing_else(home: Home) -> None:
     home.site()
     done = home.verify("--json", "-")
     assert json.loads(done.stdout)["decision"] == "go"
@@ -572,7 +574,7 @@ def test_json_for_a_program_is_all_there_is_on_standard_output(home: Home) -> No
     assert not home.path.joinpath("-").exists()
 
 
-def test_a_directory_that_keeps_nothing_keeps_no_decision_from_its_file(home: Home) -> None:
+def test_verify_writes_json_even_when_the_reports_directory_is_unusable(home: Home) -> None:
     home.site()
     home.path.joinpath("reports").write_text("a file, where a directory is to be made")
     done = home.verify("--json", "out.json")
@@ -581,14 +583,14 @@ def test_a_directory_that_keeps_nothing_keeps_no_decision_from_its_file(home: Ho
     assert document["findings"][0]["check"] == "record_is_readable"
 
 
-def test_a_file_that_cannot_be_written_keeps_explain_from_nothing(home: Home) -> None:
+def test_verify_saves_its_result_when_the_json_file_is_unwritable(home: Home) -> None:
     home.site()
     done = home.verify("--json", "missing/out.json")
     assert (done.returncode, done.stdout[:2], done.stderr.count("\n")) == (2, "GO", 1)
     assert home.path.joinpath("reports/verify/lab.json").exists()
 
 
-def test_the_decision_is_kept_when_the_reader_of_a_pipe_has_left(home: Home) -> None:
+def test_verify_saves_its_result_when_stdout_is_a_closed_pipe(home: Home) -> None:
     home.site("not_onboot=frozenset({'box'})")
     reading, writing = os.pipe()
     os.close(reading)
@@ -610,7 +612,7 @@ def test_votes(hypervisor):
 """
 
 
-def test_what_forbids_only_a_cold_start_leads_to_a_reboot(home: Home) -> None:
+def test_cold_start_only_blockers_suggest_verifying_a_single_reboot(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_votes.py").write_text(TOO_FEW_VOTES)
     done = home.verify()
@@ -628,7 +630,7 @@ def test_what_is_due(host_dues):
 """
 
 
-def test_only_a_run_before_an_upgrade_reads_what_is_due_and_plans_it(home: Home) -> None:
+def test_pending_upgrades_are_read_only_with_before_upgrade(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_due.py").write_text(DUE)
     planned = home.document("--before", "upgrade")

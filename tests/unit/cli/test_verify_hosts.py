@@ -25,7 +25,7 @@ def verify(home: Site, *words: str, known: str = "known_hosts") -> Typed:
     return typed("verify", *words, *access)
 
 
-def test_a_key_that_is_not_known_is_shown_with_the_command_that_prints_it(tmp_path: Path) -> None:
+def test_unknown_host_key_error_gives_the_ssh_keyscan_command(tmp_path: Path) -> None:
     (tmp_path / "empty").write_text("")
     with site(tmp_path, {ONE: plain("nas", ONE)}) as home:
         port = home.ports[ONE]
@@ -34,14 +34,16 @@ def test_a_key_that_is_not_known_is_shown_with_the_command_that_prints_it(tmp_pa
     assert f"`ssh-keyscan -p {port} {ONE}` prints the key of whatever answers now" in done.stderr
 
 
-def test_a_refused_login_is_unproven_and_no_no_go(tmp_path: Path) -> None:
+def test_verify_host_is_unproven_when_the_login_is_refused(tmp_path: Path) -> None:
     with site(tmp_path, {ONE: plain("nas", ONE)}) as home:
         done = verify(home, f"no-such-user@{ONE}:{home.ports[ONE]}")
     assert (done.code, done.stdout) == (3, "")
     assert f"login as no-such-user with {home.key} was refused" in done.stderr
 
 
-def test_a_name_without_an_address_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_host_is_unproven_when_its_name_does_not_resolve(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     def address(name: str) -> str:
         raise Unreachable(f"the name {name} has no address (Name or service not known)")
 
@@ -66,7 +68,7 @@ def test_a_name_without_an_address_is_told(monkeypatch: pytest.MonkeyPatch) -> N
         (("nas", "--save", "taken.yaml"), "taken.yaml already exists and will not be overwritten"),
     ],
 )
-def test_a_wrong_command_line_asks_nobody(
+def test_invalid_verify_host_arguments_contact_no_host(
     words: tuple[str, ...], said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -77,7 +79,7 @@ def test_a_wrong_command_line_asks_nobody(
     assert said in done.stderr
 
 
-def test_this_machine_is_known_to_others_by_the_address_near_its_gateway(
+def test_localhost_is_identified_by_its_address_on_the_gateway_network(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     bridge, lan, gateway = map(ip_address, ("172.17.0.1", "192.0.2.7", "192.0.2.1"))
@@ -98,13 +100,15 @@ def test_this_machine_is_known_to_others_by_the_address_near_its_gateway(
 
 
 @pytest.mark.parametrize("text", ["localhost:2222", "somebody@localhost"])
-def test_another_login_on_this_machine_goes_over_ssh(text: str) -> None:
+def test_localhost_with_another_user_or_port_uses_ssh(text: str) -> None:
     plain_login = default_ssh_access(None, None, None)
     (asked,), _ = discover_hosts.hosts_to_read([text], (), (), plain_login, own=True)
     assert not asked.own
 
 
-def test_what_only_others_show_is_unproven_with_the_command_that_shows_it(tmp_path: Path) -> None:
+def test_facts_that_need_more_access_are_unproven_with_the_command_to_get_them(
+    tmp_path: Path,
+) -> None:
     pve = plain("pve1", ONE, kinds="proxmox", container="container \nuser 1000")
     guest = plain("web", TWO, container="container lxc\nuser 0")
     with site(tmp_path, {ONE: pve, TWO: guest}) as home:
@@ -121,7 +125,7 @@ def test_what_only_others_show_is_unproven_with_the_command_that_shows_it(tmp_pa
     assert first.because.fix.startswith(f"blackstart verify root@{ONE}:{home.ports[ONE]} ")
 
 
-def test_one_host_of_several_that_does_not_answer_keeps_all_from_a_go(
+def test_one_unreachable_host_of_several_prevents_go(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def address(name: str) -> str:
@@ -139,7 +143,7 @@ def test_one_host_of_several_that_does_not_answer_keeps_all_from_a_go(
 
 
 @pytest.mark.parametrize(("own", "alias"), [("nas", None), ("diskstation", "nas")])
-def test_a_key_that_ssh_knows_by_the_hosts_name_is_enough(
+def test_host_key_known_only_by_host_name_is_accepted(
     own: str, alias: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """ssh(1) keeps the name that was typed, and not the address behind it."""

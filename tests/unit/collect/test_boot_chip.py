@@ -29,7 +29,9 @@ def put_header(top: Path, uuid: str, tokens: str) -> None:
         ("systemd-recovery", "", False),
     ],
 )
-def test_a_header_has_a_key_of_the_chip(tmp_path: Path, kind: str, more: str, chip: bool) -> None:
+def test_tpm_key_is_detected_in_the_luks_header(
+    tmp_path: Path, kind: str, more: str, chip: bool
+) -> None:
     (tmp_path / "etc").mkdir()
     (tmp_path / "etc/crypttab").write_text("luks-1 UUID=1a none discard\nb UUID=2b /etc/key luks")
     put_header(tmp_path, "1a", TOKEN % (kind, more))
@@ -64,7 +66,7 @@ def _bound(*pins: str) -> str:
         ((), "nothing"),
     ],
 )
-def test_what_clevis_has_bound_a_volume_to(
+def test_clevis_binding_is_read_from_the_luks_header(
     tmp_path: Path, pins: tuple[str, ...], bound: str
 ) -> None:
     (tmp_path / "etc").mkdir()
@@ -75,7 +77,7 @@ def test_what_clevis_has_bound_a_volume_to(
     assert entry.bound == bound
 
 
-def test_initramfs_tools_leaves_the_chip_alone(tmp_path: Path) -> None:
+def test_tpm_key_of_an_early_volume_is_ignored_under_initramfs_tools(tmp_path: Path) -> None:
     hooks = tmp_path / "usr/share/initramfs-tools/hooks"
     hooks.mkdir(parents=True)
     (hooks / "cryptroot").touch()

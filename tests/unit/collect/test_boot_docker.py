@@ -57,19 +57,21 @@ def put(path: Path) -> Path:
     return path
 
 
-def test_a_file_may_be_named_from_its_projects_directory(tmp_path: Path) -> None:
+def test_relative_compose_file_is_resolved_against_the_project_directory(tmp_path: Path) -> None:
     put(tmp_path / "web/docker-compose.yml")
     found = definition(tmp_path, f"{tmp_path}/web", "docker-compose.yml")
     assert (found.missing, found.services) == ((), ("web",))
 
 
-def test_one_that_is_not_there_is_told_with_its_whole_path(tmp_path: Path) -> None:
+def test_missing_compose_file_is_reported_with_its_full_path(tmp_path: Path) -> None:
     found = definition(tmp_path, f"{tmp_path}/web", "docker-compose.yml")
     assert found.missing == (f"{tmp_path}/web/docker-compose.yml",)
 
 
 @pytest.mark.parametrize("kept", [True, False])
-def test_portainer_names_its_files_as_its_container_sees_them(tmp_path: Path, kept: bool) -> None:
+def test_portainer_compose_paths_are_mapped_and_never_reported_missing(
+    tmp_path: Path, kept: bool
+) -> None:
     """Where they are not found that way either, they are not gone: nobody here can see them."""
     if kept:
         put(tmp_path / "srv/portainer/compose/5/docker-compose.yml")
@@ -77,7 +79,7 @@ def test_portainer_names_its_files_as_its_container_sees_them(tmp_path: Path, ke
     assert (found.missing, found.services) == ((), ("web",) if kept else None)
 
 
-def test_the_first_version_of_compose_is_a_program_of_its_own(tmp_path: Path) -> None:
+def test_compose_v1_is_used_when_the_plugin_is_missing(tmp_path: Path) -> None:
     put(tmp_path / "web/docker-compose.yml")
     (tmp_path / "tools").mkdir()
     tool(tmp_path / "tools", "docker-compose", "shift 2; [ -d $2 ] && [ -e $4 ] && echo web 5f")
@@ -86,7 +88,7 @@ def test_the_first_version_of_compose_is_a_program_of_its_own(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("place", ["home/.docker", "usr/libexec/docker"])
-def test_the_plugin_is_called_without_docker(tmp_path: Path, place: str) -> None:
+def test_compose_plugin_is_run_directly_without_the_docker_cli(tmp_path: Path, place: str) -> None:
     put(tmp_path / "web/docker-compose.yml")
     (plugins := tmp_path / place / "cli-plugins").mkdir(parents=True)
     said = 'shift 2; [ -d $2 ] && [ -e $4 ] && [ "$5 $6 $7 $8 $9" = "--profile * config --hash *" ]'

@@ -104,7 +104,7 @@ def verdict(top, **files):
 
 
 @pytest.mark.parametrize("name", COMPRESSORS)
-def test_compressed_initrd_behind_microcode(tmp_path, name):
+def test_compressed_initrd_after_microcode_passes_unless_truncated(tmp_path, name):
     command = COMPRESSORS[name]
     if not shutil.which(command[0]):
         pytest.skip(f"needs {command[0]}")
@@ -135,28 +135,28 @@ def test_compressed_initrd_behind_microcode(tmp_path, name):
         pytest.param(gzip.compress(MAIN[:30_000]), "fail", id="cut before compression"),
     ],
 )
-def test_initrd_layouts(tmp_path, initrd, right):
+def test_initrd_integrity_is_judged_for_each_layout(tmp_path, initrd, right):
     assert verdict(tmp_path, initrd=initrd) == right
 
 
 @pytest.mark.parametrize("name", KERNELS)
-def test_truncated_kernel(tmp_path, name):
+def test_truncated_kernel_image_fails(tmp_path, name):
     assert verdict(tmp_path, image=KERNELS[name]) == "pass"
     assert verdict(tmp_path, image=KERNELS[name][:-500]) == "fail"
 
 
 @pytest.mark.skipif(not shutil.which("xz"), reason="needs xz")
-def test_corrupt_kernel_payload(tmp_path):
+def test_corrupt_kernel_payload_fails(tmp_path):
     assert verdict(tmp_path, image=flipped(KERNELS["bzImage"])) == "fail"
 
 
-def test_empty_newest_kernel_is_the_next_one(tmp_path):
+def test_empty_newest_kernel_is_reported_as_the_damaged_next_kernel(tmp_path):
     install(tmp_path, "6.1.0-9-amd64")
     install(tmp_path, image=b"")
     assert f"/boot/vmlinuz-{RELEASE}, which is damaged: it is empty" in judged(tmp_path).words
 
 
-def test_only_the_next_kernel_counts(tmp_path):
+def test_only_the_files_of_the_next_kernel_are_verified(tmp_path):
     for release in ("6.1.0-10-amd64", RELEASE):
         install(tmp_path, release)
     install(tmp_path, "6.1.0-9-amd64", initrd=PACKED[:999])
@@ -202,15 +202,15 @@ def grub(top: Path, disks, *, booted=0, core=True):
     ],
     ids=["current", "other prefix", "stale", "one of two"],
 )
-def test_grub_core_image(tmp_path, disks, right):
+def test_grub_core_image_is_compared_with_the_installed_modules(tmp_path, disks, right):
     assert grub(tmp_path, disks).verdict == right
 
 
-def test_grub_install_that_failed_halfway(tmp_path):
+def test_interrupted_grub_install_is_reported_with_its_disk(tmp_path):
     assert "/dev/sda" in grub(tmp_path, {"sda": core_image("old")}, core=False).words
 
 
-def test_grub_that_has_booted_or_is_not_used(tmp_path):
+def test_grub_core_check_is_skipped_after_a_successful_boot_or_on_uefi(tmp_path):
     disks = {"sda": core_image("old")}
     assert grub(tmp_path, disks, booted=2**33).verdict == "n/a"
     put(tmp_path, "sys/firmware/efi/fw_vendor")
@@ -218,7 +218,7 @@ def test_grub_that_has_booted_or_is_not_used(tmp_path):
 
 
 @pytest.mark.skipif(os.geteuid() == 0, reason="root can read every file")
-def test_disk_that_only_root_can_read(tmp_path):
+def test_grub_core_check_is_unproven_when_the_disk_is_unreadable(tmp_path):
     grub(tmp_path, {"sda": core_image("old")})
     (tmp_path / "dev/sda").chmod(0)
     assert grub(tmp_path, {}).verdict == "unproven"

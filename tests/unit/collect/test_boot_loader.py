@@ -36,14 +36,14 @@ def menu(directory: Path, where: str, text: str) -> Path:
 
 
 @pytest.mark.parametrize("where", ["grub", "grub2", "efi/EFI/fedora"])
-def test_a_menu_is_found_wherever_a_distribution_has_it(tmp_path: Path, where: str) -> None:
+def test_grub_menu_is_found_in_each_distribution_location(tmp_path: Path, where: str) -> None:
     facts = asked("menus", boot=menu(tmp_path, where, "set timeout=-1\n"))
     assert [(line.where, line.seconds) for line in facts.menus.value or ()] == [
         (f"/boot/{where}/grub.cfg:1", -1)
     ]
 
 
-def test_timeouts_as_grub_mkconfig_writes_them(tmp_path: Path) -> None:
+def test_generated_grub_timeouts_are_parsed(tmp_path: Path) -> None:
     facts = asked("menus", boot=menu(tmp_path, "grub", DEBIAN))
     assert [(line.line, line.seconds) for line in facts.menus.value or ()] == [
         (2, 30),
@@ -62,7 +62,9 @@ def test_timeouts_as_grub_mkconfig_writes_them(tmp_path: Path) -> None:
         ("configfile /boot/grub/grub.cfg", []),
     ],
 )
-def test_timeouts_as_people_write_them(tmp_path: Path, text: str, seconds: list[int]) -> None:
+def test_handwritten_grub_timeouts_are_parsed(
+    tmp_path: Path, text: str, seconds: list[int]
+) -> None:
     facts = asked("menus", boot=menu(tmp_path, "grub", text))
     assert [line.seconds for line in facts.menus.value or ()] == seconds
 
@@ -89,13 +91,15 @@ ASKING = 'set superusers="root"\npassword_pbkdf2 root grub.pbkdf2.sha512.10000.A
         (ENTRY.format("") + KERNEL.format("") + ENTRY.format("") + KERNEL.format(" single"), []),
     ],
 )
-def test_what_stops_a_boot_at_its_first_entry(tmp_path: Path, text: str, stops: list[str]) -> None:
+def test_grub_lines_that_block_an_unattended_boot_are_found(
+    tmp_path: Path, text: str, stops: list[str]
+) -> None:
     facts = asked("menus", boot=menu(tmp_path, "grub", f"set timeout=5\n{text}"))
     assert [line.text for line in facts.menu_stops.value or ()] == stops
     assert [line.seconds for line in facts.menus.value or ()] == [5]
 
 
-def test_what_named_itself_to_the_firmware(tmp_path: Path) -> None:
+def test_boot_loader_name_is_read_from_efi_variables(tmp_path: Path) -> None:
     variables = tmp_path / "sys/firmware/efi/efivars"
     variables.mkdir(parents=True)
     named = b"\x06\0\0\0" + "systemd-boot 257.9-1".encode("utf-16-le") + b"\0\0"
@@ -104,7 +108,7 @@ def test_what_named_itself_to_the_firmware(tmp_path: Path) -> None:
     assert facts.loader.value == BootLoader(named="systemd-boot 257.9-1", grub=())
 
 
-def test_signs_of_grub(tmp_path: Path) -> None:
+def test_grub_is_detected_by_its_directory_and_install_program(tmp_path: Path) -> None:
     (tmp_path / "usr/sbin").mkdir(parents=True)
     (tmp_path / "usr/sbin/grub2-install").touch()
     boot = menu(tmp_path, "grub2", "")
@@ -113,13 +117,13 @@ def test_signs_of_grub(tmp_path: Path) -> None:
     assert facts.loader.value.grub == ("/boot/grub2", "/usr/sbin/grub2-install")
 
 
-def test_where_there_is_neither_nothing_is_told(tmp_path: Path) -> None:
+def test_host_without_a_known_boot_loader_has_empty_loader_facts(tmp_path: Path) -> None:
     facts = asked("loader", "menus", sys=tmp_path, boot=tmp_path, usr=tmp_path)
     assert facts.loader.value == BootLoader(named="", grub=())
     assert facts.menus.value == ()
 
 
-def test_a_name_that_cannot_be_read_proves_nothing(tmp_path: Path) -> None:
+def test_unreadable_loader_efi_variable_is_an_error(tmp_path: Path) -> None:
     variables = tmp_path / "sys/firmware/efi/efivars"
     variables.mkdir(parents=True)
     (variables / f"LoaderInfo-{VENDOR}").touch()
@@ -179,7 +183,7 @@ def test_a_name_that_cannot_be_read_proves_nothing(tmp_path: Path) -> None:
     ],
     ids=["Rocky Linux, pinned by grubby", "Arch Linux", "openSUSE", "Alpine Linux", "Genkernel"],
 )
-def test_kernels_as_distributions_name_them(
+def test_kernels_are_found_under_each_distribution_naming_scheme(
     tmp_path: Path, files: dict[str, str], wanted: str
 ) -> None:
     for name, text in files.items():
@@ -198,7 +202,7 @@ def test_kernels_as_distributions_name_them(
     ("given", "microcode", "bare"),
     [(0, 0, True), (9, 0, False), (512, 510, True), (900, 510, False)],
 )
-def test_a_kernel_that_started_without_an_initrd(
+def test_boot_without_an_initrd_is_detected_from_boot_params(
     tmp_path: Path, given: int, microcode: int, bare: bool
 ) -> None:
     handed = tmp_path / "sys/kernel/boot_params/data"
@@ -213,7 +217,7 @@ def test_a_kernel_that_started_without_an_initrd(
     assert (kernels.images, kernels.bare) == (("6.6.58-gentoo",), bare)
 
 
-def test_a_kernel_without_a_release_in_its_name(tmp_path: Path) -> None:
+def test_ostree_kernel_is_listed_as_managed_by_its_loader(tmp_path: Path) -> None:
     path = tmp_path / "boot/ostree/fedora-0a/vmlinuz-6.11.4-301.fc41.x86_64"
     path.parent.mkdir(parents=True)
     path.write_text("x")
@@ -233,7 +237,9 @@ def test_a_kernel_without_a_release_in_its_name(tmp_path: Path) -> None:
         ("nix/var/nix", "profiles/system/kernel"),
     ],
 )
-def test_kernels_that_only_their_loader_knows(tmp_path: Path, top: str, file: str) -> None:
+def test_kernels_in_loader_specific_directories_are_listed_separately(
+    tmp_path: Path, top: str, file: str
+) -> None:
     path = tmp_path / "top" / file
     path.parent.mkdir(parents=True)
     path.write_text("x")
@@ -252,7 +258,7 @@ def test_kernels_that_only_their_loader_knows(tmp_path: Path, top: str, file: st
         ((), False),
     ],
 )
-def test_a_board_names_its_initrd_in_the_device_tree(
+def test_boot_without_an_initrd_is_detected_from_the_device_tree(
     tmp_path: Path, there: tuple[str, ...], bare: bool
 ) -> None:
     for name in ("boot/vmlinuz-6.12.47+rpt-rpi-v8", *there):

@@ -16,14 +16,14 @@ ANYTHING = {"runtime", "crashes", "oom", "failures", "crypt_keys", "links", "uni
 SECOND = {"oom_count", "hooks"}
 
 
-def test_every_section_says_what_it_asks() -> None:
+def test_every_boot_section_has_a_source_and_a_unique_name() -> None:
     assert all(section.source for section in SECTIONS)
     assert len(NAMES) == len({*NAMES})
 
 
 @pytest.mark.parametrize("name", sorted({*NAMES} - ANYTHING - SECOND))
 @pytest.mark.parametrize("line", ["surprise", "one two three four five six", "{}", "[1]"])
-def test_a_surprise_is_an_error_and_no_value(name: str, line: str) -> None:
+def test_unexpected_section_output_becomes_an_error(name: str, line: str) -> None:
     if (name, line) == ("own_name", "surprise"):
         line = "name\n\n"
     facts = saying(name, *line.split("\n"))
@@ -39,7 +39,7 @@ def test_a_surprise_is_an_error_and_no_value(name: str, line: str) -> None:
 
 
 @pytest.mark.parametrize("name", sorted({*NAMES} - SECOND))
-def test_a_section_without_an_answer_is_an_error_in_its_facts(name: str) -> None:
+def test_section_timeout_becomes_an_error_in_its_facts(name: str) -> None:
     facts = parse_boot_facts("a1", {**answers(), name: Answer(error="no answer within 5 s")})
     lost = [
         field
@@ -50,7 +50,7 @@ def test_a_section_without_an_answer_is_an_error_in_its_facts(name: str) -> None
     assert all(getattr(facts, field).value is None for field in lost)
 
 
-def test_a_container_is_not_asked_for_its_kernels_lines() -> None:
+def test_unreadable_kernel_log_is_no_error_in_a_container() -> None:
     inside = answers() | {
         "container": Answer(lines=("container lxc",)),
         "oom": Answer(error="exit 1: no kernel messages"),
@@ -73,7 +73,7 @@ def test_a_container_is_not_asked_for_its_kernels_lines() -> None:
         (Answer(error="no answer within 5 s"), None),
     ],
 )
-def test_the_kernels_own_count_decides_where_its_log_was_lost(
+def test_oom_counter_is_used_when_the_kernel_log_is_lost(
     count: Answer, lines: tuple[str, ...] | None
 ) -> None:
     cut = parse_boot_facts("a1", {**answers(), "oom": Answer(lines=()), "oom_count": count})
@@ -84,7 +84,7 @@ def test_the_kernels_own_count_decides_where_its_log_was_lost(
     assert told.killed == well().killed
 
 
-def test_a_kernel_for_the_next_boot_alone_comes_before_the_lasting_pin() -> None:
+def test_next_boot_kernel_pin_overrides_the_permanent_pin() -> None:
     files = answers()["files"].lines
     lasting = ("file /etc/kernel/proxmox-boot-pin", "1:6.8.12-15-pve|")
     once = ("file /etc/kernel/next-boot-pin", "1:6.14.11-4-pve|")
@@ -96,7 +96,7 @@ def test_a_kernel_for_the_next_boot_alone_comes_before_the_lasting_pin() -> None
     assert pinned.pinned == "6.14.11-4-pve"
 
 
-def test_the_servers_behind_a_stub_are_the_resolvers() -> None:
+def test_resolvers_behind_the_systemd_stub_are_reported() -> None:
     files = "\n".join(answers()["files"].lines)
     stub = files.replace(
         "2:nameserver 192.0.2.62|\n3:nameserver 192.0.2.1|", "2:nameserver 127.0.0.53|"

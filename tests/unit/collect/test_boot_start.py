@@ -71,7 +71,7 @@ def engine(
     return facts
 
 
-def test_what_a_container_needs_at_its_start(tmp_path: Path) -> None:
+def test_container_paths_devices_and_dependencies_are_read(tmp_path: Path) -> None:
     docker = engine(tmp_path)
     (web,) = docker.containers
     assert (docker.home, docker.version, docker.volumes) == (
