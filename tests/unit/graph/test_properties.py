@@ -72,7 +72,7 @@ def test_what_never_starts_waits_in_a_cycle_or_for_one_that_does(site: BootInput
 
 
 @given(made())
-def test_every_cycle_closes_and_is_in_the_graph(site: BootInputs) -> None:
+def test_every_reported_cycle_is_closed_and_part_of_the_graph(site: BootInputs) -> None:
     graph = sites.graph(site)
     for cycle in find_cycles(graph):
         ends = [link.after for link in cycle.links]
@@ -83,7 +83,7 @@ def test_every_cycle_closes_and_is_in_the_graph(site: BootInputs) -> None:
 
 
 @given(made())
-def test_nofail_everywhere_lets_every_boot_get_to_its_guests(site: BootInputs) -> None:
+def test_nofail_mounts_never_block_a_node_boot(site: BootInputs) -> None:
     hosts = [host for host in site.inventory.nodes if host != "nas1"]
     given_site = with_fstab(site, **{host: fstab("nofail", NAS_NAME) for host in hosts})
     assert {f"boot/{host}" for host in hosts} <= sites.graph(given_site).starting()
@@ -93,7 +93,9 @@ def test_nofail_everywhere_lets_every_boot_get_to_its_guests(site: BootInputs) -
     made(),
     st.dictionaries(st.sampled_from(["node/pve1", "guest/maas", "dns/dns2"]), st.floats(0, 1000)),
 )
-def test_nothing_is_there_before_what_it_needs(site: BootInputs, back_s: dict[str, float]) -> None:
+def test_no_component_is_predicted_before_its_dependencies(
+    site: BootInputs, back_s: dict[str, float]
+) -> None:
     graph = sites.graph(site)
     found = predict_cold_start(graph, site.inventory, [("drill", back_s)]).expected()
     at = {item.part: item.at_s for item in found}
@@ -106,7 +108,7 @@ def test_nothing_is_there_before_what_it_needs(site: BootInputs, back_s: dict[st
 
 
 @given(made())
-def test_more_is_lost_with_more_that_is_gone(site: BootInputs) -> None:
+def test_removing_more_nodes_never_leaves_more_components_ready(site: BootInputs) -> None:
     graph = sites.graph(site)
     one = graph.ready(gone=("node/pve1",))
     both = graph.ready(gone=("node/pve1", "node/nas1"))

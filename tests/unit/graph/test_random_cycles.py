@@ -37,7 +37,7 @@ def graph(pairs: Pairs, kind: PartKind) -> BootGraph:
 
 @pytest.mark.parametrize("kind", [PartKind.SERVICE, PartKind.MOUNT])
 @given(pairs=PAIRS)
-def test_each_deadlock_is_told_by_its_shortest_cycle(kind: PartKind, pairs: Pairs) -> None:
+def test_each_deadlock_is_reported_by_its_shortest_cycle(kind: PartKind, pairs: Pairs) -> None:
     """By one; where mounts wait for themselves, by one for each of them."""
     far = distances(pairs)
     around = [part for part in IDS if far[part, part] < inf]
@@ -57,7 +57,7 @@ def test_each_deadlock_is_told_by_its_shortest_cycle(kind: PartKind, pairs: Pair
 
 
 @given(pairs=PAIRS)
-def test_of_the_lines_those_stay_that_no_others_replace(pairs: Pairs) -> None:
+def test_transitive_reduction_keeps_only_necessary_edges(pairs: Pairs) -> None:
     forward = {(one, other) for one, other in pairs if one < other}
     kept = _transitive_reduction(forward | {(part, part) for part in IDS})
     far = distances(kept)

@@ -34,13 +34,13 @@ def test_without_drills_only_declared_delays_count_and_are_lower_bounds() -> Non
     assert (found["guest/maas"].at_s, found["guest/maas"].lower_bound) == (0.0, True)
 
 
-def test_the_drill_that_was_measured_is_what_is_predicted() -> None:
+def test_prediction_reproduces_the_measured_cold_start() -> None:
     found = at(prediction(inputs(3), cold=COLD))
     assert {part: found[part].at_s for part in COLD} == COLD
     assert not any(found[part].lower_bound for part in COLD)
 
 
-def test_a_longer_delay_shifts_what_comes_after_it() -> None:
+def test_longer_start_delay_shifts_later_guests() -> None:
     slower = with_guest(inputs(3), "maas", startup="order=1,up=120")
     measured = prediction(inputs(3), cold=COLD)
     found = at(measured.model_copy(update={"graph": sites.graph(slower)}))
@@ -49,25 +49,25 @@ def test_a_longer_delay_shifts_what_comes_after_it() -> None:
     assert found["guest/docker1"].held_by == "start/docker1"
 
 
-def test_what_gets_its_power_late_is_late_and_who_needs_it_too() -> None:
+def test_late_power_delays_a_node_and_its_dependents() -> None:
     found = at(prediction(inputs(3), cold=COLD), {"node/nas1": 120.0})
     assert found["node/nas1"].at_s == 150.0
     assert found["mount/pve1-vms"].at_s == 150.0 + 15.0
     assert found["guest/maas"].at_s == 70.0, "nofail: nobody waits for it"
 
 
-def test_what_a_reboot_measured_fills_in_what_no_cold_start_did() -> None:
+def test_reboot_measurements_fill_gaps_in_cold_start_measurements() -> None:
     reboot = {"node/pve1": 100.0, "guest/maas": 130.0}
     found = prediction(inputs(3), cold={"node/pve1": 40.0, "node/pve2": 50.0}, reboot=reboot)
     assert (found.own["node/pve1"].drill, found.own["node/pve1"].seconds) == ("cold", 40.0)
     assert (found.own["guest/maas"].drill, found.own["guest/maas"].seconds) == ("reboot", 30.0)
 
 
-def test_who_answered_before_what_it_needs_took_no_time() -> None:
+def test_component_that_responded_before_its_dependency_takes_zero_time() -> None:
     assert prediction(inputs(3), cold={**COLD, "dns/maas": 69.0}).own["dns/maas"].seconds == 0.0
 
 
-def test_stages_are_counted_by_what_is_needed_and_not_by_turns() -> None:
+def test_boot_stages_follow_dependencies_and_not_start_order() -> None:
     stages = prediction(inputs(3)).stages()
     assert [[item.part for item in stage.parts] for stage in stages] == [
         ["node/pve1", "node/pve2", "node/nas1"],
@@ -80,13 +80,13 @@ def test_stages_are_counted_by_what_is_needed_and_not_by_turns() -> None:
     assert [stage.number for stage in stages] == [1, 2, 3, 4, 5, 6]
 
 
-def test_a_name_is_there_when_the_first_resolver_is() -> None:
+def test_name_resolves_as_soon_as_the_first_resolver_is_up() -> None:
     found = at(prediction(by_name(inputs(3), "pve1"), cold={"dns/dns2": 66.0, "node/pve1": 40.0}))
     assert found["name/nas1.lab.test for pve1"].held_by == "dns/dns2"
     assert found["boot/pve1"].at_s == 66.0
 
 
-def test_what_never_starts_is_not_expected() -> None:
+def test_component_that_never_starts_has_no_predicted_time() -> None:
     found = at(prediction(by_name(inputs(3), "pve1", "pve2")))
     assert "guest/maas" not in found
     assert "node/pve1" in found
@@ -101,7 +101,7 @@ def test_the_critical_path_leads_from_power_to_what_comes_last() -> None:
     assert critical_path(()) == ()
 
 
-def test_orders_of_two_hosts_that_wait_for_each_other_are_not_waited_for() -> None:
+def test_conflicting_start_orders_of_two_hosts_do_not_block_the_prediction() -> None:
     def part(name: str) -> Part:
         return Part(id=f"start/{name}", kind=PartKind.START, label=name)
 

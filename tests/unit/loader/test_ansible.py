@@ -54,7 +54,7 @@ def read(directory: Path, text: str | bytes, name: str = "hosts") -> dict[str, A
     return {host.name: host for host in read_ansible(file)}
 
 
-def test_groups_ranges_and_variables_of_an_ini_file(tmp_path: Path) -> None:
+def test_ansible_ini_groups_ranges_and_variables_are_parsed(tmp_path: Path) -> None:
     found = read(tmp_path, INI)
     assert [*found] == [
         *("mail", "web01.lan", "web02.lan", "web03.lan", "db-a", "db-b"),
@@ -71,7 +71,7 @@ def test_groups_ranges_and_variables_of_an_ini_file(tmp_path: Path) -> None:
     assert "never-taken" not in str(found)
 
 
-def test_a_file_that_windows_has_saved_says_the_same(tmp_path: Path) -> None:
+def test_ansible_inventory_with_bom_and_crlf_parses_the_same(tmp_path: Path) -> None:
     saved = b"\xef\xbb\xbf" + INI.replace("\n", "\r\n").encode()
     assert read(tmp_path, saved) == read(tmp_path, INI)
     saved = b"\xef\xbb\xbf" + YAML.replace("\n", "\r\n").encode()
@@ -79,7 +79,9 @@ def test_a_file_that_windows_has_saved_says_the_same(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["hosts.yaml", "hosts"])
-def test_a_yaml_file(tmp_path: Path, name: str) -> None:
+def test_ansible_yaml_inventory_is_parsed_and_non_ssh_hosts_are_skipped(
+    tmp_path: Path, name: str
+) -> None:
     found = read(tmp_path, YAML, name)
     assert [*found] == ["nas", "windows", "here", "later", "web1", "web2"]
     assert (found["nas"].address, found["nas"].port, found["nas"].user) == (
@@ -130,7 +132,7 @@ def test_a_yaml_file(tmp_path: Path, name: str) -> None:
         ("a", "#" * (1 << 18) + "\n", "a:1: the file exceeds the size limit of 256 KiB"),
     ],
 )
-def test_what_cannot_be_read_is_told_with_line_and_remedy(
+def test_invalid_ansible_inventory_is_reported_with_line_and_remedy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, text: str | bytes, told: str
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -140,7 +142,7 @@ def test_what_cannot_be_read_is_told_with_line_and_remedy(
     assert not Path("ran").exists()
 
 
-def test_a_directory_and_a_missing_file(tmp_path: Path) -> None:
+def test_ansible_inventory_path_must_be_an_existing_file(tmp_path: Path) -> None:
     with pytest.raises(DocumentError, match="this path is a directory; pass an Ansible inventory"):
         read_ansible(tmp_path)
     with pytest.raises(DocumentError, match="there is no such file"):

@@ -79,19 +79,19 @@ def answer(text: str) -> list[str]:
     return [line.removeprefix("home.yaml:") for line in caught.value.problems]
 
 
-def test_the_right_inventory_loads() -> None:
+def test_valid_inventory_loads() -> None:
     inventory = parse(RIGHT, "home.yaml")
     assert inventory.guests["box"].address == IPv4Address("192.0.2.60")
     assert inventory.guests["box"].budget == 120.0
     assert inventory.nodes["a1"].may_break["reboot"].until.isoformat() == "2099-12-31"
 
 
-def test_a_mac_of_digits_alone_is_text_and_no_number_of_base_60() -> None:
+def test_all_digit_mac_is_not_parsed_as_a_sexagesimal_number() -> None:
     inventory = parse(RIGHT.replace("mac: bc:24:11:00:00:3c", "mac: 52:54:00:00:00:11"), "F")
     assert inventory.guests["box"].mac == "52:54:00:00:00:11"
 
 
-def test_nobody_logs_in_where_ssh_says_none() -> None:
+def test_ssh_none_disables_the_login_of_a_node() -> None:
     text = RIGHT.replace("role: nas", "role: nas\n    ssh: none")
     inventory = parse(text, "F")
     assert inventory.ssh_of("nas") is None
@@ -100,7 +100,7 @@ def test_nobody_logs_in_where_ssh_says_none() -> None:
     assert inventory.ssh_of("box") is None, "a guest is logged in to only where it says so"
 
 
-def test_a_guest_that_may_be_broken_needs_a_node_that_lets_somebody_in() -> None:
+def test_may_break_is_rejected_where_the_node_has_ssh_none() -> None:
     broken = "    budget: 2m\n    may_break: {guest-stop: {until: 2026-12-31}}\n"
     text = RIGHT.replace("    budget: 2m\n", broken)
     text = text.replace("    api: proxmox\n", "    api: proxmox\n    ssh: none\n")
@@ -111,7 +111,7 @@ def test_a_guest_that_may_be_broken_needs_a_node_that_lets_somebody_in() -> None
 
 
 @pytest.mark.parametrize("form", ["{0}", "{1}", "'{2}'"])
-def test_a_fingerprint_is_read_however_it_is_written(form: str) -> None:
+def test_fingerprint_is_accepted_in_any_common_notation(form: str) -> None:
     shown = ":".join(["AB", "0C"] * 16)
     written = form.format(shown, shown.lower(), shown.replace(":", ""))
     pinned = RIGHT.replace("env:PVE_TOKEN", f"env:PVE_TOKEN\n  fingerprint: {written}")
@@ -120,7 +120,7 @@ def test_a_fingerprint_is_read_however_it_is_written(form: str) -> None:
     assert access.fingerprint == "ab0c" * 16
 
 
-def test_a_node_may_have_a_fingerprint_of_its_own_but_not_beside_a_ca() -> None:
+def test_node_fingerprint_is_allowed_but_not_together_with_a_ca() -> None:
     own = RIGHT.replace("api: proxmox", f"api: proxmox\n    fingerprint: {'ab' * 32}")
     assert parse(own, "F").nodes["a1"].fingerprint == "ab" * 32
     both = own.replace("env:PVE_TOKEN", "env:PVE_TOKEN\n  ca: file:/ca.pem")
@@ -131,7 +131,7 @@ def test_a_node_may_have_a_fingerprint_of_its_own_but_not_beside_a_ca() -> None:
 @pytest.mark.parametrize(
     "path", ["hosts", "hosts/*", "hosts/n*/mounts", "hosts/[an]*", "guests/*/config", "names/dns*"]
 )
-def test_a_tolerance_may_be_a_pattern(path: str) -> None:
+def test_tolerance_path_may_be_a_glob(path: str) -> None:
     assert parse(RIGHT.replace("hosts/nas/failed_units", path), "F").tolerate[0].path == path
 
 
@@ -141,20 +141,20 @@ def _no_own_faults() -> Iterator[None]:
         yield
 
 
-def test_there_are_cases() -> None:
+def test_invalid_inventory_cases_are_loaded_and_unique() -> None:
     assert len(CASES) > 90
     assert len({case.name for case in CASES}) == len(CASES)
     assert all(case.old and case.said for case in CASES)
 
 
 @pytest.mark.parametrize("case", CASES, ids=[case.name for case in CASES])
-def test_what_is_wrong_is_answered_exactly_in_one_line_with_a_remedy(case: Case) -> None:
+def test_each_inventory_error_is_one_line_with_a_remedy(case: Case) -> None:
     assert answer(case.text) == case.said
     for line in case.said:
         assert re.fullmatch(r"\d+: [^\n;]+[;:] [^\n]+", line)
 
 
-def test_everything_is_said_at_once() -> None:
+def test_all_inventory_errors_are_reported_at_once() -> None:
     """A mistake in each layer: YAML, model, references, contradictions."""
     text = RIGHT.replace("vmid: 102", "vmid: 0102").replace("kind: lxc", "kind: lcx")
     text = text.replace("guest: box, port", "guest: bix, port").replace("/data/s", "/../s")
@@ -163,7 +163,7 @@ def test_everything_is_said_at_once() -> None:
 
 @pytest.mark.parametrize("secret", ["hunter2", "31415926", "0314159", "[hunter2]", "{a: hunter2}"])
 @pytest.mark.parametrize("key", ["password: env:BMC", "token: env:PVE_TOKEN"])
-def test_a_secret_written_as_a_value_is_not_repeated(secret: str, key: str) -> None:
+def test_literal_secret_is_rejected_without_being_echoed(secret: str, key: str) -> None:
     name = key.partition(":")[0]
     said = answer(RIGHT.replace(key, f"{name}: {secret}"))
     assert len(said) == 1
@@ -181,7 +181,7 @@ def test_a_secret_written_as_a_value_is_not_repeated(secret: str, key: str) -> N
         ("- a\n- b\n", ["1: the file is not a YAML mapping; begin with `site: NAME`"]),
     ],
 )
-def test_a_file_that_says_nothing_gets_an_example(text: str, said: list[str]) -> None:
+def test_empty_inventory_error_points_to_the_example(text: str, said: list[str]) -> None:
     example = "inventory/example-homelab.yaml"
     assert answer(text) == [f"{line} (for an example, see {example})" for line in said]
     assert (ROOT / example).exists()
@@ -198,12 +198,12 @@ def test_a_file_that_says_nothing_gets_an_example(text: str, said: list[str]) ->
         ('a: "\\U99999999"', "1: invalid YAML: "),
     ],
 )
-def test_what_cannot_be_read_stops_at_its_line(text: str, said: str) -> None:
+def test_yaml_syntax_error_is_reported_with_its_line(text: str, said: str) -> None:
     (line,) = answer(text)
     assert line.startswith(said)
 
 
-def test_aliases_of_aliases_end_at_a_bound() -> None:
+def test_yaml_alias_expansion_and_nesting_are_limited() -> None:
     """The "billion laughs": 9 to the power of 12 values in half a kilobyte."""
     laughs = ["a0: &a0 ha"] + [
         f"a{depth}: &a{depth} [{', '.join([f'*a{depth - 1}'] * 9)}]" for depth in range(1, 13)
@@ -215,7 +215,7 @@ def test_aliases_of_aliases_end_at_a_bound() -> None:
     assert answer("\n".join(chain))[0].endswith("nested deeper than 24 levels; flatten it")
 
 
-def test_an_alias_is_fine_within_bounds() -> None:
+def test_ordinary_yaml_alias_is_accepted() -> None:
     text = RIGHT.replace("      reboot:\n", "      reboot: &leave\n")
     text = text.replace("2099-12-31\n", "2099-12-31\n      power-cut: *leave\n", 1)
     assert set(parse(text, "x").nodes["a1"].may_break) == {"reboot", "power-cut"}
@@ -230,13 +230,13 @@ class TestFiles:
         (line,) = caught.value.problems
         return line.removeprefix(f"{path}:")
 
-    def test_missing(self, tmp_path: Path) -> None:
+    def test_missing_inventory_file_is_reported(self, tmp_path: Path) -> None:
         assert self.said(tmp_path / "no.yaml").startswith("1: there is no such file; ")
 
-    def test_directory(self, tmp_path: Path) -> None:
+    def test_directory_as_inventory_is_reported(self, tmp_path: Path) -> None:
         assert self.said(tmp_path).startswith("1: this path is a directory; ")
 
-    def test_unreadable(self) -> None:
+    def test_unreadable_inventory_file_is_reported(self) -> None:
         """Root reads everything, but not its own memory at address 0."""
         line = self.said(Path("/proc/self/mem"))
         assert (
@@ -244,22 +244,22 @@ class TestFiles:
             == "1: the file cannot be read (Input/output error); check its path and permissions"
         )
 
-    def test_endless(self) -> None:
+    def test_device_file_as_inventory_is_rejected(self) -> None:
         assert self.said(Path("/dev/zero")).startswith("1: this path is not a regular file; ")
 
-    def test_not_utf8(self, tmp_path: Path) -> None:
+    def test_non_utf8_inventory_is_reported_with_the_byte_offset(self, tmp_path: Path) -> None:
         path = tmp_path / "latin.yaml"
         path.write_bytes("site: lab\n# gr\u00fcn\n".encode("latin-1"))
         assert self.said(path) == "2: byte 14 is not valid UTF-8; save the file as UTF-8"
 
-    def test_too_large(self, tmp_path: Path) -> None:
+    def test_oversized_inventory_is_rejected(self, tmp_path: Path) -> None:
         path = tmp_path / "log.yaml"
         path.write_text("x" * (MAX_BYTES + 1))
         problem, remedy = self.said(path).split("; ")
         assert problem == "1: the file exceeds the size limit of 256 KiB (262144 bytes)"
         assert "split the site" in remedy
 
-    def test_byte_order_mark(self, tmp_path: Path) -> None:
+    def test_inventory_with_a_byte_order_mark_loads(self, tmp_path: Path) -> None:
         path = tmp_path / "bom.yaml"
         path.write_bytes(b"\xef\xbb\xbf" + RIGHT.encode())
         assert load(path).site == "lab"
@@ -280,7 +280,7 @@ def inventory_or_refusal(text: str) -> None:
 
 @settings(deadline=None, max_examples=300)
 @given(st.text(CHARACTERS))
-def test_any_text_is_an_inventory_or_refused(text: str) -> None:
+def test_arbitrary_text_never_crashes_the_inventory_loader(text: str) -> None:
     inventory_or_refusal(text)
 
 
@@ -294,7 +294,7 @@ PIECES = st.sampled_from(DAMAGE.split("|"))
 
 @settings(deadline=None, max_examples=300)
 @given(st.lists(st.tuples(st.integers(0, len(RIGHT)), st.integers(0, 40), PIECES), max_size=4))
-def test_any_damage_to_a_right_one_is_an_inventory_or_refused(
+def test_corrupted_inventory_never_crashes_the_loader(
     damages: list[tuple[int, int, str]],
 ) -> None:
     text = RIGHT

@@ -57,24 +57,24 @@ def home(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_a_fault_in_the_folder_beside_the_scenarios_can_be_consented_to(home: Path) -> None:
+def test_custom_fault_in_the_faults_directory_is_allowed_in_may_break(home: Path) -> None:
     site = load(home / "inventory/home.yaml")
     assert list(site.may_break("a1")) == ["quiet-log"]
 
 
-def test_two_faults_of_one_name_are_told_with_their_place(home: Path) -> None:
+def test_duplicate_custom_fault_name_is_reported_with_its_location(home: Path) -> None:
     (home / "faults/other.py").write_text(FAULT.replace("rsyslog", "cron"))
     with pytest.raises(InventoryError, match=r"quiet_log.py:3: .*are called 'quiet-log'"):
         load(home / "inventory/home.yaml")
 
 
-def test_without_that_folder_the_name_is_unknown(home: Path) -> None:
+def test_custom_fault_is_unknown_without_a_scenarios_directory(home: Path) -> None:
     (home / "scenarios").rmdir()
     with pytest.raises(InventoryError, match=r"home.yaml:4: 'quiet-log' is not one of reboot, "):
         load(home / "inventory/home.yaml")
 
 
-def test_a_fault_of_an_installed_package_is_found(home: Path) -> None:
+def test_custom_fault_is_found_through_an_entry_point(home: Path) -> None:
     (home / "faults/quiet_log.py").unlink()
     package = home / "site-packages"
     metadata = package / "brought-1.0.dist-info"
@@ -99,7 +99,7 @@ def test_a_fault_of_an_installed_package_is_found(home: Path) -> None:
         (FAULT.replace("stop rsyslog", r"stop\nrsyslog"), "must each be one line of shell"),
     ],
 )
-def test_a_fault_that_cannot_be_read_is_named_with_its_line(
+def test_custom_fault_import_error_is_reported_with_its_line(
     home: Path, text: str, said: str
 ) -> None:
     (home / "faults/quiet_log.py").write_text(text)
@@ -107,13 +107,13 @@ def test_a_fault_that_cannot_be_read_is_named_with_its_line(
         load(home / "inventory/home.yaml")
 
 
-def test_who_puts_things_back_runs_no_code_of_the_owners(home: Path) -> None:
+def test_loading_without_custom_faults_runs_no_user_code(home: Path) -> None:
     (home / "faults/quiet_log.py").write_text("raise SystemExit('never')\n")
     site = load(home / "inventory/home.yaml", own_faults=False)
     assert "quiet-log" in site.may_break("a1")
 
 
-def test_its_lines_are_the_plan_and_the_undo() -> None:
+def test_custom_fault_commands_become_its_plan_and_undo() -> None:
     make = own_fault("mine", breaks="b 'x'", active_if="a", undo="u", undone_if="d", on=["node"])
     site, asked = scripted({"sh -c d": 0})
     plan = make("a1").plan(site)
@@ -123,7 +123,7 @@ def test_its_lines_are_the_plan_and_the_undo() -> None:
     assert (kind_of("mine").applies_to, "mine" in faults()) == (("nodes",), True)
 
 
-def test_one_without_effect_proves_nothing() -> None:
+def test_custom_fault_is_not_confirmed_when_active_if_fails() -> None:
     make = own_fault("mine", breaks="b", active_if="a", undo="u", undone_if="d")
     site, _ = scripted({"sh -c a": 1, "sh -c d": 0})
     fault = make("a1")

@@ -33,12 +33,12 @@ def read(path: Path) -> Any:
 
 
 @pytest.mark.parametrize("path", SHIPPED, ids=[path.name for path in SHIPPED])
-def test_an_inventory_that_loads_has_no_mark(path: Path) -> None:
+def test_shipped_inventory_is_valid_against_the_json_schema(path: Path) -> None:
     load(path)
     assert errors(read(path)) == []
 
 
-def test_mistakes_are_marked() -> None:
+def test_json_schema_rejects_wrong_types_and_unknown_keys() -> None:
     document = read(ROOT / "inventory/rack.yaml")
     document["dead_man"] = 60
     document["nodes"]["pve1"]["adress"] = "192.0.2.1"

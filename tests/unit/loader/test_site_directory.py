@@ -35,7 +35,7 @@ def _in_another_directory(tmp_path, monkeypatch):
         (["site/home.yaml", f"site/{RESULT}", f"cwd/{RESULT}"], "cwd cwd site"),
     ],
 )
-def test_results_checks_and_ignored_results(tmp_path, files, expected):
+def test_results_and_checks_directories_are_found_from_the_inventory(tmp_path, files, expected):
     assert find(tmp_path, *files) == expected
 
 

@@ -45,12 +45,12 @@ def served(maas_changes: dict[str, Any] | None = None, **changes: Any) -> SiteFa
     return agreeing(dhcp={"far": dhcp(**changes)}, maas=maas(**(maas_changes or {})))
 
 
-def test_a_site_in_which_all_agree_has_no_finding_and_no_gap() -> None:
+def test_address_book_passes_when_all_sources_agree() -> None:
     found = judged()
     assert (found.findings, found.gaps, found.verdict) == ((), (), Verdict.PASS)
 
 
-def test_a_disagreement_names_both_sides_and_their_sources() -> None:
+def test_address_disagreement_names_both_values_and_their_sources() -> None:
     facts = with_guest("box", interfaces=seen({BOX: ("192.0.2.7",)}, "api agent"))
     found = judged(facts)
     assert texts(found, "disagrees") == [
@@ -59,18 +59,18 @@ def test_a_disagreement_names_both_sides_and_their_sources() -> None:
     assert found.verdict is Verdict.FAIL
 
 
-def test_what_was_not_read_is_a_gap_and_no_pass() -> None:
+def test_address_book_is_unproven_when_a_source_is_unreadable() -> None:
     found = judged(with_guest("box", interfaces=lost("api agent", "no agent")))
     assert gaps(found, "disagrees") == ["box: 'seen' could not be read: no agent (api agent)"]
     assert found.verdict is Verdict.UNPROVEN
 
 
-def test_a_finding_outranks_a_gap() -> None:
+def test_address_finding_outranks_an_unreadable_source() -> None:
     facts = with_guest("box", interfaces=seen({BOX: ("192.0.2.7",)}), config=lost())
     assert judged(facts).verdict is Verdict.FAIL
 
 
-def test_no_guest_is_no_proof() -> None:
+def test_address_book_is_unproven_without_guests() -> None:
     found = judged(
         guests={}, dns=None, compose={}, services={}, mounts={}, certificates={}, maas=None
     )
@@ -94,7 +94,9 @@ DYNAMIC = entry(dynamic=True, line=12)
         (served(NOWHERE, declared=seen(())), f"nothing reserves {BOX_AT} for {BOX}"),
     ],
 )
-def test_a_guest_that_will_move_is_told_before_it_does(facts: SiteFacts, rests: str) -> None:
+def test_guest_whose_address_will_change_at_dhcpd_restart_is_reported(
+    facts: SiteFacts, rests: str
+) -> None:
     assert texts(judged(facts), "moves") == [
         f"box will change its address when dhcpd next starts: {rests}, "
         "so the guest will get an address from "
@@ -113,7 +115,7 @@ def test_a_guest_that_will_move_is_told_before_it_does(facts: SiteFacts, rests: 
     ],
     ids=["both", "a dynamic one beside it", "lease file unread", "unread"],
 )
-def test_a_guest_whose_address_outlives_a_restart_is_not_told_to_move(facts: SiteFacts) -> None:
+def test_guest_with_a_persistent_address_is_not_reported_as_moving(facts: SiteFacts) -> None:
     found = judged(facts)
     assert texts(found, "moves") == []
     assert gaps(found, "moves") == []
@@ -167,7 +169,7 @@ ELSEWHERE = seen(
         ),
     ],
 )
-def test_what_maas_would_refuse_is_put_right_first(facts: SiteFacts, first: str) -> None:
+def test_reservation_fix_first_removes_what_maas_would_reject(facts: SiteFacts, first: str) -> None:
     """Each is answered with 400 (recorded of 3.6.5)."""
     (text,) = texts(judged(facts), "moves")
     fix = f"; {first}, then reserve {BOX_AT} for {BOX} in MAAS"
@@ -175,14 +177,14 @@ def test_what_maas_would_refuse_is_put_right_first(facts: SiteFacts, first: str)
     assert text.endswith(fix)
 
 
-def test_a_lease_of_a_pool_outlives_a_restart() -> None:
+def test_pool_lease_survives_a_dhcpd_restart() -> None:
     """MAAS takes host entries out of the lease file, and leaves the leases."""
     found = judged(served(NOWHERE, declared=seen(()), leases=seen((lease(),)), ranges=POOL))
     assert texts(found, "moves") == []
     assert texts(found, "in a range")
 
 
-def test_a_reservation_where_maas_serves_no_dhcp_gives_nothing() -> None:
+def test_reservation_in_a_subnet_without_maas_dhcp_is_unproven() -> None:
     found = judged(served(subnet("r1", on=False), declared=seen(())))
     assert texts(found, "disagrees") == []
     (gap,) = gaps(found, "moves")
@@ -193,7 +195,7 @@ def test_a_reservation_where_maas_serves_no_dhcp_gives_nothing() -> None:
 LINK = {"kind": "static-link"}
 
 
-def test_what_maas_itself_uses_is_no_orphan() -> None:
+def test_addresses_used_by_maas_itself_are_not_orphans() -> None:
     """A controller has a link, its management controller one without a card."""
     held = (
         reservation(),
@@ -209,7 +211,7 @@ def test_what_maas_itself_uses_is_no_orphan() -> None:
     assert [text.partition(" has ")[0] for text in texts(found, "orphan")] == ["192.0.2.92"]
 
 
-def test_host_entries_are_no_orphans_where_maas_hides_whose_they_are() -> None:
+def test_host_entries_are_not_orphans_when_reservations_are_unreadable() -> None:
     conf = seen((entry(), entry(STRANGER, "192.0.2.90")), CONF)
     found = judged(served({"reservations": lost("maas", "no privilege")}, declared=conf))
     assert (texts(found, "orphan"), len(gaps(found, "orphan"))) == ([], 1)
@@ -226,7 +228,7 @@ def two_links(**box: Any) -> SiteFacts:
     return facts.model_copy(update=parts)
 
 
-def test_a_card_with_two_links_comes_back_unless_it_is_a_dhcp_client() -> None:
+def test_nic_with_two_maas_links_fails_only_as_a_dhcp_client() -> None:
     inside = seen({"net0": f"virtio={BOX}"})
     assert judged(two_links(config=inside)).verdict is Verdict.PASS
     (text,) = texts(judged(two_links()), "disagrees")
@@ -236,21 +238,21 @@ def test_a_card_with_two_links_comes_back_unless_it_is_a_dhcp_client() -> None:
     assert "DHCP assigns 192.0.2.60 to its NIC" in gaps(hidden, "moves")[0]
 
 
-def test_an_address_is_in_a_range_once_however_many_name_it() -> None:
+def test_address_in_a_dynamic_range_is_reported_once_with_all_sources() -> None:
     pool = seen((DynamicRange(subnet=1, first=BOX_AT, last="192.0.2.61"),), "maas ipranges")
     conf = seen((AddressRange(first=BOX_AT, last="192.0.2.61"),), CONF)
     (text,) = texts(judged(served({"dynamic_ranges": pool}, ranges=conf)), "in a range")
     assert f"{BOX_AT}-192.0.2.61 ({CONF}; maas ipranges)" in text
 
 
-def test_of_two_networks_the_ipv4_one_is_told() -> None:
+def test_single_dhcp_server_finding_names_the_ipv4_network() -> None:
     (lan,) = subnet("r1")["subnets"].value
     other = lan.model_copy(update={"cidr": "2001:db8::/64"})
     (text,) = texts(judged(served({"subnets": seen((other, lan))})), "one server")
     assert text.startswith(f"r1 is the only DHCP server of {NETWORK}")
 
 
-def test_a_static_guest_rests_on_nobody() -> None:
+def test_static_guest_needs_no_dhcp_reservation() -> None:
     assert not [item for item in judged(served(NOWHERE)).findings if item.subject == "far"]
 
 
@@ -263,13 +265,15 @@ def test_a_static_guest_rests_on_nobody() -> None:
         (agreeing(dhcp={}, maas=None), "not read"),
     ],
 )
-def test_what_keeps_an_address_is_a_gap_when_nobody_could_say(facts: SiteFacts, why: str) -> None:
+def test_address_persistence_is_unproven_when_its_sources_are_unreadable(
+    facts: SiteFacts, why: str
+) -> None:
     found = judged(facts)
     assert texts(found, "moves") == []
     assert any(why in text for text in gaps(found, "moves"))
 
 
-def test_beside_maas_another_server_may_reserve_an_address() -> None:
+def test_reservation_on_a_non_maas_dhcp_server_counts() -> None:
     server = {"address": "192.0.2.63", "interface": "eth0", "guest": "lab"}
     nowhere = dhcp(declared=seen((), CONF), leases=seen((), LOG))
     for entries, kinds in (((entry(),), []), ((), ["moves"])):
@@ -279,7 +283,7 @@ def test_beside_maas_another_server_may_reserve_an_address() -> None:
         assert [item.kind for item in found if item.subject == "box"] == kinds
 
 
-def test_without_maas_it_is_a_gap_who_gives_a_guest_its_address() -> None:
+def test_address_persistence_is_unproven_without_maas_or_a_dhcp_server() -> None:
     found = judged(maas=None)
     (gap,) = gaps(found, "moves")
     assert "the inventory declares neither MAAS nor a DHCP server" in gap
@@ -288,7 +292,7 @@ def test_without_maas_it_is_a_gap_who_gives_a_guest_its_address() -> None:
 
 
 @pytest.mark.parametrize("config", [seen({"net0": f"virtio={BOX}"}), lost()])
-def test_a_guest_that_is_set_inside_is_a_gap_unless_dhcp_knows_it(config: Any) -> None:
+def test_address_set_inside_the_guest_is_unproven_unless_it_has_a_lease(config: Any) -> None:
     nothing = {"dhcp": {"far": dhcp(declared=seen(()))}, "maas": maas(**NOWHERE)}
     leased = {**nothing, "dhcp": {"far": dhcp(declared=seen(()), leases=seen((lease(),)))}}
     inside = with_guest("box", config=config)
@@ -296,7 +300,7 @@ def test_a_guest_that_is_set_inside_is_a_gap_unless_dhcp_knows_it(config: Any) -
     assert len(texts(judged(inside.model_copy(update=leased)), "moves")) == 1
 
 
-def test_a_reservation_that_the_server_does_not_give_is_told() -> None:
+def test_maas_reservation_missing_from_dhcpd_is_reported() -> None:
     found = judged(served(declared=seen(())))
     assert texts(found, "moves") == []
     (text,) = texts(found, "disagrees")
@@ -320,14 +324,16 @@ def test_a_reservation_that_the_server_does_not_give_is_told() -> None:
         ),
     ],
 )
-def test_a_declared_address_inside_a_dynamic_range(facts: SiteFacts, subjects: list[str]) -> None:
+def test_declared_address_inside_a_dynamic_range_is_reported(
+    facts: SiteFacts, subjects: list[str]
+) -> None:
     found = texts(judged(facts), "in a range")
     assert len(found) == len(subjects)
     assert all(any(text.startswith(subject) for text in found) for subject in subjects)
     assert all("inside the dynamic range" in text for text in found)
 
 
-def test_a_controller_that_has_a_name_instead_of_an_address_is_in_no_range() -> None:
+def test_bmc_declared_by_name_is_not_checked_against_dynamic_ranges() -> None:
     controller = {"url": "https://bmc.lab.test", "system": "1", "user": "u", "password": "env:P"}
     nodes = {
         "a1": {"address": "192.0.2.11", "api": "proxmox", "out_of_band": controller},
@@ -358,7 +364,7 @@ def test_a_controller_that_has_a_name_instead_of_an_address_is_in_no_range() -> 
         ),
     ],
 )
-def test_a_record_of_nobody_is_an_orphan(facts: SiteFacts, said: str) -> None:
+def test_record_for_an_undeclared_machine_is_an_orphan(facts: SiteFacts, said: str) -> None:
     (text,) = texts(judged(facts), "orphan")
     assert text.startswith(f"{said}, but neither is in the inventory, so the record may be stale")
 
@@ -375,7 +381,7 @@ def test_a_record_of_nobody_is_an_orphan(facts: SiteFacts, said: str) -> None:
     ],
     ids=["a client's lease", "a node's", "a lease that is over", "alias", "client's name", "gone"],
 )
-def test_what_is_no_orphan(facts: SiteFacts) -> None:
+def test_records_of_declared_machines_and_leases_are_not_orphans(facts: SiteFacts) -> None:
     assert texts(judged(facts), "orphan") == []
 
 
@@ -408,12 +414,12 @@ def subnet(*racks: str, on: bool = True) -> dict[str, Any]:
     return {"subnets": seen((found,), "maas subnets")}
 
 
-def test_one_dhcp_server_is_a_finding_and_told_once() -> None:
+def test_single_dhcp_server_is_reported_once() -> None:
     (text,) = texts(judged(served(subnet("r1"), partners=seen(()))), "one server")
     assert text.startswith(f"r1 is the only DHCP server of {NETWORK} (maas subnets)")
 
 
-def test_a_server_without_a_partner_is_one_whatever_maas_says() -> None:
+def test_dhcp_server_without_a_failover_partner_is_single_despite_maas() -> None:
     (text,) = texts(judged(served(partners=seen((), CONF))), "one server")
     assert text.startswith(f"far is the only DHCP server of the network of far ({CONF})")
 
@@ -429,7 +435,9 @@ def test_a_server_without_a_partner_is_one_whatever_maas_says() -> None:
         ("recover-wait", "recover", Verdict.UNPROVEN),
     ],
 )
-def test_a_partner_counts_while_it_is_there(mine: str, partner: str, verdict: Verdict) -> None:
+def test_failover_partner_counts_only_in_a_healthy_state(
+    mine: str, partner: str, verdict: Verdict
+) -> None:
     states = {"two": FailoverState(mine=mine, partner=partner)}
     found = judged(served(failover=seen(states, LOG)))
     assert found.verdict is verdict
@@ -438,11 +446,11 @@ def test_a_partner_counts_while_it_is_there(mine: str, partner: str, verdict: Ve
 
 
 @pytest.mark.parametrize("states", [seen({}, LOG), lost(LOG, "line 3: damaged")])
-def test_a_partner_of_which_nothing_is_known_is_unproven(states: Any) -> None:
+def test_failover_partner_with_unknown_state_is_unproven(states: Any) -> None:
     assert judged(served(failover=states)).verdict is Verdict.UNPROVEN
 
 
-def test_a_rack_controller_has_its_host_name() -> None:
+def test_single_dhcp_server_finding_uses_the_rack_controller_hostname() -> None:
     rack = RackController(system_id="r1", hostname="maas-1", services={})
     facts = served({**subnet("r1"), "racks": seen((rack,), "maas racks")})
     (text,) = texts(judged(facts), "one server")
@@ -466,7 +474,7 @@ def with_leave(facts: SiteFacts, **changes: str) -> Judged:
     return judged(facts, accept=[{**LEAVE, **changes}])
 
 
-def test_one_server_that_the_owner_accepts_is_told_and_no_finding() -> None:
+def test_accepted_single_dhcp_server_is_listed_without_failing() -> None:
     found = with_leave(served(subnet("r1"), partners=seen(())))
     assert (found.findings, found.gaps, found.verdict) == ((), (), Verdict.PASS)
     assert [str(item) for item in found.waived] == [
@@ -475,14 +483,14 @@ def test_one_server_that_the_owner_accepts_is_told_and_no_finding() -> None:
     ]
 
 
-def test_one_server_is_a_finding_again_from_the_day_after() -> None:
+def test_single_dhcp_server_fails_again_after_its_acceptance_expires() -> None:
     found = with_leave(served(subnet("r1"), partners=seen(())), until="1969-12-31")
     (text,) = texts(found, "one server")
     assert "; this was accepted only until 1969-12-31 (the second arrives in spring)" in text
     assert (found.waived, found.verdict) == ((), Verdict.FAIL)
 
 
-def test_leave_for_one_server_covers_nothing_else() -> None:
+def test_accepting_a_single_dhcp_server_hides_no_other_finding() -> None:
     """Neither what was not read, nor another finding; and with two servers there is nothing."""
     unread = with_leave(served(partners=lost(CONF, "line 3: damaged")))
     assert (unread.waived, unread.verdict) == ((), Verdict.UNPROVEN)
@@ -504,7 +512,7 @@ def test_leave_for_one_server_covers_nothing_else() -> None:
         ("one server", agreeing(dhcp={})),
     ],
 )
-def test_a_part_of_the_site_that_was_not_read_is_a_gap(kind: str, facts: SiteFacts) -> None:
+def test_unreadable_dhcp_or_maas_data_is_unproven(kind: str, facts: SiteFacts) -> None:
     found = judged(facts)
     assert len(gaps(found, kind)) == 1
     assert found.verdict is Verdict.UNPROVEN

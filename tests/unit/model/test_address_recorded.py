@@ -75,7 +75,7 @@ def moving(found: Judged) -> dict[str, str]:
     return {item.subject: item.text for item in found.findings if item.kind == "moves"}
 
 
-def test_before_the_restart_exactly_the_dynamic_one_is_told() -> None:
+def test_recorded_leases_flag_only_the_guest_with_a_dynamic_host_entry() -> None:
     for lease_file in ("dhcpd.leases.real", "dhcpd.leases.after-restart"):
         found = moving(judged(lease_file))
         assert list(found) == ["loose"]
@@ -86,13 +86,13 @@ def test_before_the_restart_exactly_the_dynamic_one_is_told() -> None:
         assert found["loose"].endswith("will get an address from 198.51.100.100-198.51.100.150")
 
 
-def test_when_maas_has_cleaned_the_file_nothing_keeps_it() -> None:
+def test_recorded_guest_has_no_reservation_after_maas_cleans_the_lease_file() -> None:
     found = moving(judged("dhcpd.leases.after-maas-clean"))
     assert list(found) == ["loose"]
     assert "nothing reserves 198.51.100.41 for bc:24:11:00:00:02" in found["loose"]
 
 
-def test_an_entry_deleted_while_dhcpd_ran_is_told_until_a_start_brings_it_back() -> None:
+def test_deleted_host_entry_is_reported_until_dhcpd_restarts() -> None:
     """The lease file has a deletion of it last, so the running server no longer gives it."""
     (text,) = (item.text for item in judged("dhcpd.leases.real").findings if item.subject == "kept")
     assert "host entry (dhcpd.conf, deleted in the lease file)" in text

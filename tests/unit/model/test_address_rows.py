@@ -37,11 +37,11 @@ def row(facts: SiteFacts | None = None, guest: str = "box", **changes: Any) -> R
     return found
 
 
-def test_a_row_for_every_guest_that_is_meant_to_run() -> None:
+def test_address_book_has_a_row_for_every_guest_declared_running() -> None:
     assert [item.guest for item in book().rows] == ["box", "far"]
 
 
-def test_every_source_has_its_column_and_they_agree() -> None:
+def test_address_book_row_has_an_agreeing_cell_for_every_source() -> None:
     found = row()
     assert (found.declared, found.mac) == (BOX_AT, BOX)
     assert {cell.column: (cell.says, cell.agrees) for cell in found.cells} == {
@@ -57,7 +57,7 @@ def test_every_source_has_its_column_and_they_agree() -> None:
     assert [cell.note for cell in found.of("DNS")] == ["box.lab.test at ns", "box.lab.test in MAAS"]
 
 
-def test_a_static_guest_is_configured_with_its_address() -> None:
+def test_static_guest_address_is_read_from_its_ipconfig() -> None:
     (cell,) = row(guest="far").of("configured")
     assert (cell.says, cell.agrees) == (("192.0.2.62",), True)
     assert cell.source == "api far, ipconfig0"
@@ -115,7 +115,7 @@ def managed(**changes: Any) -> SiteFacts:
         ),
     ],
 )
-def test_a_source_that_says_something_else(
+def test_source_with_another_address_is_marked_as_disagreeing(
     facts: SiteFacts, column: str, says: str, note: str
 ) -> None:
     (cell,) = (item for item in row(facts).cells if item.agrees is False)
@@ -130,7 +130,7 @@ def test_a_source_that_says_something_else(
         ({"verified": seen(False, "tls api")}, "api, which fails verification"),
     ],
 )
-def test_a_certificate_of_another_address_or_authority(changes: Any, note: str) -> None:
+def test_certificate_with_another_address_or_authority_disagrees(changes: Any, note: str) -> None:
     whole = agreeing()
     certificate = whole.certificates["api"].model_copy(update=changes)
     (cell,) = row(agreeing(certificates={"api": certificate})).of("certificate")
@@ -163,7 +163,7 @@ def test_a_left_over_lease_runs_out_where_no_agent_shows_the_address() -> None:
         assert cell.agrees is False
 
 
-def test_the_reverse_record_may_have_the_machines_own_name() -> None:
+def test_reverse_record_may_use_the_maas_machine_name() -> None:
     """The inventory names only a second one; MAAS writes the name of its machine."""
     other = {"wiki.lab.test": {"addresses": [BOX_AT]}}
     dns = {"servers": {"ns": {"address": "192.0.2.53"}}, "names": other}
@@ -176,11 +176,11 @@ def test_the_reverse_record_may_have_the_machines_own_name() -> None:
         assert cell.agrees is True, name
 
 
-def test_a_lease_that_is_over_says_nothing() -> None:
+def test_expired_lease_is_ignored() -> None:
     assert row(served(leases=seen((lease(ends=-1.0), lease(state="free"))))).of("leased") == ()
 
 
-def test_a_host_name_in_the_configuration_is_one_that_dns_answers() -> None:
+def test_host_name_in_a_dhcp_host_entry_is_resolved_through_dns() -> None:
     (cell,) = row(served(declared=seen((entry(at="box.lab.test"),)))).of("host entry")
     assert cell.agrees is True
 
@@ -207,16 +207,18 @@ def unknown(found: Row) -> dict[str, Cell]:
         (agreeing(certificates={}), "certificate", "not read"),
     ],
 )
-def test_what_was_not_read_says_so(facts: SiteFacts, column: str, error: str) -> None:
+def test_unreadable_source_shows_its_error_in_the_cell(
+    facts: SiteFacts, column: str, error: str
+) -> None:
     cell = unknown(row(facts))[column]
     assert (cell.error, cell.agrees, cell.says) == (error, None, ())
 
 
-def test_without_maas_nobody_is_asked_for_reservations() -> None:
+def test_address_book_has_no_dhcp_columns_without_maas() -> None:
     columns = {cell.column for cell in row(maas=None).cells}
     assert not columns & {"reserved", "host entry", "leased"}
 
 
-def test_a_maas_without_its_guest_has_no_files_to_read() -> None:
+def test_maas_without_a_declared_host_cannot_provide_host_entries() -> None:
     found = unknown(row(maas={"url": "https://192.0.2.62/MAAS", "key": "env:KEY"}))
     assert found["host entry"].error.endswith("set maas.guest to its guest or node")

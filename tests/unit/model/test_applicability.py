@@ -24,7 +24,7 @@ def saying(*targets: str, check: str = CHECK) -> Inventory:
 
 
 @pytest.mark.parametrize("verdict", [Verdict.FAIL, Verdict.UNPROVEN])
-def test_what_does_not_apply_forbids_nothing_and_keeps_its_reason(verdict: Verdict) -> None:
+def test_not_applicable_finding_does_not_block_and_keeps_its_reason(verdict: Verdict) -> None:
     found = [finding(NODE, verdict, check=CHECK, problem="no"), finding(GUEST)]
     inventory = saying(NODE)
     (told, _) = apply_not_applicable(found, inventory)
@@ -36,7 +36,7 @@ def test_what_does_not_apply_forbids_nothing_and_keeps_its_reason(verdict: Verdi
     assert decision.not_applicable == (told,)
 
 
-def test_only_the_named_check_of_the_named_target_is_set_apart() -> None:
+def test_not_applicable_covers_only_the_named_check_and_target() -> None:
     found = [
         finding(NODE, Verdict.FAIL, check=CHECK),
         finding(GUEST, Verdict.FAIL, check=CHECK),
@@ -46,7 +46,7 @@ def test_only_the_named_check_of_the_named_target_is_set_apart() -> None:
     assert verdicts == [Verdict.PASS, Verdict.FAIL, Verdict.FAIL]
 
 
-def test_a_declaration_that_hides_nothing_is_a_finding() -> None:
+def test_unneeded_not_applicable_entry_is_a_finding() -> None:
     holds = [finding(NODE, check=CHECK)]
     first, needless = apply_not_applicable(holds, saying(NODE))
     assert first == holds[0]
@@ -54,14 +54,14 @@ def test_a_declaration_that_hides_nothing_is_a_finding() -> None:
     assert needless.verdict is Verdict.FAIL
 
 
-def test_a_declaration_of_a_check_that_is_not_there_is_a_finding() -> None:
+def test_not_applicable_entry_for_an_unknown_check_is_a_finding() -> None:
     (_, needless) = apply_not_applicable(
         [finding(NODE, check=CHECK)], saying(NODE, check="clok_is_in_sync")
     )
     assert "clok_is_in_sync is declared not applicable" in needless.problem
 
 
-def test_what_is_declared_is_always_shown_and_what_was_seen_only_with_all() -> None:
+def test_declared_not_applicable_is_always_shown_and_detected_only_with_all() -> None:
     found = [finding(NODE, Verdict.FAIL, check=CHECK), finding(GUEST, not_applicable="no Ceph")]
     inventory = saying(NODE)
     findings = apply_not_applicable([*found, finding("other")], inventory)
@@ -74,7 +74,9 @@ def test_what_is_declared_is_always_shown_and_what_was_seen_only_with_all() -> N
 
 
 @pytest.mark.parametrize("change", [{"reason": ""}, {"targets": ()}, {"until": "2026-01-01"}])
-def test_an_entry_needs_a_reason_and_targets_and_has_no_date(change: dict[str, object]) -> None:
+def test_not_applicable_entry_needs_reason_and_targets_and_takes_no_date(
+    change: dict[str, object],
+) -> None:
     body = {"check": CHECK, "targets": ("a1",), "reason": "none"}
     with pytest.raises(ValidationError):
         NotApplicable.model_validate(body | change)
@@ -89,7 +91,7 @@ def home(**nas: object) -> Inventory:
     return site(mounts={}, nodes={**nodes, "a2": {**nodes["a2"], "ssh": "none"}, "nas": nas})
 
 
-def test_a_nas_without_a_login_is_judged_by_its_clients_and_a_hypervisor_is_not() -> None:
+def test_checks_do_not_apply_to_a_nas_with_ssh_none_but_do_to_a_hypervisor() -> None:
     hidden = [
         finding(name, Verdict.UNPROVEN, because=ssh_none_cause(name)) for name in ("nas", "a2")
     ]
@@ -99,7 +101,7 @@ def test_a_nas_without_a_login_is_judged_by_its_clients_and_a_hypervisor_is_not(
     assert hypervisor == hidden[1]
 
 
-def test_what_is_unseen_of_such_a_nas_for_another_reason_stays_so() -> None:
+def test_other_findings_of_a_nas_with_ssh_none_are_unchanged() -> None:
     other = [
         finding("nas", Verdict.UNPROVEN, problem="no controller says it"),
         finding("nas", Verdict.FAIL, because=ssh_none_cause("nas")),
@@ -108,7 +110,7 @@ def test_what_is_unseen_of_such_a_nas_for_another_reason_stays_so() -> None:
     assert apply_not_applicable(other, home(**CLOSED_NAS)) == tuple(other)
 
 
-def test_a_nas_that_refuses_the_login_says_what_to_declare() -> None:
+def test_fix_for_an_unreachable_nas_suggests_ssh_none() -> None:
     """One that has none keeps its site unproven until its owner says so."""
     refused = [
         finding(

@@ -57,7 +57,7 @@ def census_of(monkeypatch, runner, inventory, *kinds):
 
 
 @pytest.mark.parametrize("role", ["hypervisor", "host"])
-def test_domains_of_a_node_without_an_api_are_found(monkeypatch, tmp_path, role):
+def test_census_finds_libvirt_domains_on_a_node_without_an_api(monkeypatch, tmp_path, role):
     inventory = lab(nodes={"kvm1": {"address": "192.0.2.11", "role": role}})
     runner = libvirt_answers.recorded(tmp_path, libvirt_answers.VERSIONS[0])
     whole = with_census_additions(inventory, census_of(monkeypatch, runner, inventory, QEMU))
@@ -66,7 +66,7 @@ def test_domains_of_a_node_without_an_api_are_found(monkeypatch, tmp_path, role)
     assert not any(it.ssh or it.may_break for it in whole.guests.values())
 
 
-def test_only_the_instance_that_is_omitted_is_added(monkeypatch, tmp_path):
+def test_census_adds_only_the_undeclared_incus_instance(monkeypatch, tmp_path):
     inventory = incus_answers.declared()
     census = census_of(monkeypatch, incus_answers.recorded(tmp_path), inventory, "incus")
     assert undeclared_keys(with_census_additions(inventory, census)) == {
@@ -74,7 +74,7 @@ def test_only_the_instance_that_is_omitted_is_added(monkeypatch, tmp_path):
     }
 
 
-def test_guests_of_a_second_hypervisor_are_a_gap(monkeypatch, tmp_path):
+def test_census_reports_guests_of_a_second_hypervisor_as_a_gap(monkeypatch, tmp_path):
     inventory = lab(nodes={"kvm1": {"address": "192.0.2.11", "api": "incus"}})
     runner = libvirt_answers.recorded(tmp_path, libvirt_answers.VERSIONS[0])
     problems = [
@@ -96,7 +96,7 @@ def test_the_gap_of_a_guest_with_a_login_counts_for_its_node(monkeypatch):
     assert census.gaps_on("nas") == census.gaps_of("kvm1") == ()
 
 
-def test_a_hypervisor_that_does_not_answer_is_a_gap(monkeypatch):
+def test_census_reports_an_unreachable_hypervisor_as_a_gap(monkeypatch):
     def run(host, *_, **__):
         raise Unreachable(f"{host}: the connection broke")
 
@@ -115,7 +115,7 @@ def test_a_hypervisor_that_does_not_answer_is_a_gap(monkeypatch):
         (["run/libvirt/virtqemud-sock"], [QEMU]),
     ],
 )
-def test_libvirt_counts_where_it_may_have_domains(tmp_path, files, expected):
+def test_census_detects_libvirt_only_where_it_may_have_domains(tmp_path, files, expected):
     for name in files:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch(0o755)
@@ -165,7 +165,7 @@ nas:/declared /mnt/declared nfs defaults 0 0
     }
 
 
-def test_every_found_guest_gets_a_name_of_its_own():
+def test_census_gives_every_found_guest_a_unique_name():
     names = {100: "Web", 101: "web", 102: "", 103: "nas", 104: "\x1b[2J"}
     guests = tuple(FoundGuest(id=vmid, name=name, kind="qemu") for vmid, name in names.items())
     whole = with_census_additions(
@@ -208,7 +208,7 @@ def snapshot(status="running", address="192.0.2.31"):
         ),
     ],
 )
-def test_what_an_undeclared_guest_loses_is_a_difference(after, paths):
+def test_stopped_or_readdressed_undeclared_guest_is_a_difference(after, paths):
     assert [it.path for it in compare(snapshot(), after)] == paths
 
 

@@ -58,14 +58,14 @@ SEALED = [unseen(NODE, closed(NODE), f"check_{number}") for number in range(31)]
 HIDDEN = "unproven {} is not inspected (`ssh: none` in the inventory): {} unproven (such as #{})"
 
 
-def test_thirty_claims_of_one_closed_host_are_one_line_with_its_grant() -> None:
+def test_unproven_checks_of_one_inaccessible_host_are_one_line_with_a_fix() -> None:
     said = told([*SEALED, finding(GUEST)])
     place = said.index(HIDDEN.format(NODE, "31 checks", 1))
     assert said[place + 1].strip() == f"fix: {LOGIN}"
     assert sum(line.startswith("unproven") for line in said) == 1
 
 
-def test_each_host_has_its_own_line_and_guests_are_told_under_theirs() -> None:
+def test_each_inaccessible_host_has_one_line_that_includes_its_guests() -> None:
     behind = finding(GUEST, Verdict.UNPROVEN, check="mounts", because=closed(NODE).because)
     found = [unseen(NODE, closed(NODE)), behind, unseen(OTHER, closed(OTHER))]
     said = [line for line in told(found) if line.startswith("unproven")]
@@ -76,7 +76,7 @@ def test_each_host_has_its_own_line_and_guests_are_told_under_theirs() -> None:
     assert "2 checks unproven" in said[0]
 
 
-def test_a_host_that_does_not_answer_is_one_line_and_one_word_of_news(tmp_path: Path) -> None:
+def test_unreachable_host_is_one_line_and_one_entry_in_the_new_findings(tmp_path: Path) -> None:
     error = away(OTHER, tmp_path)
     found = [unseen(OTHER, error, f"check_{number}") for number in range(84)]
     said = told([*found, finding(GUEST)], new=frozenset(item.key for item in found))
@@ -87,13 +87,13 @@ def test_a_host_that_does_not_answer_is_one_line_and_one_word_of_news(tmp_path: 
     assert f"history new findings since the last run: {OTHER}" in said
 
 
-def test_all_shows_each_of_them() -> None:
+def test_all_option_lists_every_finding_with_a_shared_cause() -> None:
     said = [line for line in told(SEALED, everything=True) if line.startswith("unproven")]
     assert len(said) == 31
     assert all(WITHOUT_SSH in line for line in said)
 
 
-def test_as_data_each_of_them_is_there_and_names_its_cause() -> None:
+def test_json_keeps_every_finding_with_its_shared_cause() -> None:
     kept = FINDINGS.validate_json(FINDINGS.dump_json(tuple(SEALED)))  # as pytest hands them over
     decision = decide(kept, None, INVENTORY, TODAY)
     plain = document(decision, sort_findings(decision, kept), "lab", "now")
@@ -105,14 +105,14 @@ def test_as_data_each_of_them_is_there_and_names_its_cause() -> None:
     assert "because" not in alone["findings"][0]
 
 
-def test_what_is_unseen_for_another_reason_keeps_its_line() -> None:
+def test_unproven_finding_with_another_cause_keeps_its_own_line() -> None:
     other = finding(OTHER, Verdict.UNPROVEN, problem=f"{NODE} does not answer", check="other")
     said = told([*SEALED, other, finding(GUEST)])
     assert f"unproven #32 other [{OTHER}]: {NODE} does not answer" in said
     assert HIDDEN.format(NODE, "31 checks", 1) in said
 
 
-def test_a_host_that_is_away_is_one_cause_whoever_says_so(tmp_path: Path) -> None:
+def test_unreachable_host_is_one_cause_across_ssh_and_cluster_findings(tmp_path: Path) -> None:
     """ssh does not answer, the cluster has it offline, and a check is red for it."""
     error = away(OTHER, tmp_path)
     found = [
@@ -126,7 +126,7 @@ def test_a_host_that_is_away_is_one_cause_whoever_says_so(tmp_path: Path) -> Non
     assert said == [f"{problem}: 1 check failed, 3 unproven (such as #1)"]
 
 
-def test_several_red_checks_with_one_cause_are_one_blocker() -> None:
+def test_failures_with_one_cause_are_one_blocker() -> None:
     cause = inactive("nas")
     found = [
         finding(f"vm{number}", Verdict.FAIL, because=cause, problem="no", fix="mount it")
@@ -138,19 +138,19 @@ def test_several_red_checks_with_one_cause_are_one_blocker() -> None:
     assert any(line.startswith("blocker #10 ") for line in said)
 
 
-def test_a_single_red_check_is_told_in_its_own_words() -> None:
+def test_single_failure_is_shown_with_its_own_message() -> None:
     alone = finding(GUEST, Verdict.FAIL, because=inactive("nas"), problem="it would not start")
     assert f"blocker #1 guest_starts_with_its_node [{GUEST}]: it would not start" in told([alone])
 
 
-def test_a_gap_with_any_other_reason_has_no_common_cause() -> None:
+def test_shared_cause_is_none_when_any_finding_has_no_cause() -> None:
     one, two = Cause("a", "a is away"), Cause("b", "b is away")
     assert shared_cause([one, two]) == one
     assert shared_cause([one, None]) is None
     assert shared_cause([]) is None
 
 
-def test_the_decision_is_the_same() -> None:
+def test_grouping_by_cause_does_not_change_the_decision() -> None:
     decision = decide(SEALED, None, INVENTORY, TODAY)
     assert decision.word == "unproven"
     assert len(decision.unseen) == 31

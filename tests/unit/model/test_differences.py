@@ -47,13 +47,13 @@ def found(path: str, was: Any, now: Any) -> list[Difference]:
         ("cluster.quorum", 3, "identity"),
     ],
 )
-def test_every_fact_has_its_class(path: str, now: Any, klass: str) -> None:
+def test_each_changed_host_fact_gets_its_difference_class(path: str, now: Any, klass: str) -> None:
     evidence = put(good(), "after", path, seen(now))
     differences = differences_after_drill(evidence)
     assert [item.klass for item in differences if item.path != "hosts/a1/boot_id"] == [klass]
 
 
-def test_a_new_boot_is_expected_of_what_was_rebooted_only() -> None:
+def test_new_boot_id_is_expected_only_for_rebooted_hosts() -> None:
     evidence = good()
     (item,) = compare(evidence.before, evidence.after)
     assert item.klass == "identity"
@@ -61,14 +61,14 @@ def test_a_new_boot_is_expected_of_what_was_rebooted_only() -> None:
     assert item.klass == "expected"
 
 
-def test_the_same_twice_has_no_differences() -> None:
+def test_identical_snapshots_have_no_differences() -> None:
     assert compare(good().after, good().after) == ()
 
 
 @pytest.mark.parametrize(
     ("was", "now"), [(seen("6.12"), lost()), (lost(), seen("6.12"))], ids=["lost", "found"]
 )
-def test_a_fact_read_once_only_may_still_come(was: Any, now: Any) -> None:
+def test_fact_read_in_only_one_snapshot_is_classed_as_converging(was: Any, now: Any) -> None:
     """The engine waits while something converges, so an unread fact must count as that."""
     (item,) = found("hosts.a1.kernel", was, now)
     assert (item.klass, item.unread) == ("converging", True)
@@ -77,7 +77,7 @@ def test_a_fact_read_once_only_may_still_come(was: Any, now: Any) -> None:
     assert apply_tolerances([item], [anything], TODAY)[0].tolerated is None
 
 
-def test_a_volatile_fact_that_is_lost_is_not_waited_for() -> None:
+def test_unreadable_volatile_fact_stays_volatile() -> None:
     (item,) = found("hosts.a1.uptime_s", seen(1.0), lost())
     assert item.klass == "volatile"
 
@@ -100,7 +100,7 @@ def mounted(source: str, target: str, fstype: str = "ext4", *, answers: bool = T
     ],
     ids=["other disk name", "other NVMe name", "engine's own", "loops of guests"],
 )
-def test_mounts_that_are_the_same_or_passing(was: Mount, now: Mount) -> None:
+def test_renamed_devices_and_transient_mounts_are_no_difference(was: Mount, now: Mount) -> None:
     assert found("hosts.a1.mounts", seen((was,)), seen((now,))) == []
 
 
@@ -126,7 +126,7 @@ def test_mounts_that_are_the_same_or_passing(was: Mount, now: Mount) -> None:
     ],
     ids=["stale", "another server", "another file system"],
 )
-def test_mounts_that_differ(was: Mount, now: Mount, said: str) -> None:
+def test_changed_mount_is_reported_as_a_difference(was: Mount, now: Mount, said: str) -> None:
     (item,) = found("hosts.a1.mounts", seen((was,)), seen((now,)))
     assert (str(item), item.klass) == (said, "set")
 
@@ -134,12 +134,12 @@ def test_mounts_that_differ(was: Mount, now: Mount, said: str) -> None:
 @pytest.mark.parametrize(
     "name", ["veth1a2b", "tap102i0", "fwbr102i0", "vb-maas", "br-0123456789ab", "mac0a1b2c3d", "lo"]
 )
-def test_interfaces_that_come_and_go_are_no_difference(name: str) -> None:
+def test_transient_interfaces_are_no_difference(name: str) -> None:
     was = {"vmbr0": ("192.0.2.11",), name: ("10.9.0.1",)}
     assert found("hosts.a1.addresses", seen(was), seen({"vmbr0": ("192.0.2.11",)})) == []
 
 
-def test_a_tolerance_gives_its_reason() -> None:
+def test_tolerated_difference_carries_its_reason_until_expiry() -> None:
     (item,) = found("hosts.a1.failed_units", seen(()), seen(("x.service",)))
     known = Tolerance(path="hosts/a1/failed_units", reason="ticket 12", until=TODAY)
     (told,) = apply_tolerances([item], [known], TODAY)
@@ -173,7 +173,7 @@ ENTRY = HostEntry(
         ("leases", (), []),
     ],
 )
-def test_host_entries_ranges_and_partners_of_a_dhcp_server(
+def test_changed_dhcp_host_entries_ranges_and_partners_are_differences(
     field: str, now: Any, paths: list[str]
 ) -> None:
     lease = Lease(address="192.0.2.9", state="free")
@@ -191,14 +191,14 @@ def test_host_entries_ranges_and_partners_of_a_dhcp_server(
     assert [item.path for item in found if item.klass != "volatile"] == paths
 
 
-def test_a_name_of_an_address_that_changes_is_a_difference() -> None:
+def test_changed_reverse_dns_name_is_a_difference() -> None:
     was = good().before.model_copy(update={"reverse": {"ns/192.0.2.61": seen(("box.lab.test",))}})
     now = was.model_copy(update={"reverse": {"ns/192.0.2.61": seen(())}})
     (item,) = compare(was, now)
     assert (item.path, item.before, item.after) == ("reverse/ns/192.0.2.61", "box.lab.test", "none")
 
 
-def test_a_dhcp_server_that_nobody_looked_at_is_told() -> None:
+def test_unread_dhcp_server_is_listed_as_not_compared() -> None:
     inventory = site(maas={"url": "https://192.0.2.62:5443/MAAS", "key": "env:KEY", "guest": "far"})
     facts = good().after
     assert (
@@ -217,6 +217,6 @@ def test_a_dhcp_server_that_nobody_looked_at_is_told() -> None:
         ("mounts", (mounted("nas:/a", "/a", answers=False),), (mounted("nas:/a", "/a"),)),
     ],
 )
-def test_a_recovery_is_no_difference(fact: str, ill: Any, well: Any) -> None:
+def test_change_from_unhealthy_to_healthy_is_no_difference(fact: str, ill: Any, well: Any) -> None:
     assert found(f"hosts.a1.{fact}", seen(ill), seen(well)) == []
     assert unexpected_differences(found(f"hosts.a1.{fact}", seen(well), seen(ill)), (), TODAY)

@@ -74,19 +74,21 @@ def snapshot(**changes: Any) -> SiteFacts:
     return good().before.model_copy(update={"maas": WELL.model_copy(update=changes)})
 
 
-def test_no_fact_is_forgotten() -> None:
+def test_every_maas_fact_has_a_difference_test_case() -> None:
     assert [field for field, *_ in CHANGES] == list(MaasFacts.model_fields)
     assert compare(snapshot(), snapshot()) == ()
 
 
 @pytest.mark.parametrize(("field", "now", "klass", "said"), CHANGES)
-def test_every_fact_has_its_class(field: str, now: Any, klass: str, said: str) -> None:
+def test_each_changed_maas_fact_gets_its_difference_class(
+    field: str, now: Any, klass: str, said: str
+) -> None:
     (item,) = compare(snapshot(), snapshot(**{field: seen(now)}))
     assert item.klass == klass
     assert str(item) == said
 
 
-def test_a_sync_that_brings_a_newer_version_is_no_difference() -> None:
+def test_newer_boot_image_version_is_no_difference() -> None:
     newer = IMAGE.model_copy(update={"version": "20261001", "size": 12})
     assert compare(snapshot(), snapshot(images=seen((newer,)))) == ()
 
@@ -96,28 +98,28 @@ def test_a_sync_that_brings_a_newer_version_is_no_difference() -> None:
     [{"value": "192.0.2.120"}, {"value": "192.0.2.77", "leased": True}],
     ids=["of a dynamic range", "of a lease"],
 )
-def test_a_client_that_leaves_is_no_difference(changes: dict[str, Any]) -> None:
+def test_dns_record_of_a_transient_dhcp_client_is_no_difference(changes: dict[str, Any]) -> None:
     phone = RECORD.model_copy(update={"fqdn": "phone.lab.test", "node": None, **changes})
     there, gone = snapshot(dns_records=seen((RECORD, phone))), snapshot()
     assert compare(there, gone) == compare(gone, there) == ()
 
 
 @pytest.mark.parametrize("field", COMPARED)
-def test_a_fact_that_was_not_read_is_told_with_its_reason(field: str) -> None:
+def test_unreadable_maas_fact_is_listed_as_not_compared_with_its_reason(field: str) -> None:
     away = snapshot(**{field: lost("maas GET x/", "MAAS answers 503: busy")})
     assert f"maas/{field} after: MAAS answers 503: busy (maas GET x/)" in describe_uncompared_facts(
         site(), snapshot(), away
     )
 
 
-def test_a_maas_that_nobody_looked_at_is_told() -> None:
+def test_unread_maas_is_listed_as_not_compared() -> None:
     inventory = site(maas={"url": "https://192.0.2.62:5443/MAAS", "key": "env:KEY"})
     facts = good().after
     assert describe_uncompared_facts(inventory, facts, facts).count("maas after: not read") == 1
     assert describe_uncompared_facts(site(), facts, facts).count("maas after: not read") == 0
 
 
-def test_what_maas_says_can_be_tolerated() -> None:
+def test_maas_difference_can_be_tolerated() -> None:
     (item,) = compare(snapshot(), snapshot(racks=seen((rack("dead"),))))
     known = Tolerance(path="maas/racks/maas/dhcpd", reason="one of two", until=TODAY)
     assert unexpected_differences([item], [], TODAY) == (item,)

@@ -35,7 +35,7 @@ guests:
 """
 
 
-def test_each_by_the_tool_of_its_node() -> None:
+def test_guest_is_identified_by_the_tool_of_its_node() -> None:
     site = parse(BOTH, "home.yaml")
     assert [str(identity(site, name)) for name in site.guests] == [
         *("pct 101", "virsh web", "virsh my_old.vm"),
@@ -43,7 +43,7 @@ def test_each_by_the_tool_of_its_node() -> None:
     assert cluster_members(site) == ("pve1", "pve2")
 
 
-def test_an_id_is_of_one_guest_in_a_cluster_and_on_one_host_of_libvirt() -> None:
+def test_vmid_is_cluster_wide_and_a_domain_name_is_per_host() -> None:
     site = parse(BOTH, "home.yaml")
     assert declared_guest(site, "pve2", 101) == "one"
     assert declared_guest(site, "kvm1", "web") == "web"
@@ -53,9 +53,7 @@ def test_an_id_is_of_one_guest_in_a_cluster_and_on_one_host_of_libvirt() -> None
 
 @pytest.mark.parametrize("driver", ["qemu", "lxc"])
 @pytest.mark.parametrize("dash", [r"\x2d", r"\x5cx2d"])
-def test_a_domain_that_the_kernel_killed_is_known_by_its_control_group(
-    dash: str, driver: str
-) -> None:
+def test_oom_killed_libvirt_domain_is_identified_by_its_cgroup(dash: str, driver: str) -> None:
     """Without what no host name may have; systemd and /dev/kmsg write a dash their own way."""
     group = f"/machine.slice/machine-{driver}{dash}7{dash}myold.vm.scope/libvirt/emulator"
     killed = killed_guest(f"oom-kill:constraint=NONE,global_oom,task_memcg={group},task=kvm,pid=1")
@@ -74,7 +72,9 @@ def test_a_domain_that_the_kernel_killed_is_known_by_its_control_group(
         ("a", "b", False),
     ],
 )
-def test_whether_it_is_the_same_guest(killed: GuestId, own: GuestId, same: bool) -> None:
+def test_kernel_log_guest_id_matches_despite_dropped_characters(
+    killed: GuestId, own: GuestId, same: bool
+) -> None:
     assert matches_kernel_log_id(killed, own) is same
 
 
@@ -93,7 +93,9 @@ def test_whether_it_is_the_same_guest(killed: GuestId, own: GuestId, same: bool)
         ("14, api: libvirt", "14, ssh: none, api: libvirt", "works over ssh"),
     ],
 )
-def test_what_is_wrong_is_told(old: str, new: str, said: str | None) -> None:
+def test_invalid_guest_identity_is_rejected_with_the_reason(
+    old: str, new: str, said: str | None
+) -> None:
     assert old in BOTH
     if said is None:
         parse(BOTH.replace(old, new), "home.yaml")
@@ -102,7 +104,7 @@ def test_what_is_wrong_is_told(old: str, new: str, said: str | None) -> None:
         parse(BOTH.replace(old, new), "home.yaml")
 
 
-def test_checks_of_the_api_are_of_its_guests_only() -> None:
+def test_proxmox_api_checks_target_only_proxmox_guests() -> None:
     site = parse(BOTH, "home.yaml")
     assert guests_checked(site, ["guest", "proxmox"]) == ["one"]
     assert guests_checked(site, ["guest", "facts"]) == ["one", "web", "old"]

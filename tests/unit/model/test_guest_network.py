@@ -55,7 +55,7 @@ LXC = "name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:01,type=veth"
         ),
     ],
 )
-def test_how_a_card_gets_its_address(
+def test_nic_address_mode_is_read_from_the_guest_config(
     kind: Literal["qemu", "lxc"], config: dict[str, str], expected: Configured
 ) -> None:
     assert nic_address_config(kind, config, MAC) == expected

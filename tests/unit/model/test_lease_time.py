@@ -32,17 +32,17 @@ def facts(lease_s: object) -> SiteFacts:
         ("group { max-lease-time 30; }", 43200),
     ],
 )
-def test_the_longest_that_is_given_unasked(text: str, lease_s: int) -> None:
+def test_default_lease_time_is_read_from_dhcpd_conf(text: str, lease_s: int) -> None:
     assert read_configuration(text).lease_s == lease_s
 
 
 @pytest.mark.parametrize("words", ["", "0", "60s", "600 600", "06", "{ }"])
-def test_what_is_no_time_is_an_error_with_its_line(words: str) -> None:
+def test_invalid_lease_time_is_reported_with_its_line(words: str) -> None:
     with pytest.raises(Malformed, match=r"^line 2: "):
         read_configuration(f"#\ndefault-lease-time {words};")
 
 
-def test_a_time_that_was_read_is_what_a_drill_waits_for() -> None:
+def test_longest_lease_returns_the_lease_time_of_the_server() -> None:
     assert longest_lease_s(facts(seen(120)), "far") == 120
 
 
@@ -54,6 +54,8 @@ def test_a_time_that_was_read_is_what_a_drill_waits_for() -> None:
         (seen(86_400), "far", "blocks DHCP for at most"),
     ],
 )
-def test_without_one_nothing_is_proven(known: object, guest: str, said: str) -> None:
+def test_longest_lease_is_unproven_when_the_lease_time_is_unknown(
+    known: object, guest: str, said: str
+) -> None:
     with pytest.raises(Unproven, match=said):
         longest_lease_s(facts(known), guest)

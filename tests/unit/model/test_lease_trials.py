@@ -56,7 +56,7 @@ class Bench:
         return SiteFacts.model_validate_json(path.read_text())
 
 
-def test_leases_are_in_the_facts_before_and_after(tmp_path: Path) -> None:
+def test_lease_trials_run_once_before_and_once_after_the_fault(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
     bench.drill()
     assert bench.tried == 2, "a snapshot that is repeated until it settles takes no lease"
@@ -65,7 +65,7 @@ def test_leases_are_in_the_facts_before_and_after(tmp_path: Path) -> None:
     assert said == [{"lan": "granted and renewed"}] * 2
 
 
-def test_who_does_not_allow_it_is_only_asked_for_an_offer(tmp_path: Path) -> None:
+def test_no_lease_is_taken_unless_the_inventory_allows_it(tmp_path: Path) -> None:
     bench = Bench(tmp_path, FORBIDDEN)
     bench.drill()
     assert bench.tried == 0
@@ -73,13 +73,13 @@ def test_who_does_not_allow_it_is_only_asked_for_an_offer(tmp_path: Path) -> Non
     assert bench.harness.journal("one").of("leases.trying") == ()
 
 
-def test_a_plan_only_looks(tmp_path: Path) -> None:
+def test_plan_only_drill_takes_no_lease(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
     bench.drill(plan_only=True)
     assert bench.tried == 0
 
 
-def test_a_drill_that_is_refused_takes_no_lease(tmp_path: Path) -> None:
+def test_refused_drill_takes_no_lease(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
     halt(bench.harness.leases, inventory_of(ALLOWED).site, "the owner said stop")
     with pytest.raises(Refusal, match="resume"):
@@ -87,7 +87,7 @@ def test_a_drill_that_is_refused_takes_no_lease(tmp_path: Path) -> None:
     assert bench.tried == 0
 
 
-def test_nobody_judges_a_fault_that_did_not_bite(tmp_path: Path) -> None:
+def test_no_second_lease_trial_runs_when_the_fault_had_no_effect(tmp_path: Path) -> None:
     bench = Bench(tmp_path, lies=Lies(swallowed=frozenset({"restart-unit"})))
     with pytest.raises(DrillUnproven):
         bench.drill()

@@ -34,11 +34,13 @@ def entry(spec: str, fstype: str = "nfs", *options: str) -> FstabLine:
         (entry("/nowhere"), ()),
     ],
 )
-def test_servers(line: FstabLine, servers: tuple[str, ...]) -> None:
+def test_mount_servers_are_extracted_from_an_fstab_entry(
+    line: FstabLine, servers: tuple[str, ...]
+) -> None:
     assert mounting.servers(line) == servers
 
 
-def test_addresses_and_names() -> None:
+def test_is_address_distinguishes_ip_addresses_from_names() -> None:
     assert all(mounting.is_address(item) for item in ("192.0.2.1", "2001:db8::1", "fe80::1%eno1"))
     assert not any(mounting.is_address(item) for item in ("nas", "nas.lab.test", "192.0.2", ""))
 
@@ -47,7 +49,7 @@ def test_addresses_and_names() -> None:
     "spec",
     ["/dev/sda", "/dev/sdaa12", "/dev/nvme0n1p2", "/dev/vdb", "/dev/xvda1", "/dev/mmcblk0p1"],
 )
-def test_names_by_order(spec: str) -> None:
+def test_order_dependent_device_names_are_kernel_names(spec: str) -> None:
     assert mounting.is_kernel_name(spec)
 
 
@@ -62,7 +64,7 @@ def test_names_by_order(spec: str) -> None:
         "UUID=1",
     ],
 )
-def test_names_that_last(spec: str) -> None:
+def test_persistent_device_names_are_not_kernel_names(spec: str) -> None:
     assert not mounting.is_kernel_name(spec)
 
 
@@ -87,12 +89,12 @@ def test_bind_mounts_name_no_device() -> None:
         ("/dev/sdz1", None),
     ],
 )
-def test_devices(spec: str, path: str | None) -> None:
+def test_fstab_spec_resolves_to_its_block_device(spec: str, path: str | None) -> None:
     found = mounting.device(spec, well())
     assert (found.path if found else None) == path
 
 
-def test_types_that_one_driver_mounts() -> None:
+def test_fstype_is_compatible_when_its_driver_can_mount_the_file_system() -> None:
     assert mounting.is_compatible_fstype("ext4", "ext3")
     assert mounting.is_compatible_fstype("auto", "xfs")
     assert mounting.is_compatible_fstype("udf,iso9660", "iso9660")
@@ -100,7 +102,7 @@ def test_types_that_one_driver_mounts() -> None:
     assert not mounting.is_compatible_fstype("xfs", "ext4")
 
 
-def test_the_upper_of_two_mounts_is_seen() -> None:
+def test_visible_mount_is_the_upper_of_two_at_one_path() -> None:
     lower = Mounted(source="a", target="/x", fstype="ext4", options=())
     upper = Mounted(source="b", target="/x", fstype="nfs4", options=())
     assert mounting.visible_mount_at((lower, upper), "/x") == upper
@@ -108,13 +110,13 @@ def test_the_upper_of_two_mounts_is_seen() -> None:
 
 
 @pytest.mark.parametrize("path", ["/", "/etc/pve", "/mnt/pve/iso", "/run/x", "/snap/x/1"])
-def test_what_somebody_else_mounts_is_not_missed(path: str) -> None:
+def test_mounts_managed_by_other_programs_need_no_fstab_entry(path: str) -> None:
     item = Mounted(source="a", target=path, fstype="ext4", options=())
     assert not mounting.needs_fstab_entry(item)
     assert mounting.needs_fstab_entry(item.model_copy(update={"target": "/mnt/pvedata"}))
 
 
-def test_the_newest_kernel_is_next_and_a_pinned_one_before_it() -> None:
+def test_next_kernel_is_the_pinned_one_or_else_the_newest() -> None:
     images = ("6.8.12-4-pve", "6.8.12-15-pve", "6.9.0", "6.10.0-rc1", "6.10.0")
     kernels = Kernels(running="", images=images, initrds=(), modules=(), pinned="")
     assert next_kernel(kernels) == "6.10.0"
@@ -123,7 +125,7 @@ def test_the_newest_kernel_is_next_and_a_pinned_one_before_it() -> None:
     assert next_kernel(kernels.model_copy(update={"images": ()})) is None
 
 
-def test_vlans() -> None:
+def test_vlan_ranges_are_parsed_and_formatted() -> None:
     assert read_vlans("2-4 10,12") == {2, 3, 4, 10, 12}
     assert format_vlan_ranges({12, 2, 3, 4}) == "2-4, 12"
     assert read_vlans("2-4 10 # 10 is for guests") == {2, 3, 4, 10}

@@ -36,7 +36,7 @@ TREE = {
         ("blackstart/inner_most.py", "blackstart/inner.py", ["test_other"]),
     ],
 )
-def test_by_imports_and_by_the_map(
+def test_tests_reaching_a_file_are_found_by_imports_and_the_recorded_map(
     path: str, recorded: str, expected: list[str], tmp_path: Path
 ) -> None:
     entries = {f"map/tests/{it}.py.txt": recorded for it in ("test_a_command", "test_deleted")}
@@ -47,7 +47,7 @@ def test_by_imports_and_by_the_map(
     assert [it.stem for it in tests] == expected
 
 
-def test_calls_and_reads_are_recorded_also_of_a_killed_command(tmp_path: Path) -> None:
+def test_reach_records_calls_and_reads_even_when_the_process_is_killed(tmp_path: Path) -> None:
     (record := tmp_path / "record").touch()
     program = (
         "import os; from blackstart import pace; from tests import reach;"
@@ -66,7 +66,9 @@ def test_calls_and_reads_are_recorded_also_of_a_killed_command(tmp_path: Path) -
         ("blackstart/missing.py", 4, "missing.py is not a file or folder of this clone"),
     ],
 )
-def test_the_option_narrows_a_run(path: str, code: int, output: str) -> None:
+def test_for_option_selects_only_tests_that_reach_the_file(
+    path: str, code: int, output: str
+) -> None:
     words = ["--collect-only", "tests/unit", "--for", path]
     command = [preloaded.executable(), "-m", "pytest", *words]
     done = subprocess.run(

@@ -15,7 +15,7 @@ def test_the_manual_has_a_row_for_each_reason() -> None:
     assert f"{HEAD}{table}\n" in PAGE.read_text(), f"docs/faults.md needs:\n{HEAD}{table}"
 
 
-def test_names_in_released_journals_stay() -> None:
+def test_judgement_names_of_released_journals_still_exist() -> None:
     assert {
         *("fault-bit", "fault-lasted", "dead-man", "halted", "record", "invariants", "recovered"),
         *("blast-radius", "scenario", "stop-condition", "boot", "reverted"),

@@ -47,12 +47,12 @@ def renewal(clock: SimulatedClock, answers: Answers) -> Renewal:
     return Renewal(answers, DeadMan("x", "nas1", 12), clock, lambda: answers.hangs)  # type: ignore[arg-type]
 
 
-def test_four_renewals_a_lease(renewal: Renewal) -> None:
+def test_deadman_lease_is_renewed_four_times_per_lease(renewal: Renewal) -> None:
     assert renewal.period_s == 3.0
 
 
 @pytest.mark.parametrize("error", [Unreachable("gone"), TimedOut("late")])
-def test_a_silent_host_is_trouble_only_after_the_lease(
+def test_failed_renewals_are_reported_only_after_the_lease_expires(
     renewal: Renewal, clock: SimulatedClock, answers: Answers, error: Exception
 ) -> None:
     answers.error = error
@@ -64,7 +64,7 @@ def test_a_silent_host_is_trouble_only_after_the_lease(
     assert "nas1 was not renewed for 12 s because the renewals failed" in str(renewal.trouble())
 
 
-def test_an_answer_in_time_begins_the_lease_anew(
+def test_successful_renewal_restarts_the_lease(
     renewal: Renewal, clock: SimulatedClock, answers: Answers
 ) -> None:
     answers.error = Unreachable("gone")
@@ -76,7 +76,7 @@ def test_an_answer_in_time_begins_the_lease_anew(
     assert renewal.trouble() is None
 
 
-def test_that_it_has_fired_is_trouble_at_once_and_for_ever(
+def test_fired_deadman_is_reported_immediately_and_permanently(
     renewal: Renewal, answers: Answers
 ) -> None:
     answers.error = Rejected("nas1: the dead-man x has fired")
@@ -86,7 +86,7 @@ def test_that_it_has_fired_is_trouble_at_once_and_for_ever(
     assert renewal.trouble() == "nas1: the dead-man x has fired"
 
 
-def test_a_drill_that_hangs_is_not_renewed_and_learns_of_it(
+def test_lease_is_not_renewed_while_the_drill_hangs(
     renewal: Renewal, clock: SimulatedClock, answers: Answers
 ) -> None:
     answers.hangs = True
@@ -99,7 +99,7 @@ def test_a_drill_that_hangs_is_not_renewed_and_learns_of_it(
     assert renewal.trouble() is None
 
 
-def test_a_harness_whose_main_thread_hangs_loses_the_lease(tmp_path: Path) -> None:
+def test_deadman_fires_when_the_main_thread_hangs(tmp_path: Path) -> None:
     """The thread that renews goes on; the scenario does not come back for ten minutes."""
     harness = Harness(tmp_path, World(shared_site()))
     world, healed_at = harness.world, []
@@ -121,7 +121,7 @@ def test_a_harness_whose_main_thread_hangs_loses_the_lease(tmp_path: Path) -> No
     assert not harness.open()
 
 
-def test_a_long_call_with_a_bound_of_its_own_keeps_the_lease(tmp_path: Path) -> None:
+def test_long_call_with_its_own_timeout_keeps_the_lease(tmp_path: Path) -> None:
     """A guest that follows a stopped name server takes its three minutes to reboot."""
     harness = Harness(tmp_path, World(shared_site()))
     world, real = harness.world, SimulatedGuests.reboot
@@ -138,7 +138,7 @@ def test_a_long_call_with_a_bound_of_its_own_keeps_the_lease(tmp_path: Path) -> 
     assert not world.fired
 
 
-def test_a_long_step_that_is_allowed_keeps_the_lease(tmp_path: Path) -> None:
+def test_slow_step_within_its_limit_keeps_the_lease(tmp_path: Path) -> None:
     """A look at the whole site while a mount hangs, on a slow machine."""
     harness = Harness(tmp_path, World(shared_site()))
     slow = STEP_S - 10.0
@@ -148,13 +148,13 @@ def test_a_long_step_that_is_allowed_keeps_the_lease(tmp_path: Path) -> None:
     assert not harness.world.fired
 
 
-def test_a_long_hold_outlives_many_leases(tmp_path: Path) -> None:
+def test_deadman_does_not_fire_during_a_long_hold(tmp_path: Path) -> None:
     harness = Harness(tmp_path, World(shared_site()))
     assert harness.run(fault_of("nas-block"), hold_s=300.0) == "pass"
     assert not harness.world.fired
 
 
-def test_a_suspended_harness_whose_dead_man_fired_does_not_inject(tmp_path: Path) -> None:
+def test_fault_is_not_injected_after_the_deadman_fired_during_a_suspend(tmp_path: Path) -> None:
     """Suspended between arming (second 6.0) and the command (6.5): exit 75."""
     world = World(shared_site(), Lies(suspended=(6.5, 100.0)))
     harness = Harness(tmp_path, world)
@@ -166,7 +166,7 @@ def test_a_suspended_harness_whose_dead_man_fired_does_not_inject(tmp_path: Path
     assert "the dead-man timer has fired too early" in judged.data["reason"]
 
 
-def test_a_harness_suspended_during_the_fault_learns_of_it(tmp_path: Path) -> None:
+def test_suspend_during_the_fault_fires_the_deadman_and_is_unproven(tmp_path: Path) -> None:
     world = World(shared_site(), Lies(suspended=(20.0, 100.0)))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "unproven"
@@ -175,7 +175,7 @@ def test_a_harness_suspended_during_the_fault_learns_of_it(tmp_path: Path) -> No
     assert not world.differences_from_initial_state()
 
 
-def test_one_that_slept_right_before_the_revert_learns_of_it(tmp_path: Path) -> None:
+def test_suspend_just_before_the_revert_makes_the_drill_unproven(tmp_path: Path) -> None:
     """Nothing is waited for any more when it wakes up, and the fault is not its own."""
     world = World(shared_site(), Lies(suspended=(10.0, 20.0)))
     harness = Harness(tmp_path, world)
@@ -185,13 +185,13 @@ def test_one_that_slept_right_before_the_revert_learns_of_it(tmp_path: Path) -> 
     assert not harness.open()
 
 
-def test_a_short_sleep_changes_nothing(tmp_path: Path) -> None:
+def test_short_suspend_does_not_affect_the_drill(tmp_path: Path) -> None:
     world = World(shared_site(), Lies(suspended=(20.0, 2.0)))
     assert Harness(tmp_path, world).run(fault_of("nas-block"), hold_s=30.0) == "pass"
     assert not world.fired
 
 
-def test_a_sleep_within_the_lease_leaves_only_unproven_what_was_not_watched(
+def test_suspend_within_the_lease_leaves_only_never_down_unproven(
     tmp_path: Path,
 ) -> None:
     """Its dead-man waits; but nobody asked the name servers for longer than they may be down."""
@@ -203,7 +203,7 @@ def test_a_sleep_within_the_lease_leaves_only_unproven_what_was_not_watched(
     assert not world.fired
 
 
-def test_what_no_promise_covers_and_is_away_is_no_pass(tmp_path: Path) -> None:
+def test_unrecovered_target_without_an_invariant_prevents_a_pass(tmp_path: Path) -> None:
     """The NAS answers its clients, and the harness has not seen it hold since it was away."""
     world = World(shared_site(), Lies(partitions={"nas1": (8.2, 128.2)}))
     harness = Harness(tmp_path, world)
@@ -214,7 +214,7 @@ def test_what_no_promise_covers_and_is_away_is_no_pass(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("lies", [Lies(arm_refused=True), Lies(arm_swallowed=True)])
-def test_without_a_dead_man_nothing_is_broken(tmp_path: Path, lies: Lies) -> None:
+def test_no_fault_is_injected_when_the_deadman_cannot_be_armed(tmp_path: Path, lies: Lies) -> None:
     world = World(shared_site(), lies)
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-stop")) == "unproven"
@@ -222,7 +222,7 @@ def test_without_a_dead_man_nothing_is_broken(tmp_path: Path, lies: Lies) -> Non
     assert not harness.open()
 
 
-def test_network_loss_longer_than_the_lease(tmp_path: Path) -> None:
+def test_deadman_reverts_during_a_network_loss_longer_than_the_lease(tmp_path: Path) -> None:
     """The target is healed on time by its dead-man; the drill proves nothing; nothing is left."""
     world = World(shared_site(), Lies(partitions={"nas1": (14.0, 60.0)}))
     harness = Harness(tmp_path, world)
@@ -241,7 +241,7 @@ def test_network_loss_longer_than_the_lease(tmp_path: Path) -> None:
     assert not world.differences_from_initial_state()
 
 
-def test_a_household_without_names_is_told_of_a_drill_that_proves_nothing_else(
+def test_never_down_failure_is_reported_even_when_the_deadman_fired(
     tmp_path: Path,
 ) -> None:
     """Both name servers go away once the drill is broken off, while the fault is undone."""
@@ -256,7 +256,7 @@ def test_a_household_without_names_is_told_of_a_drill_that_proves_nothing_else(
     assert "dns/dns1, dns/dns2 were all down at once for" in judged["never-down"]["reason"]
 
 
-def test_who_was_killed_is_told_though_the_hypervisor_was_deaf_for_longer_than_its_lease(
+def test_oom_kill_is_reported_even_when_the_deadman_fired(
     tmp_path: Path,
 ) -> None:
     """As a hypervisor without memory is, before its kernel kills."""
@@ -271,7 +271,7 @@ def test_who_was_killed_is_told_though_the_hypervisor_was_deaf_for_longer_than_i
     assert "the kernel of a1 killed dns1" in judged[1]["reason"]
 
 
-def test_network_loss_beyond_the_end_of_the_drill(tmp_path: Path) -> None:
+def test_fault_stays_open_until_recover_after_a_lasting_network_loss(tmp_path: Path) -> None:
     """The same, and nobody can look: it stays open until recover can."""
     world = World(shared_site(), Lies(partitions={"nas1": (14.0, 1000.0)}))
     harness = Harness(tmp_path, world)

@@ -102,7 +102,7 @@ def test_lower_bound_is_no_longer_than_the_longest_true_outage(
         assert outage.upper_s is None or outage.lower_s < outage.upper_s
 
 
-def test_a_silence_between_two_failures_is_not_down_for_sure() -> None:
+def test_sampling_gap_between_two_failures_is_not_certain_downtime() -> None:
     """A harness that was suspended for a minute: one lost answer before, and one after it."""
     samples = [
         Sample(at=float(at), ok=at not in (100, 160)) for at in (*range(101), *range(160, 201))
@@ -111,7 +111,7 @@ def test_a_silence_between_two_failures_is_not_down_for_sure() -> None:
     assert (outage.lower_s, outage.upper_s) == (0.0, 62.0)
 
 
-def test_the_longest_stretch_of_failures_in_a_row_counts() -> None:
+def test_outage_lower_bound_is_the_longest_run_of_failures() -> None:
     samples = regular("+---" + "." * 20 + "------" + "." * 20 + "--+")
     assert [ended - began for began, ended in certain_downtime_periods(samples, SILENCE_S)] == [
         pytest.approx(length * PERIOD_S) for length in (2, 5, 1)
@@ -137,7 +137,7 @@ def test_outages_are_the_runs_of_failed_samples(pattern: str) -> None:
 
 
 @given(st.text("+-", max_size=60))
-def test_held_since_is_the_begin_of_the_last_good_run(pattern: str) -> None:
+def test_healthy_since_is_the_start_of_the_last_successful_run(pattern: str) -> None:
     tail = len(pattern) - len(pattern.rstrip("+"))
     expected = None if tail == 0 else pytest.approx((len(pattern) - tail) * PERIOD_S)
     assert healthy_since(regular(pattern)) == expected
@@ -149,7 +149,7 @@ def test_down_from_the_first_sample_has_no_upper_bound() -> None:
     assert outage.upper_s is None
 
 
-def test_answer_that_came_late_ends_the_outage_when_it_came() -> None:
+def test_late_response_ends_the_outage_at_its_arrival_time() -> None:
     samples = [
         Sample(at=0.0, ok=True),
         Sample(at=0.1, ok=False, latency_s=1.0),
@@ -160,13 +160,13 @@ def test_answer_that_came_late_ends_the_outage_when_it_came() -> None:
     assert outage.upper_s == pytest.approx(1.21)
 
 
-def test_silence_breaks_a_held_run() -> None:
+def test_sampling_gap_restarts_the_healthy_period() -> None:
     samples = regular("+++" + "." * 20 + "++")
     assert healthy_since(samples) == pytest.approx(0.0)
     assert healthy_since(samples, longest_silence_s(PERIOD_S)) == pytest.approx(2.3)
 
 
-def test_gaps_shows_where_nothing_was_asked_also_at_the_edges() -> None:
+def test_sampling_gaps_include_those_at_the_start_and_end() -> None:
     seen = series(regular("." * 20 + "+++" + "." * 20 + "++" + "." * 20))
     found = [(gap.began_at, gap.ended_at) for gap in gaps(seen, 0.0, 6.5)]
     assert found == [
@@ -183,11 +183,13 @@ def test_no_gap_in_a_regular_series() -> None:
 @pytest.mark.parametrize(
     ("pattern", "part"), [("+" * 10, 1.0), ("+.+.+.+.+.", 0.5), (".........+", 0.1), ("", 0.0)]
 )
-def test_coverage_is_the_part_of_what_was_promised(pattern: str, part: float) -> None:
+def test_coverage_is_the_share_of_expected_samples_that_were_taken(
+    pattern: str, part: float
+) -> None:
     assert coverage(series(regular(pattern)), 0.0, 1.0) == pytest.approx(part)
 
 
-def test_distrust_names_the_reason() -> None:
+def test_unreliable_samples_are_reported_with_the_reason() -> None:
     assert why_samples_are_unreliable(series(regular("+" * 10)), 0.0, 1.0) is None
     assert "10%" in (why_samples_are_unreliable(series(regular("+")), 0.0, 1.0) or "")
     assert "0%" in (why_samples_are_unreliable(series([]), 0.0, 1.0) or "")
@@ -195,7 +197,7 @@ def test_distrust_names_the_reason() -> None:
     assert "could not run: no route" in (why_samples_are_unreliable(broken, 0.0, 1.0) or "")
 
 
-def test_delay_of_this_machine_counts_for_no_lower_bound() -> None:
+def test_local_send_delay_does_not_inflate_the_outage_lower_bound() -> None:
     """Asked at 0.1 s, but sent half a second later, when the server had gone for 0.05 s."""
     seen = [
         Sample(at=0.0, ok=True),
@@ -210,6 +212,6 @@ def test_delay_of_this_machine_counts_for_no_lower_bound() -> None:
     assert found.upper_s >= back - went
 
 
-def test_missing_answers_cost_the_lower_bound_no_more_than_a_period() -> None:
+def test_probe_timeouts_shorten_certain_downtime_by_at_most_one_period() -> None:
     seen = [Sample(at=at, ok=False, latency_s=2.0) for at in (1.0, 2.0, 3.0, 4.0)]
     assert certain_downtime_periods(seen, 3.0) == ((2.0, 4.0),)

@@ -81,13 +81,15 @@ def test_every_file_may_have_a_byte_order_mark(tmp_path: Path, encoding: str) ->
         ("nodes:", "note: 10\u00a0km away\nnodes: ]", "5: invalid YAML"),
     ],
 )
-def test_the_cause_is_named_with_its_line(tmp_path: Path, old: str, new: str, problem: str) -> None:
+def test_invisible_character_is_reported_with_its_line(
+    tmp_path: Path, old: str, new: str, problem: str
+) -> None:
     with pytest.raises(InventoryError) as error:
         load(saved(tmp_path / "site", SITE.replace(old, new)))
     assert f"site:{problem}" in str(error.value)
 
 
-def test_prose_and_comments_may_have_such_characters() -> None:
+def test_no_break_spaces_are_allowed_in_text_values_and_comments() -> None:
     text = 'a: M.\u00a0Roy a dit\u00a0! #\u00a0x\nb: "\u00a0"\nc: |\n  ```\n  \u00a0\n'
     assert read_yaml(text).data == {
         "a": "M.\u00a0Roy a dit\u00a0!",
@@ -96,7 +98,7 @@ def test_prose_and_comments_may_have_such_characters() -> None:
     }
 
 
-def test_utf_16_without_a_mark_or_cut_off(tmp_path: Path) -> None:
+def test_utf_16_without_a_bom_or_truncated_is_reported(tmp_path: Path) -> None:
     with pytest.raises(InventoryError, match="looks like UTF-16"):
         load(saved(tmp_path / "site", SITE, "utf-16-le"))
     (tmp_path / "site").write_bytes(SITE.encode("utf-16")[:-1])
@@ -112,7 +114,9 @@ def test_utf_16_without_a_mark_or_cut_off(tmp_path: Path) -> None:
         ("all:\n  hosts:\n    one:\n\u00a0   two:\n", f"4: {NO_BREAK}"),
     ],
 )
-def test_no_host_of_ansible_is_invented_or_lost(tmp_path: Path, text: str, problem: str) -> None:
+def test_ansible_inventory_with_paste_artifacts_is_rejected(
+    tmp_path: Path, text: str, problem: str
+) -> None:
     with pytest.raises(DocumentError) as error:
         read_ansible(saved(tmp_path / "hosts", text))
     assert f"hosts:{problem}" in str(error.value)
@@ -126,7 +130,7 @@ def test_no_host_of_ansible_is_invented_or_lost(tmp_path: Path, text: str, probl
         ("battery-staple", "utf-16-le", "UTF-16"),
     ],
 )
-def test_a_spoiled_secret_is_neither_used_nor_shown(
+def test_secret_with_paste_artifacts_is_rejected_without_being_shown(
     tmp_path: Path, text: str, encoding: str, problem: str
 ) -> None:
     with pytest.raises(UsageError, match=problem) as error:

@@ -43,14 +43,14 @@ def test_versions_sort_in_order(ascending):
 
 
 @pytest.mark.skipif(not shutil.which("dpkg"), reason="needs dpkg")
-def test_dpkg_agrees():
+def test_version_order_agrees_with_dpkg():
     for older, newer in pairwise(sorted(PACKAGES, key=version_key)):
         subprocess.run(["dpkg", "--compare-versions", older, "lt", newer], check=True)
 
 
 @pytest.mark.skipif(not shutil.which("rpm"), reason="needs rpm")
 @pytest.mark.parametrize("versions", [PACKAGES, RPM_ONLY])
-def test_rpm_agrees(versions):
+def test_version_order_agrees_with_rpm(versions):
     pairs = list(pairwise(sorted(versions, key=version_key)))
     query = " ".join(f'%{{lua:print(rpm.vercmp("{a}", "{b}"))}}' for a, b in pairs)
     output = subprocess.check_output(["rpm", "--eval", query], text=True)
@@ -90,5 +90,5 @@ def test_at_least_ignores_the_epoch_and_accepts_prereleases(version, minimum, ex
     assert at_least(version, minimum) is expected
 
 
-def test_series():
+def test_series_returns_the_leading_version_numbers_without_the_epoch():
     assert series("1:10.11.6-2", 2) == (10, 11)

@@ -85,7 +85,7 @@ def text(rack: Inventory, tmp_path_factory: pytest.TempPathFactory) -> str:
     return metrics(rack, past, book, decided, TODAY) + watch_metrics(watch)
 
 
-def test_each_drill_has_its_verdict_recovery_and_last_proof(text: str) -> None:
+def test_metrics_give_verdict_recovery_time_and_last_pass_of_each_drill(text: str) -> None:
     found = parsed(text)
     pve1 = 'site="rack",scenario="test_node_reboot[pve1]",fault="reboot",target="pve1"'
     pve2 = pve1.replace("pve1", "pve2")
@@ -98,7 +98,7 @@ def test_each_drill_has_its_verdict_recovery_and_last_proof(text: str) -> None:
     assert found["blackstart_drill_last_run_timestamp_seconds"][pve1] == WALL + 3600
 
 
-def test_findings_and_the_last_verify(text: str) -> None:
+def test_metrics_give_finding_counts_and_the_last_verify_decision(text: str) -> None:
     found = parsed(text)
     site = 'site="rack"'
     assert found["blackstart_findings_open"] == {site: 1}
@@ -113,14 +113,14 @@ def test_findings_and_the_last_verify(text: str) -> None:
     ]
 
 
-def test_names_follow_the_conventions(text: str) -> None:
+def test_metric_names_follow_prometheus_conventions(text: str) -> None:
     """Base units, no type in a name, and none of the endings that other types have."""
     for name in parsed(text):
         assert re.fullmatch(r"blackstart_(drill|findings|verify|watch)_[a-z_]+", name)
         assert not re.search(r"_(total|count|sum|bucket|gauge|ms|minutes|hours|days)$", name)
 
 
-def test_promtool_has_nothing_to_say(text: str) -> None:
+def test_promtool_accepts_the_metrics(text: str) -> None:
     promtool = shutil.which("promtool")
     if promtool is None:
         pytest.skip("promtool is not here; it comes with Prometheus")
@@ -135,7 +135,7 @@ def test_promtool_has_nothing_to_say(text: str) -> None:
     assert (done.returncode, done.stdout + done.stderr) == (0, "")
 
 
-def test_a_label_may_have_any_text() -> None:
+def test_metric_label_values_are_escaped() -> None:
     odd = 'a "quoted" \\ and\nbroken name'
     (series,) = parsed(str(Gauge("x", "Odd.", [({"target": odd}, 1.0)])))["x"]
     assert json.loads(series.partition("=")[2]) == odd
@@ -173,7 +173,7 @@ def check_query(query: str, shown: str, text: str) -> set[str]:
     return {name for name, _ in asked}
 
 
-def test_the_dashboard_asks_for_what_there_is(text: str) -> None:
+def test_dashboard_queries_only_existing_metrics(text: str) -> None:
     board = json.loads(DASHBOARD.read_text())
     asked = [
         (target["expr"], target["legendFormat"])
@@ -189,7 +189,7 @@ def test_the_dashboard_asks_for_what_there_is(text: str) -> None:
         assert set(re.findall(r"\$(\w+)", query)) <= known, query
 
 
-def test_the_alerts_ask_for_what_there_is(text: str) -> None:
+def test_alert_rules_query_only_existing_metrics(text: str) -> None:
     (group,) = YAML(typ="safe", pure=True).load(ALERTS.read_text())["groups"]
     names = [rule["alert"] for rule in group["rules"]]
     assert len(set(names)) == len(names) > 4
@@ -210,7 +210,7 @@ def test_the_alerts_ask_for_what_there_is(text: str) -> None:
         ("blackstart_findings_open", "{{ $labels.target }}"),
     ],
 )
-def test_a_query_for_what_is_not_there_would_be_seen(query: str, shown: str, text: str) -> None:
+def test_query_check_detects_an_unknown_metric_or_label(query: str, shown: str, text: str) -> None:
     with pytest.raises(AssertionError):
         check_query(query, shown, text)
 
@@ -221,7 +221,7 @@ def test_the_manual_has_every_metric_with_its_labels(text: str) -> None:
     assert told == labels_of(text)
 
 
-def test_history_writes_them_for_another_user_to_read(
+def test_history_writes_a_world_readable_metrics_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -233,7 +233,7 @@ def test_history_writes_them_for_another_user_to_read(
     assert [path.name for path in tmp_path.iterdir()].count("home.prom.part") == 0
 
 
-def test_what_cannot_be_written_is_told_and_ends_nothing(
+def test_unwritable_metrics_file_is_reported_without_raising(
     rack: Inventory, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monitoring.publish_results(rack, tmp_path)
@@ -242,6 +242,6 @@ def test_what_cannot_be_written_is_told_and_ends_nothing(
     assert capsys.readouterr().err.startswith("could not write the metrics: ")
 
 
-def test_a_site_without_a_run_has_no_series_of_drills(rack: Inventory, tmp_path: Path) -> None:
+def test_site_without_drills_has_no_drill_metrics(rack: Inventory, tmp_path: Path) -> None:
     found = parsed(metrics(rack, history(rack, tmp_path, TODAY), Book(site="rack"), None, TODAY))
     assert set(found) == {"blackstart_findings_open", "blackstart_findings_overdue"}

@@ -49,7 +49,7 @@ def failed(name: str, target: str, reason: str) -> Judgement:
     return Judgement(name=name, target=target, verdict=Verdict.FAIL, reason=reason)
 
 
-def test_the_title_names_what_the_rest_runs_on(tmp_path: Path) -> None:
+def test_notification_title_names_root_causes_and_counts_dependents(tmp_path: Path) -> None:
     """docker1 stays off, so the web service on it is a consequence."""
     gone = dict.fromkeys(("icmp docker1", "http web", "icmp k3s1"), (3.0, NEVER))
     wrong = (
@@ -87,7 +87,7 @@ def test_one_message_for_all_drills_of_a_run_the_worst_first(tmp_path: Path) -> 
     ]
 
 
-def test_what_is_still_broken_comes_before_everything(tmp_path: Path) -> None:
+def test_notification_title_puts_an_unreverted_fault_first(tmp_path: Path) -> None:
     found = told(tmp_path, Story(stops_after="fault.injected"))
     assert found.title.startswith(
         "UNPROVEN home: test_node_reboot[pve1]: NOT REVERTED: reboot on pve1"
@@ -107,7 +107,7 @@ def test_a_message_is_short_and_has_no_secret(receiver: Receiver) -> None:
     assert "\n" not in sent["title"]
 
 
-def test_a_message_is_delivered_and_a_monitor_asked(
+def test_notification_is_delivered_and_the_heartbeat_monitor_pinged(
     receiver: Receiver, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     wanted = {
@@ -140,7 +140,7 @@ def test_a_message_is_delivered_and_a_monitor_asked(
     assert "s3cret" not in said
 
 
-def test_who_cannot_be_reached_is_told_and_the_drill_goes_on(
+def test_failed_delivery_is_reported_without_raising(
     receiver: Receiver, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     receiver.refusing = 99
@@ -153,7 +153,7 @@ def test_who_cannot_be_reached_is_told_and_the_drill_goes_on(
     )
 
 
-def test_only_runs_that_nobody_watches_are_told(receiver: Receiver, tmp_path: Path) -> None:
+def test_only_unattended_drills_send_notifications(receiver: Receiver, tmp_path: Path) -> None:
     (tmp_path / "ntfy").write_text(receiver.url("json"))
     (tmp_path / "ntfy").chmod(0o600)
     given = Notify(to=(f"file:{tmp_path / 'ntfy'}",))
@@ -193,7 +193,7 @@ def late_finding(drills: Path, site: str) -> None:
     update_under_lock(findings_file(drills, site), owned)
 
 
-def test_overdue_findings_are_told_at_the_end_of_a_drill(tmp_path: Path) -> None:
+def test_drill_notification_ends_with_overdue_findings(tmp_path: Path) -> None:
     site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"
     late_finding(drills, site.site)
     with pytest.MonkeyPatch.context() as patched:
@@ -208,7 +208,7 @@ def test_overdue_findings_are_told_at_the_end_of_a_drill(tmp_path: Path) -> None
     assert told[0].body.splitlines()[-1] == line
 
 
-def test_who_watches_a_drill_hears_of_them_as_well(
+def test_attended_drill_prints_overdue_findings(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"
@@ -231,5 +231,7 @@ def test_who_watches_a_drill_hears_of_them_as_well(
         (("--drills",), "."),
     ],
 )
-def test_where_the_drills_of_a_call_are(words: tuple[str, ...], where: str) -> None:
+def test_drills_directory_is_taken_from_the_command_line(
+    words: tuple[str, ...], where: str
+) -> None:
     assert telling.drills_directory(words) == Path(where)

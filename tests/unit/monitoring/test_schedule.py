@@ -42,7 +42,7 @@ def odd(tmp_path: Path) -> Schedule:
     )
 
 
-def test_a_schedule_is_read_back_and_systemd_has_no_objection(tmp_path: Path) -> None:
+def test_schedule_round_trips_and_passes_systemd_analyze(tmp_path: Path) -> None:
     wanted = odd(tmp_path)
     python = tmp_path / "my $HOME 100% é/python"  # systemd takes no quotes in a program's name
     python.parent.mkdir()
@@ -65,7 +65,7 @@ def test_a_schedule_is_read_back_and_systemd_has_no_objection(tmp_path: Path) ->
     assert (done.returncode, about_ours) == (0, [])
 
 
-def test_a_line_for_cron_keeps_every_word(tmp_path: Path) -> None:
+def test_cron_command_quotes_every_argument(tmp_path: Path) -> None:
     wanted = odd(tmp_path)
     line = cron_command(wanted.directory, wanted.drill_command("printf '%s\\n' #")).replace(
         "\\%", "%"
@@ -90,17 +90,19 @@ def test_a_line_for_cron_keeps_every_word(tmp_path: Path) -> None:
         ("2027-05-01", True),
     ],
 )
-def test_a_pause_has_both_its_days(tmp_path: Path, day: str, paused: bool) -> None:
+def test_schedule_pause_includes_its_first_and_last_day(
+    tmp_path: Path, day: str, paused: bool
+) -> None:
     assert (odd(tmp_path).pause_on(date.fromisoformat(day)) is not None) is paused
 
 
 @pytest.mark.parametrize("text", ["2027-01-06..2026-12-24", "christmas", "2026-12-24..", "..", ""])
-def test_what_is_no_pause_is_refused(text: str) -> None:
+def test_invalid_pause_range_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"\S"):
         Pause.parse(text)
 
 
-def test_the_next_time_in_any_zone() -> None:
+def test_next_elapse_is_parsed_as_utc_in_any_time_zone() -> None:
     at_home = "    Next elapse: Sat 2026-12-26 03:00:00 CET\n"
     at_home += "       (in UTC): Sat 2026-12-26 02:00:00 UTC\n"
     assert systemd.parse_next_elapse(at_home) == datetime(2026, 12, 26, 2, tzinfo=UTC)
@@ -130,7 +132,7 @@ def test_a_damaged_schedule_names_its_file_and_the_remedy(tmp_path: Path) -> Non
         (["weekly", "--on", "Sat", "--except", "christmas"], "christmas"),
     ],
 )
-def test_what_is_no_schedule_is_refused_before_anything_is_written(
+def test_invalid_schedule_is_rejected_before_anything_is_written(
     words: list[str], said: str
 ) -> None:
     done = CliRunner().invoke(blackstart, ["schedule", "add", *words])
@@ -138,13 +140,13 @@ def test_what_is_no_schedule_is_refused_before_anything_is_written(
     assert said in str(done.exception)
 
 
-def test_a_timer_has_no_shell(tmp_path: Path) -> None:
+def test_schedule_rejects_secrets_from_environment_variables(tmp_path: Path) -> None:
     words = ["schedule", "add", "weekly", "--on", "Sat"]
     done = CliRunner().invoke(blackstart, [*words, "--inventory", "inventory/example-homelab.yaml"])
     assert "cannot read your shell's variables: env:PVE_TOKEN" in str(done.exception)
 
 
-def test_a_run_that_ends_before_any_drill_is_on_record(
+def test_scheduled_run_that_ends_before_any_drill_is_recorded_as_missed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Such as one whose scenario was renamed: nothing else would show that it proves nothing."""
@@ -164,7 +166,7 @@ def test_a_run_that_ends_before_any_drill_is_on_record(
 @pytest.mark.parametrize(
     ("zone", "hour"), [("GMT0", 3), ("<-00>0", 3), ("UTC", 3), ("CET-1", 2), ("<-01>1", 4)]
 )
-def test_a_zone_that_never_differs_from_utc_has_any_name(
+def test_next_elapse_handles_any_name_for_a_zone_equal_to_utc(
     zone: str, hour: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if shutil.which("systemd-analyze") is None:
@@ -190,14 +192,14 @@ def test_a_zone_that_never_differs_from_utc_has_any_name(
         ("resources", "0", None, "did not finish (resources)"),
     ],
 )
-def test_a_status_of_0_alone_is_not_a_pass(
+def test_schedule_status_does_not_treat_exit_0_alone_as_a_pass(
     result: str, status: str, recorded: str | None, outcome: str
 ) -> None:
     shown = {"Result": result, "ExecMainStatus": status}
     assert cli_schedule._describe_last_run("Sat", shown, recorded) == f"last Sat: {outcome}"
 
 
-def test_a_day_that_is_left_out_is_recorded_as_that_and_for_that_run_only(
+def test_paused_day_is_recorded_as_skipped_for_that_run_only(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     always = Pause.parse("2000-01-01..2999-01-01")

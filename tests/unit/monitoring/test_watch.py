@@ -200,7 +200,7 @@ def test_the_first_run_reports_findings_unless_the_user_sees_them(site):
     assert len(site.night(WARNING, DISABLED, baseline=True)) == 1, "only the very first is silent"
 
 
-def test_a_second_failure_of_one_check_is_new_but_another_number_is_not(site):
+def test_watch_notifies_a_new_failure_but_not_a_changed_number(site):
     site.night(WARNING)
     assert site.night(WARNING.model_copy(update={"problem": "/ is 92% full"})) == []
     second = WARNING.model_copy(update={"problem": "/srv is 95% full"})
@@ -224,7 +224,7 @@ def test_a_host_that_is_down_is_reported_once_and_fixes_nothing(site):
     assert "New" not in sent["message"]
 
 
-def test_a_finding_whose_target_was_removed_is_not_called_fixed(site):
+def test_finding_whose_target_was_removed_is_not_reported_as_fixed(site):
     site.night(finding("onboot", "vm1", problem="vm1 does not start"))
     assert site.titles() == ["GO home: No longer applies: vm1 does not start"]
 
