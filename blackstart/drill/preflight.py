@@ -238,8 +238,7 @@ class Admission:
             end_forecast = self._begin_forecast(plan, before)
             states = HostStates(self.site, self.log)
             states.read_baselines()  # before the probes, which its load could disturb
-            targets = [it.target for it in self.faults]
-            suites = DrillSuites(self.site, self.log, clock, self.suites, targets)
+            suites = DrillSuites(self.site, self.log, clock, self.suites, self.faults)
             conditions = stop_conditions(self.site, self.terms, self.log)
             with clock.watching_abort_conditions(*conditions):
                 suites.require_steady_state()

@@ -10,6 +10,8 @@ from blackstart.drill.log import DrillLog
 from blackstart.drill.reminder import Reminder
 from blackstart.drivers.base import Site
 from blackstart.errors import Refusal
+from blackstart.faults.base import Fault
+from blackstart.model.fault_table import kind_of
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.safety.terms import Note, NoteKind
@@ -23,13 +25,13 @@ LONGEST_RETRY_S = 15.0
 
 @dataclass
 class DrillSuites:
-    """The suites of one drill. ``targets`` are those of its faults."""
+    """The suites of one drill. Tests that name no host run on the targets of ``faults``."""
 
     site: Site
     log: DrillLog
     clock: InterruptibleClock
     suites: Sequence[Suite]
-    targets: Sequence[str]
+    faults: Sequence[Fault]
     judgements: tuple[Judgement, ...] = ()
     _before: dict[Suite, SuiteRun] = field(default_factory=dict)
 
@@ -72,8 +74,9 @@ class DrillSuites:
 
     def _run(self, suite: Suite) -> SuiteRun:
         inventory = self.site.inventory
-        is_whole_site = inventory.site in self.targets and inventory.site not in inventory.nodes
-        hosts = Hosts.from_inventory(inventory, inventory.nodes if is_whole_site else self.targets)
+        is_whole_site = any(kind_of(it.name).takes_all_down for it in self.faults)
+        targets = inventory.nodes if is_whole_site else [it.target for it in self.faults]
+        hosts = Hosts.from_inventory(inventory, targets)
         return run_suite(self.site.runner, suite, hosts, poll=self.clock.raise_if_aborted)
 
     def _report(self, run: SuiteRun, when: str) -> None:
