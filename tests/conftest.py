@@ -18,6 +18,7 @@ from execnet import XSpec
 
 from blackstart.runtime import redaction
 from tests import fast_disk, fast_metadata, preloaded, programs, reach, suites, untimed  # noqa: F401
+from tests.skips import Skips
 
 programs.to_path()
 # As in an activated environment, where printed commands begin with the bare name.
@@ -63,6 +64,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         choices=("fast", "integration"),
         help="only this suite (tests/suites.py); --for and --map always cover both",
     )
+    parser.addoption(
+        "--allow-skips",
+        choices=("any", "expected", "none"),
+        default="any",
+        help="fail the run on any other skip; tests/skips.py lists the expected ones",
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(Skips(config.option.allow_skips))
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

@@ -1,0 +1,61 @@
+"""``--allow-skips`` turns an unexpected skip into a failed run."""
+
+import subprocess
+
+import pytest
+
+from tests import preloaded, programs
+from tests.contract import maas_recorded, pve_schema
+from tests.skips import classify
+from tests.suites import ROOT
+from tests.unit.drivers import captures
+
+TESTS = """
+import pytest
+
+def test_passes(): pass
+@pytest.mark.xfail
+def test_fails(): assert False
+def test_skips(): pytest.skip("needs root")
+"""
+
+
+def run(directory, *options):
+    (directory / "test_some.py").write_text(TESTS)
+    command = [preloaded.executable(), "-m", "pytest", "-q", "-p", "tests.conftest", *options]
+    command += ["-pno:cacheprovider", "-pno:hypothesispytest", str(directory)]
+    return subprocess.run(
+        command, cwd=ROOT, capture_output=True, text=True, timeout=240, check=False
+    )
+
+
+def test_expected_skip_is_summarised_and_passes(tmp_path):
+    result = run(tmp_path, "--allow-skips=expected")
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert "1 need another user" in result.stdout
+
+
+def test_any_skip_fails_a_required_suite(tmp_path):
+    assert run(tmp_path, "--allow-skips=none").returncode == 1
+
+
+@pytest.mark.parametrize(
+    ("options", "code"),
+    [([], 0), (["--allow-skips=expected"], 1), (["--allow-skips=expected", "-n1"], 1)],
+)
+def test_unexpected_skip_of_a_module_is_named_and_fails_on_request(tmp_path, options, code):
+    (tmp_path / "test_other.py").write_text("import pytest\npytest.importorskip('absent')")
+    result = run(tmp_path, *options)
+    assert result.returncode == code, result.stdout + result.stderr
+    assert "could not import 'absent'" in result.stdout
+
+
+@pytest.mark.parametrize("reason", [maas_recorded.ABSENT, pve_schema.ABSENT, captures.MISSING])
+def test_missing_vendor_recordings_are_expected(reason):
+    assert "recorded answers" in classify(reason)
+
+
+@pytest.mark.parametrize("program", programs.PACKAGES)
+def test_missing_program_that_tox_fetches_is_unexpected(program, monkeypatch):
+    monkeypatch.setenv("PATH", "")
+    assert classify(programs.without(program)) is None
