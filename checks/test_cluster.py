@@ -294,9 +294,9 @@ def test_services_start_with_the_node(hypervisor: str, proxmox: ProxmoxFacts) ->
     """
     services = node_facts(proxmox, hypervisor).services
     found = {item.name: item for item in value_of(services)}
-    needed = (*NEEDED, "corosync") if len(value_of(proxmox.votes).nodes) > 1 else NEEDED
+    needed = [*NEEDED, "corosync"] if len(value_of(proxmox.votes).nodes) > 1 else [*NEEDED]
     if value_of(proxmox.high_availability).managed:
-        needed = (*needed, *HA_NEEDED)
+        needed += HA_NEEDED
     lacking = [name for name in needed if name not in found]
     if lacking:
         raise Unproven(f"{services.source} does not list {', '.join(lacking)}")

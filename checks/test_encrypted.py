@@ -255,9 +255,9 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
         if any(it.startswith(sign) for it in entry.options)
     }
     wrong = [entry for entry in wrong if entry not in unclear]
-    names = {entry.name for entry in entries} - {entry.name for entry in (*wrong, *unclear)}
+    unlocked = {entry.name for entry in entries} - {entry.name for entry in (*wrong, *unclear)}
     unclear = {
-        it: how for it, how in unclear.items() if not (_has_derived_key(it) and it.key in names)
+        it: how for it, how in unclear.items() if not (_has_derived_key(it) and it.key in unlocked)
     }
     expect(
         not wrong,

@@ -252,8 +252,8 @@ def test_guest_lives_where_it_is_declared(
     Notes: A guest that high availability has moved passes.
     """
     declared = inventory.guests[guest]
-    rows = {(row.kind, row.vmid): row for row in value_of(proxmox.guests)}
-    row = rows.get((declared.kind, declared.vmid))
+    key = (declared.kind, declared.vmid)
+    row = next((it for it in value_of(proxmox.guests) if (it.kind, it.vmid) == key), None)
     if row is None:
         require_visible_to_token(proxmox, f"/vms/{declared.vmid}")
     if row is not None and row.node != declared.node and is_ha_managed(proxmox, row):

@@ -92,7 +92,8 @@ def _installed_kernels(boot: HostView) -> Kernels:
     mounted, as where it is mounted only for updates, or if it has no kernel and no known boot
     loader expects one there.
     """
-    kernels, facts = boot.kernels, boot.facts
+    kernels: Kernels = boot.kernels
+    facts = boot.facts
     if kernels.images:
         return kernels
     if kernels.firmware:

@@ -644,7 +644,7 @@ def test_host_has_a_second_resolver(host: str, host_boots: HostBoots, inventory:
     boot = HostView(host_boots, host)
     servers = {canonical(server) for server in boot.resolvers}
     own = {host, *inventory.guests_of(host)}
-    machines = {**inventory.nodes, **inventory.guests}
+    machines = inventory.nodes | inventory.guests
     names = {str(it.address): name for name, it in machines.items() if name not in own}
     ours = [names[server] for server in servers if server in names]
     if len(servers) < 2 and not ours:

@@ -305,7 +305,7 @@ def _needs_libvirt(inventory: Inventory, host: str, facts: HostBootFacts) -> boo
 
 def _hosts_dns_server(inventory: Inventory, host: str) -> bool:
     """Return whether the inventory declares a DNS server on this host."""
-    declared = {**inventory.nodes, **inventory.guests}.get(host)
+    declared = inventory.guests.get(host) or inventory.nodes.get(host)
     servers = inventory.dns.servers.values() if inventory.dns else ()
     return any(
         server.guest == host or (declared is not None and server.address == declared.address)

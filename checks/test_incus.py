@@ -179,7 +179,8 @@ def test_instances_have_their_storage_pools(
     """
     facts = _incus_facts(readiness, incus_host)
     pools = {pool.name: pool for pool in value_of(facts.pools)}
-    obstacles, directories = [], []
+    obstacles = []
+    directories: list[str] = []
     for instance in _instances_expected_to_run(facts, inventory, incus_host):
         for name in (it["pool"] for it in instance.devices_of("disk").values() if "pool" in it):
             pool = pools.get(name)

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.check
 CONTAINERD = "containerd.io"
 NEW_RUNC = "1.7.28-2"
 """The first containerd.io whose runc is blocked by older LXC AppArmor profiles (CVE-2025-52881)."""
-FIXED_LXC = {(6, 0, 0): "6.0.0-2", (6, 0, 5): "6.0.5-2"}
+FIXED_LXC: dict[tuple[int, ...], str] = {(6, 0, 0): "6.0.0-2", (6, 0, 5): "6.0.5-2"}
 """The first lxc-pve versions with the updated AppArmor profile, for Proxmox VE 8 and 9."""
 NEW_API, LOWERED_API = "29", "29.3"
 """Docker 29 refuses clients below API 1.44; from 29.3 on, those below 1.40."""

@@ -38,9 +38,9 @@ import pytest
 from blackstart import everything_well, stop_service
 
 
-@pytest.mark.drill(fault="service-stop", target="box", budget="5m")
-def test_website_is_stopped(drill):
-    with drill.fault(stop_service("box", "website")):
+@pytest.mark.drill(fault="service-stop", budget="5m")
+def test_website_is_stopped(drill, willing_host):
+    with drill.fault(stop_service(willing_host, "website")):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(3)
 """
