@@ -55,6 +55,7 @@ WEBSITE = """\
 ExecStartPre=/bin/sh -c 'echo started >>/var/lib/website.log'
 ExecStart=/usr/bin/python3 -m http.server --bind 127.0.0.9 --directory /var/lib/www 8000
 """
+UNITS_ON_DISK = 'mount --bind "$disk/units" ./etc/systemd/system\n'
 SETUP = """\
 set -e
 cat /proc/sys/kernel/random/uuid >/run/boot-id
@@ -77,7 +78,7 @@ def host(tmp_path):
     disk = tmp_path / "disk"
     keys = disk / "var/lib/keys"
     keys.mkdir(parents=True)
-    (disk / "before-boot").write_text(WRITABLE_ETC)
+    (disk / "before-boot").write_text(WRITABLE_ETC + UNITS_ON_DISK)
     make_key(keys / "id")
     (keys / "known_hosts").write_text(f"127.0.0.9 {make_key(keys / 'host')}\n")
     until = date.today() + timedelta(days=2)
