@@ -12,9 +12,9 @@ while read -r key value; do
     if [ -n "$key" ] || [ -z "$uri" ]; then continue; fi
     number=$((number + 1))
     id=$started-$$-$number
-    printf '%s\n' "$uri" | sed -E 's,://[^ /]*@,://,' >$id.new && mv $id.new $id.request
-    until [ -s $id.reply ]; do sleep 1; [ -e method ] || exit; done
-    if [ "$(cat $id.reply)" = found ] && mv $id.body "$file"; then
+    printf '%s\n' "$uri" | sed -E 's,://[^ /]*@,://,' >"$id.new" && mv "$id.new" "$id.request"
+    until [ -s "$id.reply" ]; do sleep 1; [ -e method ] || exit; done
+    if [ "$(cat "$id.reply")" = found ] && mv "$id.body" "$file"; then
         size=$(wc -c <"$file")
         printf '201 URI Done\nURI: %s\nFilename: %s\nSize: %s\n' "$uri" "$file" "$size"
         printf 'Checksum-FileSize-Hash: %s\n' "$size"
@@ -22,7 +22,7 @@ while read -r key value; do
             printf '%s-Hash: %s\n' $hash "$("sha${hash#SHA}sum" <"$file" | cut -d ' ' -f 1)"
         done
     else
-        printf '400 URI Failure\nURI: %s\nMessage: %s\n' "$uri" "$(cat $id.reply)"
+        printf '400 URI Failure\nURI: %s\nMessage: %s\n' "$uri" "$(cat "$id.reply")"
         echo 'FailReason: HttpError404'
     fi
     echo
