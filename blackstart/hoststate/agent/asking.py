@@ -7,12 +7,12 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
 
+from blackstart.hoststate.agent.actions import ACTION
 from blackstart.hoststate.agent.databases import ENGINES
 from blackstart.hoststate.agent.jobs import TIMED_OUT, Job, Json, read_text, run_jobs
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct, ask
 from blackstart.hoststate.agent.services import LOOPBACK, Endpoint, Services
-from blackstart.hoststate.agent.web_servers import ACTION
 
 MOST_REFUSALS = 2
 """The refusals that a service may give before a fault, and again after it. Bans start at five."""

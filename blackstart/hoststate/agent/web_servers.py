@@ -6,31 +6,19 @@ import glob
 import json
 import posixpath
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+from blackstart.hoststate.agent.actions import mark_action, upstream_of
 from blackstart.hoststate.agent.jobs import read_text
 from blackstart.hoststate.agent.processes import Process
 
 MOST_DEPTH = 6
-ACTION = "an action"
-"""Stands among the upstreams of a path at which even a GET may switch something."""
 _LEXEME = re.compile(r"""#[^\n]*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[{};]|(?:\$\{|[^\s{};])+""")
 _NAME = re.compile(r"(?i)[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _NGINX_GUARD = re.compile(r"auth_(basic|request) |deny all|return 4|ssl_verify_client on")
 _APPLICATION_PATH = re.compile(r"/[\w-]+/?")
-_ACTION = re.compile(
-    r"(?i)hook|trigger|reboot|shutdown|power|wake|wol\b|restart|reload|reset|deploy|exec|toggle"
-    r"|\b(on|off|run|open|close|start|stop|print|cron|purge|flush|logout|update|delete)\b"
-)
-_SCHEME = re.compile(r"^\$?\w+://([^/]*@)?")
-_PLACE = re.compile(r"^(?:unix:[^:|]*|(?:(?!\$(?:request_)?uri|\$is_args|\$\d)[^/?])*)")
-"""Matches the host and port, or the socket, at the start of a target without its scheme."""
-_START_PAGE = re.compile(
-    r"(/[\w.-]+/|/)?(index\.\w+)?(\$\d|\$(request_)?uri|\$is_args\$args)*|/[\w-]+"
-)
-"""Matches a URI that is a directory, or the request's own path."""
 _LOCAL_CLIENT = re.compile(r"\b(127\.|all\b|local\b|0\.0\.0\.0/0)")
 
 
@@ -74,19 +62,6 @@ Directive = tuple[list[str], list[Any]]
 def is_host_name(text: str) -> bool:
     """Return whether a configured name is one host's name, not a pattern or an address."""
     return _NAME.fullmatch(text) is not None and not re.fullmatch(r"[\d.]+", text)
-
-
-def _upstream(target: str) -> str:
-    """Return the address or socket in a proxy's target; the rest of it may be secret."""
-    return str(_PLACE.findall(_SCHEME.sub("", target))[0])
-
-
-def _mark_action(path: str, targets: Sequence[str], rewrites: Sequence[str] = ()) -> list[str]:
-    """Return ``[ACTION]`` unless a proxy passes a request for ``path`` to a start page."""
-    uris = [_PLACE.sub("", _SCHEME.sub("", it), count=1).lstrip(":") for it in targets]
-    is_plain = all(_START_PAGE.fullmatch(it) for it in (*uris, *rewrites))
-    is_named = any(map(_ACTION.search, (path, *uris, *rewrites)))
-    return [ACTION] if targets and (is_named or not is_plain) else []
 
 
 def _excludes_loopback(allowed: list[str]) -> bool:
@@ -160,7 +135,7 @@ def _add_nginx_server(
 ) -> None:
     def upstreams(path: str, inside: list[Directive]) -> list[str]:
         passes = [it[-1] for it, _ in inside if len(it) > 1 and it[0].endswith("_pass")]
-        found = [it for to in map(_upstream, passes) for it in groups.get(to, [to])]
+        found = [it for to in map(upstream_of, passes) for it in groups.get(to, [to])]
         found += ["sablier" for words, _ in inside if "sablier" in " ".join(words)]
         found += [" ".join(words) for words, _ in inside if words[:1] == ["auth_request"]]
         rewrites = [
@@ -169,7 +144,7 @@ def _add_nginx_server(
             if len(it) > 1 and not {"redirect", "permanent"} & {*it[2:]}
         ]
         rewrites += ["?" for _ in _find(inside, "proxy_method")]
-        return found + _mark_action(path, passes, rewrites)
+        return found + mark_action(path, passes, rewrites)
 
     paths = {"/": upstreams("/", block)}
     for words, inside in _find(block, "location"):
@@ -251,7 +226,7 @@ def read_apache(process: Process) -> WebServer:
         elif key == "proxypass":
             path, targets = values[0], [it for it in values[1:2] if it != "!"]
             if path == "/" or (targets and _APPLICATION_PATH.fullmatch(path)):
-                upstreams = [*map(_upstream, targets), *_mark_action(path, targets)]
+                upstreams = [*map(upstream_of, targets), *mark_action(path, targets)]
                 site.paths[path.rstrip("/") + "/"] = upstreams
         elif key == "remoteipproxyprotocol":
             server.other_ports.add(site.port)
@@ -291,7 +266,7 @@ def read_caddy(process: Process) -> WebServer:
             names = [it for match in route.get("match", ()) for it in match.get("host", ())]
             upstreams = re.findall(r'"dial": "([^"]+)"', text) + ["sablier"] * ("sablier" in text)
             rewrites = re.findall(r'"handler": "rewrite", "uri": "([^"{]*)', text)
-            upstreams += _mark_action("/", [""] * bool(upstreams), rewrites)
+            upstreams += mark_action("/", [""] * bool(upstreams), rewrites)
             roots = re.findall(r'"root": "(/[^"{]*)"', text)
             server.roots += roots
             guarded = '"authentication"' in text

@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from blackstart.hoststate.agent.actions import ACTION
 from blackstart.hoststate.agent.asking import (
     AT_LAN_ADDRESS,
     _questions,
@@ -13,7 +14,6 @@ from blackstart.hoststate.agent.asking import (
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct, ask
 from blackstart.hoststate.agent.services import Endpoint
-from blackstart.hoststate.agent.web_servers import ACTION
 from blackstart.hoststate.causes import group_by_cause
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Answer, Exchange, Question
