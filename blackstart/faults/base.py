@@ -114,11 +114,12 @@ def poll_until_proven(
     bound_s: float,
     host: str | None = None,
     otherwise: str = "",
+    on_timeout: type[Proof] = Proof,
 ) -> Proof:
     """Call ``ask`` every second until it returns a positive proof, for up to ``bound_s`` seconds.
 
     A ``DriverError`` counts as a negative proof, and drops the connection to ``host``. On a
-    timeout, the returned proof's detail is ``otherwise``, followed by the last detail seen.
+    timeout, the result is an ``on_timeout`` whose detail is ``otherwise`` and the last detail seen.
     """
     last = ""
 
@@ -134,7 +135,7 @@ def poll_until_proven(
         return Proof(proof.holds, last) if proof.holds or isinstance(proof, Final) else None
 
     proof = wait_for(site.clock, poll_once, bound_s=bound_s)
-    return proof or Proof(False, f"{otherwise}: {last}" if otherwise else last)
+    return proof or on_timeout(False, f"{otherwise}: {last}" if otherwise else last)
 
 
 def manual_command(inventory: Inventory, host: str, command: str) -> str:

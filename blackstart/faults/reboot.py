@@ -137,10 +137,14 @@ class Reboot:
 
         timeout_s = float(plan.parameters["boot_budget_s"])
         late = f"{self.target} was not seen to boot again within {timeout_s:.0f} s"
-        proof = poll_until_proven(
-            site, check_rebooted, bound_s=timeout_s, host=self.target, otherwise=late
+        return poll_until_proven(
+            site,
+            check_rebooted,
+            bound_s=timeout_s,
+            host=self.target,
+            otherwise=late,
+            on_timeout=Unobserved,
         )
-        return Unobserved(False, proof.detail) if proof.detail.startswith(late) else proof
 
     def revert(self, site: Site, plan: Plan) -> None:
         """Switch the node's outlet on if it may be off. Other reboots leave nothing to undo."""
