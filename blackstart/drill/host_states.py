@@ -21,7 +21,7 @@ from blackstart.hoststate.model import YOUNG_S, HostState
 from blackstart.hoststate.read import PAUSE_S, READ_S, StateReader
 from blackstart.hoststate.subjects.units import should_stay_active
 from blackstart.invariants.came_back import HostRecord, judge_unreadable
-from blackstart.model.quantities import format_duration
+from blackstart.model.quantities import format_time_left
 from blackstart.model.subjects import AT_ONCE
 from blackstart.model.verdict import Judgement
 from blackstart.runtime.redaction import without_secrets
@@ -122,8 +122,8 @@ class HostStates:
                 until = max(until, wait.deadline)
             wait.due_at, wait.is_last = now + poll_s, now + poll_s >= until
             wait.was_incomplete, wait.is_confirming = True, False
-            left = format_duration(max(until - now, 0.0))
-            return f"{name} to come back (at most {left}): {[*lost, *pending][0].text}"
+            left = format_time_left(until - now)
+            return f"{name} to come back ({left}): {[*lost, *pending][0].text}"
         hold_s = inventory.hold - _youngest_age_s(self._records[name])
         if wait.is_confirming or not (hold_s > 0 or wait.was_incomplete):
             return ""

@@ -21,7 +21,7 @@ from blackstart.invariants.nothing_else_changed import differences_after_drill, 
 from blackstart.model.differences import Difference, apply_tolerances, compare
 from blackstart.model.facts import SiteFacts
 from blackstart.model.host_comparison import STEP, HostComparison
-from blackstart.model.quantities import format_duration
+from blackstart.model.quantities import format_duration, format_time_left
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.model.virtual_addresses import without_virtual
@@ -85,10 +85,10 @@ class InvariantEvaluator:
             if not moving or clock.monotonic() >= deadline:
                 return after
             more = f" and {len(moving) - MOST_TOLD} more" if len(moving) > MOST_TOLD else ""
-            left = format_duration(deadline - clock.monotonic())
+            left = format_time_left(deadline - clock.monotonic())
             waiting.report_waiting_for(
                 f"{', '.join(moving[:MOST_TOLD])}{more} to return to the state before the fault "
-                f"(at most {left})"
+                f"({left})"
             )
             clock.sleep(SETTLE_POLL_S)
 

@@ -44,6 +44,11 @@ def format_duration(seconds: float) -> str:
     return f"{whole // 3600}h{whole % 3600 // 60:02d}m"
 
 
+def format_time_left(seconds: float) -> str:
+    """Format the rest of a wait: ``at most 41s``, or ``last check`` in its final second."""
+    return f"at most {format_duration(seconds)}" if seconds >= 1 else "last check"
+
+
 def format_duration_compact(seconds: float) -> str:
     """Format seconds like ``format_duration``, but ``5s`` instead of ``5.0s``."""
     return format_duration(seconds).replace(".0s", "s")
