@@ -21,6 +21,10 @@ class NotFetched(Exception):
     """The packages could not be fetched; the message gives the reason."""
 
 
+class NoMmdebstrap(NotFetched):
+    """The packages could not be fetched because mmdebstrap is not installed."""
+
+
 def cache_directory() -> Path:
     """Return the directory for fetched packages. It holds nothing of any host."""
     base = os.environ.get("XDG_CACHE_HOME")
@@ -42,7 +46,9 @@ def unpack(
     if tree.is_dir():
         return tree
     if shutil.which("mmdebstrap") is None:
-        raise NotFetched("the download needs mmdebstrap, which is not installed")
+        raise NoMmdebstrap(
+            "to download it, install mmdebstrap (Debian, Ubuntu: sudo apt install mmdebstrap)"
+        )
     report(f"fetching {', '.join(packages)} from Debian into {tree} (once)")
     partial = tree.with_suffix(".partial")
     try:

@@ -64,7 +64,9 @@ def find(report: Callable[[str], None], architecture: str = X86) -> Emulator:
     except Unproven as error:
         if installed is None:
             raise
-        report(f"using {installed}, which is slow: {error}")
+        cause = error.__cause__
+        hint = f"Debian 13's QEMU is faster; {cause}" if cause else error
+        report(f"using {installed}, which is slow: {hint}")
         return installed
     if found := fetched or installed:
         return found
@@ -73,7 +75,7 @@ def find(report: Callable[[str], None], architecture: str = X86) -> Emulator:
 
 def uefi_firmware(report: Callable[[str], None]) -> tuple[Path, Path]:
     """Return OVMF's code and its variable template. Raises ``Unproven`` without them."""
-    found = _firmware_in(Path("/")) or _firmware_in(_fetch(report))
+    found = _firmware_in(Path("/")) or _firmware_in(_fetch(report, need="the OVMF firmware"))
     if found is None:
         raise Unproven("a UEFI host needs the OVMF firmware; install the package ovmf")
     return found
@@ -157,13 +159,19 @@ def _command_in(tree: Path, architecture: str) -> tuple[str, ...]:
     )
 
 
-def _fetch(report: Callable[[str], None], architecture: str = X86) -> Path:
-    """Return the directory with Debian's QEMU for guests of this architecture."""
+def _fetch(report: Callable[[str], None], architecture: str = X86, need: str = "") -> Path:
+    """Return the directory with Debian's QEMU for guests of this architecture.
+
+    ``need`` names what is missing in an error, if that is not QEMU itself.
+    """
     name, packages = PACKAGES[architecture]
-    remedy = f"install it (Debian, Ubuntu: apt install {' '.join(packages)})"
+    missing = f"a twin needs {need or f'qemu-system-{architecture}'}"
+    remedy = f"install it (Debian, Ubuntu: sudo apt install {' '.join(packages)})"
     if platform.machine() != X86:
-        raise Unproven(f"a twin needs qemu-system-{architecture}; {remedy}")
+        raise Unproven(f"{missing}; {remedy}")
     try:
         return debian.unpack(name, packages, report)
+    except debian.NoMmdebstrap as error:
+        raise Unproven(f"{missing}; {remedy}") from error
     except debian.NotFetched as error:
-        raise Unproven(f"a twin needs qemu-system-{architecture}, and {error}; {remedy}") from None
+        raise Unproven(f"{missing}, and {error}; {remedy}") from error
