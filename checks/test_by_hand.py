@@ -378,7 +378,7 @@ def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
     fixes = [
         persist_address_fix(it.text, facts)
         if it.kind == "address"
-        else PERSIST_FIXES[it.kind].format(
+        else PERSIST_FIXES["policy" if it.is_policy else it.kind].format(
             it.text, re.split("[./]", it.text.partition("=")[0])[-1], save_iptables_rules_fix(facts)
         )
         for it in found

@@ -8,8 +8,11 @@ from blackstart.model.observed import Record
 
 Routing = Literal["off", "written", "by hand"]
 
-SETTINGS = ("sysctl", "address", "route", "policy", "nat", "card", "rule", "selinux")
-"""The possible values of ``Unwritten.kind``. ``nat`` repeats a part of ``unsaved_rules``."""
+SETTINGS = ("sysctl", "address", "route", "nat", "card", "rule", "selinux")
+"""The possible values of ``Unwritten.kind``. ``nat`` repeats a part of ``unsaved_rules``.
+
+Users' copies of released checks look up a fix by kind, so no kind may be added.
+"""
 
 
 class IscsiSession(Record):
@@ -49,8 +52,9 @@ class Unwritten(Record):
     """A runtime setting of a host that is in no configuration file, so that a reboot loses it.
 
     ``text`` is a kernel setting with its value, a route, an iptables rule or an interface. For
-    policy routing, it is the command that adds the rule or route.
+    a ``route`` with ``is_policy``, it is the command that adds the policy rule or route.
     """
 
     kind: str
     text: str
+    is_policy: bool = False

@@ -206,8 +206,8 @@ def _comparable_words(text: str) -> set[str]:
 
 def _applies_setting(item: Unwritten, restorers: Restorers) -> bool:
     """Return whether a script or daemon applies this setting at boot."""
-    if item.kind == "policy":
-        return restorers.runs(_POLICY_ROUTERS) or restorers.may_add(item.kind, item.text)
+    if item.is_policy:
+        return restorers.runs(_POLICY_ROUTERS) or restorers.may_add("policy", item.text)
     words = item.text.split()
     wanted = {words[0].partition("/")[0]}
     if item.kind == "sysctl":

@@ -31,9 +31,11 @@ def parse_runtime_only_settings(lines: Lines) -> tuple[Unwritten, ...]:
     found = []
     for line in lines:
         kind, _, text = line.partition(" ")
+        is_policy = kind == "policy"
+        kind = "route" if is_policy else kind
         if kind not in SETTINGS or not text:
             raise NotUnderstood(line[:80])
-        found.append(Unwritten(kind=kind, text=text))
+        found.append(Unwritten(kind=kind, text=text, is_policy=is_policy))
     return tuple(dict.fromkeys(found))
 
 

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.collect.host.unwritten import parse_runtime_only_settings
 from blackstart.model.host_boot import Condition, TypedKey, UserUnit
-from blackstart.model.host_by_hand import Unwritten
+from blackstart.model.host_by_hand import SETTINGS, Unwritten
 from tests.unit.host_boots import ask, saying
 
 from .boot_script import asked
@@ -248,3 +249,12 @@ def test_unsaved_nat_rule_is_in_both_facts_and_is_reported_once() -> None:
     assert facts.unwritten.value == (Unwritten(kind="nat", text=rule),)
     assert len(facts.unsaved_rules.value) == 1
     assert ask("settings_are_written", facts).words.count("-j MASQUERADE") == 1
+
+
+def test_every_kind_is_known_to_copies_of_the_released_check():
+    """``settings_are_written`` of 278e0559 raises ``KeyError`` for any other kind."""
+    released = {"sysctl", "route", "rule", "selinux", "nat", "address", "card"}
+    command = "ip -4 rule add priority 99 from 10.8.0.0/24 lookup 100"
+    (policy,) = parse_runtime_only_settings((f"policy {command}",))
+    assert {policy.kind, *SETTINGS} == released
+    assert (policy.text, policy.is_policy) == (command, True)
