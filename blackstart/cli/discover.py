@@ -35,6 +35,7 @@ from blackstart.discover.maas_services import find_maas_services
 from blackstart.discover.members import Access
 from blackstart.discover.merge import add_missing_entries
 from blackstart.discover.naming import one_line
+from blackstart.discover.unread import find_unread_guests
 from blackstart.drivers.maas.api import MaasApi, parse_key
 from blackstart.drivers.maas.driver import Maas
 from blackstart.drivers.names import DnsLookup
@@ -228,16 +229,24 @@ def _generate_inventory(
     if proxmox is not None and entrance is not None:
         seen = _survey_proxmox(proxmox, entrance)
         hosts = _add_cluster_nodes(hosts, seen, entrance, login)
+        _warn_of_unread_guests(hosts, seen)
         access = Access(entrance, proxmox.secret, proxmox.ca_file_reference, proxmox.fingerprint)
         return render_proxmox_inventory(
             seen, access, _survey_maas(maas) if maas else None, taken_at, hosts
         )
+    _warn_of_unread_guests(hosts, hosts.cluster)
     if maas is not None:
         found = _survey_maas(maas, alone=not hosts)
         return render_cluster_inventory(hosts, found, taken_at) or render_maas_inventory(
             found, taken_at, hosts
         )
     return render_hosts_inventory(hosts, taken_at)
+
+
+def _warn_of_unread_guests(hosts: Hosts, cluster: Survey | None) -> None:
+    for item in find_unread_guests(hosts, cluster):
+        click.echo(f"warning: guests may be missing; {item.problem}", err=True)
+        click.echo(f"  fix: {item.remedy}", err=True)
 
 
 def _add_cluster_nodes(

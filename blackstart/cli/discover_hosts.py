@@ -62,6 +62,8 @@ WORKERS = 64
 HOST_S = paced(40.0)
 """The timeout for reading one host, including the login."""
 ALL_S = paced(60.0)
+GUESTS_S = paced(300.0)
+"""The timeout for reading all guests; it exceeds the sum of each driver's own timeouts."""
 RESOLVING_S = paced(10.0)
 NAMES_S = paced(20.0)
 MOST_NAMES = 50
@@ -298,7 +300,7 @@ def _list_guests(
     surveys = gather(
         {key: partial(driver.discover_guests, runner, key) for key, driver in drivers.items()},
         workers=WORKERS,
-        timeout_s=ALL_S,
+        timeout_s=GUESTS_S,
     )
     return {
         key: unknown_fact(f"ssh {key}: {drivers[key].program}", it)

@@ -20,6 +20,7 @@ from blackstart.discover.hosts import HostPlacement, Hosts, ssh_hypervisors, ssh
 from blackstart.discover.maas_services import NO_SERVICES, MaasServices, render_dhcp_section
 from blackstart.discover.members import Access
 from blackstart.discover.naming import dump_yaml, one_line, to_host_label
+from blackstart.discover.unread import render_unread_comments
 from blackstart.errors import Unproven
 from blackstart.model.guest_address import Reserved
 from blackstart.model.maas_facts import MaasNode
@@ -211,7 +212,7 @@ def render_proxmox_inventory(
     site = survey.name if access.token else hosts.most_common_domain.value or survey.name
     lines = [
         *_render_header(
-            f"{source}{read.format_extra_host_count}", taken_at, site, survey.domain, hosts
+            f"{source}{read.format_extra_host_count}", taken_at, site, survey.domain, hosts, survey
         ),
         "",
         *(_render_proxmox_section(access) if access.token else ()),
@@ -378,10 +379,16 @@ def _format_host_count(hosts: Hosts) -> str:
 
 
 def _render_header(
-    source: str, taken_at: str, name: str, searched: Observed[str], hosts: Hosts
+    source: str,
+    taken_at: str,
+    name: str,
+    searched: Observed[str],
+    hosts: Hosts,
+    cluster: Survey | None = None,
 ) -> Iterator[str]:
     yield f"# Discovered from {one_line(source)} on {taken_at}."
     yield "# This file permits no faults. Comments that begin with `decide:` need your attention."
+    yield from render_unread_comments(hosts, cluster)
     yield ""
     yield "# decide: the site's name; you pass it to --arm to permit a drill."
     yield dump_yaml({"site": to_host_label(name, "site")})

@@ -233,10 +233,8 @@ def _check_hypervisor(contacts: Contacts, host: str, user: str) -> Iterator[Reac
     try:
         greeting = driver.check_connection(contacts.runner, contacts.inventory, host)
     except Rejected as error:
-        fix = next(it for sign, it in driver.fixes.items() if sign in str(error))
-        yield misconfigured_result(
-            thing, str(error), f"{fix.format(user=shlex.quote(user))}  # on {host}"
-        )
+        fix = driver.fix_for(str(error), user)
+        yield misconfigured_result(thing, str(error), f"{fix}  # on {host}")
     except DriverError as error:
         yield result_for_error(thing, error)
     else:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
@@ -28,6 +29,8 @@ from blackstart.model.observed import Record
 from blackstart.model.proxmox_facts import ProxmoxFacts
 
 F_co = TypeVar("F_co", bound=Record, covariant=True)
+DISCOVERY_PATIENCE = 5
+"""The factor on timeouts in discovery, where a slow answer is better than a missing guest."""
 
 
 class Secrets(Protocol):
@@ -101,6 +104,11 @@ class SshHypervisor(HypervisorDriver, Generic[F_co]):
     """
     program: str
     """The name of the command-line tool, shown as the source of facts."""
+
+    def fix_for(self, error: str, user: str) -> str:
+        """Return the command that fixes or explains an error of the command-line tool."""
+        fix = next(it for sign, it in self.fixes.items() if sign in error)
+        return fix.format(user=shlex.quote(user))
 
     def connect(self, wires: Wires) -> Connected | None:
         """Build the guest control, if any node is declared with this hypervisor."""

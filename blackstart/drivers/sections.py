@@ -235,6 +235,12 @@ def _timeout_prefix(seconds: int) -> str:
     return f"timeout -k {KILL_AFTER_S} {seconds}"
 
 
+def _scale_timeout(section: Section, factor: int) -> Section:
+    seconds = section.seconds * factor
+    old, new = (f"{_timeout_prefix(it)} " for it in (section.seconds, seconds))
+    return replace(section, seconds=seconds, line=section.line.replace(old, new, 1))
+
+
 def build_script(sections: Iterable[Section], token: str) -> str:
     """Build a POSIX shell script that runs the sections one after another."""
     runs = [f"begin {item.name}\n{{ {item.line}\n}} </dev/null; end $?" for item in sections]
@@ -253,14 +259,16 @@ def run(
     *,
     arguments: Sequence[str] = (),
     timeout_s: float,
+    patience: int = 1,
 ) -> Mapping[str, Answer]:
     """Run the sections on a host in one round trip, within ``timeout_s`` seconds.
 
     Sections that ended in time keep their output. Raises the runner's error if there was no output
-    at all.
+    at all. ``patience`` multiplies ``timeout_s`` and the timeout of each section.
     """
     token = secrets.token_hex(8)
-    bound_s = min(timeout_s, max_duration_s(sections) + LOGIN_S)
+    sections = [_scale_timeout(item, patience) for item in sections]
+    bound_s = min(timeout_s * patience, max_duration_s(sections) + LOGIN_S)
     command = shlex.join(["exec", "sh", "-s", "--", *arguments])
     try:
         result = runner.run(host, command, stdin=build_script(sections, token), timeout_s=bound_s)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 
 from blackstart.drivers.base import CommandRunner, GuestControl
-from blackstart.drivers.hypervisor import SshHypervisor
+from blackstart.drivers.hypervisor import DISCOVERY_PATIENCE, SshHypervisor
 from blackstart.drivers.incus import guests
 from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.sections import Answer, run
@@ -118,7 +118,7 @@ class IncusDriver(SshHypervisor[IncusFacts]):
         return f"Incus {answers['server'].lines[0]}, {len(answers['instances'].lines)} guests"
 
     def discover_guests(self, runner: CommandRunner, host: str) -> Domains:
-        return guests.survey_instances(runner, host)
+        return guests.survey_instances(runner, host, patience=DISCOVERY_PATIENCE)
 
     def read_undeclared_guests(
         self, runner: CommandRunner, inventory: Inventory, host: str

@@ -169,24 +169,28 @@ class IncusGuests:
             raise Rejected(f"{guest}: {error}") from None
 
 
-def survey_instances(runner: CommandRunner, host: str, skip: Collection[object] = ()) -> Domains:
+def survey_instances(
+    runner: CommandRunner, host: str, skip: Collection[object] = (), patience: int = 1
+) -> Domains:
     """Read every instance whose id is not in ``skip``; never raises ``DriverError``."""
     try:
-        listing = _list_instances(runner, host)
+        listing = _list_instances(runner, host, patience)
     except DriverError as error:
         return unknown_fact(f"ssh {host}: incus", error)
     instances = listing.instances
     if instances.value is None:
         return propagate_unknown(instances)
     seen = _read_instances(
-        runner, {it.id: (host, it, listing) for it in instances.value if it.id not in skip}
+        runner,
+        {it.id: (host, it, listing) for it in instances.value if it.id not in skip},
+        patience,
     )
     return Observed(source=instances.source, value=tuple(seen.values()))
 
 
-def _list_instances(runner: CommandRunner, host: str) -> _Listing:
+def _list_instances(runner: CommandRunner, host: str, patience: int = 1) -> _Listing:
     answers = incus_host.reduce_to_records(
-        run(runner, host, incus_host.OF_GUESTS, timeout_s=STEP_S)
+        run(runner, host, incus_host.OF_GUESTS, timeout_s=STEP_S, patience=patience)
     )
     return _Listing(
         incus_host.parse_records(host, answers, "instances", Instance),
@@ -195,7 +199,7 @@ def _list_instances(runner: CommandRunner, host: str) -> _Listing:
 
 
 def _read_instances(
-    runner: CommandRunner, listed: Mapping[str, tuple[str, Instance, _Listing]]
+    runner: CommandRunner, listed: Mapping[str, tuple[str, Instance, _Listing]], patience: int = 1
 ) -> dict[str, DomainSeen]:
     """Describe the listed instances, querying the state of those that are running."""
     answers = gather(
@@ -207,12 +211,13 @@ def _read_instances(
                 (STATE, INSIDE),
                 arguments=(it.name, it.project),
                 timeout_s=LOOK_S,
+                patience=patience,
             )
             for key, (node, it, _) in listed.items()
             if it.status == "running" and is_instance_id(it.id)
         },
         workers=WORKERS,
-        timeout_s=STEP_S,
+        timeout_s=STEP_S * patience,
     )
     return {key: _describe_instance(*place, answers.get(key)) for key, place in listed.items()}
 

@@ -281,22 +281,31 @@ def _parse_needs(source: str, answers: Mapping[str, Answer]) -> Observed[tuple[N
 
 
 def survey_domains(
-    runner: CommandRunner, host: str, connection: Connection = QEMU, skip: Collection[object] = ()
+    runner: CommandRunner,
+    host: str,
+    connection: Connection = QEMU,
+    skip: Collection[object] = (),
+    patience: int = 1,
 ) -> Domains:
     """Read every domain whose name or UUID is not in ``skip``; never raises ``DriverError``."""
     source = f"ssh {host}: virsh dominfo"
     asked = [it for it in SECTIONS[connection] if it.name == "domains"]
     try:
-        seen = _parse_domains(source, run(runner, host, asked, timeout_s=TIMEOUT_S)["domains"])
+        seen = _parse_domains(
+            source, run(runner, host, asked, timeout_s=TIMEOUT_S, patience=patience)["domains"]
+        )
     except DriverError as error:
         return unknown_fact(source, error)
     if seen.value is None:
         return propagate_unknown(seen)
     wanted = [item for item in seen.value if item.name not in skip and item.uuid not in skip]
     answers = gather(
-        {item.uuid: partial(_describe_domain, runner, host, item, connection) for item in wanted},
+        {
+            item.uuid: partial(_describe_domain, runner, host, item, connection, patience)
+            for item in wanted
+        },
         workers=WORKERS,
-        timeout_s=EACH_S,
+        timeout_s=EACH_S * patience,
     )
     found = [
         _unreadable_domain(item, seen.source, answer) if isinstance(answer, DriverError) else answer
@@ -312,12 +321,12 @@ def _unreadable_domain(item: Domain, source: str, why: DriverError) -> DomainSee
 
 
 def _describe_domain(
-    runner: CommandRunner, host: str, item: Domain, connection: Connection
+    runner: CommandRunner, host: str, item: Domain, connection: Connection, patience: int
 ) -> DomainSeen:
-    facts = read_domain(runner, host, item.uuid, connection)
+    facts = read_domain(runner, host, item.uuid, connection, patience)
     outside: Mapping[str, tuple[str, ...]] = {}
     if item.running and not any((facts.interfaces.value or {}).values()):
-        outside = addresses_seen_by_host(runner, host, item.uuid, connection)
+        outside = addresses_seen_by_host(runner, host, item.uuid, connection, patience)
     return DomainSeen(
         name=item.name,
         id=domain_id(item.name, item.uuid),

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import get_args
 
 from blackstart.drivers.base import CommandRunner, GuestControl
-from blackstart.drivers.hypervisor import SshHypervisor
+from blackstart.drivers.hypervisor import DISCOVERY_PATIENCE, SshHypervisor
 from blackstart.drivers.libvirt import domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
 from blackstart.drivers.libvirt.needs import STATES
@@ -42,7 +42,12 @@ class LibvirtDriver(SshHypervisor[DomainFacts]):
     """The hypervisor driver for libvirt, based on virsh(1)."""
 
     api = "libvirt"
-    signs = ("/run/libvirt/libvirt-sock", "/run/libvirt/virtqemud-sock")
+    # The autostart links reveal a host whose daemon and sockets are stopped.
+    signs = (
+        "/run/libvirt/libvirt-sock",
+        "/run/libvirt/virtqemud-sock",
+        "/etc/libvirt/qemu/autostart/*.xml",
+    )
     facts = DomainFacts
     readiness_field = "domains"
     fixes = _FIXES
@@ -64,7 +69,7 @@ class LibvirtDriver(SshHypervisor[DomainFacts]):
         return f"libvirt, {len(uuids)} guests"
 
     def discover_guests(self, runner: CommandRunner, host: str) -> Domains:
-        return domains.survey_domains(runner, host)
+        return domains.survey_domains(runner, host, patience=DISCOVERY_PATIENCE)
 
     def read_undeclared_guests(
         self, runner: CommandRunner, inventory: Inventory, host: str

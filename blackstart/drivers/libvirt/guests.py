@@ -328,11 +328,17 @@ class LibvirtGuests:
 
 
 def read_domain(
-    runner: CommandRunner, node: str, domain: GuestId, connection: Connection = QEMU
+    runner: CommandRunner,
+    node: str,
+    domain: GuestId,
+    connection: Connection = QEMU,
+    patience: int = 1,
 ) -> GuestFacts:
     """Read the facts of one guest. Raises ``DriverError`` if its host cannot be queried."""
     sections = _build_sections(connection)
-    answers = run(runner, node, sections, arguments=(str(domain), ""), timeout_s=OBSERVE_S)
+    answers = run(
+        runner, node, sections, arguments=(str(domain), ""), timeout_s=OBSERVE_S, patience=patience
+    )
     source = f"ssh {node}: virsh"
     info = _lines_as_fact(f"{source} dominfo {domain}", answers["info"])
     status = _dominfo_field(info, "State")
@@ -360,11 +366,15 @@ def read_domain(
 
 
 def addresses_seen_by_host(
-    runner: CommandRunner, node: str, domain: GuestId, connection: Connection = QEMU
+    runner: CommandRunner,
+    node: str,
+    domain: GuestId,
+    connection: Connection = QEMU,
+    patience: int = 1,
 ) -> Mapping[str, tuple[str, ...]]:
     """Return a guest's addresses by MAC as its host sees them. Raises ``DriverError``."""
     asked = (_addresses_section(connection),)
-    answer = run(runner, node, asked, arguments=(str(domain),), timeout_s=LOOK_S)
+    answer = run(runner, node, asked, arguments=(str(domain),), timeout_s=LOOK_S, patience=patience)
     found: dict[str, tuple[str, ...]] = {}
     for line in answer["addresses"].lines:
         if told := _ADDRESS.search(line):
