@@ -212,7 +212,12 @@ def render_proxmox_inventory(
     site = survey.name if access.token else hosts.most_common_domain.value or survey.name
     lines = [
         *_render_header(
-            f"{source}{read.format_extra_host_count}", taken_at, site, survey.domain, hosts, survey
+            f"{source}{read.format_extra_host_count}",
+            taken_at,
+            site,
+            survey.domain,
+            hosts,
+            cluster=survey,
         ),
         "",
         *(_render_proxmox_section(access) if access.token else ()),
@@ -378,12 +383,13 @@ def _format_host_count(hosts: Hosts) -> str:
     return f"{len(hosts.found)} host{'s' if len(hosts.found) > 1 else ''}"
 
 
-def _render_header(
+def _render_header(  # noqa: PLR0913
     source: str,
     taken_at: str,
     name: str,
     searched: Observed[str],
     hosts: Hosts,
+    *,
     cluster: Survey | None = None,
 ) -> Iterator[str]:
     yield f"# Discovered from {one_line(source)} on {taken_at}."

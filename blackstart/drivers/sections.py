@@ -252,7 +252,7 @@ def max_duration_s(sections: Iterable[Section]) -> int:
     return sum(item.seconds + KILL_AFTER_S for item in sections) + 1
 
 
-def run(
+def run(  # noqa: PLR0913
     runner: CommandRunner,
     host: str,
     sections: Sequence[Section],

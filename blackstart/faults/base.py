@@ -107,7 +107,7 @@ class Stop(Proof):
     stop_s: float | None
 
 
-def poll_until_proven(
+def poll_until_proven(  # noqa: PLR0913
     site: Site,
     ask: Callable[[], Proof],
     *,

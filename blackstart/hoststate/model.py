@@ -358,6 +358,16 @@ class Directory(Record):
 _NOT_READ: Observed[Any] = Observed(source="", error=NOT_READ)
 
 
+class DaemonItem(Record):
+    """Something that the daemon of ``owner`` has in working order, such as a DNS zone.
+
+    A proxy's backend (``is_backend``) may run on another machine.
+    """
+
+    owner: str
+    is_backend: bool = False
+
+
 class HostState(Record):
     """One host at one moment, with one part for each subject in ``hoststate.subjects``.
 
@@ -383,7 +393,7 @@ class HostState(Record):
     routes: Observed[dict[str, str]] = _NOT_READ
     answers: Observed[dict[str, Exchange]] = _NOT_READ
     shares: Observed[dict[str, str]] = _NOT_READ
-    daemons: Observed[dict[str, str]] = _NOT_READ
+    daemons: Observed[dict[str, DaemonItem]] = _NOT_READ
     programs: Observed[dict[str, str]] = _NOT_READ
     databases: Observed[dict[str, DatabaseServer]] = _NOT_READ
     directories: Observed[dict[str, Directory]] = _NOT_READ

@@ -54,7 +54,7 @@ def read_daemons(services: Services) -> Json:
     for owner, items in run_jobs(jobs, 2 * services.timeout_s).items():
         if "failed" in items:
             services.gaps[f"the running configuration of {owner}"] = items.pop("failed")
-        found |= dict.fromkeys(items, owner)
+        found |= {name: {"owner": owner, **fields} for name, fields in items.items()}
     return found
 
 
@@ -65,7 +65,7 @@ def _read_unbound(process: Process) -> Json:
             command = ["unbound-control", f"list_{kind}s"]
             listed = subprocess.run(command, capture_output=True, check=False, text=True).stdout
             zones = re.findall(rf"(?m)^(\S+) IN {kind} (?!prime)", listed)
-            found |= {f"the {kind} zone {it} of Unbound": True for it in zones}
+            found |= {f"the {kind} zone {it} of Unbound": {} for it in zones}
     return found
 
 
@@ -82,7 +82,7 @@ def _read_haproxy(process: Process) -> Json:
         with connection.makefile() as reply:
             rows = [*csv.DictReader(reply)]
     return {
-        f"the backend {it['# pxname']} of HAProxy": True
+        f"the backend {it['# pxname']} of HAProxy": {"is_backend": True}
         for it in rows
         if it["svname"] == "BACKEND" and it["status"] == "UP"
     }

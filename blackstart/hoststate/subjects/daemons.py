@@ -5,15 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from blackstart.hoststate.comparison import Comparison
+from blackstart.hoststate.model import DaemonItem
 from blackstart.hoststate.subject import Subject
 
 
 def _compare_daemons(
-    comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]
+    comparison: Comparison, old: Mapping[str, DaemonItem], new: Mapping[str, DaemonItem]
 ) -> None:
-    for item, owner in old.items():
+    for item, was in old.items():
         if item not in new:
-            is_backend = item.endswith("HAProxy")
+            owner, is_backend = was.owner, was.is_backend
             text = f"{item} {'is down' if is_backend else 'is missing'}"
             text += "; a change at run time may not have been saved" * comparison.rebooted
             fix = comparison.log_command(owner)
@@ -36,7 +37,7 @@ DAEMONS = Subject(
     "daemons",
     "running configurations",
     _compare_daemons,
-    lambda output: dict(output.agent("daemons")),
+    lambda output: {name: DaemonItem(**it) for name, it in output.agent("daemons").items()},
 )
 PROGRAMS = Subject(
     "programs",

@@ -7,6 +7,7 @@ import pytest
 from blackstart.hoststate.compare import compare, without_variation
 from blackstart.hoststate.logs import messages
 from blackstart.hoststate.model import (
+    DaemonItem,
     EngineContainer,
     HostState,
     Mount,
@@ -64,7 +65,7 @@ LOSSES = {
     "answered 200, and now 502": (page(), page(502)),
     "error message in place of its content": (page(size=4000), page(size=90, shows_error=True)),
     "forward zone lab. of Unbound is missing": (
-        {"daemons": {"the forward zone lab. of Unbound": "unbound.service"}},
+        {"daemons": {"the forward zone lab. of Unbound": DaemonItem(owner="unbound.service")}},
         {"daemons": {}},
     ),
     "dash names api by the address 172.17.0.5": (linked("172.17.0.5"), linked("172.17.0.3")),

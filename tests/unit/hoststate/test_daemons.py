@@ -5,10 +5,13 @@ import socket
 import threading
 from types import SimpleNamespace
 
+import pytest
+
 from blackstart.hoststate.agent.daemons import _read_haproxy, _read_unbound, read_programs
+from blackstart.hoststate.agent.databases import _read_redis
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.compare import compare
-from blackstart.hoststate.model import System
+from blackstart.hoststate.model import DaemonItem, System
 from tests.unit.hoststate.states import state
 
 STATISTICS = b"# pxname,svname,status\nweb,a,UP\nweb,BACKEND,UP\nredis,BACKEND,DOWN\n\n"
@@ -35,7 +38,9 @@ def test_haproxy_backend_is_listed_only_while_it_is_up(tmp_path, monkeypatch):
         server.listen()
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
-        assert [*_read_haproxy(process("haproxy", "-f", "cfg"))] == ["the backend web of HAProxy"]
+        assert _read_haproxy(process("haproxy", "-f", "cfg")) == {
+            "the backend web of HAProxy": {"is_backend": True}
+        }
         thread.join()
     assert received == [b"show stat\n"]
 
@@ -59,3 +64,25 @@ def test_program_that_a_reboot_ends_is_a_warning():
     changes = compare(before, state(system=System(kernel="6", boot_id="b"), programs={}))
     assert changes.lost == ()
     assert "meter was started by a login session" in changes.warnings[0].text
+
+
+@pytest.mark.parametrize(("is_backend", "text"), [(True, "web is down"), (False, "web is missing")])
+def test_lost_item_is_described_by_its_type(is_backend, text):
+    before = state(daemons={"web": DaemonItem(owner="a.service", is_backend=is_backend)})
+    assert text in compare(before, state(daemons={})).lost[0].text
+
+
+@pytest.mark.parametrize(("replicas", "read_only"), [(0, True), (1, False)])
+def test_redis_is_read_only_without_its_min_replicas_to_write(replicas, read_only):
+    info = f"role:master\r\nmin_slaves_good_slaves:{replicas}\r\n".encode()
+
+    def serve():
+        with server.accept()[0] as client:
+            for reply in (b"$%d\r\n%s\r\n" % (len(info), info), b"*0\r\n"):
+                client.recv(100)
+                client.sendall(reply)
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        threading.Thread(target=serve, daemon=True).start()
+        redis = process("redis-server", f"127.0.0.1:{server.getsockname()[1]}")
+        assert _read_redis(redis, "127.0.0.1")["read_only"] is read_only
