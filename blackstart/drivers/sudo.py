@@ -40,9 +40,10 @@ _SKIP_PASSWORD = (
 _PADDING = "." * 8192
 """Follows the password. sudo-rs 0.2.5 and 0.2.6 fill a buffer of this size, and discard it."""
 _PROBE = 'if [ "$(id -u)" = 0 ]; then echo root; else LC_ALL=C sudo -n -H -- sh -c "echo sudo"; fi'
-_PASSWORD_PROBE = 'LC_ALL=C sudo -k -S -p "" -H -- sh -c "echo sudo"'  # noqa: S105 - a command
-# The messages of sudo and of sudo-rs.
-_ASKS_FOR_PASSWORD = ("password is required", "authentication is required")
+# No -p: sudo-rs has it only since 0.2.5. The prompt goes to standard error, before the marker.
+_PASSWORD_PROBE = 'LC_ALL=C sudo -k -S -H -- sh -c "echo sudo"'  # noqa: S105 - a command
+# The messages of sudo, of sudo-rs, and of sudo-rs up to 0.2.3.
+_ASKS_FOR_PASSWORD = ("password is required", "authentication is required", "interaction required")
 
 Run = Callable[[str, float, str | None], CommandResult]
 """A callable that runs a command as the login user, given a timeout and standard input."""
@@ -122,7 +123,7 @@ class Sudo:
         """
         options, script, first = "-n", _AS_ROOT_LOGIN + command, ""
         if privilege is Privilege.SUDO_WITH_PASSWORD:
-            options, script = '-k -S -p ""', _SKIP_PASSWORD + script
+            options, script = "-k -S", _SKIP_PASSWORD + script
             first = f"{self.password}\n{_PADDING}\n{END_OF_PASSWORD}\n"
         return f'sudo {options} -H -- sh -c {shlex.quote(script)} sh "${{SSH_CONNECTION-}}"', first
 

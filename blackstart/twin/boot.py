@@ -6,7 +6,7 @@ import re
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from blackstart.drivers.ssh.connection import ConnectTimeout, LoginRefused, SshTarget
 from blackstart.drivers.ssh.link import REFUSED_PAUSE_S
@@ -24,6 +24,7 @@ from blackstart.twin.blame.examiner import (
     clean,
     console_cause,
 )
+from blackstart.twin.blame.live import LiveHost
 from blackstart.twin.comparison import Baseline
 from blackstart.twin.console import LOGIN_PROMPT, Console
 from blackstart.twin.judge import CALM_S, DEAD_END_S, IDLE_S, Hold, Observation, Sample, no_login
@@ -86,6 +87,7 @@ class Expected:
     hold_s: float
     timeout_s: float
     warm_up_s: float = judge.WARM_UP_S
+    live: LiveHost = field(default_factory=LiveHost)
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,7 +141,9 @@ class Boot:
         self._machine, self._expected = machine, expected
         self._report, self._passphrase = report, passphrase
         self._console = Console(machine)
-        self._examiner = Examiner(machine, expected.baseline.state)
+        self._examiner = Examiner(
+            machine, expected.baseline.state, expected.live, lambda: self._compare(0)
+        )
         self._runner = self._new_runner()
         self._deadline = time.monotonic() + expected.timeout_s
         self._read_before = machine.bytes_read()

@@ -6,12 +6,16 @@ from collections.abc import Iterator
 from typing import Any
 
 from blackstart.hoststate.changes import join_first_names
+from blackstart.hoststate.subjects import SUBJECTS
 from blackstart.model.act import COLD_START
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict
+from blackstart.twin.blame.remedy import twin_drill_command
 from blackstart.twin.comparison import check_of
-from blackstart.twin.loss import BOOTS, CLAIMS, COMPLETE, RESEMBLES, UNCHANGED, Loss
+from blackstart.twin.loss import BOOTS, CLAIMS, COMPLETE, GUESTS, RESEMBLES, UNCHANGED, Loss
 from blackstart.twin.trial import Trial
+
+_COUNTED = frozenset(it.name for it in SUBJECTS if it.counts)
 
 
 def describe(loss: Loss) -> str:
@@ -71,6 +75,12 @@ def findings(trial: Trial, command: str) -> Iterator[Finding]:
         affected |= {check, *(() if loss.lack.minor else (loss.check,))}
         if check == COMPLETE and loss.subject:
             common["items"] = (loss.subject,)
+        if check == COMPLETE and loss.problem is not None:
+            baseline = trial.expected.baseline
+            drill = twin_drill_command(
+                loss, trial.name, baseline.state, baseline.inventory, command
+            )
+            common["fix"] = drill and f"test it together with the machine that it needs: {drill}"
         yield finding(check, Verdict.UNPROVEN, **common)
     if trial.assessment is not None and (texts := [it.text for it in trial.assessment.warnings]):
         affected.add(UNCHANGED)
@@ -101,5 +111,22 @@ def _compared(trial: Trial) -> str:
     if trial.assessment is None:
         return ""
     if any(loss.lack is None or not loss.lack.minor for loss in trial.losses):
-        return f"; {trial.assessment.changes.describe_compared} were compared"
+        return f"; {trial.assessment.changes.describe_compared} were compared{_tally(trial)}"
     return f"; {trial.assessment.describe_pass(trial.expected.baseline.inventory.compare)}"
+
+
+def _tally(trial: Trial) -> str:
+    """Return how many of the compared items came back, failed, and could not be tested."""
+    is_unproven: dict[object, bool] = {}
+    for loss in (it for it in trial.losses if it.check in CLAIMS):
+        problems = filter(None, (loss.problem, *loss.consequences))
+        keys: list[object] = [it.key for it in problems if it.part in _COUNTED]
+        for key in keys or [loss.key] * (loss.check == GUESTS):
+            is_unproven[key] = is_unproven.get(key, True) and loss.lack is not None
+    if trial.assessment is None or not is_unproven:
+        return ""
+    total = max(sum(trial.assessment.changes.compared.values()), len(is_unproven))
+    untested = sum(is_unproven.values())
+    counts = {"did not": len(is_unproven) - untested, "could not be tested": untested}
+    rest = "".join(f"; {number} {what}" for what, number in counts.items() if number)
+    return f": {total - len(is_unproven)} of {total} came back{rest}"

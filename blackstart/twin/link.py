@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import socket
+from collections import Counter
+from ipaddress import ip_address
 from typing import Protocol
+
+_MOST_ADDRESSES = 1000
 
 
 class Link(Protocol):
@@ -12,12 +16,16 @@ class Link(Protocol):
     Attributes:
         nic_sockets: QEMU's end of each NIC, by the NIC's name.
         frames: How many frames the twin has sent since its boot began.
-        unanswered: Addresses of other machines that the twin tried in vain to reach.
+        unanswered: How many frames were dropped or refused, by the address that they were for.
     """
 
     nic_sockets: dict[str, socket.socket]
     frames: int
-    unanswered: set[str]
+    unanswered: Counter[str]
+
+    @property
+    def peers(self) -> frozenset[str]:
+        """Return the addresses that the twins on the same network have used."""
 
     def resolve(self, address: str, timeout_s: float) -> bool:
         """Report whether the twin answers ARP or neighbour discovery for an address."""
@@ -33,3 +41,10 @@ class Link(Protocol):
 
     def close(self) -> None:
         """Close the sockets."""
+
+
+def count_unanswered(unanswered: Counter[str], address: bytes) -> None:
+    """Count a frame for a packed address. A twin that scans a network cannot fill the memory."""
+    text = str(ip_address(address))
+    if text in unanswered or len(unanswered) < _MOST_ADDRESSES:
+        unanswered[text] += 1

@@ -14,6 +14,7 @@ import socket
 import struct
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -22,6 +23,7 @@ from ipaddress import ip_address
 
 from blackstart.twin import packets, tcp
 from blackstart.twin.host import Host
+from blackstart.twin.link import count_unanswered
 from blackstart.twin.packets import ARP, BROADCAST, ICMP, ICMPV6, TCP, UDP, Packet
 from blackstart.twin.segments import Segment, Wire
 
@@ -29,7 +31,7 @@ MAC = bytes.fromhex("02b1ac57a271")
 """Of the gateway and of this computer, on every segment."""
 _BACKLOG = 256 << 10
 _SOLICITATION, _ADVERTISEMENT = 135, 136
-_MOST_REMEMBERED = 1000
+_OWN_PORTS = range(33000, 60000)
 
 
 @dataclass
@@ -48,7 +50,8 @@ class Network:
         nic_sockets: QEMU's end of each NIC, by the NIC's name.
         frames: How many frames the twin has sent.
         leased: Whether the twin has asked for a DHCP lease and got one.
-        unanswered: Other machines that the twin tried to reach.
+        unanswered: How many frames were dropped or refused, by the address that they were for.
+        peers: Empty, because this twin is alone.
     """
 
     def __init__(self, host: Host) -> None:
@@ -63,13 +66,14 @@ class Network:
         self._neighbours: dict[bytes, tuple[Wire, bytes]] = {}
         self._connections: dict[int, tcp.Connection] = {}
         self._datagrams: dict[int, queue.SimpleQueue[bytes]] = {}
-        self._ports = itertools.cycle(range(33000, 60000))
+        self._ports = itertools.cycle(_OWN_PORTS)
         self._lock = threading.RLock()
         self._closed = False
         self._wake, self._woken = socket.socketpair()
         self.frames = 0
         self.leased = False
-        self.unanswered: set[str] = set()
+        self.unanswered: Counter[str] = Counter()
+        self.peers: frozenset[str] = frozenset()
         self._thread = threading.Thread(target=self._run, name="twin-network", daemon=True)
         self._thread.start()
 
@@ -254,8 +258,8 @@ class Network:
         )
 
     def _remember(self, address: bytes) -> None:
-        if address not in self._segments and len(self.unanswered) < _MOST_REMEMBERED:
-            self.unanswered.add(str(ip_address(address)))
+        if address not in self._segments:
+            count_unanswered(self.unanswered, address)
 
     def _learn(self, wire: Wire, address: bytes, mac: bytes) -> None:
         if address in self._segments and wire in self._segments[address].wires:
@@ -300,6 +304,8 @@ class Network:
 
     def _receive_ours(self, packet: Packet, raw: bytes, reply: Callable[[Packet], None]) -> None:
         payload, port = packet.payload, int.from_bytes(packet.payload[2:4])
+        if packet.is_request and port not in _OWN_PORTS:
+            self._remember(packet.destination)
         if packet.protocol == TCP:
             connection = self._connections.get(port)
             if connection is not None and not connection.closed:

@@ -40,6 +40,12 @@ class Packet:
         """Its EtherType."""
         return IPV4 if len(self.source) == 4 else IPV6
 
+    @property
+    def is_request(self) -> bool:
+        """Whether it is a UDP datagram, or opens a TCP connection."""
+        is_syn = int.from_bytes(self.payload[13:14]) & 0x12 == 0x02
+        return self.protocol == UDP or (self.protocol == TCP and is_syn)
+
     def __bytes__(self) -> bytes:
         """Serialise it, filling in the checksums, which must be zero in the payload."""
         addresses, size = self.source + self.destination, len(self.payload)

@@ -30,6 +30,7 @@ from blackstart.twin import (
     screen,
     stored,
 )
+from blackstart.twin.blame.live import LiveHost
 from blackstart.twin.blocks import BlockCache
 from blackstart.twin.boot import Boot, Expected, Outcome
 from blackstart.twin.comparison import Baseline
@@ -160,6 +161,8 @@ class Trial:
             )
             self._try()
             self.logged_in, self.assessment = self.last.logged_in, self.last.assessment
+            if REBOOTS in self.compared:
+                self.expected.live.remember(self.losses, self.expected.baseline.state)
             self._try_change()
             self.losses += [*self.expected.baseline.untested_guests(), *self._differences()]
             self._ended = time.monotonic()
@@ -191,13 +194,15 @@ class Trial:
         node = inventory.nodes.get(self.name)
         budget_s = max(LEAST_BOOT_S, 2 * node.boot_budget if node else 0)
         kvm = self.emulator is not None and self.emulator.kvm
+        state = self._states.read_baseline()
         return Expected(
             name=self.name,
             target=self._target,
             address=address,
             port=port,
             same_path=same_path,
-            baseline=Baseline(self.name, self._states.read_baseline(), host, inventory),
+            baseline=Baseline(self.name, state, host, inventory),
+            live=LiveHost.read(self._runner, self.name, state, self._settings.records),
             probes=[*probes.declared(inventory, addresses, self._settings.authorities)],
             warm_up_s=min(judge.WARM_UP_S, node.boot_budget if node else judge.WARM_UP_S),
             hold_s=inventory.hold,

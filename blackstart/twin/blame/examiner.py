@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
-from ipaddress import ip_address
+from dataclasses import replace
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
@@ -15,16 +14,25 @@ from blackstart.errors import DriverError
 from blackstart.hoststate import logs
 from blackstart.hoststate.assessment import EVIDENCE_LINES
 from blackstart.hoststate.causes import owner_of
-from blackstart.hoststate.changes import Problem, join_first_names
+from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.model import HostState
-from blackstart.twin.blame.lacks import inherit_lacks, may_need_backend, remote_mounts
+from blackstart.twin.blame import declared
+from blackstart.twin.blame.decision import Ruling, own_fault
+from blackstart.twin.blame.inquiry import TWIN_SECTIONS, Inquiry, Suspect
+from blackstart.twin.blame.lacks import inherit_lacks, may_need_backend
+from blackstart.twin.blame.live import LiveHost
+from blackstart.twin.blame.services import (
+    Service,
+    Status,
+    parse_statuses,
+    services_behind,
+    status_sections,
+)
 from blackstart.twin.loss import (
     CONTAINERS,
     DATA,
     GUESTS,
     NO_HARDWARE,
-    NO_NAS,
-    NO_NETWORK,
     OTHER_KERNEL,
     SERVICES,
     SLOW,
@@ -38,6 +46,7 @@ from blackstart.twin.screen import printable
 
 SH = sections.ShellFile(__file__)
 MOST_EXPLAINED = 40
+OTHER_PROCESSOR = Lack("the twin's processor lacks an instruction")
 
 _KERNEL_TROUBLE = (
     "EXT4-fs error|XFS .*([Cc]orrupt|Metadata)|BTRFS.*(error|critical)|JBD2: .*(Invalid|error)"
@@ -53,26 +62,19 @@ _DAMAGED_DATA = re.compile(
     r"corrupt|checksum|image is malformed|valid checkpoint|invalid (record|page|magic)|Bad message",
     re.IGNORECASE,
 )
-_NEEDS_NETWORK = re.compile(
-    r"failure in name resolution|Name or service not known|(could not|failed to|unable to) resolve"
-    r" (host|server|address|')|no such host|host not found|Network is unreachable|No route to host"
-    r"|EAI_AGAIN|E(HOST|NET)UNREACH|lookup \S+ on \S+:53|(no|waiting for) quorum",
-    re.IGNORECASE,
-)
-_NEEDS_HARDWARE = re.compile(
-    r"/dev/(tty(USB|ACM|AMA|S[1-9])|serial/|dri|nvidia|bus/usb|kvm|kfd|tpm|video|ipmi|snd|apex|hidraw"
-    r"|i2c|gpio|dvb|watchdog|vfio|sr\d)|dev-(tty|serial|dri|tpm|virtio)\S*\.device|sys-subsystem-"
-    r"(bluetooth|net-devices-wl)|No such device(?! or)|no (\w+ ){0,2}(devices?|sensors|adapters?) "
-    r"(found|detected|available)|NVIDIA|NVML|KVM|\bTPM|\bUSB\b|\bIPMI|Driver not connected"
-)
 _NEEDS_KERNEL = re.compile(
     r"Failed to (find|insert) module|[Mm]odule \S+ (is )?not found|unknown filesystem type"
     r"|Unknown device type|(Operation|Protocol|Address family) not supported"
     r"|/(proc/device-tree|sys/(firmware|class|devices))|/dev/(vcio|vchiq|spi)|vcgencmd"
 )
-_OTHER_DISK_NAME = re.compile(r"by(-|\\x2d)(id|path)\b")
-_NEEDS_MEMORY = re.compile(r"Out of memory|oom-kill|OOMKilled=true|Cannot allocate memory")
-_NEEDS_PROCESSOR = re.compile(r"Illegal instruction|status=4/ILL|\bAVX|x86-64-v\d|invalid opcode")
+_KILLED_FOR_MEMORY = re.compile(r"Out of memory|oom-kill|deadlocked on memory")
+_KILLED_FOR_INSTRUCTION = re.compile(
+    r"Illegal instruction|status=4/ILL|invalid opcode|kill init! exitcode=0x0*4\b"
+    r"|CPU does not support x86-64-v\d"
+)
+_AWAITED_DEVICE = re.compile(
+    r"(?:Timed out waiting for device|ALERT!).*?(/dev/\S+?)\.?(?= |$)", re.MULTILINE
+)
 _HARDWARE_HELPERS = re.compile(
     r"(smartd|smartmontools|lm[-_]sensors|fancontrol|thermald|irqbalance|mcelog|rasdaemon|tlp|tuned"
     r"|cpufrequtils|loadcpufreq|cpupower|hddtemp|hd-idle|bluetooth|bolt|fwupd|upower"
@@ -82,41 +84,115 @@ _HARDWARE_HELPERS = re.compile(
     r"|rpi-[\w@-]+|hciuart|bthelper@\w+|raspi-config|armbian-[\w-]+|serial-getty@\w+"
     r"|systemd-(backlight@.*|rfkill|pcr\w+|tpm2\S*|boot-random-seed))\.(service|socket)"
 )
-_UPS_DRIVERS = re.compile(r"(nut-driver(@.+)?|apcupsd)\.service")
 _TIMED_OUT = re.compile(r"timed out|a read hangs|within its timeout|statement timeout")
-_DEPENDENCIES = ("Requires=", "Requisite=", "BindsTo=")
+_PROCESSES = ("units", "user_units", "containers", "podman")
+"""The parts of a state whose items can be started again."""
 
 
-@dataclass(frozen=True, slots=True)
 class Examiner:
-    """Explains the losses of one boot; ``before`` is the host's state."""
+    """Explains the losses of one boot. It starts failed services again, so it changes the twin.
 
-    machine: Machine
-    before: HostState
+    Args:
+        before: The host's state.
+        live: What else is known about the host.
+        provoke: Repeats the requests to the twin's services.
+    """
+
+    def __init__(
+        self,
+        machine: Machine,
+        before: HostState,
+        live: LiveHost | None = None,
+        provoke: Callable[[], object] | None = None,
+    ) -> None:
+        self.machine, self.before, self._provoke = machine, before, provoke
+        self._inquiry = Inquiry(machine, before, live or LiveHost())
+        self._restarted: dict[tuple[str, str], Loss] = {}
 
     def explain(self, losses: Sequence[Loss], runner: CommandRunner, name: str) -> list[Loss]:
-        """Add the evidence and the cause to each loss, and the twin's lack if there is one."""
-        if not losses:
-            return []
-        queries = {f"loss{n}": self._query(it) for n, it in enumerate(losses[:MOST_EXPLAINED])}
-        queries["kernel"] = SH("kernel", PATTERN=shlex.quote(_KERNEL_TROUBLE))
-        wanted = [sections.shell_section(key, 60, text) for key, text in queries.items() if text]
-        output: dict[str, list[str]] = {}
-        with suppress(DriverError):
-            answers = sections.run(runner, name, wanted, timeout_s=sections.max_duration_s(wanted))
-            output = {key: [*map(clean, answer.lines)] for key, answer in answers.items()}
+        """Add the evidence and the cause to each loss, and the twin's lack if there is one.
+
+        A service that an earlier call has started again keeps its loss, even if it seems to run.
+        """
+        new = [it for it in losses if it.key not in self._restarted]
+        earlier = [*self._restarted.values()]
+        if not new:
+            return earlier
+        behind = {it.key: self._services(it) for it in new[:MOST_EXPLAINED]}
+        services = [*dict.fromkeys(it for group in behind.values() for it in group)]
+        output, statuses = self._read(new[:MOST_EXPLAINED], services, runner, name)
+        lines = {it.key: output.get(f"loss{number}", []) for number, it in enumerate(new)}
+        log = {
+            it.key: logs.messages(lines[it.key], of_unit=bool(it.unit) or it.check == GUESTS)
+            for it in new
+        }
+        suspects: dict[Service, Suspect] = {}
+        for loss in sorted(new, key=lambda it: it.check in (UNITS, CONTAINERS)):
+            for service in behind.get(loss.key, ()):
+                status = statuses.get(service)
+                suspects[service] = Suspect(
+                    service, _has_stopped(loss, status), status, log[loss.key]
+                )
+        provoke = (
+            self._provoke
+            if any(it.check == SERVICES and behind.get(it.key) for it in new)
+            else None
+        )
+        rulings = self._inquiry.judge([*suspects.values()], runner, name, provoke)
         kernel = output.get("kernel", [])
         general = self.lack_of_machine("\n".join(kernel))
-        explained, needs = [], {}
-        for number, loss in enumerate(losses):
-            lines = output.get(f"loss{number}", [])
-            needs[loss.key] = _dependencies(lines)
-            log = logs.messages(lines, of_unit=bool(loss.unit) or loss.check == GUESTS)
-            lack = loss.lack or self._lack(loss, lines, log) or general
-            evidence = (*log[-EVIDENCE_LINES:], *loss.evidence, *(kernel if general else ()))
-            cause = self._cause(loss.problem, log)
-            explained.append(replace(loss, cause=cause, evidence=evidence, lack=lack))
-        return inherit_lacks(explained, needs, self.before)
+        explained = []
+        needs: dict[tuple[str, str], set[str]] = {it.key: set() for it in earlier}
+        for loss in new:
+            own = [suspects[it] for it in behind.get(loss.key, ())]
+            ruling = self._rule(loss, lines[loss.key], log[loss.key], own, rulings)
+            needs[loss.key] = {
+                *declared.required_units(lines[loss.key]),
+                *self._local_needs(loss, own, new, suspects),
+            }
+            evidence = (*log[loss.key][-EVIDENCE_LINES:], *map(clean, ruling.evidence))
+            explained.append(
+                replace(
+                    loss,
+                    cause=self._cause(loss.problem, log[loss.key]),
+                    evidence=(*evidence, *loss.evidence, *(kernel if general else ())),
+                    lack=ruling.lack or general,
+                    pending=loss.pending and not self._has_exited(own),
+                )
+            )
+        result = inherit_lacks([*earlier, *explained], needs, self.before)
+        for loss in result:
+            runs = (self._inquiry.runs.get(it) for it in behind.get(loss.key, ()))
+            if loss.final and any(it and it.restarted for it in runs):
+                self._restarted[loss.key] = loss
+        return result
+
+    def _services(self, loss: Loss) -> list[Service]:
+        """Return the services whose dependencies could explain a loss."""
+        problem = loss.problem
+        if problem is None or loss.lack is not None or _HARDWARE_HELPERS.fullmatch(loss.unit):
+            return []
+        if loss.fix and loss.check != CONTAINERS:  # it is disabled, or was started by hand
+            return []
+        is_open = problem.part in (*_PROCESSES, "ports") or may_need_backend(problem, self.before)
+        return services_behind(problem, self.before) if is_open else []
+
+    def _read(
+        self, losses: Sequence[Loss], services: Sequence[Service], runner: CommandRunner, name: str
+    ) -> tuple[dict[str, list[str]], dict[Service, Status]]:
+        """Return the logs, by the name of their section, and the status of each service."""
+        queries = {f"loss{n}": self._query(it) for n, it in enumerate(losses)}
+        queries["kernel"] = SH("kernel", PATTERN=shlex.quote(_KERNEL_TROUBLE))
+        texts = [sections.shell_section(key, 60, text) for key, text in queries.items() if text]
+        wanted = [*TWIN_SECTIONS, *status_sections(services), *texts]
+        with suppress(DriverError):
+            answers = sections.run(runner, name, wanted, timeout_s=sections.max_duration_s(wanted))
+            self._inquiry.look_around(
+                [line for it in TWIN_SECTIONS for line in answers[it.name].lines]
+            )
+            output = {it.name: [*map(clean, answers[it.name].lines)] for it in texts}
+            return output, parse_statuses(services, answers)
+        return {}, {}
 
     def _cause(self, problem: Problem | None, log: Sequence[str]) -> str:
         if problem is None or problem.part == "guests":
@@ -130,87 +206,123 @@ class Examiner:
             return logs.log_script(owner, self.before)
         return "systemctl list-jobs --no-legend | grep running" if loss.check == UNITS else ""
 
+    def _local_needs(
+        self,
+        loss: Loss,
+        own: Sequence[Suspect],
+        losses: Sequence[Loss],
+        suspects: Mapping[Service, Suspect],
+    ) -> Iterator[str]:
+        """Yield the lost units and containers that a loss may follow from."""
+        for suspect in own:
+            if suspect.stopped and own_fault(suspect.log):
+                continue
+            yield from self._inquiry.local_needs(suspect.service)
+            if suspect.status is not None and suspect.status.runs_containers:
+                yield from (it.subject for it in losses if it.check == CONTAINERS)
+            if loss.check == CONTAINERS and not (suspect.status and suspect.status.has_started):
+                starters = (
+                    it for it in suspects.values() if it.status and it.status.runs_containers
+                )
+                yield from (it.service.name for it in starters)
+
     def lack_of_machine(self, text: str) -> Lack | None:
         """Return a lack that affects the whole twin, given its kernel log or console."""
         if DAMAGED_FILE_SYSTEM.search(text) and self.machine.cache.changed():
             return TORN
-        plan = self.machine.plan
-        if _NEEDS_MEMORY.search(text) and plan.memory_mib < plan.host.memory_mib:
-            return Lack(
-                f"the twin has only {plan.memory_mib} of the host's "
-                f"{plan.host.memory_mib} MiB of memory"
-            )
-        if _NEEDS_PROCESSOR.search(text):
-            return Lack("the twin's processor lacks an instruction")
-        if re.search(rf"(Timed out waiting|ALERT!).*{_OTHER_DISK_NAME.pattern}", text):
+        if _KILLED_FOR_MEMORY.search(text) and (lack := self._lack_of_memory()):
+            return lack
+        if _KILLED_FOR_INSTRUCTION.search(text):
+            return OTHER_PROCESSOR
+        plan, awaited = self.machine.plan, _AWAITED_DEVICE.findall(text)
+        if not awaited or not plan.host.block_devices.issuperset(awaited):
+            return None
+        if any(it.startswith(declared.HARDWARE_NAMES) for it in awaited):
             return Lack("this disk has another name in the twin")
         # udev may need longer than systemd waits for a device that the host does have.
-        awaited = re.findall(r"Timed out waiting for device.*?(/dev/\S+?)\.?$", text, re.MULTILINE)
-        existing = awaited and plan.host.block_devices.issuperset(awaited)
-        return SLOW if existing and not plan.emulator.kvm else None
+        return SLOW if "Timed out waiting" in text and not plan.emulator.kvm else None
 
-    def _lack(self, loss: Loss, lines: Sequence[str], log: Sequence[str]) -> Lack | None:
-        if _HARDWARE_HELPERS.fullmatch(loss.unit):
+    def _lack_of_memory(self) -> Lack | None:
+        own, of_host = self.machine.plan.memory_mib, self.machine.plan.host.memory_mib
+        reason = f"the twin has only {own} of the host's {of_host} MiB of memory"
+        return Lack(reason) if own < of_host else None
+
+    def _rule(
+        self,
+        loss: Loss,
+        lines: Sequence[str],
+        log: Sequence[str],
+        suspects: Sequence[Suspect],
+        rulings: Mapping[Service, Ruling],
+    ) -> Ruling:
+        """Return why a loss may be the twin's own; ``lines`` is the output of its query."""
+        around = self._inquiry.around
+        if loss.lack is not None:
+            return Ruling(loss.lack)
+        if loss.check == GUESTS:
+            return declared.storage_of_guest(lines, around)
+        if _HARDWARE_HELPERS.fullmatch(loss.unit) and not own_fault(log):
             is_required = any(
                 it.part == "units" and not _HARDWARE_HELPERS.fullmatch(it.subject)
                 for it in loss.consequences
             )
-            return replace(NO_HARDWARE, minor=not is_required)
-        if loss.problem is not None and loss.check in (SERVICES, DATA):
-            return self._lack_of_running_service(loss.problem, log)
-        if loss.fix and loss.check != CONTAINERS:  # it is disabled, or was started by hand
-            return None
-        text, errors = "\n".join(lines), "\n".join(filter(logs.ERROR.search, log))
-        if "Dependency failed" in text:
-            errors += "\n" + " ".join(it for it in _dependencies(lines) if it.endswith(".device"))
-        remote = [*map(re.escape, remote_mounts(self.before))]
-        skipped = "ConditionResult=no" in lines and re.search(
-            r"^Condition(Virtualization|Security|ACPower|Firmware|Path\w+=[|!]*/(dev|sys))",
-            text,
-            re.M,
-        )
-        timed_out = "Result=timeout" in lines or re.search(r"time(d )?out", errors, re.IGNORECASE)
-        rules = (
-            (remote and re.search(rf"({'|'.join(remote)})(?![\w.-])", text), NO_NAS),
-            (_NEEDS_NETWORK.search("\n".join(log)), NO_NETWORK),
-            (skipped or _NEEDS_HARDWARE.search(errors), NO_HARDWARE),
-            (_UPS_DRIVERS.fullmatch(loss.unit), Lack("the twin has no UPS")),
-            (self.machine.plan.kernel and _NEEDS_KERNEL.search("\n".join(log)), OTHER_KERNEL),
-            (_OTHER_DISK_NAME.search(errors), Lack("this disk has another name in the twin")),
-            (_DAMAGED_DATA.search(errors) and self.machine.cache.changed(), TORN),
-            (timed_out and not self.machine.plan.emulator.kvm, SLOW),
-        )
-        lack = next((lack for applies, lack in rules if applies), None)
-        return lack or self.lack_of_machine(text)
+            return Ruling(replace(NO_HARDWARE, minor=not is_required))
+        is_running = loss.problem is not None and loss.check in (SERVICES, DATA)
+        found = [rulings[it.service] for it in suspects]
+        if not is_running:
+            found.append(declared.needs_of_unit(loss, lines, self.before, around))
+        elif loss.problem and not suspects and may_need_backend(loss.problem, self.before):
+            found.append(declared.needs_of_unknown_backend(around))
+        if excuse := next((it for it in found if it.lack), None):
+            return excuse
+        evidence = tuple(line for it in found for line in it.evidence)
+        if is_running:
+            return Ruling(self._lack_of_running_service(loss, log), evidence)
+        is_own = (loss.fix and loss.check != CONTAINERS) or own_fault(log)
+        return Ruling(None if is_own else self._lack_of_resources(lines, log, suspects), evidence)
 
-    def _lack_of_running_service(self, problem: Problem, log: Sequence[str]) -> Lack | None:
-        """Return why an answer or data may be lost only in the twin.
+    def _lack_of_resources(
+        self, lines: Sequence[str], log: Sequence[str], suspects: Sequence[Suspect]
+    ) -> Lack | None:
+        """Return how the twin's memory, processor, kernel or disks may have stopped a service."""
+        results = {it.status.result for it in suspects if it.status}
+        results |= {it.removeprefix("Result=") for it in lines if it.startswith("Result=")}
+        if "oom-kill" in results and (lack := self._lack_of_memory()):
+            return lack
+        if "illegal instruction" in results:
+            return OTHER_PROCESSOR
+        plan, errors = self.machine.plan, "\n".join(filter(logs.ERROR.search, log))
+        if plan.kernel and _NEEDS_KERNEL.search("\n".join(log)):
+            return OTHER_KERNEL
+        is_damaged = _DAMAGED_DATA.search(errors) or DAMAGED_FILE_SYSTEM.search(errors)
+        if is_damaged and self.machine.cache.changed():
+            return TORN
+        has_timed_out = "timeout" in results or re.search(r"time(d )?out", errors, re.IGNORECASE)
+        is_slow = has_timed_out and not plan.emulator.kvm and not self._has_exited(suspects)
+        return SLOW if is_slow else None
 
-        A running service logs many errors in a twin, so they excuse only a server error.
-        """
-        text = "\n".join(log)
-        if may_need_backend(problem, self.before):
-            others = self.machine.network.unanswered - {*self.machine.plan.host.name_servers}
-            if local := sorted(it for it in others if not ip_address(it).is_global):
-                return Lack(f"the twin cannot reach {join_first_names(local, 3)}")
-            if _NEEDS_NETWORK.search(text):
-                return NO_NETWORK
-            if _NEEDS_HARDWARE.search("\n".join(filter(logs.ERROR.search, log))):
-                return NO_HARDWARE
-        if _DAMAGED_DATA.search(text) and self.machine.cache.changed():
+    def _has_exited(self, suspects: Sequence[Suspect]) -> bool:
+        """Return whether a service also ended by itself when it was started in the idle twin."""
+        return any(run.exited for it in suspects if (run := self._inquiry.runs.get(it.service)))
+
+    def _lack_of_running_service(self, loss: Loss, log: Sequence[str]) -> Lack | None:
+        """Return how the twin's disks or speed may have cost an answer or data."""
+        if _DAMAGED_DATA.search("\n".join(log)) and self.machine.cache.changed():
             return TORN
         is_emulated = not self.machine.plan.emulator.kvm
-        return SLOW if is_emulated and _TIMED_OUT.search(problem.text) else None
+        return SLOW if is_emulated and _TIMED_OUT.search(loss.text) else None
+
+
+def _has_stopped(loss: Loss, status: Status | None) -> bool:
+    """Return whether a service has not started or has ended, rather than runs without working."""
+    if loss.problem is None or loss.problem.part not in _PROCESSES:
+        return status is not None and not status.is_running
+    return status is None or not status.is_up or status.restarts > 0
 
 
 def clean(line: str) -> str:
     """Make a line of the twin's output fit to print and to store."""
     return logs.clean(printable(line))
-
-
-def _dependencies(lines: Iterable[str]) -> set[str]:
-    listed = (line.partition("=")[2] for line in lines if line.startswith(_DEPENDENCIES))
-    return {name.strip('"').replace("\\\\", "\\") for text in listed for name in text.split()}
 
 
 def console_cause(errors: Sequence[str], last_lines: Sequence[str]) -> str:

@@ -1,6 +1,6 @@
 """Recognise the losses that follow from a twin's isolation, by the states of host and twin.
 
-``causes`` adds those that only the twin's logs show.
+``examiner`` adds those that only an observation of the twin shows.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS, is_below
 from blackstart.hoststate.changes import Problem
-from blackstart.hoststate.model import HostState, Question
+from blackstart.hoststate.model import HostState, Mount, Question
 from blackstart.twin.host import Host
 from blackstart.twin.loss import (
     CONTAINERS,
@@ -82,6 +82,30 @@ def may_need_backend(problem: Problem, before: HostState) -> bool:
     return is_error and not (is_local and "502" in problem.after)
 
 
+def servers_behind(problem: Problem, before: HostState) -> set[str]:
+    """Return the owner of a lost answer, or of each known upstream if that is a proxy."""
+    question = _question(problem, before)
+    if question is None or not question.upstreams:
+        return {problem.owner}
+    listeners = before.ports.value.listeners if before.ports.value else {}
+    questions = (it.question for it in (before.answers.value or {}).values())
+    servers = {it.owner for it in questions if f"{it.port}/tcp" in problem.needs}
+    return servers | {listeners[port].unit for port in problem.needs if port in listeners}
+
+
+def upstreams_of(problem: Problem, before: HostState) -> list[str]:
+    """Return the host names and addresses to which a proxy passes the request of a lost answer."""
+    question = _question(problem, before)
+    hosts = (re.sub(r":\d+$", "", it) for it in (question.upstreams if question else ()))
+    return [it.strip("[]") for it in hosts]
+
+
+def server_of(mount: Mount) -> str:
+    """Return the host name or address in the source of a network mount, or nothing."""
+    match = re.match(r"(?://)?(?:[^/@]*@)?(?:\[([^]]+)\]|([^/:]+))[:/]", mount.source)
+    return match[1] or match[2] if match else ""
+
+
 def _lack_of_answer(problem: Problem, before: HostState) -> Lack | None:
     question, needs_backend = _question(problem, before), may_need_backend(problem, before)
     if problem.external and needs_backend:
@@ -89,12 +113,7 @@ def _lack_of_answer(problem: Problem, before: HostState) -> Lack | None:
     is_empty = _MISSING_CONTENT.search(problem.after) or problem.subject.endswith("#status")
     if question is None or not (needs_backend or is_empty):
         return None
-    servers = {problem.owner}
-    if question.upstreams:
-        listeners = before.ports.value.listeners if before.ports.value else {}
-        questions = (it.question for it in (before.answers.value or {}).values())
-        servers = {it.owner for it in questions if f"{it.port}/tcp" in problem.needs}
-        servers |= {listeners[port].unit for port in problem.needs if port in listeners}
+    servers = servers_behind(problem, before)
     directories = (before.directories.value or {}).values()
     return NO_NAS if any(it.is_remote and it.owner in servers for it in directories) else None
 
@@ -143,10 +162,13 @@ def _lack_of_network(
 def inherit_lacks(
     losses: Sequence[Loss], requires: Mapping[tuple[str, str], Collection[str]], before: HostState
 ) -> list[Loss]:
-    """Pass the lack of a unit or container on to what needs it; ``requires`` is by ``Loss.key``."""
+    """Pass the lack of a unit or container on to what needs it.
+
+    ``requires`` has the units and the keys of containers for each ``Loss.key``.
+    """
 
     def needs(loss: Loss, other: Loss) -> bool:
-        if other.unit in requires[loss.key]:
+        if (other.unit or other.subject) in requires[loss.key]:
             return True
         if loss.problem is None or other.lack is None or other.lack.minor:
             return False

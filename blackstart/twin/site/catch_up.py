@@ -26,7 +26,9 @@ from blackstart.hoststate.readers import reader_for
 from blackstart.hoststate.subjects.mounts import mount_unit
 from blackstart.model.deadman import UNIT_PREFIX, DeadMan
 from blackstart.pace import paced
+from blackstart.twin.blame.decision import kind_of
 from blackstart.twin.blame.examiner import Examiner
+from blackstart.twin.blame.live import LiveHost
 from blackstart.twin.frozen import CONSENT as SNAPSHOTS
 from blackstart.twin.judge import WARM_UP_S, may_warm_up
 from blackstart.twin.loss import (
@@ -171,7 +173,7 @@ class CatchUp:
                 self._examined.add(key)
                 (explained,) = self._explain(key[0], [loss])
                 lack = explained.lack
-                if lack is not None and not lack.transient and lack is not NO_NETWORK:
+                if lack is not None and not lack.transient and kind_of(lack) is not NO_NETWORK:
                     self._hopeless[key] = explained
                     self._mask(key[0], explained)
         return {key: it for key, it in losses.items() if key not in self._hopeless}
@@ -257,7 +259,7 @@ class CatchUp:
             unit = loss.unit or mount_unit(loss.subject)
             return replace(loss, unit=unit, lack=None)
         mounted = self._originals[name].mount_servers and not self._plan.substituted_mounts(name)
-        if loss.lack is NO_NAS and mounted:
+        if kind_of(loss.lack) is NO_NAS and mounted:
             return replace(loss, lack=None)
         if loss.lack is NO_NETWORK and loss.unit.endswith(".mount") and mounted:
             return replace(loss, lack=None)
@@ -268,7 +270,8 @@ class CatchUp:
         if name not in self._originals or any(it.check == LOGIN for it in losses):
             return losses
         machine = self._twins.machines[node_of(self._plan.inventory, name)]
-        examiner = Examiner(machine, self._originals[name].state)
+        original = self._originals[name]
+        examiner = Examiner(machine, original.state, LiveHost(original.usage))
         explained = examiner.explain(losses, self._site.runner, name)
         found = (self._without_false_lack(name, loss) for loss in explained)
         found = (self._with_name_dependency(name, loss) for loss in found)

@@ -22,6 +22,8 @@ from blackstart.model.guest_ids import declared_guest
 from blackstart.model.guest_tools import TOOLS
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import AT_ONCE
+from blackstart.twin.blame.lacks import remote_mounts
+from blackstart.twin.blame.usage import Usage, read_usage
 from blackstart.twin.host import SECTIONS as HARDWARE
 from blackstart.twin.host import Host, describe
 from blackstart.twin.site.lans import Ip
@@ -42,6 +44,7 @@ class Original:
         mount_servers: The server's address for each NFS or SMB mount point.
         host: The hardware of a node; ``None`` for a guest.
         guests: The running guests of a node by name, whether declared or not.
+        usage: The devices, files and peers that its services hold.
     """
 
     state: HostState
@@ -50,6 +53,7 @@ class Original:
     mount_servers: Mapping[str, Ip] = field(default_factory=dict)
     host: Host | None = None
     guests: Mapping[str, RunningGuest] = field(default_factory=dict)
+    usage: Usage = field(default_factory=Usage)
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,7 +145,8 @@ def _read_system(inventory: Inventory, runner: CommandRunner, name: str) -> Orig
             path = re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), match[2])
             with suppress(ValueError):
                 servers[path] = ip_address(match[1])
-    return Original(state, "kvm" in lines, "leased" in lines, servers)
+    usage = read_usage(runner, name, remote_mounts(state))
+    return Original(state, "kvm" in lines, "leased" in lines, servers, usage=usage)
 
 
 def nested_kvm_enabled(modules: Path = Path("/sys/module")) -> bool:

@@ -10,6 +10,7 @@ import selectors
 import socket
 import threading
 import time
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -17,6 +18,7 @@ from ipaddress import ip_address
 
 from blackstart.twin import packets
 from blackstart.twin.host import Host
+from blackstart.twin.link import count_unanswered
 from blackstart.twin.site.lans import Lan
 from blackstart.twin.site.layout import GUEST_VLANS
 
@@ -42,12 +44,18 @@ class _Port:
 class SwitchLink:
     """One twin's connection to the switch; see ``Link``. Frames pass only while ``is_on``."""
 
-    def __init__(self) -> None:
+    def __init__(self, used: set[bytes]) -> None:
+        self._used = used
         self.nic_sockets: dict[str, socket.socket] = {}
         self.frames = 0
-        self.unanswered: set[str] = set()
+        self.unanswered: Counter[str] = Counter()
         self.senders: set[bytes] = set()
         self.is_on = True
+
+    @property
+    def peers(self) -> frozenset[str]:
+        """Return the addresses that any twin on the switch has used."""
+        return frozenset(str(ip_address(it)) for it in self._used.copy())
 
     def resolve(self, address: str, timeout_s: float) -> bool:
         """Report whether the twin has sent a packet from an address, after asking for one."""
@@ -92,7 +100,8 @@ class Switch:
     def __init__(
         self, hosts: Mapping[str, Host], lans: Sequence[Lan], taps: Mapping[str, int]
     ) -> None:
-        self.links = {name: SwitchLink() for name in hosts}
+        self._used: set[bytes] = set()
+        self.links = {name: SwitchLink(self._used) for name in hosts}
         self._taps = {name: _Port(descriptor) for name, descriptor in taps.items()}
         self._nics: list[_Port] = []
         by_tag = {tag: lan.interface for lan in lans for tag in lan.tags}
@@ -157,14 +166,27 @@ class Switch:
         if int.from_bytes(frame[12:14]) == packets.VLAN:
             tag, frame = int.from_bytes(frame[14:16]) & 0xFFF, frame[:12] + frame[16:]
         link.frames += 1
-        sender = {packets.ARP: frame[28:32], packets.IPV6: frame[22:38]}
-        if len(link.senders) < _MOST_REMEMBERED:
-            link.senders.add(sender.get(int.from_bytes(frame[12:14]), b""))
+        self._note_addresses(link, frame)
         domain = port.domains.get(tag) or self._by_tag.get(tag, tag)
         port.domains[tag] = domain
         if isinstance(domain, int):
             self._guest_vlans.add(domain)
         self._forward(port, tag, domain, frame)
+
+    def _note_addresses(self, link: SwitchLink, frame: bytes) -> None:
+        """Remember who sent a frame, and count a request to a machine that has no twin."""
+        kind, target = int.from_bytes(frame[12:14]), b""
+        sender = {packets.ARP: frame[28:32], packets.IPV6: frame[22:38]}.get(kind, b"")
+        if len(link.senders) < _MOST_REMEMBERED:
+            link.senders.add(sender)
+        if len(sender) in (4, 16) and len(self._used) < _MOST_REMEMBERED:
+            self._used.add(sender)
+        if kind == packets.ARP and frame[20:22] == b"\0\1" and len(frame) >= 42:
+            target = frame[38:42]
+        elif not frame[0] & 1 and (packet := packets.Packet.parse(kind, frame[14:])):
+            target = packet.destination if packet.is_request else b""
+        if target and target not in self._used:
+            count_unanswered(link.unanswered, target)
 
     def _forward(self, port: _Port, tag: int, domain: Domain, frame: bytes) -> None:
         now, source = time.monotonic(), (domain, frame[6:12])

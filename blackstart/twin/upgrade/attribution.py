@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 
 from blackstart.rehearsal import upgrade_model
+from blackstart.twin.blame.decision import Missing
 from blackstart.twin.loss import (
     BOOTS,
     LOGIN,
@@ -28,14 +29,15 @@ _DISK_NAME = re.compile(r"/dev/disk/by-(?:id|path)/[\w:.@+-]*\w")
 def new_losses(after: Iterable[Loss], before: Iterable[Loss]) -> Iterator[Loss]:
     """Yield the losses of the upgraded twin that its earlier boots have not reported.
 
-    A loss that was unproven and now looks like a failure stays unproven, but is yielded.
+    A service that reached for a missing dependency, and now stops before that, has failed. Any
+    other loss that was unproven and now looks like a failure stays unproven, but is yielded.
     """
     earlier = {loss.key: loss for loss in before if not loss.power_cut_only}
     for loss in after:
         if (was := earlier.get(loss.key)) is None:
             yield loss
         elif was.lack is not None and not was.lack.minor and loss.lack is None:
-            yield replace(loss, lack=ALREADY_LOST)
+            yield loss if isinstance(was.lack, Missing) else replace(loss, lack=ALREADY_LOST)
 
 
 def as_upgrade_loss(loss: Loss, *, logged_in: bool) -> Loss:
@@ -50,12 +52,16 @@ def as_upgrade_loss(loss: Loss, *, logged_in: bool) -> Loss:
     return replace(loss, check=check, text=f"after the upgrade, {loss.text}")
 
 
-def lack_of_script(output: str, before: Iterable[Loss], plan: Plan) -> Lack | None:
+def lack_of_script(
+    output: str, before: Iterable[Loss], plan: Plan, dropped: Collection[str]
+) -> Lack | None:
     """Return why a package's script may fail only in the twin, given the end of its output.
 
-    ``before`` are the twin's losses before the upgrade.
+    ``before`` are the twin's losses before the upgrade, and ``dropped`` the addresses that it tried
+    in vain to reach during the installation. Something else may have done so, so the script must
+    also report a network error.
     """
-    if upgrade_model.NO_NETWORK.search(output):
+    if dropped and upgrade_model.NO_NETWORK.search(output):
         return NO_NETWORK
     if any(name in plan.host.block_devices for name in _DISK_NAME.findall(output)):
         return Lack("this disk may have another name in the twin")

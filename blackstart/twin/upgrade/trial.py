@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -84,10 +85,11 @@ class UpgradeTrial(ModifyingTrial):
                 modules = self.expected.baseline.state.modules.value
                 self._supported = devices.supported(session, modules.devices if modules else {})
                 timeout_s = paced(budget_s + PACKAGE_S * len(upgrade.packages)) * session.slowness
+                earlier = Counter(self.machine.network.unanswered)
                 result = install.install(session, upgrade, timeout_s)
                 self.prompts = tuple(map(clean, result.log.asked))
                 if result.failed:
-                    self.losses.append(self._failed_package(result, before))
+                    self.losses.append(self._failed_package(result, before, earlier))
                     return False
                 for name in result.removed_manual:
                     text = f"{name} was installed manually, and the upgrade removes it"
@@ -102,11 +104,14 @@ class UpgradeTrial(ModifyingTrial):
         self.compared.add(UPGRADE_INSTALLS)
         return not upgrade.is_empty
 
-    def _failed_package(self, result: install.Installation, before: Sequence[Loss]) -> Loss:
+    def _failed_package(
+        self, result: install.Installation, before: Sequence[Loss], earlier: Counter[str]
+    ) -> Loss:
         package, last = str(result.log.package), result.log.words.split(" | ")
         output = "\n".join([*result.output, *last])
         examiner = Examiner(self.machine, self.expected.baseline.state)
-        lack = attribution.lack_of_script(output, before, self.machine.plan)
+        dropped = Counter(self.machine.network.unanswered) - earlier
+        lack = attribution.lack_of_script(output, before, self.machine.plan, dropped)
         return Loss(
             UPGRADE_INSTALLS,
             package,

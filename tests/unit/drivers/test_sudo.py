@@ -9,7 +9,9 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sudo import Sudo, SudoRefused
 
 SUDO = """\
-[ "$1" != -n ] || {{ echo 'sudo: a password is required' >&2; exit 1; }}
+[ "$1" != -n ] || {{ echo '{asks}' >&2; exit 1; }}
+case " $* " in *' -p '*) exit 1 ;; esac  # as sudo-rs before 0.2.5
+printf 'Password: ' >&2
 {reads} >/dev/null 2>&1
 while [ "$1" != -- ]; do shift; done
 shift
@@ -17,8 +19,8 @@ exec "$@"
 """
 
 
-def run_through_sudo(directory, reads, command, stdin):
-    for name, text in {"id": "echo 1000", "sudo": SUDO.format(reads=reads)}.items():
+def run_through_sudo(directory, reads, command, stdin, asks="sudo: a password is required"):
+    for name, text in {"id": "echo 1000", "sudo": SUDO.format(reads=reads, asks=asks)}.items():
         (directory / name).write_text(f"#!/bin/sh\n{text}\n")
         (directory / name).chmod(0o755)
 
@@ -50,3 +52,9 @@ def test_command_does_not_run_when_sudo_consumes_its_input(tmp_path):
     with pytest.raises(SudoRefused, match="consumed the input"):
         run_through_sudo(tmp_path, "cat", f"touch {tmp_path}/ran; sh -s", "echo ran\n")
     assert not (tmp_path / "ran").exists()
+
+
+def test_old_sudo_rs_gets_the_password(tmp_path):
+    reads = f'read -r line; echo "$line" >{tmp_path}/sent; :'
+    result = run_through_sudo(tmp_path, reads, "cat", "a", "sudo-rs: interaction required")
+    assert (result, (tmp_path / "sent").read_text()) == (CommandResult(0, "a", ""), "secret\n")

@@ -4,8 +4,10 @@ import os
 import socket
 import subprocess
 import time
+from collections import Counter
 from contextlib import closing, contextmanager
 from ipaddress import ip_interface
+from types import SimpleNamespace
 
 from blackstart.twin import hardware
 from blackstart.twin.blocks import BlockCache
@@ -36,6 +38,10 @@ def host(size=1 << 20, **changes):
         "name_servers": ("127.0.0.53", "192.0.2.53"),
     }
     return Host(**fields | changes)
+
+
+def link(*unanswered):
+    return SimpleNamespace(unanswered=Counter(unanswered), peers=frozenset())
 
 
 class LocalStreams:

@@ -146,7 +146,8 @@ def explain(tmp_path, journals, *, kvm=True, changed=(), kernel_image=None, **mo
     plan = SimpleNamespace(
         kernel=kernel_image, emulator=SimpleNamespace(kvm=kvm), memory_mib=32, host=parts.host()
     )
-    machine = SimpleNamespace(plan=plan, cache=SimpleNamespace(changed=lambda: changed))
+    cache = SimpleNamespace(changed=lambda: changed)
+    machine = SimpleNamespace(plan=plan, cache=cache, network=parts.link())
     before = snapshot(units=dict.fromkeys(journals, RUNNING), listeners={}, mounts=NFS)
     found = losses(before, units=dict.fromkeys(journals, FAILED), mounts=NFS)
     return causes.Examiner(machine, before).explain(found, Twin(tmp_path, journals, **more), "nas")
@@ -168,11 +169,11 @@ def test_the_cause_is_the_programs_own_error(tmp_path):
 @pytest.mark.parametrize(
     ("line", "options", "reason"),
     [
-        ("curl: Could not resolve host: example.org", {}, "cannot reach the internet"),
-        ("cannot open /mnt/media/db: No such file or directory", {}, "file server"),
-        ("Error: cannot open /dev/ttyUSB0", {}, "hardware"),
-        ("Main process exited, code=killed, status=4/ILL", {}, "processor"),
-        ("killed by the OOM killer: oom-kill", {}, "memory"),
+        ("curl: Could not resolve host: example.org", {}, None),
+        ("cannot open /mnt/media/db: No such file or directory", {}, None),
+        ("Error: cannot open /dev/ttyUSB0", {}, None),
+        ("AVX2 is enabled; Cannot allocate memory", {}, None),
+        ("killed", {"shown": "Result=oom-kill\n"}, "memory"),
         ("start operation timed out. Terminating.", {"kvm": False}, "too slow"),
         ("start operation timed out. Terminating.", {}, None),
         ("Error: database disk image is malformed", {"changed": [1]}, "changed disk blocks"),
@@ -207,13 +208,27 @@ def test_a_timeout_for_a_device_that_the_host_has_may_be_slowness(device, kvm, l
     assert examiner.lack_of_machine(console) == lack
 
 
+@pytest.mark.parametrize(
+    ("console", "reason"),
+    [
+        ("Timed out waiting for device dev-x.device - /dev/disk/by-id/ata-1.", "another name"),
+        ("ALERT!  /dev/disk/by-id/ata-1 does not exist.  Dropping to a shell!", "another name"),
+        ("Timed out waiting for device dev-x.device - /dev/disk/by-id/ata-gone.", None),
+        ("AVX2 version of gcm_enc/dec engaged.\nKernel panic - not syncing: VFS", None),
+        ("Kernel panic - not syncing: Attempted to kill init! exitcode=0x00000004", "processor"),
+    ],
+)
+def test_console_excuses_only_what_the_host_has(console, reason):
+    described = parts.host(block_devices=frozenset({"/dev/disk/by-id/ata-1"}))
+    plan = SimpleNamespace(emulator=SimpleNamespace(kvm=True), memory_mib=64, host=described)
+    lack = causes.Examiner(SimpleNamespace(plan=plan), snapshot()).lack_of_machine(console)
+    assert reason in lack.reason if reason else lack is None
+
+
 def test_a_lack_passes_to_the_units_that_require_it(tmp_path):
-    journals = {
-        "app.service": ["systemd[1]: Dependency failed for app.service - App."],
-        "vpn.service": ["vpn[3]: Temporary failure in name resolution"],
-    }
-    found = explain(tmp_path, journals, shown="Requires=vpn.service sysinit.target\n")
-    assert [loss.lack for loss in found] == [causes.NO_NETWORK] * 2
+    journals = {"app.service": ["systemd[1]: Dependency failed."], "bluetooth.service": []}
+    found = explain(tmp_path, journals, shown="Requires=bluetooth.service sysinit.target\n")
+    assert found[0].lack == causes.NO_HARDWARE
 
 
 def test_a_hardware_monitor_is_a_minor_lack(tmp_path):

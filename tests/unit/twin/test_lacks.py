@@ -1,5 +1,6 @@
 """Answers, data and network settings: which losses fail a twin, and which it causes itself."""
 
+from collections import defaultdict
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -71,7 +72,7 @@ def explain(directory, before, journals, *, unanswered=(), **twin):
     plan = SimpleNamespace(
         kernel=None, emulator=SimpleNamespace(kvm=False), memory_mib=64, host=parts.host()
     )
-    machine = SimpleNamespace(plan=plan, network=SimpleNamespace(unanswered={*unanswered}))
+    machine = SimpleNamespace(plan=plan, network=parts.link(*unanswered))
     return Examiner(machine, before).explain(
         losses(before, **twin), Twin(directory, journals), "nas"
     )
@@ -133,12 +134,11 @@ def test_lost_answer_has_before_after_and_the_log_line(tmp_path):
         ("timed out", [], SLOW.reason),
     ],
 )
-def test_server_error_is_unproven_if_the_twin_missed_a_local_machine(
+def test_error_of_an_unknown_backend_is_unproven_if_the_twin_missed_a_local_machine(
     tmp_path, status, unanswered, reason
 ):
-    (loss,) = explain(
-        tmp_path, snapshot(answers=site(200)), {}, unanswered=unanswered, answers=site(status)
-    )
+    was, now = (site(it, ("unix:/run/php/fpm.sock",)) for it in (200, status))
+    (loss,) = explain(tmp_path, snapshot(answers=was), {}, unanswered=unanswered, answers=now)
     assert (loss.lack and loss.lack.reason) == reason
 
 
@@ -218,16 +218,11 @@ def test_policy_rule_is_unproven_only_while_a_vpn_is_down(has_vpn):
 @pytest.mark.parametrize(
     ("unit", "lack"), [("wg-quick@wg0.service", NO_NETWORK), ("app.service", None)]
 )
-def test_nat_rule_inherits_only_the_lack_of_a_network_daemon(tmp_path, unit, lack):
+def test_nat_rule_inherits_only_the_lack_of_a_network_daemon(unit, lack):
     nat = Firewall(chains={"ip nat postrouting": ("ip saddr 10.8.0.0/24 masquerade",)})
-    journals = {unit: ["start[3]: Temporary failure in name resolution"]}
-    found = explain(
-        tmp_path,
-        snapshot({unit: RUNNING}, firewall=nat),
-        journals,
-        units={unit: FAILED},
-        firewall=Firewall(),
-    )
+    before = snapshot({unit: RUNNING}, firewall=nat)
+    failed, rule = losses(before, units={unit: FAILED}, firewall=Firewall())
+    found = inherit_lacks([replace(failed, lack=NO_NETWORK), rule], defaultdict(set), before)
     assert [(it.check, it.lack) for it in found] == [(UNITS, NO_NETWORK), (RULES, lack)]
 
 

@@ -165,7 +165,7 @@ def test_the_gateway_answers_only_on_the_hosts_vlan():
         reply = receive(network)
         assert reply[12:16] == bytes.fromhex("81000014")
         assert reply[26:36] == MAC + ip_address(GATEWAY).packed
-        assert network.unanswered == {"192.0.2.50"}
+        assert {*network.unanswered} == {"192.0.2.50"}
 
 
 def test_dhcp_offers_the_present_lease_and_no_other():

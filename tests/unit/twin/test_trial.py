@@ -38,7 +38,7 @@ class ScriptedTwin:
         self.state_at, self.dead_end = state_at, dead_end
         self.now = self.booted_at = 1000.0
         self.network, self.frames, self.unanswered, self.overlays = self, 1, set(), []
-        self.is_stopped, self.reads = False, []
+        self.is_stopped, self.reads, self.peers = False, [], frozenset()
 
     def power_on(self, plan, cache):
         self.plan, self.cache = plan, cache

@@ -22,7 +22,7 @@ from blackstart.safety.deadman import DeadMen
 from blackstart.twin.loss import BOOTS, SLOW, UNITS, Loss
 from blackstart.twin.site import catch_up, first_boot, reader_process
 from blackstart.twin.site.running import Twins
-from tests.unit.twin import states
+from tests.unit.twin import parts, states
 from tests.unit.twin.site import home
 from tests.unit.twin.test_lacks import site as web_site
 
@@ -78,7 +78,9 @@ class Booted:
         cache = SimpleNamespace(error=None, limit=1, used={}, changed=lambda: self.changed_blocks)
         process = SimpleNamespace(poll=lambda: None)
         machines = {
-            name: SimpleNamespace(plan=it, cache=cache, process=process, overlays=[])
+            name: SimpleNamespace(
+                plan=it, cache=cache, process=process, overlays=[], network=parts.link()
+            )
             for name, it in plan.machines.items()
         }
         power = SimpleNamespace(allow_reboots=list)

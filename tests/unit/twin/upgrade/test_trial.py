@@ -15,6 +15,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.rehearsal.upgrade_model import Log
 from blackstart.twin import findings as usual
+from blackstart.twin.blame.decision import Missing
 from blackstart.twin.boot import Outcome
 from blackstart.twin.emulator import OLDEST, Emulator
 from blackstart.twin.loss import (
@@ -64,11 +65,15 @@ def run(monkeypatch):
     """Return a function that upgrades a twin whose boots and installation are given."""
 
     def run(*boots, before=(), result=INSTALLED, upgrade=PENDING, kernels=(), **attributes):
+        dropped = attributes.pop("dropped", ["192.0.2.53"])
         settings = SimpleNamespace(inventory=Inventory.model_validate(SITE))
         trial = module.UpgradeTrial("nas", None, None, settings)
         outcomes = [Outcome(tuple(it), STUCK not in it) for it in boots]
 
+        network = parts.link("192.0.2.99")
+
         def install(*_):
+            network.unanswered.update(dropped)
             if isinstance(result, Exception):
                 raise result
             return result
@@ -90,7 +95,9 @@ def run(monkeypatch):
                 "compared": {BOOTS, UNITS},
                 "logged_in": True,
                 "last": Outcome(),
-                "machine": SimpleNamespace(plan=plan, cache=SimpleNamespace(changed=lambda: 1)),
+                "machine": SimpleNamespace(
+                    plan=plan, network=network, cache=SimpleNamespace(changed=lambda: 1)
+                ),
                 "expected": SimpleNamespace(baseline=states.baseline()),
                 "reboot": reboot,
                 "_session": lambda: nullcontext(SimpleNamespace(slowness=1, runner=None)),
@@ -282,3 +289,13 @@ def test_a_wrong_release_is_refused(twin, upgrade, release, message):
 def test_the_next_run_repeats_the_release():
     given = options(twin=True, upgrade=True, release="trixie")
     assert given.arguments == ("--twin", "--release", "trixie")
+
+
+def test_network_error_of_a_script_needs_a_dropped_frame(run):
+    trial = run(result=failed("curl: Could not resolve host: example.org"), dropped=[])
+    assert [it.lack for it in trial.losses] == [None]
+
+
+def test_service_that_no_longer_reaches_for_its_dependency_has_failed(run):
+    earlier = replace(NGINX, lack=Missing("the twin cannot resolve nas"))
+    assert verdicts(run([NGINX], [NGINX], before=[earlier]))[UPGRADE_KEEPS] == Verdict.FAIL

@@ -1,0 +1,50 @@
+"""The evidence that comes from the real host, which is only read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+
+from blackstart.drivers.base import CommandRunner
+from blackstart.hoststate.model import HostState
+from blackstart.twin.blame import history
+from blackstart.twin.blame.lacks import remote_mounts
+from blackstart.twin.blame.services import services_affected_by
+from blackstart.twin.blame.usage import Usage, read_usage, resolve
+from blackstart.twin.loss import Loss
+
+Resolver = Callable[[Collection[str]], Mapping[str, Sequence[str]]]
+
+
+@dataclass(frozen=True, slots=True)
+class LiveHost:
+    """What is known about the real host, apart from its state.
+
+    Attributes:
+        resolve: Looks names up there. Without it, every name is assumed to resolve.
+        record: The file with the results of its earlier twins.
+    """
+
+    usage: Usage = field(default_factory=Usage)
+    resolve: Resolver | None = None
+    record: Path | None = None
+
+    @classmethod
+    def read(cls, runner: CommandRunner, name: str, state: HostState, records: Path) -> LiveHost:
+        """Read a host that stays reachable while its twin runs."""
+        usage = read_usage(runner, name, remote_mounts(state))
+        return cls(usage, partial(resolve, runner, name), records / f"{name}.services")
+
+    def harmless(self) -> history.Harmless:
+        """Return what each service has come back without."""
+        return history.load(self.record) if self.record else {}
+
+    def remember(self, losses: Sequence[Loss], state: HostState) -> None:
+        """Record the services that had no loss in any boot of a twin."""
+        # A loss without a problem, such as a stuck boot, may have hidden those of services.
+        is_complete = all(it.problem or (it.lack and it.lack.minor) for it in losses)
+        if self.record and self.usage.held and is_complete:
+            lost = {it.holder for loss in losses for it in services_affected_by(loss, state)}
+            history.save(self.record, self.usage, lost)
