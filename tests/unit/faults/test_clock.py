@@ -60,7 +60,9 @@ def clock(tmp_path: Path) -> Clock:
 
 
 @pytest.mark.parametrize("by_s", [3600, -600])
-def test_clock_shift_is_applied_and_undone(clock: Clock, by_s: int) -> None:
+def test_clock_shift_moves_the_time_by_the_offset_and_undo_restores_it(
+    clock: Clock, by_s: int
+) -> None:
     shift, right = ShiftClock(by_s=by_s), SetClockRight()
     assert clock.sh(right.proof()) == 0
     assert clock.sh(shift.command()) == 0
@@ -72,7 +74,7 @@ def test_clock_shift_is_applied_and_undone(clock: Clock, by_s: int) -> None:
     assert clock.sh(right.proof()) == 0
 
 
-def test_clock_undo_can_be_repeated_after_an_interruption(clock: Clock) -> None:
+def test_repeating_an_interrupted_clock_shift_undo_leaves_the_correct_time(clock: Clock) -> None:
     """Set right, and ended before the true time was forgotten."""
     clock.sh(ShiftClock(by_s=3600).command())
     kept = (clock.root / CLOCK_FILE.removeprefix("/")).read_text()

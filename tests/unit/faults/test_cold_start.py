@@ -22,7 +22,9 @@ from blackstart.simulation.world import World
 from tests.unit.faults.dark_site import CUT, LIT, MACHINES, STORE, Bench, whole
 
 
-def test_cold_start_powers_off_all_nodes_and_timers_restore_storage_last(tmp_path: Path) -> None:
+def test_cold_start_powers_off_all_nodes_and_bmc_timers_power_the_nas_on_last(
+    tmp_path: Path,
+) -> None:
     bench = Bench(tmp_path)
     bench.run(cold_start("lab"))
     assert bench.sent(CUT) == list(MACHINES)
@@ -38,7 +40,9 @@ def test_cold_start_powers_off_all_nodes_and_timers_restore_storage_last(tmp_pat
     assert bench.left_open() == 0
 
 
-def test_cold_start_time_without_power_does_not_count_against_budgets(tmp_path: Path) -> None:
+def test_cold_start_time_without_power_does_not_count_against_the_recovery_time_limit(
+    tmp_path: Path,
+) -> None:
     Bench(tmp_path / "long").run(cold_start("lab", off_s=200.0))  # budgets are 120 s
     slow = Bench(tmp_path / "slow", Lies(slow={"box": 130.0}))
     with pytest.raises(DrillFailed, match=r"guests-boot \[box\]"):
@@ -57,7 +61,7 @@ def with_mount() -> Inventory:
     return whole().model_copy(update={"mounts": {"data": NfsMount.model_validate(declared)}})
 
 
-def test_cold_start_budget_excludes_delayed_storage_power_but_not_a_slow_boot(
+def test_cold_start_time_limit_excludes_the_planned_nas_delay_but_not_a_slow_nas_boot(
     tmp_path: Path,
 ) -> None:
     class LateExport(World):
@@ -85,7 +89,9 @@ def test_cold_start_is_allowed_to_take_down_never_down_groups(tmp_path: Path) ->
     Bench(tmp_path, inventory=inventory).run(cold_start("lab"))
 
 
-def test_cold_start_plan_keeps_storage_off_longer(tmp_path: Path) -> None:
+def test_cold_start_plan_keeps_the_nas_powered_off_longer_than_the_other_nodes(
+    tmp_path: Path,
+) -> None:
     plan = ColdStart("lab", 30.0, 90.0).plan(Bench(tmp_path).site)
     assert (plan.off_s, plan.later_s) == (30.0, {"node/a0": 90.0})
     assert plan.parameters["off_s"] == {"a1": 30.0, "a2": 30.0, STORE: 120.0}
@@ -105,7 +111,7 @@ def test_cold_start_is_unproven_and_names_a_node_that_ignored_power_off(tmp_path
     assert bench.left_open() == 0
 
 
-def test_cold_start_switches_on_a_node_whose_timer_failed_and_is_unproven(
+def test_cold_start_powers_on_a_node_whose_bmc_timer_failed_and_is_unproven(
     tmp_path: Path,
 ) -> None:
     bench = Bench(tmp_path, Lies(forgets_timer=frozenset({STORE})))
@@ -159,7 +165,9 @@ def test_cold_start_does_not_query_the_nas_for_guest_autostart(tmp_path: Path) -
     assert set(asked) == {"a1", "a2"}
 
 
-def test_nodes_return_by_timer_when_killed_between_two_power_commands(tmp_path: Path) -> None:
+def test_nodes_power_on_by_bmc_timer_when_blackstart_is_killed_midway_through_a_cold_start(
+    tmp_path: Path,
+) -> None:
     bench, plan = killed(tmp_path)
     bench.world.clock.sleep(plan.off_s + bench.world.BOOT_S + 10.0)
     reverter = reverter_of(plan)
@@ -170,7 +178,9 @@ def test_nodes_return_by_timer_when_killed_between_two_power_commands(tmp_path: 
     assert (bench.sent(CUT), bench.sent(LIT)) == (["a1"], [])
 
 
-def test_recovering_a_cold_start_immediately_switches_on_nodes_still_off(tmp_path: Path) -> None:
+def test_recovering_an_interrupted_cold_start_powers_on_nodes_that_are_still_off(
+    tmp_path: Path,
+) -> None:
     bench, plan = killed(tmp_path)
     reverter = reverter_of(plan)
     assert not bench.world.is_powered_on("a1")
@@ -181,7 +191,7 @@ def test_recovering_a_cold_start_immediately_switches_on_nodes_still_off(tmp_pat
     assert "switched on by blackstart, not by itself: a1" in proof.detail
 
 
-def test_halt_during_a_cold_start_switches_nodes_on_early(tmp_path: Path) -> None:
+def test_halt_command_during_a_cold_start_powers_the_nodes_on_early(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
     until = bench.world.clock.now + 10.0
 
@@ -207,7 +217,7 @@ class ClaimsOff(SimulatedPower):
         self.world.commands.append((host, CUT))
 
 
-def test_cold_start_does_not_trust_a_bmc_that_reports_off_for_a_running_node(
+def test_cold_start_fails_when_the_bmc_keeps_reporting_power_off_for_a_running_node(
     tmp_path: Path,
 ) -> None:
     bench = Bench(tmp_path, power=ClaimsOff)
@@ -219,7 +229,9 @@ def test_cold_start_does_not_trust_a_bmc_that_reports_off_for_a_running_node(
     assert bench.left_open() == 1
 
 
-def test_cold_start_stays_open_when_a_boot_never_finishes(tmp_path: Path) -> None:
+def test_cold_start_fails_and_stays_unreverted_when_a_node_never_finishes_booting(
+    tmp_path: Path,
+) -> None:
     bench = Bench(tmp_path, Lies(never_settles=True))
     with pytest.raises(DrillFailed, match="a1: power on, systemd reports starting"):
         bench.run(cold_start("lab"))
@@ -242,7 +254,7 @@ def test_cold_start_is_unproven_when_nodes_were_never_off_together(tmp_path: Pat
     assert bench.left_open() == 0
 
 
-def test_cold_start_rescue_commands_switch_on_storage_first(tmp_path: Path) -> None:
+def test_cold_start_manual_recovery_commands_power_on_the_nas_first(tmp_path: Path) -> None:
     rescue = cold_start("lab").plan(Bench(tmp_path).site).rescue
     assert rescue[0] == (
         "curl --user ops -H 'Content-Type: application/json' -d '{\"ResetType\": \"On\"}' "
@@ -251,7 +263,7 @@ def test_cold_start_rescue_commands_switch_on_storage_first(tmp_path: Path) -> N
     assert len(rescue) == len(MACHINES)
 
 
-def test_cold_start_rescue_commands_use_ipmitool_for_ipmi_nodes(tmp_path: Path) -> None:
+def test_cold_start_manual_recovery_commands_use_ipmitool_for_ipmi_nodes(tmp_path: Path) -> None:
     site, login = whole(), {"address": "10.0.0.220", "user": "ops", "password": "env:BMC"}
     ipmi = Ipmi.model_validate(login)
     nodes = {

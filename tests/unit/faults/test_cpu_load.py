@@ -26,7 +26,7 @@ def usage(busy: int, before: object, after: object) -> str:
     ],
     ids=["loaded", "throttled", "busy-with-others", "unit-gone"],
 )
-def test_cpu_load_is_confirmed_only_by_full_load_from_its_own_unit(
+def test_cpu_load_fault_counts_as_active_only_when_its_own_process_keeps_all_cpus_busy(
     shown: str, holds: bool, detail: str
 ) -> None:
     site, _ = scripted({"nproc": "4\n", "systemd-run": 0, "/proc/stat": shown})

@@ -30,7 +30,7 @@ def fill(tmp_path: Path) -> FillDisk:
     return FillDisk(path=f"{tmp_path}/{FILL}", mib=MIB)
 
 
-def test_disk_fill_allocates_a_real_file_and_undo_removes_it(fill: FillDisk) -> None:
+def test_disk_fill_allocates_a_real_file_and_undo_removes_the_file(fill: FillDisk) -> None:
     (undo,) = fill.undo()
     assert sh(fill.possible()) == 0
     assert sh(fill.command()) == 0
@@ -47,7 +47,7 @@ def test_failed_disk_fill_leaves_no_file(fill: FillDisk) -> None:
     assert not Path(fill.path).exists()
 
 
-def test_disk_fill_is_not_possible_on_tmpfs() -> None:
+def test_disk_fill_precondition_fails_on_tmpfs() -> None:
     assert sh(FillDisk(path=f"/dev/shm/{FILL}", mib=MIB).possible()) != 0
 
 
@@ -65,7 +65,9 @@ def test_disk_fill_plans_the_size_needed_to_reach_the_percentage() -> None:
 
 
 @pytest.mark.parametrize(("free", "holds"), [(200, True), (2900, False)])
-def test_disk_fill_is_not_confirmed_when_free_space_did_not_shrink(free: int, holds: bool) -> None:
+def test_disk_fill_does_not_count_as_active_when_free_space_did_not_shrink(
+    free: int, holds: bool
+) -> None:
     """ZFS accepts fallocate(1) and takes nothing up."""
     left = iter([3000, 3000, free])
     site, _ = scripted({"df -B1M": lambda: df(4000 - (now := next(left)), now), "stat -f": 0})

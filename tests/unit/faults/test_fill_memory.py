@@ -137,7 +137,7 @@ def after_writing(bench: Bench, event: str) -> tuple[int, int, int]:
         "rm $STATE/vm",
     ],
 )
-def test_memory_fill_stops_and_releases_some_memory_at_the_first_kill(
+def test_memory_fill_stops_and_releases_some_memory_at_the_first_oom_kill(
     bench: Bench, event: str
 ) -> None:
     much = replace(bench, fill=FillMemory(name="test-fill", mib=MUCH_MIB))

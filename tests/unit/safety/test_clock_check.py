@@ -11,7 +11,9 @@ from blackstart.safety.journal import FILE_NAME, Journal
 from tests.unit.guarding import refusals, request_for
 
 
-def test_consent_is_refused_when_the_clock_is_behind_the_newest_journal(tmp_path: Path) -> None:
+def test_drill_is_refused_when_the_system_clock_is_earlier_than_the_newest_journal(
+    tmp_path: Path,
+) -> None:
     request = request_for(tmp_path)
     assert refusals(request) == {}
     later = request_for(tmp_path).site.clock
@@ -27,7 +29,7 @@ def test_consent_is_refused_when_the_clock_is_behind_the_newest_journal(tmp_path
 @pytest.mark.parametrize(
     ("behind_s", "right"), [(0.0, True), (-9e9, True), (3600.0, True), (2e5, False)]
 )
-def test_clock_counts_as_behind_only_beyond_one_day(
+def test_system_clock_counts_as_wrong_only_when_over_a_day_behind_the_newest_journal(
     tmp_path: Path, behind_s: float, right: bool
 ) -> None:
     (tmp_path / "one").mkdir()
@@ -36,7 +38,9 @@ def test_clock_counts_as_behind_only_beyond_one_day(
 
 
 @pytest.mark.parametrize("text", ["", "x\n", "[]\n", '{"wall": "soon"}\n', '{"at": 1}\n'])
-def test_clock_check_ignores_damaged_journals(tmp_path: Path, text: str) -> None:
+def test_damaged_journals_do_not_make_the_system_clock_count_as_wrong(
+    tmp_path: Path, text: str
+) -> None:
     (tmp_path / "one").mkdir()
     (tmp_path / "one" / FILE_NAME).write_text(text)
     (tmp_path / "two" / FILE_NAME).mkdir(parents=True)

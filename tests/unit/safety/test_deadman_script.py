@@ -162,7 +162,7 @@ def test_deadman_timer_is_synced_to_disk_before_it_starts(host: Host) -> None:
     assert after[0] == f"systemctl start {timer}"
 
 
-def test_deadman_does_nothing_while_its_lease_is_fresh(host: Host) -> None:
+def test_deadman_timer_does_not_undo_the_fault_while_its_lease_is_fresh(host: Host) -> None:
     before = (host.left, host.calls)
     host.tick()
     assert (host.left, host.calls) == before
@@ -218,7 +218,9 @@ def test_deadman_retries_a_failing_undo_until_it_is_confirmed(host: Host) -> Non
     assert host.left == []
 
 
-def test_late_lease_renewal_does_not_stop_a_fired_deadman(host: Host) -> None:
+def test_late_lease_renewal_does_not_stop_a_fired_deadman_from_retrying_its_undo(
+    host: Host,
+) -> None:
     (host.root / "refuses").touch()
     host.lease("")
     host.tick()
@@ -272,18 +274,22 @@ def test_deadman_times_out_a_hanging_undo_action(
 class TestGuarding:
     """A change is made only while the dead-man guards it."""
 
-    def test_guarded_command_renews_the_lease_and_runs(self, host: Host) -> None:
+    def test_command_run_under_the_deadman_timer_executes_and_renews_the_lease(
+        self, host: Host
+    ) -> None:
         host.lease(f"{BOOT_ID} 1\n")
         assert host.sh(host.deadman.guarding(f"touch {host.root}/changed")) == 0
         assert host.has("changed")
         assert (host.marks / "lease").read_text().split()[0] == BOOT_ID
         assert int((host.marks / "lease").read_text().split()[1]) > 1
 
-    def test_guarded_command_returns_its_own_exit_code(self, host: Host) -> None:
+    def test_command_run_under_the_deadman_timer_returns_its_own_exit_code(
+        self, host: Host
+    ) -> None:
         assert host.sh(host.deadman.guarding("exit 3")) == 3
 
     @pytest.mark.parametrize("spoil", ["fired", "removed"])
-    def test_guarded_command_does_not_run_after_the_deadman_fired(
+    def test_fault_command_is_not_executed_once_the_deadman_timer_has_fired(
         self, host: Host, spoil: str
     ) -> None:
         if spoil == "fired":
@@ -295,24 +301,30 @@ class TestGuarding:
         with pytest.raises(Rejected, match="has fired"):
             DeadMen(host).renew(host.deadman)
 
-    def test_guarded_command_reports_a_deadman_that_fires_while_it_runs(self, host: Host) -> None:
+    def test_fault_command_exits_with_the_fired_code_when_the_deadman_fires_while_it_runs(
+        self, host: Host
+    ) -> None:
         meanwhile = f": >{host.marks}/fired"
         assert host.sh(host.deadman.guarding(meanwhile)) == FIRED
 
-    def test_concurrent_lease_renewals_all_succeed(self, host: Host) -> None:
+    def test_concurrent_renewals_of_the_deadman_lease_all_succeed(self, host: Host) -> None:
         """The heartbeat goes on while a change is made."""
         often = f"for i in $(seq 150); do {{ {host.deadman.renewal_command()}; }} || exit 1; done"
         line = f"sh -c '{often}' & sh -c '{often}' && wait $!"
         assert host.sh(line) == 0
         assert (host.marks / "lease").read_text().startswith(BOOT_ID)
 
-    def test_lease_renewal_after_disarming_recreates_no_files(self, host: Host) -> None:
+    def test_lease_renewal_after_the_deadman_is_disarmed_recreates_no_files(
+        self, host: Host
+    ) -> None:
         DeadMen(host).disarm(host.deadman)
         assert host.sh(host.deadman.guarding("true")) == FIRED
         host.sh(host.deadman.renewal_command())
         assert host.left == []
 
-    def test_lease_renewal_during_disarming_leaves_no_files(self, host: Host) -> None:
+    def test_lease_renewal_while_the_deadman_is_being_disarmed_leaves_no_files(
+        self, host: Host
+    ) -> None:
         """rm(1) empties a directory, then removes it; what is made in between stays."""
         lines = [
             "#!/bin/sh",
@@ -325,14 +337,14 @@ class TestGuarding:
         assert host.left == []
 
 
-def test_disarming_removes_all_files_and_is_idempotent(host: Host) -> None:
+def test_disarming_the_deadman_removes_all_its_files_and_is_idempotent(host: Host) -> None:
     for _ in range(2):
         DeadMen(host).disarm(host.deadman)
         assert host.left == []
         assert not (host.root / "var/blackstart").exists()
 
 
-def test_disarming_keeps_the_deadman_of_another_drill(host: Host) -> None:
+def test_disarming_one_deadman_timer_keeps_the_timer_of_another_drill(host: Host) -> None:
     other = replace(host, deadman=replace(host.deadman, id="drill-2"))
     arm(other)
     DeadMen(host).disarm(host.deadman)
@@ -340,7 +352,7 @@ def test_disarming_keeps_the_deadman_of_another_drill(host: Host) -> None:
     assert not any("drill-1" in name for name in host.left)
 
 
-def test_deadman_traces_lists_leftover_directories_and_units(host: Host) -> None:
+def test_search_for_deadman_leftovers_lists_their_directories_and_systemd_units(host: Host) -> None:
     (host.root / "var/blackstart/drill-9.gone").mkdir()
     found = DeadMen(host).traces("pve1")
     unit = host.deadman.unit
@@ -348,7 +360,7 @@ def test_deadman_traces_lists_leftover_directories_and_units(host: Host) -> None
     assert names == {"drill-1", "drill-9.gone", f"{unit}.service", f"{unit}.timer"}
 
 
-def test_deadman_omits_undo_actions_that_run_on_another_host(host: Host) -> None:
+def test_deadman_undo_script_omits_actions_that_belong_on_another_host(host: Host) -> None:
     elsewhere = Redeploy(guest="docker1", directory="/opt/web", services=("web",))
     arm(host, StartUnit(unit="maas.service"), elsewhere)
     assert "docker" not in (host.home / "undo.sh").read_text()

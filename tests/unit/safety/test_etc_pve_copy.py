@@ -76,7 +76,7 @@ def test_etc_pve_copy_contains_the_configuration_without_secrets(tmp_path: Path)
     }
 
 
-def test_encrypted_backups_require_a_declared_etc_pve_backup(
+def test_drill_is_refused_when_backup_encryption_keys_in_etc_pve_have_no_declared_backup(
     tmp_path: Path, directory: Path
 ) -> None:
     (directory / "priv/storage").mkdir()
@@ -94,7 +94,7 @@ def test_drill_is_refused_when_etc_pve_is_not_mounted(tmp_path: Path, directory:
 
 @pytest.mark.usefixtures("directory")
 @pytest.mark.parametrize(("status", "passes"), [(1, True), (2, False)])
-def test_etc_pve_guard_refuses_an_unreadable_file_but_not_a_changed_one(
+def test_etc_pve_backup_guard_refuses_on_a_tar_read_error_but_not_on_a_file_changed_warning(
     tmp_path: Path, status: int, passes: bool
 ) -> None:
     tools = program(tmp_path / "bin", "tar", f'command -p tar "$@"; exit {status}')
@@ -102,7 +102,7 @@ def test_etc_pve_guard_refuses_an_unreadable_file_but_not_a_changed_one(
 
 
 @pytest.mark.parametrize("readable", [True, False])
-def test_command_printed_by_the_etc_pve_guard_creates_the_declared_backup(
+def test_command_suggested_for_a_missing_etc_pve_backup_creates_one_that_satisfies_the_guard(
     tmp_path: Path, directory: Path, readable: bool
 ) -> None:
     request = real(tmp_path, etc_pve={"host": "a2", "path": str(tmp_path / "backups/pve")})

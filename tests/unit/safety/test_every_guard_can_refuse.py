@@ -165,14 +165,14 @@ TOLD = frozenset({"armed", "consent", "window", "never-down", "witness", "blocke
 """They look at nothing but the terms, the plan and the inventory, which are always there."""
 
 
-def test_every_guard_has_a_refusal_test_case() -> None:
+def test_every_safety_guard_has_a_test_case_in_which_it_refuses_the_drill() -> None:
     names = {guard.name for guard in GUARDS}
     assert {*REFUSED} == names
     assert {*UNSEEN, *OF_FACTS, *TOLD} == names
 
 
 @pytest.mark.parametrize("name", REFUSED)
-def test_each_guard_passes_a_healthy_site_and_refuses_its_failure_case(
+def test_every_safety_guard_allows_a_healthy_site_and_refuses_the_hazard_it_checks_for(
     name: str, tmp_path: Path
 ) -> None:
     assert answer(name, request_for(tmp_path / "well")).refusal is None
@@ -180,12 +180,16 @@ def test_each_guard_passes_a_healthy_site_and_refuses_its_failure_case(
 
 
 @pytest.mark.parametrize("name", UNSEEN)
-def test_each_guard_refuses_when_its_input_is_unreadable(name: str, tmp_path: Path) -> None:
+def test_safety_guards_refuse_the_drill_when_the_data_they_check_is_unreadable(
+    name: str, tmp_path: Path
+) -> None:
     assert answer(name, UNSEEN[name](tmp_path)).refusal is not None
 
 
 @pytest.mark.parametrize("name", REFUSED)
-def test_removing_a_fact_never_turns_a_guard_refusal_into_a_pass(name: str, tmp_path: Path) -> None:
+def test_removing_collected_data_never_turns_a_safety_guard_refusal_into_a_pass(
+    name: str, tmp_path: Path
+) -> None:
     asked = REFUSED[name](tmp_path)
     passed = [
         where
@@ -196,7 +200,7 @@ def test_removing_a_fact_never_turns_a_guard_refusal_into_a_pass(name: str, tmp_
 
 
 @pytest.mark.parametrize("name", sorted(OF_FACTS | TOLD))
-def test_only_guards_that_use_site_facts_refuse_when_a_fact_is_missing(
+def test_missing_site_data_causes_a_refusal_only_in_the_safety_guards_that_read_site_data(
     name: str, tmp_path: Path
 ) -> None:
     asked = of_a_guest(tmp_path) if name == "guest-identity" else request_for(tmp_path)

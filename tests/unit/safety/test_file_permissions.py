@@ -55,7 +55,7 @@ def test_drill_files_are_private_while_the_drill_is_still_running(tmp_path: Path
     assert {mode for name, (mode, _) in seen[0].items() if "." in name} == {"0o600"}
 
 
-def test_failed_write_private_leaves_the_old_content(tmp_path: Path) -> None:
+def test_failed_write_of_a_private_file_keeps_the_old_content(tmp_path: Path) -> None:
     write_private(tmp_path / "file", "old")
     with pytest.raises(UnicodeEncodeError):
         write_private(tmp_path / "file", "new \ud800")
@@ -64,7 +64,9 @@ def test_failed_write_private_leaves_the_old_content(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["file"]
 
 
-def test_make_tree_private_does_not_follow_symlinks(tmp_path: Path) -> None:
+def test_restricting_permissions_of_a_drill_directory_does_not_follow_symlinks(
+    tmp_path: Path,
+) -> None:
     victim = tmp_path / "victim"
     victim.write_text("")
     (tmp_path / "drill").mkdir()
@@ -97,7 +99,9 @@ def test_files_written_as_root_belong_to_the_directory_owner_or_sudo_caller(
     assert set(owners.values()) == {owner}, owners
 
 
-def test_private_directory_keeps_the_mode_of_an_existing_directory(tmp_path: Path) -> None:
+def test_creating_a_private_directory_that_already_exists_keeps_its_permissions(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "there").mkdir(mode=0o755)
     private_directory(tmp_path / "there")
     assert stat.S_IMODE((tmp_path / "there").stat().st_mode) == 0o755

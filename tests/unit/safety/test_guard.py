@@ -18,12 +18,14 @@ from tests.simulation.inventories import small_site
 from tests.unit.guarding import damaged, refusal, refusals, request_for, unreverted
 
 
-def test_no_guard_refuses_on_a_healthy_armed_site(tmp_path: Path) -> None:
+def test_no_safety_guard_refuses_a_drill_on_a_healthy_site_with_the_arm_option(
+    tmp_path: Path,
+) -> None:
     assert refusals(request_for(tmp_path)) == {}
 
 
 @pytest.mark.parametrize("armed", [None, "home", ""])
-def test_drill_is_refused_unless_armed_with_the_site_name(
+def test_drill_is_refused_unless_the_arm_option_gives_the_site_name(
     tmp_path: Path, armed: str | None
 ) -> None:
     assert "--arm lab" in refusals(request_for(tmp_path, armed=armed))["armed"]
@@ -38,7 +40,9 @@ def without_consent(fault: str) -> Inventory:
     return small_site(nodes=nodes)
 
 
-def test_consent_to_reboot_does_not_permit_a_power_cut(tmp_path: Path) -> None:
+def test_power_cut_is_refused_when_the_host_has_opted_in_only_to_other_faults(
+    tmp_path: Path,
+) -> None:
     said = refusals(request_for(tmp_path, inventory=without_consent("power-cut")))
     assert said == {
         "consent": "a1 has not opted in to power-cut; "
@@ -46,7 +50,7 @@ def test_consent_to_reboot_does_not_permit_a_power_cut(tmp_path: Path) -> None:
     }
 
 
-def test_drill_is_refused_when_consent_has_expired(tmp_path: Path) -> None:
+def test_drill_is_refused_when_the_hosts_opt_in_to_the_fault_has_expired(tmp_path: Path) -> None:
     def years_later(world: World) -> None:
         world.clock.epoch = 4_102_444_800.0  # 2100-01-01
 
@@ -59,7 +63,7 @@ def test_drill_is_refused_when_consent_has_expired(tmp_path: Path) -> None:
     }
 
 
-def test_drill_is_refused_while_an_earlier_fault_is_open(tmp_path: Path) -> None:
+def test_drill_is_refused_while_an_earlier_fault_is_not_reverted(tmp_path: Path) -> None:
     assert "power-cut on a1" in refusals(unreverted(tmp_path))["nothing-open"]
 
 
@@ -67,7 +71,7 @@ def test_drill_is_refused_when_a_journal_is_damaged(tmp_path: Path) -> None:
     assert "cannot be trusted" in refusals(damaged(tmp_path))["nothing-open"]
 
 
-def test_health_guard_advises_starting_a_stopped_guest(tmp_path: Path) -> None:
+def test_drill_refusal_for_a_stopped_guest_suggests_qm_start(tmp_path: Path) -> None:
     def stop_box(world: World) -> None:
         world.guests["box"].up_at = None
 
@@ -77,7 +81,9 @@ def test_health_guard_advises_starting_a_stopped_guest(tmp_path: Path) -> None:
     )
 
 
-def test_health_guard_advises_opening_the_console_of_an_unbooted_guest(tmp_path: Path) -> None:
+def test_drill_refusal_for_a_guest_that_has_not_booted_suggests_opening_its_console(
+    tmp_path: Path,
+) -> None:
     request = request_for(tmp_path)
     facts = request.facts.guests["box"]
     hangs = facts.model_copy(update={"booted": facts.booted.model_copy(update={"value": False})})
@@ -93,7 +99,7 @@ def test_health_guard_advises_opening_the_console_of_an_unbooted_guest(tmp_path:
     ("state", "command"),
     [("paused", "resume"), ("pmsuspended", "dompmwakeup"), ("stopped", "start")],
 )
-def test_health_guard_gives_the_virsh_command_for_the_guest_state(
+def test_drill_refusal_suggests_virsh_resume_wakeup_or_start_to_match_the_guest_state(
     tmp_path: Path, state: str, command: str
 ) -> None:
     """``virsh start`` refuses one that is only paused: the domain is already active."""
@@ -119,19 +125,19 @@ def test_health_guard_gives_the_virsh_command_for_the_guest_state(
     assert f"(virsh --connect qemu:///system {command} box on a1, and check its logs)" in said
 
 
-def test_health_guard_refuses_when_a_host_does_not_respond(tmp_path: Path) -> None:
+def test_drill_is_refused_when_a_host_does_not_respond(tmp_path: Path) -> None:
     def lose_a2(world: World) -> None:
         world.nodes["a2"].up_at = world.clock.now + 1000
 
     assert "a2 does not respond" in refusals(request_for(tmp_path, spoil=lose_a2))["healthy"]
 
 
-def test_quorum_guard_refuses_when_quorum_is_already_lost(tmp_path: Path) -> None:
+def test_drill_is_refused_when_the_cluster_has_already_lost_quorum(tmp_path: Path) -> None:
     said = refusals(request_for(tmp_path, lies=Lies(quorate=False)))
     assert said["quorum"] == "the cluster has no quorum now"
 
 
-def test_quorum_guard_explains_why_quorum_could_not_be_read(tmp_path: Path) -> None:
+def test_drill_refusal_quotes_the_api_error_when_quorum_could_not_be_read(tmp_path: Path) -> None:
     request = request_for(tmp_path)
     why = Observed[Any](source="api GET cluster/status", error="a2 in no cluster with a1")
     for part in ("quorate", "online"):
@@ -144,12 +150,12 @@ def test_quorum_guard_explains_why_quorum_could_not_be_read(tmp_path: Path) -> N
         )
 
 
-def test_quorum_guard_refuses_a_fault_that_would_lose_quorum(tmp_path: Path) -> None:
+def test_drill_is_refused_when_the_fault_would_cost_the_cluster_its_quorum(tmp_path: Path) -> None:
     said = refusals(request_for(tmp_path, lies=Lies(votes=2)))
     assert "without a1, 1 votes would remain and quorum needs 2" in said["quorum"]
 
 
-def test_quorum_guard_refuses_when_votes_are_unreadable(tmp_path: Path) -> None:
+def test_drill_is_refused_when_the_quorum_votes_are_unreadable(tmp_path: Path) -> None:
     request = request_for(tmp_path)
     cluster = request.facts.cluster
     assert cluster is not None
@@ -181,14 +187,18 @@ def test_graceful_reboot_does_not_require_a_bmc(tmp_path: Path) -> None:
     assert refusals(request) == {}
 
 
-def test_halt_refusal_gives_the_reason_and_the_resume_command(tmp_path: Path) -> None:
+def test_refusal_of_a_drill_on_a_halted_site_prints_the_reason_and_the_resume_command(
+    tmp_path: Path,
+) -> None:
     halt.halt(tmp_path / "leases", "lab", "guests are coming")
     said = refusal("not-halted", request_for(tmp_path))
     assert "guests are coming" in said
     assert "blackstart resume" in said
 
 
-def test_quorum_guard_subtracts_the_votes_of_every_affected_node(tmp_path: Path) -> None:
+def test_drill_is_refused_when_two_affected_nodes_together_hold_the_votes_needed_for_quorum(
+    tmp_path: Path,
+) -> None:
     request = request_for(tmp_path, lies=Lies(votes=3))
     both = replace(request, plan=replace(request.plan, nodes_down=("a1", "a2")))
     assert "without a1, a2, 1 votes would remain and quorum needs 2" in refusal("quorum", both)

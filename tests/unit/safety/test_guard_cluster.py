@@ -26,18 +26,20 @@ def memory(free_gib: int, **guests: int) -> Memory:
 class TestSurvivorMemory:
     """A guest that fails over needs memory where it goes."""
 
-    def test_survivor_memory_guard_passes_when_no_guest_fails_over(self, tmp_path: Path) -> None:
+    def test_failover_memory_check_passes_when_no_guest_would_fail_over(
+        self, tmp_path: Path
+    ) -> None:
         said = answer("survivor-memory", request_for(tmp_path))
         assert said.display_text == "passed: no guest fails over"
 
-    def test_survivor_memory_guard_refuses_when_a_failover_guest_does_not_fit(
+    def test_drill_is_refused_when_a_failover_guest_needs_more_memory_than_the_survivor_has(
         self, tmp_path: Path
     ) -> None:
         told = {"high_availability": managing("vm:101"), "memory": observed(memory(3, vm101=4))}
         said = refusal("survivor-memory", cluster(request_for(tmp_path), **told))
         assert said.startswith("vm:101 needs 4.0 GiB to fail over, but a2 has only 3.0 GiB free")
 
-    def test_survivor_memory_guard_refuses_guests_that_fit_only_separately(
+    def test_drill_is_refused_when_failover_guests_fit_in_memory_singly_but_not_together(
         self, tmp_path: Path
     ) -> None:
         sure = memory(6, vm101=4, vm102=4)
@@ -46,14 +48,16 @@ class TestSurvivorMemory:
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
-    def test_survivor_memory_guard_passes_when_failover_guests_fit(self, tmp_path: Path) -> None:
+    def test_failover_memory_check_passes_when_the_guests_fit_on_the_surviving_node(
+        self, tmp_path: Path
+    ) -> None:
         told = {"high_availability": managing("vm:101"), "memory": observed(memory(6, vm101=4))}
         said = answer("survivor-memory", cluster(request_for(tmp_path), **told))
         assert (
             said.because == "the surviving nodes have enough memory for the 1 guests that fail over"
         )
 
-    def test_survivor_memory_guard_ignores_free_memory_of_the_target_node(
+    def test_failover_memory_check_does_not_count_free_memory_of_the_node_that_goes_down(
         self, tmp_path: Path
     ) -> None:
         told = {"high_availability": managing("vm:101"), "memory": observed(memory(0, vm101=1))}
@@ -61,7 +65,7 @@ class TestSurvivorMemory:
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
-    def test_survivor_memory_guard_refuses_when_no_survivor_reports_memory(
+    def test_drill_with_failover_is_refused_when_no_surviving_node_reports_its_memory(
         self, tmp_path: Path
     ) -> None:
         alone = Memory(nodes={"a1": Capacity(total=9, used=0)}, guests={"vm:101": 1})
@@ -77,26 +81,32 @@ class TestSurvivorMemory:
             {"high_availability": managing("vm:101"), "memory": unavailable("403 Sys.Audit")},
         ],
     )
-    def test_survivor_memory_guard_refuses_when_ha_or_memory_is_unreadable(
+    def test_failover_memory_check_refuses_the_drill_when_ha_status_or_memory_is_unreadable(
         self, tmp_path: Path, told: dict[str, object]
     ) -> None:
         asked = cluster(request_for(tmp_path), **told)  # type: ignore[arg-type]
         assert "(simulation: 403 Sys.Audit)" in refusal("survivor-memory", asked)
 
-    def test_survivor_memory_guard_refuses_a_guest_of_unknown_size(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_the_memory_size_of_a_failover_guest_is_unknown(
+        self, tmp_path: Path
+    ) -> None:
         told = {"high_availability": managing("vm:101"), "memory": observed(memory(60))}
         assert "could not read the memory size of vm:101" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
     @pytest.mark.parametrize("state", ["stopped", "disabled"])
-    def test_survivor_memory_guard_ignores_stopped_guests(self, tmp_path: Path, state: str) -> None:
+    def test_failover_memory_check_ignores_stopped_and_disabled_ha_guests(
+        self, tmp_path: Path, state: str
+    ) -> None:
         off = (Managed(sid="vm:101", node="a1", state=state),)
         told = {"high_availability": managing(managed=off), "memory": unavailable()}
         said = answer("survivor-memory", cluster(request_for(tmp_path), **told))
         assert said.because == "no guest fails over"
 
-    def test_survivor_memory_guard_ignores_guests_of_other_nodes(self, tmp_path: Path) -> None:
+    def test_failover_memory_check_ignores_ha_guests_on_nodes_that_stay_up(
+        self, tmp_path: Path
+    ) -> None:
         told = {"high_availability": managing("vm:103", node="a2"), "memory": unavailable()}
         said = answer("survivor-memory", cluster(request_for(tmp_path), **told))
         assert said.because == "no guest fails over"
@@ -109,14 +119,14 @@ class TestFencing:
         said = answer("ha-fencing", request_for(tmp_path))
         assert said.because == "high availability manages no guest"
 
-    def test_fencing_guard_refuses_a_power_cut_while_ha_is_armed(self, tmp_path: Path) -> None:
+    def test_power_cut_is_refused_when_active_ha_could_fence_the_node(self, tmp_path: Path) -> None:
         asked = cluster(request_for(tmp_path), high_availability=managing("vm:103", node="a2"))
         said = refusal("ha-fencing", asked)
         assert "power-cut may cause it to fence a1" in said
         assert "node-maintenance enable a1" in said
 
     @pytest.mark.parametrize("fault", ["memory", "cold-start", "service-restart"])
-    def test_fencing_guard_refuses_every_fault_that_may_fence_a_node(
+    def test_memory_cold_start_and_service_restart_faults_are_refused_when_ha_could_fence(
         self, tmp_path: Path, fault: str
     ) -> None:
         asked = cluster(request_for(tmp_path), high_availability=managing("vm:101"))
@@ -128,7 +138,7 @@ class TestFencing:
         assert said.because == "a1 shuts down cleanly, and the other nodes keep quorum"
 
     @pytest.mark.parametrize("ha", [{"disarmed": True}, {"managed": ()}])
-    def test_fencing_guard_refuses_a_reboot_that_leaves_ha_nodes_without_quorum(
+    def test_reboot_is_refused_when_other_ha_nodes_would_lose_quorum_and_reset_themselves(
         self, tmp_path: Path, ha: dict[str, object]
     ) -> None:
         asked = request_for(tmp_path, cut=False, lies=Lies(votes=2))
@@ -139,12 +149,14 @@ class TestFencing:
         harmless = managing("vm:103", **ha)
         assert answer("ha-fencing", cluster(asked, high_availability=harmless)).refusal is None
 
-    def test_fencing_guard_allows_stopping_a_guest(self, tmp_path: Path) -> None:
+    def test_fencing_guard_allows_a_guest_stop_even_when_ha_status_is_unreadable(
+        self, tmp_path: Path
+    ) -> None:
         asked = planned(request_for(tmp_path), fault="guest-stop")
         said = answer("ha-fencing", cluster(asked, high_availability=unavailable()))
         assert said.because == "guest-stop of a1 cannot cause a node to be fenced"
 
-    def test_fencing_guard_passes_only_if_the_target_itself_is_in_maintenance(
+    def test_power_cut_under_ha_is_allowed_only_if_the_target_node_is_in_maintenance_mode(
         self, tmp_path: Path
     ) -> None:
         spared = managing("vm:101", maintenance=("a1",))
@@ -153,7 +165,7 @@ class TestFencing:
         other = managing("vm:101", maintenance=("a2",))
         assert refusal("ha-fencing", cluster(request_for(tmp_path), high_availability=other))
 
-    def test_fencing_guard_refuses_a_cold_start_unless_all_nodes_are_in_maintenance(
+    def test_cold_start_is_refused_when_only_some_ha_nodes_are_in_maintenance_mode(
         self, tmp_path: Path
     ) -> None:
         one = managing("vm:101", maintenance=("a1",))
@@ -166,7 +178,7 @@ class TestFencing:
         asked = cluster(request_for(tmp_path), high_availability=off)
         assert answer("ha-fencing", asked).because == "high availability is disarmed"
 
-    def test_fencing_guard_refuses_when_ha_status_is_unreadable(self, tmp_path: Path) -> None:
+    def test_power_cut_is_refused_when_the_ha_status_is_unreadable(self, tmp_path: Path) -> None:
         asked = cluster(
             request_for(tmp_path), high_availability=unavailable("no answer within 10 s")
         )
@@ -232,7 +244,7 @@ class TestVotes:
             ("", False),
         ],
     )
-    def test_quorum_guard_subtracts_a_quorum_device_hosted_on_the_target(
+    def test_drill_is_refused_when_quorum_depends_on_a_qdevice_hosted_on_the_target_node(
         self, tmp_path: Path, host: str, *, stays: bool
     ) -> None:
         rows = [
@@ -254,7 +266,7 @@ class TestVotes:
         asked = self.told(tmp_path, own, silent, "device 10.0.0.11")
         assert answer("quorum", asked).because == "2 votes remain and quorum needs 2"
 
-    def test_quorum_guard_refuses_when_the_target_does_not_report_its_votes(
+    def test_drill_is_refused_when_the_target_node_does_not_report_its_quorum_votes(
         self, tmp_path: Path
     ) -> None:
         said = refusal("quorum", self.told(tmp_path, "         2          1         NR a2"))

@@ -42,7 +42,7 @@ class TestMounts:
             ({"m": observed((SEEN.model_copy(update={"answers": False}),))}, "does not respond"),
         ],
     )
-    def test_health_guard_refuses_when_a_declared_mount_does_not_respond(
+    def test_drill_is_refused_when_a_declared_mount_does_not_respond(
         self, tmp_path: Path, told: dict[str, Observed[tuple[Mount, ...]]], why: str
     ) -> None:
         said = refusal("healthy", self.asked(tmp_path, told))
@@ -52,24 +52,30 @@ class TestMounts:
 class TestGuestLocks:
     """A locked guest does not start again by itself."""
 
-    def test_lock_guard_refuses_when_an_affected_guest_is_locked(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_an_affected_guest_is_locked_by_a_backup(
+        self, tmp_path: Path
+    ) -> None:
         said = refusal("guest-locks", request_for(tmp_path, lies=Lies(config={"lock": "backup"})))
         assert said.startswith(
             "guest dns1 is locked (backup); to unlock it, run qm unlock 101 on a1; guest box"
         )
         assert "dns2" not in said
 
-    def test_lock_guard_refuses_when_an_affected_guest_config_is_unreadable(
+    def test_drill_is_refused_when_the_lock_state_of_an_affected_guest_is_unreadable(
         self, tmp_path: Path
     ) -> None:
         request = request_for(tmp_path, lies=Lies(unreadable=frozenset({"box"})))
         assert "could not determine whether guest box is locked" in refusal("guest-locks", request)
 
-    def test_lock_guard_ignores_an_unreadable_unaffected_guest(self, tmp_path: Path) -> None:
+    def test_guest_lock_check_passes_when_only_an_unaffected_guest_is_unreadable(
+        self, tmp_path: Path
+    ) -> None:
         request = request_for(tmp_path, lies=Lies(unreadable=frozenset({"dns2"})))
         assert answer("guest-locks", request).because == "no affected guest is locked (2 checked)"
 
-    def test_lock_guard_refuses_when_guest_facts_are_missing(self, tmp_path: Path) -> None:
+    def test_guest_lock_check_refuses_the_drill_when_no_guest_data_was_collected(
+        self, tmp_path: Path
+    ) -> None:
         request = request_for(tmp_path)
         blind = replace(request, facts=request.facts.model_copy(update={"guests": {}}))
         assert "no data" in refusal("guest-locks", blind)
@@ -85,7 +91,9 @@ class TestLeftovers:
 
         return Left(World(small_site()))
 
-    def test_leftovers_guard_refuses_an_old_deadman_on_the_target(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_an_old_deadman_timer_remains_on_the_target_host(
+        self, tmp_path: Path
+    ) -> None:
         asked = at(request_for(tmp_path), deadmen=self.armed_on("a1"))
         said = refusal("leftovers", asked)
         assert (
@@ -93,16 +101,22 @@ class TestLeftovers:
             "blackstart recover" in said
         )
 
-    def test_leftovers_guard_refuses_an_old_deadman_on_the_undo_host(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_an_old_deadman_timer_remains_on_the_host_that_runs_the_undo(
+        self, tmp_path: Path
+    ) -> None:
         asked = at(request_for(tmp_path), deadmen=self.armed_on("a2"))
         assert answer("leftovers", asked).because == "no leftover dead-man timer on a1"
         assert "a2: old-drill" in refusal("leftovers", planned(asked, undo_host="a2"))
 
-    def test_leftovers_guard_refuses_an_old_deadman_in_a_guest(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_an_old_deadman_timer_remains_in_the_guest_that_runs_the_undo(
+        self, tmp_path: Path
+    ) -> None:
         asked = planned(request_for(tmp_path), undo_host="box")
         assert "box: old-drill" in refusal("leftovers", at(asked, deadmen=self.armed_on("box")))
 
-    def test_leftovers_guard_refuses_when_the_host_is_unreachable(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_the_host_is_unreachable_for_the_leftover_timer_check(
+        self, tmp_path: Path
+    ) -> None:
         class Silent(SimulatedDeadMen):
             def traces(self, host: str) -> tuple[str, ...]:
                 raise Unreachable(f"{host}: no route to host")
@@ -116,28 +130,34 @@ class TestLeftovers:
 class TestDrift:
     """A rack on which an incident's drift is applied shows more than the fault."""
 
-    def test_drift_guard_refuses_while_a_misconfiguration_is_applied_to_the_rack(
+    def test_drill_is_refused_while_a_replayed_misconfiguration_remains_in_the_test_lab(
         self, tmp_path: Path
     ) -> None:
         said = refusal("drift", drifted(request_for(tmp_path), CommandResult(0, "gone@efi\n", "")))
         assert said.startswith("the misconfiguration gone@efi is still applied to the rack")
         assert said.endswith("run: blackstart rack reset")
 
-    def test_drift_guard_passes_on_an_unmodified_rack(self, tmp_path: Path) -> None:
+    def test_leftover_misconfiguration_check_passes_on_an_unmodified_test_lab(
+        self, tmp_path: Path
+    ) -> None:
         given = answer("drift", drifted(request_for(tmp_path), CommandResult(0, "", "")))
         assert (given.refusal, given.because) == (
             None,
             "no incident replay has modified the rack (checked on a2)",
         )
 
-    def test_drift_guard_refuses_when_the_drift_marker_is_unreadable(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_the_test_labs_misconfiguration_marker_is_unreadable(
+        self, tmp_path: Path
+    ) -> None:
         said = refusal("drift", drifted(request_for(tmp_path), CommandResult(1, "", "I/O error\n")))
         assert (
             said == "could not determine whether an incident replay has modified the rack "
             "(a2: I/O error)"
         )
 
-    def test_drift_guard_passes_on_a_site_that_is_not_the_rack(self, tmp_path: Path) -> None:
+    def test_leftover_misconfiguration_check_passes_on_a_real_site_outside_the_test_lab(
+        self, tmp_path: Path
+    ) -> None:
         given = answer("drift", request_for(tmp_path))
         assert (given.refusal, given.because) == (None, "")
 
@@ -149,7 +169,9 @@ class TestNeverDown:
         groups = {"names": {"any_of": list(members)}}
         return {"inventory": small_site(never_down=groups, **changes)}
 
-    def test_never_down_guard_passes_when_one_member_stays_up(self, tmp_path: Path) -> None:
+    def test_drill_is_allowed_when_one_member_of_a_never_down_group_stays_up(
+        self, tmp_path: Path
+    ) -> None:
         request = request_for(tmp_path, **self.site("dns/dns1", "dns/dns2"))  # type: ignore[arg-type]
         assert (
             answer("never-down", request).because
@@ -160,7 +182,7 @@ class TestNeverDown:
         "members",
         [("dns/dns1",), ("dns/dns1", "service/web"), ("node/a1", "guest/box"), ("mount/media",)],
     )
-    def test_never_down_guard_refuses_when_all_members_would_go_down(
+    def test_drill_is_refused_when_all_members_of_a_never_down_group_would_go_down(
         self, tmp_path: Path, members: tuple[str, ...]
     ) -> None:
         mount = {"host": "box", "path": "/mnt/m", "server": "a2", "export": "/srv/m"}
@@ -168,12 +190,14 @@ class TestNeverDown:
         said = refusal("never-down", request_for(tmp_path, **site))  # type: ignore[arg-type]
         assert f"names ({', '.join(members)})" in said
 
-    def test_never_down_guard_counts_a_mount_as_down_with_its_server(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_it_takes_down_the_server_of_a_never_down_mount(
+        self, tmp_path: Path
+    ) -> None:
         mount = {"host": "a2", "path": "/mnt/m", "server": "a1", "export": "/srv/m"}
         site = self.site("mount/media", mounts={"media": mount})
         assert "mount/media" in refusal("never-down", request_for(tmp_path, **site))  # type: ignore[arg-type]
 
-    def test_never_down_guard_counts_members_listed_in_the_blast_radius(
+    def test_drill_is_refused_when_a_whole_never_down_group_is_in_its_blast_radius(
         self, tmp_path: Path
     ) -> None:
         request = request_for(tmp_path, **self.site("dns/dns2"))  # type: ignore[arg-type]
@@ -181,7 +205,7 @@ class TestNeverDown:
         named = planned(request, blast_radius=("dns/dns2",))
         assert "dns/dns2" in refusal("never-down", named)
 
-    def test_never_down_guard_allows_a_cold_start_and_lists_the_groups(
+    def test_cold_start_is_allowed_and_lists_the_never_down_groups_it_takes_down(
         self, tmp_path: Path
     ) -> None:
         request = request_for(tmp_path, **self.site("dns/dns1"))  # type: ignore[arg-type]

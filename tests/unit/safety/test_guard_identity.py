@@ -51,7 +51,7 @@ def card(mac: str, name: str = "box") -> Observed[Any]:
         {"config": seen({"hostname": "box.lab.test"}), "interfaces": LOST},
     ],
 )
-def test_identity_guard_passes_when_the_guest_matches_the_inventory(
+def test_guest_identity_check_passes_when_the_guest_matches_the_inventory(
     tmp_path: Path, facts: dict[str, Observed[Any]]
 ) -> None:
     assert answer(GUARD, of_box(tmp_path, **facts)).refusal is None
@@ -73,13 +73,15 @@ def test_identity_guard_passes_when_the_guest_matches_the_inventory(
         ({"node": seen("a2")}, "box is on a2, but the inventory declares it on a1"),
     ],
 )
-def test_identity_guard_refuses_a_vmid_that_belongs_to_another_guest(
+def test_drill_is_refused_when_the_declared_vmid_belongs_to_another_guest(
     tmp_path: Path, facts: dict[str, Observed[Any]], said: str
 ) -> None:
     assert said in refusal(GUARD, of_box(tmp_path, **facts))
 
 
-def test_identity_guard_checks_only_guests_on_the_affected_node(tmp_path: Path) -> None:
+def test_guest_identity_check_ignores_a_replaced_guest_on_an_unaffected_node(
+    tmp_path: Path,
+) -> None:
     taken = request_for(tmp_path / "1", lies=Lies(replaced={"dns1": 0.0}))
     assert "is not dns1" in refusal(GUARD, taken)
     elsewhere = request_for(tmp_path / "2", lies=Lies(replaced={"k1": 0.0}))
@@ -111,6 +113,6 @@ def test_undo_does_not_start_a_guest_that_took_the_vmid_during_the_drill(tmp_pat
     assert not world.differences_from_initial_state()
 
 
-def test_identity_guard_cannot_be_waived() -> None:
+def test_waiving_the_guest_identity_check_is_a_usage_error() -> None:
     with pytest.raises(UsageError, match="cannot be waived"):
         check_waivers({GUARD: "the inventory is old"})

@@ -26,28 +26,28 @@ def reboot_of_a1(tmp_path, jump, **circumstances):
 @pytest.mark.parametrize(
     ("jump", "name"), [("10.0.0.11", "a1"), ("10.0.0.102", "box"), ("a1", "a1")]
 )
-def test_path_guard_refuses_a_fault_that_takes_down_the_jump_host(tmp_path, jump, name):
+def test_drill_is_refused_when_it_would_take_down_the_ssh_jump_host(tmp_path, jump, name):
     said = refusal("own-path", reboot_of_a1(tmp_path, jump))
     assert f"{name} goes down, and is the jump host ({jump})" in said
 
 
-def test_path_guard_recognises_a_jump_host_declared_by_its_external_name(tmp_path):
+def test_drill_is_refused_when_it_takes_down_a_jump_host_declared_by_its_external_name(tmp_path):
     request = reboot_of_a1(tmp_path, "home.example.net", sources={"a2": observed("10.0.0.102")})
     assert "box goes down, and is the jump host (10.0.0.102)" in refusal("own-path", request)
 
 
-def test_path_guard_refuses_when_the_jump_host_is_an_undeclared_guest_of_the_target(tmp_path):
+def test_drill_is_refused_when_the_jump_host_is_an_undeclared_guest_of_the_target_node(tmp_path):
     request = reboot_of_a1(tmp_path, "10.0.0.77", carrying={"a1": observed(("10.0.0.77",))})
     assert "a1 goes down, and is or runs the jump host (10.0.0.77)" in refusal("own-path", request)
 
 
 @pytest.mark.parametrize("missing", ["sources", "carrying"])
-def test_path_guard_refuses_when_the_jump_host_location_is_unknown(tmp_path, missing):
+def test_drill_is_refused_when_it_is_unknown_which_machine_runs_the_jump_host(tmp_path, missing):
     request = reboot_of_a1(tmp_path, "10.0.0.77", **{missing: {"a1": unavailable("no answer")}})
     assert "no answer" in refusal("own-path", request)
 
 
-def test_path_guard_needs_a_route_only_to_the_jump_host(tmp_path):
+def test_drill_through_a_jump_host_is_allowed_without_a_direct_route_to_the_target(tmp_path):
     networks = ("192.0.2.0/24", "10.0.0.208/28")  # the jump host, and the BMCs
     routes = [Route(network=IPv4Network(it), gateway=None, metric=0) for it in networks]
     request = reboot_of_a1(tmp_path, "192.0.2.1", **machine(routes=tuple(routes)))
@@ -66,7 +66,7 @@ done
 
 
 @programs.needs("ip", "bridge")
-def test_addresses_hosted_on_returns_the_addresses_of_a_host_and_its_guests():
+def test_lookup_of_addresses_on_a_host_returns_its_own_and_those_of_its_bridged_guests():
     need_namespaces("net")
 
     class OnABridge:

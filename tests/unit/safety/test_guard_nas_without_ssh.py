@@ -53,13 +53,15 @@ def test_nas_without_ssh_is_healthy_when_a_client_mount_responds(
     )
 
 
-def test_busy_and_storage_guards_say_a_nas_without_ssh_was_not_checked(tmp_path: Path) -> None:
+def test_maintenance_and_storage_checks_report_a_nas_without_ssh_as_not_checked(
+    tmp_path: Path,
+) -> None:
     request = asked(tmp_path, mounted())
     assert answer("busy", request).because.endswith("not checked: maintenance on nas (`ssh: none`)")
     assert "not checked: arrays, pools and disks of nas" in answer("storage", request).because
 
 
-def test_health_guard_refuses_when_a_mount_from_a_nas_without_ssh_hangs(tmp_path: Path) -> None:
+def test_drill_is_refused_when_a_mount_from_a_nas_without_ssh_hangs(tmp_path: Path) -> None:
     said = refusal("healthy", asked(tmp_path, mounted(answers=False)))
     assert "these mounts from nas do not respond: /mnt/m on box" in said
 
@@ -67,7 +69,7 @@ def test_health_guard_refuses_when_a_mount_from_a_nas_without_ssh_hangs(tmp_path
 @pytest.mark.parametrize(
     "mount", [mounted("10.0.0.14:/srv"), mounted("/dev/sda1", "ext4"), mounted("nas", "tmpfs")]
 )
-def test_health_guard_refuses_a_nas_without_ssh_that_no_client_mounts(
+def test_drill_is_refused_when_a_nas_has_no_ssh_and_no_client_mounts_it(
     tmp_path: Path, mount: Mount
 ) -> None:
     said = refusal("healthy", asked(tmp_path, mount))
@@ -75,7 +77,7 @@ def test_health_guard_refuses_a_nas_without_ssh_that_no_client_mounts(
     assert "declare `ssh:` with a user and a key" in said
 
 
-def test_health_guard_refuses_when_the_mounts_of_a_nas_client_are_unreadable(
+def test_drill_is_refused_when_a_nas_has_no_ssh_and_its_clients_mounts_are_unreadable(
     tmp_path: Path,
 ) -> None:
     said = refusal("healthy", asked(tmp_path, box=unavailable("no route to host")))

@@ -64,7 +64,7 @@ def test_network_fault_on_a_node_requires_a_responding_bmc(tmp_path: Path) -> No
     ("given", "needed"),
     [({}, False), ({"cuts_network": True}, True), ({"undo": "ifreload -a"}, True)],
 )
-def test_custom_fault_requires_a_bmc_if_it_or_its_undo_changes_the_network(
+def test_custom_fault_requires_a_bmc_only_if_its_command_or_undo_changes_the_network(
     given: dict[str, object], needed: bool
 ) -> None:
     lines = {"breaks": "/root/cut", "active_if": "true", "undo": "/root/fix", "undone_if": "true"}
@@ -79,7 +79,7 @@ def test_network_fault_in_a_guest_does_not_require_a_bmc(tmp_path: Path) -> None
     )
 
 
-def test_rehearsal_does_not_require_a_bmc(tmp_path: Path) -> None:
+def test_backup_restore_rehearsal_does_not_require_a_bmc(tmp_path: Path) -> None:
     request = asked(tmp_path, rehearse(Turn(host="a1", copies=copies("box"))))
     assert answer("out-of-band", request).because == "this fault needs no BMC or power switch"
 
@@ -133,7 +133,7 @@ def test_service_restart_requires_a_bmc_only_for_a_network_service(tmp_path: Pat
         "echo 1 > /sys/class/net/eno1/device/remove",
     ],
 )
-def test_changes_network_is_true_for_commands_that_reconfigure_the_network(line: str) -> None:
+def test_commands_like_ifdown_and_netplan_apply_are_detected_as_network_changes(line: str) -> None:
     assert changes_network(line)
 
 
@@ -166,5 +166,7 @@ def test_changes_network_is_true_for_commands_that_reconfigure_the_network(line:
         "cat /sys/class/net/eno1/carrier",
     ],
 )
-def test_changes_network_is_false_for_read_only_commands(line: str) -> None:
+def test_read_only_commands_like_ip_addr_show_are_not_detected_as_network_changes(
+    line: str,
+) -> None:
     assert not changes_network(line)

@@ -24,25 +24,27 @@ class TestEtcPveBackup:
             said.because == "the newest backup of /etc/pve in a2:/srv/backups/etc-pve is 24h00m old"
         )
 
-    def test_backup_guard_refuses_an_outdated_etc_pve_backup(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_the_etc_pve_backup_is_too_old(self, tmp_path: Path) -> None:
         said = refusal("etc-pve-backup", under(request_for(tmp_path), **self.aged(9)))
         assert "is 9.0 days old (limit: 8.0); make a backup before the drill" in said
 
-    def test_backup_guard_refuses_an_etc_pve_backup_dated_in_the_future(
+    def test_drill_is_refused_when_the_etc_pve_backup_is_dated_in_the_future(
         self, tmp_path: Path
     ) -> None:
         said = refusal("etc-pve-backup", under(request_for(tmp_path), **self.aged(-1)))
         assert "dated in the future" in said
 
     @pytest.mark.parametrize("why", ["there is no file in it", "no route to host"])
-    def test_backup_guard_refuses_when_no_etc_pve_backup_is_found(
+    def test_drill_is_refused_when_the_declared_etc_pve_backup_is_not_found(
         self, tmp_path: Path, why: str
     ) -> None:
         assert why in refusal(
             "etc-pve-backup", under(request_for(tmp_path), backup=unavailable(why))
         )
 
-    def test_backup_guard_passes_when_no_proxmox_node_goes_down(self, tmp_path: Path) -> None:
+    def test_etc_pve_backup_is_not_required_when_no_proxmox_node_goes_down(
+        self, tmp_path: Path
+    ) -> None:
         asked = planned(
             request_for(tmp_path, inventory=small_site(backups={})),
             nodes_down=(),
@@ -60,7 +62,7 @@ class TestBusy:
     @pytest.mark.parametrize(
         "kind", ["vzdump", "qmigrate", "vzmigrate", "qmsnapshot", "imgcopy", "aptupdate", "novel"]
     )
-    def test_busy_guard_refuses_while_any_proxmox_task_runs(
+    def test_drill_is_refused_while_a_proxmox_task_such_as_a_backup_or_migration_runs(
         self, tmp_path: Path, kind: str
     ) -> None:
         said = refusal(
@@ -71,24 +73,28 @@ class TestBusy:
             "then try again"
         )
 
-    def test_busy_guard_ignores_an_open_console_task(self, tmp_path: Path) -> None:
+    def test_open_proxmox_console_session_does_not_block_a_drill(self, tmp_path: Path) -> None:
         asked = cluster(request_for(tmp_path), running_tasks=observed((task("vncproxy"),)))
         assert answer("busy", asked).refusal is None
 
-    def test_busy_guard_refuses_when_tasks_are_unreadable(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_the_proxmox_task_list_is_unreadable(
+        self, tmp_path: Path
+    ) -> None:
         asked = cluster(
             request_for(tmp_path), running_tasks=unavailable("it needs Sys.Audit on /nodes/a1")
         )
         assert "it needs Sys.Audit on /nodes/a1" in refusal("busy", asked)
 
     @pytest.mark.parametrize("host", ["a1", "a2", "box"])
-    def test_busy_guard_refuses_maintenance_on_a_node_or_affected_guest(
+    def test_drill_is_refused_while_a_scrub_runs_on_a_node_or_an_affected_guest(
         self, tmp_path: Path, host: str
     ) -> None:
         asked = under(request_for(tmp_path), at_work={host: observed(("scrub of pool tank",))})
         assert f"{host}: scrub of pool tank" in refusal("busy", asked)
 
-    def test_busy_guard_ignores_maintenance_in_an_unaffected_guest(self, tmp_path: Path) -> None:
+    def test_apt_running_in_an_unaffected_guest_does_not_block_a_drill(
+        self, tmp_path: Path
+    ) -> None:
         guests = small_site().model_dump(mode="json")["guests"]
         for guest in guests.values():
             guest |= {"budget": "2m", "ssh": True}
@@ -98,7 +104,9 @@ class TestBusy:
         fallen = planned(asked, blast_radius=("a2", "k1"))
         assert "k1: apt runs" in refusal("busy", fallen)
 
-    def test_busy_guard_refuses_when_a_host_cannot_be_queried(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_a_host_cannot_be_queried_for_running_maintenance(
+        self, tmp_path: Path
+    ) -> None:
         asked = under(
             request_for(tmp_path), at_work={"a2": unavailable("zfs: no answer within 8 s")}
         )
@@ -108,23 +116,25 @@ class TestBusy:
 class TestStorage:
     """A drill must not be the second failure."""
 
-    def test_storage_guard_reports_which_storage_kinds_are_absent(self, tmp_path: Path) -> None:
+    def test_storage_health_check_says_when_a_host_has_no_md_zfs_btrfs_or_ceph(
+        self, tmp_path: Path
+    ) -> None:
         said = answer("storage", request_for(tmp_path))
         assert said.because.startswith(
             "2 storages are active; a1: no md, no zfs, no btrfs, no ceph"
         )
 
-    def test_storage_guard_refuses_a_degraded_array(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_a_raid_array_is_degraded(self, tmp_path: Path) -> None:
         ill = StorageHealth(damage=("md0 has 1 of 2 disks",), seen=("md looked at",))
         said = refusal("storage", under(request_for(tmp_path), arrays={"a2": observed(ill)}))
         assert said == "storage is degraded: a2: md0 has 1 of 2 disks; repair that first"
 
-    def test_storage_guard_refuses_inactive_storage(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_a_proxmox_storage_is_inactive(self, tmp_path: Path) -> None:
         stores = observed((Store(node="a2", name="nas", active=False),))
         said = refusal("storage", cluster(request_for(tmp_path), stores=stores))
         assert "storage nas is not active on a2" in said
 
-    def test_storage_guard_refuses_when_storage_state_is_unreadable(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_the_storage_state_is_unreadable(self, tmp_path: Path) -> None:
         request = request_for(tmp_path)
         assert "403" in refusal("storage", cluster(request, stores=unavailable("403")))
         asked = under(request, arrays={"a1": unavailable("zpool: not found")})
@@ -144,7 +154,9 @@ class TestUps:
         assert said.because == "the UPS rack-ups reports OL CHRG"
 
     @pytest.mark.parametrize("status", ["OB", "OB LB", "OB DISCHRG", "OL LB", "FSD OL", "WAIT"])
-    def test_ups_guard_refuses_unless_on_mains_power(self, tmp_path: Path, status: str) -> None:
+    def test_drill_is_refused_when_the_ups_is_on_battery_or_low_on_charge(
+        self, tmp_path: Path, status: str
+    ) -> None:
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=observed(status))
         assert f"reports {status}; wait until the UPS is on mains power (OL)" in refusal(
             "ups", asked
@@ -164,19 +176,21 @@ class TestUps:
             ("COMMLOST", "check the connection"),
         ],
     )
-    def test_ups_guard_refuses_during_calibration_bypass_or_overload(
+    def test_drill_is_refused_during_ups_calibration_bypass_or_overload(
         self, tmp_path: Path, status: str, remedy: str
     ) -> None:
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=observed(status))
         assert remedy in refusal("ups", asked)
 
     @pytest.mark.parametrize("status", ["OL TRIM", "OL BOOST", "OL RB", "ONLINE", "ONLINE SLAVE"])
-    def test_ups_guard_ignores_harmless_status_flags(self, tmp_path: Path, status: str) -> None:
+    def test_ups_status_flags_like_trim_and_boost_do_not_block_a_drill(
+        self, tmp_path: Path, status: str
+    ) -> None:
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=observed(status))
         assert answer("ups", asked).because == f"the UPS rack-ups reports {status}"
 
     @pytest.mark.parametrize("status", ["OL", "OB"])
-    def test_ups_guard_queries_every_ups_including_through_a_secondary(
+    def test_drill_is_refused_when_one_of_two_declared_ups_units_is_on_battery(
         self, tmp_path: Path, status: str, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         attic = {"host": "192.0.2.99", "name": "ups", "feeds": ["a1"], "secondaries": ["a1"]}
@@ -193,12 +207,12 @@ class TestUps:
         else:
             assert "the UPS big reports OB" in refusal("ups", asked)
 
-    def test_ups_guard_refuses_when_no_host_can_query_the_ups(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_no_host_can_query_the_ups(self, tmp_path: Path) -> None:
         attic = {"host": "192.0.2.99", "name": "ups", "feeds": ["a1"]}
         asked = request_for(tmp_path, inventory=small_site(power={"supplies": {"attic": attic}}))
         assert "no login on 192.0.2.99" in refusal("ups", asked)
 
-    def test_ups_guard_refuses_when_the_ups_status_is_unreadable(self, tmp_path: Path) -> None:
+    def test_drill_is_refused_when_the_ups_status_is_unreadable(self, tmp_path: Path) -> None:
         stale = unavailable("Error: Data stale")
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=stale)
         assert "Data stale" in refusal("ups", asked)

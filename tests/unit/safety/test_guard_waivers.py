@@ -27,7 +27,7 @@ def waiving(request: Request, **waive: str) -> Request:
     return replace(request, terms=replace(request.terms, waive=named))
 
 
-def test_waiver_overrides_only_the_named_guard(tmp_path: Path) -> None:
+def test_waiving_one_safety_guard_leaves_the_other_guards_in_force(tmp_path: Path) -> None:
     def lose_a2(world: object) -> None:
         world.nodes["a2"].up_at = 1e9  # type: ignore[attr-defined]
 

@@ -45,7 +45,7 @@ def asked_at(tmp_path: Path, text: str, declared: dict[str, Any]) -> Request:
         ("2026-11-21T02:00:00+00:00", 2 * 3600.0),  # 03:00 in Berlin
     ],
 )
-def test_maintenance_window_returns_the_seconds_until_it_closes(
+def test_open_maintenance_window_returns_the_seconds_until_it_closes(
     when: str, left_s: float | None
 ) -> None:
     assert window().open_for_s(wall(when)) == left_s
@@ -60,33 +60,35 @@ def test_maintenance_window_returns_the_seconds_until_it_closes(
         ("2026-11-22T23:30:00+01:00", None),  # Sunday
     ],
 )
-def test_window_across_midnight_belongs_to_the_day_it_opens(
+def test_maintenance_window_across_midnight_belongs_to_the_day_it_opens(
     when: str, left_s: float | None
 ) -> None:
     assert Window.model_validate(NIGHT).open_for_s(wall(when)) == left_s
 
 
-def test_window_length_accounts_for_daylight_saving_changes() -> None:
+def test_maintenance_window_is_an_hour_longer_or_shorter_when_daylight_saving_changes() -> None:
     autumn = window(days=["sun"], opens="01:00")  # 2026-10-25: 03:00 is 02:00 again
     assert autumn.open_for_s(wall("2026-10-25T01:00:00+02:00")) == 5 * 3600
     spring = window(days=["sun"], opens="01:00")  # 2026-03-29: 02:00 is 03:00
     assert spring.open_for_s(wall("2026-03-29T01:00:00+01:00")) == 3 * 3600
 
 
-def test_window_from_midnight_to_midnight_covers_the_whole_day() -> None:
+def test_maintenance_window_from_midnight_to_midnight_is_open_all_day() -> None:
     whole = window(days=["sat"], opens="00:00", closes="00:00")
     assert whole.open_for_s(wall("2026-11-21T23:59:00+01:00")) == 60.0
     assert whole.open_for_s(wall("2026-11-22T00:00:00+01:00")) is None
 
 
-def test_window_guard_passes_when_no_window_is_declared(tmp_path: Path) -> None:
+def test_drill_is_allowed_at_any_time_when_no_maintenance_window_is_declared(
+    tmp_path: Path,
+) -> None:
     assert (
         answer("window", request_for(tmp_path)).because
         == "the inventory declares no maintenance window"
     )
 
 
-def test_window_guard_refuses_outside_the_maintenance_window(tmp_path: Path) -> None:
+def test_drill_is_refused_outside_the_maintenance_window(tmp_path: Path) -> None:
     said = refusal("window", asked_at(tmp_path, "2026-11-20T03:00:00+01:00", MORNING))
     assert said == (
         "the current time is outside the maintenance window (sat, sun 02:00-05:00 "
@@ -94,7 +96,7 @@ def test_window_guard_refuses_outside_the_maintenance_window(tmp_path: Path) -> 
     )
 
 
-def test_window_guard_refuses_when_the_drill_budget_exceeds_the_time_left(tmp_path: Path) -> None:
+def test_drill_is_refused_when_it_may_outlast_the_maintenance_window(tmp_path: Path) -> None:
     asked = asked_at(tmp_path, "2026-11-21T04:57:00+01:00", MORNING)
     said = refusal("window", asked)
     assert "closes in 3m00s, but the drill may take 5m00s; start earlier" in said

@@ -31,7 +31,7 @@ CHECK = "quorum_survives_without_it"
         ("old timestamp - dead?, watchdog standby", "a1", "conditional", True),
     ],
 )
-def test_two_node_reboot_is_flagged_only_if_ha_would_reset_the_survivor(
+def test_two_node_reboot_check_fails_only_if_ha_would_reset_the_surviving_node(
     survivor: str, guest_on: str, policy: str, resets: bool, tmp_path: Path
 ) -> None:
     answers = {
@@ -55,13 +55,13 @@ def test_two_node_reboot_is_flagged_only_if_ha_would_reset_the_survivor(
             call(checks_in("test_cluster")[CHECK], given)
 
 
-def test_fencing_guard_refuses_when_the_shutdown_policy_is_unknown(tmp_path: Path) -> None:
+def test_two_node_reboot_is_refused_when_the_ha_shutdown_policy_is_unknown(tmp_path: Path) -> None:
     asked = guarding.request_for(tmp_path, cut=False, lies=Lies(votes=2))
     ha = guarding.managing("vm:101", idle=("a2",))
     assert guarding.refusal("ha-fencing", guarding.cluster(asked, high_availability=ha))
 
 
-def test_ha_reset_check_is_skipped_when_ha_is_disarmed() -> None:
+def test_check_for_ha_self_fencing_is_skipped_when_ha_is_disarmed() -> None:
     ha = guarding.managing("vm:101", node="a2", disarmed=True)
     with pytest.raises(pytest.skip.Exception, match="is disarmed"):
         call(
@@ -71,6 +71,6 @@ def test_ha_reset_check_is_skipped_when_ha_is_disarmed() -> None:
 
 @needs_captures
 @pytest.mark.parametrize("name", ["200-ha-status-armed", "200-ha-status-lrm-dead"])
-def test_recorded_ha_status_shows_the_master_node_as_idle(name: str) -> None:
+def test_ha_status_parser_reports_a_master_node_with_an_idle_lrm_as_idle(name: str) -> None:
     ha = parse_ha_status(json.loads(replay(name).body)["data"])
     assert (ha.are_idle(["pve1"]), ha.are_idle(["pve2"])) == (True, False)

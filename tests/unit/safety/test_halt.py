@@ -39,7 +39,7 @@ def test_halt_reverts_a_running_drill_and_makes_it_unproven(harness: Harness) ->
     assert "guests are coming" in judged[0][1]
 
 
-def test_binary_or_directory_halt_file_still_halts_drills(tmp_path: Path) -> None:
+def test_drills_stay_halted_when_the_halt_file_is_binary_or_a_directory(tmp_path: Path) -> None:
     path = tmp_path / "lab.halted"
     path.write_bytes(b"\xff\xfe")
     assert halt_reason(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
@@ -70,7 +70,7 @@ def test_new_drill_is_refused_after_halt_until_resume(harness: Harness, family: 
     assert harness.run(fault_of(family), name="two") == "pass"
 
 
-def test_halt_while_arming_the_deadman_prevents_injection(
+def test_halt_command_while_the_deadman_is_being_armed_prevents_fault_injection(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Arming takes many seconds on a busy host; the last word before the fault is asked then."""
@@ -88,7 +88,9 @@ def test_halt_while_arming_the_deadman_prevents_injection(
     assert not harness.world.differences_from_initial_state()
 
 
-def test_halt_while_waiting_for_steady_state_prevents_injection(harness: Harness) -> None:
+def test_halt_command_during_the_steady_state_wait_prevents_fault_injection(
+    harness: Harness,
+) -> None:
     def halts() -> None:
         if harness.world.elapsed_s > 2.0:
             halt(harness.leases, "lab", "stop")
@@ -113,7 +115,7 @@ def test_halt_while_waiting_for_recovery_makes_the_drill_unproven(harness: Harne
     assert not harness.open()
 
 
-def test_halt_does_not_affect_another_site(tmp_path: Path) -> None:
+def test_halting_drills_on_one_site_does_not_halt_another_site(tmp_path: Path) -> None:
     halt(tmp_path, "lab", "x")
     assert halt_reason(tmp_path, "home") is None
     assert not resume(tmp_path, "home")

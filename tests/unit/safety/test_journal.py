@@ -76,7 +76,7 @@ def test_missing_journal_raises_journal_error(tmp_path: Path) -> None:
 
 
 @given(cut=st.integers(min_value=0, max_value=1200))
-def test_journal_truncated_anywhere_reads_as_a_prefix(
+def test_journal_truncated_at_any_byte_returns_only_its_intact_leading_entries(
     tmp_path_factory: pytest.TempPathFactory, cut: int
 ) -> None:
     path = written(tmp_path_factory.mktemp("journal"), "drill.begin", "a", "b", "drill.end")
@@ -135,7 +135,7 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, int]]:
     return seen
 
 
-def test_journal_syncs_its_directory_and_every_line(
+def test_journal_fsyncs_its_directory_on_creation_and_its_file_after_every_line(
     tmp_path: Path, calls: list[tuple[str, int]]
 ) -> None:
     journal = Journal(tmp_path / "new", SimulatedClock(Lies()))
@@ -147,7 +147,7 @@ def test_journal_syncs_its_directory_and_every_line(
         assert calls == [("write", file), ("sync", file)]
 
 
-def test_write_private_replaces_atomically_syncs_and_sets_mode_600(
+def test_private_file_is_replaced_atomically_with_fsync_and_mode_600(
     tmp_path: Path, calls: list[tuple[str, int]]
 ) -> None:
     path = tmp_path / "nas1.txt"

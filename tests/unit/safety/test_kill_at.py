@@ -60,7 +60,7 @@ def alive(pid: int) -> bool:
 
 
 @pytest.mark.parametrize("step", ["fault.planned", "fault.injected"])
-def test_kill_at_kills_the_process_and_its_children_right_after_the_journal_step(
+def test_crash_test_hook_kills_the_process_and_its_children_after_the_chosen_journal_step(
     tmp_path: Path, step: str
 ) -> None:
     assert run(tmp_path, step) == -signal.SIGKILL
@@ -73,7 +73,9 @@ def test_kill_at_kills_the_process_and_its_children_right_after_the_journal_step
     assert not alive(child)
 
 
-def test_kill_at_does_nothing_when_the_step_never_occurs(tmp_path: Path) -> None:
+def test_crash_test_hook_kills_nothing_when_the_chosen_journal_step_never_occurs(
+    tmp_path: Path,
+) -> None:
     assert run(tmp_path, "fault.of-nobody") == 0
     steps = [entry.step for entry in read(tmp_path / "drill" / "journal.jsonl").entries]
     assert steps[-1] == "tidied up"

@@ -30,7 +30,7 @@ def test_site_lock_refuses_a_second_drill_and_names_the_holder(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("left", ["", "[]", '{"who": 1}', '{"since": "x", "who": 1, "pid": 2}'])
-def test_site_lock_refuses_even_when_the_holder_record_is_malformed(
+def test_held_site_lock_refuses_a_second_drill_even_when_the_lock_file_is_malformed(
     tmp_path: Path, left: str
 ) -> None:
     with hold_site_lock("lab", "x", CLOCK, tmp_path):
@@ -60,7 +60,7 @@ def test_site_lock_records_the_uid_when_the_user_has_no_name(
     assert who.startswith(f"user {os.getuid()}@")
 
 
-def test_site_lock_does_not_block_another_site(tmp_path: Path) -> None:
+def test_lock_on_one_site_does_not_block_locking_another_site(tmp_path: Path) -> None:
     with hold_site_lock("lab", "x", CLOCK, tmp_path), hold_site_lock("home", "y", CLOCK, tmp_path):
         pass
 

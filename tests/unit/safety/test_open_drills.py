@@ -73,7 +73,7 @@ def entries(harness: Harness) -> list[Path]:
     return sorted(harness.leases.glob("lab.*.open"))
 
 
-def test_open_drill_is_found_and_recovered_from_another_directory(
+def test_unreverted_fault_is_found_and_reverted_from_another_working_directory(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left_broken(here, monkeypatch)
@@ -86,7 +86,9 @@ def test_open_drill_is_found_and_recovered_from_another_directory(
     assert there.run(fault_of("guest-stop"), name="two") == "pass"
 
 
-def test_drill_is_registered_as_open_before_the_deadman_is_armed(here: Harness) -> None:
+def test_drill_is_registered_as_in_progress_before_the_deadman_timer_is_armed(
+    here: Harness,
+) -> None:
     touched: list[str] = []
 
     def on_tick() -> None:
@@ -104,7 +106,7 @@ def test_drill_is_registered_as_open_before_the_deadman_is_armed(here: Harness) 
     assert not entries(here)
 
 
-def test_no_fault_is_injected_when_the_drill_cannot_be_registered(
+def test_no_fault_is_injected_when_the_in_progress_marker_cannot_be_written(
     here: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(path: Path, text: str) -> None:
@@ -116,7 +118,7 @@ def test_no_fault_is_injected_when_the_drill_cannot_be_registered(
     assert not here.world.bitten
 
 
-def test_plan_only_drill_is_not_registered_as_open(here: Harness) -> None:
+def test_plan_only_drill_is_not_registered_as_in_progress(here: Harness) -> None:
     drill = here.drill(plan_only=True)
     with drill.fault(fault_of("nas-block")):
         drill.recovers(mounts_answer())
@@ -137,7 +139,7 @@ LOST: dict[str, tuple[Callable[[Path], object], str]] = {
 
 
 @pytest.mark.parametrize("how", LOST)
-def test_open_drill_with_a_lost_journal_blocks_until_its_entry_is_removed(
+def test_unfinished_drill_with_a_lost_journal_blocks_new_drills_until_its_marker_is_removed(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch, how: str
 ) -> None:
     left_broken(here, monkeypatch)
@@ -157,7 +159,9 @@ def test_open_drill_with_a_lost_journal_blocks_until_its_entry_is_removed(
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "{}", '{"journal": 1, "said": ""}'])
-def test_malformed_open_drill_entry_blocks_new_drills(here: Harness, text: str) -> None:
+def test_malformed_marker_of_an_unfinished_drill_blocks_new_drills(
+    here: Harness, text: str
+) -> None:
     here.leases.mkdir(parents=True)
     (here.leases / "lab.0.open").write_text(text)
     with pytest.raises(Refusal, match=r"lab\.0\.open records an open drill but cannot be read"):
@@ -165,20 +169,22 @@ def test_malformed_open_drill_entry_blocks_new_drills(here: Harness, text: str) 
     assert entries(here)
 
 
-def test_open_drill_of_another_site_does_not_block(here: Harness) -> None:
+def test_unfinished_drill_on_another_site_does_not_block_a_new_drill(here: Harness) -> None:
     here.leases.mkdir(parents=True)
     (here.leases / "lab-2.0.open").write_text("")
     assert here.run(fault_of("guest-stop")) == "pass"
 
 
-def test_deleting_a_closed_drill_does_not_block_new_drills(here: Harness, there: Harness) -> None:
+def test_deleting_the_files_of_a_finished_drill_does_not_block_new_drills(
+    here: Harness, there: Harness
+) -> None:
     here.run(fault_of("nas-block"))
     shutil.rmtree(here.drills)
     assert there.run(fault_of("guest-stop")) == "pass"
 
 
 @pytest.mark.parametrize("family", ["guest-stop", "nas-block", "nas-stop", "memory-share"])
-def test_refusal_after_a_killed_drill_names_the_open_fault_first(
+def test_refusal_after_a_killed_drill_gives_the_unreverted_fault_as_its_first_reason(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch, family: str
 ) -> None:
     """Also where the same fault is not possible any more, because it is still there."""
@@ -191,7 +197,9 @@ def test_refusal_after_a_killed_drill_names_the_open_fault_first(
         assert first.endswith("revert it with: blackstart recover")
 
 
-def test_impossible_fault_reports_its_own_error_when_no_drill_is_open(here: Harness) -> None:
+def test_guest_stop_fault_on_an_already_stopped_guest_is_rejected_as_not_running(
+    here: Harness,
+) -> None:
     here.world.guests["box"].up_at = None
     with pytest.raises(Rejected, match="is not running on a1"):
         here.run(fault_of("guest-stop"))
@@ -226,7 +234,7 @@ def test_root_recovers_drills_of_the_inventory_owner_but_not_of_other_users(
 
 
 @needs_root
-def test_refusal_tells_another_user_to_recover_as_owner_or_root(
+def test_user_blocked_by_another_users_drill_is_told_to_recover_as_that_user_or_root(
     shared: Path, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ours = Elsewhere(shared.parent / "ours", world, machine=shared)
@@ -242,7 +250,7 @@ def test_refusal_tells_another_user_to_recover_as_owner_or_root(
     assert "blackstart recover" in said.partition("as its owner or as root, run: ")[2]
 
 
-def test_site_lock_and_halt_are_shared_between_root_and_the_owner(
+def test_site_lock_and_halt_apply_to_both_root_and_a_user_with_another_home_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Another HOME, as behind sudo -i."""
@@ -274,7 +282,7 @@ def test_site_lock_and_halt_are_shared_between_root_and_the_owner(
 
 
 @pytest.mark.parametrize("how", [None, *LOST])
-def test_open_fault_from_a_since_recreated_rack_no_longer_blocks(
+def test_unreverted_fault_no_longer_blocks_drills_after_the_test_lab_is_recreated(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch, how: str | None
 ) -> None:
     left_broken(here, monkeypatch)
@@ -287,7 +295,7 @@ def test_open_fault_from_a_since_recreated_rack_no_longer_blocks(
     assert there.run(fault_of("guest-stop")) == "pass"
 
 
-def test_open_fault_on_the_current_rack_still_blocks(
+def test_unreverted_fault_blocks_drills_while_the_test_lab_has_not_been_recreated(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = time.time() - 1.0

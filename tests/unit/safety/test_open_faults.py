@@ -39,7 +39,7 @@ def journal_of(drills: Path, *steps: str, site: str = "lab") -> None:
 @pytest.mark.parametrize(
     "after", [(), ("fault.injected",), ("fault.revert-unproven",), ("fault.revert-proven",)]
 )
-def test_fault_stays_open_until_the_journal_records_it_closed(
+def test_fault_is_listed_as_unreverted_until_the_journal_records_it_closed(
     tmp_path: Path, after: tuple[str]
 ) -> None:
     journal_of(tmp_path, PLANNED, *after)
@@ -49,7 +49,7 @@ def test_fault_stays_open_until_the_journal_records_it_closed(
     assert "reboot on a1" in str(found)
 
 
-def test_closed_fault_is_not_listed_as_open(tmp_path: Path) -> None:
+def test_fault_closed_in_the_journal_is_not_listed_as_unreverted(tmp_path: Path) -> None:
     journal_of(tmp_path, PLANNED, "fault.revert-proven", CLOSED)
     assert open_faults(tmp_path, "lab") == ()
 
@@ -66,7 +66,7 @@ def test_journal_with_an_unknown_or_unsafe_undo_raises_journal_error(
         open_faults(tmp_path, "lab")
 
 
-def test_open_faults_are_listed_newest_first(tmp_path: Path) -> None:
+def test_unreverted_faults_are_listed_newest_first(tmp_path: Path) -> None:
     journal = Journal(tmp_path / "one", SimulatedClock(Lies()))
     journal.write("drill.begin", site="lab")
     for target in ("a1", "a2", "a3"):
@@ -76,7 +76,7 @@ def test_open_faults_are_listed_newest_first(tmp_path: Path) -> None:
     assert [fault.plan.target for fault in open_faults(tmp_path, "lab")] == ["a3", "a1"]
 
 
-def test_open_faults_excludes_other_sites(tmp_path: Path) -> None:
+def test_list_of_unreverted_faults_excludes_other_sites(tmp_path: Path) -> None:
     journal_of(tmp_path, PLANNED, site="home")
     assert open_faults(tmp_path, "lab") == ()
 

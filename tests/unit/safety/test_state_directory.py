@@ -50,7 +50,9 @@ def test_relative_state_directory_is_a_usage_error(monkeypatch: pytest.MonkeyPat
         machine_directory()
 
 
-def test_shared_state_files_are_sticky_and_accessible_to_all_users(tmp_path: Path) -> None:
+def test_shared_state_directory_is_sticky_and_its_files_are_readable_by_all_users(
+    tmp_path: Path,
+) -> None:
     before = os.umask(0o077)
     try:
         os.close(open_shared_in(tmp_path / "new" / "place"))
@@ -95,7 +97,7 @@ def test_symlinks_in_the_state_directory_are_not_followed(tmp_path: Path) -> Non
     assert "stop" in str(halt_reason(tmp_path, "lab"))
 
 
-def test_fifo_in_the_state_directory_does_not_block_reads(tmp_path: Path) -> None:
+def test_fifo_in_place_of_a_state_file_gives_an_error_instead_of_hanging(tmp_path: Path) -> None:
     for name in ("lab.json", "lab.halted"):
         os.mkfifo(tmp_path / name)
     with (
@@ -118,7 +120,7 @@ def older(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return made
 
 
-def test_halt_file_in_the_legacy_directory_applies_until_resume(older: Path) -> None:
+def test_halt_file_in_the_legacy_state_directory_halts_drills_until_resume(older: Path) -> None:
     (older / "lab.halted").write_text('{"who": "anna@nuc", "since": "today", "why": "visitors"}')
     place = machine_directory()
     assert halt_reason(place, "lab") == "drills were halted by anna@nuc at today: visitors"
@@ -127,7 +129,9 @@ def test_halt_file_in_the_legacy_directory_applies_until_resume(older: Path) -> 
     assert not (older / "lab.halted").exists()
 
 
-def test_site_lock_excludes_drills_that_use_the_legacy_directory(older: Path) -> None:
+def test_site_lock_in_the_legacy_state_directory_and_in_the_new_one_block_each_other(
+    older: Path,
+) -> None:
     (older / "lab.json").write_text("")
     with (
         hold_site_lock("lab", "the old one", CLOCK, older),
@@ -143,7 +147,9 @@ def test_site_lock_excludes_drills_that_use_the_legacy_directory(older: Path) ->
         pass
 
 
-def test_only_the_default_state_directory_has_legacy_locations(older: Path, tmp_path: Path) -> None:
+def test_legacy_state_directories_are_searched_only_when_the_default_directory_is_used(
+    older: Path, tmp_path: Path
+) -> None:
     assert earlier_directories(machine_directory()) == (older,)
     assert earlier_directories(tmp_path) == ()
 

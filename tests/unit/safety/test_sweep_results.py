@@ -7,13 +7,13 @@ from pathlib import Path
 from tests.rack.sweeping import Room, digest
 
 
-def test_kill_sweep_result_is_valid_only_for_the_same_code(tmp_path: Path) -> None:
+def test_passed_crash_test_result_is_discarded_when_the_source_code_changes(tmp_path: Path) -> None:
     Room(tmp_path, code="today").keep("nas-stop@fault.active", good=True)
     assert Room(tmp_path, code="today").is_good("nas-stop@fault.active")
     assert not Room(tmp_path, code="tomorrow").is_good("nas-stop@fault.active")
 
 
-def test_failed_or_missing_kill_sweep_point_does_not_count_as_passed(tmp_path: Path) -> None:
+def test_failed_or_missing_crash_test_result_does_not_count_as_passed(tmp_path: Path) -> None:
     room = Room(tmp_path, code="today")
     room.keep("nas-stop@fault.active", good=False, why="did not end")
     assert not room.is_good("nas-stop@fault.active")

@@ -76,7 +76,9 @@ def test_drill_fails_when_an_undeclared_guest_does_not_restart(
     assert all("tolerate" in reason and "onboot" in reason for reason in named)
 
 
-def test_tolerated_undeclared_guest_may_stay_down(tmp_path: Path) -> None:
+def test_drill_passes_when_an_undeclared_guest_on_the_tolerate_list_stays_down(
+    tmp_path: Path,
+) -> None:
     accepted = {
         "path": "undeclared/a2/*",
         "reason": "a machine to play with",
@@ -98,7 +100,7 @@ def test_tolerated_undeclared_guest_may_stay_down(tmp_path: Path) -> None:
     assert harness.run(fault_of("reboot", "a2")) == "pass"
 
 
-def test_drill_waits_for_a_slow_undeclared_guest(tmp_path: Path) -> None:
+def test_drill_waits_for_a_slow_undeclared_guest_and_passes(tmp_path: Path) -> None:
     world = World(shared_site(), Lies(slow={"k1": 60.0}))
     harness = Harness(tmp_path, world, seen_by(world, without_k1()))
     assert harness.run(fault_of("reboot", "a2")) == "pass"
@@ -129,27 +131,27 @@ def plan_of(site: Site, *nodes: str, **changes: Any) -> Plan:
     return add_running_guests_to_plan(site, replace(plan, nodes_down=nodes, **changes))
 
 
-def test_blast_radius_includes_a_declared_guest_that_migrated_to_the_target() -> None:
+def test_guest_that_migrated_to_the_target_node_is_listed_in_the_blast_radius() -> None:
     plan = plan_of(told(a2="qm 101\nname: box\npct 103\n"), "a2")
     assert plan.blast_radius == ("a2", "dns2", "k1", "box")
     assert "undeclared" not in plan.prior
 
 
-def test_unnamed_undeclared_guest_is_listed_by_vmid() -> None:
+def test_undeclared_guest_without_a_name_is_listed_by_vmid_in_the_blast_radius() -> None:
     plan = plan_of(told(a2="qm 999\n"), "a2")
     assert plan.blast_radius[-1] == "undeclared guest 999"
 
 
-def test_nas_is_not_queried_for_undeclared_guests() -> None:
+def test_planning_a_fault_on_a_nas_does_not_query_it_for_undeclared_guests() -> None:
     assert plan_of(told(), "nas1").blast_radius == ("a2", "dns2", "k1")
 
 
-def test_planning_fails_when_the_node_cannot_list_its_guests() -> None:
+def test_fault_planning_is_rejected_when_the_node_cannot_list_its_guests() -> None:
     with pytest.raises(Rejected, match="no route"):
         plan_of(told(a2=Rejected("a2: no route")), "a2")
 
 
-def test_oom_fault_blast_radius_includes_undeclared_guests() -> None:
+def test_undeclared_guests_are_listed_in_the_blast_radius_of_an_out_of_memory_fault() -> None:
     world = World(shared_site())
     plan = memory_until_oom("a2").plan(site_of(world))
     known = add_running_guests_to_plan(seen_by(world, without_k1()), plan)
@@ -169,14 +171,14 @@ class TestAfterwards:
         after = with_undeclared_guests_after(told(**lists), self.BEFORE, SiteFacts(taken_at=9.0))
         return {key: it.value for key, it in after.undeclared.items()}
 
-    def test_undeclared_guest_counts_as_running_on_another_node(self) -> None:
+    def test_undeclared_guest_that_moved_to_another_node_counts_as_running(self) -> None:
         assert self.seen(a1="qm 999\n", a2="") == {"a2/998": "does not run", "a2/999": "runs"}
 
     def test_undeclared_guest_state_is_unknown_when_its_node_is_unreachable(self) -> None:
         silent = Unreachable("a2: no route")
         assert self.seen(a1="qm 999\n", a2=silent) == {"a2/998": None, "a2/999": "runs"}
 
-    def test_progress_names_the_undeclared_guests_being_waited_for(self) -> None:
+    def test_progress_output_names_the_undeclared_guests_that_have_not_restarted_yet(self) -> None:
         still_starting = SimpleNamespace(has_finished_autostart=lambda node, since: False)
         site, said = told(a1="", a2="qm 999\n"), []
         site = replace(site, guests=still_starting, facts=lambda: SiteFacts(taken_at=9.0))
