@@ -34,7 +34,9 @@ def check(pytester: pytest.Pytester, facts: str, name: str, **changes: Any) -> p
     return inner.run(pytester, "--inventory", "lab.yaml", "-k", name)
 
 
-def test_address_checks_pass_when_all_sources_agree(pytester: pytest.Pytester) -> None:
+def test_address_checks_pass_when_dhcp_dns_and_guests_agree_on_every_ip(
+    pytester: pytest.Pytester,
+) -> None:
     result = check(pytester, "agreeing()", "")
     result.assert_outcomes(passed=7)
     assert result.ret == 0
@@ -72,7 +74,7 @@ RED = [
 
 
 @pytest.mark.parametrize(("name", "facts", "said"), RED, ids=[item[0] for item in RED])
-def test_address_check_fails_and_prints_its_fix(
+def test_address_check_fails_and_prints_a_fix_for_each_known_ip_misconfiguration(
     pytester: pytest.Pytester, name: str, facts: str, said: str
 ) -> None:
     result = check(pytester, facts, name)
@@ -88,7 +90,9 @@ LEAVE = {
 ONE_SERVER = "agreeing(dhcp={'far': dhcp(partners=seen(()))})"
 
 
-def test_accepted_single_dhcp_server_is_skipped_with_its_reason(pytester: pytest.Pytester) -> None:
+def test_second_dhcp_server_check_is_skipped_when_the_owner_accepted_the_risk(
+    pytester: pytest.Pytester,
+) -> None:
     leave = {**LEAVE, "until": "2099-12-31"}
     result = check(pytester, ONE_SERVER, "second_server", accept=[leave])
     result.assert_outcomes(skipped=1)
@@ -100,7 +104,9 @@ def test_accepted_single_dhcp_server_is_skipped_with_its_reason(pytester: pytest
     )
 
 
-def test_single_dhcp_server_fails_after_its_acceptance_expires(pytester: pytest.Pytester) -> None:
+def test_second_dhcp_server_check_fails_after_the_risk_acceptance_expires(
+    pytester: pytest.Pytester,
+) -> None:
     leave = {**LEAVE, "until": "1969-12-31"}
     result = check(pytester, ONE_SERVER, "second_server", accept=[leave])
     result.assert_outcomes(failed=1)

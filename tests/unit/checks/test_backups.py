@@ -188,7 +188,9 @@ RED: list[tuple[str, Given, str]] = [
 
 
 @pytest.mark.parametrize(("name", "given", "told"), RED, ids=[name for name, _, _ in RED])
-def test_backup_check_fails_on_its_misconfiguration(name: str, given: Given, told: str) -> None:
+def test_backup_checks_fail_with_the_expected_message_on_misconfigured_backups(
+    name: str, given: Given, told: str
+) -> None:
     assert_red(FILES, name, given, told)
 
 
@@ -198,7 +200,7 @@ def test_backup_checks_pass_on_a_healthy_site(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(set(checks_in(*FILES)) - {OUT}))
-def test_backup_checks_are_unproven_when_nothing_responds(name: str) -> None:
+def test_backup_checks_are_unproven_when_no_host_or_api_responds(name: str) -> None:
     assert_unproven(FILES, name, nothing_seen())
 
 
@@ -211,10 +213,10 @@ def test_etc_pve_backup_checks_are_unproven_without_a_declared_backup(name: str)
 class TestPower:
     """What a machine does after a power cut, from whoever says so."""
 
-    def test_power_restore_check_passes_with_the_owners_attestation(self) -> None:
+    def test_power_restore_check_passes_when_the_owner_confirmed_the_firmware_setting(self) -> None:
         call(checks_in(*FILES)[POWER], attested("2099-12-31"))
 
-    def test_power_restore_check_is_unproven_without_bmc_or_attestation(self) -> None:
+    def test_power_restore_check_is_unproven_without_a_bmc_or_the_owners_confirmation(self) -> None:
         told = "nas has no BMC; check in the firmware"
         assert_unproven(FILES, POWER, nas(power_returns=None), told)
 
@@ -222,7 +224,7 @@ class TestPower:
         told = controller(restore_policy=seen("LastState", "redfish a1"))
         call(checks_in(*FILES)[POWER], site(readiness=told))
 
-    def test_a_power_switch_is_queried_like_a_bmc(self) -> None:
+    def test_power_controller_check_fails_when_a_smart_plug_refuses_queries(self) -> None:
         given = nas(power_switch=PowerSwitch.model_validate({"shelly": {"address": "192.0.2.40"}}))
         refusing = controller(answers=seen(False, "shelly nas"))
         readiness = refusing.model_copy(update={"controllers": {"nas": refusing.controllers["a1"]}})
@@ -295,7 +297,7 @@ class TestPointsToRestore:
 class TestGroups:
     """Who stands in for whom."""
 
-    def test_never_down_group_with_a_non_guest_member_is_not_a_redundancy_group(self) -> None:
+    def test_group_with_a_non_guest_member_is_left_out_of_guest_redundancy_checks(self) -> None:
         declared = inventory(never_down={"names": {"any_of": ["dns/one", "dns/two"]}})
         assert groups(declared)["never-down/names"].members == ("box", "far")
         outside = inventory(never_down={"names": {"any_of": ["dns/one", "node/nas"]}})
@@ -306,7 +308,7 @@ class TestGroups:
         group = groups(inventory(k3s=k3s))["k3s"]
         assert (group.members, group.needed) == (("box", "far", "lab"), 2)
 
-    def test_dns_guests_are_classified_as_critical(self) -> None:
+    def test_guests_that_run_dns_servers_count_as_critical_guests(self) -> None:
         assert critical_guests(inventory()) == {"box": "DNS", "far": "DNS"}
 
 

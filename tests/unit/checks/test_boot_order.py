@@ -117,7 +117,7 @@ def test_a_prediction_is_made_of_what_was_looked_at(boot_prediction, boot_graph)
 """
 
 
-def test_boot_order_check_is_unproven_for_a_host_that_was_not_read(
+def test_boot_order_check_is_unproven_for_a_host_whose_fstab_was_not_read(
     pytester: pytest.Pytester,
 ) -> None:
     pytester.makefile(".yaml", lab=inventory_text())

@@ -29,14 +29,16 @@ def started(needs, enough, gone=frozenset()) -> set[str]:
 
 
 @given(NEEDS, ENOUGH, st.frozensets(st.sampled_from(PARTS)))
-def test_boot_support_matches_the_reference_implementation(needs, enough, gone) -> None:
+def test_optimised_boot_dependency_solver_matches_the_naive_implementation(
+    needs, enough, gone
+) -> None:
     support = Support(needs, enough)
     assert support.parts == started(needs, enough)
     assert support.parts - support.without(gone) == started(needs, enough, gone)
     assert support.without(gone) <= support.parts
 
 
-def test_mutually_dependent_parts_fail_with_their_shared_dependency() -> None:
+def test_mutually_dependent_components_go_down_when_their_shared_dependency_is_lost() -> None:
     needs = {"a": [], "b": ["a", "c"], "c": ["a", "b"]}
     support = Support(needs, {"a": 0, "b": 1, "c": 1})
     assert support.without(["a"]) == {"a", "b", "c"}

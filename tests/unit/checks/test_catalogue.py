@@ -78,7 +78,7 @@ def test_every_check_has_a_severity_an_impact_and_a_docstring() -> None:
         assert ast.get_docstring(check), name
 
 
-def test_checks_catalogue_is_up_to_date() -> None:
+def test_list_of_checks_in_the_docs_matches_the_checks_in_the_code() -> None:
     if os.environ.get("BLACKSTART_WRITE_GOLDEN"):
         CATALOGUE.write_text(catalogue())
     assert CATALOGUE.read_text() == catalogue(), "its first line says how to renew it"
@@ -92,7 +92,9 @@ def test_checks_catalogue_is_up_to_date() -> None:
         ("No disk is /dev/sdb:\n\nit may change.", "No disk is /dev/sdb"),
     ],
 )
-def test_catalogue_row_is_the_first_sentence_of_the_docstring(docstring: str, row: str) -> None:
+def test_check_summary_in_the_docs_is_the_first_sentence_of_its_docstring(
+    docstring: str, row: str
+) -> None:
     assert summary(docstring) == row
 
 

@@ -242,7 +242,9 @@ RED: list[tuple[str, Given, str]] = [
 
 
 @pytest.mark.parametrize(("name", "given", "told"), RED, ids=[name for name, _, _ in RED])
-def test_cluster_check_fails_on_its_misconfiguration(name: str, given: Given, told: str) -> None:
+def test_cluster_checks_fail_with_the_expected_message_on_a_misconfigured_cluster(
+    name: str, given: Given, told: str
+) -> None:
     assert_red(FILES, name, given, told)
 
 
@@ -254,7 +256,7 @@ def test_cluster_checks_pass_on_a_healthy_site(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(checks_in(*FILES)))
-def test_cluster_checks_are_unproven_when_nothing_responds(name: str) -> None:
+def test_cluster_checks_are_unproven_when_no_host_or_api_responds(name: str) -> None:
     assert_unproven(FILES, name, nothing_seen())
 
 
@@ -290,7 +292,7 @@ class TestMemory:
             site(config(memory="15360", balloon="2048")),
         )
 
-    def test_memory_check_subtracts_the_zfs_cache(self) -> None:
+    def test_memory_check_fails_when_the_zfs_cache_leaves_too_little_for_the_guests(self) -> None:
         files = {"a1": seen(HostFiles(there={}, arc_least=12 * GIB), "ssh a1")}
         given = site(readiness=readiness(files=files))
         assert_red(FILES, "guests_fit_their_host", given, "only 2.4 GiB is available")
@@ -329,7 +331,7 @@ class TestClusters:
         )
         call(checks_in(*FILES)[UNIT], given)
 
-    def test_cluster_unit_check_is_unproven_when_a_unit_is_not_listed(self) -> None:
+    def test_cluster_service_check_is_unproven_when_the_api_does_not_list_pve_cluster(self) -> None:
         given = site(node(services=seen(SERVICES[:1], "api services")))
         assert_unproven(FILES, UNIT, given, "does not list pve-cluster")
 
@@ -349,7 +351,7 @@ def test_storage_checks_are_unproven_when_storage_is_unknown_or_hidden(name: str
     assert_unproven(FILES, name, site(hidden), "no permission to see /storage/x: pveum")
 
 
-def test_storage_server_name_in_etc_hosts_needs_no_resolver() -> None:
+def test_storage_dns_dependency_check_passes_when_the_server_is_in_etc_hosts() -> None:
     well = stores(nas={"servers": ("NAS.lab.test",)})
     hosts = node(host_names=seen(("nas.lab.test",), "api hosts")).hypervisors
     given = site(well.model_copy(update={"hypervisors": hosts}))

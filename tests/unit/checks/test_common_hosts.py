@@ -202,7 +202,7 @@ ILL: list[tuple[str, Drift, str]] = [
 
 
 @pytest.mark.parametrize(("check", "host", "words"), ILL, ids=[row[0] for row in ILL])
-def test_broken_variant_of_a_common_host_configuration_fails(
+def test_host_check_fails_when_a_common_host_configuration_is_broken(
     check: str, host: Drift, words: str
 ) -> None:
     said = ask(check, host())
@@ -220,7 +220,9 @@ def test_disk_monitoring_check_fails_for_an_unmonitored_physical_disk() -> None:
 
 
 @pytest.mark.parametrize("check", ["bridge_ports_exist", "bridge_ports_are_pinned"])
-def test_bridge_checks_skip_a_bridgeless_host_whose_ip_lacks_json(check: str) -> None:
+def test_bridge_checks_are_skipped_on_a_host_without_bridges_and_with_busybox_ip(
+    check: str,
+) -> None:
     busybox = Answer(error="exit 1: Usage: ip [OPTIONS] address|route|link")
     facts = interfaces("auto eth0", "iface eth0 inet dhcp")
     unread = parse_boot_facts("a1", {**answers(), "cards": busybox}).cards
@@ -237,7 +239,7 @@ def test_bridge_checks_skip_a_bridgeless_host_whose_ip_lacks_json(check: str) ->
         ((), "systemd-cryptenroll --tpm2-device=auto /dev/disk/by-uuid/1a,"),
     ],
 )
-def test_encrypted_root_fix_matches_the_initrd_of_the_host(
+def test_luks_unlock_fix_names_the_tool_that_the_initrd_of_the_host_supports(
     hook: tuple[str, ...], told: str
 ) -> None:
     files = answers()["files"].lines

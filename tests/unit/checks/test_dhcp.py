@@ -55,7 +55,7 @@ def test_dhcp_check_is_unproven_when_only_the_failover_partner_offers(
     result.stdout.fnmatch_lines(["*10.0.0.2 left the request to 10.0.0.1*"])
 
 
-def test_dhcp_checks_fail_on_silent_or_rogue_servers_and_are_unproven_if_unasked(
+def test_dhcp_checks_fail_on_silent_or_rogue_servers_and_are_unproven_without_a_request(
     pytester: pytest.Pytester,
 ) -> None:
     offers = {

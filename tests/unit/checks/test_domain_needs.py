@@ -103,7 +103,7 @@ def test_passthrough_usb_device_is_present_only_when_it_matches_unambiguously(
         ("no", "iommu_group", "is not bound to vfio-pci"),
     ],
 )
-def test_passthrough_pci_device_needs_an_iommu_group_and_a_driver(
+def test_passthrough_pci_device_is_unavailable_without_an_iommu_group_or_driver(
     tmp_path: Path, managed: str, file: str, why: str
 ) -> None:
     source = "<source><address domain='0x0000' bus='0x0a' slot='0x00' function='0x1'/></source>"
@@ -112,7 +112,9 @@ def test_passthrough_pci_device_needs_an_iommu_group_and_a_driver(
     assert [(it.there, it.why) for it in host.needs()] == [(not why, why)]
 
 
-def test_domain_bridge_lists_the_files_that_create_or_mention_it(tmp_path: Path) -> None:
+def test_libvirt_bridge_lookup_lists_the_config_files_that_create_or_mention_the_bridge(
+    tmp_path: Path,
+) -> None:
     host = Rooted(tmp_path, "<interface type='bridge'><source bridge='br-lab'/></interface>")
     host.put("/etc/rc.local", "ip link add br-lab type bridge")
     host.put("/etc/sysconfig/network/ifcfg-br-lab", "STARTMODE='auto'")
@@ -123,7 +125,9 @@ def test_domain_bridge_lists_the_files_that_create_or_mention_it(tmp_path: Path)
     assert need.named_in == ("/etc/libvirt/hooks/qemu", *need.made_in)
 
 
-def test_domain_socket_in_run_lists_the_unit_that_creates_its_directory(tmp_path: Path) -> None:
+def test_vhost_user_socket_lookup_finds_the_systemd_unit_that_creates_its_directory(
+    tmp_path: Path,
+) -> None:
     source = "<source mode='server' path='/var/run/switch/port1'/>"
     host = Rooted(tmp_path, f"<interface type='vhostuser'>{source}</interface>")
     host.put("/etc/systemd/system/switch.service", "RuntimeDirectory=switch")
@@ -165,7 +169,7 @@ class TestLook:
     @pytest.mark.parametrize(
         ("check", "verdict"), [("images_are_there", "fail"), ("needs_of_domains_are_there", "pass")]
     )
-    def test_domain_capture_reproduces_the_verdict_without_private_data(
+    def test_captured_libvirt_output_reproduces_the_check_verdict_without_private_data(
         self, look: Any, tmp_path: Path, check, verdict
     ) -> None:
         assert look("a1", check).exception is None
@@ -182,7 +186,7 @@ class TestLook:
             ("a1", "image_are_there", "images_are_there"),
         ],
     )
-    def test_look_rejects_a_check_that_it_cannot_capture(
+    def test_capture_command_rejects_a_check_whose_input_it_cannot_record(
         self, look: Any, host, check, said
     ) -> None:
         assert said in str(look(host, check).exception)

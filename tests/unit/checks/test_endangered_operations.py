@@ -58,7 +58,7 @@ class TestTheDecision:
             ((f"reboot:{OTHER}",), f"reboot:{NODE}", "go"),
         ],
     )
-    def test_failure_blocks_only_the_operations_that_it_endangers(
+    def test_failed_check_blocks_only_the_planned_operations_that_it_endangers(
         self, harms: Any, act: str, word: str
     ) -> None:
         found = [finding(GUEST, "fail", harms=harms), finding(NODE)]
@@ -66,11 +66,11 @@ class TestTheDecision:
         assert decision.word == word
         assert len(decision.warnings) == (word == "go")
 
-    def test_decision_without_an_operation_is_blocked_by_any_failure(self) -> None:
+    def test_any_failed_check_gives_no_go_when_no_planned_operation_is_named(self) -> None:
         found = [finding(GUEST, "fail", harms=COLD), finding(NODE)]
         assert decide(found, None, INVENTORY, TODAY).word == "no-go"
 
-    def test_unproven_finding_affects_only_the_operations_that_it_endangers(self) -> None:
+    def test_unproven_cold_start_check_leaves_a_reboot_go_and_a_cold_start_unproven(self) -> None:
         found = [finding(GUEST, "unproven", harms=COLD), finding(NODE)]
         reboot = decide(found, parse_act(f"reboot:{NODE}", INVENTORY), INVENTORY, TODAY)
         assert (reboot.word, len(reboot.elsewhere)) == ("go", 1)
@@ -79,14 +79,16 @@ class TestTheDecision:
         )
 
 
-def test_every_check_names_only_known_operations_in_harms() -> None:
+def test_checks_declare_only_known_operation_types_as_endangered() -> None:
     for name, check in EVERY.items():
         marks = [mark for mark in check.pytestmark if mark.name == "claim"]  # type: ignore[attr-defined]
         assert {*marks[0].kwargs.get("harms", ())} <= KINDS, name
 
 
 @pytest.mark.parametrize(("own", "told"), [(None, COLD), (("reboot",), ("reboot",))])
-def test_harms_of_a_finding_override_those_of_its_check(own: Any, told: Any) -> None:
+def test_endangered_operations_of_a_finding_override_the_defaults_of_its_check(
+    own: Any, told: Any
+) -> None:
     marker = SimpleNamespace(kwargs={"harms": COLD})
     item: Any = SimpleNamespace(
         name="test_x",
@@ -156,7 +158,7 @@ def on_host(line: str, **changes: Any) -> Given:
         ),
     ],
 )
-def test_endangered_operations_depend_on_the_site_layout(
+def test_dependency_finding_blocks_cold_start_and_only_the_reboots_that_it_affects(
     check: str, given: Callable[[], Given], acts: tuple[str, ...] | None
 ) -> None:
     made = given()
@@ -185,7 +187,9 @@ class TestUsualSites:
         with pytest.raises(pytest.skip.Exception, match="not a Proxmox VE node"):
             call(EVERY["own_name_is_an_address_of_its_own"], given)
 
-    def test_critical_guest_may_use_local_ceph_but_not_external_ceph(self) -> None:
+    def test_network_storage_check_passes_a_guest_on_local_ceph_and_fails_on_external_ceph(
+        self,
+    ) -> None:
         check = EVERY["critical_guest_is_not_on_the_network"]
         for servers, ends in (((), None), (("192.0.2.40",), Found)):
             ceph = StoreDefinition(name="ceph", kind="rbd", shared=True, servers=servers)

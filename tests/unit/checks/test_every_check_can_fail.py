@@ -56,13 +56,13 @@ def test_every_check_has_a_failing_test_case() -> None:
 
 
 @pytest.mark.parametrize("name", EVERY)
-def test_each_check_passes_its_healthy_case_and_fails_its_broken_cases(name: str) -> None:
+def test_every_check_passes_on_a_healthy_site_and_fails_on_its_broken_examples(name: str) -> None:
     assert verdict(EVERY[name], well(name)) == "pass"
     assert {verdict(EVERY[name], case) for case in red()[name]} == {"fail"}
 
 
 @pytest.mark.parametrize("name", EVERY)
-def test_each_check_is_unproven_when_one_of_its_sources_is_unreadable(name: str) -> None:
+def test_every_check_is_unproven_when_a_data_source_that_it_needs_is_unreadable(name: str) -> None:
     good, fallen = less(name)
     lost = {verdict for where, verdict in (*good, *fallen) if "not asked" not in where}
     if name in INVENTORY_ALONE:
@@ -73,7 +73,7 @@ def test_each_check_is_unproven_when_one_of_its_sources_is_unreadable(name: str)
 
 
 @pytest.mark.parametrize("name", EVERY)
-def test_missing_fact_never_flips_a_check_between_pass_and_fail(name: str) -> None:
+def test_missing_input_data_never_flips_a_check_between_pass_and_fail(name: str) -> None:
     good, fallen = less(name)
     assert [found for found in good if found[1] not in ("pass", "unproven")] == []
     more = [found for found in fallen if found[1] not in ("fail", "unproven")]
@@ -86,7 +86,7 @@ def test_missing_fact_never_flips_a_check_between_pass_and_fail(name: str) -> No
 
 
 @pytest.mark.parametrize("name", EVERY)
-def test_each_check_is_unproven_when_all_facts_are_missing(name: str) -> None:
+def test_every_check_is_unproven_when_all_collected_data_is_missing(name: str) -> None:
     ends = {verdict(EVERY[name], blinded(case)) for case in red()[name]}
     assert ends <= {"fail", "unproven"}  # what is declared can be wrong by itself
     nothing = "pass" if name in INVENTORY_ALONE else "unproven"
@@ -100,7 +100,7 @@ class TestWhatWouldBeSeen:
     def ends(check: Callable[..., Any], fact: Observed[Any]) -> list[str]:
         return [verdict for _, verdict in knowing_less(check, {"facts": {"failed": fact}})]
 
-    def test_fact_removal_exposes_a_check_that_passes_on_missing_data(self) -> None:
+    def test_input_removal_helper_detects_a_check_that_passes_on_missing_data(self) -> None:
         def careless(facts: Mapping[str, Observed[Any]]) -> None:
             units = facts["failed"].value if "failed" in facts else ()
             expect(not units, "failed", evidence="ssh", fix="look")
@@ -108,7 +108,7 @@ class TestWhatWouldBeSeen:
         assert verdict(careless, {"facts": {"failed": seen(("a.mount",))}}) == "fail"
         assert self.ends(careless, seen(("a.mount",))) == ["pass", "pass"]
 
-    def test_fact_removal_exposes_a_check_that_fails_on_missing_data(self) -> None:
+    def test_input_removal_helper_detects_a_check_that_fails_on_missing_data(self) -> None:
         def hasty(facts: Mapping[str, Observed[Any]]) -> None:
             units = facts["failed"].value if "failed" in facts else None
             expect(units == (), "failed", evidence="ssh", fix="look")
@@ -116,7 +116,7 @@ class TestWhatWouldBeSeen:
         assert verdict(hasty, {"facts": {"failed": seen(())}}) == "pass"
         assert self.ends(hasty, seen(())) == ["fail", "fail"]
 
-    def test_fact_removal_propagates_a_crash_instead_of_calling_it_unproven(self) -> None:
+    def test_input_removal_helper_raises_when_a_check_crashes_on_missing_data(self) -> None:
         def broken(facts: Mapping[str, Observed[Any]]) -> None:
             expect(len(facts["failed"].value) == 0, "failed", evidence="ssh", fix="look")
 

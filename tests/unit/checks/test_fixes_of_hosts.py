@@ -35,7 +35,7 @@ EXPORTER = {"listening": "0016", "systemd +": "node_exporter.service running ena
         ("pools_have_their_disks", {"pools": "btrfs DEGRADED 0a"}, "btrfs replace", "{"),
     ],
 )
-def test_fix_uses_the_tools_that_the_host_has(
+def test_suggested_network_or_storage_fix_names_only_tools_installed_on_the_host(
     check: str, parts: dict[str, str], printed: str, absent: str
 ) -> None:
     verdict, said = Look("", check, "fail", parts).answer()

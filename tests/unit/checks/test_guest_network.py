@@ -46,7 +46,7 @@ RED: list[tuple[dict[str, Any], str]] = [
 
 
 @pytest.mark.parametrize(("case", "told"), RED, ids=[told for _, told in RED])
-def test_guest_bridge_check_fails_and_cites_the_interfaces_file(
+def test_guest_bridge_check_cites_etc_network_interfaces_when_a_bridge_is_misconfigured(
     case: dict[str, Any], told: str
 ) -> None:
     with pytest.raises(Found, match=told) as found:

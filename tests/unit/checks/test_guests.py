@@ -197,7 +197,9 @@ RED: list[tuple[str, Given, str]] = [
 
 
 @pytest.mark.parametrize(("name", "given", "told"), RED, ids=[name for name, _, _ in RED])
-def test_guest_check_fails_on_its_misconfiguration(name: str, given: Given, told: str) -> None:
+def test_guest_checks_fail_with_the_expected_message_on_a_misconfigured_guest(
+    name: str, given: Given, told: str
+) -> None:
     assert_red(FILES, name, given, told)
 
 
@@ -208,7 +210,7 @@ def test_guest_checks_pass_on_a_healthy_site(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(checks_in(*FILES)))
-def test_guest_checks_are_unproven_when_nothing_responds(name: str) -> None:
+def test_guest_checks_are_unproven_when_no_host_or_api_responds(name: str) -> None:
     assert_unproven(FILES, name, nothing_seen())
 
 
@@ -216,7 +218,7 @@ class TestWhatIsNoFinding:
     """Benign things that must stay green."""
 
     @pytest.mark.parametrize("machine", [None, "q35", "q35,viommu=virtio", "pc", "virt"])
-    def test_pinned_machine_check_is_skipped_for_an_unpinned_machine_type(
+    def test_qemu_machine_version_check_is_skipped_when_the_version_is_not_pinned(
         self, machine: str | None
     ) -> None:
         with pytest.raises(pytest.skip.Exception, match="box is not pinned"):
@@ -271,7 +273,7 @@ class TestWhatATokenIsNotShown:
         given = site(content("a1/local", *without(part), rights=audit))
         assert_unproven(FILES, VOLUME, given, told)
 
-    def test_missing_iso_image_fails_with_only_the_audit_privilege(self) -> None:
+    def test_missing_iso_image_fails_even_when_the_token_has_only_the_audit_privilege(self) -> None:
         audit = {**RIGHTS, "/storage/local": seen(("Datastore.Audit",)), "/vms/101": seen(())}
         given = site(content("a1/local", *without("debian"), rights=audit))
         assert_red(FILES, VOLUME, given, "debian.iso does not exist")

@@ -58,7 +58,7 @@ SAID = [
 
 
 @pytest.mark.parametrize(("said", "may_come"), SAID)
-def test_stopped_guest_is_given_up_only_if_ha_will_not_start_it(
+def test_drill_stops_waiting_for_a_stopped_guest_only_if_ha_will_not_start_it(
     said: Observed[HighAvailability], may_come: bool
 ) -> None:
     assert ("k1" in find_guests_left_stopped(booted(said), ("a2",), 0.0)) is not may_come

@@ -25,7 +25,7 @@ def test_host_checks_pass_on_a_healthy_host(check: str) -> None:
 
 
 @pytest.mark.parametrize(("check", "drift", "words"), RED, ids=[row[0] for row in RED])
-def test_host_check_fails_on_its_misconfiguration_with_evidence(
+def test_host_checks_fail_with_the_expected_message_on_a_misconfigured_host(
     check: str, drift: Drift, words: str
 ) -> None:
     said = ask(check, drift())
@@ -146,7 +146,7 @@ shows a fact that a check stops needing or begins to need, which test_checks_red
 
 
 @pytest.mark.parametrize("check", checks())
-def test_unreadable_fact_makes_a_host_check_unproven_and_never_fails_it(check: str) -> None:
+def test_unreadable_input_makes_a_host_check_unproven_and_never_fails_it(check: str) -> None:
     needed, inventory = set(), site()
     for name in HostBootFacts.model_fields:
         lost = Observed[object](source=f"ssh a1: {name}", error="no answer within 5 s")
@@ -202,7 +202,9 @@ UNSURE: list[tuple[str, Drift, str]] = [
 
 
 @pytest.mark.parametrize(("check", "drift", "words"), UNSURE)
-def test_host_check_is_unproven_on_partial_evidence(check: str, drift: Drift, words: str) -> None:
+def test_host_check_is_unproven_when_the_collected_data_is_inconclusive(
+    check: str, drift: Drift, words: str
+) -> None:
     said = ask(check, drift())
     assert said.verdict == "unproven", said
     assert words in said.words
@@ -239,13 +241,13 @@ FINE: list[tuple[str, Drift]] = [
 
 
 @pytest.mark.parametrize(("check", "drift"), FINE)
-def test_host_check_passes_an_intentional_configuration(check: str, drift: Drift) -> None:
+def test_host_checks_pass_unusual_but_deliberate_configurations(check: str, drift: Drift) -> None:
     inventory = site(compose={})
     said = ask(check, drift(), inventory)
     assert said.verdict == "pass", said
 
 
-def test_volume_check_fails_for_a_declared_project_without_containers() -> None:
+def test_docker_volume_check_fails_for_a_declared_compose_project_without_containers() -> None:
     said = ask("volumes_have_their_containers", engine(), site(), host="box")
     assert said.verdict == "fail"
     assert "it has project shop" in said.words
@@ -298,7 +300,9 @@ NOT_HERE: list[tuple[str, Drift, str]] = [
 
 
 @pytest.mark.parametrize(("check", "drift", "words"), NOT_HERE)
-def test_inapplicable_host_check_states_its_evidence(check: str, drift: Drift, words: str) -> None:
+def test_host_check_that_does_not_apply_is_skipped_with_the_reason(
+    check: str, drift: Drift, words: str
+) -> None:
     said = ask(check, drift())
     assert said.verdict == "n/a", said
     assert words in said.words
@@ -315,12 +319,12 @@ def test_container_restart_check_is_skipped_when_docker_is_disabled() -> None:
     assert "docker.service disabled, docker.socket disabled" in said.words
 
 
-def test_mount_finding_names_the_affected_declared_mounts() -> None:
+def test_failed_fstab_check_names_the_affected_mount_from_the_inventory() -> None:
     facts = fstab("192.0.2.20:/export/media /mnt/media nfs defaults")
     assert ask("network_mount_is_not_required", facts, host="box").touches == ("media",)
 
 
-def test_second_resolver_is_required_only_if_the_first_is_part_of_the_site() -> None:
+def test_second_resolver_is_required_only_if_the_first_is_a_machine_in_the_inventory() -> None:
     """A router, as every installer leaves it; with a machine of the site it is another matter."""
     router = ask("host_has_a_second_resolver", but(resolvers=("192.0.2.1",)))
     assert (router.verdict, "not use another machine" in router.words) == ("n/a", True)
@@ -337,7 +341,7 @@ def nodes_with(*measured: str) -> dict[str, HostBootFacts]:
 @pytest.mark.parametrize(
     ("measured", "verdict"), [((), "n/a"), (("a2",), "fail"), (("a1", "a2"), "pass")]
 )
-def test_monitoring_check_fails_only_if_other_nodes_are_monitored(
+def test_monitoring_check_fails_an_unmonitored_node_only_if_other_nodes_are_monitored(
     measured: tuple[str, ...], verdict: str
 ) -> None:
     assert asked_of_all("node_is_measured", nodes_with(*measured)) == verdict
@@ -380,7 +384,7 @@ MD = "md0 : active raid1 sdc1[1] sdd1[0]"
         ("pools_have_their_disks", lambda: saying("pools", f"btrfs DEGRADED {BTRFS}"), False),
     ],
 )
-def test_degraded_mirror_blocks_only_the_operations_that_it_endangers(
+def test_degraded_but_working_disk_mirror_does_not_block_a_reboot(
     check: str, drift: Drift, works: bool
 ) -> None:
     """A mirror that works boots from the disk that is left: its reboot is warned of."""
@@ -413,7 +417,7 @@ def test_pool_check_is_unproven_when_btrfs_state_is_unknown() -> None:
     assert (said.verdict, "whether btrfs" in said.words) == ("unproven", True)
 
 
-def test_a_known_boot_loader_without_any_kernel_fails() -> None:
+def test_kernel_check_fails_when_grub_is_installed_but_no_kernel_image_exists() -> None:
     facts = well()
     kernels = facts.kernels.value.model_copy(update={"images": ()})
     loader = facts.loader.value.model_copy(update={"named": "", "grub": ("/boot/grub/grub.cfg",)})

@@ -77,7 +77,7 @@ def pytest_configure(config):
 """
 
 
-def test_host_parameter_comes_from_blackstart_whatever_the_plugin_order(
+def test_host_parameter_comes_from_the_inventory_even_when_testinfra_loads_last(
     pytester: pytest.Pytester,
 ) -> None:
     """testinfra gives a parameter of its own to whatever asks for ``host``."""

@@ -15,7 +15,7 @@ from blackstart.plugin.checks import finding_of
 from tests.unit.host_boots import saying, well
 
 
-def test_host_view_raises_unproven_for_an_unreadable_fact() -> None:
+def test_reading_an_unavailable_host_value_in_a_check_raises_unproven() -> None:
     missing = Observed[Any](source="ssh a1: lsblk", error="no answer")
     boot = HostView({"a1": well().model_copy(update={"devices": missing})}, "a1")
     assert boot.units == well().units.value
@@ -23,12 +23,12 @@ def test_host_view_raises_unproven_for_an_unreadable_fact() -> None:
         _ = boot.devices
 
 
-def test_host_view_raises_attribute_error_for_an_unknown_fact() -> None:
+def test_reading_a_misspelled_host_value_in_a_check_raises_attribute_error() -> None:
     with pytest.raises(AttributeError, match="no fact 'unit'"):
         _ = HostView({"a1": well()}, "a1").unit
 
 
-def test_host_view_evidence_cites_given_lines_and_each_source_once() -> None:
+def test_failed_host_check_cites_config_lines_and_each_command_that_it_read_once() -> None:
     boot = HostView({"a1": well()}, "a1")
     boot.skip_in_container()
     shares = [line for line in boot.fstab if line.fstype == "nfs"]
@@ -43,7 +43,7 @@ def test_host_view_evidence_cites_given_lines_and_each_source_once() -> None:
     )
 
 
-def test_host_view_skip_cites_the_fact_that_was_read_last() -> None:
+def test_skipped_host_check_cites_the_command_whose_output_it_read_last() -> None:
     boot = HostView({"a1": well()}, "a1")
     with pytest.raises(pytest.skip.Exception, match=r"^no disk$"):
         boot.skip("no disk")

@@ -31,7 +31,7 @@ def both(path: str, value: object) -> Evidence:
     return put(put(good(), "before", path, value), "after", path, value)
 
 
-def test_addresses_stable_passes_when_mac_address_dns_and_certificate_agree() -> None:
+def test_stable_address_check_passes_when_mac_ip_dns_and_certificate_agree() -> None:
     judged = box(good())
     assert judged.verdict is Verdict.PASS
     assert judged.reason == (
@@ -48,7 +48,9 @@ def test_addresses_stable_passes_when_mac_address_dns_and_certificate_agree() ->
     ],
     ids=["capitals", "with its prefix", "beside a bridge of docker"],
 )
-def test_addresses_stable_accepts_equivalent_address_notations(interfaces: object) -> None:
+def test_stable_address_check_passes_when_the_same_mac_or_ip_is_written_differently(
+    interfaces: object,
+) -> None:
     assert box(put(good(), "after", INTERFACES, interfaces)).verdict is Verdict.PASS
 
 
@@ -105,7 +107,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_addresses_stable_fails_when_an_address_changed(name: str) -> None:
+def test_stable_address_check_fails_when_a_guest_address_changed_after_the_fault(name: str) -> None:
     evidence, said = BROKEN[name]
     judged = box(evidence)
     assert (judged.verdict, judged.reason) == (FAIL, said)
@@ -153,13 +155,13 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_addresses_stable_is_unproven_when_facts_are_missing(name: str) -> None:
+def test_stable_address_check_is_unproven_when_address_data_is_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     judged = box(evidence)
     assert (judged.verdict, judged.reason) == (UNPROVEN, said)
 
 
-def test_addresses_stable_is_unproven_without_running_guests() -> None:
+def test_stable_address_check_is_unproven_when_no_running_guest_is_declared() -> None:
     inventory = site(guests={}, dns=None, compose={}, certificates={})
     (judged,) = addresses_stable().judge(good(inventory=inventory))
     assert (judged.verdict, judged.target) == (UNPROVEN, "home")

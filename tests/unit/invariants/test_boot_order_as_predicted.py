@@ -59,7 +59,7 @@ def judged(evidence: Evidence, predicted: Prediction | None = None) -> dict[str,
     return {item.target: item for item in found}
 
 
-def test_boot_order_passes_each_stage_that_recovered_as_predicted() -> None:
+def test_boot_order_check_passes_when_everything_starts_in_the_predicted_order() -> None:
     found = judged(drill())
     assert list(found) == STAGES
     assert {item.verdict for item in found.values()} == {PASS}
@@ -79,7 +79,7 @@ def test_boot_order_fails_when_a_guest_responds_before_its_dependency() -> None:
     )
 
 
-def test_boot_order_tolerates_a_gap_of_one_sampling_interval() -> None:
+def test_boot_order_check_passes_when_the_order_is_off_by_one_sampling_interval() -> None:
     assert judged(drill(dns__maas=68.0))["stage 4"].verdict is PASS
 
 
@@ -93,7 +93,7 @@ def test_boot_order_fails_when_recovery_is_far_later_than_predicted() -> None:
     assert judged(drill(guest__maas=190.0))["stage 3"].verdict is PASS
 
 
-def test_boot_order_reports_but_does_not_judge_unmeasured_times() -> None:
+def test_boot_order_check_passes_a_late_guest_whose_predicted_time_was_never_measured() -> None:
     found = judged(drill(guest__maas=230.0), prediction(measured=False))["stage 3"]
     assert found.verdict is PASS
     assert "guest/maas: predicted at least 0.0s, came back after 3m49s to 3m50s" in found.evidence
@@ -107,7 +107,7 @@ def test_boot_order_fails_when_a_guest_predicted_to_recover_does_not() -> None:
     )
 
 
-def test_boot_order_allows_for_nodes_that_are_powered_on_later() -> None:
+def test_boot_order_check_passes_when_a_node_is_late_because_it_was_powered_on_later() -> None:
     late = {"node/nas1": 120.0, "mount/pve1-vms": 120.0, "mount/pve2-vms": 120.0}
     evidence = replace(
         drill(node__nas1=150.0, mount__pve1_vms=165.0, mount__pve2_vms=170.0), later_s=late
@@ -167,13 +167,13 @@ def test_boot_order_is_unproven_when_the_boot_graph_is_incomplete() -> None:
     assert of_guest.verdict is UNPROVEN
 
 
-def test_boot_order_passes_when_a_mount_responds_later_than_its_users() -> None:
+def test_boot_order_check_passes_when_a_mount_responds_later_than_the_guests_on_it() -> None:
     given = sites.with_guest(inputs(3), "docker1", scsi0="nas-vms:1/x.raw")
     found = judged(drill(mount__pve1_vms=250.0), prediction(given, measured=False))
     assert {item.verdict for item in found.values()} == {PASS}
 
 
-def test_boot_order_needs_only_the_first_resolver_for_a_name_dependency() -> None:
+def test_boot_order_check_passes_a_mount_by_hostname_once_any_dns_server_is_up() -> None:
     given = by_name(inputs(3), "pve1")
     late_maas = drill(guest__maas=200.0, dns__maas=210.0, mount__pve1_vms=90.0, dhcp__maas=205.0)
     late_maas = with_series(late_maas, came("guest/docker1", 240.0))

@@ -38,7 +38,9 @@ def then(before: tuple[Container, ...], after: tuple[Container, ...]) -> Evidenc
     ],
     ids=["alone", "another order", "a finished one is no loss", "two of one service"],
 )
-def test_containers_run_passes_when_services_and_sentinel_are_unchanged(evidence: Evidence) -> None:
+def test_container_check_passes_when_compose_services_and_a_marker_file_are_unchanged(
+    evidence: Evidence,
+) -> None:
     judged = shop(evidence)
     assert (judged.target, judged.verdict) == ("shop", Verdict.PASS)
     assert judged.reason == "web running as before, and the sentinel file is unchanged"
@@ -93,7 +95,9 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_containers_run_fails_when_containers_or_data_changed(name: str) -> None:
+def test_container_check_fails_when_containers_or_their_data_changed_after_the_fault(
+    name: str,
+) -> None:
     evidence, said = BROKEN[name]
     judged = shop(evidence)
     assert (judged.verdict, judged.reason) == (FAIL, said)
@@ -128,13 +132,13 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_containers_run_is_unproven_when_facts_are_missing(name: str) -> None:
+def test_container_check_is_unproven_when_container_state_is_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     judged = shop(evidence)
     assert (judged.verdict, judged.reason) == (UNPROVEN, said)
 
 
-def test_containers_run_is_unproven_without_a_compose_project() -> None:
+def test_container_check_is_unproven_when_no_compose_project_is_declared() -> None:
     judged = shop(good(inventory=site(compose={})))
     assert (judged.verdict, judged.target) == (UNPROVEN, "home")
     assert judged.reason == "the inventory declares no Compose project"

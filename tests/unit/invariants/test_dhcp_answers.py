@@ -48,7 +48,7 @@ def maas(evidence: Evidence) -> Judgement:
     return judged
 
 
-def test_dhcp_answers_passes_when_the_server_recovers_in_budget() -> None:
+def test_dhcp_check_passes_when_the_server_recovers_within_its_time_limit() -> None:
     judged = maas(drill())
     assert judged.verdict is PASS
     assert judged.reason == (
@@ -57,14 +57,14 @@ def test_dhcp_answers_passes_when_the_server_recovers_in_budget() -> None:
     )
 
 
-def test_dhcp_answers_passes_with_two_declared_servers_on_one_network() -> None:
+def test_dhcp_check_passes_with_two_declared_servers_on_one_network() -> None:
     pair = site(dhcp={"maas": SERVER, "spare": {**SERVER, "address": "192.0.2.9"}})
     evidence = replace(drill(before=TWO, after=TWO), inventory=pair)
     evidence = replace(evidence, during=(*evidence.during, series("dhcp/spare")))
     assert {item.verdict for item in dhcp_answers().judge(evidence)} == {PASS}
 
 
-def test_dhcp_answers_is_unproven_when_a_partner_leaves_offers_to_its_peer() -> None:
+def test_dhcp_check_is_unproven_for_a_failover_server_when_only_its_peer_makes_offers() -> None:
     """One that is gone is told by its own probe."""
     pair = site(dhcp={"maas": SERVER, "spare": {**SERVER, "address": "192.0.2.9"}})
     evidence = replace(drill(before=TWO, after=ALONE), inventory=pair)
@@ -96,7 +96,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_dhcp_answers_fails_when_offers_are_missing_or_unexpected(name: str) -> None:
+def test_dhcp_check_fails_when_offers_are_missing_or_unexpected(name: str) -> None:
     evidence, said = BROKEN[name]
     judged = maas(evidence)
     assert (judged.verdict, judged.reason) == (FAIL, said)
@@ -131,7 +131,7 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_dhcp_answers_is_unproven_when_facts_are_missing(name: str) -> None:
+def test_dhcp_check_is_unproven_when_data_on_offers_is_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     judged = maas(evidence)
     assert judged.verdict is UNPROVEN
@@ -209,23 +209,25 @@ LEASES = {
 
 
 @pytest.mark.parametrize("name", LEASES)
-def test_dhcp_answers_judges_lease_and_renewal_where_trials_are_allowed(name: str) -> None:
+def test_dhcp_check_verdict_depends_on_getting_and_renewing_a_test_lease_when_enabled(
+    name: str,
+) -> None:
     evidence, verdict, said = LEASES[name]
     judged = maas(evidence)
     assert (judged.verdict, judged.reason) == (verdict, said)
 
 
-def test_dhcp_answers_ignores_lease_trials_that_were_not_allowed() -> None:
+def test_dhcp_check_ignores_failed_test_leases_when_the_inventory_does_not_enable_them() -> None:
     assert maas(replace(leased(ILL, ILL), inventory=INVENTORY)).verdict is PASS
 
 
-def test_dhcp_answers_is_unproven_without_a_dhcp_server() -> None:
+def test_dhcp_check_is_unproven_when_no_dhcp_server_is_declared() -> None:
     (judged,) = dhcp_answers().judge(good())
     assert (judged.target, judged.verdict) == ("home", UNPROVEN)
 
 
 @pytest.mark.parametrize("name", [*BROKEN, *UNKNOWN])
-def test_dhcp_answers_never_passes_because_evidence_was_removed(name: str) -> None:
+def test_failed_or_unproven_dhcp_check_never_passes_after_evidence_is_removed(name: str) -> None:
     evidence = {**BROKEN, **UNKNOWN}[name][0]
     whens: tuple[When, When] = ("before", "after")
     for losses in (pair for size in (1, 2) for pair in combinations(whens, size)):
@@ -237,7 +239,7 @@ def test_dhcp_answers_never_passes_because_evidence_was_removed(name: str) -> No
     assert maas(replace(evidence, during=good().during)).verdict is not PASS
 
 
-def test_dhcp_offers_are_compared_reported_if_unread_and_tied_to_their_guest() -> None:
+def test_changed_or_unread_dhcp_offers_are_reported_and_the_server_maps_to_its_guest() -> None:
     evidence = drill(after=TWO)
     found = compare(evidence.before, evidence.after, rebooted=frozenset({"a1"}))
     (item,) = [item for item in found if item.path.startswith("offers")]

@@ -161,7 +161,7 @@ def poorer(evidence: Evidence) -> Iterator[tuple[str, Evidence]]:
         yield f"{item.subject}: no answer", replace(evidence, during=(*others, mute))
 
 
-def test_every_invariant_class_has_a_test_case() -> None:
+def test_every_post_fault_check_class_has_a_test_case() -> None:
     modules = [
         import_module(f"{package.__name__}.{it.name}")
         for it in pkgutil.iter_modules(package.__path__)
@@ -179,7 +179,9 @@ def test_every_invariant_class_has_a_test_case() -> None:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_each_invariant_passes_healthy_evidence_and_fails_broken_evidence(name: str) -> None:
+def test_every_post_fault_check_passes_on_a_healthy_site_and_fails_on_a_broken_one(
+    name: str,
+) -> None:
     item = CASES[name]
     assert {*verdicts(item.invariant, item.well).values()} == {PASS}
     assert item.broken
@@ -188,7 +190,7 @@ def test_each_invariant_passes_healthy_evidence_and_fails_broken_evidence(name: 
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_missing_evidence_gives_unproven_and_never_a_false_fail_or_pass(name: str) -> None:
+def test_removing_evidence_never_flips_a_post_fault_check_between_pass_and_fail(name: str) -> None:
     item = CASES[name]
     missed = {where: verdicts(item.invariant, less) for where, less in poorer(item.well)}
     assert [where for where, found in missed.items() if FAIL in found.values()] == []
@@ -201,7 +203,7 @@ def test_missing_evidence_gives_unproven_and_never_a_false_fail_or_pass(name: st
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_each_invariant_is_unproven_when_all_evidence_is_missing(name: str) -> None:
+def test_every_post_fault_check_is_unproven_when_all_evidence_is_missing(name: str) -> None:
     item = CASES[name]
     nothing = replace(blinded(item.well), during=())
     assert {*verdicts(item.invariant, nothing).values()} == {UNPROVEN}

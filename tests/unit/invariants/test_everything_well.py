@@ -33,11 +33,13 @@ def promised(inventory: Inventory) -> set[str]:
     return {promise.name for promise in everything_well(inventory)}
 
 
-def test_everything_well_includes_each_invariant_the_inventory_supports() -> None:
+def test_default_recovery_checks_are_selected_for_all_components_in_the_inventory() -> None:
     assert promised(WHOLE) == set(ALL)
     assert promised(RACK) == set(ALL) - {"virtual-addresses-held"}
 
 
 @pytest.mark.parametrize("name", sorted(ALL))
-def test_everything_well_omits_invariants_for_undeclared_components(name: str) -> None:
+def test_default_recovery_checks_omit_components_that_the_inventory_does_not_declare(
+    name: str,
+) -> None:
     assert name not in promised(WHOLE.model_copy(update=ALL[name]))

@@ -20,13 +20,13 @@ def box(evidence: Evidence) -> tuple[Verdict, str]:
     return judged["box"].verdict, judged["box"].reason
 
 
-def test_guests_boot_passes_when_the_guest_recovers_in_budget() -> None:
+def test_guest_boot_check_passes_when_the_guest_recovers_within_its_time_limit() -> None:
     verdict, reason = box(good())
     assert verdict is PASS
     assert reason == "the guest is running and has booted; recovered after 30s to 31s, budget 60s"
 
 
-def test_guests_boot_judges_all_guests_except_those_declared_off() -> None:
+def test_guest_boot_check_gives_a_verdict_for_all_guests_except_those_declared_off() -> None:
     judged = {item.target: item for item in guests_boot().judge(good())}
     assert set(judged) == {"box", "far"}
     assert (
@@ -34,7 +34,7 @@ def test_guests_boot_judges_all_guests_except_those_declared_off() -> None:
     )
 
 
-def test_guests_boot_is_unproven_for_a_node_without_guests() -> None:
+def test_guest_boot_check_is_unproven_for_a_node_without_guests() -> None:
     (judged,) = guests_boot("a3").judge(good())
     assert (judged.verdict, judged.target) == (UNPROVEN, "a3")
     assert judged.reason == "no running guest is declared on a3"
@@ -74,7 +74,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_guests_boot_fails_when_a_guest_does_not_recover(name: str) -> None:
+def test_guest_boot_check_fails_when_a_guest_does_not_recover(name: str) -> None:
     evidence, said = BROKEN[name]
     verdict, reason = box(evidence)
     assert verdict is FAIL
@@ -174,20 +174,20 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_guests_boot_is_unproven_when_facts_are_missing(name: str) -> None:
+def test_guest_boot_check_is_unproven_when_guest_state_is_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     verdict, reason = box(evidence)
     assert verdict is UNPROVEN
     assert reason.startswith(said)
 
 
-def test_guests_boot_is_unproven_when_the_guest_was_already_stopped() -> None:
+def test_guest_boot_check_is_unproven_when_the_guest_was_stopped_before_the_fault() -> None:
     ill = put(good(), "before", "guests.box.status", seen("stopped"))
     ill = put(ill, "after", "guests.box.status", seen("stopped"))
     assert box(ill)[0] is UNPROVEN
 
 
-def test_guests_boot_fails_when_any_probe_of_a_guest_recovers_late() -> None:
+def test_guest_boot_check_fails_when_any_probe_of_a_guest_recovers_too_late() -> None:
     slow = series("guest/box", (101.0, 181.0)).model_copy(update={"probe": "agent box"})
     evidence = good(during=(*good().during, slow))
     verdict, reason = box(evidence)
@@ -195,7 +195,7 @@ def test_guests_boot_fails_when_any_probe_of_a_guest_recovers_late() -> None:
     assert reason == "probe agent box was still failing 80s after the fault; its budget is 60s"
 
 
-def test_guests_boot_shortens_its_reason_but_keeps_all_evidence() -> None:
+def test_guest_boot_check_truncates_a_long_message_but_keeps_all_evidence_lines() -> None:
     evidence = good(during=())
     for field in ("status", "booted", "node"):
         evidence = put(evidence, "after", f"guests.box.{field}", lost())
@@ -204,7 +204,7 @@ def test_guests_boot_shortens_its_reason_but_keeps_all_evidence() -> None:
     assert len(judged.evidence) == 4
 
 
-def test_guests_boot_does_not_pass_when_samples_end_before_the_wait() -> None:
+def test_guest_boot_check_does_not_pass_when_probing_stopped_before_the_drill_ended() -> None:
     """Samples that stop before the end prove no hold, however long they were good."""
     late = with_series(good(ended_at=ENDED + 60), series("guest/box", (101.0, 131.0)))
     assert box(late)[0] is not PASS

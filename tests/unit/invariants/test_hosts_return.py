@@ -30,7 +30,7 @@ def only(evidence: Evidence) -> Judgement:
     return judged
 
 
-def test_hosts_return_passes_when_the_host_recovers_in_budget() -> None:
+def test_host_recovery_check_passes_when_the_host_is_back_within_its_time_limit() -> None:
     judged = only(drill(101.0, 135.0))
     assert (judged.target, judged.verdict) == ("a1", Verdict.PASS)
     assert judged.reason == "recovered after 34s to 35s, budget 60s"
@@ -49,19 +49,19 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_hosts_return_fails_when_the_host_does_not_recover(name: str) -> None:
+def test_host_recovery_check_fails_when_the_host_does_not_recover(name: str) -> None:
     evidence, said = BROKEN[name]
     judged = only(evidence)
     assert (judged.verdict, judged.reason) == (Verdict.FAIL, said)
 
 
-def test_hosts_return_is_unproven_without_system_state_or_samples() -> None:
+def test_host_recovery_check_is_unproven_without_systemd_state_or_probe_samples() -> None:
     unread = put(drill(101.0, 135.0), "after", "hosts.a1.system_state", lost())
     assert only(unread).verdict is Verdict.UNPROVEN
     assert only(good(inventory=PLAIN, during=())).verdict is Verdict.UNPROVEN
 
 
-def test_hosts_return_is_unproven_when_all_hosts_are_hypervisors_or_nas() -> None:
+def test_plain_host_recovery_check_is_unproven_when_all_hosts_are_hypervisors_or_nas() -> None:
     judged = only(good())
     assert (judged.target, judged.verdict) == ("home", Verdict.UNPROVEN)
     assert judged.reason == "the inventory declares no host without guests or exports"

@@ -148,7 +148,7 @@ def verdicts(invariant: Invariant, evidence: Evidence) -> dict[str, Verdict]:
 @settings(deadline=None, max_examples=400)
 @given(drills(), st.lists(loss(), min_size=1, max_size=3))
 @example(good(), [])
-def test_no_invariant_passes_because_evidence_was_removed(
+def test_failed_or_unproven_post_fault_check_never_passes_after_evidence_is_removed(
     evidence: Evidence, losses: list[Callable[[Evidence], Evidence]]
 ) -> None:
     poorer = evidence
@@ -163,7 +163,9 @@ def test_no_invariant_passes_because_evidence_was_removed(
 
 
 @pytest.mark.parametrize("invariant", INVARIANTS, ids=str)
-def test_every_invariant_passes_on_complete_healthy_evidence(invariant: Invariant) -> None:
+def test_every_post_fault_check_passes_on_complete_evidence_of_a_healthy_site(
+    invariant: Invariant,
+) -> None:
     """Or the property above would hold of nothing."""
     assert set(verdicts(invariant, good()).values()) == {Verdict.PASS}
 
@@ -209,7 +211,7 @@ NEEDED = {
     [item for item in INVARIANTS[1:] if item.name in NEEDED],
     ids=lambda item: item.name,
 )
-def test_invariant_is_unproven_when_a_required_fact_is_missing(
+def test_post_fault_check_is_unproven_when_data_that_it_requires_is_missing(
     invariant: Invariant, when: When
 ) -> None:
     for path in NEEDED[invariant.name]:
@@ -217,7 +219,7 @@ def test_invariant_is_unproven_when_a_required_fact_is_missing(
         assert Verdict.UNPROVEN in without.values(), path
 
 
-def test_every_invariant_is_unproven_without_evidence() -> None:
+def test_every_post_fault_check_is_unproven_without_collected_data_or_targets() -> None:
     empty = good(during=())
     for when in WHENS:
         for path in PATHS:

@@ -28,14 +28,16 @@ def mounted(when: When, *changes: dict[str, object]) -> Evidence:
     return put(good(), when, "mounts.media", seen(found))
 
 
-def test_mounts_answer_passes_when_the_mount_recovers_in_budget() -> None:
+def test_mount_check_passes_when_the_mount_recovers_within_its_time_limit() -> None:
     judged = media(good())
     assert (judged.name, judged.target, judged.verdict) == ("mounts-answer", "media", Verdict.PASS)
     assert judged.reason == "/mnt/media on box: recovered after 34s to 35s, budget 60s"
 
 
 @pytest.mark.parametrize("server", ["192.0.2.20", "nas", "store.lab.test", "store"])
-def test_mounts_answer_accepts_any_name_or_address_of_the_server(server: str) -> None:
+def test_mount_check_passes_when_the_source_is_any_name_or_ip_of_the_declared_server(
+    server: str,
+) -> None:
     assert media(mounted("after", {"source": f"{server}:/export/media/"})).verdict is Verdict.PASS
 
 
@@ -50,7 +52,7 @@ def test_mounts_answer_accepts_any_name_or_address_of_the_server(server: str) ->
         ("nas:/media", "nfs4", FAIL),
     ],
 )
-def test_mounts_answer_matches_an_smb_source_against_the_declared_share(
+def test_mount_check_passes_an_smb_mount_only_if_its_source_is_the_declared_share(
     source: str, fstype: str, verdict: Verdict
 ) -> None:
     evidence = mounted("before", {"source": "//nas/Media", "fstype": "cifs"})
@@ -101,7 +103,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_mounts_answer_fails_when_the_mount_does_not_recover(name: str) -> None:
+def test_mount_check_fails_when_the_mount_does_not_recover(name: str) -> None:
     evidence, said = BROKEN[name]
     judged = media(evidence)
     assert (judged.verdict, judged.reason) == (FAIL, said)
@@ -143,17 +145,17 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_mounts_answer_is_unproven_when_facts_are_missing(name: str) -> None:
+def test_mount_check_is_unproven_when_mount_state_is_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     judged = media(evidence)
     assert (judged.verdict, judged.reason) == (UNPROVEN, said)
 
 
-def test_mounts_answer_passes_when_the_mount_never_went_down() -> None:
+def test_mount_check_passes_when_the_mount_never_went_down() -> None:
     assert media(with_series(good(), series(MEDIA))).verdict is Verdict.PASS
 
 
-def test_mounts_answer_is_unproven_without_declared_mounts() -> None:
+def test_mount_check_is_unproven_when_no_mount_is_declared() -> None:
     judged = media(good(inventory=site(mounts={})))
     assert (judged.verdict, judged.target) == (UNPROVEN, "home")
     assert judged.reason == "the inventory declares no mount"

@@ -20,13 +20,13 @@ def ns(evidence: Evidence) -> Judgement:
     return judged
 
 
-def test_names_resolve_passes_when_all_declared_names_resolve() -> None:
+def test_dns_check_passes_when_all_declared_names_resolve() -> None:
     judged = ns(good())
     assert (judged.name, judged.target, judged.verdict) == ("names-resolve", "ns", Verdict.PASS)
     assert judged.reason == "3 names resolve; no probe failed, budget 60s"
 
 
-def test_names_resolve_ignores_the_order_of_addresses() -> None:
+def test_dns_check_passes_when_addresses_are_returned_in_another_order() -> None:
     assert ns(put(good(), "after", WWW, seen(("192.0.2.62", "192.0.2.61")))).verdict is Verdict.PASS
 
 
@@ -60,7 +60,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_names_resolve_fails_on_a_wrong_or_missing_answer(name: str) -> None:
+def test_dns_check_fails_on_a_wrong_or_missing_answer(name: str) -> None:
     evidence, said = BROKEN[name]
     judged = ns(evidence)
     assert (judged.verdict, judged.reason) == (FAIL, said)
@@ -94,20 +94,20 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_names_resolve_is_unproven_when_facts_are_missing(name: str) -> None:
+def test_dns_check_is_unproven_when_query_results_are_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     judged = ns(evidence)
     assert (judged.verdict, judged.reason) == (UNPROVEN, said)
 
 
-def test_names_resolve_fails_a_broken_name_although_another_was_already_broken() -> None:
+def test_dns_check_fails_for_a_newly_broken_name_even_if_another_was_broken_before() -> None:
     evidence = put(good(), "before", BOX, seen(()))
     judged = ns(put(evidence, "after", WWW, seen((), "dns")))
     assert judged.verdict is FAIL
     assert judged.reason.startswith("ns resolves www.lab.test to no address (dns)")
 
 
-def test_names_resolve_gives_a_verdict_for_each_dns_server() -> None:
+def test_dns_check_gives_a_separate_verdict_for_each_dns_server() -> None:
     servers = {
         "ns": {"address": "192.0.2.62"},
         "second": {"address": "192.0.2.63"},
@@ -122,7 +122,7 @@ def test_names_resolve_gives_a_verdict_for_each_dns_server() -> None:
 
 
 @pytest.mark.parametrize("dns", [None, {"servers": {}, "names": {}}])
-def test_names_resolve_is_unproven_without_declared_servers_or_names(dns: object) -> None:
+def test_dns_check_is_unproven_without_declared_servers_or_names(dns: object) -> None:
     judged = ns(good(inventory=site(dns=dns)))
     assert judged.verdict is UNPROVEN
     assert judged.reason == "the inventory declares no DNS server, or no name to resolve"

@@ -43,14 +43,14 @@ def judged(item: Evidence) -> Judgement:
         ((80.0, 99.0), (80.0, 99.0), Verdict.PASS),  # before the fault
     ],
 )
-def test_never_down_counts_only_time_when_all_members_are_down(
+def test_redundant_group_counts_as_down_only_while_all_its_members_are_down(
     box: Down, far: Down, verdict: Verdict
 ) -> None:
     members = [series(name, down) for name, down in zip(MEMBERS, (box, far), strict=True)]
     assert judged(evidence(*members)).verdict is verdict
 
 
-def test_never_down_failure_states_the_outage_length_and_the_limit() -> None:
+def test_redundant_group_outage_message_states_the_downtime_and_the_allowed_limit() -> None:
     both = [series(name, (120.0, 137.0)) for name in MEMBERS]
     assert judged(evidence(*both)).reason == (
         "guest/box, guest/far were all down at once for 16s; at most 5.0s is allowed"
@@ -66,7 +66,7 @@ def answering(whole: Series, at: float, *, ok: bool) -> Series:
     return whole.model_copy(update={"samples": samples})
 
 
-def test_never_down_splits_an_outage_at_a_successful_probe() -> None:
+def test_redundant_group_passes_when_a_successful_probe_splits_an_outage_into_short_ones() -> None:
     once = series("guest/far", (110.0, 118.0))
     far = answering(once, 114.0, ok=True)  # 3 s, an answer, 2 s
     assert judged(evidence(series("guest/box", (110.0, 118.0)), far)).verdict is Verdict.PASS
@@ -79,19 +79,19 @@ def silent(subject: str, began: float, ended: float) -> Series:
     return whole.model_copy(update={"samples": kept, "asked": len(kept)})
 
 
-def test_never_down_is_unproven_when_all_members_have_a_sampling_gap() -> None:
+def test_redundant_group_uptime_is_unproven_when_all_members_have_a_sampling_gap() -> None:
     found = judged(evidence(*(silent(name, 120.0, 130.0) for name in MEMBERS)))
     assert found.verdict is Verdict.UNPROVEN
     assert "guest/box, guest/far may all have been down at once for 10s" in found.reason
 
 
-def test_never_down_is_unproven_when_one_member_is_down_and_one_unsampled() -> None:
+def test_redundant_group_uptime_is_unproven_when_one_member_is_down_and_one_unsampled() -> None:
     far = series("guest/far", (119.0, 131.0))
     found = judged(evidence(silent("guest/box", 120.0, 130.0), far))
     assert found.verdict is Verdict.UNPROVEN
 
 
-def test_never_down_is_unproven_for_a_sampling_gap_between_failed_probes() -> None:
+def test_redundant_group_uptime_is_unproven_for_a_sampling_gap_between_failed_probes() -> None:
     members = (silent(name, 120.0, 140.0) for name in MEMBERS)
     both = (answering(answering(it, 120.0, ok=False), 140.0, ok=False) for it in members)
     found = judged(evidence(*both))
@@ -99,30 +99,30 @@ def test_never_down_is_unproven_for_a_sampling_gap_between_failed_probes() -> No
     assert "may all have been down" in found.reason
 
 
-def test_never_down_joins_a_sampling_gap_with_the_following_outage() -> None:
+def test_redundant_group_uptime_is_unproven_when_a_gap_plus_an_outage_exceed_the_limit() -> None:
     box = silent("guest/box", 120.0, 124.0)
     for at in (124.0, 125.0, 126.0, 127.0, 128.0):
         box = answering(box, at, ok=False)
     assert judged(evidence(box, series("guest/far", (118.0, 132.0)))).verdict is Verdict.UNPROVEN
 
 
-def test_never_down_is_unproven_when_a_member_was_not_probed() -> None:
+def test_redundant_group_uptime_is_unproven_when_a_member_was_not_probed() -> None:
     found = judged(evidence(series("guest/box")))
     assert found.verdict is Verdict.UNPROVEN
     assert "guest/far was not probed" in found.reason
 
 
-def test_never_down_does_not_fail_when_one_member_is_down_and_one_unprobed() -> None:
+def test_redundant_group_uptime_is_unproven_when_one_member_is_down_and_one_unprobed() -> None:
     found = judged(evidence(series("guest/box", (120.0, 140.0))))
     assert found.verdict is Verdict.UNPROVEN
     assert "guest/far was not probed" in found.reason
 
 
-def test_never_down_is_unproven_when_a_probe_crashed() -> None:
+def test_redundant_group_uptime_is_unproven_when_a_probe_crashed() -> None:
     broken = series("guest/far").model_copy(update={"broken": "no such program"})
     assert judged(evidence(series("guest/box"), broken)).verdict is Verdict.UNPROVEN
 
 
-def test_never_down_is_not_judged_for_a_cold_start() -> None:
+def test_redundant_group_uptime_is_not_checked_when_the_whole_site_is_powered_off() -> None:
     both = [series(name, (BEGAN, ENDED)) for name in MEMBERS]
     assert never_all_down().judge(replace(evidence(*both), fault="cold-start")) == ()

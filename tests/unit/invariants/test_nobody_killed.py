@@ -35,7 +35,7 @@ def with_lines(*lines: str, before: tuple[str, ...] = ()) -> Evidence:
     return put(evidence, "after", "hosts.a1.oom_lines", seen(lines, "journalctl"))
 
 
-def test_nobody_killed_passes_for_each_node_without_oom_kills() -> None:
+def test_oom_check_passes_for_nodes_without_oom_kills() -> None:
     found = judged(one_boot())
     assert {name: item.verdict for name, item in found.items()} == {
         "a1": Verdict.PASS,
@@ -43,13 +43,13 @@ def test_nobody_killed_passes_for_each_node_without_oom_kills() -> None:
     }
 
 
-def test_oom_killed_guest_fails_with_its_name_and_the_log_line() -> None:
+def test_oom_check_fails_with_the_name_of_the_killed_guest_and_the_log_line() -> None:
     item = judged(with_lines(BOX))["a1"]
     assert item.verdict is Verdict.FAIL
     assert item.reason == f"the kernel of a1 killed box (journalctl): {BOX}"
 
 
-def test_oom_kill_of_a_host_process_fails() -> None:
+def test_oom_check_fails_when_a_host_process_was_killed() -> None:
     line = KILL.format(group="/system.slice/pvedaemon.service")
     item = judged(with_lines(line))["a1"]
     assert item.verdict is Verdict.FAIL
@@ -80,7 +80,7 @@ def test_oom_kill_missing_from_the_journal_is_detected_by_the_kernel_counter() -
         assert "the system journal does not name" in item.reason
 
 
-def test_unreadable_oom_log_passes_when_the_kill_counter_is_unchanged() -> None:
+def test_oom_check_passes_with_an_unreadable_log_when_the_kill_counter_is_unchanged() -> None:
     evidence = put(one_boot(), "after", "hosts.a1.oom_lines", lost(error="no kernel lines"))
     assert judged(evidence)["a1"].verdict is Verdict.PASS
 
@@ -116,20 +116,20 @@ def test_newest_oom_kill_is_found_in_a_log_with_hundreds_of_older_ones(tmp_path:
     assert item.reason.startswith("the kernel of a1 killed box (ssh here: journalctl -k -b)")
 
 
-def test_nobody_killed_is_unproven_after_the_node_rebooted() -> None:
+def test_oom_check_is_unproven_after_the_node_rebooted() -> None:
     item = judged(good())["a1"]
     assert item.verdict is Verdict.UNPROVEN
     assert "a1 has rebooted" in item.reason
 
 
-def test_nobody_killed_is_unproven_without_guests() -> None:
+def test_oom_check_is_unproven_when_no_guest_is_declared() -> None:
     bare = site(**{**document(), "guests": {}, "dns": None, "compose": {}, "services": {},
                    "certificates": {}, "mounts": {}})  # fmt: skip
     (item,) = nobody_killed().judge(good(inventory=bare))
     assert item.verdict is Verdict.UNPROVEN
 
 
-def test_killed_guest_extracts_the_vmid_from_the_cgroup() -> None:
+def test_vmid_of_an_oom_killed_guest_is_parsed_from_the_cgroup_in_the_log_line() -> None:
     assert killed_guest(BOX) == 101
     assert killed_guest(KILL.format(group="/lxc/102/ns/init.scope")) == 102
     assert killed_guest(KILL.format(group="/user.slice")) is None

@@ -71,7 +71,7 @@ def judged(evidence: Evidence) -> dict[str, Judgement]:
     return found
 
 
-def test_nodes_ready_passes_when_k3s_nodes_and_api_are_ready() -> None:
+def test_k3s_check_passes_when_nodes_and_api_server_are_ready() -> None:
     found = judged(drill())
     assert {item.verdict for item in found.values()} == {PASS}
     assert found["k3s"].reason == "2 k3s nodes are ready and have kept their addresses"
@@ -114,14 +114,14 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_nodes_ready_fails_only_the_broken_k3s_target(name: str) -> None:
+def test_k3s_check_fails_only_for_the_broken_node_list_or_api_server(name: str) -> None:
     evidence, target, said = BROKEN[name]
     found = judged(evidence)
     assert (found[target].verdict, found[target].reason) == (FAIL, said)
     assert {item.verdict for key, item in found.items() if key != target} == {PASS}
 
 
-def test_new_unready_k3s_node_does_not_fail_nodes_ready() -> None:
+def test_k3s_check_passes_when_the_only_unready_node_joined_after_the_fault() -> None:
     later = K3sNode(name="new", ready=False, why="no condition Ready", addresses=())
     found = judged(drill(after=with_nodes(node("box"), node("far"), later)))
     assert found["k3s"].verdict is PASS
@@ -173,13 +173,13 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_nodes_ready_is_unproven_when_facts_are_missing(name: str) -> None:
+def test_k3s_check_is_unproven_when_node_or_api_server_state_is_missing(name: str) -> None:
     evidence, target, said = UNKNOWN[name]
     found = judged(evidence)[target]
     assert (found.verdict, found.reason) == (UNPROVEN, said)
 
 
-def test_nodes_ready_is_unproven_without_k3s() -> None:
+def test_k3s_check_is_unproven_when_no_k3s_cluster_is_declared() -> None:
     (found,) = nodes_ready().judge(good())
     assert (found.target, found.verdict) == ("home", UNPROVEN)
 
@@ -198,7 +198,7 @@ LOSSES: list[tuple[When, str]] = [(when, leaf) for when in ("before", "after") f
 
 
 @pytest.mark.parametrize("name", [*BROKEN, *UNKNOWN])
-def test_nodes_ready_never_passes_because_evidence_was_removed(name: str) -> None:
+def test_failed_or_unproven_k3s_check_never_passes_after_evidence_is_removed(name: str) -> None:
     evidence = {**BROKEN, **UNKNOWN}[name][0]
     whole = judged(evidence)
     for losses in (pair for size in (1, 2) for pair in combinations(LOSSES, size)):
@@ -229,7 +229,7 @@ def test_nodes_ready_never_passes_because_evidence_was_removed(name: str) -> Non
         (with_server(verified=seen(False)), "k3s/servers/box/verified", "identity"),
     ],
 )
-def test_each_changed_k3s_fact_gets_its_difference_class(
+def test_changed_k3s_version_or_node_is_reported_as_one_difference_with_its_category(
     after: K3sFacts, path: str, klass: str
 ) -> None:
     evidence = drill(after=after)

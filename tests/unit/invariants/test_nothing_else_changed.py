@@ -40,7 +40,7 @@ def test_new_boot_id_of_the_rebooted_node_is_an_expected_change() -> None:
         ("service-restart", "a1", ("a1", "box"), FAIL),
     ],
 )
-def test_oom_kill_is_an_expected_change_only_on_the_memory_fault_target(
+def test_oom_kill_is_an_expected_change_only_on_the_node_put_under_memory_pressure(
     fault: str, host: str, fallen: tuple[str, ...], verdict: Verdict
 ) -> None:
     evidence = put(good(), "after", "hosts.a1.boot_id", seen("first"))
@@ -79,7 +79,7 @@ CHANGES = [
 
 
 @pytest.mark.parametrize(("path", "value", "said"), CHANGES, ids=[item[0] for item in CHANGES])
-def test_nothing_else_changed_fails_on_an_undeclared_change(
+def test_drift_check_fails_on_an_unexpected_change_after_the_fault(
     path: str, value: Any, said: str
 ) -> None:
     judged = home(put(good(), "after", path, value))
@@ -101,11 +101,13 @@ def test_nothing_else_changed_fails_on_an_undeclared_change(
         ("guests.lab.interfaces", seen({})),
     ],
 )
-def test_nothing_else_changed_ignores_volatile_facts(path: str, value: Any) -> None:
+def test_drift_check_ignores_volatile_values_such_as_uptime_and_free_memory(
+    path: str, value: Any
+) -> None:
     assert home(put(good(), "after", path, value)).verdict is Verdict.PASS
 
 
-def test_nothing_else_changed_ignores_lines_rotated_out_of_the_kernel_log() -> None:
+def test_drift_check_ignores_lines_rotated_out_of_the_kernel_log() -> None:
     assert home(put(good(), "before", "hosts.a1.oom_lines", seen(("old",)))).verdict is Verdict.PASS
 
 
@@ -118,7 +120,7 @@ def tolerating(path: str, until: str) -> Evidence:
 @pytest.mark.parametrize(
     "path", ["hosts/a1/failed_units", "hosts/*/failed_units/x.*", "hosts/a1/failed_units/x.service"]
 )
-def test_tolerated_change_passes_until_its_expiry_date(path: str) -> None:
+def test_drift_check_passes_an_allowlisted_change_until_the_entry_expires(path: str) -> None:
     assert home(tolerating(path, "2026-06-15")).verdict is Verdict.PASS
     judged = home(tolerating(path, "2026-06-14"))
     assert judged.verdict is FAIL
@@ -126,11 +128,13 @@ def test_tolerated_change_passes_until_its_expiry_date(path: str) -> None:
 
 
 @pytest.mark.parametrize("path", ["hosts/a2/failed_units", "hosts/a1/failed", "hosts/a1/mounts"])
-def test_tolerance_does_not_cover_other_paths(path: str) -> None:
+def test_drift_check_fails_when_the_allowlist_entry_names_another_host_or_setting(
+    path: str,
+) -> None:
     assert home(tolerating(path, "2026-12-31")).verdict is FAIL
 
 
-def test_reboot_outside_the_blast_radius_fails_nothing_else_changed() -> None:
+def test_drift_check_fails_when_a_host_outside_the_blast_radius_rebooted() -> None:
     assert home(good(blast_radius=("a2",))).verdict is FAIL
 
 
@@ -147,7 +151,7 @@ MISSING = [
 
 
 @pytest.mark.parametrize(("path", "value", "said"), MISSING, ids=[item[2] for item in MISSING])
-def test_nothing_else_changed_is_unproven_when_a_fact_is_unreadable_afterwards(
+def test_drift_check_is_unproven_when_a_value_is_unreadable_after_the_fault(
     path: str, value: Any, said: str
 ) -> None:
     judged = home(put(good(), "after", path, value))
@@ -155,7 +159,7 @@ def test_nothing_else_changed_is_unproven_when_a_fact_is_unreadable_afterwards(
 
 
 @pytest.mark.parametrize(("path", "value", "said"), MISSING, ids=[item[2] for item in MISSING])
-def test_nothing_else_changed_is_unproven_when_a_fact_was_never_readable(
+def test_drift_check_is_unproven_when_a_value_is_unreadable_before_and_after_the_fault(
     path: str, value: Any, said: str
 ) -> None:
     both = put(put(good(), "before", path, value), "after", path, value)
@@ -172,7 +176,7 @@ def test_nothing_else_changed_is_unproven_when_a_fact_was_never_readable(
         ("hypervisor", ("a1",), UNPROVEN),  # no client shows anything of it
     ],
 )
-def test_nothing_else_changed_skips_only_an_unaffected_nas_without_ssh(
+def test_drift_check_skips_a_host_without_ssh_only_if_it_is_a_nas_outside_the_fault(
     role: str, fallen: tuple[str, ...], verdict: Verdict
 ) -> None:
     evidence = good()

@@ -37,7 +37,7 @@ def judged(item: Evidence) -> Judgement:
     return found
 
 
-def test_others_resolve_passes_when_the_second_server_always_answers() -> None:
+def test_dns_failover_check_passes_when_the_second_server_answers_throughout_the_outage() -> None:
     found = judged(evidence())
     assert (found.target, found.verdict) == ("two", Verdict.PASS)
     assert "3 names resolved during the outage; no probe failed, budget 5.0s" in found.reason
@@ -53,13 +53,13 @@ def test_others_resolve_passes_when_the_second_server_always_answers() -> None:
         ((BEGAN + HELD + 2, BEGAN + 90), Verdict.PASS),
     ],
 )
-def test_others_resolve_judges_only_the_time_while_the_fault_was_active(
+def test_dns_failover_check_counts_failed_queries_only_while_the_first_server_is_down(
     down: tuple[float, float], verdict: Verdict
 ) -> None:
     assert judged(with_series(evidence(), series("dns/two", down))).verdict is verdict
 
 
-def test_others_resolve_fails_when_the_second_server_answers_only_from_cache() -> None:
+def test_dns_failover_check_fails_when_the_surviving_server_can_answer_only_from_cache() -> None:
     detail = f"{FROM_CACHE}: SERVFAIL to blackstart-1.lab.test"
     whole = series("dns/two")
     samples = tuple(
@@ -73,7 +73,7 @@ def test_others_resolve_fails_when_the_second_server_answers_only_from_cache() -
     )
 
 
-def test_others_resolve_is_unproven_without_samples() -> None:
+def test_dns_failover_check_is_unproven_when_the_second_server_was_never_queried() -> None:
     empty = series("dns/two").model_copy(update={"samples": (), "asked": 0})
     assert judged(with_series(evidence(), empty)).verdict is Verdict.UNPROVEN
     none = evidence()
@@ -83,18 +83,18 @@ def test_others_resolve_is_unproven_without_samples() -> None:
     assert "dns/two was not probed" in found.reason
 
 
-def test_others_resolve_is_unproven_with_fewer_queries_than_names() -> None:
+def test_dns_failover_check_is_unproven_with_fewer_queries_than_declared_names() -> None:
     seldom = series("dns/two", period=30.0)
     found = judged(with_series(evidence(hold_s=1.0), seldom))
     assert found.verdict is Verdict.UNPROVEN
     assert "was queried only 2 times in 60s, too few for 3 declared names" in found.reason
 
 
-def test_others_resolve_is_unproven_when_the_fault_was_not_held() -> None:
+def test_dns_failover_check_is_unproven_when_the_first_server_was_not_kept_down() -> None:
     assert judged(evidence(withheld_s=0.0)).verdict is Verdict.UNPROVEN
 
 
-def test_others_resolve_is_unproven_without_a_second_dns_server() -> None:
+def test_dns_failover_check_is_unproven_without_a_second_dns_server() -> None:
     for inventory in (site(), site(dns=None, certificates={})):
         (found,) = others_resolve().judge(evidence(inventory=inventory))
         assert found.verdict is Verdict.UNPROVEN

@@ -36,7 +36,7 @@ def drill(before: DhcpFacts, after: DhcpFacts, **inventory: Any) -> Evidence:
     )
 
 
-def test_dropping_the_omapi_duplicate_of_a_new_reservation_is_no_change() -> None:
+def test_dhcp_reservation_check_passes_when_only_a_duplicate_omapi_entry_disappears() -> None:
     evidence = drill(server((CONFIGURED,), (DYNAMIC,)), server((CONFIGURED,)))
     assert [it.verdict for it in reservations_kept().judge(evidence)] == ["pass"]
     changes = (it for it in compare(evidence.before, evidence.after) if it.path.startswith("dhcp/"))
@@ -61,7 +61,7 @@ def test_dropping_the_omapi_duplicate_of_a_new_reservation_is_no_change() -> Non
     ],
     ids=["omapi-only", "hand-edit", "deleted", "other-address"],
 )
-def test_lost_address_fails_although_the_guest_still_has_it(
+def test_lost_dhcp_reservation_fails_even_though_the_guest_still_has_the_address(
     before: DhcpFacts, after: DhcpFacts, cause: str
 ) -> None:
     for invariant in (reservations_kept(), addresses_stable()):
@@ -70,7 +70,7 @@ def test_lost_address_fails_although_the_guest_still_has_it(
         assert cause in failed.reason
 
 
-def test_undeclared_client_fails_unless_tolerated() -> None:
+def test_lost_dhcp_reservation_of_an_undeclared_client_fails_unless_allowlisted() -> None:
     mac = "52:54:00:00:00:99"
     before = server((), (DYNAMIC.model_copy(update={"mac": mac, "addresses": ("192.0.2.99",)}),))
     (judged,) = reservations_kept().judge(drill(before, server()))
@@ -91,7 +91,7 @@ def test_undeclared_client_fails_unless_tolerated() -> None:
         ("dhcp/a2/recorded", server((CONFIGURED,), (DYNAMIC,)), "fail"),
     ],
 )
-def test_tolerated_host_entries_cover_their_address(
+def test_lost_dhcp_reservation_passes_only_if_its_host_entry_is_allowlisted(
     path: str, before: DhcpFacts, verdict: str
 ) -> None:
     tolerate = [{"path": path, "reason": "retired", "until": "2099-01-01"}]
@@ -101,6 +101,6 @@ def test_tolerated_host_entries_cover_their_address(
         assert bool(failed) == (verdict == "fail"), (invariant.name, failed)
 
 
-def test_unreadable_server_is_unproven() -> None:
+def test_dhcp_reservation_check_is_unproven_when_the_server_is_unreadable() -> None:
     (judged,) = reservations_kept().judge(drill(server((CONFIGURED,)), UNREADABLE))
     assert judged.verdict == "unproven"

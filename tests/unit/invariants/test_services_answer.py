@@ -19,7 +19,7 @@ def shop(evidence: Evidence) -> Judgement:
     return judged
 
 
-def test_services_answer_passes_when_the_service_recovers_in_budget() -> None:
+def test_service_check_passes_when_the_service_recovers_within_its_time_limit() -> None:
     judged = shop(good())
     assert (judged.name, judged.target, judged.verdict) == ("services-answer", "shop", Verdict.PASS)
     assert judged.reason == "recovered after 34s to 35s, budget 60s"
@@ -42,7 +42,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_services_answer_fails_when_the_service_does_not_recover(name: str) -> None:
+def test_service_check_fails_when_the_service_does_not_recover(name: str) -> None:
     evidence, said = BROKEN[name]
     judged = shop(evidence)
     assert (judged.verdict, judged.reason) == (FAIL, said)
@@ -59,12 +59,12 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_services_answer_is_unproven_when_evidence_is_missing(name: str) -> None:
+def test_service_check_is_unproven_when_probe_results_are_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     judged = shop(evidence)
     assert (judged.verdict, judged.reason) == (UNPROVEN, said)
 
 
-def test_services_answer_is_unproven_without_declared_services() -> None:
+def test_service_check_is_unproven_when_no_service_is_declared() -> None:
     judged = shop(good(inventory=site(services={})))
     assert (judged.verdict, judged.target) == (UNPROVEN, "home")

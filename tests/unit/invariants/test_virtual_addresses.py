@@ -52,26 +52,26 @@ def held(evidence: Evidence) -> Judgement:
 ALL_WELL = {"box": PASS, "far": PASS, "home": PASS}
 
 
-def test_virtual_address_that_moves_between_its_holders_passes() -> None:
+def test_virtual_ip_check_passes_when_the_ip_moves_between_its_declared_hosts() -> None:
     assert verdicts(moved()) == ALL_WELL
     assert held(moved()).verdict is PASS
     assert held(moved()).reason == f"{VIP} is held by far; before the fault it was held by box"
 
 
-def test_virtual_address_that_did_not_move_is_reported_with_its_holder() -> None:
+def test_virtual_ip_check_names_the_current_host_when_the_ip_did_not_move() -> None:
     assert held(moved(after=("box",))).reason == f"{VIP} is held by box"
 
 
-def test_undeclared_virtual_address_that_moves_fails_both_guests() -> None:
+def test_address_check_fails_for_both_guests_when_an_undeclared_virtual_ip_moves() -> None:
     assert verdicts(moved({})) == {"box": FAIL, "far": FAIL, "home": FAIL}
 
 
-def test_virtual_address_on_an_undeclared_holder_fails() -> None:
+def test_address_check_fails_when_a_virtual_ip_moves_to_a_host_not_declared_for_it() -> None:
     own = {"names": {"address": VIP, "held_by": ["box"]}}
     assert verdicts(moved(own)) == {"box": PASS, "far": FAIL, "home": FAIL}
 
 
-def test_virtual_address_without_declared_holders_may_move_to_any_host() -> None:
+def test_virtual_ip_without_declared_hosts_may_move_to_any_host() -> None:
     evidence = moved({"ingress": {"address": VIP}})
     assert verdicts(evidence) == ALL_WELL
     (judged,) = virtual_addresses_held().judge(evidence)
@@ -113,7 +113,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_virtual_addresses_held_fails_without_exactly_one_holder(name: str) -> None:
+def test_virtual_ip_check_fails_unless_exactly_one_host_has_the_ip(name: str) -> None:
     evidence, said = BROKEN[name]
     assert (held(evidence).verdict, held(evidence).reason) == (FAIL, said)
 
@@ -139,6 +139,6 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_virtual_addresses_held_is_unproven_when_facts_are_missing(name: str) -> None:
+def test_virtual_ip_check_is_unproven_when_interface_data_is_missing(name: str) -> None:
     evidence, said = UNKNOWN[name]
     assert (held(evidence).verdict, held(evidence).reason) == (UNPROVEN, said)
