@@ -52,12 +52,12 @@ def test_skipped_host_check_cites_the_command_whose_output_it_read_last() -> Non
         boot.skip("no disk")
 
 
-def test_host_view_skips_the_check_in_a_container() -> None:
+def test_hardware_only_host_check_is_skipped_inside_a_container() -> None:
     with pytest.raises(pytest.skip.Exception, match="a container"):
         HostView({"a1": saying("container", "container lxc")}, "a1").skip_in_container()
 
 
-def test_finding_claim_omits_the_notes_section_of_the_docstring() -> None:
+def test_finding_description_omits_the_notes_section_of_the_check_docstring() -> None:
     item: Any = SimpleNamespace(
         name="test_x",
         nodeid="checks/test_own.py::test_x",

@@ -101,7 +101,7 @@ class TestBooted:
             ("! Failed to connect to bus: No such file or directory\n= 1", None),
         ],
     )
-    def test_incus_guest_counts_as_booted_according_to_systemd_state(
+    def test_incus_guest_counts_as_booted_only_when_systemd_has_finished_starting(
         self, tmp_path: Path, answer: str, booted: bool | None
     ) -> None:
         assert self.web(tmp_path, (NO_SYSTEMD, answer)).booted.value is booted
@@ -136,7 +136,7 @@ class TestDoctor:
     def ask(self, host: Host) -> Reach:
         return rounds.check_host(contacts(declared(), host), NODE)[1]
 
-    def test_doctor_reports_the_incus_version_and_guest_count(self, tmp_path: Path) -> None:
+    def test_doctor_command_reports_the_incus_version_and_guest_count(self, tmp_path: Path) -> None:
         reach = self.ask(host_with(tmp_path))
         assert (reach.state, reach.said) == (State.REACHED, "Incus 6.0.4, 5 guests")
 
@@ -167,7 +167,9 @@ class TestDiscovery:
         carrier = replace(carrier, domains=survey_instances(host_with(root), NODE))
         return render_hosts_inventory(Hosts((carrier,)), "today")
 
-    def test_discover_declares_incus_instances_that_have_an_address(self, tmp_path: Path) -> None:
+    def test_discover_adds_incus_instances_with_an_ip_address_to_the_inventory(
+        self, tmp_path: Path
+    ) -> None:
         text = self.text(tmp_path, "incus")
         inventory = parse(text, "written")
         assert inventory.nodes[NODE].api == "incus"
@@ -217,7 +219,9 @@ class TestStartOrder:
         assert [it.id for it in graph.parts if it.never] == ["start/db"]
 
 
-def test_incus_capture_is_anonymised_and_reproduces_the_finding(tmp_path: Path) -> None:
+def test_captured_incus_output_is_anonymised_and_reproduces_the_check_failure(
+    tmp_path: Path,
+) -> None:
     asked = IncusDriver().query_raw_output(host_with(tmp_path), declared(), NODE)
     whole: dict[str, Answer] = {**answers(), **{f"incus.{key}": it for key, it in asked.items()}}
     text = format_capture(whole, build_pseudonyms(whole, [NODE], "lab.test"))

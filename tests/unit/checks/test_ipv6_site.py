@@ -59,7 +59,7 @@ virtual_addresses:
 """
 
 
-def test_ipv6_only_inventory_loads_and_gets_all_probes() -> None:
+def test_ipv6_only_inventory_loads_and_gets_icmp_dns_http_and_tcp_probes() -> None:
     inventory = parse(HOME, "home")
     assert inventory.guests["box"].address == IPv6Address("2001:db8::61")
     probes = {probe.name: probe for probe in probes_for(inventory, Path, ScriptedRunner({}))}
@@ -90,7 +90,7 @@ def test_invalid_ipv6_inventory_is_rejected_with_the_reason(old: str, new: str, 
     assert said in str(told.value)
 
 
-def test_dns_queries_cover_each_declared_address_family() -> None:
+def test_dns_names_are_queried_for_a_or_aaaa_records_according_to_their_declared_ips() -> None:
     class Both(Server):
         def ask(self, server: str, name: str, kind: str = "A") -> Any:
             self.asked.append((name, kind))
@@ -161,7 +161,7 @@ CLOUD = {"net0": f"virtio={BOX.upper()},bridge=vmbr0", "ipconfig0": f"ip=dhcp,ip
     ("cards", "verdict"),
     [((V6, "192.0.2.61"), Verdict.PASS), (("2001:db8::62", "192.0.2.61"), Verdict.FAIL)],
 )
-def test_address_book_compares_only_addresses_of_the_same_family(
+def test_ip_consistency_check_compares_ipv6_addresses_only_with_ipv6_addresses(
     cards: tuple[str, ...], verdict: Verdict
 ) -> None:
     """MAAS, dhcpd and the guest all show the IPv4 address of the same card as well."""
@@ -181,7 +181,7 @@ def test_address_book_compares_only_addresses_of_the_same_family(
 
 
 @pytest.mark.parametrize(("now", "verdict"), [(V6, "pass"), ("2001:db8::62", "fail")])
-def test_addresses_stable_fails_when_a_declared_ipv6_address_changes(
+def test_stable_address_check_fails_when_a_declared_ipv6_address_changes(
     now: str, verdict: str
 ) -> None:
     evidence = good(inventory=v6_site())
@@ -202,7 +202,7 @@ def test_parsers_keep_global_ipv6_addresses_and_drop_link_local_ones() -> None:
     assert address_of(guest(CARD, {MAC: (V6, "fe80::1")}), {}) == Known(V6, MAC)
 
 
-def test_local_machine_reads_its_ipv6_addresses_and_routes(tmp_path: Path) -> None:
+def test_ipv6_addresses_and_routes_of_the_local_machine_are_read_from_proc(tmp_path: Path) -> None:
     whole, link = "20010db8" + 24 * "0", "fe80" + 28 * "0"
     files = {
         "proc/sys/kernel/random/boot_id": "x\n",

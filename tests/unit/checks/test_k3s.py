@@ -113,7 +113,9 @@ ILL: list[tuple[K3sNode, K3sServer, str]] = [
 ]
 
 
-def test_each_k3s_misconfiguration_fails_with_details_and_a_fix(pytester: pytest.Pytester) -> None:
+def test_k3s_checks_fail_with_details_and_a_fix_on_misconfigured_servers(
+    pytester: pytest.Pytester,
+) -> None:
     servers = {"k1" if item[0].name == "k1" else f"{item[1].address}:6443": item[1] for item in ILL}
     lines = [said for _, _, said in ILL]
     servers["10.0.0.6:6443"] = server("10.0.0.6")

@@ -413,7 +413,7 @@ def test_libvirt_checks_are_unproven_when_domains_are_unreadable() -> None:
 class TestLook:
     """What the checks are told, read from virsh."""
 
-    def test_collect_domains_lists_disks_with_symlinks_resolved(self, tmp_path: Path) -> None:
+    def test_libvirt_disk_paths_are_collected_with_symlinks_resolved(self, tmp_path: Path) -> None:
         (tmp_path / "nas").mkdir()
         (tmp_path / "images").symlink_to(tmp_path / "nas")
         (tmp_path / "nas/my web.qcow2").touch()
@@ -446,7 +446,7 @@ class TestLook:
             collect_domains(host, "kvm1").domains.error
         )
 
-    def test_collect_domains_reads_the_vlans_of_each_nic(self, tmp_path: Path) -> None:
+    def test_vlan_tags_of_libvirt_nics_are_read_from_the_domain_xml(self, tmp_path: Path) -> None:
         """As virsh prints them; what is below <metadata> or a disk is no card."""
         xml = """\
 <domain type='kvm' id='3'>
@@ -478,7 +478,9 @@ class TestLook:
         )
         assert facts.vlan_scripts.known
 
-    def test_last_guest_event_is_read_from_each_qemu_log(self, tmp_path: Path) -> None:
+    def test_last_start_or_shutdown_of_a_libvirt_guest_is_read_from_its_qemu_log(
+        self, tmp_path: Path
+    ) -> None:
         """As libvirt writes them, between those of QEMU."""
         (tmp_path / "my web.log").write_text(
             "2026-04-12 20:00:00.100+0000: starting up libvirt version: 9.0.0, qemu version: 7.2\n"

@@ -44,7 +44,9 @@ def test_maas_checks_pass_on_a_healthy_maas(pytester: pytest.Pytester) -> None:
     assert result.ret == 0
 
 
-def test_each_maas_misconfiguration_fails_with_its_fix(pytester: pytest.Pytester) -> None:
+def test_maas_checks_fail_and_print_a_fix_when_maas_is_misconfigured(
+    pytester: pytest.Pytester,
+) -> None:
     torn = IMAGE.model_copy(update={"complete": False})
     ill = rack("off").model_copy(update={"services": {**rack("off").services, **DNS}})
     changes: dict[str, Any] = {
@@ -163,7 +165,7 @@ def test_maas_check_fails_when_a_region_service_is_dead(pytester: pytest.Pyteste
     result.stdout.fnmatch_lines(["*bind9 of maas is dead: bind9 is currently stopped.*"])
 
 
-def test_disconnected_rackd_fails_without_blaming_dhcpd(
+def test_maas_check_blames_a_disconnected_rack_controller_rather_than_dhcpd(
     pytester: pytest.Pytester,
 ) -> None:
     result = services_run(pytester, (on_one_machine(**AWAY),))

@@ -77,6 +77,6 @@ def test_network_mount_fix_in_a_container_does_not_use_automount(line: str) -> N
     assert remedies(in_container(applied(line, told[0]))) == []
 
 
-def test_container_mount_that_cannot_retry_is_advised_to_use_a_node_mount_point() -> None:
+def test_fix_for_an_lxc_network_mount_that_cannot_retry_suggests_a_host_bind_mount() -> None:
     (told, *_) = remedies(in_container(MOUNTS[3]))
     assert "pct set VMID -mpN" in told

@@ -34,7 +34,7 @@ def paste(request, tmp_path):
     return run
 
 
-def test_pasted_fix_runs_all_commands_and_nothing_from_its_comments(paste):
+def test_suggested_fix_pasted_into_a_shell_runs_its_commands_but_not_its_comments(paste):
     fixes = [
         edit_file("/a  # b", "it's $(wrong)\ntouch x", then="systemctl daemon-reload"),
         with_note("echo second", "then: echo third"),
@@ -42,14 +42,14 @@ def test_pasted_fix_runs_all_commands_and_nothing_from_its_comments(paste):
     assert paste(join_fixes(fixes * 2)) == "/a  # b\nsystemctl daemon-reload\nsecond\n"
 
 
-def test_append_fix_starts_a_new_line_after_an_unterminated_one(paste, tmp_path):
+def test_fix_that_appends_to_a_file_adds_a_missing_final_newline_first(paste, tmp_path):
     file = tmp_path / "a b"
     file.write_text("last")
     paste(append_lines(str(file), "[Unit]", "A='%s' > b"))
     assert file.read_text() == "last\n[Unit]\nA='%s' > b\n"
 
 
-def test_misspelled_mount_option_is_corrected_in_its_field_only(paste, tmp_path):
+def test_fix_for_a_misspelled_mount_option_edits_only_the_options_field_of_fstab(paste, tmp_path):
     file = tmp_path / "fstab"
     file.write_text("# defualts\ndefualts /defualts tmpfs size=1m,defualts 0 0\n")
     place = {"file": str(file), "line": 2, "fstype": "tmpfs", "options": ("size=1m", "defualts")}
@@ -58,7 +58,7 @@ def test_misspelled_mount_option_is_corrected_in_its_field_only(paste, tmp_path)
     assert output == "systemctl daemon-reload\n"
 
 
-def test_unit_fix_builds_a_unit_file_from_the_running_process(paste, tmp_path):
+def test_fix_for_a_manually_started_server_writes_a_systemd_unit_from_its_process(paste, tmp_path):
     (tmp_path / "ps").write_text("#!/bin/sh\necho game --port 8130\n")
     (tmp_path / "ps").chmod(0o755)
     fix = _server_unit_fix(LeftRunning(name="game", address="*:8130", pid=os.getpid()))
@@ -88,7 +88,9 @@ def test_unit_fix_builds_a_unit_file_from_the_running_process(paste, tmp_path):
         ("other", 'invalid value for "size"', "systemctl cat other.service"),
     ],
 )
-def test_configuration_error_fix_opens_the_file_and_restarts_nothing(unit, message, command):
+def test_fix_for_a_service_config_error_opens_the_file_in_an_editor_and_restarts_nothing(
+    unit, message, command
+):
     files = ("/etc/key.pem", "/etc/edited.conf", "/usr/bin/edited")
     changed = seen((ChangedService(unit="edited.service", files=files),), "find")
     facts = well().model_copy(update={"changed_services": changed})
@@ -102,14 +104,14 @@ def test_configuration_error_fix_opens_the_file_and_restarts_nothing(unit, messa
         ({"ifupdown2": True}, f"{EDIT} +"),
     ],
 )
-def test_address_fix_edits_the_configuration_of_the_right_nic(stanza, expected):
+def test_fix_for_a_non_persistent_ip_edits_the_configuration_of_the_right_nic(stanza, expected):
     facts = well()
     first = next(it for it in facts.interfaces.value if it.name != "lo").model_copy(update=stanza)
     facts = facts.model_copy(update={"interfaces": seen((first,), "ifupdown")})
     assert expected in persist_address_fix(f"192.0.2.53/24 on {first.name}", facts)
 
 
-def test_address_fix_is_idempotent(paste, tmp_path):
+def test_running_the_fix_for_a_non_persistent_ip_twice_adds_the_address_once(paste, tmp_path):
     facts, file = well(), tmp_path / "interfaces"
     stanza = facts.interfaces.value[-1].model_copy(update={"ifupdown2": False})
     facts = facts.model_copy(update={"interfaces": seen((stanza,), "ifupdown")})

@@ -90,7 +90,7 @@ def test_pending_raid_resync_does_not_count_as_maintenance(word: str, works: boo
     assert bool(parse_running_maintenance({**IDLE, "arrays": lines})) is works
 
 
-def test_forced_deletion_counts_as_a_pending_config_change() -> None:
+def test_proxmox_forced_deletion_of_an_option_counts_as_a_pending_config_change() -> None:
     assert [
         item.key
         for item in answers.parse_pending_changes([{"key": "net1", "value": "x", "delete": 2}])
@@ -98,7 +98,7 @@ def test_forced_deletion_counts_as_a_pending_config_change() -> None:
     assert answers.parse_pending_changes([{"key": "net1", "value": "x", "delete": 0}]) == ()
 
 
-def test_device_mapping_errors_are_parsed_as_problems() -> None:
+def test_errors_of_a_proxmox_device_mapping_are_extracted_from_the_api_response() -> None:
     found = answers.parse_device_mapping(
         {"id": "stick", "errors": [{"severity": "error", "message": "not there"}]}
     )
@@ -126,7 +126,7 @@ def keys() -> tuple[RSAKey, RSAKey]:
         ("[10.0.0.1]:2222", False),
     ],
 )
-def test_known_hosts_supports_patterns_and_several_keys(
+def test_known_hosts_lookup_matches_wildcards_and_negations_and_returns_all_keys(
     tmp_path: Path, keys: tuple[RSAKey, RSAKey], hosts: str, counts: bool
 ) -> None:
     file = tmp_path / "known_hosts"
@@ -152,7 +152,9 @@ def rows(*lines: str) -> tuple[tuple[int, str], ...]:
         *(("/^eth.*$/", True), ("eth[2-4]", False), ("/en*", False), ("eth2", False)),
     ],
 )
-def test_interfaces_auto_line_supports_names_patterns_and_ranges(auto: str, comes_up: bool) -> None:
+def test_ifupdown_auto_line_matches_a_nic_by_name_pattern_or_range(
+    auto: str, comes_up: bool
+) -> None:
     (stanza,) = read_interfaces({MAIN: rows(f"auto {auto}", "iface eth1 inet dhcp")})
     assert stanza.auto is comes_up
 
@@ -167,7 +169,9 @@ def test_interfaces_auto_line_supports_names_patterns_and_ranges(auto: str, come
         ("# source /etc/network/interfaces.d/*", "not read"),
     ],
 )
-def test_sdn_file_counts_as_read_only_if_a_source_line_matches_it(line: str, answer: str) -> None:
+def test_proxmox_sdn_config_counts_as_loaded_only_if_the_interfaces_file_sources_it(
+    line: str, answer: str
+) -> None:
     files = {MAIN: rows(line), f"{MAIN}.d/sdn": rows("#version:3")}
     assert sdn_file_state(files) == answer
 
@@ -188,7 +192,9 @@ def test_dhcp_host_entry_without_a_maas_reservation_is_reported() -> None:
 
 
 @pytest.mark.parametrize(("kind", "told"), [("static-link", 0), ("reservedip", 1)])
-def test_address_of_a_machine_known_to_maas_is_not_an_orphan(kind: str, told: int) -> None:
+def test_ip_of_a_machine_known_to_maas_is_not_reported_as_an_orphaned_reservation(
+    kind: str, told: int
+) -> None:
     """Neither its link, nor the host entry and the DNS record that MAAS makes of it."""
     at = "192.0.2.70"
     link = reservation(STRANGER, at).model_copy(update={"kind": kind, "hostname": None})

@@ -28,7 +28,7 @@ def said(given: BootInputs, group: str = "dns", **changes: Any) -> str:
     return f"{type(error.value).__name__}: {error.value}"
 
 
-def test_redundancy_check_passes_when_a_pair_shares_nothing() -> None:
+def test_redundancy_check_passes_when_two_dns_guests_share_no_dependency() -> None:
     given = inputs(3)
     for group in ("dns", "never-down/household-dns"):
         CHECK(group, sites.graph(given), given.inventory)

@@ -236,14 +236,14 @@ ILL: list[tuple[str, Drift, str]] = [
 
 
 @pytest.mark.parametrize(("check", "host", "words"), ILL, ids=[row[0] for row in ILL])
-def test_startup_checks_fail_broken_variants_of_correct_configurations(
+def test_startup_checks_fail_when_a_common_configuration_is_broken(
     check: str, host: Drift, words: str
 ) -> None:
     said = ask(check, host())
     assert (said.verdict, words in said.words) == ("fail", True), said
 
 
-def test_container_port_published_on_a_virtual_address_fails() -> None:
+def test_container_port_check_fails_when_the_port_is_bound_to_a_virtual_ip() -> None:
     """keepalived puts it there seconds after its host's own."""
     well = engine(container(address="192.0.2.11"))
     assert ask("published_addresses_are_up_first", well).verdict == "pass"
@@ -251,7 +251,7 @@ def test_container_port_published_on_a_virtual_address_fails() -> None:
     assert ask("published_addresses_are_up_first", well, declared).verdict == "fail"
 
 
-def test_mount_timeout_check_is_skipped_without_a_server_boot_budget() -> None:
+def test_mount_timeout_check_is_skipped_when_the_server_has_no_declared_boot_time() -> None:
     nodes = document()["nodes"]
     del nodes["nas"]["boot_budget"]
     facts = rewritten("files", "mount-timeout=15", "mount-timeout=5")
@@ -281,7 +281,7 @@ def test_container_started_by_an_enabled_unit_needs_no_restart_policy(
     assert ask("containers_start_with_the_engine", off).verdict == "fail"
 
 
-def test_restart_policy_finding_names_dependencies_that_must_be_healthy_first() -> None:
+def test_restart_policy_finding_names_containers_that_must_be_healthy_first() -> None:
     facts = engine(container("web", policy="no", needs="db:service_healthy:false,log:x:true"))
     said = ask("containers_start_with_the_engine", facts)
     assert "web has restart: no, and db must be healthy first" in said.words

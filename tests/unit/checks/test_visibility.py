@@ -32,7 +32,7 @@ def check(pytester: pytest.Pytester, **hosts: HostFacts) -> pytest.RunResult:
     return inner.run(pytester, "--inventory", "lab.yaml", "-rs")
 
 
-def test_visibility_check_passes_for_two_distinct_reachable_machines(
+def test_host_identity_check_passes_for_two_distinct_reachable_machines(
     pytester: pytest.Pytester,
 ) -> None:
     result = check(pytester, a1=booted(FIRST), a2=booted(SECOND))
@@ -40,7 +40,7 @@ def test_visibility_check_passes_for_two_distinct_reachable_machines(
     assert result.ret == 0
 
 
-def test_visibility_check_fails_when_two_nodes_are_the_same_machine(
+def test_host_identity_check_fails_when_two_nodes_are_the_same_machine(
     pytester: pytest.Pytester,
 ) -> None:
     result = check(pytester, a1=booted(FIRST), a2=booted(FIRST))
@@ -49,7 +49,7 @@ def test_visibility_check_fails_when_two_nodes_are_the_same_machine(
     result.stdout.fnmatch_lines(["*a1 and a2 are the same machine*"])
 
 
-def test_visibility_check_is_unproven_for_unreachable_or_uninspected_hosts(
+def test_host_identity_check_is_unproven_for_unreachable_or_uninspected_hosts(
     pytester: pytest.Pytester,
 ) -> None:
     result = check(pytester, a2=unknown_record(HostFacts, "ssh a2", CLOSED))

@@ -38,18 +38,18 @@ LOST = {
 
 
 @pytest.mark.parametrize(("before", "after"), LOST.values(), ids=LOST)
-def test_missing_stable_address_is_reported_as_a_loss(before, after):
+def test_stable_ip_address_missing_after_a_reboot_is_reported_as_a_regression(before, after):
     (loss,) = compare(state(*before), state(*after)).lost
     assert f"address {before[0].split()[0]} on eth0 is missing" in loss.text
 
 
-def test_new_temporary_address_is_no_difference():
+def test_new_temporary_ipv6_address_is_not_reported_as_a_change():
     changes = compare(*(state(SLAAC, f"2001:db8:1::{it}/64 dynamic temporary") for it in "cd"))
     assert (changes.lost, changes.warnings) == ((), ())
 
 
 @pytest.mark.parametrize("remains", [[], [f"{SLAAC} deprecated"]])
-def test_new_delegated_prefix_is_a_warning_for_each_address(remains):
+def test_new_delegated_ipv6_prefix_gives_a_warning_for_each_renumbered_address(remains):
     after = state("2001:db8:2::53/128 dynamic", RENUMBERED, *remains)
     changes = compare(state(SLAAC, DHCPV6), after)
     assert changes.lost == ()
@@ -59,18 +59,18 @@ def test_new_delegated_prefix_is_a_warning_for_each_address(remains):
     ]
 
 
-def test_default_route_with_two_routers_is_recorded():
+def test_ipv6_default_route_with_two_next_hops_is_parsed_as_one_default_route():
     hops = [{"gateway": f"fe80::{it}", "dev": "eth0"} for it in "12"]
     routes = json.dumps([{"dst": "default", "protocol": "ra", "nexthops": hops}])
     assert _parse_routes(["", routes, "", ""]) == {IPV6_DEFAULT: "eth0"}
 
 
-def test_two_lost_addresses_are_reported_as_separate_causes():
+def test_two_missing_ip_addresses_are_reported_as_separate_problems():
     before = state("fd00::53/64", SLAAC)
     assert len(group_by_cause(compare(before, state()).lost, before)) == 2
 
 
-def test_route_that_bans_one_address_is_only_a_warning():
+def test_missing_route_that_banned_a_single_ip_is_only_a_warning():
     routes = {"unreachable 203.0.113.7": "", "blackhole 10.0.0.0/8": ""}
     changes = compare(*(HostState(routes=Observed(source="test", value=it)) for it in (routes, {})))
     assert [it.before for it in changes.warnings] == ["unreachable 203.0.113.7"]

@@ -64,12 +64,12 @@ def questions(name, arguments, port):
 @pytest.mark.parametrize(
     "file", sorted(Path(agent.__file__).parent.glob("*.py")), ids=lambda it: it.stem
 )
-def test_agent_module_is_sent_and_parses_as_python_3_9(file):
+def test_every_remote_agent_module_is_uploaded_and_has_valid_python_3_9_syntax(file):
     assert file.stem in (*remote._MODULES, "__init__")
     ast.parse(file.read_text(), feature_version=(3, 9))
 
 
-def test_agent_loads_without_blackstart_and_survives_a_hung_job():
+def test_remote_agent_runs_on_plain_python_and_times_out_a_hung_job():
     jobs = 'sys.modules["blackstart.hoststate.agent.jobs"]'
     program = remote._BOOTSTRAP.rpartition("print(")[0]
     program += f'import time; print({jobs}.run_jobs({{"a": lambda: time.sleep(600)}}, 0.1))'
@@ -84,7 +84,7 @@ def test_agent_loads_without_blackstart_and_survives_a_hung_job():
     assert ast.literal_eval(done.stdout) == {"a": {"failed": TIMED_OUT}}
 
 
-def test_redirect_to_a_set_up_page_is_recorded_without_its_query(server):
+def test_http_redirect_to_a_setup_page_is_recorded_without_its_query_string(server):
     server.pages = {
         "/": (302, "/start?token=abc"),
         "/start?token=abc": (200, "<title>Setup</title>"),
@@ -98,7 +98,7 @@ def test_redirect_to_a_set_up_page_is_recorded_without_its_query(server):
     )
 
 
-def test_probing_of_a_listener_stops_after_its_first_401(server):
+def test_http_probing_of_a_port_stops_after_its_first_401_response(server):
     server.pages = {"/": (401, "")}
     place = {"protocol": "http", "endpoint": "e", "owner": "o", "address": "127.0.0.1"}
     asked = [Question(id=it, port=server.server_port, **place) for it in "abc"]
@@ -111,11 +111,13 @@ def test_probing_of_a_listener_stops_after_its_first_401(server):
     ("name", "port", "protocols"),
     [("p910nd", "9100/tcp", []), ("node_exporter", "9100/tcp", ["http"]), ("sshd", "80/tcp", [])],
 )
-def test_listener_is_identified_by_its_process_and_not_its_port(name, port, protocols):
+def test_probe_protocol_is_chosen_by_the_listening_program_and_not_the_port_number(
+    name, port, protocols
+):
     assert [it["protocol"] for it in questions(name, [name], port)] == protocols
 
 
-def test_nginx_gets_requests_for_virtual_hosts_but_not_for_streams(tmp_path):
+def test_nginx_virtual_hosts_get_http_probes_but_stream_listeners_do_not(tmp_path):
     file = tmp_path / "nginx.conf"
     file.write_text(
         "http { server { listen 81 ssl; server_name a.lan *.b.lan; } }\n"
@@ -128,7 +130,7 @@ def test_nginx_gets_requests_for_virtual_hosts_but_not_for_streams(tmp_path):
     assert questions("nginx", arguments, "82/tcp") == []
 
 
-def test_file_count_stops_at_its_limit_and_skips_caches(tmp_path):
+def test_file_count_of_a_directory_stops_at_its_limit_and_skips_cache_directories(tmp_path):
     (tmp_path / "cache").mkdir()
     (tmp_path / "cache/page").write_text("x")
     (tmp_path / "empty").touch()
@@ -139,7 +141,7 @@ def test_file_count_stops_at_its_limit_and_skips_caches(tmp_path):
     assert not count_files(str(tmp_path), lambda _: False)["complete"]
 
 
-def test_links_below_an_automount_point_are_not_followed(tmp_path):
+def test_symlinks_below_an_automount_point_are_not_followed(tmp_path):
     (tmp_path / "nas").mkdir()
     (tmp_path / "nas/link").symlink_to("/elsewhere")
     path = f"{tmp_path.resolve()}/nas/link"
@@ -147,7 +149,7 @@ def test_links_below_an_automount_point_are_not_followed(tmp_path):
     assert (resolve(path, []), resolve(path, automount)) == ("/elsewhere", path)
 
 
-def test_worker_is_reused_and_a_crash_costs_only_its_own_job():
+def test_agent_reuses_worker_processes_and_a_crashed_job_does_not_affect_other_jobs():
     jobs = 'sys.modules["blackstart.hoststate.agent.jobs"]'
     many = '{str(it): lambda: {"pid": __import__("os").getpid()} for it in range(50)}'
     call = f'{jobs}.run_jobs({{"crash": sys.exit, **{many}}}, 60)'
@@ -168,21 +170,21 @@ def send(server, *, guarded=(), answered=(), refused=()):
     return send_in_turn(asked, request)
 
 
-def test_forbidden_sites_do_not_prevent_comparing_an_open_site(server):
+def test_url_that_answered_200_is_probed_again_even_when_other_urls_return_403(server):
     server.pages = {"/a": (403, ""), "/b": (403, ""), "/c": (403, ""), "/open": (200, "hello")}
     send(server, guarded=("/a", "/b", "/c"))
     send(server, answered=("/open",), refused=("/a", "/b"))
     assert server.seen == ["/open", "/a", "/b", "/open"]
 
 
-def test_service_that_now_answers_403_gets_only_two_requests(server):
+def test_http_probing_stops_after_two_requests_when_a_service_starts_returning_403(server):
     server.pages = {f"/{it}": (403, "") for it in "abcdef"}
     send(server, answered=tuple(server.pages))
     assert server.seen == ["/a", "/b"]
 
 
 @pytest.mark.parametrize(("port", "count"), [(81, 0), (82, 1)])
-def test_503_is_no_loss_where_nginx_allows_few_requests_a_minute(tmp_path, port, count):
+def test_http_503_is_not_a_regression_on_an_nginx_site_with_a_low_rate_limit(tmp_path, port, count):
     file = tmp_path / "nginx.conf"
     file.write_text(
         "http { limit_req_zone $a zone=slow:1m rate=1r/m; server { listen 82; }"
@@ -197,12 +199,12 @@ def test_503_is_no_loss_where_nginx_allows_few_requests_a_minute(tmp_path, port,
     assert len(compare(before, after).lost) == count
 
 
-def test_output_of_nohup_is_not_counted_as_data(tmp_path):
+def test_nohup_out_is_excluded_from_the_file_count_of_a_data_directory(tmp_path):
     (tmp_path / "nohup.out").write_text("started")
     assert count_files(str(tmp_path), lambda _: False)["files"] == 0
 
 
-def test_redirect_loop_is_recognised(server):
+def test_http_probe_reports_a_redirect_loop_when_two_urls_redirect_to_each_other(server):
     server.pages = {"/": (302, "/a"), "/a": (302, "/")}
     assert send(server)["/"]["page"] == "a redirect loop"
 
@@ -218,12 +220,12 @@ def test_redirect_loop_is_recognised(server):
         ("/bin/busybox nc -ll -p 9100", False),
     ],
 )
-def test_only_the_program_identifies_a_listener_and_not_its_arguments(command, is_asked):
+def test_http_server_is_detected_by_its_program_name_and_not_by_its_arguments(command, is_asked):
     words = command.split()
     assert bool(questions(Path(words[0]).name, words, "9100/tcp")) is is_asked
 
 
-def test_bind_is_asked_for_the_records_of_its_static_zones(tmp_path):
+def test_dns_probes_for_bind_use_records_of_static_zones_but_not_dynamic_zones(tmp_path):
     (tmp_path / "db").write_text("nas IN A 192.0.2.5\nnas 1h AAAA 2001:db8::5\n")
     (tmp_path / "conf").write_text(
         f'zone "a.lan" {{ file "{tmp_path}/db"; }};\n'
@@ -235,7 +237,9 @@ def test_bind_is_asked_for_the_records_of_its_static_zones(tmp_path):
     ]
 
 
-def test_mysql_tables_are_counted_as_filled_by_their_root_page(tmp_path, monkeypatch):
+def test_non_empty_mysql_tables_are_counted_from_the_root_page_of_their_ibd_files(
+    tmp_path, monkeypatch
+):
     def table(rows):
         return bytes(3 * 16384 + 24) + (17855).to_bytes(2) + bytes(28) + rows.to_bytes(2)
 
@@ -257,7 +261,9 @@ def test_mysql_tables_are_counted_as_filled_by_their_root_page(tmp_path, monkeyp
         ("mqtt", b"\x20\2\0\5", "not authorised"),
     ],
 )
-def test_reply_of_a_file_server_or_broker_is_classified(protocol, reply, result):
+def test_file_server_and_broker_probes_return_accepted_or_denied_from_the_reply_bytes(
+    protocol, reply, result
+):
     ours, theirs = socket.socketpair()
     with theirs:
         theirs.sendall(reply)

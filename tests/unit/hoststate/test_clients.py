@@ -51,11 +51,13 @@ def addressed(asked, *, indirect=False):
         ("allow 127.0.0.1; allow 192.0.2.0/24; deny all;", "127.0.0.1"),
     ],
 )
-def test_site_that_admits_only_the_lan_is_asked_at_the_lan_address(tmp_path, directives, address):
+def test_nginx_site_that_allows_only_the_lan_is_probed_at_the_lan_ip_of_the_host(
+    tmp_path, directives, address
+):
     assert [*addressed(nginx_questions(tmp_path, directives)).values()] == [address]
 
 
-def test_host_behind_a_jump_host_also_asks_its_own_lan_address(tmp_path):
+def test_host_behind_a_jump_host_probes_its_web_server_at_loopback_and_its_lan_ip(tmp_path):
     assert addressed(nginx_questions(tmp_path, ""), indirect=True) == {
         "81/tcp http /": "127.0.0.1",
         f"81/tcp http /{AT_LAN_ADDRESS}": LAN,
@@ -63,7 +65,7 @@ def test_host_behind_a_jump_host_also_asks_its_own_lan_address(tmp_path):
 
 
 @pytest.mark.parametrize(("status", "count"), [(200, 2), (401, 1)])
-def test_refused_request_is_not_repeated_at_the_lan_address(server, status, count):  # noqa: F811
+def test_http_request_that_got_401_on_loopback_is_not_repeated_at_the_lan_ip(server, status, count):  # noqa: F811
     server.pages = {"/": (status, "")}
     place = {"protocol": "http", "address": "127.0.0.1", "port": server.server_port}
     asked = [
@@ -93,17 +95,19 @@ def test_refused_request_is_not_repeated_at_the_lan_address(server, status, coun
         ("= /go { proxy_pass http://127.0.0.1:3000; }", []),
     ],
 )
-def test_proxied_application_is_requested_but_an_action_is_not(tmp_path, location, paths):
+def test_proxied_nginx_location_is_probed_unless_a_request_could_trigger_an_action(
+    tmp_path, location, paths
+):
     asked = nginx_questions(tmp_path, f"location {location}")
     assert [it["path"] for it in asked if ACTION not in it["upstreams"]] == ["/", *paths]
 
 
-def test_only_the_address_of_an_upstream_is_stored(tmp_path):
+def test_nginx_upstream_is_stored_as_host_and_port_without_credentials_or_query(tmp_path):
     (asked,) = nginx_questions(tmp_path, "location / { proxy_pass http://a:b@c.lan:81/?key=d; }")
     assert asked["upstreams"] == ["c.lan:81", ACTION]
 
 
-def test_proxy_in_front_of_a_skipped_site_is_not_requested():
+def test_reverse_proxy_is_not_probed_when_its_backend_is_excluded_from_probing():
     def site(port, name, *upstreams):
         place = {"endpoint": f"{port}/tcp", "port": port, "name": name, "path": "/"}
         return {"id": f"{port} {name}", "upstreams": upstreams, **place}
@@ -114,7 +118,7 @@ def test_proxy_in_front_of_a_skipped_site_is_not_requested():
     assert (reasons["80 a"], reasons["80 b"]) == ("on demand", "")
 
 
-def test_redirect_to_another_port_is_a_loss(server):  # noqa: F811
+def test_http_redirect_that_now_points_to_another_port_is_reported_as_a_regression(server):  # noqa: F811
     def redirect(port):
         server.pages = {"/": (302, f"http://a.lan:{port}/")}
         question = {"protocol": "http", "address": "127.0.0.1", "port": server.server_port}
@@ -124,7 +128,7 @@ def test_redirect_to_another_port_is_a_loss(server):  # noqa: F811
     assert "302 to http://a.lan:8443/, and now 302 to http://a.lan:8444/" in loss.text
 
 
-def test_dnsmasq_is_asked_for_mail_and_service_records(tmp_path):
+def test_dns_probes_for_dnsmasq_query_the_mx_and_srv_records_in_its_config(tmp_path):
     file = tmp_path / "dnsmasq.conf"
     file.write_text("no-hosts\nmx-host=a.lan,mail.a.lan,10\nsrv-host=_ldap._tcp.a.lan,dc.a.lan\n")
     asked = questions("dnsmasq", ["dnsmasq", "-C", str(file)], "53/udp")
@@ -139,7 +143,7 @@ def question(key, **fields):
 
 
 @pytest.mark.parametrize(("verdict", "count"), [("ACCEPT", 1), ("DROP", 0)])
-def test_port_that_the_firewall_blocks_gets_no_request_from_the_network(verdict, count):
+def test_port_that_the_host_firewall_drops_is_not_probed_from_the_network(verdict, count):
     parts = rules(f"-A INPUT -p tcp --dport 80 -j {verdict}")
     blocked = blocked_ports(state(**parts, routes={"default via 192.0.2.1": "eth0"}))
     asked = question("q", listens_on=("0.0.0.0",))
@@ -147,7 +151,7 @@ def test_port_that_the_firewall_blocks_gets_no_request_from_the_network(verdict,
     assert len(Outside(Direct(), LAN).choose(inside, blocked)) == count
 
 
-def test_harness_gives_up_when_a_firewall_on_the_way_drops_its_requests():
+def test_probing_from_the_network_stops_after_a_few_connection_timeouts():
     tried = []
 
     def connect(*arguments):
@@ -160,7 +164,7 @@ def test_harness_gives_up_when_a_firewall_on_the_way_drops_its_requests():
     assert MOST_TIMEOUTS <= len(tried) < MOST_TIMEOUTS + MOST_REFUSALS
 
 
-def test_site_that_refuses_requests_does_not_stop_requests_to_other_sites(server):  # noqa: F811
+def test_url_that_answered_before_is_still_probed_when_another_url_refuses_requests(server):  # noqa: F811
     server.pages = {"/open": (200, "hello")}
     place = {"endpoint": "e", "address": "127.0.0.1", "port": server.server_port}
     asked = [question(it, path=it, **place) for it in ("/closed", "/open", "/new")]
@@ -168,7 +172,7 @@ def test_site_that_refuses_requests_does_not_stop_requests_to_other_sites(server
     assert server.seen == ["/open"]
 
 
-def test_sites_of_one_server_share_a_finding_only_if_they_fail_alike():
+def test_virtual_hosts_are_grouped_in_one_finding_only_if_they_return_the_same_error():
     def sites(**statuses):
         return state(
             answers={

@@ -142,24 +142,24 @@ HARMLESS = {
 
 
 @pytest.mark.parametrize("text", LOSSES)
-def test_loss_is_reported_once_with_its_reason(text):
+def test_host_state_comparison_reports_a_regression_once_with_its_reason(text):
     (loss,) = compare(*(state(**it) for it in LOSSES[text])).lost
     assert text in loss.text
 
 
 @pytest.mark.parametrize("name", HARMLESS)
-def test_harmless_difference_is_no_loss(name):
+def test_host_state_comparison_reports_no_regression_for_harmless_differences(name):
     assert compare(*(state(**it) for it in HARMLESS[name])).lost == ()
 
 
-def test_item_that_varies_between_two_reads_is_listed_and_not_compared():
+def test_value_that_varies_between_two_baseline_reads_is_listed_as_not_compared():
     baseline = without_variation(state(**volume(files=5)), state(**volume()))
     changes = compare(baseline, state(**volume(files=0)))
     assert changes.lost == ()
     assert "varies by itself" in changes.uncompared[0]
 
 
-def test_failed_unit_is_one_failure_with_its_log_line_and_its_answer():
+def test_failed_nginx_unit_and_its_refused_port_are_one_failure_that_quotes_the_log():
     before, after = (
         state(**nginx("active"), **page()),
         state(**nginx("failed"), **answer(error="refused")),
@@ -174,7 +174,9 @@ def test_failed_unit_is_one_failure_with_its_log_line_and_its_answer():
 @pytest.mark.parametrize(
     ("until", "verdict"), [("2026-01-01", Verdict.PASS), ("2025-12-31", Verdict.FAIL)]
 )
-def test_tolerated_unit_failure_also_tolerates_its_failed_requests_until_expiry(until, verdict):
+def test_allowlisted_unit_failure_and_its_failed_requests_pass_until_the_entry_expires(
+    until, verdict
+):
     site = f"{SITE}tolerate: [{{path: hosts/box/failed_units, reason: known, until: {until}}}]"
     before, after = (
         state(**nginx("active"), **page()),
@@ -211,13 +213,15 @@ def test_failure_reason_quotes_the_program_log_rather_than_systemd(log, expected
     ],
     ids=["full disk", "ordering cycle", "cycle of other units"],
 )
-def test_host_state_explains_a_failed_unit_that_has_no_log(lines, reason):
+def test_failed_unit_without_its_own_log_is_explained_by_a_full_disk_or_ordering_cycle(
+    lines, reason
+):
     before, after = state(**nginx("active")), state(**nginx("failed"))
     logs = {"nginx.service": messages(lines, of_unit=True)}
     assert reason in judge(before, after, logs=logs)[0].reason
 
 
-def test_tolerated_path_may_name_a_guest():
+def test_inventory_accepts_an_allowlist_entry_for_a_unit_inside_a_guest():
     guest = "guests: {app: {node: box, kind: qemu, vmid: 101, mac: "
     guest += "'52:54:00:00:00:01', address: 192.0.2.11}}\n"
     entry = "tolerate: [{path: hosts/app/units/a.service, reason: known, until: 2026-01-01}]"
@@ -225,18 +229,18 @@ def test_tolerated_path_may_name_a_guest():
     assert inventory.tolerate[0].path == "hosts/app/units/a.service"
 
 
-def test_pass_says_what_was_compared_and_that_requests_were_off():
+def test_passing_comparison_lists_what_came_back_and_says_that_probes_were_disabled():
     same = state(**nginx("active"), **volume())
     (result,) = judge(same, same, f"{SITE}compare: {{requests: false}}")
     assert result.reason.startswith("1 unit and 1 directory came back, but no request was sent")
 
 
-def test_part_that_cannot_be_read_again_is_unproven():
+def test_host_state_comparison_is_unproven_when_the_second_read_times_out():
     (result,) = judge(state(**page()), HostState(answers=unknown_fact("test", "timed out")))
     assert result.verdict is Verdict.UNPROVEN
 
 
-def test_lost_login_fails_and_names_the_edited_file():
+def test_refused_ssh_login_after_reboot_fails_and_names_the_edited_sshd_config():
     (result,) = judge(state(edited=("/etc/motd", "/etc/ssh/sshd_config")), None, error="refused")
     assert result.verdict is Verdict.FAIL
     assert result.reason.endswith("edited since the previous boot: /etc/ssh/sshd_config")

@@ -59,7 +59,7 @@ def test_program_in_a_login_session_is_named_without_its_arguments():
     assert read_programs(SimpleNamespace(owners=owners)) == {"python3 meter.py": "a login session"}
 
 
-def test_program_that_a_reboot_ends_is_a_warning():
+def test_program_from_a_login_session_that_is_gone_after_a_reboot_is_only_a_warning():
     before = state(system=System(kernel="6", boot_id="a"), programs={"meter": "a login session"})
     changes = compare(before, state(system=System(kernel="6", boot_id="b"), programs={}))
     assert changes.lost == ()
@@ -67,13 +67,17 @@ def test_program_that_a_reboot_ends_is_a_warning():
 
 
 @pytest.mark.parametrize(("is_backend", "text"), [(True, "web is down"), (False, "web is missing")])
-def test_lost_item_is_described_by_its_type(is_backend, text):
+def test_vanished_proxy_backend_is_reported_as_down_and_other_daemon_items_as_missing(
+    is_backend, text
+):
     before = state(daemons={"web": DaemonItem(owner="a.service", is_backend=is_backend)})
     assert text in compare(before, state(daemons={})).lost[0].text
 
 
 @pytest.mark.parametrize(("replicas", "read_only"), [(0, True), (1, False)])
-def test_redis_is_read_only_without_its_min_replicas_to_write(replicas, read_only):
+def test_redis_counts_as_read_only_when_it_has_too_few_replicas_to_accept_writes(
+    replicas, read_only
+):
     info = f"role:master\r\nmin_slaves_good_slaves:{replicas}\r\n".encode()
 
     def serve():

@@ -44,14 +44,14 @@ def podman(name, key, **fields):
     return {"podman": {name: ""}, "engines": {key: details}}
 
 
-def test_podman_container_with_a_new_random_name_came_back():
+def test_podman_container_recreated_with_a_new_random_name_is_not_reported_missing():
     assert losses(podman("a_b", "unnamed-web-1"), podman("c_d", "unnamed-web-1")) == []
 
 
 @pytest.mark.parametrize(
     ("fields", "count"), [({}, 1), ({"one_off": True}, 0), ({"on_demand": True}, 0)]
 )
-def test_stopped_podman_container_is_lost_unless_it_was_a_job(fields, count):
+def test_stopped_podman_container_is_a_regression_unless_it_is_one_off_or_on_demand(fields, count):
     assert len(losses(podman("a", "a", **fields), {"podman": {}, "engines": {}})) == count
 
 
@@ -68,13 +68,13 @@ def test_idle_socket_activated_service_is_not_reported_as_lost():
 
 
 @pytest.mark.parametrize("local", [True, False])
-def test_unit_without_install_section_is_lost_only_if_the_owner_wrote_it(local):
+def test_stopped_unit_without_install_section_is_a_regression_only_if_locally_written(local):
     before = {"units": units(sync_service=running(file="static", local=local))}
     expected = ["sync.service no longer runs: its unit file has no [Install] section"]
     assert losses(before, {"units": units()}) == (expected if local else [])
 
 
-def test_lost_unit_of_a_user_has_a_fix_for_that_user():
+def test_fix_for_a_stopped_systemd_user_unit_enables_it_as_that_user():
     before = state(user_units={"media": units(sync_service=running(file="disabled"))})
     (loss,) = compare(before, state(user_units={"media": units()})).lost
     assert loss.fix == (
@@ -93,12 +93,12 @@ def sites(**digests):
     return {"answers": {key: exchange(int(key[1:]), it) for key, it in digests.items()}}
 
 
-def test_proxy_that_leads_to_another_application_is_a_loss():
+def test_proxy_port_that_now_serves_another_application_is_reported_as_a_regression():
     (text,) = losses(sites(p80="wiki", p81="photos"), sites(p80="photos", p81="photos"))
     assert text.endswith("port 80 answered with its own page, and now with that of port 81")
 
 
-def test_server_on_a_port_that_the_kernel_chose_may_move_but_not_vanish():
+def test_server_on_an_ephemeral_port_may_change_port_but_must_still_listen():
     def listening(*ports):
         listener = Listener(program="httpd", unit="a.service")
         return {"ports": Ports(listeners={f"{it}/tcp": listener for it in ports})}
@@ -114,14 +114,14 @@ def directory(path, **fields):
 
 
 @pytest.mark.parametrize(("size", "count"), [(8192, 1), (12288, 0)])
-def test_sqlite_database_is_followed_to_the_directory_that_its_service_uses_now(size, count):
+def test_sqlite_database_moved_to_another_directory_is_a_regression_only_if_it_shrank(size, count):
     old = {"sqlite": {"a.db": 12288}}
     after = directory("/srv/a", unused=True, **old) | directory("/srv/b", sqlite={"a.db": size})
     assert len(losses({"directories": directory("/srv/a", **old)}, {"directories": after})) == count
 
 
 @pytest.mark.parametrize(("later", "count"), [("/run/job.1", 1), ("/run/job.2", 0)])
-def test_temporary_directory_with_a_new_name_is_no_loss(later, count):
+def test_emptied_temporary_directory_is_not_a_regression_if_its_name_changed(later, count):
     (was,), (now,) = directory("/run/job.1", files=9).values(), directory(later).values()
     assert len(losses({"directories": {"d": was}}, {"directories": {"d": now}})) == count
 
@@ -131,7 +131,7 @@ def server(engine, **fields):
 
 
 @pytest.mark.parametrize(("path", "count"), [("/srv/old", 0), ("/srv/new", 1)])
-def test_slightly_smaller_database_is_lost_only_in_another_data_directory(path, count):
+def test_slightly_smaller_database_is_a_regression_only_if_its_data_directory_changed(path, count):
     def holding(size, path):
         return server(
             "MariaDB", path=path, databases={"a": Database(tables=1, filled=1, size=size)}
@@ -141,11 +141,11 @@ def test_slightly_smaller_database_is_lost_only_in_another_data_directory(path, 
 
 
 @pytest.mark.parametrize(("was", "count"), [(False, 1), (True, 0), (None, 0)])
-def test_read_only_database_is_a_loss_if_it_accepted_writes(was, count):
+def test_read_only_database_is_a_regression_only_if_it_was_writable_before(was, count):
     assert len(losses(server("MariaDB", read_only=was), server("MariaDB", read_only=True))) == count
 
 
-def test_redis_that_gains_or_loses_its_password_is_a_loss():
+def test_redis_that_gains_or_loses_its_password_is_reported_as_a_regression():
     locked = server("Redis", refused=True, skipped="it requires a password")
     assert losses(locked, locked) == []
     assert "now accepts them" in losses(locked, server("Redis"))[0]
@@ -153,7 +153,7 @@ def test_redis_that_gains_or_loses_its_password_is_a_loss():
 
 
 @pytest.mark.parametrize(("target", "count"), [("172.17.0.2", 1), ("172.17.0.3", 0)])
-def test_port_forward_must_follow_its_container(target, count):
+def test_dnat_rule_that_points_to_the_old_ip_of_a_container_is_a_regression(target, count):
     def forwarded(address, to):
         rule = f"-A PREROUTING -p tcp --dport 81 -j DNAT --to-destination {to}:80"
         return rules(rule, table="nat") | podman("a", "a", addresses=(address,))
@@ -163,7 +163,7 @@ def test_port_forward_must_follow_its_container(target, count):
     )
 
 
-def test_changed_or_missing_item_of_a_custom_subject_is_a_loss():
+def test_changed_or_missing_item_from_a_custom_state_collector_is_a_regression():
     def printers(**items):
         return HostState(custom={"printers": Observed(source="test", value=items)})
 
@@ -180,7 +180,7 @@ def test_container_engine_that_cannot_be_queried_is_reported_as_unreadable():
     assert problem.text.endswith("could not be read now: timed out")
 
 
-def test_lingering_user_without_services_is_readable():
+def test_lingering_systemd_user_without_services_is_parsed_as_an_empty_unit_list():
     (section,) = USER_UNITS.sections
     target = ("Id=default.target", "LoadState=loaded", "ActiveState=active", "SubState=active")
     lines = ("User=media", "Now=1", "SystemState=running", "", *target)

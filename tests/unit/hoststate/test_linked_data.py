@@ -33,7 +33,7 @@ def read(tmp_path, monkeypatch):
     return read_state
 
 
-def test_loss_of_the_files_behind_a_link_is_reported(tmp_path, read):
+def test_files_deleted_behind_a_symlink_in_a_data_directory_are_reported_as_lost(tmp_path, read):
     for name in ("app", "disk"):
         (tmp_path / name).mkdir()
     (tmp_path / "app/uploads").symlink_to("../disk")
@@ -47,12 +47,12 @@ def test_loss_of_the_files_behind_a_link_is_reported(tmp_path, read):
     assert f"{tmp_path}/disk had 9 files" in loss.text
 
 
-def test_links_to_the_system_to_caches_and_within_the_directory_are_not_followed():
+def test_data_scan_skips_symlinks_to_system_paths_caches_and_the_same_directory():
     links = {"python": "/usr/bin/python3", "current": "v2", "thumbs": "/srv/t", "files": "/srv/f"}
     assert _linked_paths("/opt/app", links, []) == {"link /opt/app/files": "/srv/f"}
 
 
-def test_mount_inside_a_directory_is_read_unless_it_is_scratch_or_an_automount():
+def test_data_scan_reads_nested_mounts_except_caches_and_automounts():
     mounts = parse_mountinfo(
         [
             "1 0 0:1 / /srv/app/db rw - tmpfs tmpfs rw",
@@ -65,7 +65,7 @@ def test_mount_inside_a_directory_is_read_unless_it_is_scratch_or_an_automount()
 
 
 @pytest.mark.parametrize(("option", "is_read"), [("--data-dir", True), ("--sockets", False)])
-def test_runtime_directory_is_read_if_the_service_keeps_data_there(option, is_read):
+def test_data_scan_reads_a_runtime_directory_only_if_the_service_keeps_data_there(option, is_read):
     process = Process(0, 0, "app", "app.service", "id")
     process.__dict__ |= {
         "arguments": ["app", option, "/run/app"],
@@ -77,11 +77,13 @@ def test_runtime_directory_is_read_if_the_service_keeps_data_there(option, is_re
 @pytest.mark.parametrize(
     ("source", "is_counted"), [("/mnt/cache/appdata/a", True), ("/mnt/disk/cache/a", False)]
 )
-def test_volume_on_a_pool_named_cache_is_counted(source, is_counted):
+def test_files_on_a_pool_named_cache_are_counted_but_a_cache_directory_is_skipped(
+    source, is_counted
+):
     (found,) = volume_paths({"/config": source}, [], {})
     assert ("uncounted" not in found) is is_counted
 
 
-def test_directory_of_a_stopped_container_is_listed_as_not_compared():
+def test_volume_of_a_stopped_container_is_listed_as_not_compared():
     (text,) = compare(state(**volume()), state(directories={})).uncompared
     assert text == "/films of container player: it has no process now"

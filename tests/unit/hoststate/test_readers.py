@@ -55,13 +55,13 @@ class Nodes:
 
 
 @pytest.mark.parametrize("api", ["proxmox", "incus"])
-def test_input_larger_than_an_argument_reaches_the_guest(tmp_path, api) -> None:
+def test_large_stdin_reaches_a_command_run_in_a_guest_through_the_hypervisor(tmp_path, api) -> None:
     runner = HypervisorRunner(site(api), Nodes(tmp_path, {"a": ENTER}))
     result = runner.run("web", "wc -c; exit 3", timeout_s=60, stdin="x" * 200_000)
     assert (result.exit_code, result.stdout.strip()) == (3, "200000")
 
 
-def test_migrated_guest_is_found_on_another_node(tmp_path) -> None:
+def test_command_for_a_migrated_guest_is_retried_on_the_other_node(tmp_path) -> None:
     nodes = Nodes(tmp_path, {"a": ELSEWHERE, "b": ENTER})
     runner = HypervisorRunner(site(), nodes)
     assert [runner.run("web", "echo hi", timeout_s=60).stdout for _ in "12"] == ["hi\n"] * 2
@@ -76,7 +76,9 @@ def test_migrated_guest_is_found_on_another_node(tmp_path) -> None:
         (site(kind="qemu", agent=False), "no guest agent"),
     ],
 )
-def test_guest_that_cannot_be_entered_gets_no_command(tmp_path, inventory, reason) -> None:
+def test_reading_a_guest_through_the_hypervisor_is_rejected_if_disabled_or_unsupported(
+    tmp_path, inventory, reason
+) -> None:
     nodes = Nodes(tmp_path, {})
     with pytest.raises(Rejected, match=reason):
         guest_readers(inventory, nodes)["web"].read()
@@ -87,14 +89,14 @@ def always_prints(text: str) -> dict[str, str]:
     return {"a": f"cat >/dev/null; echo {text}; echo blackstart-exit-status:0 >&2"}
 
 
-def test_state_script_is_not_run_on_a_non_linux_guest(tmp_path) -> None:
+def test_state_collection_script_is_not_run_on_a_non_linux_guest(tmp_path) -> None:
     nodes = Nodes(tmp_path, always_prints("FreeBSD"))
     with pytest.raises(Rejected, match="does not run Linux"):
         guest_readers(site(), nodes)["web"].read()
     assert len(nodes.asked) == 1
 
 
-def test_unreadable_parts_of_an_appliance_are_listed_and_not_unproven(tmp_path) -> None:
+def test_data_that_an_appliance_guest_cannot_provide_is_listed_as_not_compared(tmp_path) -> None:
     reader = guest_readers(site(), Nodes(tmp_path, always_prints("Linux")))["web"]
     before = reader.read_baseline(reader.read())
     result = assess("web", before, reader.read(before))

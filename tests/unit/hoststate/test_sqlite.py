@@ -9,7 +9,9 @@ from blackstart.hoststate.agent.sqlite import measure_databases
 
 
 @pytest.mark.parametrize("pragma", ["page_size=512", "page_size=65536", "encoding='UTF-16'"])
-def test_filled_tables_are_counted_with_and_without_the_write_ahead_log(tmp_path, pragma):
+def test_non_empty_sqlite_tables_are_counted_the_same_before_and_after_a_wal_checkpoint(
+    tmp_path, pragma
+):
     paths = {"a": str(tmp_path / "a.db")}
     tables = "".join(f"create table t{number} (v unique);" for number in range(150))
     with closing(sqlite3.connect(paths["a"])) as database:
@@ -29,6 +31,6 @@ def test_filled_tables_are_counted_with_and_without_the_write_ahead_log(tmp_path
 
 
 @pytest.mark.parametrize("content", [b"", b"text", b"SQLite format 3\0" + b"\xff" * 200])
-def test_damaged_file_has_no_table_count(tmp_path, content):
+def test_corrupt_sqlite_file_yields_no_table_count(tmp_path, content):
     (tmp_path / "a.db").write_bytes(content)
     assert measure_databases({"a": str(tmp_path / "a.db")})["sqlite_filled"] == {}

@@ -85,7 +85,7 @@ def host():
     [("/srv/host/films",), ("/srv/host",), ("/srv/host/films", "/srv/cache")],
     ids=["the share", "its parent", "named like a cache"],
 )
-def test_container_that_starts_before_a_mount_loses_it_until_restarted(host, volume):
+def test_container_started_before_its_volume_was_mounted_is_reported_until_restarted(host, volume):
     host.run(MOUNT)
     host.start(*volume)
     before = host.read()
@@ -108,7 +108,9 @@ def test_container_that_starts_before_a_mount_loses_it_until_restarted(host, vol
         (("/srv/host",), "replaced /srv/host"),
     ],
 )
-def test_replaced_socket_is_lost_until_the_container_restarts(host, volume, reason):
+def test_container_with_a_stale_bind_mounted_socket_is_reported_until_restarted(
+    host, volume, reason
+):
     host.run(SOCKET)
     host.start(*volume)
     before = host.read()
@@ -120,7 +122,7 @@ def test_replaced_socket_is_lost_until_the_container_restarts(host, volume, reas
     assert compare(before, host.read()).lost == ()
 
 
-def test_emptied_cache_is_no_loss(host):
+def test_emptied_cache_volume_of_a_container_is_not_a_regression(host):
     host.run(MOUNT)
     host.start("/srv/host/films", "/srv/cache")
     before = host.read()
@@ -128,7 +130,7 @@ def test_emptied_cache_is_no_loss(host):
     assert compare(before, host.read()).lost == ()
 
 
-def test_hung_mount_is_a_loss_and_does_not_hang_the_read(host):
+def test_hung_container_mount_is_reported_as_a_regression_without_hanging_the_scan(host):
     hang = "exec 3<>/dev/fuse; mount -i -t fuse.sshfs -o fd=3,rootmode=40000,user_id=0,group_id=0 x"
     require_mount(f"{hang} /srv", "FUSE")
     host.run(MOUNT)
@@ -139,7 +141,7 @@ def test_hung_mount_is_a_loss_and_does_not_hang_the_read(host):
     assert "a read hangs" in loss.text
 
 
-def test_mounts_inside_a_share_or_a_system_volume_are_not_read():
+def test_volume_scan_skips_mounts_nested_in_a_network_share_or_the_host_root_volume():
     mounts = parse_mountinfo(
         f"1 1 0:1 / {path} rw - nfs4 nas:/ rw"
         for path in ("/data/nas", "/data/nas/child", "/rootfs/mnt/nas")
@@ -170,11 +172,13 @@ def share(**fields):
     ],
     ids=["stale in the container", "stale on the host too", "the folder beneath"],
 )
-def test_lost_share_has_a_fix_even_if_root_cannot_list_it(before, after, fix):
+def test_stale_network_share_gets_a_suggested_fix_even_if_root_could_never_list_it(
+    before, after, fix
+):
     assert compare(share(**before), share(**before)).lost == ()
     assert [it.fix for it in compare(share(**before), share(**after)).lost] == [fix]
 
 
-def test_share_that_can_no_longer_be_listed_is_a_loss():
+def test_network_share_that_now_gives_permission_denied_is_reported_as_a_regression():
     (loss,) = compare(share(files=9), share(uncounted="denied")).lost
     assert "permission denied" in loss.text

@@ -7,7 +7,9 @@ from blackstart.model.verdict import Verdict
 from tests.unit.verification.home import finding
 
 
-def test_failed_change_is_a_no_go_for_its_own_run_only(home, monkeypatch):
+def test_change_script_that_fails_in_a_vm_clone_is_no_go_without_affecting_later_runs(
+    home, monkeypatch
+):
     def boot_twins(*arguments):
         twins = home.boot_twins(*arguments)
         failure = finding("twin_change_boots", Verdict.FAIL, "ssh is lost")
@@ -25,7 +27,7 @@ def test_failed_change_is_a_no_go_for_its_own_run_only(home, monkeypatch):
     assert home.run("verify").exit_code == 0
 
 
-def test_explain_finds_the_result_of_a_change(home):
+def test_explain_command_succeeds_after_a_change_script_was_tested_in_a_vm_clone(home):
     script = home.path / "change.sh"
     script.write_text("true\n")
     assert "apply the change" in home.run(f"verify --twin --change-script {script}").stdout

@@ -21,23 +21,23 @@ from tests.unit.verification.home import finding
         "blackstart recover",
     ],
 )
-def test_sudo_is_added_to_commands_only(expected):
+def test_sudo_is_added_to_the_commands_in_a_suggested_fix_but_not_to_its_prose(expected):
     assert with_sudo(expected.replace("sudo ", "")) == with_sudo(expected) == expected
 
 
-def test_sudo_fix_runs_shell_redirection_as_root():
+def test_suggested_fix_with_sudo_also_runs_its_shell_redirection_as_root():
     assert with_sudo("echo a=1 >>/etc/b") == "echo a=1 | sudo tee -a /etc/b"
     assert with_sudo("iptables-save >/etc/b") == "sudo sh -c 'iptables-save >/etc/b'"
 
 
 @pytest.mark.parametrize(("user", "prefix"), [("root", ""), ("admin", "sudo ")])
-def test_fix_has_sudo_only_for_a_non_root_login(home, user, prefix):
+def test_suggested_fix_has_sudo_only_for_a_non_root_ssh_user(home, user, prefix):
     home.declare(ssh={"user": user})
     home.more = [finding("enabled", Verdict.FAIL, "it is off", fix="systemctl enable a")]
     assert f"fix: {prefix}systemctl enable a" in home.run("verify").output
 
 
-def test_timeouts_on_a_host_are_one_cause_with_a_remedy(home):
+def test_verify_groups_ssh_timeouts_of_one_host_and_suggests_longer_timeouts(home):
     problems = {"a": "ssh nas: no answer within 53 s", "b": f"ssh nas: lsblk: {NOT_REACHED}"}
     home.more = [finding(check, Verdict.UNPROVEN, text) for check, text in problems.items()]
     done = home.run("verify")
@@ -45,7 +45,7 @@ def test_timeouts_on_a_host_are_one_cause_with_a_remedy(home):
     assert "fix: BLACKSTART_SLOWNESS=4 blackstart verify" in done.output
 
 
-def test_long_fix_of_a_blocker_is_printed_in_full_despite_many_warnings(home):
+def test_verify_prints_the_long_fix_of_a_critical_failure_in_full_despite_many_warnings(home):
     fix = "systemctl enable " + "some-unit.service " * 20
     home.more = [finding("long", Verdict.FAIL, "it is off", fix=fix)]
     home.more += (

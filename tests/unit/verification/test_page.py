@@ -15,7 +15,7 @@ def services(home):
     return dict(it.partition(",")[0].split(" ", 1) for it in texts(page, "service"))
 
 
-def test_reboot_proves_only_the_services_that_ran_before_it(home):
+def test_status_page_marks_a_service_reboot_tested_only_if_it_ran_before_the_reboot(home):
     home.running.remove(PHOTOS)
     assert services(home)["nginx"] == "running; checks only"
     home.reboot()
@@ -29,7 +29,7 @@ def test_reboot_proves_only_the_services_that_ran_before_it(home):
     assert services(home)["photos"] == "could not be checked"
 
 
-def test_status_banner_after_a_reboot_reports_warning_count_separately(home):
+def test_status_banner_after_a_successful_reboot_also_shows_the_number_of_warnings(home):
     home.more = [finding("minor", Verdict.FAIL, "a detail", severity=Severity.WARNING)]
     home.watch()
     home.reboot()

@@ -21,7 +21,7 @@ from blackstart.verification.previous_boot import (
 from tests.unit.verification.home import NGINX, PHOTOS
 
 
-def test_reboot_without_loss_is_notified_once(home):
+def test_watch_sends_one_notification_for_a_reboot_after_which_all_services_return(home):
     assert home.watch() == ""
     home.reboot()
     assert "3 of 3 came back (observed; the earlier state was" in home.run("verify").output
@@ -29,7 +29,7 @@ def test_reboot_without_loss_is_notified_once(home):
     assert home.watch() == ""
 
 
-def test_loss_outlives_further_reboots_until_it_is_repaired(home):
+def test_service_lost_in_a_reboot_stays_no_go_across_further_reboots_until_repaired(home):
     home.watch()
     home.broken.add(NGINX)
     home.reboot(clean=False)
@@ -41,7 +41,7 @@ def test_loss_outlives_further_reboots_until_it_is_repaired(home):
     assert home.watch().startswith("GO rack: Fixed")
 
 
-def test_unit_that_the_owner_stopped_is_no_loss(home):
+def test_verify_passes_when_a_service_stopped_before_the_reboot_stays_stopped(home):
     home.run("verify")
     home.disabled.add(NGINX)
     home.reboot(stopped=[NGINX])
@@ -49,7 +49,7 @@ def test_unit_that_the_owner_stopped_is_no_loss(home):
     assert (done.exit_code, f"stopped before the reboot: {NGINX}" in done.output) == (0, True)
 
 
-def test_host_that_is_still_starting_is_judged_by_a_later_run(home):
+def test_verify_is_unproven_while_a_host_boots_and_fails_later_if_a_service_is_missing(home):
     home.run("verify")
     home.broken = home.starting = {NGINX}
     home.reboot()
@@ -58,7 +58,7 @@ def test_host_that_is_still_starting_is_judged_by_a_later_run(home):
     assert home.run("verify").exit_code == 1
 
 
-def test_verify_reads_unchanged_host_state_once_and_never_with_no_state(home):
+def test_verify_reads_an_unchanged_host_once_and_not_at_all_with_the_no_state_flag(home):
     home.run("verify")
     home.reads = 0
     home.run("verify")
@@ -71,7 +71,7 @@ def test_verify_does_not_read_host_state_without_root(home):
     assert (home.run("verify").exit_code, home.reads) == (0, 0)
 
 
-def test_reboot_detector_requests_a_run_until_the_reboot_is_judged(home):
+def test_detected_reboot_triggers_verification_until_a_run_has_evaluated_it(home):
     detector, inventory = RebootDetector(), load(home.file)
     home.watch()
     assert not detector.needs_run(inventory, None)
@@ -82,7 +82,9 @@ def test_reboot_detector_requests_a_run_until_the_reboot_is_judged(home):
 
 
 @pytest.mark.parametrize("hosts", ["", "root@nas"])
-def test_after_reboot_passes_only_after_a_reboot_without_loss(home, hosts):
+def test_verify_after_reboot_passes_only_if_the_host_rebooted_and_all_services_returned(
+    home, hosts
+):
     def verify(options):
         done = home.run(f"verify {hosts} {options}", named=bool(hosts))
         return done.exit_code, done.output
@@ -104,7 +106,7 @@ def test_after_reboot_passes_only_after_a_reboot_without_loss(home, hosts):
 
 
 @pytest.mark.parametrize("options", ["reboot:other", "lunch", "reboot --no-state"])
-def test_invalid_after_option_is_refused(home, options):
+def test_verify_rejects_an_invalid_after_option_with_a_usage_error(home, options):
     with pytest.raises(UsageError, match="--after"):
         home.run(f"verify --after {options}")
 
@@ -138,7 +140,7 @@ def test_power_loss_is_claimed_only_with_a_journal_of_the_previous_boot():
     assert parse_previous_boot([], [], []).clean is None
 
 
-def test_watch_waits_for_a_slow_start_and_notifies_once(home, monkeypatch):
+def test_watch_waits_for_a_slow_service_after_a_reboot_and_notifies_once(home, monkeypatch):
     def read(*_):
         reads.append(home.state())
         if len(reads) == 4:
@@ -154,7 +156,7 @@ def test_watch_waits_for_a_slow_start_and_notifies_once(home, monkeypatch):
     assert home.watch() == ""
 
 
-def test_declared_service_gets_time_to_answer_after_a_reboot(home, monkeypatch):
+def test_watch_retries_a_tcp_service_that_is_not_yet_listening_after_a_reboot(home, monkeypatch):
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
         home.watch()
@@ -167,7 +169,7 @@ def test_declared_service_gets_time_to_answer_after_a_reboot(home, monkeypatch):
         assert home.watch().startswith("GO rack: nas rebooted at ")
 
 
-def test_service_started_long_after_the_boot_does_not_close_a_twin_failure(home):
+def test_boot_failure_seen_in_a_vm_clone_stays_open_if_the_service_starts_long_after_boot(home):
     home.broken.add(NGINX)
     home.run("verify --twin")
     home.reboot()
@@ -187,7 +189,7 @@ def test_verify_before_reboot_shows_the_last_observed_reboot(home):
     assert boot["verdict"] == "pass"
 
 
-def test_after_reboot_does_not_take_an_earlier_reboot_for_one_in_progress(home):
+def test_verify_after_reboot_is_unproven_while_the_host_is_still_shutting_down(home):
     home.run("verify --before reboot:nas")
     home.reboot()
     assert home.run("verify --after reboot").exit_code == 0
@@ -195,7 +197,7 @@ def test_after_reboot_does_not_take_an_earlier_reboot_for_one_in_progress(home):
     assert home.run("verify --after reboot").exit_code == 3
 
 
-def test_host_that_was_only_unreachable_is_no_longer_reported_as_lost(home):
+def test_verify_passes_again_once_a_temporarily_unreachable_host_responds(home):
     home.run("verify --before reboot:nas")
     home.reachable = False
     assert home.run("verify --after reboot").exit_code == 1

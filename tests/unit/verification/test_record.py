@@ -33,7 +33,7 @@ def decisions(home):
     return set(home.views().values())
 
 
-def test_predicted_outage_is_not_reported_as_fixed(home):
+def test_finding_is_not_reported_as_fixed_when_a_reboot_stops_the_disabled_service(home):
     home.disabled.add(NGINX)
     assert home.watch().startswith("NO-GO")
     home.reboot()
@@ -46,7 +46,7 @@ def test_predicted_outage_is_not_reported_as_fixed(home):
     assert (text.startswith("GO rack: Closed by the owner"), "Fixed" in text) == (True, False)
 
 
-def test_stopping_a_unit_does_not_fix_its_finding(home):
+def test_finding_for_a_disabled_service_stays_open_when_the_service_is_merely_stopped(home):
     home.disabled.add(NGINX)
     home.run("verify")
     home.running.remove(NGINX)
@@ -56,7 +56,7 @@ def test_stopping_a_unit_does_not_fix_its_finding(home):
     assert home.run("verify").exit_code == 0
 
 
-def test_finding_without_items_stays_open_while_a_reboot_has_lost_something(home):
+def test_host_wide_finding_is_not_reported_fixed_while_a_service_is_lost_after_reboot(home):
     home.more = [finding("by_hand", Verdict.FAIL, "port 8130 was opened by hand")]
     home.broken.add(NGINX)
     home.watch()
@@ -67,7 +67,7 @@ def test_finding_without_items_stays_open_while_a_reboot_has_lost_something(home
     assert "Fixed: nas: port 8130" in home.watch()
 
 
-def test_failure_stays_a_no_go_while_the_host_is_unreachable(home):
+def test_earlier_failure_stays_no_go_while_the_host_is_unreachable(home):
     home.disabled.add(NGINX)
     home.run("verify")
     home.reachable = False
@@ -76,7 +76,9 @@ def test_failure_stays_a_no_go_while_the_host_is_unreachable(home):
 
 @pytest.mark.parametrize("hosts", ["", "root@nas"])
 @pytest.mark.parametrize("ending", ["twin", "reboot", "close"])
-def test_twin_failure_blocks_until_a_boot_or_the_owner_closes_it(home, hosts, ending):
+def test_failure_in_a_vm_clone_is_no_go_until_a_good_boot_or_the_owner_closes_it(
+    home, hosts, ending
+):
     def verify(options=""):
         return home.run(f"verify {hosts} {options}", named=bool(hosts))
 
@@ -95,7 +97,7 @@ def test_twin_failure_blocks_until_a_boot_or_the_owner_closes_it(home, hosts, en
     assert verify().exit_code == 0
 
 
-def test_drill_that_began_without_the_lost_unit_closes_nothing(home):
+def test_service_lost_in_a_drill_stays_no_go_after_a_second_drill_that_began_without_it(home):
     home.broken.add(NGINX)
     assert (home.drill(), home.drill()) == ([NGINX], [])
     done = home.run("verify --twin")
@@ -104,7 +106,7 @@ def test_drill_that_began_without_the_lost_unit_closes_nothing(home):
     assert (home.run("verify --twin").exit_code, decisions(home)) == (0, {"go"})
 
 
-def test_open_fault_is_a_no_go_that_cannot_be_accepted(home):
+def test_unreverted_injected_fault_is_no_go_even_with_a_risk_acceptance(home):
     home.run("verify")
     make(DRILLS, Story(node="nas", stops_after="fault.injected"))
     entry = {"check": "no_fault_is_open", "target": "nas", "reason": "x", "until": "2999-01-01"}
@@ -127,7 +129,7 @@ def test_declared_service_that_is_down_is_a_no_go(home):
         assert (home.run("verify").exit_code, decisions(home)) == (0, {"go"})
 
 
-def test_printed_acceptance_covers_only_its_unit(home):
+def test_suggested_risk_acceptance_entry_suppresses_only_the_unit_that_it_names(home):
     home.disabled.add(PHOTOS)
     (entry,) = YAML(typ="base").load(re.search(r"accept: (- .*)", home.run("verify").output)[1])
     home.declare(accept=[entry])
@@ -137,12 +139,12 @@ def test_printed_acceptance_covers_only_its_unit(home):
 
 
 @pytest.mark.parametrize("item", ["/srv/a b", "123", "true", "a\\x2db.mount", "a, b: {c}"])
-def test_printed_acceptance_quotes_its_item(item):
+def test_suggested_risk_acceptance_entry_is_valid_yaml_for_names_with_special_characters(item):
     (line,) = acceptance_entries("check", "nas", [item])
     assert YAML(typ="safe").load(line)[0]["item"] == item
 
 
-def test_acceptance_without_item_notifies_of_a_new_unit(home):
+def test_watch_notifies_when_a_check_wide_risk_acceptance_hides_a_newly_failing_unit(home):
     home.disabled.add(PHOTOS)
     home.accept(None)
     assert home.watch() == ""
@@ -153,7 +155,7 @@ def test_acceptance_without_item_notifies_of_a_new_unit(home):
     assert home.watch() == ""
 
 
-def test_accepted_item_hides_no_later_failure_of_its_check():
+def test_risk_acceptance_for_one_unit_does_not_hide_a_failure_of_another_unit():
     def check(*later):
         with deferring_accepted({PHOTOS}):
             assert unaccepted_or_all([NGINX, PHOTOS], str) == [NGINX]
@@ -166,7 +168,7 @@ def test_accepted_item_hides_no_later_failure_of_its_check():
         check(NGINX)
 
 
-def test_slow_run_does_not_close_what_a_later_run_found(home):
+def test_slow_verify_run_does_not_close_a_finding_that_a_newer_run_opened(home):
     slow = Evidence(datetime.now(UTC), [finding(ENABLED)], {"nas": home.state()})
     home.disabled.add(NGINX)
     home.run("verify")
@@ -175,7 +177,7 @@ def test_slow_run_does_not_close_what_a_later_run_found(home):
 
 
 @pytest.mark.parametrize("writer", ["reports.findings.book", "verification.memory"])
-def test_full_disk_does_not_lose_a_reboot(home, writer):
+def test_failed_reboot_is_still_reported_and_recorded_once_after_a_disk_full_error(home, writer):
     def full(*_):
         raise OSError(28, "No space left on device")
 
@@ -191,7 +193,7 @@ def test_full_disk_does_not_lose_a_reboot(home, writer):
 
 
 @pytest.mark.parametrize("file", ["findings/rack.json", "verify/states/rack/nas.json"])
-def test_damaged_record_is_unproven_and_is_not_overwritten(home, file):
+def test_corrupt_state_file_makes_verify_unproven_and_is_not_overwritten(home, file):
     home.run("verify")
     Path("reports", file).write_text("{")
     done = home.run("verify")
@@ -199,7 +201,7 @@ def test_damaged_record_is_unproven_and_is_not_overwritten(home, file):
     assert Path("reports", file).read_text() == "{"
 
 
-def test_drill_finding_of_format_1_still_blocks(home):
+def test_drill_finding_stored_in_the_old_file_format_still_blocks_a_reboot(home):
     home.broken.add(NGINX)
     home.drill()
     home.run("verify")
@@ -211,7 +213,7 @@ def test_drill_finding_of_format_1_still_blocks(home):
     assert json.loads(file.read_text())["findings"][0]["details"]["targets"] == ["nas"]
 
 
-def test_declared_service_that_is_down_is_never_a_green_page(home):
+def test_status_page_is_not_green_while_a_service_is_down_even_if_the_risk_is_accepted(home):
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
         address = f"127.0.0.1:{server.getsockname()[1]}"
@@ -228,7 +230,7 @@ def test_declared_service_that_is_down_is_never_a_green_page(home):
 
 
 @pytest.mark.parametrize("first", ["", "root@nas"])
-def test_twin_failure_blocks_with_and_without_the_inventory(home, first):
+def test_failure_in_a_vm_clone_is_no_go_whether_hosts_come_from_inventory_or_arguments(home, first):
     def verify(hosts, options=""):
         return home.run(f"verify {hosts} {options}", named=bool(hosts)).exit_code
 
@@ -239,7 +241,7 @@ def test_twin_failure_blocks_with_and_without_the_inventory(home, first):
     assert (verify(second, "--twin"), verify(first)) == (0, 0)
 
 
-def test_slow_run_does_not_bring_back_what_a_later_run_saw_fixed(home, monkeypatch):
+def test_slow_verify_run_does_not_reopen_a_finding_that_a_newer_run_saw_fixed(home, monkeypatch):
     def slow_checks(*arguments, **options):
         monkeypatch.setattr("blackstart.verification.run.run_checks", home.run_checks)
         result = home.run_checks(*arguments, **options)
@@ -255,13 +257,13 @@ def test_slow_run_does_not_bring_back_what_a_later_run_saw_fixed(home, monkeypat
     assert decisions(home) == {"go"}
 
 
-def test_services_that_started_in_a_twin_are_not_called_untested(home):
+def test_edited_service_is_no_longer_called_untested_after_it_starts_in_a_vm_clone(home):
     home.changed = {"nas": [{"unit": NGINX, "files": ["/etc/nginx/nginx.conf"]}]}
     assert "so untested" in home.run("verify").output
     assert "so untested" not in home.run("verify --twin").output
 
 
-def test_watch_status_shows_a_decision_that_changed_since_its_run(home, monkeypatch):
+def test_watch_status_shows_no_go_when_a_later_manual_verify_failed(home, monkeypatch):
     monkeypatch.setattr("blackstart.monitoring.systemd.is_installed", lambda _: False)
     home.watch()
     home.disabled.add(NGINX)
@@ -270,7 +272,9 @@ def test_watch_status_shows_a_decision_that_changed_since_its_run(home, monkeypa
 
 
 @pytest.mark.parametrize("completed_writes", range(6))
-def test_watch_killed_between_any_two_writes_still_reports_the_loss(home, completed_writes):
+def test_watch_killed_between_file_writes_still_reports_the_lost_service_on_its_next_run(
+    home, completed_writes
+):
     class Killed(BaseException):
         pass
 
