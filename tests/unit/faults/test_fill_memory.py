@@ -172,7 +172,7 @@ def test_memory_fill_uses_realtime_priority_only_when_memory_is_nearly_full(
     assert (bench.run("\n".join(lines)).split() == ["RR"]) is first
 
 
-def test_memory_fill_undo_succeeds_before_and_during_filling(bench: Bench) -> None:
+def test_memory_fill_undo_succeeds_before_the_fill_starts_and_while_it_runs(bench: Bench) -> None:
     assert bench.run(bench.undo()) == ""
     assert bench.run(f"{bench.fill.command()}\nsleep 0.05\n{bench.undo()}") == ""
 

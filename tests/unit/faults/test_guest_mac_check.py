@@ -101,7 +101,7 @@ def test_guest_with_another_mac_is_neither_started_nor_stopped(
     assert not (node / "done").exists()
 
 
-def test_guest_start_undo_fails_when_the_guest_moved_to_another_node(node: Path) -> None:
+def test_guest_start_command_fails_when_the_guest_moved_to_another_node(node: Path) -> None:
     (node / "nodes/a2/qemu-server").mkdir(parents=True)
     (node / "qemu-server/101.conf").rename(node / "nodes/a2/qemu-server/101.conf")
     start = StartGuest(vmid=101, tool="qm", mac=MAC)
@@ -111,19 +111,21 @@ def test_guest_start_undo_fails_when_the_guest_moved_to_another_node(node: Path)
         assert f"the guest with the MAC {MAC} is not guest 101 of this node" in done.stderr
 
 
-def test_guest_start_is_not_confirmed_when_cluster_files_are_missing(node: Path) -> None:
+def test_guest_start_verification_fails_when_the_proxmox_nodes_directory_is_missing(
+    node: Path,
+) -> None:
     (node / "nodes").rename(node / "away")
     start = StartGuest(vmid=101, tool="qm", mac=MAC)
     assert run(node, start.proof()).returncode != 0
 
 
-def test_failed_guest_start_reports_the_error_message(node: Path) -> None:
+def test_failed_guest_start_exits_1_and_prints_the_proxmox_error_message(node: Path) -> None:
     (node / "qm").write_text("#!/bin/sh\necho status: stopped\n")
     done = run(node, StartGuest(vmid=101, tool="qm", mac=MAC).command())
     assert (done.returncode, done.stderr) == (1, "storage is not online\n")
 
 
-def test_stored_guest_start_undo_without_a_mac_still_works(node: Path) -> None:
+def test_guest_start_undo_stored_without_a_mac_address_still_starts_the_guest(node: Path) -> None:
     start = read_undo({"kind": "start-guest", "vmid": 101, "tool": "qm"})
     assert run(node, start.command()).returncode == 0
     assert (node / "done").read_text() == "start 101\n"
@@ -146,7 +148,7 @@ def test_running_guests_are_listed_by_vmid_with_or_without_a_name(node: Path) ->
     assert [it.start.mac for it in found] == ["bc:24:11:00:00:64", None, "bc:24:11:00:00:03"]
 
 
-def test_guest_listing_distinguishes_no_guests_from_a_failed_command(node: Path) -> None:
+def test_guest_listing_exits_0_when_there_are_no_guests_and_1_when_pct_fails(node: Path) -> None:
     for name in ("qm.list", "pct.list"):
         (node / name).write_text("")
     assert (run(node, RUNNING_GUESTS).returncode, run(node, RUNNING_GUESTS).stdout) == (0, "")

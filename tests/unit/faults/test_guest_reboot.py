@@ -95,14 +95,14 @@ def test_guest_reboot_rejects_a_stopped_guest() -> None:
         reboot_guest("box").plan(site)
 
 
-def test_guest_reboot_propagates_an_api_rejection() -> None:
+def test_guest_reboot_raises_the_error_when_the_hypervisor_api_refuses_it() -> None:
     site, api, plan = planned()
     api.refused = Rejected("box: reboot failed: got timeout")
     with pytest.raises(Rejected, match="got timeout"):
         reboot_guest("box").inject(site, plan)
 
 
-def test_guest_reboot_is_confirmed_by_a_later_start_time() -> None:
+def test_guest_reboot_counts_as_done_when_the_guest_uptime_has_reset() -> None:
     site, api, plan = planned(runs(5001.0), Unreachable("595"), OFF, runs(1.0))
     reboot_guest("box").inject(site, plan)
     proof = reboot_guest("box").prove_active(site, plan)
@@ -110,7 +110,7 @@ def test_guest_reboot_is_confirmed_by_a_later_start_time() -> None:
     assert api.rebooted == ["box"]
 
 
-def test_guest_reboot_is_not_confirmed_when_the_start_time_is_unchanged() -> None:
+def test_guest_reboot_is_not_confirmed_when_the_guest_uptime_keeps_growing() -> None:
     site, _, plan = planned()
     began = site.clock.monotonic()
 
@@ -144,7 +144,9 @@ def test_guest_reboot_is_not_confirmed_when_the_api_is_unreachable() -> None:
 
 
 @pytest.mark.parametrize("booted", [seen(False), lost(error="agent silent")])
-def test_guest_reboot_is_not_reverted_until_the_guest_has_booted(booted: Observed[bool]) -> None:
+def test_rebooted_guest_does_not_count_as_recovered_until_it_has_booted(
+    booted: Observed[bool],
+) -> None:
     site, api, plan = planned()
     api.booted = booted
     assert not reverter_of(plan).prove_reverted(site, plan).holds

@@ -35,7 +35,7 @@ def planned(fault: GuestStop, **changes: Rule) -> tuple[Site, Scripted, Plan]:
     return site, shell, plan
 
 
-def test_guest_stop_and_its_undo_run_on_the_hypervisor() -> None:
+def test_guest_stop_and_the_start_that_undoes_it_run_on_the_hypervisor() -> None:
     site, shell, plan = planned(stop_guest("box"))
     assert (plan.target, plan.undo_host) == ("box", "a1")
     assert plan.undo == (StartGuest(vmid=102, tool="qm", mac=MAC),)
@@ -52,14 +52,14 @@ def test_guest_stop_rejects_a_guest_that_is_not_running_on_its_node(running: str
         stop_guest("box").plan(site)
 
 
-def test_guest_stop_undo_uses_the_mac_from_the_hypervisor_config() -> None:
+def test_undo_of_a_guest_stop_identifies_the_guest_by_the_mac_in_its_hypervisor_config() -> None:
     site, _ = scripted(rules(qm_list="qm 102\nnet0: virtio=BC:24:11:00:00:99,bridge=vmbr1\n"))
     assert stop_guest("box").plan(site).undo[0].mac == "bc:24:11:00:00:99"  # type: ignore[union-attr]
     site, _ = scripted(rules(qm_list="qm 102\nname: box\n"))
     assert stop_guest("box").plan(site).undo == (StartGuest(vmid=102, tool="qm"),)
 
 
-def test_guest_stop_with_wipe_has_its_own_fault_name_for_consent() -> None:
+def test_guest_stop_that_also_deletes_containers_is_named_containers_lost() -> None:
     assert (stop_guest("box").name, stop_guest("box", wipe="web").name) == (
         "guest-stop",
         "containers-lost",
@@ -67,7 +67,7 @@ def test_guest_stop_with_wipe_has_its_own_fault_name_for_consent() -> None:
 
 
 @pytest.mark.parametrize(("guest", "project"), [("box", "shop"), ("dns1", "web")])
-def test_container_wipe_rejects_a_project_not_declared_on_the_guest(
+def test_container_deletion_fault_rejects_a_compose_project_not_declared_on_the_guest(
     guest: str, project: str
 ) -> None:
     site, _ = scripted(rules())
@@ -75,13 +75,13 @@ def test_container_wipe_rejects_a_project_not_declared_on_the_guest(
         stop_guest(guest, wipe=project).plan(site)
 
 
-def test_container_wipe_rejects_a_project_that_is_not_running() -> None:
+def test_container_deletion_fault_rejects_a_compose_project_that_is_not_running() -> None:
     site, _ = scripted(rules(docker_inspect="/opt/web\n"))
     with pytest.raises(Rejected, match="web is not running"):
         stop_guest("box", wipe="web").plan(site)
 
 
-def test_containers_are_wiped_before_the_stop_and_only_while_the_deadman_is_armed() -> None:
+def test_containers_are_deleted_before_the_guest_stops_and_only_with_the_deadman_armed() -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     fault.inject(site, plan)
@@ -95,7 +95,7 @@ def test_containers_are_wiped_before_the_stop_and_only_while_the_deadman_is_arme
     assert shell.asked == []
 
 
-def test_container_wipe_runs_nothing_without_a_deadman() -> None:
+def test_container_deletion_fault_runs_no_command_without_a_deadman_timer() -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     with pytest.raises(Rejected, match="no dead-man"):
@@ -104,7 +104,7 @@ def test_container_wipe_runs_nothing_without_a_deadman() -> None:
 
 
 @pytest.mark.parametrize(("line", "code"), [("docker rm", 1), ("qm stop", 2), ("qm stop", FIRED)])
-def test_guest_stop_raises_when_the_wipe_or_stop_command_fails(line: str, code: int) -> None:
+def test_guest_stop_raises_an_error_when_docker_rm_or_qm_stop_fails(line: str, code: int) -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     shell.rules[line] = code
@@ -122,7 +122,7 @@ def test_guest_stop_is_not_confirmed_while_the_api_reports_running() -> None:
     )
 
 
-def test_container_wipe_is_reverted_when_the_guest_redeploys_by_itself() -> None:
+def test_deleted_containers_count_as_recovered_when_the_guest_redeploys_them_by_itself() -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     answers = iter([1, 1, 0])
@@ -134,7 +134,7 @@ def test_container_wipe_is_reverted_when_the_guest_redeploys_by_itself() -> None
     assert not any(UP in command for _, command in shell.asked)
 
 
-def test_missing_redeployment_fails_with_the_command_that_recover_then_runs() -> None:
+def test_containers_not_redeployed_by_the_guest_fail_the_drill_and_recover_redeploys_them() -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     shell.rules["docker ps"] = 1
@@ -152,14 +152,14 @@ def test_missing_redeployment_fails_with_the_command_that_recover_then_runs() ->
     assert reverter_of(plan).prove_reverted(site, plan).holds
 
 
-def test_container_wipe_revert_fails_when_the_guest_does_not_start() -> None:
+def test_undo_of_container_deletion_is_not_confirmed_when_the_guest_does_not_start() -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     shell.rules |= {"qm status": 1, "systemctl is-active --quiet blackstart-start": 1}
     assert "undo not confirmed after 60 s: start-guest" in fault.prove_reverted(site, plan).detail
 
 
-def test_redeploy_confirmation_queries_every_service_of_the_project() -> None:
+def test_compose_redeploy_is_verified_with_one_docker_ps_call_per_service() -> None:
     again = Redeploy(guest="box", directory="/opt/web", services=("web", "db"))
     assert again.proof().count("docker ps") == 2
     assert again.proof().startswith(f"{ENGINE_RUNS} && ")

@@ -120,7 +120,7 @@ def bench(*mib: int | DriverError | None, **changes: Rule) -> Bench:
 class TestPlan:
     """What leads back, and what refuses."""
 
-    def test_image_sync_plan_restarts_all_guests_of_the_node_on_undo(self) -> None:
+    def test_undo_plan_of_the_maas_image_import_fault_starts_all_guests_of_the_node(self) -> None:
         plan = bench(300).plan()
         assert plan.undo == (StartGuest(vmid=101, tool="qm"), StartGuest(vmid=102, tool="qm"))
         assert (plan.undo_host, plan.target) == ("a1", "dns1")
@@ -139,26 +139,26 @@ class TestPlan:
             ({"kmsg": 1}, "kernel log of a1 could not be read"),
         ],
     )
-    def test_image_sync_rejects_a_hypervisor_that_could_not_be_recovered(
+    def test_maas_image_import_fault_is_rejected_without_protected_sshd_guests_or_kernel_log(
         self, changes: dict[str, Rule], said: str
     ) -> None:
         with pytest.raises(Rejected, match=said):
             bench(300, **changes).plan()
 
-    def test_image_sync_rejects_a_guest_that_does_not_run_maas(self) -> None:
+    def test_maas_image_import_fault_rejects_a_guest_that_does_not_run_maas(self) -> None:
         one = bench(300)
         with pytest.raises(Rejected, match="does not declare box as the host that runs MAAS"):
             sync_images("box").plan(one.site)
         with pytest.raises(Rejected, match="declares no MAAS"):
             sync_images("dns1").plan(replace(one.site, images=None))
 
-    def test_image_sync_is_rejected_while_an_import_is_running(self) -> None:
+    def test_maas_image_import_fault_is_rejected_while_another_import_is_running(self) -> None:
         one = bench(300)
         one.images.runs = True
         with pytest.raises(Rejected, match="is already importing images"):
             one.plan()
 
-    def test_image_sync_planning_fails_when_maas_is_unreachable(self) -> None:
+    def test_planning_the_image_import_fault_raises_an_error_when_maas_is_unreachable(self) -> None:
         one = bench(300)
         one.images.error = AWAY
         with pytest.raises(Unreachable, match="Connection refused"):
@@ -168,14 +168,18 @@ class TestPlan:
 class TestInject:
     """One call, only while it is guarded."""
 
-    def test_image_sync_starts_the_import_while_the_deadman_is_armed(self) -> None:
+    def test_maas_image_import_fault_starts_the_import_when_the_deadman_timer_is_armed(
+        self,
+    ) -> None:
         one = bench(300)
         plan = one.plan()
         one.site.deadmen.arm(DeadMan("one", "a1", 90), plan.undo)
         sync_images("dns1").inject(one.site, plan)
         assert one.images.asked[-1] == "start"
 
-    def test_image_sync_does_not_start_when_the_deadman_is_missing_or_fired(self) -> None:
+    def test_maas_image_import_is_not_started_when_the_deadman_timer_is_missing_or_fired(
+        self,
+    ) -> None:
         one = bench(300)
         plan = one.plan()
         with pytest.raises(Rejected, match="fired"):
@@ -188,19 +192,19 @@ class TestInject:
 class TestProof:
     """An image that is not whole, MAAS' word, or the kernel's."""
 
-    def test_image_sync_is_not_confirmed_by_memory_growth_alone(self) -> None:
+    def test_memory_growth_alone_does_not_prove_that_a_maas_image_import_started(self) -> None:
         """A guest that reads its own disk takes as much, for its page cache."""
         one = bench(300, 900)
         assert not sync_images("dns1").prove_active(one.site, one.plan()).holds
 
-    def test_image_sync_is_confirmed_by_a_new_import_event(self) -> None:
+    def test_maas_image_import_counts_as_started_when_maas_logs_a_new_import_event(self) -> None:
         one = bench(300)
         plan = one.plan()
         one.images.begun = 8
         proof = sync_images("dns1").prove_active(one.site, plan)
         assert (proof.holds, proof.detail) == (True, "MAAS reports an image import")
 
-    def test_image_sync_is_confirmed_by_a_newly_incomplete_image(self) -> None:
+    def test_maas_image_import_counts_as_started_when_an_image_becomes_incomplete(self) -> None:
         one = bench(300)
         one.images.lacking = ("debian amd64",)
         plan = one.plan()
@@ -210,14 +214,14 @@ class TestProof:
         assert proof.holds
         assert proof.detail.endswith(f"have become incomplete: {IMAGE}")
 
-    def test_image_sync_is_confirmed_when_maas_reports_an_import(self) -> None:
+    def test_image_import_fault_counts_as_active_when_maas_reports_a_running_import(self) -> None:
         one = bench(300)
         plan = one.plan()
         one.images.runs = True
         proof = sync_images("dns1").prove_active(one.site, plan)
         assert (proof.holds, proof.detail) == (True, "MAAS reports an image import")
 
-    def test_image_sync_is_confirmed_by_an_oom_kill_of_the_maas_guest(self) -> None:
+    def test_image_import_fault_counts_as_active_when_the_maas_guest_is_oom_killed(self) -> None:
         one = bench(300, None)
         plan = one.plan()
         one.images.error = AWAY
@@ -235,13 +239,17 @@ class TestProof:
             "",
         ],
     )
-    def test_image_sync_is_not_confirmed_by_an_unrelated_oom_kill(self, log: str) -> None:
+    def test_unrelated_oom_kill_does_not_prove_that_a_maas_image_import_started(
+        self, log: str
+    ) -> None:
         one = bench(300)
         plan = one.plan()
         one.shell.rules["/dev/kmsg"] = log
         assert not sync_images("dns1").prove_active(one.site, plan).holds
 
-    def test_image_sync_is_not_confirmed_when_no_import_starts(self) -> None:
+    def test_image_import_fault_is_not_confirmed_when_maas_starts_no_import_in_180_seconds(
+        self,
+    ) -> None:
         one = bench(300)
         proof = sync_images("dns1").prove_active(one.site, one.plan())
         assert not proof.holds
@@ -251,7 +259,9 @@ class TestProof:
 class TestEnd:
     """Who was killed runs again, and nothing is imported."""
 
-    def test_image_sync_revert_stops_the_import_and_starts_the_guests(self) -> None:
+    def test_undo_of_the_image_import_fault_stops_the_maas_import_and_starts_the_guests(
+        self,
+    ) -> None:
         one = bench(300)
         plan = one.plan()
         reverter_of(plan).revert(one.site, plan)
@@ -261,13 +271,15 @@ class TestEnd:
         assert proof.holds
         assert proof.detail.endswith("MAAS is not importing images")
 
-    def test_image_sync_revert_is_not_confirmed_when_a_guest_does_not_start(self) -> None:
+    def test_undo_of_the_image_import_fault_is_not_confirmed_when_a_guest_does_not_start(
+        self,
+    ) -> None:
         one = bench(300)
         plan = one.plan()
         one.shell.rules |= {"qm status": 1, "systemctl is-active --quiet blackstart-start": 1}
         assert not reverter_of(plan).prove_reverted(one.site, plan).holds
 
-    def test_image_sync_revert_is_not_confirmed_while_the_import_continues(self) -> None:
+    def test_undo_of_the_image_import_fault_is_not_confirmed_while_maas_still_imports(self) -> None:
         one = bench(300)
         plan = one.plan()
         one.images.runs = True
@@ -275,7 +287,9 @@ class TestEnd:
         assert not proof.holds
         assert "MAAS is still importing images" in proof.detail
 
-    def test_image_sync_revert_is_confirmed_by_stable_memory_when_maas_is_down(self) -> None:
+    def test_image_import_counts_as_stopped_when_maas_is_down_and_its_memory_use_is_stable(
+        self,
+    ) -> None:
         one = bench(300, 400, 500)
         plan = one.plan()
         one.images.error = AWAY
@@ -288,7 +302,9 @@ class TestEnd:
         )
         assert one.site.clock.monotonic() - began >= QUIET_S
 
-    def test_image_sync_revert_is_not_confirmed_by_growing_or_unreadable_memory(self) -> None:
+    def test_image_import_does_not_count_as_stopped_when_maas_memory_grows_or_is_unreadable(
+        self,
+    ) -> None:
         for shown in (iter(range(300, 5000, 2)), iter([Unreachable("595")])):
             one = bench(300)
             plan = one.plan()
@@ -307,12 +323,14 @@ class TestImportEnd:
             one.site.clock.sleep(1.0)
         return None
 
-    def test_image_sync_ends_only_after_memory_has_been_stable_for_a_while(self) -> None:
+    def test_image_import_counts_as_finished_once_maas_memory_use_is_stable_for_30_seconds(
+        self,
+    ) -> None:
         one = bench(300)
         assert self.ended_after(one, one.plan()) == pytest.approx(QUIET_S, abs=2)
 
     @pytest.mark.parametrize("what", ["runs", "lacking", "error"])
-    def test_image_sync_does_not_end_while_maas_is_importing_or_unreachable(
+    def test_image_import_does_not_count_as_finished_while_maas_imports_or_is_unreachable(
         self, what: str
     ) -> None:
         one = bench(300)
@@ -320,6 +338,6 @@ class TestImportEnd:
         setattr(one.images, what, {"runs": True, "lacking": (IMAGE,), "error": AWAY}[what])
         assert self.ended_after(one, plan) is None
 
-    def test_image_sync_ends_immediately_when_the_maas_guest_is_off(self) -> None:
+    def test_image_import_counts_as_finished_immediately_when_the_maas_guest_is_off(self) -> None:
         one = bench(300, None)
         assert self.ended_after(one, one.plan()) == 0.0

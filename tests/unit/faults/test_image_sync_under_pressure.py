@@ -36,7 +36,7 @@ def planned() -> tuple[Bench, Plan]:
     return one, plan
 
 
-def test_pressed_sync_needs_both_consents_and_frees_memory_before_starting_guests() -> None:
+def test_low_memory_import_needs_guest_and_node_opt_in_and_its_undo_frees_memory_first() -> None:
     _, plan = planned()
     assert plan.consents == ("dns1", "a1")
     assert plan.undo == (
@@ -49,7 +49,7 @@ def test_pressed_sync_needs_both_consents_and_frees_memory_before_starting_guest
     assert plan.blast_radius == ("a1", "dns1", "box")
 
 
-def test_pressed_sync_starts_the_import_after_filling_memory() -> None:
+def test_low_memory_image_import_fills_host_memory_and_then_starts_the_import() -> None:
     one, plan = planned()
     one.shell.rules["MemTotal"] = SHORT
     FAULT.inject(one.site, plan)
@@ -57,21 +57,21 @@ def test_pressed_sync_starts_the_import_after_filling_memory() -> None:
     assert one.images.asked == ["start"]
 
 
-def test_pressed_sync_does_not_start_the_import_when_filling_memory_fails() -> None:
+def test_low_memory_image_import_is_not_started_when_filling_memory_fails() -> None:
     one, plan = planned()
     with pytest.raises(Rejected, match="import was not started, because filling memory failed"):
         FAULT.inject(one.site, plan)
     assert one.images.asked == []
 
 
-def test_pressed_sync_is_rejected_when_memory_usage_already_exceeds_the_share() -> None:
+def test_low_memory_image_import_is_rejected_when_memory_use_is_already_at_the_target() -> None:
     one, _ = planned()
     one.shell.rules["MemTotal"] = SHORT
     with pytest.raises(Rejected, match="already uses at least 50% of its memory"):
         sync_images_pressed("dns1", "50%").plan(one.site)
 
 
-def test_pressed_sync_can_be_reverted_from_its_stored_plan() -> None:
+def test_undo_of_a_low_memory_image_import_frees_the_memory_and_then_starts_the_guests() -> None:
     one, plan = planned()
     one.shell.rules |= {"systemctl --quiet stop": 0, "mountpoint -q": 0}
     reverter_of(plan).revert(one.site, plan)

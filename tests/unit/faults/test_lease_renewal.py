@@ -102,7 +102,9 @@ def injected(**changes: Rule) -> tuple[Site, Scripted, Outside, Plan, LeaseRenew
 class TestPlan:
     """What is remembered, and what refuses."""
 
-    def test_lease_renewal_plan_records_the_dhcp_client_and_its_lease(self) -> None:
+    def test_dhcp_renewal_plan_records_the_client_unit_the_address_and_the_lease_expiry(
+        self,
+    ) -> None:
         site, _, _ = site_with()
         plan = renew_lease("box").plan(site)
         assert plan.prior == {"invocation": "aaa", "address": HOME, "ends_at": 1090.0}
@@ -110,7 +112,9 @@ class TestPlan:
         assert plan.needs == ()
         assert plan.undo == ()
 
-    def test_lease_renewal_waits_for_declared_dhcp_servers_and_uses_their_budget(self) -> None:
+    def test_dhcp_renewal_plan_depends_on_the_declared_dhcp_server_and_uses_its_time_limit(
+        self,
+    ) -> None:
         site, _, _ = site_with()
         dhcp = {"lan": {"address": "10.0.0.9", "interface": "eno1", "budget": "90s"}}
         plan = renew_lease("box").plan(replace(site, inventory=small_site(dhcp=dhcp)))
@@ -127,17 +131,19 @@ class TestPlan:
             (f'[{{"address": "{MAC}"}}]\n990.0\n', "could not be read"),
         ],
     )
-    def test_lease_renewal_rejects_a_guest_without_a_lease(self, lease: str, said: str) -> None:
+    def test_dhcp_renewal_fault_rejects_a_guest_without_a_dhcp_lease(
+        self, lease: str, said: str
+    ) -> None:
         site, _, _ = site_with(lease=lease)
         with pytest.raises(Rejected, match=said):
             renew_lease("box").plan(site)
 
-    def test_lease_renewal_rejects_a_guest_without_ssh(self) -> None:
+    def test_dhcp_renewal_fault_rejects_a_guest_without_ssh(self) -> None:
         site, _, _ = site_with()
         with pytest.raises(Rejected, match="set `ssh: true`"):
             renew_lease("dns1").plan(site)
 
-    def test_everyone_renews_selects_only_running_guests_that_opted_in(self) -> None:
+    def test_site_wide_dhcp_renewal_selects_only_running_guests_that_opted_in(self) -> None:
         guests = small_site().guests
         willing = guests["box"].model_copy(
             update={"may_break": {"lease-renewal": {"until": "2099-12-31"}}}
@@ -153,24 +159,26 @@ class TestPlan:
 class TestProof:
     """A lease that ends later, of a client that was started anew."""
 
-    def test_lease_renewal_is_confirmed_by_a_renewed_lease(self) -> None:
+    def test_dhcp_renewal_is_confirmed_when_ip_address_shows_a_later_lease_expiry(self) -> None:
         site, shell, _, plan, fault = injected()
         shell.rules["ip -j address"] = shown(118, 1003)
         proof = fault.prove_active(site, plan)
         assert proof.holds
         assert proof.detail == f"box renewed its lease: {HOME} for 118 s ({CLIENT})"
 
-    def test_lease_renewal_reads_and_renews_in_a_single_command(self) -> None:
+    def test_dhcp_renewal_reads_the_old_lease_and_renews_it_in_one_shell_command(self) -> None:
         _, shell, _, _, _ = injected()
         sent = [line for _, line in shell.asked if "renew" in line or "restart" in line]
         assert sent == [f"{LOOK} && networkctl renew eth0"]
 
-    def test_lease_renewal_tolerates_a_dropped_connection_but_not_a_failed_command(self) -> None:
+    def test_dhcp_renewal_ignores_a_dropped_ssh_connection_but_raises_when_the_command_fails(
+        self,
+    ) -> None:
         injected(renew=GONE)
         with pytest.raises(Rejected, match="renew the DHCP lease failed: refused"):
             injected(renew=1)
 
-    def test_lease_renewal_is_not_confirmed_by_a_lease_renewed_before_injection(self) -> None:
+    def test_dhcp_renewal_is_not_confirmed_when_the_lease_predates_the_renew_command(self) -> None:
         """It ends later than in the plan, and not later than when the client was asked."""
         site, shell, _, plan, fault = injected(renew=shown(120, 1000))
         shell.rules["ip -j address"] = shown(115, 1005)
@@ -185,7 +193,7 @@ class TestProof:
             ({"ip -j address": GONE}, "no route to host"),
         ],
     )
-    def test_lease_renewal_is_not_confirmed_without_a_new_lease(
+    def test_dhcp_renewal_is_not_confirmed_when_no_new_lease_is_seen_within_120_seconds(
         self, changes: dict[str, Rule], said: str
     ) -> None:
         site, shell, _, plan, fault = injected()
@@ -199,7 +207,7 @@ class TestProof:
         ("addresses", "said"),
         [((AWAY,), f"has {AWAY} (read)"), ((), "has no address (read) after 120 s")],
     )
-    def test_lease_renewal_is_confirmed_when_the_hypervisor_sees_a_changed_address(
+    def test_dhcp_renewal_is_confirmed_when_the_hypervisor_sees_the_guest_address_change(
         self, addresses: tuple[str, ...], said: str
     ) -> None:
         site, shell, outside, plan, fault = injected()
@@ -210,7 +218,7 @@ class TestProof:
         assert proof.detail == f"box requested a new lease and now {said}"
 
     @pytest.mark.parametrize("interfaces", [seen({MAC: (HOME,)}), lost(error="agent silent")])
-    def test_lease_renewal_is_not_confirmed_by_an_unchanged_address_seen_from_outside(
+    def test_dhcp_renewal_of_an_unreachable_guest_is_not_confirmed_without_an_address_change(
         self, interfaces: Interfaces
     ) -> None:
         site, shell, outside, plan, fault = injected()
@@ -243,7 +251,7 @@ class TestClients:
             ("networking.service", "systemctl restart --no-block 'networking.service'"),
         ],
     )
-    def test_lease_renewal_uses_the_command_of_the_active_dhcp_client(
+    def test_dhcp_renewal_uses_the_renew_command_of_the_active_dhcp_client(
         self, unit: str, command: str
     ) -> None:
         """systemd-networkd is active beside each of them, and does not have the card."""
@@ -254,7 +262,9 @@ class TestClients:
         assert shell.asked[-1] == ("box", f"{LOOK} && {command}")
         assert any(command.partition("'")[0] in line for line in plan.rescue)
 
-    def test_lease_renewal_by_restart_requires_a_new_invocation_id(self) -> None:
+    def test_dhcp_renewal_by_service_restart_is_confirmed_only_by_a_new_systemd_invocation_id(
+        self,
+    ) -> None:
         site, shell = self.client("guest-network.service")
         fault = renew_lease("box")
         plan = fault.plan(site)
@@ -274,14 +284,14 @@ class TestClients:
             {"lease": shown(100, 990).replace('"addr_info": [{"family": "inet6"', VIRTUAL)},
         ],
     )
-    def test_lease_renewal_rejects_ifupdown_when_foreign_routes_would_be_lost(
+    def test_dhcp_renewal_is_rejected_when_restarting_ifupdown_would_drop_extra_routes(
         self, rules: dict[str, Rule]
     ) -> None:
         site, _ = self.client("networking.service", **rules)
         with pytest.raises(Rejected, match="would lose these settings"):
             renew_lease("box").plan(site)
 
-    def test_lease_renewal_with_networkd_allows_a_virtual_address(self) -> None:
+    def test_dhcp_renewal_with_networkd_is_allowed_on_an_interface_with_a_virtual_ip(self) -> None:
         lease = shown(100, 990).replace('"addr_info": [{"family": "inet6"', VIRTUAL)
         site, _, _ = site_with(lease=lease)
         assert renew_lease("box").plan(site).parameters["command"] == "networkctl renew eth0"
@@ -301,7 +311,7 @@ class TestEnd:
             ({"lease": GONE}, lost(error="agent silent"), False),
         ],
     )
-    def test_lease_renewal_revert_is_confirmed_by_a_lease_or_by_the_hypervisor(
+    def test_guest_recovers_from_dhcp_renewal_when_it_has_a_lease_or_its_hypervisor_sees_its_ip(
         self, changes: dict[str, Any], interfaces: Interfaces, holds: bool
     ) -> None:
         site, shell, outside, plan, _ = injected()
@@ -313,7 +323,7 @@ class TestEnd:
         assert reverter_of(plan).prove_reverted(site, plan).holds is holds
 
 
-def test_lease_query_output_of_the_real_ip_command_can_be_parsed() -> None:
+def test_dhcp_lease_parser_accepts_the_output_of_the_real_ip_command() -> None:
     """Through a real shell; a machine without ip(8) has no such guest either."""
     done = subprocess.run(
         ["/bin/sh", "-c", LOOK], capture_output=True, text=True, timeout=10, check=False

@@ -56,7 +56,9 @@ def rules(**changes: Rule) -> dict[str, Rule]:
 class TestUntilOom:
     """A hypervisor, until its kernel kills a guest."""
 
-    def test_oom_undo_stops_the_writer_frees_memory_and_starts_the_guests(self) -> None:
+    def test_undo_plan_of_the_oom_fault_stops_the_memory_hog_frees_memory_and_starts_guests(
+        self,
+    ) -> None:
         site, _ = scripted(rules())
         plan = memory_until_oom("a1").plan(site)
         assert plan.undo == (
@@ -71,7 +73,7 @@ class TestUntilOom:
         assert len(plan.rescue) == len(plan.undo)
         assert PLAN.validate_python(PLAN.dump_python(plan, mode="json")) == plan
 
-    def test_oom_fault_also_fills_free_swap_and_says_so(self) -> None:
+    def test_oom_fault_plan_adds_free_swap_to_the_amount_of_memory_to_fill(self) -> None:
         site, _ = scripted(rules(meminfo=MEMINFO.replace("SwapFree: 0", "SwapFree: 1048576")))
         plan = memory_until_oom("a1").plan(site)
         assert plan.parameters["swap_mib"] == 1024
@@ -100,7 +102,7 @@ class TestUntilOom:
             ({"meminfo": ""}, "memory use of a1 could not be read"),
         ],
     )
-    def test_oom_fault_is_rejected_on_a_host_where_it_would_be_unsafe(
+    def test_oom_fault_is_rejected_on_an_unsafe_host_such_as_one_whose_sshd_could_be_killed(
         self, changes: dict[str, Any], said: str
     ) -> None:
         site, _ = scripted(rules(**changes))
@@ -108,7 +110,9 @@ class TestUntilOom:
             memory_until_oom("a1").plan(site)
 
     @pytest.mark.parametrize("sshd", ["-900\n", "-1000\n", "socket\n"])
-    def test_oom_fault_is_allowed_when_sshd_is_protected(self, sshd: str) -> None:
+    def test_oom_fault_is_allowed_when_sshd_is_protected_from_the_oom_killer(
+        self, sshd: str
+    ) -> None:
         site, _ = scripted(rules(sshd=sshd))
         memory_until_oom("a1").plan(site)
 
@@ -117,7 +121,9 @@ class TestUntilOom:
         site, _ = scripted(rules(killers=users))
         memory_until_oom("a1").plan(site)
 
-    def test_oom_fault_gives_up_quickly_when_something_else_killed_a_guest(self) -> None:
+    def test_oom_fault_is_unconfirmed_within_seconds_when_a_guest_stops_without_an_oom_kill(
+        self,
+    ) -> None:
         site, shell = scripted(rules())
         fault = memory_until_oom("a1")
         plan = fault.plan(site)
@@ -130,7 +136,9 @@ class TestUntilOom:
         )
         assert site.clock.monotonic() - began < 10
 
-    def test_oom_fault_waits_for_a_kernel_log_line_that_follows_the_kill(self) -> None:
+    def test_oom_fault_is_confirmed_when_the_kernel_logs_the_kill_after_the_guest_has_stopped(
+        self,
+    ) -> None:
         site, shell = scripted(rules(groups="2\n"))
         fault = memory_until_oom("a1")
         plan = fault.plan(site)
@@ -181,7 +189,7 @@ class TestUntilOom:
             ),
         ],
     )
-    def test_oom_fault_is_not_confirmed_without_a_new_guest_kill(
+    def test_oom_fault_is_not_confirmed_when_the_kernel_log_shows_no_new_kill_of_a_guest(
         self, kills: tuple[str, ...], said: str
     ) -> None:
         site, shell = scripted(rules())
@@ -222,14 +230,14 @@ class TestUntilOom:
 class TestShare:
     """A share of memory, held."""
 
-    def test_memory_share_fills_only_up_to_the_requested_percentage(self) -> None:
+    def test_memory_pressure_fault_fills_only_up_to_the_requested_percentage(self) -> None:
         site, _ = scripted(rules())
         plan = memory_share("a1", "80%").plan(site)
         assert plan.parameters["changes"][0]["mib"] == round(0.8 * 4096) - 2048
         assert plan.blast_radius == ("a1",)
         assert not any(isinstance(action, StartGuest) for action in plan.undo)
 
-    def test_memory_share_uses_the_memory_limit_of_a_container(self) -> None:
+    def test_memory_pressure_fault_in_a_container_is_sized_from_its_cgroup_limit(self) -> None:
         limit = (
             "memory.max:536870912\nmemory.current:268435456\n"
             "inactive_file 67108864\nactive_file 0\n"
@@ -239,24 +247,28 @@ class TestShare:
         assert (seen.total_mib, seen.available_mib) == (512, 320)
         assert memory_share("box", "80%").mib_to_fill(site) == round(0.8 * 512) - 192
 
-    def test_memory_share_is_rejected_when_usage_already_exceeds_it(self) -> None:
+    def test_memory_pressure_fault_is_rejected_when_usage_is_already_at_the_target_percentage(
+        self,
+    ) -> None:
         site, _ = scripted(rules())
         with pytest.raises(Rejected, match=r"at least 50% of its memory .2048 of 4096 MiB"):
             memory_share("a1", "50%").plan(site)
 
-    def test_memory_share_is_rejected_only_if_it_would_trigger_earlyoom(self) -> None:
+    def test_memory_pressure_fault_is_rejected_only_at_a_level_that_would_trigger_earlyoom(
+        self,
+    ) -> None:
         site, _ = scripted(rules(killers="earlyoom /\n"))
         memory_share("a1", "80%").plan(site)
         with pytest.raises(Rejected, match="earlyoom kills"):
             memory_share("a1", "90%").plan(site)
 
-    def test_memory_share_is_rejected_when_sshd_could_be_killed(self) -> None:
+    def test_memory_pressure_fault_is_rejected_when_sshd_could_be_oom_killed(self) -> None:
         site, _ = scripted(rules(sshd="0\n"))
         with pytest.raises(Rejected, match="could kill sshd"):
             memory_share("a1", "80%").plan(site)
 
     @pytest.mark.parametrize(("now_mib", "holds"), [(700, True), (1060, True), (1080, False)])
-    def test_memory_share_is_confirmed_by_the_drop_in_available_memory(
+    def test_memory_pressure_fault_is_confirmed_only_when_available_memory_drops_far_enough(
         self, now_mib: int, *, holds: bool
     ) -> None:
         site, shell = scripted(rules())
@@ -268,7 +280,7 @@ class TestShare:
         assert str(now_mib) in proof.detail or str(2048 - now_mib) in proof.detail
 
     @pytest.mark.parametrize("share", ["80", "0%", "96%", "100%", "eighty", "", "-5%", "80%\n"])
-    def test_memory_share_rejects_an_invalid_percentage(self, share: str) -> None:
+    def test_memory_pressure_fault_rejects_an_invalid_percentage(self, share: str) -> None:
         with pytest.raises(ValueError, match="is not a percentage"):
             memory_share("a1", share)
 
@@ -353,7 +365,7 @@ def test_cgroups_watched_by_systemd_oomd_are_read_from_oomctl(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize(("shmem_kib", "holds"), [(1_300_000, True), (20_000, False)])
-def test_memory_share_is_confirmed_although_a_dying_service_freed_memory(
+def test_memory_pressure_is_confirmed_by_shmem_growth_when_available_memory_did_not_drop(
     shmem_kib: int, holds: bool
 ) -> None:
     site, shell = scripted(rules(meminfo=f"{MEMINFO}Shmem: 10000 kB\n"))

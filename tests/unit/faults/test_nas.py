@@ -93,7 +93,7 @@ def planned(fault: NasFault, site: Site) -> Plan:
 
 
 @pytest.mark.parametrize("make", ALL)
-def test_nas_fault_takes_effect_and_undo_restores_the_exports_exactly(
+def test_nas_faults_break_client_mounts_and_their_undo_restores_the_exports_exactly(
     machine: NasMachine, make: Callable[[str], NasFault]
 ) -> None:
     fault, site = make("nas"), site_with(machine)
@@ -111,7 +111,9 @@ def test_nas_fault_takes_effect_and_undo_restores_the_exports_exactly(
     assert nas.probe_mount(site, site.inventory.mounts["vms"]).state == "answers"
 
 
-def test_nas_fault_confirmation_quotes_the_mount_state_of_each_client(machine: NasMachine) -> None:
+def test_evidence_of_a_nas_fault_says_for_every_client_mount_that_it_hangs_or_is_stale(
+    machine: NasMachine,
+) -> None:
     site = site_with(machine)
     said = {}
     for make in ALL:
@@ -180,7 +182,9 @@ def test_nas_stop_is_confirmed_by_an_io_error_on_a_soft_mount(machine: NasMachin
     assert proof.detail.startswith("mount/vms on pve fails: Input/output error; ")
 
 
-def test_nas_stale_is_not_confirmed_by_a_hanging_mount(machine: NasMachine) -> None:
+def test_stale_nfs_handle_fault_is_not_confirmed_when_a_mount_hangs_instead(
+    machine: NasMachine,
+) -> None:
     fault, site = nas_stale("nas"), site_with(machine)
     plan = planned(fault, site)
     fault.inject(site, plan)
@@ -199,7 +203,7 @@ def test_nas_fault_is_rejected_without_a_declared_mount(
     assert machine.ran == []
 
 
-def test_nas_stale_resolves_an_export_declared_through_a_symlink(
+def test_stale_nfs_handle_fault_unexports_the_real_path_of_a_symlinked_export(
     machine: NasMachine, tmp_path: Path
 ) -> None:
     """exportfs names what it leads to, and a client may mount either."""
@@ -244,7 +248,9 @@ def test_nas_stop_is_rejected_when_an_export_is_not_in_etc_exports(machine: NasM
         nas_stop("nas").plan(site_with(machine))
 
 
-def test_nas_block_is_rejected_when_its_nftables_table_already_exists(machine: NasMachine) -> None:
+def test_nas_firewall_fault_is_rejected_when_its_nftables_table_already_exists(
+    machine: NasMachine,
+) -> None:
     (machine.state / "table").touch()
     with pytest.raises(
         Rejected, match=r"nas-block cannot be injected on nas.* in its current state"
@@ -252,7 +258,9 @@ def test_nas_block_is_rejected_when_its_nftables_table_already_exists(machine: N
         nas_block("nas").plan(site_with(machine))
 
 
-def test_nas_stale_unexports_only_declared_exports(machine: NasMachine) -> None:
+def test_stale_nfs_handle_fault_unexports_only_the_exports_in_the_inventory(
+    machine: NasMachine,
+) -> None:
     fault, site = nas_stale("nas"), site_with(machine)
     fault.inject(site, planned(fault, site))
     assert machine.exports == [OTHER]
@@ -293,7 +301,7 @@ def test_nas_faults_reject_a_relative_export_without_a_pseudo_root(machine: NasM
 
 
 @pytest.mark.parametrize("text", ["rw'; reboot; '", 'x"}; reboot; {"', "$(reboot)", "rw`reboot`"])
-def test_nas_stale_rejects_export_options_with_shell_metacharacters(
+def test_stale_nfs_handle_fault_rejects_export_options_with_shell_metacharacters(
     machine: NasMachine, text: str
 ) -> None:
     machine.exported(MEDIA, f"/export/vms  *({text.replace(' ', '')})")
@@ -302,7 +310,7 @@ def test_nas_stale_rejects_export_options_with_shell_metacharacters(
 
 
 @pytest.mark.parametrize("make", ALL)
-def test_nas_fault_has_one_ssh_rescue_command_per_undo_step(
+def test_nas_fault_plan_lists_one_manual_ssh_command_per_undo_step(
     machine: NasMachine, make: Callable[[str], NasFault]
 ) -> None:
     plan = make("nas").plan(site_with(machine))

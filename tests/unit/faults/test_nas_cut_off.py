@@ -47,7 +47,7 @@ def client(*mounts: str, home: str = "/root") -> Site:
     ],
     ids=["storage-network", "port-0", "own-port", "smb-over-ipv6"],
 )
-def test_nas_cut_off_blocks_the_address_and_port_of_the_actual_mount(
+def test_cutting_a_client_off_the_nas_blocks_the_server_address_and_port_of_its_mount(
     mount: str, server: tuple[str, int]
 ) -> None:
     plan = nas_cut_off("a2").plan(client(mount))
@@ -55,7 +55,7 @@ def test_nas_cut_off_blocks_the_address_and_port_of_the_actual_mount(
     assert (plan.undo_host, plan.blast_radius) == ("a2", ("mount/media",))
 
 
-def test_nas_cut_off_allows_submounts_and_mounts_from_other_servers() -> None:
+def test_cutting_a_client_off_the_nas_is_allowed_with_submounts_or_other_file_servers() -> None:
     others = (
         "/srv/films nas1:/srv/media[/films] nfs4 addr=10.9.0.13",
         "/mnt/media/music nas1:/srv/media/music nfs4 addr=10.9.0.13",
@@ -86,7 +86,7 @@ def test_nas_cut_off_allows_submounts_and_mounts_from_other_servers() -> None:
     ],
     ids=["undeclared", "home", "dead-man", "elsewhere", "no-address"],
 )
-def test_nas_cut_off_is_rejected_when_it_would_cut_off_other_data(
+def test_cutting_a_client_off_the_nas_is_rejected_when_undeclared_data_would_be_cut_off_too(
     mounts: list[str], home: str, refusal: str
 ) -> None:
     with pytest.raises(Rejected, match=refusal):
@@ -94,7 +94,9 @@ def test_nas_cut_off_is_rejected_when_it_would_cut_off_other_data(
 
 
 @pytest.mark.parametrize("arguments", [("a1",), ("a2", "a1")])
-def test_nas_cut_off_is_rejected_without_a_declared_mount(arguments: tuple[str, ...]) -> None:
+def test_cutting_a_client_off_the_nas_is_rejected_without_a_declared_mount(
+    arguments: tuple[str, ...],
+) -> None:
     with pytest.raises(Rejected, match=r"declares no mount on .* from"):
         nas_cut_off(*arguments).plan(client(MEDIA))
 
@@ -107,14 +109,18 @@ def smb_site(*, login: bool) -> World:
     )
 
 
-def test_nas_cut_off_passes_for_an_smb_share_of_a_nas_without_ssh(tmp_path: Path) -> None:
+def test_drill_that_cuts_a_client_off_an_smb_share_passes_without_ssh_to_the_nas(
+    tmp_path: Path,
+) -> None:
     world = smb_site(login=False)
     assert Harness(tmp_path, world, without_login(world)).run(nas_cut_off("a2")) == "pass"
     assert world.bitten == ["drop-server a2"]
     assert world.differences_from_initial_state() == ()
 
 
-def test_nas_cut_off_is_unproven_when_the_firewall_rule_has_no_effect(tmp_path: Path) -> None:
+def test_drill_that_cuts_a_client_off_the_nas_is_unproven_when_the_firewall_has_no_effect(
+    tmp_path: Path,
+) -> None:
     world = World(shared_site(), Lies(swallowed=frozenset({"drop-server"})))
     assert Harness(tmp_path, world, site_of(world)).run(nas_cut_off("a2")) == "unproven"
 

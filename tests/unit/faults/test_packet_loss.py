@@ -55,7 +55,7 @@ def host(*links: dict[str, Any], **rules: Any) -> Any:
     ],
     ids=["card", "bridge", "bond", "vlan"],
 )
-def test_packet_loss_targets_the_physical_uplinks_of_the_host_address(
+def test_packet_loss_is_applied_to_the_physical_nics_that_carry_the_host_address(
     links: list[dict[str, Any]], uplinks: list[str]
 ) -> None:
     changes = changes_of(lose_packets("a1").plan(host(*links)))
@@ -63,7 +63,7 @@ def test_packet_loss_targets_the_physical_uplinks_of_the_host_address(
     assert len({change.table for change in changes}) == len(uplinks)
 
 
-def test_packet_loss_never_selects_guest_ports_as_the_uplink() -> None:
+def test_packet_loss_is_rejected_when_the_bridge_has_only_guest_ports_and_no_uplink() -> None:
     with pytest.raises(Rejected, match="could not find the uplink"):
         lose_packets("a1").plan(host(BRIDGE, *GUESTS))
 
@@ -79,7 +79,7 @@ def test_packet_loss_falls_back_to_netem_without_nftables() -> None:
     assert plan.needs_out_of_band
 
 
-def test_packet_loss_names_the_missing_kernel_feature() -> None:
+def test_packet_loss_is_rejected_with_the_name_of_the_missing_netem_or_nftables_feature() -> None:
     with pytest.raises(Rejected, match="a delay needs netem"):
         lose_packets("a1", delay_ms=20).plan(host(sch_netem=1))
     with pytest.raises(Rejected, match="neither nftables nor netem"):
@@ -95,7 +95,9 @@ def test_packet_loss_names_the_missing_kernel_feature() -> None:
     ],
     ids=["dropped", "only-delayed", "not-ours"],
 )
-def test_packet_loss_is_confirmed_only_by_drops_in_its_own_qdisc(shown: str, holds: bool) -> None:
+def test_packet_loss_is_confirmed_only_when_the_qdisc_that_it_added_counts_drops(
+    shown: str, holds: bool
+) -> None:
     fault, site = lose_packets("a1", delay_ms=20), host(**{"-statistics": shown})
     assert fault.prove_active(site, fault.plan(site)).holds is holds
 

@@ -45,11 +45,13 @@ def unit(command, directory="", state="enabled"):
         ("Cron=@reboot cd /srv/other && docker compose up -d", []),
     ],
 )
-def test_only_enabled_units_that_deploy_the_project_are_restarted(jobs, expected):
+def test_only_enabled_systemd_units_that_run_compose_up_for_a_project_count_as_its_deployer(
+    jobs, expected
+):
     assert find_deployers(f"Id=ssh.service\nUnitFileState=enabled\n\n{jobs}", PROJECT) == expected
 
 
-def test_container_wipe_rejects_a_project_deployed_only_by_cron():
+def test_container_deletion_fault_rejects_a_compose_project_deployed_only_by_cron():
     with pytest.raises(Rejected, match="only an @reboot job of cron deploys /srv/pics"):
         find_deployers("\nCron=@reboot cd /srv/pics && docker compose up -d\n", PROJECT)
 
@@ -69,11 +71,13 @@ def test_container_wipe_rejects_a_project_deployed_only_by_cron():
         ("/user.slice/user-0.slice/session-4.scope", None),
     ],
 )
-def test_oom_victim_is_a_service_or_container_and_never_a_login_session(group, victim):
+def test_oom_kill_is_attributed_to_a_service_or_container_but_never_to_a_login_session(
+    group, victim
+):
     assert victim_of(group, ["unbound.service"], {ID: "pics_web_1"}) == victim
 
 
-def test_running_workloads_include_containers_and_mark_on_demand_services():
+def test_workload_listing_returns_containers_and_services_and_marks_on_demand_services():
     output = (
         f"container {ID} pics_web_1\n\nType=dbus\nId=packagekit.service\nUnitFileState=static\n\n"
         "Type=notify\nId=unbound.service\nUnitFileState=enabled\n\n"
@@ -88,12 +92,14 @@ def test_running_workloads_include_containers_and_mark_on_demand_services():
     ("obstacle", "reason"),
     [("container", "it is a container"), ("cgroups", "cgroup v2"), ("guests", "virtual machines")],
 )
-def test_oom_drill_is_refused_where_it_would_be_unsafe_or_blind(obstacle, reason):
+def test_oom_drill_is_refused_in_a_container_without_cgroup_v2_or_on_a_host_with_vms(
+    obstacle, reason
+):
     with pytest.raises(Rejected, match=reason):
         read_workloads(scripted({RUNNING: f"obstacle {obstacle}\n\n"})[0], "a1")
 
 
-def test_container_that_stays_down_after_docker_was_killed_fails_with_a_fix():
+def test_container_left_down_after_docker_is_oom_killed_fails_and_suggests_a_restart_policy():
     undo = StartKilled(units=("docker.service",), containers=(ID,))
     kill = "7 oom-kill:constraint=CONSTRAINT_NONE,global_oom,task_memcg=/system.slice/"
     kernel = f"boot-1\n{kill}docker.service,task=dockerd,pid=419,uid=0\n7 x\n"
@@ -118,13 +124,13 @@ def node_with_lease(lifetime=600):
     return site, shell, address, renew_lease("a1").adapt_to_target(site)
 
 
-def test_node_with_a_static_address_has_no_lease_to_renew():
+def test_dhcp_renewal_fault_rejects_a_node_with_a_static_address():
     site, _, _, fault = node_with_lease(FOR_EVER)
     with pytest.raises(Rejected, match="a1 has no DHCP lease to renew"):
         fault.plan(site)
 
 
-def test_node_unreachable_after_lease_renewal_fails_before_its_deadman_fires():
+def test_node_unreachable_after_dhcp_renewal_fails_before_its_deadman_timer_fires():
     site, shell, address, fault = node_with_lease()
     plan = fault.plan(site)
     (undo,) = plan.undo

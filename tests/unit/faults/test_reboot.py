@@ -10,7 +10,9 @@ from blackstart.faults.reboot import has_booted, reboot
 from .dark_site import Bench
 
 
-def test_node_has_booted_once_it_responds_and_systemd_has_finished(tmp_path: Path) -> None:
+def test_node_counts_as_booted_once_it_responds_and_systemd_has_finished_starting(
+    tmp_path: Path,
+) -> None:
     bench = Bench(tmp_path)
     site, world = bench.site, bench.world
     assert has_booted(site, "a1")

@@ -58,7 +58,9 @@ def changed(service: str, **parts: Any) -> dict[str, Any]:
 class TestAsDeployed:
     """Name, files and environment are those on the containers' labels."""
 
-    def test_redeploy_command_names_the_project_files_and_running_services(self) -> None:
+    def test_compose_redeploy_command_names_the_project_its_files_and_its_running_services(
+        self,
+    ) -> None:
         again = planned(engine())
         assert again.compose == (
             "docker compose --project-name web --project-directory /opt/web "
@@ -68,11 +70,13 @@ class TestAsDeployed:
         assert again.proof().count("label=com.docker.compose.project=web ") == 2
         assert read_undo(again.model_dump()) == again
 
-    def test_redeploy_picks_the_project_that_runs_the_declared_services(self) -> None:
+    def test_redeploy_picks_the_compose_project_that_runs_the_declared_services(self) -> None:
         other = container("cache", project="tools")
         assert planned(engine(other, WEB, DATABASE)).project == "web"
 
-    def test_ambiguous_compose_project_is_chosen_by_name_or_rejected(self) -> None:
+    def test_redeploy_picks_by_name_between_two_compose_projects_and_fails_if_neither_matches(
+        self,
+    ) -> None:
         twin = container("web", project="staging")
         assert planned(engine(twin, WEB, DATABASE)).project == "web"
         site, _ = scripted(engine(twin, WEB, DATABASE))
@@ -120,7 +124,7 @@ class TestAsDeployed:
             "docker.service is not active"
         )
 
-    def test_stored_redeploy_step_without_a_project_name_still_works(self) -> None:
+    def test_redeploy_step_stored_without_a_project_name_runs_compose_by_directory(self) -> None:
         old = {"kind": "redeploy", "guest": "box", "directory": "/opt/web", "services": ["web"]}
         again = read_undo(old)
         assert again.command() == "docker compose --project-directory /opt/web up --detach"
@@ -159,7 +163,7 @@ class TestDefinition:
         assert "up --detach db web" in said
         assert "=shop" not in said
 
-    def test_redeploy_works_with_docker_compose_v1(self) -> None:
+    def test_redeploy_falls_back_to_docker_compose_v1_when_the_plugin_is_missing(self) -> None:
         """Its own words (1.29.2): YAML, and volumes as they are written."""
         missing = CommandResult(125, "", "unknown flag: --project-name\n")
         rules = {
@@ -182,7 +186,7 @@ volumes:
         rules["docker-compose --project-name web"] = "services: {web: {}}"
         assert "service db differs from its current definition" in refused(rules)
 
-    def test_redeploy_treats_a_doubled_dollar_in_the_definition_as_unchanged(self) -> None:
+    def test_escaped_dollar_in_a_compose_file_does_not_count_as_a_changed_setting(self) -> None:
         paid = container("web", environment=["PRICE=5$"])
         definition = changed("web", environment={"PRICE": "5$$"})
         assert planned(engine(paid, definition=definition)).services == ("web",)
@@ -205,7 +209,9 @@ class TestData:
             written("/etc/passwd", STARTED + 2),
         ],
     )
-    def test_volume_and_temporary_files_do_not_count_as_container_data(self, line: str) -> None:
+    def test_files_in_volumes_or_temp_directories_do_not_block_deleting_a_container(
+        self, line: str
+    ) -> None:
         assert planned(engine(data=line)).project == "web"
 
     @pytest.mark.parametrize(
@@ -219,18 +225,22 @@ class TestData:
             written("/var/library", STARTED + DAY_S),
         ],
     )
-    def test_redeploy_is_rejected_when_data_is_in_the_container_layer(self, line: str) -> None:
+    def test_container_deletion_is_rejected_when_data_is_in_the_writable_container_layer(
+        self, line: str
+    ) -> None:
         said = refused(engine(data=line))
         assert f"(db: {line.strip().rpartition('root')[2]})" in said
         assert "`volumes:`" in said
 
-    def test_redeploy_is_rejected_when_an_anonymous_volume_has_data(self) -> None:
+    def test_container_deletion_is_rejected_when_an_anonymous_volume_has_data(self) -> None:
         kept = container("web", volume(ANONYMOUS, "/data"))
         assert planned(engine(kept)).project == "web"
         full = f"web-web-1 volume /var/lib/docker/volumes/{ANONYMOUS}/_data\n"
         assert "(web: /data)" in refused(engine(kept, data=full))
 
-    def test_data_check_includes_crashed_containers_but_not_finished_jobs(self) -> None:
+    def test_data_loss_check_inspects_crashed_containers_but_skips_finished_one_off_jobs(
+        self,
+    ) -> None:
         crashed = container("mail", running=False, code=1)
         data = "web-mail-1 /var\nweb-mail-1 /var/spool\nweb-mail-1 /var/spool/letter\n"
         assert "(mail: /var/spool/letter)" in refused(engine(WEB, crashed, data=data))
@@ -238,11 +248,13 @@ class TestData:
         assert "ended web-migrate-1" not in list_container_data_command([done])
         assert "ended web-mail-1" in list_container_data_command([parse_container(crashed)])
 
-    def test_container_data_refusal_lists_three_files_and_counts_the_rest(self) -> None:
+    def test_refusal_to_delete_a_container_with_data_lists_three_files_and_counts_the_rest(
+        self,
+    ) -> None:
         data = "".join(written(f"/app/{n}", STARTED + DAY_S) for n in range(5))
         assert "(db: /app/0, /app/1, /app/2 and 2 more)" in refused(engine(data=data))
 
-    def test_redeploy_is_rejected_when_container_data_cannot_be_inspected(self) -> None:
+    def test_container_deletion_is_rejected_when_docker_diff_fails(self) -> None:
         said = refused(engine() | {"docker diff": 1})
         assert "could not determine whether web keeps data in its containers" in said
 
@@ -265,7 +277,7 @@ class TestInTheShell:
         )
         return CommandResult(done.returncode, done.stdout, done.stderr)
 
-    def test_list_containers_command_inspects_all_containers_in_one_call(
+    def test_container_listing_passes_all_containers_to_one_docker_inspect_call(
         self, tmp_path: Path
     ) -> None:
         question = list_containers_command(str(tmp_path))
@@ -275,7 +287,7 @@ class TestInTheShell:
         assert self.run(tmp_path, question, ps="exit 1").exit_code == 1
         assert self.run(tmp_path, question, ps=":").stdout == f"{tmp_path}\n"
 
-    def test_container_data_command_lists_added_files_and_nonempty_volumes(
+    def test_search_for_data_in_a_container_lists_added_files_and_nonempty_volumes(
         self, tmp_path: Path
     ) -> None:
         (tmp_path / "a file").write_text("x")
@@ -293,7 +305,9 @@ class TestInTheShell:
         assert lines[1].endswith(f"regular file:/proc/self/root{tmp_path}/a file")
         assert lines[2:] == [f"c volume {tmp_path}/kept"]
 
-    def test_container_data_command_fails_when_the_container_is_gone(self, tmp_path: Path) -> None:
+    def test_search_for_data_in_a_container_exits_1_when_the_container_is_gone(
+        self, tmp_path: Path
+    ) -> None:
         question = list_container_data_command([parse_container(DATABASE)]).replace(
             "4711", "nobody"
         )

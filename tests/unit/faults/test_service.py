@@ -45,7 +45,7 @@ def host_with(*names: str) -> Host:
     return host
 
 
-def test_service_restart_picks_the_first_active_unit() -> None:
+def test_service_restart_picks_the_first_active_unit_among_the_candidates() -> None:
     plan = restart_service("a1", *DNS).plan(host_with("bind9", "dnsmasq").site)
     assert plan.parameters["changes"] == [{"kind": "restart-unit", "unit": "bind9.service"}]
     assert plan.undo == (StartUnit(unit="bind9.service"),)
@@ -70,7 +70,7 @@ def test_service_restart_requires_at_least_one_unit() -> None:
 
 
 @pytest.mark.parametrize("answer", ["\n", 1, Unreachable("a1: gone")])
-def test_unreadable_state_does_not_prove_a_restart(answer: Rule) -> None:
+def test_service_restart_is_not_confirmed_when_the_unit_state_is_unreadable(answer: Rule) -> None:
     host, fault = host_with("docker"), restart_service("a1", *DOCKER)
     plan = fault.plan(host.site)
     host.shell.rules["systemctl show"] = answer
@@ -80,7 +80,9 @@ def test_unreadable_state_does_not_prove_a_restart(answer: Rule) -> None:
 
 
 @pytest.mark.parametrize("units", [REGION, RACK, REGION + RACK], ids=["region", "rack", "both"])
-def test_every_deb_unit_of_maas_needs_a_new_process(units: tuple[str, ...]) -> None:
+def test_maas_deb_restart_is_confirmed_only_when_every_unit_has_a_new_process(
+    units: tuple[str, ...],
+) -> None:
     host, fault = host_with(*units), restart_service("a1", *MAAS)
     plan = fault.plan(host.site)
     assert {it.unit for it in plan.undo} == host.units.keys()
@@ -93,19 +95,21 @@ def test_every_deb_unit_of_maas_needs_a_new_process(units: tuple[str, ...]) -> N
     assert fault.prove_healed(host.site, plan).holds
 
 
-def test_dhcpd_is_stopped_first_and_left_for_maas_to_start() -> None:
+def test_maas_restart_stops_the_dhcpd_units_first_and_leaves_starting_them_to_maas() -> None:
     changes = restart_service("a1", *MAAS).changes(host_with(*RACK).site)
     assert [it.kind for it in changes] == ["stop-unit", "stop-unit", "restart-unit"]
     assert [it.unit for it in changes] == [f"{name}.service" for name in RACK]
 
 
 @pytest.mark.parametrize("named", [("maas-regiond",), (*DHCP, *MAAS), (*DNS, *MAAS)])
-def test_single_unit_of_maas_can_be_restarted(named: tuple[str, ...]) -> None:
+def test_restarting_only_regiond_dhcp_or_dns_of_maas_restarts_a_single_unit(
+    named: tuple[str, ...],
+) -> None:
     changes = restart_service("a1", *named).changes(host_with(*REGION, *RACK).site)
     assert [it.kind for it in changes] == ["restart-unit"]
 
 
-def test_dhcp_restart_is_refused_on_a_region_without_dhcp() -> None:
+def test_dhcp_restart_is_refused_on_a_maas_region_controller_that_runs_no_dhcp() -> None:
     with pytest.raises(Rejected, match="MAAS runs no DHCP server here"):
         restart_service("a1", *DHCP, *MAAS).plan(host_with(*REGION).site)
 
@@ -118,7 +122,7 @@ def test_dhcp_restart_is_refused_on_a_region_without_dhcp() -> None:
         ("maas-dhcpd", "inactive", "maas-regiond", "regiond: password authentication failed"),
     ],
 )
-def test_daemon_that_stays_down_is_reported_with_its_cause(
+def test_daemon_that_stays_down_after_a_maas_restart_is_reported_with_its_log_line(
     unit: str, state: str, logger: str, line: str
 ) -> None:
     host, fault = host_with(*REGION, *RACK), restart_service("a1", *MAAS)
@@ -132,7 +136,7 @@ def test_daemon_that_stays_down_is_reported_with_its_cause(
     assert f"{unit}.service is {state}; {line}" in proof.detail
 
 
-def test_every_daemon_in_the_snap_needs_a_new_process() -> None:
+def test_maas_snap_restart_is_confirmed_only_when_every_daemon_has_a_new_process() -> None:
     host, fault = host_with("snap.maas.pebble"), restart_service("a1", *MAAS)
     host.shell.rules[LIST_SNAP_DAEMONS] = "regiond 1\nregiond 2\ndhcpd 3\n"
     plan = fault.plan(host.site)
@@ -145,7 +149,7 @@ def test_every_daemon_in_the_snap_needs_a_new_process() -> None:
     assert fault.prove_healed(host.site, plan).holds
 
 
-def test_maas_agent_may_fail_until_the_budget_ends() -> None:
+def test_maas_restart_passes_when_maas_agent_fails_at_first_but_recovers_in_time() -> None:
     host, fault = host_with(*RACK), restart_service("a1", *MAAS)
     plan, ready_at = fault.plan(host.site), host.site.clock.monotonic() + FAILED_S + 5
 

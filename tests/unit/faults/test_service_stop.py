@@ -106,7 +106,9 @@ class TestPlan:
         with pytest.raises(Rejected, match=said):
             stop_service("dns1", *MAAS).plan(site)
 
-    def test_service_stop_is_rejected_while_a_dependent_unit_is_still_starting(self) -> None:
+    def test_service_stop_is_rejected_while_a_dependent_systemd_unit_is_still_starting(
+        self,
+    ) -> None:
         site, _ = scripted(rules(MAAS_SHOWN, others=3))
         with pytest.raises(Rejected, match=r"cannot be injected on .* in its current state"):
             stop_service("dns1", *MAAS).plan(site)
@@ -157,7 +159,9 @@ class TestProof:
     ) -> None:
         assert not self.prove(answer)[0]
 
-    def test_service_stop_reports_a_unit_that_something_else_restarted(self) -> None:
+    def test_service_stop_no_longer_counts_as_active_when_something_else_restarts_the_unit(
+        self,
+    ) -> None:
         site, shell = scripted(rules(ALONE, NAMED))
         plan = self.fault.plan(site)
         assert isinstance(self.fault, Lasting)

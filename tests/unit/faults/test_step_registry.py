@@ -36,13 +36,13 @@ def stored(*undo: dict[str, Any]) -> dict[str, Any]:
     return {**named, "blast_radius": [], "rescue": [], "undo": list(undo)}
 
 
-def test_undo_steps_of_released_versions_round_trip_unchanged() -> None:
+def test_undo_steps_written_by_earlier_releases_load_and_serialize_unchanged() -> None:
     plan = PLAN.validate_python(stored(*RELEASED_UNDO))
     assert PLAN.dump_python(plan, mode="json")["undo"] == RELEASED_UNDO
     assert PLAN.validate_json(PLAN.dump_json(plan)) == plan
 
 
-def test_every_released_step_kind_is_still_registered() -> None:
+def test_every_fault_and_undo_step_type_of_earlier_releases_is_still_registered() -> None:
     assert {"redeploy", "destroy-copy", "remove-network", "remove-files"} <= set(
         step_classes_by_kind(Undo)
     )
@@ -53,7 +53,7 @@ def test_every_released_step_kind_is_still_registered() -> None:
     } <= set(step_classes_by_kind(Change))
 
 
-def test_step_classes_have_unique_journal_kinds() -> None:
+def test_every_fault_step_class_is_registered_under_its_own_type_name() -> None:
     assert {type(step) for step in example_steps()} <= set(step_classes_by_kind(Step).values())
 
 
@@ -78,18 +78,22 @@ class Reboots(Undo):
         {"unit": "ssh.service"},
     ],
 )
-def test_plan_rejects_an_unknown_or_unsafe_undo_step(undo: dict[str, Any]) -> None:
+def test_loading_a_stored_fault_plan_rejects_an_unknown_or_unsafe_undo_step(
+    undo: dict[str, Any],
+) -> None:
     with pytest.raises(ValidationError):
         PLAN.validate_python(stored(undo))
 
 
 @pytest.mark.parametrize("example", example_steps(), ids=lambda step: step.kind)
-def test_simulated_host_recognises_each_step_by_its_exact_command(example: Change | Undo) -> None:
+def test_simulator_maps_a_shell_command_to_its_fault_step_only_on_an_exact_match(
+    example: Change | Undo,
+) -> None:
     assert recognise_step(example.command()) == (example, "command")
     assert recognise_step(f"{example.command()}; reboot") is None
 
 
-def test_fault_subclass_may_override_apply_by_its_old_name_make() -> None:
+def test_fault_subclass_that_overrides_the_legacy_make_method_still_has_it_called() -> None:
     made: list[str] = []
 
     @dataclass(frozen=True)

@@ -19,7 +19,9 @@ from tests.unit.faults.dark_site import CUT, LIT, MACHINES, STORE, Bench, whole
 
 
 @pytest.mark.parametrize("unwilling", MACHINES)
-def test_cold_start_requires_consent_from_every_node(tmp_path: Path, unwilling: str) -> None:
+def test_cold_start_is_refused_when_any_node_has_not_opted_in(
+    tmp_path: Path, unwilling: str
+) -> None:
     bench = Bench(tmp_path, inventory=whole(unwilling))
     with pytest.raises(Refusal, match=f"consent: {unwilling} has not opted in to cold-start"):
         bench.run(cold_start("lab"))
@@ -36,7 +38,7 @@ def asked(bench: Bench) -> str | None:
 @pytest.mark.parametrize(
     ("back_on_by", "attended"), [({}, False), ({}, True), ({"a2": "command"}, True)]
 )
-def test_witness_guard_passes_with_bmc_timers_or_an_attended_drill(
+def test_cold_start_is_allowed_with_bmc_power_on_timers_or_with_an_operator_present(
     tmp_path: Path, back_on_by: dict[str, str], attended: bool
 ) -> None:
     assert asked(Bench(tmp_path, Lies(back_on_by=back_on_by), attended=attended)) is None
@@ -50,7 +52,7 @@ def test_witness_guard_passes_with_bmc_timers_or_an_attended_drill(
         ("nothing", True, "a2: its BMC offers only"),
     ],
 )
-def test_witness_guard_refuses_when_nothing_could_switch_a_node_on_again(
+def test_cold_start_is_refused_when_nothing_could_power_a_node_on_again(
     tmp_path: Path, by: str, attended: bool, refusal: str
 ) -> None:
     said = asked(Bench(tmp_path, Lies(back_on_by={"a2": by}), attended=attended))
@@ -58,7 +60,7 @@ def test_witness_guard_refuses_when_nothing_could_switch_a_node_on_again(
     assert refusal in said
 
 
-def test_unattended_cold_start_without_timers_is_refused(tmp_path: Path) -> None:
+def test_unattended_cold_start_is_refused_when_a_node_has_no_power_on_timer(tmp_path: Path) -> None:
     bench = Bench(tmp_path, Lies(back_on_by={"a2": "command"}))
     with pytest.raises(Refusal, match=r"witness: .* add --attended"):
         bench.run(cold_start("lab"))
@@ -72,7 +74,7 @@ class DeadButton(SimulatedPower):
         self.world.commands.append((host, LIT))
 
 
-def test_cold_start_fails_and_stays_open_when_a_node_cannot_be_switched_on(
+def test_cold_start_fails_and_stays_unreverted_when_a_node_cannot_be_powered_on(
     tmp_path: Path,
 ) -> None:
     lies = Lies(back_on_by={"a2": "command"})
@@ -84,7 +86,7 @@ def test_cold_start_fails_and_stays_open_when_a_node_cannot_be_switched_on(
     assert bench.sent(LIT).count("a2") == 1 + len(journal.of("fault.revert-tried"))
 
 
-def test_cold_start_injection_refuses_a_node_that_cannot_be_switched_on(tmp_path: Path) -> None:
+def test_cold_start_cuts_no_power_when_a_node_could_not_be_powered_on_again(tmp_path: Path) -> None:
     bench = Bench(tmp_path, Lies(back_on_by={STORE: "nothing"}))
     fault = cold_start("lab")
     with pytest.raises(Rejected, match="nothing could switch a0 on again"):
@@ -92,7 +94,9 @@ def test_cold_start_injection_refuses_a_node_that_cannot_be_switched_on(tmp_path
     assert bench.sent(CUT) == []
 
 
-def test_attended_cold_start_switches_nodes_on_by_command_and_reports_it(tmp_path: Path) -> None:
+def test_attended_cold_start_powers_nodes_on_by_command_and_reports_that_it_did(
+    tmp_path: Path,
+) -> None:
     lies = Lies(back_on_by=dict.fromkeys(MACHINES, "command"))
     bench = Bench(tmp_path, lies, attended=True)
     bench.run(cold_start("lab"))

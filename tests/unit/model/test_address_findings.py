@@ -45,12 +45,12 @@ def served(maas_changes: dict[str, Any] | None = None, **changes: Any) -> SiteFa
     return agreeing(dhcp={"far": dhcp(**changes)}, maas=maas(**(maas_changes or {})))
 
 
-def test_address_book_passes_when_all_sources_agree() -> None:
+def test_ip_address_audit_passes_when_inventory_dhcp_dns_and_guests_agree() -> None:
     found = judged()
     assert (found.findings, found.gaps, found.verdict) == ((), (), Verdict.PASS)
 
 
-def test_address_disagreement_names_both_values_and_their_sources() -> None:
+def test_ip_address_mismatch_fails_and_names_both_addresses_and_their_sources() -> None:
     facts = with_guest("box", interfaces=seen({BOX: ("192.0.2.7",)}, "api agent"))
     found = judged(facts)
     assert texts(found, "disagrees") == [
@@ -59,18 +59,18 @@ def test_address_disagreement_names_both_values_and_their_sources() -> None:
     assert found.verdict is Verdict.FAIL
 
 
-def test_address_book_is_unproven_when_a_source_is_unreadable() -> None:
+def test_ip_address_audit_is_unproven_when_the_guest_agent_is_unreadable() -> None:
     found = judged(with_guest("box", interfaces=lost("api agent", "no agent")))
     assert gaps(found, "disagrees") == ["box: 'seen' could not be read: no agent (api agent)"]
     assert found.verdict is Verdict.UNPROVEN
 
 
-def test_address_finding_outranks_an_unreadable_source() -> None:
+def test_ip_address_mismatch_fails_the_audit_even_when_another_source_is_unreadable() -> None:
     facts = with_guest("box", interfaces=seen({BOX: ("192.0.2.7",)}), config=lost())
     assert judged(facts).verdict is Verdict.FAIL
 
 
-def test_address_book_is_unproven_without_guests() -> None:
+def test_ip_address_audit_is_unproven_when_no_guests_are_declared() -> None:
     found = judged(
         guests={}, dns=None, compose={}, services={}, mounts={}, certificates={}, maas=None
     )
@@ -115,7 +115,9 @@ def test_guest_whose_address_will_change_at_dhcpd_restart_is_reported(
     ],
     ids=["both", "a dynamic one beside it", "lease file unread", "unread"],
 )
-def test_guest_with_a_persistent_address_is_not_reported_as_moving(facts: SiteFacts) -> None:
+def test_guest_with_a_persistent_address_gets_no_warning_that_its_address_will_change(
+    facts: SiteFacts,
+) -> None:
     found = judged(facts)
     assert texts(found, "moves") == []
     assert gaps(found, "moves") == []
@@ -169,7 +171,9 @@ ELSEWHERE = seen(
         ),
     ],
 )
-def test_reservation_fix_first_removes_what_maas_would_reject(facts: SiteFacts, first: str) -> None:
+def test_suggested_fix_removes_the_conflicting_maas_record_before_reserving_the_address(
+    facts: SiteFacts, first: str
+) -> None:
     """Each is answered with 400 (recorded of 3.6.5)."""
     (text,) = texts(judged(facts), "moves")
     fix = f"; {first}, then reserve {BOX_AT} for {BOX} in MAAS"
@@ -177,7 +181,7 @@ def test_reservation_fix_first_removes_what_maas_would_reject(facts: SiteFacts, 
     assert text.endswith(fix)
 
 
-def test_pool_lease_survives_a_dhcpd_restart() -> None:
+def test_dhcp_pool_lease_is_not_reported_as_lost_at_a_dhcpd_restart() -> None:
     """MAAS takes host entries out of the lease file, and leaves the leases."""
     found = judged(served(NOWHERE, declared=seen(()), leases=seen((lease(),)), ranges=POOL))
     assert texts(found, "moves") == []
@@ -195,7 +199,7 @@ def test_reservation_in_a_subnet_without_maas_dhcp_is_unproven() -> None:
 LINK = {"kind": "static-link"}
 
 
-def test_addresses_used_by_maas_itself_are_not_orphans() -> None:
+def test_addresses_used_by_maas_itself_are_not_reported_as_stale_records() -> None:
     """A controller has a link, its management controller one without a card."""
     held = (
         reservation(),
@@ -211,7 +215,9 @@ def test_addresses_used_by_maas_itself_are_not_orphans() -> None:
     assert [text.partition(" has ")[0] for text in texts(found, "orphan")] == ["192.0.2.92"]
 
 
-def test_host_entries_are_not_orphans_when_reservations_are_unreadable() -> None:
+def test_dhcp_host_entries_are_not_reported_as_stale_when_maas_reservations_are_unreadable() -> (
+    None
+):
     conf = seen((entry(), entry(STRANGER, "192.0.2.90")), CONF)
     found = judged(served({"reservations": lost("maas", "no privilege")}, declared=conf))
     assert (texts(found, "orphan"), len(gaps(found, "orphan"))) == ([], 1)
@@ -228,7 +234,7 @@ def two_links(**box: Any) -> SiteFacts:
     return facts.model_copy(update=parts)
 
 
-def test_nic_with_two_maas_links_fails_only_as_a_dhcp_client() -> None:
+def test_nic_with_two_maas_addresses_fails_the_audit_only_when_the_guest_uses_dhcp() -> None:
     inside = seen({"net0": f"virtio={BOX}"})
     assert judged(two_links(config=inside)).verdict is Verdict.PASS
     (text,) = texts(judged(two_links()), "disagrees")
@@ -245,14 +251,14 @@ def test_address_in_a_dynamic_range_is_reported_once_with_all_sources() -> None:
     assert f"{BOX_AT}-192.0.2.61 ({CONF}; maas ipranges)" in text
 
 
-def test_single_dhcp_server_finding_names_the_ipv4_network() -> None:
+def test_single_dhcp_server_warning_names_the_ipv4_subnet_rather_than_the_ipv6_one() -> None:
     (lan,) = subnet("r1")["subnets"].value
     other = lan.model_copy(update={"cidr": "2001:db8::/64"})
     (text,) = texts(judged(served({"subnets": seen((other, lan))})), "one server")
     assert text.startswith(f"r1 is the only DHCP server of {NETWORK}")
 
 
-def test_static_guest_needs_no_dhcp_reservation() -> None:
+def test_guest_with_a_static_address_passes_without_a_dhcp_reservation() -> None:
     assert not [item for item in judged(served(NOWHERE)).findings if item.subject == "far"]
 
 
@@ -273,7 +279,7 @@ def test_address_persistence_is_unproven_when_its_sources_are_unreadable(
     assert any(why in text for text in gaps(found, "moves"))
 
 
-def test_reservation_on_a_non_maas_dhcp_server_counts() -> None:
+def test_reservation_on_a_non_maas_dhcp_server_counts_as_a_persistent_address() -> None:
     server = {"address": "192.0.2.63", "interface": "eth0", "guest": "lab"}
     nowhere = dhcp(declared=seen((), CONF), leases=seen((), LOG))
     for entries, kinds in (((entry(),), []), ((), ["moves"])):
@@ -292,7 +298,9 @@ def test_address_persistence_is_unproven_without_maas_or_a_dhcp_server() -> None
 
 
 @pytest.mark.parametrize("config", [seen({"net0": f"virtio={BOX}"}), lost()])
-def test_address_set_inside_the_guest_is_unproven_unless_it_has_a_lease(config: Any) -> None:
+def test_unreserved_address_set_in_the_guest_is_unproven_and_fails_if_it_is_a_dhcp_lease(
+    config: Any,
+) -> None:
     nothing = {"dhcp": {"far": dhcp(declared=seen(()))}, "maas": maas(**NOWHERE)}
     leased = {**nothing, "dhcp": {"far": dhcp(declared=seen(()), leases=seen((lease(),)))}}
     inside = with_guest("box", config=config)
@@ -364,7 +372,9 @@ def test_bmc_declared_by_name_is_not_checked_against_dynamic_ranges() -> None:
         ),
     ],
 )
-def test_record_for_an_undeclared_machine_is_an_orphan(facts: SiteFacts, said: str) -> None:
+def test_dhcp_or_dns_record_of_an_undeclared_machine_is_reported_as_possibly_stale(
+    facts: SiteFacts, said: str
+) -> None:
     (text,) = texts(judged(facts), "orphan")
     assert text.startswith(f"{said}, but neither is in the inventory, so the record may be stale")
 
@@ -381,18 +391,20 @@ def test_record_for_an_undeclared_machine_is_an_orphan(facts: SiteFacts, said: s
     ],
     ids=["a client's lease", "a node's", "a lease that is over", "alias", "client's name", "gone"],
 )
-def test_records_of_declared_machines_and_leases_are_not_orphans(facts: SiteFacts) -> None:
+def test_dhcp_leases_and_records_of_declared_machines_are_not_reported_as_stale(
+    facts: SiteFacts,
+) -> None:
     assert texts(judged(facts), "orphan") == []
 
 
-def test_a_reservation_of_a_declared_virtual_address_is_no_orphan() -> None:
+def test_dhcp_reservation_of_a_declared_virtual_ip_is_not_reported_as_stale() -> None:
     facts = served({"reservations": seen((reservation(), reservation(STRANGER, "192.0.2.90")))})
     virtual = {"names": {"address": "192.0.2.90"}}
     assert texts(judged(facts, virtual_addresses=virtual), "orphan") == []
     assert len(texts(judged(facts), "orphan")) == 1
 
 
-def test_a_reservation_and_its_host_entry_are_one_orphan() -> None:
+def test_stale_maas_reservation_and_its_dhcpd_host_entry_are_reported_once() -> None:
     facts = served(
         {"reservations": seen((reservation(), reservation(STRANGER, "192.0.2.90")))},
         declared=seen((entry(), entry(STRANGER, "192.0.2.90"))),
@@ -414,12 +426,12 @@ def subnet(*racks: str, on: bool = True) -> dict[str, Any]:
     return {"subnets": seen((found,), "maas subnets")}
 
 
-def test_single_dhcp_server_is_reported_once() -> None:
+def test_network_with_only_one_dhcp_server_gets_exactly_one_warning() -> None:
     (text,) = texts(judged(served(subnet("r1"), partners=seen(()))), "one server")
     assert text.startswith(f"r1 is the only DHCP server of {NETWORK} (maas subnets)")
 
 
-def test_dhcp_server_without_a_failover_partner_is_single_despite_maas() -> None:
+def test_dhcp_server_without_a_failover_peer_is_reported_as_the_only_one_despite_maas() -> None:
     (text,) = texts(judged(served(partners=seen((), CONF))), "one server")
     assert text.startswith(f"far is the only DHCP server of the network of far ({CONF})")
 
@@ -435,7 +447,7 @@ def test_dhcp_server_without_a_failover_partner_is_single_despite_maas() -> None
         ("recover-wait", "recover", Verdict.UNPROVEN),
     ],
 )
-def test_failover_partner_counts_only_in_a_healthy_state(
+def test_dhcp_redundancy_passes_only_when_the_failover_peers_are_in_a_healthy_state(
     mine: str, partner: str, verdict: Verdict
 ) -> None:
     states = {"two": FailoverState(mine=mine, partner=partner)}
@@ -446,18 +458,18 @@ def test_failover_partner_counts_only_in_a_healthy_state(
 
 
 @pytest.mark.parametrize("states", [seen({}, LOG), lost(LOG, "line 3: damaged")])
-def test_failover_partner_with_unknown_state_is_unproven(states: Any) -> None:
+def test_dhcp_redundancy_is_unproven_when_the_failover_state_is_unknown(states: Any) -> None:
     assert judged(served(failover=states)).verdict is Verdict.UNPROVEN
 
 
-def test_single_dhcp_server_finding_uses_the_rack_controller_hostname() -> None:
+def test_single_dhcp_server_warning_names_the_maas_rack_controller_by_hostname() -> None:
     rack = RackController(system_id="r1", hostname="maas-1", services={})
     facts = served({**subnet("r1"), "racks": seen((rack,), "maas racks")})
     (text,) = texts(judged(facts), "one server")
     assert text.startswith(f"maas-1 is the only DHCP server of {NETWORK} (maas subnets)")
 
 
-def test_a_network_without_dhcp_needs_no_server() -> None:
+def test_subnet_with_dhcp_disabled_gets_no_single_dhcp_server_warning() -> None:
     assert texts(judged(served(subnet(on=False))), "one server") == []
 
 
@@ -474,7 +486,7 @@ def with_leave(facts: SiteFacts, **changes: str) -> Judged:
     return judged(facts, accept=[{**LEAVE, **changes}])
 
 
-def test_accepted_single_dhcp_server_is_listed_without_failing() -> None:
+def test_single_dhcp_server_accepted_in_the_inventory_is_listed_and_passes() -> None:
     found = with_leave(served(subnet("r1"), partners=seen(())))
     assert (found.findings, found.gaps, found.verdict) == ((), (), Verdict.PASS)
     assert [str(item) for item in found.waived] == [

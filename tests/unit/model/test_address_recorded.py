@@ -75,7 +75,7 @@ def moving(found: Judged) -> dict[str, str]:
     return {item.subject: item.text for item in found.findings if item.kind == "moves"}
 
 
-def test_recorded_leases_flag_only_the_guest_with_a_dynamic_host_entry() -> None:
+def test_recorded_dhcpd_leases_flag_only_the_guest_whose_host_entry_is_dynamic() -> None:
     for lease_file in ("dhcpd.leases.real", "dhcpd.leases.after-restart"):
         found = moving(judged(lease_file))
         assert list(found) == ["loose"]
@@ -86,13 +86,13 @@ def test_recorded_leases_flag_only_the_guest_with_a_dynamic_host_entry() -> None
         assert found["loose"].endswith("will get an address from 198.51.100.100-198.51.100.150")
 
 
-def test_recorded_guest_has_no_reservation_after_maas_cleans_the_lease_file() -> None:
+def test_guest_is_reported_as_unreserved_after_maas_cleans_the_dhcpd_lease_file() -> None:
     found = moving(judged("dhcpd.leases.after-maas-clean"))
     assert list(found) == ["loose"]
     assert "nothing reserves 198.51.100.41 for bc:24:11:00:00:02" in found["loose"]
 
 
-def test_deleted_host_entry_is_reported_until_dhcpd_restarts() -> None:
+def test_host_entry_deleted_in_the_lease_file_is_reported_until_dhcpd_restarts() -> None:
     """The lease file has a deletion of it last, so the running server no longer gives it."""
     (text,) = (item.text for item in judged("dhcpd.leases.real").findings if item.subject == "kept")
     assert "host entry (dhcpd.conf, deleted in the lease file)" in text

@@ -37,11 +37,11 @@ def row(facts: SiteFacts | None = None, guest: str = "box", **changes: Any) -> R
     return found
 
 
-def test_address_book_has_a_row_for_every_guest_declared_running() -> None:
+def test_ip_address_table_has_a_row_for_every_guest_declared_running() -> None:
     assert [item.guest for item in book().rows] == ["box", "far"]
 
 
-def test_address_book_row_has_an_agreeing_cell_for_every_source() -> None:
+def test_ip_address_table_marks_dhcp_dns_and_certificate_as_matching_for_a_correct_guest() -> None:
     found = row()
     assert (found.declared, found.mac) == (BOX_AT, BOX)
     assert {cell.column: (cell.says, cell.agrees) for cell in found.cells} == {
@@ -115,7 +115,7 @@ def managed(**changes: Any) -> SiteFacts:
         ),
     ],
 )
-def test_source_with_another_address_is_marked_as_disagreeing(
+def test_ip_address_table_marks_a_source_with_a_different_address_as_a_mismatch(
     facts: SiteFacts, column: str, says: str, note: str
 ) -> None:
     (cell,) = (item for item in row(facts).cells if item.agrees is False)
@@ -130,14 +130,16 @@ def test_source_with_another_address_is_marked_as_disagreeing(
         ({"verified": seen(False, "tls api")}, "api, which fails verification"),
     ],
 )
-def test_certificate_with_another_address_or_authority_disagrees(changes: Any, note: str) -> None:
+def test_ip_address_table_marks_a_certificate_with_a_wrong_address_or_ca_as_a_mismatch(
+    changes: Any, note: str
+) -> None:
     whole = agreeing()
     certificate = whole.certificates["api"].model_copy(update=changes)
     (cell,) = row(agreeing(certificates={"api": certificate})).of("certificate")
     assert (cell.agrees, cell.note) == (False, note)
 
 
-def test_a_lease_of_another_address_disagrees_while_the_guest_may_use_it() -> None:
+def test_dhcp_lease_for_another_address_is_a_mismatch_only_while_the_guest_may_use_it() -> None:
     other = lease(at="192.0.2.120")
     moved = with_guest("box", interfaces=seen({BOX: ("192.0.2.120",)})).model_copy(
         update={"dhcp": {"far": dhcp(leases=seen((other,), LOG))}}
@@ -148,7 +150,7 @@ def test_a_lease_of_another_address_disagrees_while_the_guest_may_use_it() -> No
     assert (cell.agrees, cell.note) == (None, "left over")
 
 
-def test_a_left_over_lease_runs_out_where_no_agent_shows_the_address() -> None:
+def test_old_dhcp_lease_of_a_guest_without_an_agent_is_no_mismatch_if_it_has_a_host_entry() -> None:
     """The guest has its host entry, and the DHCP server gives it that address."""
     old = {"leases": seen((lease(at="192.0.2.120"),), LOG)}
     hidden = with_guest("box", interfaces=lost())
@@ -163,7 +165,7 @@ def test_a_left_over_lease_runs_out_where_no_agent_shows_the_address() -> None:
         assert cell.agrees is False
 
 
-def test_reverse_record_may_use_the_maas_machine_name() -> None:
+def test_reverse_dns_record_with_the_maas_machine_name_counts_as_matching() -> None:
     """The inventory names only a second one; MAAS writes the name of its machine."""
     other = {"wiki.lab.test": {"addresses": [BOX_AT]}}
     dns = {"servers": {"ns": {"address": "192.0.2.53"}}, "names": other}
@@ -176,7 +178,7 @@ def test_reverse_record_may_use_the_maas_machine_name() -> None:
         assert cell.agrees is True, name
 
 
-def test_expired_lease_is_ignored() -> None:
+def test_expired_dhcp_lease_is_left_out_of_the_ip_address_table() -> None:
     assert row(served(leases=seen((lease(ends=-1.0), lease(state="free"))))).of("leased") == ()
 
 
@@ -207,18 +209,18 @@ def unknown(found: Row) -> dict[str, Cell]:
         (agreeing(certificates={}), "certificate", "not read"),
     ],
 )
-def test_unreadable_source_shows_its_error_in_the_cell(
+def test_ip_address_table_shows_the_read_error_in_the_cell_of_an_unreadable_source(
     facts: SiteFacts, column: str, error: str
 ) -> None:
     cell = unknown(row(facts))[column]
     assert (cell.error, cell.agrees, cell.says) == (error, None, ())
 
 
-def test_address_book_has_no_dhcp_columns_without_maas() -> None:
+def test_ip_address_table_has_no_dhcp_columns_without_maas() -> None:
     columns = {cell.column for cell in row(maas=None).cells}
     assert not columns & {"reserved", "host entry", "leased"}
 
 
-def test_maas_without_a_declared_host_cannot_provide_host_entries() -> None:
+def test_ip_address_table_asks_to_set_maas_guest_when_the_maas_host_is_not_declared() -> None:
     found = unknown(row(maas={"url": "https://192.0.2.62/MAAS", "key": "env:KEY"}))
     assert found["host entry"].error.endswith("set maas.guest to its guest or node")

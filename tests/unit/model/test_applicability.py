@@ -24,7 +24,9 @@ def saying(*targets: str, check: str = CHECK) -> Inventory:
 
 
 @pytest.mark.parametrize("verdict", [Verdict.FAIL, Verdict.UNPROVEN])
-def test_not_applicable_finding_does_not_block_and_keeps_its_reason(verdict: Verdict) -> None:
+def test_failed_check_declared_not_applicable_passes_and_keeps_the_declared_reason(
+    verdict: Verdict,
+) -> None:
     found = [finding(NODE, verdict, check=CHECK, problem="no"), finding(GUEST)]
     inventory = saying(NODE)
     (told, _) = apply_not_applicable(found, inventory)
@@ -36,7 +38,7 @@ def test_not_applicable_finding_does_not_block_and_keeps_its_reason(verdict: Ver
     assert decision.not_applicable == (told,)
 
 
-def test_not_applicable_covers_only_the_named_check_and_target() -> None:
+def test_not_applicable_entry_exempts_only_the_named_check_on_the_named_target() -> None:
     found = [
         finding(NODE, Verdict.FAIL, check=CHECK),
         finding(GUEST, Verdict.FAIL, check=CHECK),
@@ -46,7 +48,7 @@ def test_not_applicable_covers_only_the_named_check_and_target() -> None:
     assert verdicts == [Verdict.PASS, Verdict.FAIL, Verdict.FAIL]
 
 
-def test_unneeded_not_applicable_entry_is_a_finding() -> None:
+def test_not_applicable_entry_for_a_check_that_passes_anyway_is_reported_as_a_failure() -> None:
     holds = [finding(NODE, check=CHECK)]
     first, needless = apply_not_applicable(holds, saying(NODE))
     assert first == holds[0]
@@ -54,14 +56,16 @@ def test_unneeded_not_applicable_entry_is_a_finding() -> None:
     assert needless.verdict is Verdict.FAIL
 
 
-def test_not_applicable_entry_for_an_unknown_check_is_a_finding() -> None:
+def test_not_applicable_entry_for_an_unknown_check_is_reported_as_a_problem() -> None:
     (_, needless) = apply_not_applicable(
         [finding(NODE, check=CHECK)], saying(NODE, check="clok_is_in_sync")
     )
     assert "clok_is_in_sync is declared not applicable" in needless.problem
 
 
-def test_declared_not_applicable_is_always_shown_and_detected_only_with_all() -> None:
+def test_report_lists_checks_skipped_by_the_user_always_and_auto_skipped_ones_only_with_all() -> (
+    None
+):
     found = [finding(NODE, Verdict.FAIL, check=CHECK), finding(GUEST, not_applicable="no Ceph")]
     inventory = saying(NODE)
     findings = apply_not_applicable([*found, finding("other")], inventory)
@@ -74,7 +78,7 @@ def test_declared_not_applicable_is_always_shown_and_detected_only_with_all() ->
 
 
 @pytest.mark.parametrize("change", [{"reason": ""}, {"targets": ()}, {"until": "2026-01-01"}])
-def test_not_applicable_entry_needs_reason_and_targets_and_takes_no_date(
+def test_not_applicable_entry_is_rejected_without_reason_or_targets_or_with_an_expiry_date(
     change: dict[str, object],
 ) -> None:
     body = {"check": CHECK, "targets": ("a1",), "reason": "none"}
@@ -91,7 +95,7 @@ def home(**nas: object) -> Inventory:
     return site(mounts={}, nodes={**nodes, "a2": {**nodes["a2"], "ssh": "none"}, "nas": nas})
 
 
-def test_checks_do_not_apply_to_a_nas_with_ssh_none_but_do_to_a_hypervisor() -> None:
+def test_ssh_checks_are_skipped_for_a_nas_without_ssh_but_stay_unproven_for_a_hypervisor() -> None:
     hidden = [
         finding(name, Verdict.UNPROVEN, because=ssh_none_cause(name)) for name in ("nas", "a2")
     ]
@@ -101,7 +105,7 @@ def test_checks_do_not_apply_to_a_nas_with_ssh_none_but_do_to_a_hypervisor() -> 
     assert hypervisor == hidden[1]
 
 
-def test_other_findings_of_a_nas_with_ssh_none_are_unchanged() -> None:
+def test_failures_and_unrelated_unproven_checks_of_a_nas_without_ssh_are_not_skipped() -> None:
     other = [
         finding("nas", Verdict.UNPROVEN, problem="no controller says it"),
         finding("nas", Verdict.FAIL, because=ssh_none_cause("nas")),

@@ -57,7 +57,9 @@ def census_of(monkeypatch, runner, inventory, *kinds):
 
 
 @pytest.mark.parametrize("role", ["hypervisor", "host"])
-def test_census_finds_libvirt_domains_on_a_node_without_an_api(monkeypatch, tmp_path, role):
+def test_guest_discovery_finds_libvirt_domains_on_a_node_that_declares_no_api(
+    monkeypatch, tmp_path, role
+):
     inventory = lab(nodes={"kvm1": {"address": "192.0.2.11", "role": role}})
     runner = libvirt_answers.recorded(tmp_path, libvirt_answers.VERSIONS[0])
     whole = with_census_additions(inventory, census_of(monkeypatch, runner, inventory, QEMU))
@@ -66,7 +68,9 @@ def test_census_finds_libvirt_domains_on_a_node_without_an_api(monkeypatch, tmp_
     assert not any(it.ssh or it.may_break for it in whole.guests.values())
 
 
-def test_census_adds_only_the_undeclared_incus_instance(monkeypatch, tmp_path):
+def test_guest_discovery_adds_only_the_incus_instance_missing_from_the_inventory(
+    monkeypatch, tmp_path
+):
     inventory = incus_answers.declared()
     census = census_of(monkeypatch, incus_answers.recorded(tmp_path), inventory, "incus")
     assert undeclared_keys(with_census_additions(inventory, census)) == {
@@ -74,7 +78,7 @@ def test_census_adds_only_the_undeclared_incus_instance(monkeypatch, tmp_path):
     }
 
 
-def test_census_reports_guests_of_a_second_hypervisor_as_a_gap(monkeypatch, tmp_path):
+def test_guest_discovery_warns_of_unchecked_libvirt_guests_on_an_incus_node(monkeypatch, tmp_path):
     inventory = lab(nodes={"kvm1": {"address": "192.0.2.11", "api": "incus"}})
     runner = libvirt_answers.recorded(tmp_path, libvirt_answers.VERSIONS[0])
     problems = [
@@ -83,7 +87,7 @@ def test_census_reports_guests_of_a_second_hypervisor_as_a_gap(monkeypatch, tmp_
     assert any("kvm1 also has libvirt guests" in it and "web" in it for it in problems)
 
 
-def test_the_gap_of_a_guest_with_a_login_counts_for_its_node(monkeypatch):
+def test_unreadable_mounts_of_a_guest_are_reported_as_missing_data_on_its_node(monkeypatch):
     def read(_runner, _inventory, host, **_):
         mounts = Observed(source="test", error="no answer") if host == "web" else seen(())
         return HostContents(seen(()), mounts, None)
@@ -96,7 +100,9 @@ def test_the_gap_of_a_guest_with_a_login_counts_for_its_node(monkeypatch):
     assert census.gaps_on("nas") == census.gaps_of("kvm1") == ()
 
 
-def test_census_reports_an_unreachable_hypervisor_as_a_gap(monkeypatch):
+def test_guest_discovery_reports_that_guests_of_an_unreachable_hypervisor_were_not_listed(
+    monkeypatch,
+):
     def run(host, *_, **__):
         raise Unreachable(f"{host}: the connection broke")
 
@@ -115,7 +121,9 @@ def test_census_reports_an_unreachable_hypervisor_as_a_gap(monkeypatch):
         (["run/libvirt/virtqemud-sock"], [QEMU]),
     ],
 )
-def test_census_detects_libvirt_only_where_it_may_have_domains(tmp_path, files, expected):
+def test_guest_discovery_detects_libvirt_only_on_a_host_that_may_have_domains(
+    tmp_path, files, expected
+):
     for name in files:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch(0o755)
@@ -165,7 +173,7 @@ nas:/declared /mnt/declared nfs defaults 0 0
     }
 
 
-def test_census_gives_every_found_guest_a_unique_name():
+def test_guest_discovery_gives_guests_with_clashing_or_empty_names_unique_names():
     names = {100: "Web", 101: "web", 102: "", 103: "nas", 104: "\x1b[2J"}
     guests = tuple(FoundGuest(id=vmid, name=name, kind="qemu") for vmid, name in names.items())
     whole = with_census_additions(
@@ -176,7 +184,7 @@ def test_census_gives_every_found_guest_a_unique_name():
     assert whole.proxmox.token is None
 
 
-def test_proxmox_ve_needs_a_token_or_a_login():
+def test_inventory_with_a_proxmox_node_is_rejected_without_an_api_token_or_ssh_login():
     text = "site: lab\ndomain: lab.test\nnodes: {pve1: {address: 192.0.2.11, api: proxmox}}\n"
     assert parse(text, "lab.yaml").proxmox.token is None
     with pytest.raises(InventoryError, match="no login is declared"):
@@ -208,7 +216,7 @@ def snapshot(status="running", address="192.0.2.31"):
         ),
     ],
 )
-def test_stopped_or_readdressed_undeclared_guest_is_a_difference(after, paths):
+def test_snapshot_diff_lists_an_undeclared_guest_that_stopped_or_changed_its_address(after, paths):
     assert [it.path for it in compare(snapshot(), after)] == paths
 
 

@@ -65,7 +65,7 @@ def test_unproven_checks_of_one_inaccessible_host_are_one_line_with_a_fix() -> N
     assert sum(line.startswith("unproven") for line in said) == 1
 
 
-def test_each_inaccessible_host_has_one_line_that_includes_its_guests() -> None:
+def test_report_prints_one_line_per_inaccessible_host_and_counts_its_guests_checks_there() -> None:
     behind = finding(GUEST, Verdict.UNPROVEN, check="mounts", because=closed(NODE).because)
     found = [unseen(NODE, closed(NODE)), behind, unseen(OTHER, closed(OTHER))]
     said = [line for line in told(found) if line.startswith("unproven")]
@@ -76,7 +76,9 @@ def test_each_inaccessible_host_has_one_line_that_includes_its_guests() -> None:
     assert "2 checks unproven" in said[0]
 
 
-def test_unreachable_host_is_one_line_and_one_entry_in_the_new_findings(tmp_path: Path) -> None:
+def test_checks_of_an_unreachable_host_print_as_one_line_and_one_new_finding(
+    tmp_path: Path,
+) -> None:
     error = away(OTHER, tmp_path)
     found = [unseen(OTHER, error, f"check_{number}") for number in range(84)]
     said = told([*found, finding(GUEST)], new=frozenset(item.key for item in found))
@@ -87,13 +89,13 @@ def test_unreachable_host_is_one_line_and_one_entry_in_the_new_findings(tmp_path
     assert f"history new findings since the last run: {OTHER}" in said
 
 
-def test_all_option_lists_every_finding_with_a_shared_cause() -> None:
+def test_all_option_prints_checks_with_a_common_cause_individually_instead_of_grouped() -> None:
     said = [line for line in told(SEALED, everything=True) if line.startswith("unproven")]
     assert len(said) == 31
     assert all(WITHOUT_SSH in line for line in said)
 
 
-def test_json_keeps_every_finding_with_its_shared_cause() -> None:
+def test_json_report_lists_checks_with_a_common_cause_individually_with_cause_and_fix() -> None:
     kept = FINDINGS.validate_json(FINDINGS.dump_json(tuple(SEALED)))  # as pytest hands them over
     decision = decide(kept, None, INVENTORY, TODAY)
     plain = document(decision, sort_findings(decision, kept), "lab", "now")
@@ -105,14 +107,14 @@ def test_json_keeps_every_finding_with_its_shared_cause() -> None:
     assert "because" not in alone["findings"][0]
 
 
-def test_unproven_finding_with_another_cause_keeps_its_own_line() -> None:
+def test_unproven_check_with_a_different_cause_is_printed_outside_the_grouped_line() -> None:
     other = finding(OTHER, Verdict.UNPROVEN, problem=f"{NODE} does not answer", check="other")
     said = told([*SEALED, other, finding(GUEST)])
     assert f"unproven #32 other [{OTHER}]: {NODE} does not answer" in said
     assert HIDDEN.format(NODE, "31 checks", 1) in said
 
 
-def test_unreachable_host_is_one_cause_across_ssh_and_cluster_findings(tmp_path: Path) -> None:
+def test_ssh_and_cluster_failures_of_one_unreachable_host_print_as_one_line(tmp_path: Path) -> None:
     """ssh does not answer, the cluster has it offline, and a check is red for it."""
     error = away(OTHER, tmp_path)
     found = [
@@ -126,7 +128,7 @@ def test_unreachable_host_is_one_cause_across_ssh_and_cluster_findings(tmp_path:
     assert said == [f"{problem}: 1 check failed, 3 unproven (such as #1)"]
 
 
-def test_failures_with_one_cause_are_one_blocker() -> None:
+def test_nine_failures_caused_by_one_inactive_storage_print_as_one_line_with_one_fix() -> None:
     cause = inactive("nas")
     found = [
         finding(f"vm{number}", Verdict.FAIL, because=cause, problem="no", fix="mount it")
@@ -138,19 +140,19 @@ def test_failures_with_one_cause_are_one_blocker() -> None:
     assert any(line.startswith("blocker #10 ") for line in said)
 
 
-def test_single_failure_is_shown_with_its_own_message() -> None:
+def test_single_failed_check_prints_its_own_message_instead_of_a_group_summary() -> None:
     alone = finding(GUEST, Verdict.FAIL, because=inactive("nas"), problem="it would not start")
     assert f"blocker #1 guest_starts_with_its_node [{GUEST}]: it would not start" in told([alone])
 
 
-def test_shared_cause_is_none_when_any_finding_has_no_cause() -> None:
+def test_findings_have_no_common_cause_when_any_of_them_lacks_a_cause() -> None:
     one, two = Cause("a", "a is away"), Cause("b", "b is away")
     assert shared_cause([one, two]) == one
     assert shared_cause([one, None]) is None
     assert shared_cause([]) is None
 
 
-def test_grouping_by_cause_does_not_change_the_decision() -> None:
+def test_grouping_unproven_checks_by_cause_keeps_the_overall_verdict_unproven() -> None:
     decision = decide(SEALED, None, INVENTORY, TODAY)
     assert decision.word == "unproven"
     assert len(decision.unseen) == 31

@@ -47,13 +47,15 @@ def found(path: str, was: Any, now: Any) -> list[Difference]:
         ("cluster.quorum", 3, "identity"),
     ],
 )
-def test_each_changed_host_fact_gets_its_difference_class(path: str, now: Any, klass: str) -> None:
+def test_snapshot_diff_labels_a_new_boot_id_as_identity_change_and_uptime_as_volatile(
+    path: str, now: Any, klass: str
+) -> None:
     evidence = put(good(), "after", path, seen(now))
     differences = differences_after_drill(evidence)
     assert [item.klass for item in differences if item.path != "hosts/a1/boot_id"] == [klass]
 
 
-def test_new_boot_id_is_expected_only_for_rebooted_hosts() -> None:
+def test_snapshot_diff_marks_a_new_boot_id_as_expected_only_for_rebooted_hosts() -> None:
     evidence = good()
     (item,) = compare(evidence.before, evidence.after)
     assert item.klass == "identity"
@@ -68,7 +70,9 @@ def test_identical_snapshots_have_no_differences() -> None:
 @pytest.mark.parametrize(
     ("was", "now"), [(seen("6.12"), lost()), (lost(), seen("6.12"))], ids=["lost", "found"]
 )
-def test_fact_read_in_only_one_snapshot_is_classed_as_converging(was: Any, now: Any) -> None:
+def test_value_read_in_only_one_of_two_snapshots_counts_as_still_settling_not_as_changed(
+    was: Any, now: Any
+) -> None:
     """The engine waits while something converges, so an unread fact must count as that."""
     (item,) = found("hosts.a1.kernel", was, now)
     assert (item.klass, item.unread) == ("converging", True)
@@ -77,12 +81,12 @@ def test_fact_read_in_only_one_snapshot_is_classed_as_converging(was: Any, now: 
     assert apply_tolerances([item], [anything], TODAY)[0].tolerated is None
 
 
-def test_unreadable_volatile_fact_stays_volatile() -> None:
+def test_uptime_that_becomes_unreadable_is_still_labelled_volatile_in_the_snapshot_diff() -> None:
     (item,) = found("hosts.a1.uptime_s", seen(1.0), lost())
     assert item.klass == "volatile"
 
 
-def test_a_fact_never_read_is_no_difference() -> None:
+def test_value_unreadable_in_both_snapshots_is_not_listed_as_a_difference() -> None:
     assert found("hosts.a1.kernel", lost(), lost()) == []
 
 
