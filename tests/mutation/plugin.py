@@ -1,0 +1,282 @@
+"""A pytest plugin that runs the collected tests against mutants.
+
+Tests are collected once. Each mutant runs in a fork, against the tests that execute its line,
+until one fails. A mutant exists only in that fork's memory, so no source file is changed.
+"""
+
+from __future__ import annotations
+
+import gc
+import hashlib
+import json
+import os
+import select
+import signal
+import tempfile
+import time
+import tomllib
+import traceback
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from importlib import import_module
+from itertools import groupby, zip_longest
+from pathlib import Path
+from types import CodeType, FunctionType
+
+import coverage
+import pytest
+from _pytest.runner import runtestprotocol
+
+from tests import preloaded
+from tests.mutation import mutants, scope
+from tests.mutation.mutants import SOURCES, Mutant
+from tests.suites import ROOT
+
+CACHE = ROOT / ".tox/mutation-cache"
+KILLERS = CACHE / "killers.json"
+"""The test that last killed each mutant. It runs first the next time."""
+EQUIVALENT = tomllib.loads(Path(__file__).with_name("equivalent.toml").read_text())
+BUDGET_S = 8.0
+"""The processor time of the tests for one mutant. It survives if they all pass."""
+TIMEOUT_S = 600.0
+"""The wall time of one fork."""
+REQUIRED_PERCENT = 95
+
+
+def pytest_addoption(parser):
+    parser.addoption("--seed", type=int, default=1, help="decides which mutants are drawn")
+    parser.addoption("--sample", type=int, default=300, help="the number of mutants to run")
+    parser.addoption(
+        "--only", action="append", help="run the sampled mutants with this in the name"
+    )
+
+
+def pytest_configure(config):
+    files = (it for pattern in scope.TESTS for it in sorted((ROOT / "tests").glob(pattern)))
+    config.args = [str(it) for it in files]
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtestloop(session):
+    if session.testsfailed:
+        raise session.Interrupted("errors during collection")
+    option = session.config.option
+    write = session.config.get_terminal_writer().line
+    # All forks share these.
+    session.config._tmp_path_factory.getbasetemp()
+    preloaded.executable()
+    runner = Runner(session.items)
+    total, killed = Counter(), Counter()
+    drawn = equivalent = 0
+    for mutant in mutants.draw(option.seed):
+        if mutant.name in EQUIVALENT:
+            equivalent += 1
+            continue
+        if not option.only or any(it in mutant.name for it in option.only):
+            killer = runner.find_killer(mutant)
+            total[SOURCES[mutant.file]] += 1
+            killed[SOURCES[mutant.file]] += killer is not None
+            if killer is None:
+                write(f"survived (line {mutant.line}): {mutant.name}")
+            elif option.verbose > 0:
+                write(f"killed: {mutant.name}\n    by {killer}")
+            session.config.get_terminal_writer().flush()
+        if (drawn := drawn + 1) == option.sample:
+            break
+    for area in scope.AREAS:
+        write(f"{area}: {killed[area]} of {total[area]} killed")
+    write(f"{killed.total()} of {total.total()} killed; {equivalent} equivalent mutants left out")
+    if not total or 100 * killed.total() < REQUIRED_PERCENT * total.total():
+        raise session.Failed(f"the mutation score is below {REQUIRED_PERCENT}%")
+    return True
+
+
+class Runner:
+    """Knows which tests execute each line, and runs them against a mutant."""
+
+    def __init__(self, items):
+        self.items = {it.nodeid: it for it in items}
+        self.seconds = {}
+        self.covering = defaultdict(list)
+        self.outcomes = {}
+        CACHE.mkdir(parents=True, exist_ok=True)
+        self.killers = json.loads(KILLERS.read_text()) if KILLERS.exists() else {}
+        for path, tests in groupby(items, key=lambda it: it.path):
+            for record in _coverage_of(path, list(tests)):
+                if record["test"] in self.items and not record["failed"]:
+                    self._add(record["test"], record["seconds"], record["lines"])
+        for file in SOURCES:
+            import_module(
+                ".".join(file.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
+            )
+        gc.unfreeze()
+        files = set(map(str, SOURCES))
+        self.functions = [
+            it
+            for it in gc.get_objects()
+            if type(it) is FunctionType and it.__code__.co_filename in files
+        ]
+        gc.freeze()
+
+    def _add(self, test, seconds, lines):
+        self.seconds[test] = seconds
+        for file, numbers in lines.items():
+            for number in numbers:
+                self.covering[file, number].append(test)
+
+    def find_killer(self, mutant: Mutant) -> str | None:
+        """Return a test that fails or hangs with the mutant, and passes without it."""
+        tests = self._select(mutant)
+        if (last := self.killers.get(mutant.name)) in self.seconds:
+            tests = [last, *(it for it in tests if it != last)]
+        while tests:
+            started, status = _in_fork(self._run, tests, mutant)
+            if status == 0:
+                return None
+            if not started:
+                pytest.exit(f"cannot apply {mutant.name}", returncode=1)
+            killer = started[-1]
+            fails_alone = len(started) == 1 or not self._passes(killer, mutant)
+            if fails_alone and self._passes(killer, None):
+                self.killers[mutant.name] = killer
+                KILLERS.write_text(json.dumps(self.killers))
+                return killer
+            tests = tests[len(started) :]
+        return None
+
+    def _passes(self, test, mutant):
+        if (test, mutant) not in self.outcomes:
+            self.outcomes[test, mutant] = _in_fork(self._run, [test], mutant)[1] == 0
+        return self.outcomes[test, mutant]
+
+    def _select(self, mutant):
+        """Return the tests that execute the line and fit the budget, the cheapest first."""
+        file = str(mutant.file.relative_to(ROOT))
+        # A line that holds only a constant may have no instruction of its own.
+        tests = self.covering[file, mutant.line] or {
+            it for line in mutant.statement for it in self.covering[file, line]
+        }
+        by_file = defaultdict(list)
+        for test in sorted(tests, key=lambda it: (self.seconds[it], it)):
+            by_file[self.items[test].path].append(test)
+        # Tests of the mutant's own package come first. The files take turns.
+        package = mutant.file.relative_to(ROOT / "blackstart").parts[0]
+        turns = [it for turn in zip_longest(*by_file.values()) for it in turn if it]
+        selected, spent = [], 0.0
+        for test in sorted(turns, key=lambda it: self.items[it].path.parent.name != package):
+            if not selected or spent + self.seconds[test] <= BUDGET_S:
+                selected.append(test)
+                spent += self.seconds[test]
+        return selected
+
+    def _run(self, report, tests, mutant):
+        if mutant is not None:
+            self._apply(mutant)
+        items = [self.items[it] for it in tests]
+        for item, following in zip_longest(items, items[1:]):
+            report(item.nodeid)
+            # SIGPROF ends an endless loop.
+            signal.setitimer(signal.ITIMER_PROF, 5 + 3 * self.seconds[item.nodeid])
+            if _fails(item, following):
+                os._exit(1)
+
+    def _apply(self, mutant):
+        old, new = (
+            [
+                it
+                for it in _codes(compile(text, str(mutant.file), "exec", dont_inherit=True))
+                if it.co_qualname == mutant.function
+            ]
+            for text in (mutant.file.read_text(), mutant.source)
+        )
+        replacements = dict(zip(old, new, strict=True))
+        found = [it for it in self.functions if it.__code__ in replacements]
+        assert found, f"no function is named {mutant.function}"
+        for function in found:
+            function.__code__ = replacements[function.__code__]
+
+
+def _codes(code: CodeType) -> Iterator[CodeType]:
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield constant
+            yield from _codes(constant)
+
+
+def _fails(item, following) -> bool:
+    return any(it.failed for it in runtestprotocol(item, log=False, nextitem=following))
+
+
+def _coverage_of(path: Path, items: list) -> list[dict]:
+    """Return the coverage of a test file. Measure it again if it or what it executes has changed.
+
+    An outdated cache can only hide a test from a mutant, so it cannot raise the score.
+    """
+
+    def digest(records):
+        executed = sorted({ROOT / file for it in records for file in it["lines"]} & set(SOURCES))
+        return hashlib.sha256(b"".join(it.read_bytes() for it in (path, *executed))).hexdigest()
+
+    file = CACHE / f"{'.'.join(path.relative_to(ROOT).with_suffix('').parts)}.json"
+    if file.exists():
+        cached = json.loads(file.read_text())
+        if cached["digest"] == digest(cached["records"]):
+            return cached["records"]
+    records, status = _in_fork(_trace, items)
+    if status != 0:
+        pytest.exit(f"cannot measure the coverage of {path}", returncode=1)
+    file.write_text(json.dumps({"digest": digest(records), "records": records}))
+    return records
+
+
+def _trace(report, items):
+    """Report the processor time of each test, and the lines in scope that it executes."""
+    tracer = coverage.Coverage(data_file=None, config_file=False, include=list(map(str, SOURCES)))
+    tracer.set_option("run:disable_warnings", ["no-data-collected"])
+    results = []
+    tracer.start()
+    for number, (item, following) in enumerate(zip_longest(items, items[1:])):
+        tracer.switch_context(str(number))
+        began, processor = time.monotonic(), time.process_time()
+        failed = _fails(item, following)
+        # A quarter of the wall time accounts for child processes, even on a busy computer.
+        seconds = max(time.process_time() - processor, (time.monotonic() - began) / 4)
+        results.append(
+            {"test": item.nodeid, "failed": failed, "seconds": seconds, "lines": defaultdict(list)}
+        )
+    tracer.stop()
+    data = tracer.get_data()
+    for file in data.measured_files():
+        name = str(Path(file).relative_to(ROOT))
+        for line, contexts in data.contexts_by_lineno(file).items():
+            for context in filter(None, contexts):
+                results[int(context)]["lines"][name].append(line)
+    for result in results:
+        report(result)
+
+
+def _in_fork(function: Callable, *arguments) -> tuple[list, int]:
+    """Call a function in a fork; return the values that it reported, and its wait status."""
+    with tempfile.TemporaryFile() as file:
+        if (child := os.fork()) == 0:
+            try:
+                os.setpgid(0, 0)
+                function(
+                    lambda it: os.write(file.fileno(), f"{json.dumps(it)}\n".encode()), *arguments
+                )
+                os._exit(0)
+            except Exception:
+                traceback.print_exc()
+            finally:
+                os._exit(2)
+        try:
+            handle = os.pidfd_open(child)
+            select.select([handle], [], [], TIMEOUT_S)
+            os.close(handle)
+        finally:
+            with suppress(ProcessLookupError):  # Also ends what a failed test has left running.
+                os.killpg(child, signal.SIGKILL)
+            _, status = os.waitpid(child, 0)
+        file.seek(0)
+        return [json.loads(it) for it in file], status

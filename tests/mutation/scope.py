@@ -1,0 +1,39 @@
+"""The code that is mutated, and the tests that run against it."""
+
+AREAS = {
+    "verdict": (
+        "model/verdict.py",
+        "model/finding.py",
+        "model/verify_result.py",
+        "suites/judge.py",
+        "checking/accepting.py",
+        *(f"verification/{it}.py" for it in ("run", "record", "evidence", "recall", "status")),
+        "verification/reboots.py",
+        "invariants/*.py",
+        "drill/judging.py",
+        *(f"hoststate/{it}.py" for it in ("compare", "comparison", "assessment", "tolerances")),
+        "hoststate/subjects/*.py",
+        *(f"twin/{it}.py" for it in ("judge", "comparison", "findings")),
+    ),
+    "consent": ("safety/guard.py", "safety/guards/*.py", "model/consents.py"),
+    "undo": (
+        *(f"safety/{it}.py" for it in ("journal", "deadman", "open_faults")),
+        *("model/undo.py", "model/deadman.py", "faults/planned_undo.py"),
+        *("drill/rollback.py", "drill/recover.py"),
+    ),
+}
+"""Glob patterns below ``blackstart/``."""
+
+TESTS = (
+    *(f"unit/{it}/test_*.py" for it in ("safety", "invariants", "verification", "hoststate")),
+    *(f"unit/{it}/test_*.py" for it in ("drill", "faults", "model")),
+    *(f"unit/twin/test_{it}*.py" for it in ("judge", "trial", "comparison", "lacks", "verdict")),
+    *(f"unit/cli/test_{it}.py" for it in ("decision", "recover", "verify")),
+    *(f"unit/upgrades/test_{it}.py" for it in ("system_state", "verify_upgrade")),
+    "unit/monitoring/test_watch.py",
+    "unit/suites/test_judge.py",
+    "unit/switches/test_guards.py",
+    "unit/twin/site/test_first_boot.py",
+    *(f"simulation/test_{it}.py" for it in ("cases", "recover_released")),
+)
+"""Glob patterns below ``tests/``. Only the fast tests in these files run."""
