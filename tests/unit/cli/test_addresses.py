@@ -58,7 +58,7 @@ def line(output: str, begins: str) -> str:
     return found
 
 
-def test_addresses_exits_0_when_all_sources_agree(
+def test_addresses_command_exits_0_when_inventory_dhcp_and_dns_agree(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     code, output = typed(tmp_path, monkeypatch, agreeing())
@@ -70,7 +70,7 @@ def test_addresses_exits_0_when_all_sources_agree(
     ]
 
 
-def test_addresses_shows_accepted_findings_with_reason_and_expiry(
+def test_addresses_command_shows_accepted_problems_with_reason_and_expiry(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     leave = {"check": "dhcp_has_a_second_server", "target": "home", "until": "1970-01-01"}
@@ -84,7 +84,7 @@ def test_addresses_shows_accepted_findings_with_reason_and_expiry(
     assert (told["until"], told["reason"]) == ("1970-01-01", "the second arrives in spring")
 
 
-def test_addresses_fails_for_a_guest_whose_address_would_change(
+def test_addresses_command_exits_1_when_a_guest_would_change_its_ip_at_a_dhcpd_restart(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     code, output = typed(tmp_path, monkeypatch, MOVES)
@@ -95,7 +95,7 @@ def test_addresses_fails_for_a_guest_whose_address_would_change(
     assert line(output, "    fix: ").endswith("configure a static address in the guest")
 
 
-def test_addresses_marks_an_address_that_differs_from_the_inventory(
+def test_addresses_command_marks_an_ip_that_differs_from_the_inventory_and_exits_1(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     facts = with_guest("box", interfaces=seen({BOX: ("192.0.2.7",)}))
@@ -104,7 +104,7 @@ def test_addresses_marks_an_address_that_differs_from_the_inventory(
     assert "! 192.0.2.7" in line(output, "box")
 
 
-def test_addresses_exits_3_when_a_source_is_unreadable(
+def test_addresses_command_exits_3_when_the_interfaces_of_a_guest_are_unreadable(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     code, output = typed(tmp_path, monkeypatch, with_guest("box", interfaces=lost()))
@@ -113,7 +113,9 @@ def test_addresses_exits_3_when_a_source_is_unreadable(
     assert line(output, "unproven (disagrees): box").endswith("no answer (read)")
 
 
-def test_addresses_json_lists_every_source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_addresses_command_json_gives_every_ip_with_the_source_it_was_read_from(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     code, _ = typed(tmp_path, monkeypatch, MOVES, "--json", "out.json")
     assert code == 1
     found = json.loads((tmp_path / "out.json").read_text())
@@ -124,7 +126,7 @@ def test_addresses_json_lists_every_source(tmp_path: Path, monkeypatch: pytest.M
     assert (cell["says"], cell["note"], cell["source"]) == ([BOX_AT], "dynamic", f"{LOG} line 7")
 
 
-def test_addresses_table_is_not_folded_in_a_coloured_pipe(
+def test_addresses_command_table_is_not_wrapped_when_piped_with_forced_colour(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("FORCE_COLOR", "1")
@@ -133,7 +135,7 @@ def test_addresses_table_is_not_folded_in_a_coloured_pipe(
     assert "certificate" in header
 
 
-def test_addresses_exits_2_for_an_invalid_inventory(
+def test_addresses_command_exits_2_for_an_invalid_inventory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)

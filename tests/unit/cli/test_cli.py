@@ -61,7 +61,7 @@ def test_characters_that_the_terminal_cannot_encode_are_escaped(
     assert out.buffer.getvalue() == f"GO {name}\n".encode(encoding, "backslashreplace")
 
 
-def test_ctrl_c_exits_3_and_not_as_no_go(
+def test_ctrl_c_prints_interrupted_and_exits_3_instead_of_the_failure_code(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def ctrl_c(*_: object, **__: object) -> None:
@@ -105,7 +105,9 @@ RUN = "from blackstart.cli.main import blackstart; blackstart({!r}, standalone_m
     ],
     ids=["plugin", "help", "inventory-check", "verify", "checks"],
 )
-def test_startup_imports_no_heavy_modules(start: str, unwanted: set[str]) -> None:
+def test_cli_and_pytest_plugin_startup_import_no_slow_modules(
+    start: str, unwanted: set[str]
+) -> None:
     """Every run of pytest where this is installed imports the plugin."""
     code = f"{start}; import sys; print(*sys.modules, file=sys.stderr)"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

@@ -38,7 +38,7 @@ def home(tmp_path: Path) -> Home:
     return home
 
 
-def test_control_characters_become_visible_and_text_stays() -> None:
+def test_control_characters_are_escaped_while_tabs_newlines_and_unicode_are_kept() -> None:
     assert printable("a\x1b[31m\x9b\rb") == "a\\x1b[31m\\u009b\\x0db"
     assert printable("Grüße\t日本\r\n") == "Grüße\t日本\r\n"
 
@@ -48,7 +48,7 @@ def test_escaping_control_characters_keeps_json_equivalent() -> None:
     assert json.loads(printable(text)) == HOSTILE + "\x7f"
 
 
-def test_console_escapes_foreign_colour_codes_but_keeps_its_own() -> None:
+def test_console_escapes_colour_codes_in_untrusted_text_but_keeps_its_own() -> None:
     out = io.StringIO()
     console = Console(
         file=FilteredStream(out), force_terminal=True, color_system="standard", no_color=False
@@ -58,20 +58,20 @@ def test_console_escapes_foreign_colour_codes_but_keeps_its_own() -> None:
     assert not RAW.search(out.getvalue())
 
 
-def test_pytest_may_redraw_its_own_line() -> None:
+def test_control_character_filter_keeps_the_colour_and_redraw_sequences_of_pytest() -> None:
     own = "\x1b[1m\rcollected 1 item\x1b[0m"
     assert printable(own, PYTEST_SEQUENCES) == own
     assert printable("a\rb", PYTEST_SEQUENCES) == "a\\x0db"
 
 
-def test_no_module_makes_a_console_that_does_not_filter() -> None:
+def test_no_module_creates_a_rich_console_without_the_control_character_filter() -> None:
     files = (Path(__file__).parents[3] / "blackstart").rglob("*.py")
     texts = {file.name: file.read_text() for file in files}
     plain = re.compile(r"(?s)from rich\.console import [^\n]*\bConsole\b.*\bConsole\(")
     assert [name for name, text in texts.items() if plain.search(text)] == []
 
 
-def test_commands_escape_what_a_check_reports(home: Home) -> None:
+def test_cli_commands_escape_control_characters_in_check_messages(home: Home) -> None:
     for words in (["verify"], ["verify", "--all"], ["explain", "1"], ["findings", "list"]):
         done = home.run(*words, "--inventory", "lab.yaml")
         assert "\\x1b[35m" in done.stdout, words
@@ -79,7 +79,7 @@ def test_commands_escape_what_a_check_reports(home: Home) -> None:
         assert words[0] != "verify" or "\nGO" not in done.stdout
 
 
-def test_an_error_escapes_what_the_user_typed(home: Home) -> None:
+def test_cli_error_message_escapes_control_characters_in_a_users_argument(home: Home) -> None:
     done = home.verify("--json", f"no{HOSTILE}/out.json")
     assert "\\x1b]0;title" in done.stderr
     assert not RAW.search(done.stderr)

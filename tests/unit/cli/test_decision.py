@@ -37,13 +37,13 @@ def test_decision_is_go_when_all_checks_pass() -> None:
     assert (decision.word, decision.good) == ("go", 1)
 
 
-def test_decision_is_unproven_without_applicable_findings() -> None:
+def test_verdict_is_unproven_when_no_check_was_applicable() -> None:
     assert decide([], None, INVENTORY, TODAY).word == "unproven"
     absent = finding(GUEST, not_applicable="there is none")
     assert decide([absent], None, INVENTORY, TODAY).word == "unproven"
 
 
-def test_decision_is_unproven_when_only_unrelated_targets_were_checked() -> None:
+def test_reboot_verdict_is_unproven_when_only_unrelated_hosts_were_checked() -> None:
     act = parse_act(f"reboot:{NODE}", INVENTORY)
     assert decide([finding(OTHER)], act, INVENTORY, TODAY).word == "unproven"
 
@@ -54,13 +54,13 @@ def test_one_critical_failure_makes_the_decision_no_go() -> None:
     assert (decision.word, [item.target for item in decision.blockers]) == ("no-go", [GUEST])
 
 
-def test_failed_warning_is_reported_without_blocking() -> None:
+def test_failed_check_of_warning_severity_is_listed_but_the_verdict_stays_go() -> None:
     found = [finding(GUEST, Verdict.FAIL, severity=Severity.WARNING), finding(OTHER)]
     decision = decide(found, None, INVENTORY, TODAY)
     assert (decision.word, len(decision.warnings)) == ("go", 1)
 
 
-def test_unproven_finding_blocks_only_operations_on_its_target() -> None:
+def test_unproven_check_on_one_node_blocks_rebooting_that_node_but_not_another() -> None:
     found = [finding(OTHER, Verdict.UNPROVEN), finding(GUEST)]
     here = decide(found, parse_act(f"reboot:{NODE}", INVENTORY), INVENTORY, TODAY)
     there = decide(found, parse_act(f"reboot:{OTHER}", INVENTORY), INVENTORY, TODAY)
@@ -68,14 +68,14 @@ def test_unproven_finding_blocks_only_operations_on_its_target() -> None:
     assert [item.target for item in here.elsewhere] == [OTHER]
 
 
-def test_unproven_warning_is_listed_without_blocking() -> None:
+def test_unproven_check_of_warning_severity_is_listed_but_the_verdict_stays_go() -> None:
     advice = finding(GUEST, Verdict.UNPROVEN, severity=Severity.WARNING)
     decision = decide([advice, finding(OTHER)], None, INVENTORY, TODAY)
     assert (decision.word, decision.unread, decision.unseen) == ("go", (advice,), ())
     assert decision.verdict.exit_code == 0
 
 
-def test_unproven_critical_check_blocks_beside_an_unproven_warning() -> None:
+def test_verdict_is_unproven_when_both_a_critical_check_and_a_warning_are_unproven() -> None:
     found = [
         finding(GUEST, Verdict.UNPROVEN, severity=Severity.WARNING, check="advice"),
         finding(GUEST, Verdict.UNPROVEN),
@@ -86,23 +86,23 @@ def test_unproven_critical_check_blocks_beside_an_unproven_warning() -> None:
     assert (decision.word, len(decision.unseen), len(decision.unread)) == ("unproven", 1, 1)
 
 
-def test_decision_is_unproven_with_only_unproven_warnings() -> None:
+def test_verdict_is_unproven_when_the_only_result_is_an_unproven_warning() -> None:
     advice = finding(GUEST, Verdict.UNPROVEN, severity=Severity.WARNING)
     assert decide([advice], None, INVENTORY, TODAY).word == "unproven"
 
 
-def test_critical_failure_outranks_an_unproven_finding() -> None:
+def test_verdict_is_no_go_when_one_critical_check_fails_and_another_is_unproven() -> None:
     found = [finding(OTHER, Verdict.UNPROVEN), finding(GUEST, Verdict.FAIL)]
     assert decide(found, None, INVENTORY, TODAY).word == "no-go"
 
 
 @pytest.mark.parametrize("act", ["cold-start", "upgrade"])
-def test_site_wide_operation_is_blocked_by_a_failure_on_any_target(act: str) -> None:
+def test_cold_start_or_upgrade_is_no_go_when_a_check_fails_on_any_host(act: str) -> None:
     found = [finding(OTHER, Verdict.FAIL)]
     assert decide(found, parse_act(act, INVENTORY), INVENTORY, TODAY).word == "no-go"
 
 
-def test_site_finding_or_one_that_touches_an_affected_guest_blocks_a_reboot() -> None:
+def test_reboot_is_no_go_for_a_site_wide_failure_or_one_that_affects_a_guest_of_the_node() -> None:
     act = Act(kind="reboot", node=NODE)
     whole = finding(INVENTORY.site, Verdict.FAIL)
     along = finding(OTHER, Verdict.FAIL, touches=(GUEST,))
@@ -114,7 +114,7 @@ ACCEPT = {"check": "guest_starts_with_its_node", "target": GUEST, "reason": "tic
 
 
 @pytest.mark.parametrize("verdict", [Verdict.FAIL, Verdict.UNPROVEN])
-def test_accepted_finding_does_not_block_until_its_acceptance_expires(
+def test_accepted_failure_leaves_the_verdict_go_until_its_acceptance_expires(
     verdict: Verdict,
 ) -> None:
     accepting = small_site(accept=[ACCEPT | {"until": "2026-06-15"}])
@@ -129,7 +129,7 @@ def test_accepted_finding_does_not_block_until_its_acceptance_expires(
     assert "expired after 2026-06-15" in late.problem
 
 
-def test_boot_blockers_are_listed_before_data_blockers() -> None:
+def test_failures_that_prevent_booting_are_listed_before_failures_that_risk_data() -> None:
     found = [
         finding("a", Verdict.FAIL, breaks=Breaks.DATA),
         finding("b", Verdict.FAIL),
@@ -139,6 +139,8 @@ def test_boot_blockers_are_listed_before_data_blockers() -> None:
 
 
 @pytest.mark.parametrize("text", ["reboot", "reboot:", "reboot:nobody", "shutdown", "upgrade:x"])
-def test_invalid_operation_is_rejected_with_the_valid_forms(text: str) -> None:
+def test_invalid_planned_operation_such_as_reboot_without_a_node_is_rejected_with_a_hint(
+    text: str,
+) -> None:
     with pytest.raises(ValueError, match="write"):
         parse_act(text, INVENTORY)

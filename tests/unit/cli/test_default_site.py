@@ -53,7 +53,9 @@ def site_of_history(*words):
     return json.loads(run("history", "--json", "-", *words).stdout)["site"]
 
 
-def test_inventory_option_overrides_the_variable_which_overrides_the_setting(monkeypatch):
+def test_inventory_option_overrides_the_environment_variable_which_overrides_the_default_file(
+    monkeypatch,
+):
     assert site_of_history() == "rack"
     assert run("inventory", "use", "home.yaml").exit_code == 0
     assert site_of_history() == "home"
@@ -64,13 +66,13 @@ def test_inventory_option_overrides_the_variable_which_overrides_the_setting(mon
     assert site_of_history() == "rack"
 
 
-def test_a_command_names_the_default_site_and_its_source():
+def test_command_prints_which_default_site_it_uses_and_where_that_was_set():
     run("inventory", "use", "home.yaml")
     first = run("findings", "list").stderr.splitlines()[0]
     assert first == "site      home (home.yaml, set in .blackstart-inventory)"
 
 
-def test_a_missing_default_is_an_error_and_not_the_rack(started):
+def test_missing_default_inventory_is_an_error_instead_of_falling_back_to_the_test_lab(started):
     SITE_SETTING.write_text("gone.yaml\n")
     error = run("drill").exception
     assert isinstance(error, UsageError)
@@ -85,7 +87,7 @@ def test_an_invalid_inventory_does_not_become_the_default():
 
 
 @pytest.mark.parametrize("words", [(), ("--each",), ("--all",), ("-k", "reboot")])
-def test_a_drill_without_arm_does_not_contact_the_default_site(started, words):
+def test_drill_on_the_default_site_is_refused_without_the_arm_option(started, words):
     run("inventory", "use", "home.yaml")
     error = run("drill", *words).exception
     assert isinstance(error, Refusal)
@@ -93,14 +95,14 @@ def test_a_drill_without_arm_does_not_contact_the_default_site(started, words):
     assert not started
 
 
-def test_arming_the_default_site_by_name_drills_it(started):
+def test_drill_runs_on_the_default_site_when_the_arm_option_gives_its_name(started):
     run("inventory", "use", "home.yaml")
     run("drill", "--arm", "home")
     assert {"--inventory=home.yaml", "--arm=home"} <= set(started[0])
 
 
 @pytest.mark.parametrize("name", ["home", "rack"])
-def test_arming_the_rack_never_arms_a_real_default_site(started, name):
+def test_arming_the_built_in_test_lab_never_runs_a_drill_on_the_real_default_site(started, name):
     Path("real.yaml").write_text(SITE.format(name=name))
     run("inventory", "use", "real.yaml")
     run("drill", "--arm", "rack")
@@ -115,19 +117,21 @@ def test_schedule_requires_an_explicit_inventory(monkeypatch):
     assert "--inventory home.yaml" in str(error)
 
 
-def test_incidents_ignore_the_default_site():
+def test_incidents_list_succeeds_when_another_site_is_set_as_the_default():
     run("inventory", "use", "home.yaml")
     assert run("incidents", "list").exit_code == 0
 
 
-def test_a_printed_command_names_the_rack_once_another_site_is_the_default():
+def test_suggested_command_adds_the_lab_inventory_option_once_another_site_is_the_default():
     with repeating_options(inventory="inventory/rack.yaml"):
         assert command_line("recover") == "blackstart recover"
         run("inventory", "use", "home.yaml")
         assert command_line("recover") == "blackstart recover --inventory inventory/rack.yaml"
 
 
-def test_a_new_inventory_becomes_the_default_only_below_the_directory(tmp_path, monkeypatch):
+def test_new_inventory_becomes_the_default_only_when_it_is_inside_the_working_directory(
+    tmp_path, monkeypatch
+):
     assert "inventory use" in adopt_as_default(tmp_path.parent / "far.yaml")
     monkeypatch.setenv(SITE_VARIABLE, "")
     assert SITE_VARIABLE in adopt_as_default(Path("home.yaml"))
@@ -137,7 +141,7 @@ def test_a_new_inventory_becomes_the_default_only_below_the_directory(tmp_path, 
     assert default_site().file == "home.yaml"
 
 
-def test_init_sets_the_default_of_its_folder_and_keeps_an_existing_one():
+def test_init_sets_the_default_inventory_of_its_folder_but_keeps_an_existing_default():
     run("init", "lab")
     assert (Path("lab") / SITE_SETTING).read_text() == "inventory/site.yaml\n"
     assert default_site() is None
@@ -146,13 +150,13 @@ def test_init_sets_the_default_of_its_folder_and_keeps_an_existing_one():
     assert default_site().file == "home.yaml"
 
 
-def test_inventory_check_takes_the_option_or_the_default():
+def test_inventory_check_uses_the_inventory_option_or_else_the_default_site():
     assert "site office" in run("inventory", "check", "--inventory", "office.yaml").stdout
     run("inventory", "use", "home.yaml")
     assert "site home" in run("inventory", "check").stdout
 
 
-def test_help_groups_the_commands_and_cuts_no_summary():
+def test_help_lists_commands_in_groups_without_truncating_their_summaries():
     shown = CliRunner().invoke(blackstart, ["--help"], terminal_width=78).stdout
     assert all(f"\n{title}:\n" in shown for title in GROUPS)
     assert all(f"  {summary}\n" in shown for _, summary in COMMANDS.values())
@@ -163,18 +167,18 @@ def test_help_groups_the_commands_and_cuts_no_summary():
 @pytest.mark.parametrize(
     ("typed", "offered"), [("res", "plain,resume"), ("drill --sim", "plain,--simulated")]
 )
-def test_the_shell_completes_commands_and_options(typed, offered):
+def test_bash_completion_offers_command_names_and_options(typed, offered):
     SITE_SETTING.write_text("gone.yaml\n")
     asked = {"COMP_WORDS": f"blackstart {typed}", "COMP_CWORD": str(len(typed.split()))}
     done = CliRunner().invoke(blackstart, env={"_BLACKSTART_COMPLETE": "bash_complete", **asked})
     assert done.output.split() == [offered]
 
 
-def test_the_child_plugin_is_passed_once_when_pytest_restarts_itself():
+def test_pytest_command_line_has_the_blackstart_plugin_only_once_after_a_restart():
     assert pytest_command(*pytest_command("checks")[4:]).count(CHILD_PLUGIN) == 1
 
 
-def test_the_checks_of_a_source_checkout_are_not_the_users():
+def test_checks_directory_of_a_source_checkout_is_not_mistaken_for_custom_checks():
     checks = Path("checks")
     checks.mkdir()
     (copy := checks / "test_guest_boot.py").write_text("# another version\n")

@@ -88,7 +88,7 @@ def test_discover_writes_an_inventory_for_a_standalone_node(
     assert (guest.vmid, guest.kind, guest.node, guest.running) == (100, "qemu", "pve1", True)
 
 
-def test_discover_comments_on_open_decisions_and_sends_only_get_requests(
+def test_discover_writes_hints_as_inventory_comments_and_sends_only_get_requests(
     node: Server, authority: Authority
 ) -> None:
     said = discover(node.port, authority.ca).stdout.splitlines()
@@ -173,7 +173,9 @@ def test_discover_fails_with_the_grant_command_for_a_token_without_privileges(
     assert f"run: {GRANT}" in done.stderr
 
 
-def test_discover_reports_guests_hidden_from_the_token(node: Server, authority: Authority) -> None:
+def test_discover_warns_when_an_acl_hides_guests_from_the_api_token(
+    node: Server, authority: Authority
+) -> None:
     entries = [{"path": "/vms/101", "type": "token", "ugid": "bob@pve!t1", "roleid": "NoAccess"}]
     node.answers[f"{BASE}/access/acl"] = data(entries)
     done = discover(node.port, authority.ca)
@@ -210,7 +212,7 @@ def test_discover_requires_vm_monitor_before_proxmox_9(node: Server, authority: 
     assert "VM.Config.Disk,VM.Monitor,VM.PowerMgmt && pveum acl modify /" in done.stderr
 
 
-def test_discover_declares_an_offline_node_without_querying_it(
+def test_discover_adds_an_offline_node_to_the_inventory_without_querying_its_guests(
     node: Server, authority: Authority
 ) -> None:
     half_dead(node)

@@ -142,7 +142,7 @@ def test_invalid_ansible_inventory_is_reported_with_line_and_remedy(
     assert not Path("ran").exists()
 
 
-def test_ansible_inventory_path_must_be_an_existing_file(tmp_path: Path) -> None:
+def test_ansible_inventory_path_that_is_a_directory_or_missing_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(DocumentError, match="this path is a directory; pass an Ansible inventory"):
         read_ansible(tmp_path)
     with pytest.raises(DocumentError, match="there is no such file"):

@@ -79,7 +79,7 @@ def answer(text: str) -> list[str]:
     return [line.removeprefix("home.yaml:") for line in caught.value.problems]
 
 
-def test_valid_inventory_loads() -> None:
+def test_valid_inventory_loads_with_its_addresses_durations_and_dates_parsed() -> None:
     inventory = parse(RIGHT, "home.yaml")
     assert inventory.guests["box"].address == IPv4Address("192.0.2.60")
     assert inventory.guests["box"].budget == 120.0
@@ -100,7 +100,7 @@ def test_ssh_none_disables_the_login_of_a_node() -> None:
     assert inventory.ssh_of("box") is None, "a guest is logged in to only where it says so"
 
 
-def test_may_break_is_rejected_where_the_node_has_ssh_none() -> None:
+def test_inventory_that_allows_faults_on_a_node_without_ssh_is_rejected() -> None:
     broken = "    budget: 2m\n    may_break: {guest-stop: {until: 2026-12-31}}\n"
     text = RIGHT.replace("    budget: 2m\n", broken)
     text = text.replace("    api: proxmox\n", "    api: proxmox\n    ssh: none\n")
@@ -111,7 +111,9 @@ def test_may_break_is_rejected_where_the_node_has_ssh_none() -> None:
 
 
 @pytest.mark.parametrize("form", ["{0}", "{1}", "'{2}'"])
-def test_fingerprint_is_accepted_in_any_common_notation(form: str) -> None:
+def test_tls_fingerprint_is_accepted_in_upper_or_lower_case_with_or_without_colons(
+    form: str,
+) -> None:
     shown = ":".join(["AB", "0C"] * 16)
     written = form.format(shown, shown.lower(), shown.replace(":", ""))
     pinned = RIGHT.replace("env:PVE_TOKEN", f"env:PVE_TOKEN\n  fingerprint: {written}")
@@ -120,7 +122,7 @@ def test_fingerprint_is_accepted_in_any_common_notation(form: str) -> None:
     assert access.fingerprint == "ab0c" * 16
 
 
-def test_node_fingerprint_is_allowed_but_not_together_with_a_ca() -> None:
+def test_tls_fingerprint_of_a_node_is_accepted_alone_but_rejected_together_with_a_ca() -> None:
     own = RIGHT.replace("api: proxmox", f"api: proxmox\n    fingerprint: {'ab' * 32}")
     assert parse(own, "F").nodes["a1"].fingerprint == "ab" * 32
     both = own.replace("env:PVE_TOKEN", "env:PVE_TOKEN\n  ca: file:/ca.pem")
@@ -131,7 +133,7 @@ def test_node_fingerprint_is_allowed_but_not_together_with_a_ca() -> None:
 @pytest.mark.parametrize(
     "path", ["hosts", "hosts/*", "hosts/n*/mounts", "hosts/[an]*", "guests/*/config", "names/dns*"]
 )
-def test_tolerance_path_may_be_a_glob(path: str) -> None:
+def test_inventory_accepts_a_glob_pattern_as_the_path_of_a_tolerate_entry(path: str) -> None:
     assert parse(RIGHT.replace("hosts/nas/failed_units", path), "F").tolerate[0].path == path
 
 
@@ -141,14 +143,16 @@ def _no_own_faults() -> Iterator[None]:
         yield
 
 
-def test_invalid_inventory_cases_are_loaded_and_unique() -> None:
+def test_table_of_invalid_inventory_test_cases_has_over_90_uniquely_named_entries() -> None:
     assert len(CASES) > 90
     assert len({case.name for case in CASES}) == len(CASES)
     assert all(case.old and case.said for case in CASES)
 
 
 @pytest.mark.parametrize("case", CASES, ids=[case.name for case in CASES])
-def test_each_inventory_error_is_one_line_with_a_remedy(case: Case) -> None:
+def test_every_inventory_error_is_printed_as_one_line_with_line_number_and_remedy(
+    case: Case,
+) -> None:
     assert answer(case.text) == case.said
     for line in case.said:
         assert re.fullmatch(r"\d+: [^\n;]+[;:] [^\n]+", line)
@@ -163,7 +167,9 @@ def test_all_inventory_errors_are_reported_at_once() -> None:
 
 @pytest.mark.parametrize("secret", ["hunter2", "31415926", "0314159", "[hunter2]", "{a: hunter2}"])
 @pytest.mark.parametrize("key", ["password: env:BMC", "token: env:PVE_TOKEN"])
-def test_literal_secret_is_rejected_without_being_echoed(secret: str, key: str) -> None:
+def test_plaintext_secret_in_the_inventory_is_rejected_without_being_echoed(
+    secret: str, key: str
+) -> None:
     name = key.partition(":")[0]
     said = answer(RIGHT.replace(key, f"{name}: {secret}"))
     assert len(said) == 1
@@ -203,7 +209,7 @@ def test_yaml_syntax_error_is_reported_with_its_line(text: str, said: str) -> No
     assert line.startswith(said)
 
 
-def test_yaml_alias_expansion_and_nesting_are_limited() -> None:
+def test_yaml_with_excessive_alias_expansion_or_nesting_is_rejected() -> None:
     """The "billion laughs": 9 to the power of 12 values in half a kilobyte."""
     laughs = ["a0: &a0 ha"] + [
         f"a{depth}: &a{depth} [{', '.join([f'*a{depth - 1}'] * 9)}]" for depth in range(1, 13)

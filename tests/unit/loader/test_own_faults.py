@@ -57,7 +57,7 @@ def home(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_custom_fault_in_the_faults_directory_is_allowed_in_may_break(home: Path) -> None:
+def test_inventory_can_opt_in_to_a_custom_fault_defined_in_the_faults_directory(home: Path) -> None:
     site = load(home / "inventory/home.yaml")
     assert list(site.may_break("a1")) == ["quiet-log"]
 
@@ -68,7 +68,9 @@ def test_duplicate_custom_fault_name_is_reported_with_its_location(home: Path) -
         load(home / "inventory/home.yaml")
 
 
-def test_custom_fault_is_unknown_without_a_scenarios_directory(home: Path) -> None:
+def test_inventory_naming_a_custom_fault_is_rejected_when_there_is_no_scenarios_directory(
+    home: Path,
+) -> None:
     (home / "scenarios").rmdir()
     with pytest.raises(InventoryError, match=r"home.yaml:4: 'quiet-log' is not one of reboot, "):
         load(home / "inventory/home.yaml")
@@ -107,13 +109,13 @@ def test_custom_fault_import_error_is_reported_with_its_line(
         load(home / "inventory/home.yaml")
 
 
-def test_loading_without_custom_faults_runs_no_user_code(home: Path) -> None:
+def test_loading_an_inventory_with_custom_faults_disabled_runs_no_user_code(home: Path) -> None:
     (home / "faults/quiet_log.py").write_text("raise SystemExit('never')\n")
     site = load(home / "inventory/home.yaml", own_faults=False)
     assert "quiet-log" in site.may_break("a1")
 
 
-def test_custom_fault_commands_become_its_plan_and_undo() -> None:
+def test_custom_fault_plan_uses_the_users_shell_commands_for_undo_and_its_verification() -> None:
     make = own_fault("mine", breaks="b 'x'", active_if="a", undo="u", undone_if="d", on=["node"])
     site, asked = scripted({"sh -c d": 0})
     plan = make("a1").plan(site)
@@ -123,7 +125,7 @@ def test_custom_fault_commands_become_its_plan_and_undo() -> None:
     assert (kind_of("mine").applies_to, "mine" in faults()) == (("nodes",), True)
 
 
-def test_custom_fault_is_not_confirmed_when_active_if_fails() -> None:
+def test_custom_fault_is_not_confirmed_when_its_verification_command_exits_nonzero() -> None:
     make = own_fault("mine", breaks="b", active_if="a", undo="u", undone_if="d")
     site, _ = scripted({"sh -c a": 1, "sh -c d": 0})
     fault = make("a1")

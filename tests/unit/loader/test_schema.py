@@ -47,7 +47,7 @@ def test_json_schema_rejects_wrong_types_and_unknown_keys() -> None:
     assert any("adress" in line for line in marked)
 
 
-def test_every_key_has_a_description() -> None:
+def test_every_key_in_the_inventory_json_schema_has_a_description() -> None:
     schema = json_schema()
     missing = [
         f"{name}.{key}"
@@ -58,7 +58,7 @@ def test_every_key_has_a_description() -> None:
     assert missing == []
 
 
-def test_the_reference_states_the_size_limit_and_describes_inherited_keys() -> None:
+def test_inventory_reference_page_states_the_size_limit_and_describes_inherited_keys() -> None:
     page = inventory_page()
     assert "at most 256 KiB" in page
     assert page.count("| `user` (`root`) | text | The user to log in as. |") == 2

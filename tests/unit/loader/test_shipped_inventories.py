@@ -18,14 +18,14 @@ class TestTheRacksInventory:
 
     rack = RACK
 
-    def test_rack_inventory_site_and_domain_match_the_topology(self) -> None:
+    def test_lab_inventory_has_the_same_site_name_and_domain_as_the_lab_topology(self) -> None:
         assert (self.rack.site, self.rack.domain, self.rack.rack) == (
             PVE.site,
             PVE.domain,
             PVE.name,
         )
 
-    def test_rack_inventory_nodes_match_the_topology(self) -> None:
+    def test_lab_inventory_declares_the_same_nodes_as_the_lab_topology(self) -> None:
         declared = {
             (name, node.role, node.address, node.out_of_band and node.out_of_band.url)
             for name, node in self.rack.nodes.items()
@@ -39,7 +39,7 @@ class TestTheRacksInventory:
             for name, node in self.rack.nodes.items()
         )
 
-    def test_rack_inventory_guests_match_the_topology(self) -> None:
+    def test_lab_inventory_declares_the_same_guests_as_the_lab_topology(self) -> None:
         declared = {
             (guest.vmid, name, guest.kind, guest.node, guest.address, guest.mac)
             for name, guest in self.rack.guests.items()
@@ -49,7 +49,7 @@ class TestTheRacksInventory:
             for guest in PVE.guests
         }
 
-    def test_rack_inventory_has_a_dns_name_for_every_node_and_guest(self) -> None:
+    def test_lab_inventory_has_a_dns_name_for_every_node_and_guest(self) -> None:
         assert self.rack.dns is not None
         names = {
             name: {str(address) for address in declared.addresses}
@@ -60,7 +60,9 @@ class TestTheRacksInventory:
         for name, address in {**machines, **guests}.items():
             assert names[f"{name}.{PVE.domain}"] == {str(address)}
 
-    def test_rack_inventory_dns_servers_and_certificates_match_the_topology(self) -> None:
+    def test_lab_inventory_declares_the_dns_servers_and_certificates_of_the_lab_topology(
+        self,
+    ) -> None:
         assert self.rack.dns is not None
         resolvers = {
             guest.name: guest.address for guest in PVE.guests if guest.role in {"maas", "dns2"}
@@ -69,7 +71,9 @@ class TestTheRacksInventory:
         assert declared == resolvers
         assert set(self.rack.certificates) == {g.name for g in PVE.guests if g.role == "k3s"}
 
-    def test_rack_consents_to_nas_faults_on_the_nas_and_power_faults_on_hypervisors(self) -> None:
+    def test_lab_inventory_allows_nas_faults_only_on_the_nas_and_power_faults_only_on_hypervisors(
+        self,
+    ) -> None:
         serving = {"nas-stop", "nas-block", "nas-stale"}
         for machine in PVE.machines:
             willing = set(self.rack.nodes[machine.name].may_break)
@@ -80,7 +84,7 @@ class TestTheRacksInventory:
                 assert willing >= {"reboot", "power-cut"}
                 assert not willing & serving
 
-    def test_rack_inventory_mounts_every_export_on_every_hypervisor(self) -> None:
+    def test_lab_inventory_mounts_every_nas_export_on_every_hypervisor(self) -> None:
         declared = {
             (mount.host, mount.path, mount.server, mount.export)
             for mount in self.rack.mounts.values()
@@ -92,7 +96,7 @@ class TestTheRacksInventory:
             if machine.role == "hypervisor"
         }
 
-    def test_rack_inventory_k3s_and_dhcp_match_the_topology(self) -> None:
+    def test_lab_inventory_declares_the_k3s_and_dhcp_servers_of_the_lab_topology(self) -> None:
         assert self.rack.k3s is not None
         servers = {guest.name for guest in PVE.guests if guest.role == "k3s"}
         assert set(self.rack.k3s.servers) == servers
@@ -102,13 +106,15 @@ class TestTheRacksInventory:
         assert (dhcp.address, dhcp.guest, dhcp.interface) == (maas.address, maas.name, BRIDGE)
         assert dhcp.lease, "here it may be tried whether a lease is really given"
 
-    def test_rack_inventory_marks_its_stand_ins(self) -> None:
+    def test_lab_inventory_marks_its_maas_and_k3s_guests_as_substitutes_for_the_real_software(
+        self,
+    ) -> None:
         assert self.rack.stand_ins
         stood_in = {name for name, guest in self.rack.guests.items() if guest.stand_ins}
         assert stood_in == {guest.name for guest in PVE.guests if guest.role in {"maas", "k3s"}}
 
 
-def test_example_inventory_consents_to_no_faults() -> None:
+def test_example_inventory_allows_no_faults_on_any_node() -> None:
     example = load(ROOT / "inventory/example-homelab.yaml")
     assert not any(server.lease for server in example.dhcp.values())
     assert not any(node.may_break for node in example.nodes.values())
@@ -118,7 +124,7 @@ def test_example_inventory_consents_to_no_faults() -> None:
     assert all(str(address).startswith("192.0.2.") for address in addresses)
 
 
-def test_example_inventory_stays_valid_with_its_consent_uncommented() -> None:
+def test_example_inventory_stays_valid_when_its_fault_opt_ins_are_uncommented() -> None:
     lines = (ROOT / "inventory/example-homelab.yaml").read_text().splitlines()
     starts = [number for number, line in enumerate(lines) if line.strip() == "# may_break:"]
     for start in starts:

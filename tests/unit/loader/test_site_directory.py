@@ -35,11 +35,15 @@ def _in_another_directory(tmp_path, monkeypatch):
         (["site/home.yaml", f"site/{RESULT}", f"cwd/{RESULT}"], "cwd cwd site"),
     ],
 )
-def test_results_and_checks_directories_are_found_from_the_inventory(tmp_path, files, expected):
+def test_results_and_checks_directories_are_located_relative_to_the_inventory_file(
+    tmp_path, files, expected
+):
     assert find(tmp_path, *files) == expected
 
 
-def test_working_directory_with_results_is_remembered(tmp_path, monkeypatch):
+def test_site_keeps_using_an_earlier_working_directory_that_holds_its_results(
+    tmp_path, monkeypatch
+):
     find(tmp_path, "site/home.yaml", f"cwd/{RESULT}", "cwd/checks/a.py")
     monkeypatch.chdir(Path(tmp_path))
     assert find(tmp_path, "site/home.yaml") == "cwd cwd"

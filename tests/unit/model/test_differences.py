@@ -104,7 +104,9 @@ def mounted(source: str, target: str, fstype: str = "ext4", *, answers: bool = T
     ],
     ids=["other disk name", "other NVMe name", "engine's own", "loops of guests"],
 )
-def test_renamed_devices_and_transient_mounts_are_no_difference(was: Mount, now: Mount) -> None:
+def test_snapshot_diff_ignores_renamed_disk_devices_and_transient_mounts(
+    was: Mount, now: Mount
+) -> None:
     assert found("hosts.a1.mounts", seen((was,)), seen((now,))) == []
 
 
@@ -130,7 +132,9 @@ def test_renamed_devices_and_transient_mounts_are_no_difference(was: Mount, now:
     ],
     ids=["stale", "another server", "another file system"],
 )
-def test_changed_mount_is_reported_as_a_difference(was: Mount, now: Mount, said: str) -> None:
+def test_snapshot_diff_reports_a_mount_that_changed_or_stopped_responding(
+    was: Mount, now: Mount, said: str
+) -> None:
     (item,) = found("hosts.a1.mounts", seen((was,)), seen((now,)))
     assert (str(item), item.klass) == (said, "set")
 
@@ -138,12 +142,12 @@ def test_changed_mount_is_reported_as_a_difference(was: Mount, now: Mount, said:
 @pytest.mark.parametrize(
     "name", ["veth1a2b", "tap102i0", "fwbr102i0", "vb-maas", "br-0123456789ab", "mac0a1b2c3d", "lo"]
 )
-def test_transient_interfaces_are_no_difference(name: str) -> None:
+def test_snapshot_diff_ignores_transient_interfaces_such_as_veth_and_tap(name: str) -> None:
     was = {"vmbr0": ("192.0.2.11",), name: ("10.9.0.1",)}
     assert found("hosts.a1.addresses", seen(was), seen({"vmbr0": ("192.0.2.11",)})) == []
 
 
-def test_tolerated_difference_carries_its_reason_until_expiry() -> None:
+def test_difference_on_the_tolerate_list_is_excused_with_its_reason_until_it_expires() -> None:
     (item,) = found("hosts.a1.failed_units", seen(()), seen(("x.service",)))
     known = Tolerance(path="hosts/a1/failed_units", reason="ticket 12", until=TODAY)
     (told,) = apply_tolerances([item], [known], TODAY)
@@ -177,7 +181,7 @@ ENTRY = HostEntry(
         ("leases", (), []),
     ],
 )
-def test_changed_dhcp_host_entries_ranges_and_partners_are_differences(
+def test_snapshot_diff_reports_changed_dhcp_host_entries_ranges_and_failover_peers(
     field: str, now: Any, paths: list[str]
 ) -> None:
     lease = Lease(address="192.0.2.9", state="free")
@@ -195,14 +199,14 @@ def test_changed_dhcp_host_entries_ranges_and_partners_are_differences(
     assert [item.path for item in found if item.klass != "volatile"] == paths
 
 
-def test_changed_reverse_dns_name_is_a_difference() -> None:
+def test_snapshot_diff_reports_a_changed_reverse_dns_name() -> None:
     was = good().before.model_copy(update={"reverse": {"ns/192.0.2.61": seen(("box.lab.test",))}})
     now = was.model_copy(update={"reverse": {"ns/192.0.2.61": seen(())}})
     (item,) = compare(was, now)
     assert (item.path, item.before, item.after) == ("reverse/ns/192.0.2.61", "box.lab.test", "none")
 
 
-def test_unread_dhcp_server_is_listed_as_not_compared() -> None:
+def test_snapshot_diff_lists_a_dhcp_server_that_was_not_read_as_not_compared() -> None:
     inventory = site(maas={"url": "https://192.0.2.62:5443/MAAS", "key": "env:KEY", "guest": "far"})
     facts = good().after
     assert (
@@ -221,6 +225,8 @@ def test_unread_dhcp_server_is_listed_as_not_compared() -> None:
         ("mounts", (mounted("nas:/a", "/a", answers=False),), (mounted("nas:/a", "/a"),)),
     ],
 )
-def test_change_from_unhealthy_to_healthy_is_no_difference(fact: str, ill: Any, well: Any) -> None:
+def test_snapshot_diff_ignores_a_change_from_unhealthy_to_healthy_but_not_the_reverse(
+    fact: str, ill: Any, well: Any
+) -> None:
     assert found(f"hosts.a1.{fact}", seen(ill), seen(well)) == []
     assert unexpected_differences(found(f"hosts.a1.{fact}", seen(well), seen(ill)), (), TODAY)

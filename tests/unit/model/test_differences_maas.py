@@ -74,13 +74,13 @@ def snapshot(**changes: Any) -> SiteFacts:
     return good().before.model_copy(update={"maas": WELL.model_copy(update=changes)})
 
 
-def test_every_maas_fact_has_a_difference_test_case() -> None:
+def test_every_field_read_from_maas_has_a_snapshot_diff_test_case() -> None:
     assert [field for field, *_ in CHANGES] == list(MaasFacts.model_fields)
     assert compare(snapshot(), snapshot()) == ()
 
 
 @pytest.mark.parametrize(("field", "now", "klass", "said"), CHANGES)
-def test_each_changed_maas_fact_gets_its_difference_class(
+def test_snapshot_diff_reports_a_change_in_any_maas_field_with_its_category_and_text(
     field: str, now: Any, klass: str, said: str
 ) -> None:
     (item,) = compare(snapshot(), snapshot(**{field: seen(now)}))
@@ -88,7 +88,7 @@ def test_each_changed_maas_fact_gets_its_difference_class(
     assert str(item) == said
 
 
-def test_newer_boot_image_version_is_no_difference() -> None:
+def test_snapshot_diff_ignores_a_newer_maas_boot_image_version() -> None:
     newer = IMAGE.model_copy(update={"version": "20261001", "size": 12})
     assert compare(snapshot(), snapshot(images=seen((newer,)))) == ()
 
@@ -98,28 +98,32 @@ def test_newer_boot_image_version_is_no_difference() -> None:
     [{"value": "192.0.2.120"}, {"value": "192.0.2.77", "leased": True}],
     ids=["of a dynamic range", "of a lease"],
 )
-def test_dns_record_of_a_transient_dhcp_client_is_no_difference(changes: dict[str, Any]) -> None:
+def test_snapshot_diff_ignores_the_dns_record_of_a_transient_dhcp_client(
+    changes: dict[str, Any],
+) -> None:
     phone = RECORD.model_copy(update={"fqdn": "phone.lab.test", "node": None, **changes})
     there, gone = snapshot(dns_records=seen((RECORD, phone))), snapshot()
     assert compare(there, gone) == compare(gone, there) == ()
 
 
 @pytest.mark.parametrize("field", COMPARED)
-def test_unreadable_maas_fact_is_listed_as_not_compared_with_its_reason(field: str) -> None:
+def test_snapshot_diff_lists_an_unreadable_maas_field_as_not_compared_with_the_error(
+    field: str,
+) -> None:
     away = snapshot(**{field: lost("maas GET x/", "MAAS answers 503: busy")})
     assert f"maas/{field} after: MAAS answers 503: busy (maas GET x/)" in describe_uncompared_facts(
         site(), snapshot(), away
     )
 
 
-def test_unread_maas_is_listed_as_not_compared() -> None:
+def test_snapshot_diff_lists_a_declared_maas_that_was_not_read_as_not_compared() -> None:
     inventory = site(maas={"url": "https://192.0.2.62:5443/MAAS", "key": "env:KEY"})
     facts = good().after
     assert describe_uncompared_facts(inventory, facts, facts).count("maas after: not read") == 1
     assert describe_uncompared_facts(site(), facts, facts).count("maas after: not read") == 0
 
 
-def test_maas_difference_can_be_tolerated() -> None:
+def test_dead_maas_service_on_the_tolerate_list_is_not_an_unexpected_difference() -> None:
     (item,) = compare(snapshot(), snapshot(racks=seen((rack("dead"),))))
     known = Tolerance(path="maas/racks/maas/dhcpd", reason="one of two", until=TODAY)
     assert unexpected_differences([item], [], TODAY) == (item,)

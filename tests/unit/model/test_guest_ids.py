@@ -35,7 +35,7 @@ guests:
 """
 
 
-def test_guest_is_identified_by_the_tool_of_its_node() -> None:
+def test_guest_id_is_a_vmid_on_a_proxmox_node_and_a_domain_name_on_a_libvirt_node() -> None:
     site = parse(BOTH, "home.yaml")
     assert [str(identity(site, name)) for name in site.guests] == [
         *("pct 101", "virsh web", "virsh my_old.vm"),
@@ -43,7 +43,7 @@ def test_guest_is_identified_by_the_tool_of_its_node() -> None:
     assert cluster_members(site) == ("pve1", "pve2")
 
 
-def test_vmid_is_cluster_wide_and_a_domain_name_is_per_host() -> None:
+def test_guest_lookup_matches_a_vmid_cluster_wide_but_a_libvirt_domain_only_on_its_host() -> None:
     site = parse(BOTH, "home.yaml")
     assert declared_guest(site, "pve2", 101) == "one"
     assert declared_guest(site, "kvm1", "web") == "web"
@@ -72,7 +72,7 @@ def test_oom_killed_libvirt_domain_is_identified_by_its_cgroup(dash: str, driver
         ("a", "b", False),
     ],
 )
-def test_kernel_log_guest_id_matches_despite_dropped_characters(
+def test_guest_name_in_the_kernel_log_matches_despite_dropped_dashes_and_underscores(
     killed: GuestId, own: GuestId, same: bool
 ) -> None:
     assert matches_kernel_log_id(killed, own) is same
@@ -93,7 +93,7 @@ def test_kernel_log_guest_id_matches_despite_dropped_characters(
         ("14, api: libvirt", "14, ssh: none, api: libvirt", "works over ssh"),
     ],
 )
-def test_invalid_guest_identity_is_rejected_with_the_reason(
+def test_inventory_with_an_invalid_vmid_or_libvirt_domain_is_rejected_with_the_reason(
     old: str, new: str, said: str | None
 ) -> None:
     assert old in BOTH

@@ -55,7 +55,7 @@ LXC = "name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:01,type=veth"
         ),
     ],
 )
-def test_nic_address_mode_is_read_from_the_guest_config(
+def test_dhcp_or_static_mode_of_a_nic_is_parsed_from_the_proxmox_guest_config(
     kind: Literal["qemu", "lxc"], config: dict[str, str], expected: Configured
 ) -> None:
     assert nic_address_config(kind, config, MAC) == expected

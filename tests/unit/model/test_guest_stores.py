@@ -22,7 +22,9 @@ DISK = Opened(key="scsi0", store="fast", volid="fast:vm-100-disk-0")
         ({}, {"used": 100}, "full", "pvesm list fast"),
     ],
 )
-def test_each_storage_problem_has_its_own_fix(defined, state, kind, fix) -> None:
+def test_missing_or_disabled_proxmox_storage_gets_the_matching_pvesm_fix_command(
+    defined, state, kind, fix
+) -> None:
     node = "backup-only"
     named = {"name": "fast", "kind": "dir", "content": ()}
     usable = {"enabled": True, "active": True, "total": 100, "used": 1, "available": 99}

@@ -37,12 +37,12 @@ def test_default_lease_time_is_read_from_dhcpd_conf(text: str, lease_s: int) -> 
 
 
 @pytest.mark.parametrize("words", ["", "0", "60s", "600 600", "06", "{ }"])
-def test_invalid_lease_time_is_reported_with_its_line(words: str) -> None:
+def test_invalid_lease_time_in_dhcpd_conf_raises_an_error_with_its_line_number(words: str) -> None:
     with pytest.raises(Malformed, match=r"^line 2: "):
         read_configuration(f"#\ndefault-lease-time {words};")
 
 
-def test_longest_lease_returns_the_lease_time_of_the_server() -> None:
+def test_longest_dhcp_lease_time_is_taken_from_the_dhcp_servers_configuration() -> None:
     assert longest_lease_s(facts(seen(120)), "far") == 120
 
 
@@ -54,7 +54,7 @@ def test_longest_lease_returns_the_lease_time_of_the_server() -> None:
         (seen(86_400), "far", "blocks DHCP for at most"),
     ],
 )
-def test_longest_lease_is_unproven_when_the_lease_time_is_unknown(
+def test_longest_dhcp_lease_time_is_unproven_when_the_server_config_was_not_read(
     known: object, guest: str, said: str
 ) -> None:
     with pytest.raises(Unproven, match=said):

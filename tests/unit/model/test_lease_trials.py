@@ -56,7 +56,9 @@ class Bench:
         return SiteFacts.model_validate_json(path.read_text())
 
 
-def test_lease_trials_run_once_before_and_once_after_the_fault(tmp_path: Path) -> None:
+def test_drill_requests_a_test_dhcp_lease_once_before_and_once_after_the_fault(
+    tmp_path: Path,
+) -> None:
     bench = Bench(tmp_path)
     bench.drill()
     assert bench.tried == 2, "a snapshot that is repeated until it settles takes no lease"
@@ -65,7 +67,7 @@ def test_lease_trials_run_once_before_and_once_after_the_fault(tmp_path: Path) -
     assert said == [{"lan": "granted and renewed"}] * 2
 
 
-def test_no_lease_is_taken_unless_the_inventory_allows_it(tmp_path: Path) -> None:
+def test_drill_requests_no_test_dhcp_lease_unless_the_inventory_allows_it(tmp_path: Path) -> None:
     bench = Bench(tmp_path, FORBIDDEN)
     bench.drill()
     assert bench.tried == 0
@@ -73,13 +75,13 @@ def test_no_lease_is_taken_unless_the_inventory_allows_it(tmp_path: Path) -> Non
     assert bench.harness.journal("one").of("leases.trying") == ()
 
 
-def test_plan_only_drill_takes_no_lease(tmp_path: Path) -> None:
+def test_plan_only_drill_requests_no_test_dhcp_lease(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
     bench.drill(plan_only=True)
     assert bench.tried == 0
 
 
-def test_refused_drill_takes_no_lease(tmp_path: Path) -> None:
+def test_refused_drill_requests_no_test_dhcp_lease(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
     halt(bench.harness.leases, inventory_of(ALLOWED).site, "the owner said stop")
     with pytest.raises(Refusal, match="resume"):
@@ -87,7 +89,9 @@ def test_refused_drill_takes_no_lease(tmp_path: Path) -> None:
     assert bench.tried == 0
 
 
-def test_no_second_lease_trial_runs_when_the_fault_had_no_effect(tmp_path: Path) -> None:
+def test_drill_requests_no_second_test_dhcp_lease_when_the_fault_had_no_effect(
+    tmp_path: Path,
+) -> None:
     bench = Bench(tmp_path, lies=Lies(swallowed=frozenset({"restart-unit"})))
     with pytest.raises(DrillUnproven):
         bench.drill()

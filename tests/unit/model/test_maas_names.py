@@ -25,16 +25,18 @@ RECORDS = [
 
 
 @pytest.mark.parametrize("label", ["box", "eth0.box", "www", "shop.apps", "api.k8s", "192-0-2-61"])
-def test_name_is_generated_from_maas_records(label: str) -> None:
+def test_dns_name_backed_by_a_maas_record_counts_as_generated_by_maas(label: str) -> None:
     assert is_generated_by_maas(f"{label}.lab.test", ["192.0.2.61"], RECORDS)
 
 
 @pytest.mark.parametrize("label", ["new", "old"])
-def test_name_added_or_changed_with_nsupdate_is_not_generated(label: str) -> None:
+def test_dns_name_added_or_changed_with_nsupdate_does_not_count_as_generated_by_maas(
+    label: str,
+) -> None:
     assert not is_generated_by_maas(f"{label}.lab.test", ["192.0.2.61"], RECORDS)
 
 
-def test_only_names_below_an_authoritative_domain_belong_to_maas() -> None:
+def test_only_dns_names_below_an_authoritative_maas_domain_count_as_in_a_maas_zone() -> None:
     domains = {"lab.test": True, "corp.lab.test": False}
     names = ["a.lab.test", "lab.test", "a.corp.lab.test", "example.org"]
     assert [it for it in names if is_in_own_zone(it, domains)] == ["a.lab.test"]

@@ -49,7 +49,7 @@ def test_is_address_distinguishes_ip_addresses_from_names() -> None:
     "spec",
     ["/dev/sda", "/dev/sdaa12", "/dev/nvme0n1p2", "/dev/vdb", "/dev/xvda1", "/dev/mmcblk0p1"],
 )
-def test_order_dependent_device_names_are_kernel_names(spec: str) -> None:
+def test_device_names_like_dev_sda_are_flagged_as_dependent_on_detection_order(spec: str) -> None:
     assert mounting.is_kernel_name(spec)
 
 
@@ -64,11 +64,13 @@ def test_order_dependent_device_names_are_kernel_names(spec: str) -> None:
         "UUID=1",
     ],
 )
-def test_persistent_device_names_are_not_kernel_names(spec: str) -> None:
+def test_uuid_by_id_and_lvm_device_names_are_not_flagged_as_dependent_on_detection_order(
+    spec: str,
+) -> None:
     assert not mounting.is_kernel_name(spec)
 
 
-def test_bind_mounts_name_no_device() -> None:
+def test_fstab_entries_for_bind_mounts_and_zfs_datasets_do_not_count_as_block_devices() -> None:
     assert not mounting.names_a_device(entry("/dev/x", "none", "bind"))
     assert not mounting.names_a_device(entry("tank/media", "zfs"))
     assert mounting.names_a_device(entry("PARTLABEL=data", "ext4"))
@@ -89,12 +91,12 @@ def test_bind_mounts_name_no_device() -> None:
         ("/dev/sdz1", None),
     ],
 )
-def test_fstab_spec_resolves_to_its_block_device(spec: str, path: str | None) -> None:
+def test_uuid_or_label_in_fstab_resolves_to_its_block_device(spec: str, path: str | None) -> None:
     found = mounting.device(spec, well())
     assert (found.path if found else None) == path
 
 
-def test_fstype_is_compatible_when_its_driver_can_mount_the_file_system() -> None:
+def test_fstab_type_is_compatible_only_when_its_driver_can_mount_the_file_system() -> None:
     assert mounting.is_compatible_fstype("ext4", "ext3")
     assert mounting.is_compatible_fstype("auto", "xfs")
     assert mounting.is_compatible_fstype("udf,iso9660", "iso9660")
@@ -102,7 +104,7 @@ def test_fstype_is_compatible_when_its_driver_can_mount_the_file_system() -> Non
     assert not mounting.is_compatible_fstype("xfs", "ext4")
 
 
-def test_visible_mount_is_the_upper_of_two_at_one_path() -> None:
+def test_mount_lookup_returns_the_later_of_two_mounts_stacked_at_one_path() -> None:
     lower = Mounted(source="a", target="/x", fstype="ext4", options=())
     upper = Mounted(source="b", target="/x", fstype="nfs4", options=())
     assert mounting.visible_mount_at((lower, upper), "/x") == upper
@@ -116,7 +118,7 @@ def test_mounts_managed_by_other_programs_need_no_fstab_entry(path: str) -> None
     assert mounting.needs_fstab_entry(item.model_copy(update={"target": "/mnt/pvedata"}))
 
 
-def test_next_kernel_is_the_pinned_one_or_else_the_newest() -> None:
+def test_kernel_for_the_next_boot_is_the_pinned_one_or_else_the_newest() -> None:
     images = ("6.8.12-4-pve", "6.8.12-15-pve", "6.9.0", "6.10.0-rc1", "6.10.0")
     kernels = Kernels(running="", images=images, initrds=(), modules=(), pinned="")
     assert next_kernel(kernels) == "6.10.0"

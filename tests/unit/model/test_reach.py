@@ -36,7 +36,7 @@ TREE = {
         ("blackstart/inner_most.py", "blackstart/inner.py", ["test_other"]),
     ],
 )
-def test_tests_reaching_a_file_are_found_by_imports_and_the_recorded_map(
+def test_test_selection_finds_the_tests_for_a_source_file_from_imports_and_recorded_runs(
     path: str, recorded: str, expected: list[str], tmp_path: Path
 ) -> None:
     entries = {f"map/tests/{it}.py.txt": recorded for it in ("test_a_command", "test_deleted")}
@@ -47,7 +47,9 @@ def test_tests_reaching_a_file_are_found_by_imports_and_the_recorded_map(
     assert [it.stem for it in tests] == expected
 
 
-def test_reach_records_calls_and_reads_even_when_the_process_is_killed(tmp_path: Path) -> None:
+def test_test_selection_records_the_files_a_process_used_even_when_it_is_killed(
+    tmp_path: Path,
+) -> None:
     (record := tmp_path / "record").touch()
     program = (
         "import os; from blackstart import pace; from tests import reach;"
@@ -66,7 +68,7 @@ def test_reach_records_calls_and_reads_even_when_the_process_is_killed(tmp_path:
         ("blackstart/missing.py", 4, "missing.py is not a file or folder of this clone"),
     ],
 )
-def test_for_option_selects_only_tests_that_reach_the_file(
+def test_pytest_for_option_collects_only_the_tests_that_use_the_given_source_file(
     path: str, code: int, output: str
 ) -> None:
     words = ["--collect-only", "tests/unit", "--for", path]

@@ -47,12 +47,12 @@ def renewal(clock: SimulatedClock, answers: Answers) -> Renewal:
     return Renewal(answers, DeadMan("x", "nas1", 12), clock, lambda: answers.hangs)  # type: ignore[arg-type]
 
 
-def test_deadman_lease_is_renewed_four_times_per_lease(renewal: Renewal) -> None:
+def test_deadman_lease_is_renewed_at_a_quarter_of_its_duration(renewal: Renewal) -> None:
     assert renewal.period_s == 3.0
 
 
 @pytest.mark.parametrize("error", [Unreachable("gone"), TimedOut("late")])
-def test_failed_renewals_are_reported_only_after_the_lease_expires(
+def test_failed_deadman_renewals_are_reported_only_after_the_lease_expires(
     renewal: Renewal, clock: SimulatedClock, answers: Answers, error: Exception
 ) -> None:
     answers.error = error
@@ -64,7 +64,7 @@ def test_failed_renewals_are_reported_only_after_the_lease_expires(
     assert "nas1 was not renewed for 12 s because the renewals failed" in str(renewal.trouble())
 
 
-def test_successful_renewal_restarts_the_lease(
+def test_successful_deadman_renewal_after_a_failed_one_resets_the_expiry_time(
     renewal: Renewal, clock: SimulatedClock, answers: Answers
 ) -> None:
     answers.error = Unreachable("gone")
@@ -86,7 +86,7 @@ def test_fired_deadman_is_reported_immediately_and_permanently(
     assert renewal.trouble() == "nas1: the dead-man x has fired"
 
 
-def test_lease_is_not_renewed_while_the_drill_hangs(
+def test_deadman_lease_is_not_renewed_while_the_drill_hangs(
     renewal: Renewal, clock: SimulatedClock, answers: Answers
 ) -> None:
     answers.hangs = True
@@ -121,7 +121,9 @@ def test_deadman_fires_when_the_main_thread_hangs(tmp_path: Path) -> None:
     assert not harness.open()
 
 
-def test_long_call_with_its_own_timeout_keeps_the_lease(tmp_path: Path) -> None:
+def test_deadman_does_not_fire_during_a_long_guest_reboot_that_has_its_own_timeout(
+    tmp_path: Path,
+) -> None:
     """A guest that follows a stopped name server takes its three minutes to reboot."""
     harness = Harness(tmp_path, World(shared_site()))
     world, real = harness.world, SimulatedGuests.reboot
@@ -138,7 +140,9 @@ def test_long_call_with_its_own_timeout_keeps_the_lease(tmp_path: Path) -> None:
     assert not world.fired
 
 
-def test_slow_step_within_its_limit_keeps_the_lease(tmp_path: Path) -> None:
+def test_deadman_does_not_fire_during_a_slow_drill_step_within_the_step_timeout(
+    tmp_path: Path,
+) -> None:
     """A look at the whole site while a mount hangs, on a slow machine."""
     harness = Harness(tmp_path, World(shared_site()))
     slow = STEP_S - 10.0
@@ -148,13 +152,17 @@ def test_slow_step_within_its_limit_keeps_the_lease(tmp_path: Path) -> None:
     assert not harness.world.fired
 
 
-def test_deadman_does_not_fire_during_a_long_hold(tmp_path: Path) -> None:
+def test_deadman_does_not_fire_while_the_drill_holds_a_fault_for_five_minutes(
+    tmp_path: Path,
+) -> None:
     harness = Harness(tmp_path, World(shared_site()))
     assert harness.run(fault_of("nas-block"), hold_s=300.0) == "pass"
     assert not harness.world.fired
 
 
-def test_fault_is_not_injected_after_the_deadman_fired_during_a_suspend(tmp_path: Path) -> None:
+def test_fault_is_not_injected_when_the_deadman_fired_while_blackstart_was_suspended(
+    tmp_path: Path,
+) -> None:
     """Suspended between arming (second 6.0) and the command (6.5): exit 75."""
     world = World(shared_site(), Lies(suspended=(6.5, 100.0)))
     harness = Harness(tmp_path, world)
@@ -166,7 +174,9 @@ def test_fault_is_not_injected_after_the_deadman_fired_during_a_suspend(tmp_path
     assert "the dead-man timer has fired too early" in judged.data["reason"]
 
 
-def test_suspend_during_the_fault_fires_the_deadman_and_is_unproven(tmp_path: Path) -> None:
+def test_drill_is_unproven_when_blackstart_is_suspended_until_the_deadman_fires(
+    tmp_path: Path,
+) -> None:
     world = World(shared_site(), Lies(suspended=(20.0, 100.0)))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "unproven"
@@ -175,7 +185,9 @@ def test_suspend_during_the_fault_fires_the_deadman_and_is_unproven(tmp_path: Pa
     assert not world.differences_from_initial_state()
 
 
-def test_suspend_just_before_the_revert_makes_the_drill_unproven(tmp_path: Path) -> None:
+def test_drill_is_unproven_when_blackstart_is_suspended_just_before_reverting_the_fault(
+    tmp_path: Path,
+) -> None:
     """Nothing is waited for any more when it wakes up, and the fault is not its own."""
     world = World(shared_site(), Lies(suspended=(10.0, 20.0)))
     harness = Harness(tmp_path, world)
@@ -185,13 +197,13 @@ def test_suspend_just_before_the_revert_makes_the_drill_unproven(tmp_path: Path)
     assert not harness.open()
 
 
-def test_short_suspend_does_not_affect_the_drill(tmp_path: Path) -> None:
+def test_drill_passes_when_blackstart_is_suspended_for_two_seconds(tmp_path: Path) -> None:
     world = World(shared_site(), Lies(suspended=(20.0, 2.0)))
     assert Harness(tmp_path, world).run(fault_of("nas-block"), hold_s=30.0) == "pass"
     assert not world.fired
 
 
-def test_suspend_within_the_lease_leaves_only_never_down_unproven(
+def test_five_second_suspend_fires_no_deadman_but_leaves_dns_availability_unproven(
     tmp_path: Path,
 ) -> None:
     """Its dead-man waits; but nobody asked the name servers for longer than they may be down."""
@@ -203,7 +215,9 @@ def test_suspend_within_the_lease_leaves_only_never_down_unproven(
     assert not world.fired
 
 
-def test_unrecovered_target_without_an_invariant_prevents_a_pass(tmp_path: Path) -> None:
+def test_drill_is_unproven_when_the_nas_serves_clients_but_stays_unreachable_to_blackstart(
+    tmp_path: Path,
+) -> None:
     """The NAS answers its clients, and the harness has not seen it hold since it was away."""
     world = World(shared_site(), Lies(partitions={"nas1": (8.2, 128.2)}))
     harness = Harness(tmp_path, world)
@@ -222,7 +236,7 @@ def test_no_fault_is_injected_when_the_deadman_cannot_be_armed(tmp_path: Path, l
     assert not harness.open()
 
 
-def test_deadman_reverts_during_a_network_loss_longer_than_the_lease(tmp_path: Path) -> None:
+def test_deadman_reverts_the_fault_when_a_network_outage_outlasts_its_lease(tmp_path: Path) -> None:
     """The target is healed on time by its dead-man; the drill proves nothing; nothing is left."""
     world = World(shared_site(), Lies(partitions={"nas1": (14.0, 60.0)}))
     harness = Harness(tmp_path, world)
@@ -241,7 +255,7 @@ def test_deadman_reverts_during_a_network_loss_longer_than_the_lease(tmp_path: P
     assert not world.differences_from_initial_state()
 
 
-def test_never_down_failure_is_reported_even_when_the_deadman_fired(
+def test_outage_of_all_dns_servers_is_reported_as_a_failure_even_when_the_deadman_fired(
     tmp_path: Path,
 ) -> None:
     """Both name servers go away once the drill is broken off, while the fault is undone."""
@@ -271,7 +285,9 @@ def test_oom_kill_is_reported_even_when_the_deadman_fired(
     assert "the kernel of a1 killed dns1" in judged[1]["reason"]
 
 
-def test_fault_stays_open_until_recover_after_a_lasting_network_loss(tmp_path: Path) -> None:
+def test_fault_stays_listed_as_unreverted_until_recover_can_reach_the_host_again(
+    tmp_path: Path,
+) -> None:
     """The same, and nobody can look: it stays open until recover can."""
     world = World(shared_site(), Lies(partitions={"nas1": (14.0, 1000.0)}))
     harness = Harness(tmp_path, world)
@@ -285,7 +301,7 @@ def test_fault_stays_open_until_recover_after_a_lasting_network_loss(tmp_path: P
     assert not harness.open()
 
 
-def test_only_a_failed_renewal_is_retried(
+def test_deadman_renewal_is_retried_only_when_the_last_attempt_failed(
     renewal: Renewal, clock: SimulatedClock, answers: Answers
 ) -> None:
     answers.error = TimedOut("late")

@@ -67,7 +67,7 @@ def truths(draw: st.DrawFn) -> tuple[list[tuple[float, float]], list[Sample]]:
 
 
 @given(truths())
-def test_upper_bound_covers_every_true_outage_that_was_seen(
+def test_estimated_maximum_downtime_is_never_shorter_than_the_true_outage(
     truth: tuple[list[tuple[float, float]], list[Sample]],
 ) -> None:
     downs, samples = truth
@@ -85,7 +85,7 @@ def test_upper_bound_covers_every_true_outage_that_was_seen(
 
 
 @given(truths())
-def test_lower_bound_is_no_longer_than_the_longest_true_outage(
+def test_estimated_minimum_downtime_is_never_longer_than_the_true_outage(
     truth: tuple[list[tuple[float, float]], list[Sample]],
 ) -> None:
     """Whoever comes back stays for longer than the probes may be silent; else none could see it."""
@@ -102,7 +102,7 @@ def test_lower_bound_is_no_longer_than_the_longest_true_outage(
         assert outage.upper_s is None or outage.lower_s < outage.upper_s
 
 
-def test_sampling_gap_between_two_failures_is_not_certain_downtime() -> None:
+def test_sampling_gap_between_two_failed_probes_does_not_count_as_confirmed_downtime() -> None:
     """A harness that was suspended for a minute: one lost answer before, and one after it."""
     samples = [
         Sample(at=float(at), ok=at not in (100, 160)) for at in (*range(101), *range(160, 201))
@@ -111,7 +111,7 @@ def test_sampling_gap_between_two_failures_is_not_certain_downtime() -> None:
     assert (outage.lower_s, outage.upper_s) == (0.0, 62.0)
 
 
-def test_outage_lower_bound_is_the_longest_run_of_failures() -> None:
+def test_estimated_minimum_downtime_is_the_longest_unbroken_run_of_failed_probes() -> None:
     samples = regular("+---" + "." * 20 + "------" + "." * 20 + "--+")
     assert [ended - began for began, ended in certain_downtime_periods(samples, SILENCE_S)] == [
         pytest.approx(length * PERIOD_S) for length in (2, 5, 1)
@@ -121,7 +121,7 @@ def test_outage_lower_bound_is_the_longest_run_of_failures() -> None:
 
 
 @given(st.text("+-", max_size=60))
-def test_outages_are_the_runs_of_failed_samples(pattern: str) -> None:
+def test_every_run_of_consecutive_failed_probes_is_reported_as_one_outage(pattern: str) -> None:
     found = outages(regular(pattern), SILENCE_S)
     runs = [run for run in pattern.replace("+", " ").split() if run]
     assert len(found) == len(runs)
@@ -137,19 +137,21 @@ def test_outages_are_the_runs_of_failed_samples(pattern: str) -> None:
 
 
 @given(st.text("+-", max_size=60))
-def test_healthy_since_is_the_start_of_the_last_successful_run(pattern: str) -> None:
+def test_service_counts_as_healthy_from_the_start_of_its_last_run_of_successful_probes(
+    pattern: str,
+) -> None:
     tail = len(pattern) - len(pattern.rstrip("+"))
     expected = None if tail == 0 else pytest.approx((len(pattern) - tail) * PERIOD_S)
     assert healthy_since(regular(pattern)) == expected
 
 
-def test_down_from_the_first_sample_has_no_upper_bound() -> None:
+def test_outage_already_under_way_at_the_first_probe_has_no_known_maximum_duration() -> None:
     (outage,) = outages(regular("--++"), SILENCE_S)
     assert outage.ended_at == pytest.approx(0.2)
     assert outage.upper_s is None
 
 
-def test_late_response_ends_the_outage_at_its_arrival_time() -> None:
+def test_outage_ends_when_a_slow_probe_reply_arrives_not_when_the_probe_was_sent() -> None:
     samples = [
         Sample(at=0.0, ok=True),
         Sample(at=0.1, ok=False, latency_s=1.0),
@@ -160,13 +162,13 @@ def test_late_response_ends_the_outage_at_its_arrival_time() -> None:
     assert outage.upper_s == pytest.approx(1.21)
 
 
-def test_sampling_gap_restarts_the_healthy_period() -> None:
+def test_gap_in_probing_resets_the_time_since_which_a_service_counts_as_healthy() -> None:
     samples = regular("+++" + "." * 20 + "++")
     assert healthy_since(samples) == pytest.approx(0.0)
     assert healthy_since(samples, longest_silence_s(PERIOD_S)) == pytest.approx(2.3)
 
 
-def test_sampling_gaps_include_those_at_the_start_and_end() -> None:
+def test_gaps_in_probing_are_found_at_the_start_middle_and_end_of_a_series() -> None:
     seen = series(regular("." * 20 + "+++" + "." * 20 + "++" + "." * 20))
     found = [(gap.began_at, gap.ended_at) for gap in gaps(seen, 0.0, 6.5)]
     assert found == [
@@ -176,20 +178,20 @@ def test_sampling_gaps_include_those_at_the_start_and_end() -> None:
     ]
 
 
-def test_no_gap_in_a_regular_series() -> None:
+def test_evenly_spaced_probe_samples_have_no_sampling_gaps() -> None:
     assert gaps(series(regular("+" * 50)), 0.0, 5.0) == ()
 
 
 @pytest.mark.parametrize(
     ("pattern", "part"), [("+" * 10, 1.0), ("+.+.+.+.+.", 0.5), (".........+", 0.1), ("", 0.0)]
 )
-def test_coverage_is_the_share_of_expected_samples_that_were_taken(
+def test_probe_coverage_is_the_fraction_of_expected_samples_that_were_taken(
     pattern: str, part: float
 ) -> None:
     assert coverage(series(regular(pattern)), 0.0, 1.0) == pytest.approx(part)
 
 
-def test_unreliable_samples_are_reported_with_the_reason() -> None:
+def test_sparse_or_broken_probe_series_is_reported_as_unreliable_with_the_reason() -> None:
     assert why_samples_are_unreliable(series(regular("+" * 10)), 0.0, 1.0) is None
     assert "10%" in (why_samples_are_unreliable(series(regular("+")), 0.0, 1.0) or "")
     assert "0%" in (why_samples_are_unreliable(series([]), 0.0, 1.0) or "")
@@ -197,7 +199,7 @@ def test_unreliable_samples_are_reported_with_the_reason() -> None:
     assert "could not run: no route" in (why_samples_are_unreliable(broken, 0.0, 1.0) or "")
 
 
-def test_local_send_delay_does_not_inflate_the_outage_lower_bound() -> None:
+def test_delay_in_sending_a_probe_does_not_inflate_the_estimated_minimum_downtime() -> None:
     """Asked at 0.1 s, but sent half a second later, when the server had gone for 0.05 s."""
     seen = [
         Sample(at=0.0, ok=True),
@@ -212,6 +214,6 @@ def test_local_send_delay_does_not_inflate_the_outage_lower_bound() -> None:
     assert found.upper_s >= back - went
 
 
-def test_probe_timeouts_shorten_certain_downtime_by_at_most_one_period() -> None:
+def test_probe_timeouts_shorten_confirmed_downtime_by_at_most_one_probe_interval() -> None:
     seen = [Sample(at=at, ok=False, latency_s=2.0) for at in (1.0, 2.0, 3.0, 4.0)]
     assert certain_downtime_periods(seen, 3.0) == ((2.0, 4.0),)

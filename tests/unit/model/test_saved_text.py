@@ -35,7 +35,9 @@ def saved(path: Path, text: str, encoding: str = "utf-8") -> Path:
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le"])
-def test_every_file_may_have_a_byte_order_mark(tmp_path: Path, encoding: str) -> None:
+def test_yaml_input_files_load_with_a_utf8_utf16_or_utf32_byte_order_mark(
+    tmp_path: Path, encoding: str
+) -> None:
     def marked(text: str) -> Path:
         return saved(tmp_path / "file", f"\ufeff{text}", encoding)
 
@@ -81,7 +83,7 @@ def test_every_file_may_have_a_byte_order_mark(tmp_path: Path, encoding: str) ->
         ("nodes:", "note: 10\u00a0km away\nnodes: ]", "5: invalid YAML"),
     ],
 )
-def test_invisible_character_is_reported_with_its_line(
+def test_invisible_character_in_the_inventory_is_reported_with_its_line_number(
     tmp_path: Path, old: str, new: str, problem: str
 ) -> None:
     with pytest.raises(InventoryError) as error:
@@ -89,7 +91,7 @@ def test_invisible_character_is_reported_with_its_line(
     assert f"site:{problem}" in str(error.value)
 
 
-def test_no_break_spaces_are_allowed_in_text_values_and_comments() -> None:
+def test_no_break_spaces_are_accepted_in_yaml_text_values_and_comments() -> None:
     text = 'a: M.\u00a0Roy a dit\u00a0! #\u00a0x\nb: "\u00a0"\nc: |\n  ```\n  \u00a0\n'
     assert read_yaml(text).data == {
         "a": "M.\u00a0Roy a dit\u00a0!",
@@ -98,7 +100,9 @@ def test_no_break_spaces_are_allowed_in_text_values_and_comments() -> None:
     }
 
 
-def test_utf_16_without_a_bom_or_truncated_is_reported(tmp_path: Path) -> None:
+def test_truncated_or_bomless_utf16_inventory_is_rejected_with_an_encoding_error(
+    tmp_path: Path,
+) -> None:
     with pytest.raises(InventoryError, match="looks like UTF-16"):
         load(saved(tmp_path / "site", SITE, "utf-16-le"))
     (tmp_path / "site").write_bytes(SITE.encode("utf-16")[:-1])
@@ -114,7 +118,7 @@ def test_utf_16_without_a_bom_or_truncated_is_reported(tmp_path: Path) -> None:
         ("all:\n  hosts:\n    one:\n\u00a0   two:\n", f"4: {NO_BREAK}"),
     ],
 )
-def test_ansible_inventory_with_paste_artifacts_is_rejected(
+def test_ansible_inventory_with_a_code_fence_or_no_break_space_is_rejected(
     tmp_path: Path, text: str, problem: str
 ) -> None:
     with pytest.raises(DocumentError) as error:
@@ -130,7 +134,7 @@ def test_ansible_inventory_with_paste_artifacts_is_rejected(
         ("battery-staple", "utf-16-le", "UTF-16"),
     ],
 )
-def test_secret_with_paste_artifacts_is_rejected_without_being_shown(
+def test_secret_file_with_a_code_fence_or_no_break_space_is_rejected_without_being_shown(
     tmp_path: Path, text: str, encoding: str, problem: str
 ) -> None:
     with pytest.raises(UsageError, match=problem) as error:

@@ -38,7 +38,7 @@ KERNELS = [
 
 
 @pytest.mark.parametrize("ascending", [PACKAGES, RPM_ONLY])
-def test_versions_sort_in_order(ascending):
+def test_package_version_strings_sort_from_oldest_to_newest(ascending):
     assert all(version_key(a) < version_key(b) for a, b in pairwise(ascending))
 
 
@@ -58,14 +58,16 @@ def test_version_order_agrees_with_rpm(versions):
 
 
 @pytest.mark.parametrize(("older", "newer"), KERNELS)
-def test_the_newer_kernel_boots_next(older, newer):
+def test_newer_of_two_installed_kernels_is_predicted_to_boot_next(older, newer):
     assert kernel_key(older) < kernel_key(newer)
     kernels = Kernels.model_construct(running=older, images=(older, newer), pinned="")
     assert next_kernel(kernels) == newer
 
 
 @pytest.mark.parametrize(("older", "newer"), KERNELS)
-def test_only_a_newer_kernel_waits_for_a_reboot(older, newer):
+def test_installed_kernel_is_reported_as_awaiting_a_reboot_only_if_newer_than_the_running_one(
+    older, newer
+):
     def state(running, *installed):
         system = System(kernel=running, boot_id="1", kernels=(running, *installed))
         return HostState(system=Observed(source="test", value=system))
@@ -86,9 +88,11 @@ def test_only_a_newer_kernel_waits_for_a_reboot(older, newer):
         ("1.7.28-2~debian.12~bookworm", "1.7.28-2", True),
     ],
 )
-def test_at_least_ignores_the_epoch_and_accepts_prereleases(version, minimum, expected):
+def test_minimum_version_comparison_ignores_the_epoch_and_accepts_prereleases(
+    version, minimum, expected
+):
     assert at_least(version, minimum) is expected
 
 
-def test_series_returns_the_leading_version_numbers_without_the_epoch():
+def test_major_and_minor_version_are_extracted_without_the_debian_epoch():
     assert series("1:10.11.6-2", 2) == (10, 11)

@@ -85,7 +85,7 @@ def text(rack: Inventory, tmp_path_factory: pytest.TempPathFactory) -> str:
     return metrics(rack, past, book, decided, TODAY) + watch_metrics(watch)
 
 
-def test_metrics_give_verdict_recovery_time_and_last_pass_of_each_drill(text: str) -> None:
+def test_prometheus_metrics_export_verdict_recovery_time_and_last_pass_per_drill(text: str) -> None:
     found = parsed(text)
     pve1 = 'site="rack",scenario="test_node_reboot[pve1]",fault="reboot",target="pve1"'
     pve2 = pve1.replace("pve1", "pve2")
@@ -98,7 +98,9 @@ def test_metrics_give_verdict_recovery_time_and_last_pass_of_each_drill(text: st
     assert found["blackstart_drill_last_run_timestamp_seconds"][pve1] == WALL + 3600
 
 
-def test_metrics_give_finding_counts_and_the_last_verify_decision(text: str) -> None:
+def test_prometheus_metrics_export_open_finding_counts_and_the_last_verify_verdict(
+    text: str,
+) -> None:
     found = parsed(text)
     site = 'site="rack"'
     assert found["blackstart_findings_open"] == {site: 1}
@@ -173,7 +175,7 @@ def check_query(query: str, shown: str, text: str) -> set[str]:
     return {name for name, _ in asked}
 
 
-def test_dashboard_queries_only_existing_metrics(text: str) -> None:
+def test_grafana_dashboard_queries_only_metrics_that_are_exported(text: str) -> None:
     board = json.loads(DASHBOARD.read_text())
     asked = [
         (target["expr"], target["legendFormat"])
@@ -210,18 +212,20 @@ def test_alert_rules_query_only_existing_metrics(text: str) -> None:
         ("blackstart_findings_open", "{{ $labels.target }}"),
     ],
 )
-def test_query_check_detects_an_unknown_metric_or_label(query: str, shown: str, text: str) -> None:
+def test_promql_test_helper_rejects_an_unknown_metric_or_label(
+    query: str, shown: str, text: str
+) -> None:
     with pytest.raises(AssertionError):
         check_query(query, shown, text)
 
 
-def test_the_manual_has_every_metric_with_its_labels(text: str) -> None:
+def test_docs_list_every_prometheus_metric_with_its_labels(text: str) -> None:
     rows = re.findall(r"^\| `(blackstart_\w+)` \| (.*?) \|", MANUAL.read_text(), re.MULTILINE)
     told = {name: {"site", *re.findall(r"`(\w+)`", labels)} for name, labels in rows}
     assert told == labels_of(text)
 
 
-def test_history_writes_a_world_readable_metrics_file(
+def test_history_command_writes_a_world_readable_metrics_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)

@@ -49,7 +49,9 @@ def failed(name: str, target: str, reason: str) -> Judgement:
     return Judgement(name=name, target=target, verdict=Verdict.FAIL, reason=reason)
 
 
-def test_notification_title_names_root_causes_and_counts_dependents(tmp_path: Path) -> None:
+def test_failure_notification_title_names_unrecovered_hosts_and_counts_their_dependents(
+    tmp_path: Path,
+) -> None:
     """docker1 stays off, so the web service on it is a consequence."""
     gone = dict.fromkeys(("icmp docker1", "http web", "icmp k3s1"), (3.0, NEVER))
     wrong = (
@@ -64,7 +66,9 @@ def test_notification_title_names_root_causes_and_counts_dependents(tmp_path: Pa
     assert "  guests_boot [pve1]: docker1 is off" in found.body.splitlines()
 
 
-def test_one_message_for_all_drills_of_a_run_the_worst_first(tmp_path: Path) -> None:
+def test_drills_of_one_run_are_sent_in_one_notification_with_the_worst_result_first(
+    tmp_path: Path,
+) -> None:
     late = failed("addresses_stable", "pve2", "k3s2 has another address")
     found = told(
         tmp_path,
@@ -95,7 +99,7 @@ def test_notification_title_puts_an_unreverted_fault_first(tmp_path: Path) -> No
     assert "blackstart recover" in found.body
 
 
-def test_a_message_is_short_and_has_no_secret(receiver: Receiver) -> None:
+def test_notification_is_truncated_and_its_secrets_are_redacted(receiver: Receiver) -> None:
     register_secret("hunter2-hunter2")
     said = f"password=abcdefgh\nhunter2-hunter2 {'x' * 999}"
     made = compose_message(Verdict.FAIL, "home", said, ["hunter2-hunter2", "y" * 999])
@@ -140,7 +144,7 @@ def test_notification_is_delivered_and_the_heartbeat_monitor_pinged(
     assert "s3cret" not in said
 
 
-def test_failed_delivery_is_reported_without_raising(
+def test_failed_notification_delivery_returns_an_error_without_raising(
     receiver: Receiver, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     receiver.refusing = 99
@@ -193,7 +197,7 @@ def late_finding(drills: Path, site: str) -> None:
     update_under_lock(findings_file(drills, site), owned)
 
 
-def test_drill_notification_ends_with_overdue_findings(tmp_path: Path) -> None:
+def test_drill_notification_lists_overdue_action_items_on_its_last_line(tmp_path: Path) -> None:
     site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"
     late_finding(drills, site.site)
     with pytest.MonkeyPatch.context() as patched:
@@ -208,7 +212,7 @@ def test_drill_notification_ends_with_overdue_findings(tmp_path: Path) -> None:
     assert told[0].body.splitlines()[-1] == line
 
 
-def test_attended_drill_prints_overdue_findings(
+def test_attended_drill_prints_overdue_action_items_with_owner_and_due_date(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"
@@ -231,7 +235,7 @@ def test_attended_drill_prints_overdue_findings(
         (("--drills",), "."),
     ],
 )
-def test_drills_directory_is_taken_from_the_command_line(
+def test_drill_results_directory_comes_from_the_drills_option_or_defaults_to_reports(
     words: tuple[str, ...], where: str
 ) -> None:
     assert telling.drills_directory(words) == Path(where)

@@ -42,7 +42,9 @@ def odd(tmp_path: Path) -> Schedule:
     )
 
 
-def test_schedule_round_trips_and_passes_systemd_analyze(tmp_path: Path) -> None:
+def test_schedule_written_as_systemd_units_reads_back_equal_and_passes_systemd_analyze(
+    tmp_path: Path,
+) -> None:
     wanted = odd(tmp_path)
     python = tmp_path / "my $HOME 100% é/python"  # systemd takes no quotes in a program's name
     python.parent.mkdir()
@@ -97,12 +99,12 @@ def test_schedule_pause_includes_its_first_and_last_day(
 
 
 @pytest.mark.parametrize("text", ["2027-01-06..2026-12-24", "christmas", "2026-12-24..", "..", ""])
-def test_invalid_pause_range_is_rejected(text: str) -> None:
+def test_invalid_date_range_for_a_schedule_pause_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"\S"):
         Pause.parse(text)
 
 
-def test_next_elapse_is_parsed_as_utc_in_any_time_zone() -> None:
+def test_next_run_time_from_systemd_analyze_is_parsed_as_utc_in_any_time_zone() -> None:
     at_home = "    Next elapse: Sat 2026-12-26 03:00:00 CET\n"
     at_home += "       (in UTC): Sat 2026-12-26 02:00:00 UTC\n"
     assert systemd.parse_next_elapse(at_home) == datetime(2026, 12, 26, 2, tzinfo=UTC)
@@ -112,7 +114,9 @@ def test_next_elapse_is_parsed_as_utc_in_any_time_zone() -> None:
         systemd.parse_next_elapse("    Next elapse: never\n")
 
 
-def test_a_damaged_schedule_names_its_file_and_the_remedy(tmp_path: Path) -> None:
+def test_error_for_a_damaged_schedule_file_suggests_the_schedule_remove_command(
+    tmp_path: Path,
+) -> None:
     for text in ("", "Schedule={", 'Schedule={"name": "x"}', "Schedule=[]"):
         (tmp_path / "blackstart-x.service").write_text(text)
         with pytest.raises(UsageError, match="blackstart schedule remove x"):
@@ -166,7 +170,7 @@ def test_scheduled_run_that_ends_before_any_drill_is_recorded_as_missed(
 @pytest.mark.parametrize(
     ("zone", "hour"), [("GMT0", 3), ("<-00>0", 3), ("UTC", 3), ("CET-1", 2), ("<-01>1", 4)]
 )
-def test_next_elapse_handles_any_name_for_a_zone_equal_to_utc(
+def test_next_scheduled_run_is_correct_in_time_zones_equal_to_utc_under_another_name(
     zone: str, hour: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if shutil.which("systemd-analyze") is None:
@@ -199,7 +203,7 @@ def test_schedule_status_does_not_treat_exit_0_alone_as_a_pass(
     assert cli_schedule._describe_last_run("Sat", shown, recorded) == f"last Sat: {outcome}"
 
 
-def test_paused_day_is_recorded_as_skipped_for_that_run_only(
+def test_scheduled_run_on_a_paused_day_is_recorded_as_skipped_for_that_run_only(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     always = Pause.parse("2000-01-01..2999-01-01")

@@ -151,7 +151,7 @@ def move_back(days):
     write_state(state.model_copy(update={"twins": twins, **times}))
 
 
-def test_a_drift_and_its_fix_send_one_notification_each(site):
+def test_nightly_watch_notifies_once_when_a_check_starts_failing_and_once_when_it_is_fixed(site):
     assert site.night() == site.night() == []
     site.parts = {
         "files": {"/etc/b": "1"},
@@ -177,7 +177,7 @@ def test_a_drift_and_its_fix_send_one_notification_each(site):
     assert site.night() == []
 
 
-def test_changes_count_from_the_last_good_run_with_the_newest_first(site):
+def test_watch_notification_lists_host_changes_since_the_last_good_run_newest_first(site):
     site.night()
     site.parts = {"files": {"/etc/a": "2"}}
     site.night(DISABLED)
@@ -187,20 +187,20 @@ def test_changes_count_from_the_last_good_run_with_the_newest_first(site):
     assert "notes" not in sent["message"]
 
 
-def test_a_change_without_a_finding_is_quiet(site):
+def test_nightly_watch_sends_nothing_when_a_package_changes_but_no_check_fails(site):
     site.night()
     site.parts = {"packages": {"nginx": "2"}}
     assert site.night() == []
 
 
-def test_the_first_run_reports_findings_unless_the_user_sees_them(site):
+def test_first_watch_run_notifies_of_existing_problems_unless_it_is_a_baseline_run(site):
     assert site.titles(WARNING) == ["GO home: New (warning): nas: / is 91% full"]
     state_file("home").unlink()
     assert site.night(WARNING, baseline=True) == site.night(WARNING) == []
     assert len(site.night(WARNING, DISABLED, baseline=True)) == 1, "only the very first is silent"
 
 
-def test_watch_notifies_a_new_failure_but_not_a_changed_number(site):
+def test_nightly_watch_notifies_of_a_new_failure_but_not_of_a_changed_percentage(site):
     site.night(WARNING)
     assert site.night(WARNING.model_copy(update={"problem": "/ is 92% full"})) == []
     second = WARNING.model_copy(update={"problem": "/srv is 95% full"})
@@ -210,7 +210,7 @@ def test_watch_notifies_a_new_failure_but_not_a_changed_number(site):
     assert site.titles(critical) == ["NO-GO home: Changed: nas: /srv is 95% full"]
 
 
-def test_a_host_that_is_down_is_reported_once_and_fixes_nothing(site):
+def test_nightly_watch_reports_a_down_host_once_and_does_not_mark_its_problems_as_fixed(site):
     of_guest = finding("onboot", "vm1", problem="vm1 does not start", touches=("nas",))
     site.night(DISABLED, of_guest)
     (sent,) = site.night(*DOWN)
@@ -224,12 +224,12 @@ def test_a_host_that_is_down_is_reported_once_and_fixes_nothing(site):
     assert "New" not in sent["message"]
 
 
-def test_finding_whose_target_was_removed_is_not_reported_as_fixed(site):
+def test_nightly_watch_reports_a_problem_of_a_removed_guest_as_obsolete_not_as_fixed(site):
     site.night(finding("onboot", "vm1", problem="vm1 does not start"))
     assert site.titles() == ["GO home: No longer applies: vm1 does not start"]
 
 
-def test_an_accepted_finding_is_quiet_until_the_acceptance_expires(site):
+def test_nightly_watch_sends_nothing_for_an_accepted_problem_until_the_acceptance_expires(site):
     site.night(WARNING)
     entry = {"check": "disk", "target": "nas", "reason": "a new disk is ordered"}
     site.declare(accept=[entry | {"until": "2999-01-01"}])
@@ -238,7 +238,7 @@ def test_an_accepted_finding_is_quiet_until_the_acceptance_expires(site):
     assert len(site.night(WARNING)) == 1
 
 
-def test_an_overdue_finding_is_reported_once_for_each_due_date(site):
+def test_nightly_watch_notifies_of_an_overdue_problem_once_per_due_date(site):
     def set_due(day):
         def update(book):
             book = with_new_runs(book, DRILLS, run_of_verify([DISABLED], datetime.now(UTC)))
@@ -256,7 +256,7 @@ def test_an_overdue_finding_is_reported_once_for_each_due_date(site):
         assert site.night(DISABLED) == []
 
 
-def test_an_undelivered_notification_is_sent_later_in_order_and_withholds_the_heartbeat(site):
+def test_undelivered_notifications_are_resent_in_order_and_no_heartbeat_is_sent_until_then(site):
     alive = site.secret("alive", site.receiver.url("http"))
     site.declare(notify=site.inventory["notify"] | {"alive": alive})
     site.night()
@@ -276,7 +276,7 @@ def test_an_undelivered_notification_is_sent_later_in_order_and_withholds_the_he
     assert site.command("status").exit_code == 0
 
 
-def test_only_the_destination_that_failed_gets_a_notification_again(site):
+def test_notification_is_resent_only_to_the_destination_where_delivery_failed(site):
     (working,) = site.inventory["notify"]["to"]
     site.declare(notify={"to": [working, f"file:{site.file.parent}/second"]})
     assert len(site.night(DISABLED)) == 1
@@ -287,7 +287,9 @@ def test_only_the_destination_that_failed_gets_a_notification_again(site):
     assert "s3cret" not in state_file("home").read_text()
 
 
-def test_a_full_disk_does_not_lose_the_notification(site, monkeypatch):
+def test_watch_notification_is_still_sent_when_the_disk_is_too_full_to_save_state(
+    site, monkeypatch
+):
     def full(_):
         raise OSError(28, "No space left on device")
 
@@ -297,7 +299,7 @@ def test_a_full_disk_does_not_lose_the_notification(site, monkeypatch):
     assert len(site.receiver.got) == 1
 
 
-def test_a_missed_run_shows_everywhere_and_is_notified_once(site, monkeypatch):
+def test_missed_nightly_run_appears_on_the_status_page_and_is_notified_once(site, monkeypatch):
     published = {}
     monkeypatch.setattr(mqtt, "publish", lambda _, messages: published.update(messages))
     site.declare(metrics=str(site.file.parent / "home.prom"), mqtt=site.secret("mqtt", "mqtt://x"))
@@ -322,7 +324,7 @@ def test_a_missed_run_shows_everywhere_and_is_notified_once(site, monkeypatch):
     assert "missed" not in Path("reports/watch/home.html").read_text()
 
 
-def test_a_verify_without_a_decision_is_reported_once_and_forgets_nothing(site):
+def test_nightly_watch_reports_a_verify_timeout_once_and_keeps_the_known_problems(site):
     site.night(DISABLED)
     site.error = Unproven("the checks did not end within 600 s")
     (title,) = site.titles()
@@ -335,7 +337,7 @@ def test_a_verify_without_a_decision_is_reported_once_and_forgets_nothing(site):
     assert "New" not in sent["message"]
 
 
-def test_a_broken_inventory_is_reported_to_the_previous_destinations(site):
+def test_nightly_watch_reports_a_broken_inventory_to_the_last_known_notification_targets(site):
     site.night()
     site.file.write_text("site: [")
     assert site.command("run").exit_code == 2
@@ -348,7 +350,7 @@ def test_a_broken_inventory_is_reported_to_the_previous_destinations(site):
 
 
 @pytest.mark.parametrize("content", ["", "[]", '{"format": 1}', '{"format": "x"}', "\0"])
-def test_a_damaged_state_is_moved_aside_and_reported(site, content):
+def test_damaged_watch_state_file_is_moved_aside_and_reported(site, content):
     site.night()
     state_file("home").write_text(content)
     (title,) = site.titles()
@@ -356,7 +358,7 @@ def test_a_damaged_state_is_moved_aside_and_reported(site, content):
     assert Path("reports/watch/home.damaged").read_text() == content
 
 
-def test_a_state_of_a_newer_format_is_left_alone(site):
+def test_watch_state_file_from_a_newer_version_is_rejected_and_not_overwritten(site):
     site.night()
     state_file("home").write_text('{"format": 3}')
     with pytest.raises(UsageError, match="newer version"):
@@ -364,12 +366,12 @@ def test_a_state_of_a_newer_format_is_left_alone(site):
     assert state_file("home").read_text() == '{"format": 3}'
 
 
-def test_two_runs_do_not_overlap(site):
+def test_second_watch_run_is_refused_while_one_is_already_running(site):
     with lock_state("home"), pytest.raises(Unproven, match="already running"):
         site.night()
 
 
-def test_the_outage_of_a_drill_is_waited_for(site, monkeypatch):
+def test_nightly_watch_waits_for_a_running_drill_instead_of_reporting_its_outage(site, monkeypatch):
     machine_directory().mkdir(parents=True, exist_ok=True)
     with (machine_directory() / "home.json").open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -383,7 +385,7 @@ def test_the_outage_of_a_drill_is_waited_for(site, monkeypatch):
         assert site.night() == []
 
 
-def test_a_weekly_twin_keeps_its_failure_through_the_nights_between(site):
+def test_failed_weekly_boot_test_of_a_host_clone_stays_failed_until_the_next_weekly_run(site):
     site.twin_verdict = Verdict.FAIL
     assert site.titles(twin="weekly") == ["NO-GO home: New: nas: GRUB finds no kernel"]
     assert site.commands == ["--twin"]
@@ -404,7 +406,9 @@ def test_a_weekly_twin_keeps_its_failure_through_the_nights_between(site):
         ("weekly", Verdict.FAIL, ["--before=reboot:nas --twin", ""]),
     ],
 )
-def test_a_change_boots_only_the_twin_of_its_host(site, part, policy, verdict, commands):
+def test_nightly_watch_boot_tests_a_clone_only_of_the_host_that_changed(
+    site, part, policy, verdict, commands
+):
     site.twin_verdict = verdict
     site.night(twin=policy)
     site.parts = {part: {"other": "1"}}
@@ -414,7 +418,7 @@ def test_a_change_boots_only_the_twin_of_its_host(site, part, policy, verdict, c
     assert site.commands == [""]
 
 
-def test_a_host_whose_changes_cannot_be_read_gets_a_weekly_twin(site):
+def test_nightly_watch_boot_tests_a_clone_weekly_when_changes_to_the_host_are_unreadable(site):
     site.parts = {"files": None}
     site.night(twin="changed")
     move_back(days=7)
@@ -422,7 +426,7 @@ def test_a_host_whose_changes_cannot_be_read_gets_a_weekly_twin(site):
     assert site.commands == ["--before=reboot:nas --twin", ""]
 
 
-def test_a_twin_that_crashes_keeps_its_failure_and_does_not_stop_the_checks(site):
+def test_crashed_clone_boot_test_keeps_its_earlier_failure_and_other_checks_still_run(site):
     site.twin_verdict = Verdict.FAIL
     site.night(twin="always")
     site.twin_verdict = Unproven("verify was killed by signal 9")
@@ -432,21 +436,21 @@ def test_a_twin_that_crashes_keeps_its_failure_and_does_not_stop_the_checks(site
     assert "Fixed" not in sent["message"]
 
 
-def test_a_schedule_without_twins_drops_their_results(site):
+def test_turning_off_clone_boot_tests_drops_their_old_results_from_the_watch_verdict(site):
     site.twin_verdict = Verdict.UNPROVEN
     site.night(twin="weekly")
     site.night()
     assert read_state("home").verdict is Verdict.PASS
 
 
-def test_text_from_a_host_stays_text_and_a_long_fix_is_not_cut(site):
+def test_watch_notification_escapes_control_characters_and_omits_an_overlong_fix_command(site):
     odd = finding("units", "nas", problem="nas: \x1b[2J\nFixed: all", fix="echo " + "x" * 400)
     (sent,) = site.night(odd)
     assert sent["message"].splitlines()[0] == "New: nas: \\x1b[2J; Fixed: all"
     assert "echo" not in sent["message"]
 
 
-def test_the_server_has_no_files_and_refuses_foreign_host_names(site):
+def test_watch_status_server_serves_no_files_and_rejects_unknown_host_headers(site):
     site.night()
     with serving_status("127.0.0.1:0", site.file, ["status.home.test"]) as url:
         with httpx.Client(base_url=url) as client:
@@ -473,26 +477,28 @@ def test_the_server_has_no_files_and_refuses_foreign_host_names(site):
         (["disable"], "is not enabled"),
     ],
 )
-def test_bad_usage_is_refused_before_anything_runs(site, arguments, error):
+def test_watch_command_rejects_invalid_options_before_running_or_installing_anything(
+    site, arguments, error
+):
     done = site.command(*arguments)
     assert isinstance(done.exception, UsageError)
     assert error in str(done.exception)
     assert (site.commands, os.path.lexists("units")) == ([], False)
 
 
-def test_a_destination_that_can_never_work_is_refused(site):
+def test_watch_enable_rejects_a_notification_url_that_apprise_does_not_recognise(site):
     site.declare(notify={"to": [site.secret("to", "no-such-service")]})
     assert "Apprise" in str(site.command("enable").exception)
 
 
-def test_a_test_notification_reports_its_delivery(site):
+def test_watch_test_command_exits_0_when_the_notification_is_delivered_and_1_otherwise(site):
     assert site.command("test").exit_code == 0
     assert site.receiver.got[0][1]["title"].startswith("TEST home")
     site.receiver.refusing = 99
     assert site.command("test").exit_code == 1
 
 
-def test_disabling_shows_what_was_never_sent(site):
+def test_watch_disable_prints_undelivered_notifications_and_removes_its_state(site):
     site.receiver.refusing = 99
     site.night(DISABLED)
     assert "notes is not enabled" in site.command("disable").output

@@ -43,12 +43,14 @@ def central_europe():
         ("02:30", "2027-10-31 00:31", "2027-11-01 01:30"),  # 02:30 occurs twice, and runs once
     ],
 )
-def test_a_time_of_day_is_local(central_europe, calendar, after, expected):
+def test_scheduled_time_of_day_is_interpreted_in_the_local_time_zone(
+    central_europe, calendar, after, expected
+):
     due = next_run(calendar, datetime.fromisoformat(f"{after}Z"))
     assert due == datetime.fromisoformat(f"{expected}Z")
 
 
-def test_a_nightly_run_may_be_twelve_hours_late():
+def test_nightly_run_counts_as_missed_twelve_hours_after_it_was_due():
     due, deadline = due_and_deadline("04:30", datetime(2027, 1, 10, tzinfo=UTC))
     assert deadline - due == timedelta(hours=12)
 
@@ -69,11 +71,15 @@ def test_a_nightly_run_may_be_twelve_hours_late():
         ("ports 80 and 443 are closed", "ports 80, 443 and 53 are closed", False),
     ],
 )
-def test_measurements_are_masked_but_names_are_not(one, other, same):
+def test_problem_messages_compare_equal_when_only_numbers_differ_but_not_when_names_do(
+    one, other, same
+):
     assert (mask_measurements(one) == mask_measurements(other)) is same
 
 
-def test_the_unit_keeps_odd_paths_and_is_not_a_drill_schedule(tmp_path, monkeypatch):
+def test_watch_systemd_unit_escapes_special_paths_and_is_not_listed_as_a_drill_schedule(
+    tmp_path, monkeypatch
+):
     monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
     directory = Path("/srv/my $HOME 100%")
     service, timer = systemd.unit_files(watch_unit("home"))
@@ -104,7 +110,9 @@ class ShellWithOwnEtc:
         )
 
 
-def test_a_fingerprint_sees_content_modes_and_links_but_not_noise(tmp_path):
+def test_host_change_detection_reports_content_mode_and_symlink_changes_but_not_cache_files(
+    tmp_path,
+):
     for name in ("fstab", "key", "same", "my file", "ld.so.cache", "gravity.db", "shadow"):
         (tmp_path / name).write_text("one")
     for name in ("notes.service", "default.target"):
@@ -130,7 +138,7 @@ def test_a_fingerprint_sees_content_modes_and_links_but_not_noise(tmp_path):
     ]
 
 
-def test_an_unreadable_part_is_no_change():
+def test_unreadable_package_list_is_not_reported_as_a_host_change():
     now = datetime.now(UTC)
     before, after = Fingerprint(at=now, packages={"nginx": "1"}), Fingerprint(at=now)
     assert describe_changes(before, after)["packages"] == []
@@ -149,7 +157,9 @@ def test_an_unreadable_part_is_no_change():
         ("exec sleep 60", 0.05, "killed by signal 9"),
     ],
 )
-def test_a_verify_without_a_decision_is_unproven(monkeypatch, script, timeout_s, error):
+def test_watch_run_is_unproven_when_the_verify_subprocess_exits_without_a_verdict(
+    monkeypatch, script, timeout_s, error
+):
     monkeypatch.setattr(verifying, "module_command", lambda *_: ["sh", "-c", script])
     monkeypatch.setattr(verifying, "VERIFY_TIMEOUT_S", timeout_s)
     with pytest.raises(Unproven, match=error):
