@@ -93,7 +93,7 @@ def test_stuck_boot_ends_the_drill_early_and_power_cycles_the_host(tmp_path: Pat
     assert "Press Enter" in (tmp_path / "drills/one/console-a1.log").read_text()
 
 
-def test_stuck_host_is_not_power_cycled_before_the_undo_is_sent(
+def test_host_stuck_in_boot_is_power_cycled_only_after_the_undo_command_was_sent(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     made, send, boots = bench(tmp_path, Stops), Rollback.send, []
@@ -110,7 +110,9 @@ def test_stuck_host_is_not_power_cycled_before_the_undo_is_sent(
     assert made.world.nodes["a1"].boot == 3
 
 
-def test_host_stuck_twice_is_power_cycled_once_and_the_fault_stays_open(tmp_path: Path) -> None:
+def test_host_stuck_in_boot_twice_is_power_cycled_once_and_the_fault_stays_unreverted(
+    tmp_path: Path,
+) -> None:
     made = bench(tmp_path, StopsTwice, "grub rescue> ")
     with pytest.raises(DrillFailed, match="revert could not be confirmed"):
         made.run(reboot("a1"))
@@ -133,7 +135,9 @@ class Kept:
         self.forgotten = True
 
 
-def test_stale_ssh_session_does_not_hide_a_stuck_boot(tmp_path: Path) -> None:
+def test_stuck_boot_is_detected_on_the_console_even_if_an_old_ssh_session_still_works(
+    tmp_path: Path,
+) -> None:
     made = bench(tmp_path, World)
     shown = ["", *[SHELL] * 20]
     screen = SimpleNamespace(shown=lambda: shown.pop(0))
@@ -172,7 +176,9 @@ HUNG = "[  725.1] INFO: task umount:912 blocked for more than 604 seconds."
         (f"{HUNG}\n[    0.0] Linux version 6.12\na1 login: ", []),
     ],
 )
-def test_long_boot_wait_quotes_the_console_once(tmp_path: Path, console: str, quoted: list) -> None:
+def test_hung_task_message_on_the_console_is_printed_once_during_a_long_wait_for_boot(
+    tmp_path: Path, console: str, quoted: list
+) -> None:
     shown, said = iter([""]), []
     screen = SimpleNamespace(shown=lambda: next(shown, console))
     site = replace(bench(tmp_path, World).site, record_console=lambda host: screen)
@@ -220,9 +226,7 @@ def test_console_errors_from_an_earlier_boot_do_not_abort_the_drill(tmp_path: Pa
         ("", ""),
     ],
 )
-def test_find_boot_stop_line_returns_the_console_line_of_a_stuck_boot(
-    console: str, line: str
-) -> None:
+def test_console_parser_returns_the_line_that_shows_a_stuck_boot(console: str, line: str) -> None:
     found = find_boot_stop_line(console)
     assert found.startswith(line)
     assert bool(found) == bool(line)

@@ -119,7 +119,7 @@ def test_drill_is_unproven_when_the_fault_had_no_effect(
         (Lies(slow={"box": 200.0}), "guests-boot [box]"),
     ],
 )
-def test_drill_fails_and_names_the_violated_invariant(
+def test_drill_fails_and_names_the_check_and_target_that_did_not_recover(
     tmp_path: Path, lies: Lies, named: str
 ) -> None:
     bench = Bench(tmp_path, World(small_site(), lies))
@@ -153,7 +153,9 @@ def test_drill_does_not_wait_for_a_guest_that_its_node_did_not_start(tmp_path: P
     )
 
 
-def test_drill_stops_waiting_for_a_guest_past_its_budget(tmp_path: Path) -> None:
+def test_drill_stops_waiting_and_fails_once_a_guest_exceeds_its_recovery_time_limit(
+    tmp_path: Path,
+) -> None:
     lies = Lies(never_answers=frozenset({"guest/box", "service/web"}))
     bench = Bench(tmp_path, World(small_site(services={}), lies))
     began = bench.world.clock.monotonic()
@@ -162,7 +164,7 @@ def test_drill_stops_waiting_for_a_guest_past_its_budget(tmp_path: Path) -> None
     assert bench.world.clock.monotonic() - began < 120 + 5 + 60  # its budget, hold; not 300
 
 
-def test_unfinished_boot_leaves_the_fault_open_and_blocks_the_next_drill(tmp_path: Path) -> None:
+def test_boot_that_never_finishes_fails_the_drill_and_blocks_the_next_drill(tmp_path: Path) -> None:
     bench = Bench(tmp_path, World(small_site(), Lies(never_settles=True)))
     with pytest.raises(DrillFailed, match="revert could not be confirmed"):
         bench.run(reboot("a1"))
@@ -178,7 +180,7 @@ def again_terms(terms: Terms) -> dict[str, object]:
     return {name: getattr(terms, name) for name in Terms.__slots__}
 
 
-def test_refused_drill_injects_no_fault(tmp_path: Path) -> None:
+def test_drill_without_the_arm_option_is_refused_and_injects_no_fault(tmp_path: Path) -> None:
     bench = Bench(tmp_path, World(small_site()), armed=None)
     with pytest.raises(Refusal, match="--arm lab"):
         bench.run(reboot("a1"))
@@ -186,7 +188,7 @@ def test_refused_drill_injects_no_fault(tmp_path: Path) -> None:
     assert all(command != "systemctl reboot --no-block" for _, command in bench.world.commands)
 
 
-def test_plan_only_drill_runs_every_guard_and_injects_nothing(tmp_path: Path) -> None:
+def test_dry_run_drill_runs_all_safety_checks_and_injects_no_fault(tmp_path: Path) -> None:
     bench = Bench(tmp_path, World(small_site()), plan_only=True)
     bench.run(power_cut("a1"))
     asked = [entry.data["guard"] for entry in bench.journal.of("guard.answer")]
@@ -198,7 +200,7 @@ def test_plan_only_drill_runs_every_guard_and_injects_nothing(tmp_path: Path) ->
     assert bench.world.nodes["a1"].boot == 1
 
 
-def test_drill_is_refused_when_the_site_is_not_in_steady_state(tmp_path: Path) -> None:
+def test_drill_is_refused_when_a_guest_is_already_down_before_the_fault(tmp_path: Path) -> None:
     world = World(small_site(services={"web": {"http": "http://10.0.0.102/", "guest": "box"}}))
     world.guests["box"].up_at = world.clock.now + 5000
     bench = Bench(tmp_path, world)
@@ -225,7 +227,7 @@ class Boom(Exception):
         (KeyboardInterrupt(), KeyboardInterrupt, "unproven"),
     ],
 )
-def test_fault_is_reverted_whatever_the_scenario_raises(
+def test_fault_is_reverted_whatever_exception_the_scenario_raises(
     tmp_path: Path, error: BaseException, raised: type[BaseException], verdict: str
 ) -> None:
     bench = Bench(tmp_path, World(small_site()))

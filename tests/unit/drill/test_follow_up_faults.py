@@ -27,7 +27,7 @@ def harness(tmp_path: Path, lies: Lies | None = None) -> Harness:
     return Harness(tmp_path, World(load(CASES / "with-dhcp.yaml"), lies))
 
 
-def test_follow_up_faults_are_injected_in_order_and_closed_in_reverse(tmp_path: Path) -> None:
+def test_chained_faults_are_injected_in_order_and_reverted_in_reverse_order(tmp_path: Path) -> None:
     one = harness(tmp_path)
     assert one.run(FIRST, then=[renew_lease("box"), reboot_guest("k1")]) == "pass"
     order = ["dns2", "box", "k1"]
@@ -38,7 +38,7 @@ def test_follow_up_faults_are_injected_in_order_and_closed_in_reverse(tmp_path: 
     assert one.journal().entries[0].data["fault"] == "service-restart"
 
 
-def test_follow_up_fault_that_needs_an_undo_is_rejected_before_injection(
+def test_second_fault_that_needs_an_undo_command_is_rejected_before_any_injection(
     tmp_path: Path,
 ) -> None:
     one = harness(tmp_path)
@@ -49,7 +49,9 @@ def test_follow_up_fault_that_needs_an_undo_is_rejected_before_injection(
     assert not one.world.bitten
 
 
-def test_follow_up_fault_is_refused_without_its_own_consent(tmp_path: Path) -> None:
+def test_chained_guest_reboot_is_refused_when_the_guest_has_not_opted_in_to_reboots(
+    tmp_path: Path,
+) -> None:
     declared = load(CASES / "with-dhcp.yaml")
     unwilling = declared.guests["k1"].model_copy(update={"may_break": {}})
     guests = {**declared.guests, "k1": unwilling}
@@ -60,7 +62,7 @@ def test_follow_up_fault_is_refused_without_its_own_consent(tmp_path: Path) -> N
     assert not one.open()
 
 
-def test_ineffective_follow_up_fault_makes_the_drill_unproven(tmp_path: Path) -> None:
+def test_drill_is_unproven_when_its_second_fault_had_no_effect(tmp_path: Path) -> None:
     one = harness(tmp_path, Lies(guest_reboot_swallowed=True))
     assert one.run(FIRST, then=[reboot_guest("k1")]) == "unproven"
     (said,) = (it for it in one.journal().of("judgement") if it.data["verdict"] != "pass")
@@ -68,21 +70,23 @@ def test_ineffective_follow_up_fault_makes_the_drill_unproven(tmp_path: Path) ->
     assert not one.open()
 
 
-def test_follow_up_fault_is_not_injected_when_the_first_had_no_effect(tmp_path: Path) -> None:
+def test_second_fault_is_not_injected_when_the_first_had_no_effect(tmp_path: Path) -> None:
     one = harness(tmp_path, Lies(swallowed=frozenset({"restart-unit"})))
     assert one.run(FIRST, then=[reboot_guest("k1")]) == "unproven"
     assert one.world.bitten == []
     assert len(one.journal().of("fault.planned")) == 1
 
 
-def test_follow_up_fault_rejected_by_its_target_closes_both_faults(tmp_path: Path) -> None:
+def test_drill_is_unproven_and_leaves_no_fault_active_when_a_chained_guest_reboot_errors(
+    tmp_path: Path,
+) -> None:
     one = harness(tmp_path, Lies(guest_reboot_fails=True))
     assert one.run(FIRST, then=[reboot_guest("k1"), renew_lease("box")]) == "unproven"
     assert [it.data["target"] for it in one.journal().of("fault.closed")] == ["k1", "dns2"]
     assert not one.open()
 
 
-def test_crash_while_confirming_one_revert_does_not_block_the_other(
+def test_crash_while_confirming_the_revert_of_one_fault_does_not_block_the_other_fault(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def broken(self: object, site: object, plan: object) -> object:
@@ -101,7 +105,9 @@ def test_crash_while_confirming_one_revert_does_not_block_the_other(
     ]
 
 
-def test_follow_up_fault_is_not_injected_when_its_dependency_is_unprobed(tmp_path: Path) -> None:
+def test_chained_lease_renewal_is_not_injected_when_the_dhcp_server_cannot_be_probed(
+    tmp_path: Path,
+) -> None:
     one = harness(tmp_path, Lies(blind=frozenset({"dhcp/lan"})))
     assert one.run(FIRST, then=[renew_lease("box")]) == "unproven"
     reasons = [it.data["reason"] for it in one.journal().of("judgement")]
@@ -122,7 +128,7 @@ def ended_by_others(world: World) -> None:
 
 
 @pytest.mark.parametrize("family", ["nas-block", "nas-stop", "nas-stale", "guest-stop", "memory"])
-def test_drill_is_unproven_when_a_held_fault_is_ended_externally(
+def test_drill_is_unproven_when_someone_else_reverts_the_fault_early(
     tmp_path: Path, family: str
 ) -> None:
     one = Harness(tmp_path, World(shared_site()))
@@ -140,7 +146,9 @@ def test_drill_is_unproven_when_a_held_fault_is_ended_externally(
 
 
 @pytest.mark.parametrize("family", ["nas-block", "nas-stop", "nas-stale", "guest-stop", "memory"])
-def test_held_fault_is_confirmed_active_at_the_end_of_the_hold(tmp_path: Path, family: str) -> None:
+def test_fault_is_confirmed_to_be_still_active_at_the_end_of_its_planned_duration(
+    tmp_path: Path, family: str
+) -> None:
     one = Harness(tmp_path, World(shared_site()))
     assert one.run(fault_of(family), hold_s=20.0) == "pass"
     (asked,) = one.journal().of("fault.lasted")
@@ -165,7 +173,9 @@ def test_outage_outside_the_blast_radius_makes_the_drill_unproven(
     assert "recovered after 54s to 56s" in box["reason"]
 
 
-def test_fault_that_ends_before_its_hold_is_unproven_and_still_reverted(tmp_path: Path) -> None:
+def test_fault_that_ends_before_its_planned_duration_is_unproven_and_still_cleaned_up(
+    tmp_path: Path,
+) -> None:
     lies = Lies(watched=frozenset({"snap.maas.pebble.service"}), swallowed=frozenset({"hold-unit"}))
     one = Harness(tmp_path, World(shared_site(), lies))
     assert one.run(fault_of("service-stop"), hold_s=20.0) == "unproven"
@@ -174,7 +184,7 @@ def test_fault_that_ends_before_its_hold_is_unproven_and_still_reverted(tmp_path
     assert not one.open()
 
 
-def test_node_reboot_as_a_follow_up_fault_passes(tmp_path: Path) -> None:
+def test_drill_passes_when_a_node_reboot_is_chained_after_a_service_restart(tmp_path: Path) -> None:
     """Its new boot is the second fault's, and no undeclared change."""
     one = harness(tmp_path)
     assert one.run(FIRST, then=[reboot("a1")]) == "pass"
@@ -187,7 +197,7 @@ def test_lease_renewal_is_not_injected_when_the_dhcp_server_stays_down(tmp_path:
     assert "renew-lease box" not in one.world.bitten
 
 
-def test_unanswered_renewal_does_not_hide_a_lost_reservation(
+def test_drill_reports_both_an_unanswered_dhcp_renewal_and_a_lost_reservation(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("blackstart.simulation.leases.LEASE_S", 3600.0)

@@ -12,7 +12,7 @@ from tests.simulation.families import fault_of, shared_site
 
 
 @pytest.mark.parametrize(("arm_refused", "least_s", "most_s"), [(False, 10, 60), (True, 0, 0)])
-def test_fault_hold_time_counts_from_injection_and_is_zero_without_injection(
+def test_recorded_fault_duration_counts_from_injection_and_is_zero_without_injection(
     tmp_path: Path, arm_refused: bool, least_s: float, most_s: float
 ) -> None:
     harness = Harness(tmp_path, World(shared_site(), Lies(arm_refused=arm_refused)))

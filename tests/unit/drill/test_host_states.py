@@ -52,7 +52,9 @@ class Host:
     ],
     ids=["healthy", "warms up", "broken", "answers only once", "fails within the hold time"],
 )
-def test_host_state_loss_fails_only_if_it_lasts_for_the_whole_budget(statuses, verdict):
+def test_http_error_after_a_fault_fails_only_if_it_persists_until_the_recovery_deadline(
+    statuses, verdict
+):
     host, inventory = Host(statuses), parse(SITE, "site")
     site = SimpleNamespace(
         inventory=inventory, clock=host, state_readers={"box": host}, guest_readers={}

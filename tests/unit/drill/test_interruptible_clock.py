@@ -33,7 +33,7 @@ def must_stay_up(probes: Answering, clock: SimulatedClock) -> NeverDownCondition
     return NeverDownCondition("names", declared, probes, clock)  # type: ignore[arg-type]
 
 
-def test_never_down_group_does_not_abort_while_one_member_responds() -> None:
+def test_drill_is_not_aborted_while_one_member_of_a_redundant_group_responds() -> None:
     clock = SimulatedClock(Lies())
     condition = must_stay_up(Answering("dns/dns2"), clock)
     for _ in range(10):
@@ -41,7 +41,7 @@ def test_never_down_group_does_not_abort_while_one_member_responds() -> None:
         assert condition() is None
 
 
-def test_drill_aborts_when_a_never_down_group_exceeds_its_grace_period() -> None:
+def test_drill_aborts_when_a_redundant_group_is_down_longer_than_its_grace_period() -> None:
     clock = SimulatedClock(Lies())
     condition = must_stay_up(Answering(), clock)
     assert condition() is None
@@ -55,7 +55,7 @@ def test_drill_aborts_when_a_never_down_group_exceeds_its_grace_period() -> None
     assert cut.harm
 
 
-def test_unprobed_never_down_group_aborts_without_claiming_harm() -> None:
+def test_drill_aborts_without_reporting_an_outage_when_a_redundant_group_is_unprobed() -> None:
     clock = SimulatedClock(Lies())
     condition = must_stay_up(Answering(unasked=frozenset({"dns/dns2"})), clock)
     condition()
@@ -66,7 +66,7 @@ def test_unprobed_never_down_group_aborts_without_claiming_harm() -> None:
     assert "not probed for the whole time: dns/dns2" in str(cut)
 
 
-def test_never_down_abort_after_a_sampling_gap_does_not_claim_harm() -> None:
+def test_drill_aborted_after_a_gap_in_probe_samples_does_not_report_an_outage() -> None:
     """The harness was suspended: its clock went on, and nothing was asked meanwhile."""
     clock = SimulatedClock(Lies())
     probes = Answering()
@@ -79,7 +79,7 @@ def test_never_down_abort_after_a_sampling_gap_does_not_claim_harm() -> None:
     assert not cut.harm
 
 
-def test_successful_probe_resets_the_never_down_grace_period() -> None:
+def test_successful_probe_resets_the_outage_timer_that_would_abort_the_drill() -> None:
     clock = SimulatedClock(Lies())
     probes = Answering()
     condition = must_stay_up(probes, clock)
@@ -93,7 +93,7 @@ def test_successful_probe_resets_the_never_down_grace_period() -> None:
     assert condition() is None
 
 
-def test_abort_interrupts_sleep_within_a_second_and_only_inside_the_block() -> None:
+def test_abort_condition_interrupts_sleep_within_a_second_only_inside_its_with_block() -> None:
     inner = SimulatedClock(Lies())
     clock = InterruptibleClock(inner)
     fatal = DrillAborted("halted", "lab", "stop")
@@ -107,7 +107,7 @@ def test_abort_interrupts_sleep_within_a_second_and_only_inside_the_block() -> N
     clock.sleep(10.0)
 
 
-def test_nested_block_replaces_the_outer_abort_conditions() -> None:
+def test_outer_abort_conditions_are_suspended_inside_a_nested_with_block() -> None:
     clock = InterruptibleClock(SimulatedClock(Lies()))
     with clock.watching_abort_conditions(lambda: DrillAborted("halted", "lab", "stop")):
         with clock.watching_abort_conditions():
@@ -116,7 +116,7 @@ def test_nested_block_replaces_the_outer_abort_conditions() -> None:
             clock.raise_if_aborted()
 
 
-def test_never_down_outage_fails_the_drill_and_reverts_the_fault(tmp_path: Path) -> None:
+def test_outage_of_both_dns_servers_fails_the_drill_and_reverts_the_fault(tmp_path: Path) -> None:
     world = World(shared_site(), Lies(guests_die={"dns1": 15.0, "dns2": 16.0}))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "fail"
@@ -129,7 +129,7 @@ def test_never_down_outage_fails_the_drill_and_reverts_the_fault(tmp_path: Path)
     assert not world.drill_leftovers()
 
 
-def test_drill_continues_when_only_one_of_a_never_down_pair_is_down(tmp_path: Path) -> None:
+def test_drill_continues_when_only_one_of_two_redundant_dns_servers_is_down(tmp_path: Path) -> None:
     world = World(shared_site(), Lies(guests_die={"dns1": 15.0}))
     harness = Harness(tmp_path, world)
     harness.run(fault_of("nas-block"), hold_s=30.0)
@@ -137,7 +137,9 @@ def test_drill_continues_when_only_one_of_a_never_down_pair_is_down(tmp_path: Pa
     assert "stop-condition" not in names
 
 
-def test_abort_condition_does_not_interrupt_a_revert(tmp_path: Path) -> None:
+def test_revert_runs_to_completion_even_when_the_drill_abort_condition_triggers(
+    tmp_path: Path,
+) -> None:
     """The names fall while the revert is tried again and again: it goes on to its end."""
     lies = Lies(guests_die={"dns1": 21.0, "dns2": 21.0}, undo_fails={"drop-nft-table": 5})
     harness = Harness(tmp_path, World(shared_site(), lies))

@@ -29,7 +29,7 @@ GLOBAL, LOCAL = "2001:db8:1::5", "fd00::5"
     ],
     ids=["same", "late", "added", "new-prefix", "lost", "moved", "local-prefix", "timeout"],
 )
-def test_aaaa_records_are_compared(
+def test_drill_fails_when_aaaa_records_from_before_the_fault_do_not_come_back(
     after: list[tuple[str, ...] | None],
     verdict: str,
     reason: str,

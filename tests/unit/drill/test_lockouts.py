@@ -45,7 +45,7 @@ RISKS = {
 
 
 @pytest.mark.parametrize("text", RISKS)
-def test_lost_login_verdict_names_the_setting_that_caused_the_lockout(text):
+def test_failed_ssh_login_after_a_fault_names_the_setting_that_caused_the_lockout(text):
     record = HostRecord(
         state(), error="refused", lockout_risks=[*lockout_risks(facts(**RISKS[text]))]
     )
@@ -57,5 +57,5 @@ def test_lost_login_verdict_names_the_setting_that_caused_the_lockout(text):
     "known",
     [{}, {"refused": {"nginx.service": "typo"}}, interface("eth0"), mount("defualts", "nofail")],
 )
-def test_setting_that_cannot_affect_the_login_is_not_named(known):
+def test_setting_that_cannot_affect_ssh_is_not_listed_as_a_lockout_risk(known):
     assert [*lockout_risks(facts(**known))] == []

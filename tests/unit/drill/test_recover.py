@@ -41,11 +41,13 @@ def broken(harness: Harness, family: str, name: str, *, site: str = "lab") -> No
     journal.close()
 
 
-def test_recover_does_nothing_without_open_faults(harness: Harness) -> None:
+def test_recover_command_does_nothing_when_all_faults_are_already_reverted(
+    harness: Harness,
+) -> None:
     assert harness.recover() == ()
 
 
-def test_recover_reverts_all_open_faults_newest_first(harness: Harness) -> None:
+def test_recover_command_reverts_all_active_faults_newest_first(harness: Harness) -> None:
     broken(harness, "nas-block", "1")
     broken(harness, "memory-share", "2")
     broken(harness, "guest-stop", "3")
@@ -57,7 +59,9 @@ def test_recover_reverts_all_open_faults_newest_first(harness: Harness) -> None:
     assert harness.recover() == ()
 
 
-def test_recover_continues_after_one_revert_fails(harness: Harness) -> None:
+def test_recover_command_reverts_the_remaining_faults_after_one_revert_fails(
+    harness: Harness,
+) -> None:
     broken(harness, "nas-block", "1")
     broken(harness, "guest-stop", "2")
     harness.world.lies.undo_swallowed = frozenset({"start-guest"})
@@ -69,7 +73,9 @@ def test_recover_continues_after_one_revert_fails(harness: Harness) -> None:
     assert left.plan.rescue
 
 
-def test_recover_reports_an_unreachable_host_and_succeeds_on_a_later_run(harness: Harness) -> None:
+def test_recover_command_reports_an_unreachable_host_and_succeeds_on_a_later_run(
+    harness: Harness,
+) -> None:
     broken(harness, "nas-block", "1")
     harness.world.lies.partitions["nas1"] = (0.0, 5000.0)
     (tried,) = harness.recover()
@@ -82,7 +88,9 @@ def test_recover_reports_an_unreachable_host_and_succeeds_on_a_later_run(harness
 
 
 @pytest.mark.parametrize("family", ["reboot", "power-cut", "cold-start"])
-def test_recover_waits_for_rebooting_nodes_to_finish_booting(harness: Harness, family: str) -> None:
+def test_recover_command_waits_for_rebooting_nodes_to_finish_booting(
+    harness: Harness, family: str
+) -> None:
     broken(harness, family, "1")
     (done,) = harness.recover()
     assert done.proof.holds, done.proof.detail
@@ -90,7 +98,9 @@ def test_recover_waits_for_rebooting_nodes_to_finish_booting(harness: Harness, f
     assert not harness.open()
 
 
-def test_recover_reverts_despite_a_truncated_last_journal_line(harness: Harness) -> None:
+def test_recover_command_reverts_a_fault_despite_a_truncated_last_line_in_the_drill_log(
+    harness: Harness,
+) -> None:
     broken(harness, "nas-block", "1")
     with (harness.drills / "1" / "journal.jsonl").open("a") as file:
         file.write('{"seq": 2, "wa')
@@ -98,7 +108,7 @@ def test_recover_reverts_despite_a_truncated_last_journal_line(harness: Harness)
     assert not harness.open()
 
 
-def test_recover_reverts_other_drills_and_keeps_reporting_a_damaged_journal(
+def test_recover_command_reverts_other_drills_and_still_reports_a_corrupt_drill_log(
     harness: Harness,
 ) -> None:
     broken(harness, "nas-block", "1")
@@ -116,7 +126,7 @@ def test_recover_reverts_other_drills_and_keeps_reporting_a_damaged_journal(
 @pytest.mark.parametrize(
     ("family", "gone"), [("reboot", "parameters"), ("cold-start", "prior"), ("nas-block", "undo")]
 )
-def test_recover_reverts_other_drills_when_one_plan_is_incomplete(
+def test_recover_command_reverts_other_drills_when_one_saved_undo_plan_is_incomplete(
     harness: Harness, family: str, gone: str
 ) -> None:
     """Another version's, with a chain that is whole."""
@@ -133,12 +143,12 @@ def test_recover_reverts_other_drills_when_one_plan_is_incomplete(
     assert harness.steps("2")[-1] == "recover.ended"
 
 
-def test_recover_ignores_faults_of_other_sites(harness: Harness) -> None:
+def test_recover_command_ignores_faults_of_other_sites(harness: Harness) -> None:
     broken(harness, "nas-block", "1", site="home")
     assert harness.recover() == ()
 
 
-def test_recover_is_refused_while_a_drill_holds_the_site_lock(harness: Harness) -> None:
+def test_recover_command_is_refused_while_a_drill_holds_the_site_lock(harness: Harness) -> None:
     with (
         hold_site_lock("lab", "a drill", harness.world.clock, harness.leases),
         pytest.raises(Refusal, match="for a drill"),
@@ -146,14 +156,16 @@ def test_recover_is_refused_while_a_drill_holds_the_site_lock(harness: Harness) 
         harness.recover()
 
 
-def test_deadman_timer_without_a_journal_is_reported_as_a_leftover(harness: Harness) -> None:
+def test_auto_revert_timer_on_a_host_is_reported_as_leftover_if_its_drill_log_is_gone(
+    harness: Harness,
+) -> None:
     broken(harness, "nas-block", "1")
     (harness.drills / "1" / "journal.jsonl").unlink()
     assert harness.recover() == ()
     assert harness.recovering().leftover_deadman_files() == {"nas1": ("1",)}
 
 
-def test_leftover_scan_queries_hosts_in_parallel_and_reports_in_inventory_order(
+def test_scan_for_leftover_timers_queries_hosts_in_parallel_and_keeps_inventory_order(
     harness: Harness,
 ) -> None:
     """All of them hang at once, as after a power loss; one after the other took 21 s each."""
@@ -180,7 +192,7 @@ def test_leftover_scan_queries_hosts_in_parallel_and_reports_in_inventory_order(
     assert found[hosts[1]] == (f"of {hosts[1]}",)
 
 
-def test_leftover_scan_times_out_on_a_hung_host_and_finishes_the_others(
+def test_scan_for_leftover_timers_times_out_on_a_hung_host_and_finishes_the_others(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("blackstart.drill.recover.TRACES_S", 0.3)
@@ -200,7 +212,7 @@ def test_leftover_scan_times_out_on_a_hung_host_and_finishes_the_others(
     assert found == {"a1": ("could not be checked: no answer within 0 s",)}
 
 
-def test_leftover_scan_skips_hosts_without_ssh(harness: Harness) -> None:
+def test_scan_for_leftover_timers_skips_hosts_without_ssh(harness: Harness) -> None:
     site = harness.site
     closed = site.inventory.nodes["nas1"].model_copy(update={"ssh": "none", "may_break": {}})
     nodes = {**site.inventory.nodes, "nas1": closed}
@@ -219,7 +231,9 @@ def test_leftover_scan_skips_hosts_without_ssh(harness: Harness) -> None:
     assert {"a1", "a2"} <= set(asked)
 
 
-def test_recover_records_each_step_in_the_journal(harness: Harness) -> None:
+def test_recover_command_logs_its_start_the_revert_the_timer_removal_and_its_end(
+    harness: Harness,
+) -> None:
     broken(harness, "nas-block", "1")
     harness.recover()
     assert harness.steps("1")[2:] == [

@@ -46,13 +46,15 @@ class Gone(Watcher):
         raise BrokenPipeError(errno.EPIPE, "Broken pipe")
 
 
-def test_recover_reverts_the_fault_when_its_output_pipe_is_closed(harness: Harness) -> None:
+def test_recover_command_reverts_the_fault_when_its_output_pipe_is_closed(harness: Harness) -> None:
     harness.watcher = Gone()
     assert roll_back(harness).unwritten == ""
     assert not harness.open()
 
 
-def test_recover_reverts_and_reports_when_the_journal_is_read_only(harness: Harness) -> None:
+def test_recover_command_reverts_the_fault_and_reports_a_read_only_drill_log(
+    harness: Harness,
+) -> None:
     def refuse(*_: object) -> None:
         raise OSError(errno.EROFS, "Read-only file system")
 
@@ -64,7 +66,7 @@ def test_recover_reverts_and_reports_when_the_journal_is_read_only(harness: Harn
 
 
 @pytest.mark.parametrize("after", range(6))
-def test_recover_reverts_when_the_disk_fills_at_any_journal_line(
+def test_recover_command_reverts_the_fault_when_the_disk_fills_while_logging(
     harness: Harness, after: int
 ) -> None:
     real, lines = os.write, []
@@ -85,7 +87,9 @@ def put_back_again(harness: Harness) -> bool:
     return all(item.proof.holds for item in harness.recover()) and not harness.open()
 
 
-def test_recover_reverts_when_a_full_disk_prevents_creating_the_lock(harness: Harness) -> None:
+def test_recover_command_reverts_the_fault_when_a_full_disk_prevents_creating_the_lock(
+    harness: Harness,
+) -> None:
     def refuse(*_: object) -> None:
         raise NO_SPACE
 
@@ -93,7 +97,9 @@ def test_recover_reverts_when_a_full_disk_prevents_creating_the_lock(harness: Ha
         roll_back(harness)
 
 
-def test_recover_continues_with_the_next_undo_after_an_exception(harness: Harness) -> None:
+def test_recover_command_reverts_the_next_fault_after_an_unexpected_exception(
+    harness: Harness,
+) -> None:
     broken(harness, "guest-stop", "2")
     real = harness.site.deadmen.disarm
     asked: list[str] = []
@@ -160,7 +166,7 @@ def test_unwritable_stdout_is_reported_once_and_the_command_continues(
     assert done.stderr.decode() == f"to the other stream\nlost: {said}"
 
 
-def test_background_printer_keeps_line_order() -> None:
+def test_background_printer_prints_lines_in_the_order_they_were_queued() -> None:
     @click.command()
     def talk() -> None:
         with BackgroundPrinter() as aside:

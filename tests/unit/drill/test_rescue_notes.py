@@ -33,7 +33,9 @@ def journal(root: Path) -> Reading:
     return read(root / "drills/one/journal.jsonl")
 
 
-def test_rescue_notes_are_saved_before_the_fault_is_planned(tmp_path: Path) -> None:
+def test_network_config_for_manual_recovery_is_saved_before_the_fault_is_injected(
+    tmp_path: Path,
+) -> None:
     made = drill(tmp_path, World(small_site()), a1=observed("# a1\nauto vmbr0\n"))
     with made.fault(power_cut("a1")):
         pass
@@ -45,7 +47,9 @@ def test_rescue_notes_are_saved_before_the_fault_is_planned(tmp_path: Path) -> N
     assert any("for manual recovery in" in note for note in made.observer.notes)
 
 
-def test_drill_is_refused_when_rescue_notes_cannot_be_saved(tmp_path: Path) -> None:
+def test_drill_is_refused_when_the_config_for_manual_recovery_cannot_be_saved(
+    tmp_path: Path,
+) -> None:
     world = World(small_site())
     made = drill(tmp_path, world, a1=unavailable("fstab: exit 1"))
     with pytest.raises(Refusal) as caught, made.fault(power_cut("a1")):
@@ -58,14 +62,16 @@ def test_drill_is_refused_when_rescue_notes_cannot_be_saved(tmp_path: Path) -> N
     assert not (tmp_path / "drills/one/rescue").exists()
 
 
-def test_plan_only_drill_saves_no_rescue_notes(tmp_path: Path) -> None:
+def test_dry_run_drill_does_not_save_the_config_for_manual_recovery(tmp_path: Path) -> None:
     made = drill(tmp_path, World(small_site()), plan_only=True, a1=unavailable("not asked"))
     with made.fault(power_cut("a1")):
         pass
     assert not journal(tmp_path).of("rescue.saved")
 
 
-def test_journal_records_why_each_guard_passed(tmp_path: Path) -> None:
+def test_drill_log_records_that_the_ups_safety_check_passed_because_no_ups_is_declared(
+    tmp_path: Path,
+) -> None:
     with drill(tmp_path, World(small_site()), plan_only=True).fault(power_cut("a1")):
         pass
     said = {entry.data["guard"]: entry.data for entry in journal(tmp_path).of("guard.answer")}

@@ -57,7 +57,7 @@ def unwind(harness: Harness, journal: Journal, plan: Plan) -> Proof:
     return Rollback(harness.site, journal, harness.watcher.note).revert(plan, PlannedUndo())
 
 
-def test_rollback_reverts_confirms_disarms_and_closes_in_order(
+def test_rollback_reverts_the_fault_and_confirms_it_before_removing_the_safety_timer(
     harness: Harness, journal: Journal, plan: Plan
 ) -> None:
     assert unwind(harness, journal, plan).holds
@@ -82,7 +82,7 @@ def test_failed_undo_command_is_resent_before_waiting_for_confirmation(
     assert harness.world.clock.now - began < 15.0
 
 
-def test_rollback_gives_up_on_a_failing_undo_and_leaves_the_deadman_armed(
+def test_rollback_gives_up_on_a_failing_undo_and_leaves_the_auto_revert_timer_armed(
     harness: Harness, journal: Journal, plan: Plan
 ) -> None:
     harness.world.lies.undo_fails["drop-nft-table"] = 10_000
@@ -129,7 +129,7 @@ class Halting:
 
 
 @pytest.mark.parametrize(("alive", "kind"), [(True, Rejected), (False, Unreachable)])
-def test_hung_undo_command_skips_the_rest_only_if_the_host_is_unresponsive(
+def test_hung_undo_command_skips_later_undo_commands_only_if_the_host_is_unresponsive(
     harness: Harness, plan: Plan, alive: bool, kind: type[DriverError]
 ) -> None:
     runner = Halting(alive=alive)
@@ -140,7 +140,7 @@ def test_hung_undo_command_skips_the_rest_only_if_the_host_is_unresponsive(
     assert runner.asked == [plan.undo[0].command(), "true", *others]
 
 
-def test_fault_stays_open_when_the_undo_succeeds_without_effect(
+def test_fault_stays_marked_active_when_the_undo_command_succeeds_without_effect(
     harness: Harness, journal: Journal, plan: Plan
 ) -> None:
     harness.world.lies.undo_swallowed = frozenset({"drop-nft-table"})
@@ -157,7 +157,7 @@ def test_revert_is_confirmed_when_the_undo_errors_but_took_effect(
     assert unwind(harness, journal, plan).holds
 
 
-def test_rollback_reverts_even_when_journal_and_output_are_unwritable(
+def test_rollback_reverts_the_fault_even_when_log_and_output_are_unwritable(
     harness: Harness, plan: Plan
 ) -> None:
     """The undo is sent, proven and stood down; only that it is closed cannot be said."""
@@ -190,7 +190,7 @@ def test_rollback_retries_after_an_unexpected_exception(
     assert not harness.world.differences_from_initial_state()
 
 
-def test_fault_stays_open_when_the_deadman_cannot_be_disarmed(
+def test_rollback_is_not_confirmed_when_the_auto_revert_timer_cannot_be_cancelled(
     harness: Harness, journal: Journal, plan: Plan
 ) -> None:
     rollback = Rollback(harness.site, journal, harness.watcher.note)
@@ -201,7 +201,7 @@ def test_fault_stays_open_when_the_deadman_cannot_be_disarmed(
     assert "fault.closed" not in steps(journal)
 
 
-def test_fault_stays_open_while_deadman_files_remain(
+def test_rollback_is_not_confirmed_while_auto_revert_timer_files_remain_on_the_host(
     harness: Harness, journal: Journal, plan: Plan, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left = ("/etc/systemd/system/blackstart-deadman-one.timer",)

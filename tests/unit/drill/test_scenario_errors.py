@@ -434,7 +434,7 @@ WRONG = {
 
 @pytest.mark.parametrize("plan_only", [True, False], ids=["plan", "armed"])
 @pytest.mark.parametrize("name", WRONG)
-def test_invalid_scenario_is_rejected_with_its_line_before_any_fault(
+def test_invalid_scenario_is_rejected_with_its_line_number_before_any_fault_is_injected(
     scene: Scene, name: str, plan_only: bool
 ) -> None:
     body, line, said = WRONG[name]
@@ -538,7 +538,7 @@ RIGHT = {
 
 @pytest.mark.parametrize("plan_only", [True, False], ids=["plan", "armed"])
 @pytest.mark.parametrize("name", RIGHT)
-def test_valid_scenario_runs_and_injects_unless_plan_only(
+def test_valid_scenario_injects_its_fault_except_in_a_dry_run(
     scene: Scene, name: str, plan_only: bool
 ) -> None:
     scene.run(RIGHT[name].lstrip("\n"), plan_only=plan_only)
@@ -635,7 +635,7 @@ ONLY_THEN = {
 
 
 @pytest.mark.parametrize("name", ONLY_THEN)
-def test_scenario_error_inside_the_fault_block_reverts_and_is_unproven(
+def test_scenario_error_during_a_fault_reverts_the_fault_and_leaves_the_drill_unproven(
     scene: Scene, name: str
 ) -> None:
     body, said = ONLY_THEN[name]
@@ -693,7 +693,9 @@ def test_scenario_that_catches_the_drill_error_does_not_pass(scene: Scene, name:
     assert not open_faults(scene.root / "drills", "lab")
 
 
-def test_duplicate_invariant_is_judged_once(scene: Scene) -> None:
+def test_recovery_check_listed_twice_in_a_scenario_gives_one_verdict_per_guest(
+    scene: Scene,
+) -> None:
     scene.run(RIGHT["the same twice"].lstrip("\n"))
     judged = read_journal(scene.root / "drills/one/journal.jsonl").of("judgement")
     targets = [it.data["target"] for it in judged if it.data["name"] == "guests-boot"]
@@ -711,14 +713,16 @@ def test_consecutive_drills_in_one_scenario_have_separate_verdicts(scene: Scene)
     assert told == {"one": {"dns1", "box", "lab"}, "one-2": {"dns2", "k1", "lab"}}
 
 
-def test_drill_is_refused_when_none_of_its_invariants_applies(scene: Scene) -> None:
+def test_drill_is_refused_when_none_of_its_recovery_checks_applies_to_the_inventory(
+    scene: Scene,
+) -> None:
     body = "with drill.fault(reboot(node)):\n    drill.recovers(dhcp_answers(), nodes_ready())\n"
     with pytest.raises(Refusal, match="no DHCP server; the inventory declares no k3s"):
         scene.run(body)
     assert not scene.touched
 
 
-def test_star_import_of_blackstart_provides_the_public_names() -> None:
+def test_star_import_of_the_package_provides_the_names_needed_to_write_a_scenario() -> None:
     names: dict[str, object] = {}
     exec("from blackstart import *", names)
     assert {"reboot", "everything_well", "Drill"} <= names.keys()

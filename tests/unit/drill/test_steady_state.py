@@ -27,7 +27,7 @@ def test_recovery_progress_does_not_count_a_stopped_guest_as_responding() -> Non
     assert told == ["1 of 3 probed targets respond; waiting for guest/k1"]
 
 
-def test_recovery_wait_ends_just_after_the_hold_time() -> None:
+def test_wait_for_recovery_ends_as_soon_as_targets_have_stayed_up_for_the_required_time() -> None:
     site = replace(site_of(World(shared_site())), poll_s=0.1)
     back_at = site.clock.monotonic() + 0.25
     probes: Any = SimpleNamespace(

@@ -45,7 +45,7 @@ def applied(given, command):
     return with_startup(given, **{names[it[1]]: it[2] for it in each})
 
 
-def test_longest_chain_explains_the_slowest_recovery():
+def test_critical_path_names_the_start_delay_behind_the_slowest_recovery():
     known = drilled(DNS_LATE)
     chain = longest_chain(known, REBOOT, "dns/maas")
     assert str(chain) == (
@@ -58,7 +58,7 @@ def test_longest_chain_explains_the_slowest_recovery():
     assert longest_chain(known, REBOOT).subject == longest.subject == "service/app2"
 
 
-def test_budgets_alone_give_no_critical_path_or_speedup():
+def test_no_critical_path_or_speedup_is_suggested_without_measured_boot_times():
     assert longest_chain(sources(DNS_LATE), REBOOT) is None
     assert suggest_speedups(sources(DNS_LATE), REBOOT) == ()
 
@@ -85,7 +85,9 @@ def test_no_speedup_is_suggested_for_a_well_configured_site(occasion):
         ("stop-timeout", SITE, "vault", "qm set 106 --startup order=7,down=30"),
     ],
 )
-def test_suggested_speedup_gains_the_time_that_it_promises(kind, given, deaf, command):
+def test_applying_a_suggested_startup_change_shortens_recovery_by_the_predicted_time(
+    kind, given, deaf, command
+):
     made = proposal(drilled(given, deaf=deaf), kind)
     assert re.fullmatch(command, made.command)
     assert made.host == "pve1"
@@ -101,12 +103,12 @@ def test_suggested_speedup_gains_the_time_that_it_promises(kind, given, deaf, co
     assert proposal(drilled(changed, deaf=deaf), kind) is None
 
 
-def test_suggested_start_delay_still_covers_the_guest_boot():
+def test_suggested_shorter_start_delay_is_still_longer_than_the_guest_takes_to_boot():
     up_s = int(proposal(drilled(LONG_DELAY), "start-delay").command.rpartition("=")[2])
     assert up_s > 16 + 6
 
 
-def test_speedup_never_starts_a_guest_before_its_storage():
+def test_suggested_startup_change_never_starts_a_guest_before_its_nas_storage():
     def on_the_nas(given, guest):
         return sites.with_guest(given, guest, scsi0="nas-vms:1/disk.raw,size=8G")
 
@@ -117,13 +119,13 @@ def test_speedup_never_starts_a_guest_before_its_storage():
     assert proposal(drilled(awaited), "start-delay") is not None
 
 
-def test_speedup_does_not_reorder_past_a_guest_that_others_need():
+def test_suggested_start_order_never_moves_a_guest_ahead_of_one_that_serves_storage():
     vault = str(SITE.inventory.guests["vault"].address)
     serving = sites.with_fstab(DNS_LATE, pve2=sites.fstab(sites.NOFAIL, vault))
     assert proposal(drilled(serving), "start-order") is None
 
 
-def test_speedups_for_incus_use_incus_autostart_settings():
+def test_suggested_startup_changes_for_incus_use_boot_autostart_settings():
     document = sites.document(10, 2)
     del document["proxmox"]
     for node in ("pve1", "pve2"):
@@ -150,7 +152,7 @@ def test_speedups_for_incus_use_incus_autostart_settings():
     ],
     ids=["succeeds late", "times out"],
 )
-def test_wait_online_speedup_waits_only_for_the_node_address(units, tmp_path):
+def test_suggested_fix_for_slow_networkd_wait_online_waits_only_for_the_node_ip(units, tmp_path):
     def made(given=SITE, waits_s=120):
         known = sources(given, pve1=journal_of_pve1(4, waits_s, **units), maas=journal_of_maas())
         return proposal(known, "slow-unit")

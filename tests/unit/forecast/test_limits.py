@@ -51,7 +51,7 @@ def only(*returns):
 
 
 @pytest.mark.parametrize("journal", [one_slow_boot, one_slow_shutdown])
-def test_too_wide_forecast_is_shown_as_unknown_and_not_scored(journal):
+def test_downtime_forecast_with_too_wide_a_range_is_shown_as_unknown_and_not_scored(journal):
     known = sources(pve1=journal())
     made = forecast(known, REBOOT)
     node = next(it for it in made.returns if it.subject == "node/pve1")
@@ -63,7 +63,7 @@ def test_too_wide_forecast_is_shown_as_unknown_and_not_scored(journal):
     assert longest_chain(known, REBOOT) is None
 
 
-def test_widely_varying_drills_report_only_the_last_recovery_time():
+def test_forecast_shows_only_the_last_recovery_time_when_past_drills_vary_widely():
     drills = [drill(GUEST_STOP, took=lambda it: it * 100), drill(GUEST_STOP)]
     guest = next(it for it in forecast(sources(drills=drills), GUEST_STOP).returns)
     assert (guest.back, guest.source) == (None, "recovery took 16s in the last drill")
@@ -72,7 +72,9 @@ def test_widely_varying_drills_report_only_the_last_recovery_time():
 @pytest.mark.parametrize(
     ("lower_s", "upper_s", "counted"), [(36, 2813, 0), (0, 12660, 0), (2, 240, 1), (900, 2400, 1)]
 )
-def test_stored_forecast_is_scored_only_if_it_was_narrow_enough(lower_s, upper_s, counted):
+def test_saved_forecast_counts_towards_accuracy_only_if_its_range_was_narrow_enough(
+    lower_s, upper_s, counted
+):
     back = Interval(lower_s=lower_s, likely_s=lower_s, upper_s=upper_s)
     made = only(Return(subject="node/pve1", basis=Basis.BOOTS, source="2 boots", back=back))
     scored = score(made, drill(REBOOT).measured)
@@ -80,7 +82,7 @@ def test_stored_forecast_is_scored_only_if_it_was_narrow_enough(lower_s, upper_s
 
 
 @pytest.mark.parametrize("everything", [False, True])
-def test_forecast_for_a_single_subject_prints_its_interval_once(everything):
+def test_downtime_forecast_for_a_single_host_prints_its_time_range_once(everything):
     back = Interval(lower_s=36, likely_s=40, upper_s=50)
     made = only(Return(subject="node/pve1", basis=Basis.BOOTS, source="2 boots", back=back))
     lines = report.lines(Expectation(forecast=made), everything=everything)

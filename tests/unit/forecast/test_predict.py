@@ -47,14 +47,14 @@ def measuring(past, **seen):
 # --- Sources.
 
 
-def test_without_measurements_the_budget_is_shown_as_a_limit_and_not_a_forecast():
+def test_unmeasured_service_shows_its_recovery_time_limit_instead_of_a_forecast():
     web = returns(sources(), REBOOT)["service/app2"]
     assert (web.basis, web.back, web.budget_s) == (Basis.BUDGET, None, 300)
     assert web.not_before_s >= 30, "maas has up=30"
     assert "not a forecast" in web.source
 
 
-def test_reboot_forecast_covers_the_guests_of_a_node_and_the_mounts_of_a_nas():
+def test_reboot_forecast_lists_the_guests_of_a_hypervisor_and_the_mounts_of_a_nas():
     names = returns(sources(), REBOOT)
     assert {"node/pve1", "guest/maas", "dns/maas", "dhcp/maas", "mount/pve1-vms"} <= {*names}
     assert not {"guest/k3s1", "dns/dns2", "mount/pve2-vms"} & {*names}, "k3s1 keeps its lease"
@@ -62,7 +62,7 @@ def test_reboot_forecast_covers_the_guests_of_a_node_and_the_mounts_of_a_nas():
     assert {*nas} == {"node/nas1", "mount/pve1-vms", "mount/pve2-vms"}
 
 
-def test_more_drills_of_an_operation_narrow_its_forecast():
+def test_downtime_forecast_range_narrows_as_more_reboot_drills_are_recorded():
     widths = []
     for count in (1, 2, 3, 20):
         known = sources(drills=[drill(REBOOT)] * count)

@@ -93,7 +93,9 @@ def site(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Site:
     return Site(pytester, monkeypatch)
 
 
-def test_power_command_rereads_a_section_that_timed_out(site: Site, monkeypatch) -> None:
+def test_power_command_retries_a_timed_out_read_of_the_ups_configuration(
+    site: Site, monkeypatch
+) -> None:
     hosts = HEALTHY.hosts()
     late = Observed(source="ssh pve1", error=NOT_REACHED)
     site.of(HEALTHY).hosts = lambda: (
@@ -116,7 +118,9 @@ def ending(check: str, home: Home) -> Found | Unproven | None:
     return None
 
 
-def test_power_is_go_for_a_healthy_site_and_cites_its_inputs(site: Site) -> None:
+def test_power_command_prints_go_and_the_sources_of_its_timings_for_a_healthy_site(
+    site: Site,
+) -> None:
     code, output = site.of(HEALTHY).power()
     assert code == 0, output
     assert output.startswith("GO        power failure on home: everything comes back")
@@ -135,7 +139,9 @@ def test_power_is_go_for_a_healthy_site_and_cites_its_inputs(site: Site) -> None
     assert lines(output, "next")[0].endswith("verify --before cold-start --inventory home.yaml")
 
 
-def test_power_reports_a_dead_window_with_its_fix_and_shortest_outage_sequence(site: Site) -> None:
+def test_power_command_prints_no_go_and_a_fix_when_mains_return_can_leave_hosts_off(
+    site: Site,
+) -> None:
     code, output = site.of(DEAD_WINDOW).power("--json", "out.json", "--svg", "out.svg")
     assert code == 1
     assert output.startswith("NO-GO     power failure on home: 1 dead window")
@@ -159,7 +165,7 @@ def test_power_reports_a_dead_window_with_its_fix_and_shortest_outage_sequence(s
     assert len(svg.findall(".//*[@class='dead']")) == len(sites.NODES) + 1  # and the legend
 
 
-def test_power_reports_shutdown_time_and_battery_time_when_the_battery_is_too_short(
+def test_power_command_prints_needed_and_available_time_when_the_battery_is_too_short(
     site: Site,
 ) -> None:
     code, output = site.of(SHORT_BATTERY).power()
@@ -169,14 +175,14 @@ def test_power_reports_shutdown_time_and_battery_time_when_the_battery_is_too_sh
     ]
 
 
-def test_power_forecast_is_unproven_when_polling_timing_decides_the_outcome() -> None:
+def test_power_forecast_is_unproven_when_the_outcome_depends_on_ups_polling_timing() -> None:
     forecast = sites.forecast(HEALTHY.setup())
     close = forecast.outlook.windows[0].model_copy(update={"close_calls": ("pve1",)})
     told = forecast.outlook.model_copy(update={"windows": (close,)})
     assert forecast.model_copy(update={"outlook": told}).verdict == "unproven"
 
 
-def test_power_is_unproven_when_the_site_is_unreachable(site: Site) -> None:
+def test_power_command_is_unproven_when_the_site_is_unreachable(site: Site) -> None:
     def nobody() -> None:
         raise Unreachable("no route to host")
 
@@ -187,7 +193,7 @@ def test_power_is_unproven_when_the_site_is_unreachable(site: Site) -> None:
 
 @pytest.mark.parametrize("key", ["battery.runtime", "battery.runtime.low"])
 @pytest.mark.parametrize("value", ["65535", "-1", "0", None])
-def test_power_is_unproven_when_the_ups_reports_an_implausible_runtime(
+def test_power_command_is_unproven_when_the_ups_reports_an_implausible_runtime(
     site: Site, key: str, value: str | None
 ) -> None:
     home = Home(values={key: value})
@@ -206,7 +212,9 @@ def test_power_is_unproven_when_the_ups_reports_an_implausible_runtime(
 
 
 @pytest.mark.parametrize("check", OURS)
-def test_each_power_check_fails_only_for_its_own_cause_with_a_fix_and_sources(check: str) -> None:
+def test_ups_misconfiguration_fails_exactly_one_power_check_with_a_fix_and_evidence(
+    check: str,
+) -> None:
     assert ending(check, HEALTHY) is None
     found = ending(check, RED[check])
     assert isinstance(found, Found)
@@ -224,7 +232,7 @@ def test_nas_shutdown_order_check_passes_when_the_nas_stops_last() -> None:
     ("home", "verdict"),
     [(replace(HEALTHY, cycles_on_mains=None), "unproven"), (DEAD_WINDOW, "fail")],
 )
-def test_dead_window_finding_does_not_block_go_in_verify(
+def test_verify_stays_go_when_hosts_could_stay_off_after_a_badly_timed_mains_return(
     site: Site, home: Home, verdict: str
 ) -> None:
     """No host shows whether a UPS cycles on mains, so every site begins with that unproven."""
@@ -254,7 +262,9 @@ def test_power_forecast_uses_shutdown_times_measured_in_drills(
     assert any("(drill 7)" in line for line in found["battery_outlasts_the_shutdown"].evidence)
 
 
-def test_monitored_but_undeclared_ups_is_unproven(site: Site) -> None:
+def test_power_check_is_unproven_when_hosts_monitor_a_ups_missing_from_the_inventory(
+    site: Site,
+) -> None:
     found = site.of(HEALTHY, ups=False).findings()
     (unproven,) = (it for it in found if not it.not_applicable)
     assert (unproven.check, unproven.verdict) == ("power_failure_has_no_dead_window", "unproven")
@@ -301,7 +311,7 @@ def looks():
 """
 
 
-def test_verify_prints_the_dead_window_and_saves_the_forecast_beside_the_drills(
+def test_verify_warns_when_mains_return_can_leave_hosts_off_and_saves_the_power_forecast(
     tmp_path: Path,
 ) -> None:
     (tmp_path / "checks").mkdir()
@@ -317,13 +327,15 @@ def test_verify_prints_the_dead_window_and_saves_the_forecast_beside_the_drills(
     assert (tmp_path / "old/power/home.json").exists()
 
 
-def test_damaged_power_forecast_file_is_reported_on_the_pages(site: Site) -> None:
+def test_corrupt_power_forecast_file_is_reported_as_unreadable_in_the_html_reports(
+    site: Site,
+) -> None:
     site.of(HEALTHY).power()
     (site.path / "reports/power/home.json").write_text("{")
     assert all("home.json cannot be read" in page for page in site.pages())
 
 
-def test_power_chart_marks_an_unproven_window_as_doubtful() -> None:
+def test_power_chart_draws_a_time_range_with_an_unknown_outcome_as_doubtful() -> None:
     svg = render_svg_file(sites.forecast(replace(HEALTHY, cycles_on_mains=None).setup()))
     assert (svg.count('class="doubt"'), svg.count('class="dead"')) == (len(sites.NODES) + 1, 1)
 

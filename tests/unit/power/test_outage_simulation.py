@@ -72,7 +72,7 @@ def test_machines_return_by_themselves_after_a_full_ups_shutdown_cycle() -> None
     ],
     ids=["on battery", "low, before FSD", "from FSD to the hook", "off delay", "outlets off"],
 )
-def test_outage_outcome_depends_on_the_stage_in_which_mains_returns(
+def test_early_mains_return_leaves_hosts_off_only_if_the_ups_then_skips_its_power_cycle(
     seconds: float, stopped: bool, lost_if_deaf: bool
 ) -> None:
     good, deaf = play(site(), back(seconds)), play(site(ups=DEAF), back(seconds))
@@ -81,21 +81,21 @@ def test_outage_outcome_depends_on_the_stage_in_which_mains_returns(
     assert causes(deaf.lost) == dict.fromkeys(ALL * lost_if_deaf, "ignores-cut-on-mains")
 
 
-def test_polling_phase_shifts_shutdown_within_the_poll_intervals() -> None:
+def test_simulated_shutdown_start_varies_with_the_timing_of_ups_polling() -> None:
     stops = [when(play(site(), back(999), it), "pve1", "stopping") for it in (0, 1)]
     assert stops == [[305], [317]]
     assert play(site(ups=DEAF), back(302), 0).lost
     assert not play(site(ups=DEAF), back(306), 1).lost
 
 
-def test_secondary_without_a_primary_shuts_down_after_hostsync() -> None:
+def test_nut_secondary_without_a_primary_shuts_down_after_the_hostsync_timeout() -> None:
     setup = site(nas1={"primary": False})
     assert when(play(setup, back(999)), "pve1", "stopping") == [303.5 + 20 + 5]
     assert not row(play(setup, back(315)), "pve1"), "it calms down"
 
 
 @pytest.mark.parametrize(("version", "at_s"), [("2.8.0", [351]), ("2.8.1", []), ("2.8.5", [359])])
-def test_secondary_that_stays_logged_in_delays_the_primary_shutdown(
+def test_nut_secondary_that_stays_logged_in_delays_the_shutdown_of_the_primary(
     version: str, at_s: list[float]
 ) -> None:
     setup = site(pve1={"stays_logged_in": True, "version": version})
@@ -124,7 +124,7 @@ def test_upssched_timer_is_cancelled_on_mains_return_only_if_configured() -> Non
         assert bool(play(setup, back(30)).lost) != cancelled
 
 
-def test_secondary_that_reboots_during_fsd_shuts_down_again() -> None:
+def test_nut_secondary_that_reboots_during_a_forced_shutdown_shuts_down_again() -> None:
     setup = site(ups=DEAF, every={"reboots_after_s": 20, "boot_s": 10}, nas1={"final_delay_s": 90})
     outcome = play(setup, EARLY)
     assert when(outcome, "pve1", "stopping") == [21, 76]
@@ -138,7 +138,7 @@ def test_client_shutdown_hangs_on_unmount_until_the_nas_returns() -> None:
     assert is_well(outcome)
 
 
-def test_last_state_policy_restarts_a_machine_that_was_waiting_to_reboot() -> None:
+def test_bios_last_state_policy_restarts_a_machine_that_lost_power_waiting_to_reboot() -> None:
     assert is_well(play(site(pve2={"restore_policy": "LastState", "reboots_after_s": 80}), EARLY))
 
 
@@ -342,7 +342,7 @@ CUTS: list[tuple[str, str, PowerSetup, History, str]] = [
         for it in cases
     ],
 )
-def test_each_power_loss_cause_has_a_fix_that_prevents_it(  # noqa: PLR0917
+def test_suggested_fix_keeps_the_machine_from_staying_off_or_losing_power_uncleanly(  # noqa: PLR0917
     kind: str, cause: str, name: str, setup: PowerSetup, history: History, words: str
 ) -> None:
     loss = getattr(play(setup, history), kind)[name]
@@ -355,11 +355,11 @@ def test_each_power_loss_cause_has_a_fix_that_prevents_it(  # noqa: PLR0917
     assert name not in {*fixed.lost, *fixed.hard_cut, *fixed.unproven}
 
 
-def test_every_power_loss_cause_has_a_test_case() -> None:
+def test_every_known_cause_of_a_machine_staying_off_or_losing_power_has_a_test_case() -> None:
     assert {it[0] for it in LOSSES + CUTS} == set(CAUSES)
 
 
-def test_suggested_poweroff_wait_is_safe_in_a_long_outage() -> None:
+def test_suggested_nut_poweroff_wait_still_brings_all_hosts_back_after_a_long_outage() -> None:
     fixed = apply_edits(site(ups=DEAF), play(site(ups=DEAF), EARLY).lost["pve1"].edits)
     assert all(is_well(play(fixed, back(999), phase)) for phase in (0, 0.5, 1))
 
@@ -387,19 +387,21 @@ def test_unknown_ups_behaviour_is_unproven_only_where_it_affects_the_outcome() -
     ],
     ids=str,
 )
-def test_unknown_setting_makes_only_its_own_machine_unproven(changes: dict[str, Any]) -> None:
+def test_unknown_shutdown_setting_makes_the_outage_result_unproven_for_that_machine_only(
+    changes: dict[str, Any],
+) -> None:
     outcome = play(site(pc=changes, pve2={"restore_policy": "LastState"}), back(999))
     assert (list(outcome.unproven), list(outcome.lost)) == (["pc"], ["pve2"])
     assert " of pc is not known" in outcome.unproven["pc"]
 
 
-def test_timer_with_an_unrecognised_script_is_unproven_once_it_fires() -> None:
+def test_outage_result_is_unproven_once_an_upssched_timer_runs_an_unknown_script() -> None:
     setup = site(pve2={"timers": (timer(60, "unknown"),)})
     assert is_well(play(setup, back(30)))
     assert list(play(setup, back(99)).unproven) == ["pve2"]
 
 
-def test_outage_is_unproven_when_the_ups_server_is_not_a_declared_node() -> None:
+def test_outage_result_is_unproven_when_the_ups_server_is_not_in_the_inventory() -> None:
     setup = PowerSetup(supplies={"ups": ups(host="10.0.0.9")}, machines={"pc": machine()})
     outcome = play(setup, back(400))
     assert "10.0.0.9, which is not a declared node" in outcome.unproven["pc"]

@@ -20,11 +20,11 @@ from tests.unit.power.sites import UNSEEN, random_history, random_site, site, ti
 DEAF = {"cycles_on_mains": False}
 
 
-def test_power_outlook_is_empty_without_a_ups() -> None:
+def test_power_forecast_is_empty_without_a_ups() -> None:
     assert calculate_outlook(PowerSetup(supplies={}, machines={})) == PowerOutlook()
 
 
-def test_power_outlook_of_a_healthy_site_has_no_dead_window() -> None:
+def test_power_forecast_of_a_healthy_site_has_all_hosts_return_whenever_mains_returns() -> None:
     ahead = calculate_outlook(site())
     assert [str(it) for it in ahead.windows] == [
         "If mains power returns at any time: every machine comes back by itself."
@@ -37,7 +37,7 @@ def test_power_outlook_of_a_healthy_site_has_no_dead_window() -> None:
     assert (runtime.of, runtime.value, runtime.source) == ("ups/ups", "10m00s", "test")
 
 
-def test_dead_window_spans_from_forced_shutdown_to_the_outlet_cut() -> None:
+def test_hosts_stay_off_if_mains_returns_between_forced_shutdown_and_the_ups_outlet_cut() -> None:
     ahead = calculate_outlook(site(ups=DEAF))
     before, dead, after = ahead.windows
     assert str(dead) == (
@@ -53,25 +53,27 @@ def test_dead_window_spans_from_forced_shutdown_to_the_outlet_cut() -> None:
 
 
 @pytest.mark.parametrize("changes", [{"supply": None, "watches": None}, {"watches": None}], ids=str)
-def test_machine_without_ups_protection_is_an_expected_loss(changes: dict[str, Any]) -> None:
+def test_power_cut_to_a_machine_without_ups_protection_is_not_reported_as_unexpected(
+    changes: dict[str, Any],
+) -> None:
     ahead = calculate_outlook(site(pc=changes))
     assert list(ahead.windows[-1].hard_cut) == ["pc"]
     assert not any(it.has_unexpected_loss for it in ahead.windows)
 
 
-def test_outlook_reports_a_shutdown_that_outlasts_the_battery() -> None:
+def test_power_forecast_reports_a_shutdown_that_outlasts_the_battery() -> None:
     ahead = calculate_outlook(site(ups={"low_s": 180}, pve1={"stop_s": 233}))
     (need,) = (it for it in ahead.needs if it.battery_runs_out)
     assert str(need) == "pve1 needs 4m10s to shut down, and has 3m00s of battery to do it."
     assert "override.battery.runtime.low = 300" in need.fix
 
 
-def test_shutdown_started_by_a_timer_has_the_rest_of_the_battery() -> None:
+def test_shutdown_started_by_an_upssched_timer_may_use_all_remaining_battery_runtime() -> None:
     ahead = calculate_outlook(site(nas1={"timers": (timer(60, "force"),)}))
     assert {it.gives_s for it in ahead.needs} == {540}
 
 
-def test_outlook_reports_an_outlet_cut_before_a_secondary_has_stopped() -> None:
+def test_power_forecast_reports_a_ups_outlet_cut_before_a_secondary_has_shut_down() -> None:
     (race,) = calculate_outlook(site(pc={"stop_s": 100})).early_cuts
     assert (race.machine, race.other, race.late_s) == ("pc", "ups", 20)
     assert "on nas1 set FINALDELAY" in race.fix
@@ -80,7 +82,7 @@ def test_outlook_reports_an_outlet_cut_before_a_secondary_has_stopped() -> None:
     assert "nodes.pc.stop_budget" in race.unproven
 
 
-def test_outlook_reports_a_nas_that_stops_before_its_clients() -> None:
+def test_power_forecast_reports_a_nas_that_shuts_down_before_its_clients() -> None:
     races = calculate_outlook(site(nas1={"final_delay_s": 5})).nas_first
     assert [(it.machine, it.other, it.late_s) for it in races] == [
         ("pve1", "nas1", 15),
@@ -88,18 +90,18 @@ def test_outlook_reports_a_nas_that_stops_before_its_clients() -> None:
     ]
 
 
-def test_outcome_that_depends_on_polling_is_a_close_call() -> None:
+def test_power_forecast_flags_a_host_whose_clean_shutdown_depends_on_ups_polling_timing() -> None:
     assert calculate_outlook(site(ups={"low_s": 73})).windows[-1].close_calls == ("nas1",)
 
 
-def test_outlook_finds_a_loss_even_when_battery_runtime_is_unknown() -> None:
+def test_power_forecast_finds_hosts_that_stay_off_even_when_battery_runtime_is_unknown() -> None:
     shortest = calculate_outlook(site(ups={"runtime_s": UNSEEN, **DEAF})).shortest
     assert shortest
     assert [it.what for it in shortest.history] == ["mains-fail", "battery-low", "mains-return"]
     assert list(shortest.outcome.lost) == ["nas1", "pve1", "pve2"]
 
 
-def test_outlook_finds_a_loss_that_needs_a_second_mains_failure() -> None:
+def test_power_forecast_finds_a_host_that_stays_off_only_after_a_second_mains_failure() -> None:
     ahead = calculate_outlook(random_site(Random(227)))
     assert not any(it.lost for it in ahead.windows)
     assert ahead.shortest
@@ -108,7 +110,7 @@ def test_outlook_finds_a_loss_that_needs_a_second_mains_failure() -> None:
 
 @pytest.mark.parametrize("wrong", [65535, -1, 0, None, float("nan"), UNSEEN], ids=repr)
 @pytest.mark.parametrize("field", ["runtime_s", "low_s", "off_delay_s"])
-def test_implausible_ups_value_makes_the_outlook_unproven(field: str, wrong: Any) -> None:
+def test_implausible_ups_value_makes_the_power_forecast_unproven(field: str, wrong: Any) -> None:
     setup = site(ups={field: wrong, **DEAF}, pc={"supply": None, "watches": None})
     ahead = calculate_outlook(setup)
     (number,) = (it for it in ahead.numbers if it.missing)
@@ -143,7 +145,7 @@ def _hide(setup: PowerSetup, dice: Random) -> PowerSetup:
     return PowerSetup.model_validate(data)
 
 
-def test_suggested_fixes_prevent_the_loss_in_random_outage_sequences() -> None:
+def test_suggested_fixes_keep_hosts_from_staying_off_in_random_power_outages() -> None:
     fixes = 0
     for seed in range(1000):
         dice = Random(seed)
@@ -159,7 +161,7 @@ def test_suggested_fixes_prevent_the_loss_in_random_outage_sequences() -> None:
     assert fixes > 500
 
 
-def test_outcomes_proven_with_partial_data_match_those_with_full_data() -> None:
+def test_outage_results_proven_with_partial_settings_match_those_with_all_settings() -> None:
     told = 0
     for seed in range(200):
         dice = Random(seed)
@@ -173,7 +175,9 @@ def test_outcomes_proven_with_partial_data_match_those_with_full_data() -> None:
 
 
 @pytest.mark.parametrize("seed", range(18))
-def test_outlook_windows_agree_with_the_outage_simulation(seed: int) -> None:
+def test_power_forecast_agrees_with_step_by_step_outage_simulation_on_random_sites(
+    seed: int,
+) -> None:
     dice = Random(seed)
     setup = random_site(dice) if seed % 3 else _hide(random_site(dice), dice)
     ahead = calculate_outlook(setup)
@@ -194,7 +198,9 @@ def test_outlook_windows_agree_with_the_outage_simulation(seed: int) -> None:
 @pytest.mark.parametrize(
     "setup", [site(ups=DEAF), site(pve2={"timers": (timer(60, "stop"),)})], ids=["UPS", "timer"]
 )
-def test_window_edges_hold_beyond_their_margin_for_any_polling_phase(setup: PowerSetup) -> None:
+def test_power_forecast_holds_for_any_ups_polling_timing_outside_its_error_margins(
+    setup: PowerSetup,
+) -> None:
     ahead = calculate_outlook(setup)
     for edge in (it.start for it in ahead.windows[1:]):
         for seconds in (edge.at_s - edge.margin_s - 0.1, edge.at_s + edge.margin_s + 0.1):

@@ -28,7 +28,7 @@ def world() -> World:
     return World(site_for(FAMILY))
 
 
-def test_power_history_fault_is_rejected_outside_the_rack(world: World) -> None:
+def test_staged_mains_outage_is_rejected_outside_the_virtual_test_rack(world: World) -> None:
     with pytest.raises(Rejected, match="only runs on the rack"):
         fault_of(FAMILY).plan(simulated_site(world))
 
@@ -55,7 +55,7 @@ def test_outage_step_that_names_an_unknown_machine_is_rejected(world: World) -> 
         fault.plan(site_of(world))
 
 
-def test_power_history_is_rejected_until_the_previous_one_is_reverted(world: World) -> None:
+def test_staged_mains_outage_is_rejected_until_the_previous_one_is_reverted(world: World) -> None:
     site, fault = site_of(world), fault_of(FAMILY)
     plan = fault.plan(site)
     fault.inject(site, plan)
@@ -65,7 +65,7 @@ def test_power_history_is_rejected_until_the_previous_one_is_reverted(world: Wor
     assert fault.plan(site).parameters["lost"] == []
 
 
-def test_power_history_is_rejected_when_the_ups_values_are_unknown(world: World) -> None:
+def test_staged_mains_outage_is_rejected_when_the_ups_values_are_unknown(world: World) -> None:
     site = site_of(world)
     hosts = {name: facts for name, facts in site.host_boots().items() if name == "box"}
     fault = power_history("lab", mains_fail(), mains_return(after_s=5))
@@ -73,7 +73,9 @@ def test_power_history_is_rejected_when_the_ups_values_are_unknown(world: World)
         fault.plan(replace(site, host_boots=lambda: hosts))
 
 
-def test_predicted_power_loss_and_its_fix_are_shown_before_injection(tmp_path: Path) -> None:
+def test_host_predicted_to_stay_off_is_shown_with_a_fix_before_the_outage_is_injected(
+    tmp_path: Path,
+) -> None:
     harness = Harness(tmp_path, World(site_for(FAMILY), Lies(restore_policy={"a1": "LastState"})))
     assert harness.run(fault_of(FAMILY)) == "fail"
     notes = harness.watcher.notes
@@ -92,7 +94,7 @@ def test_predicted_power_loss_and_its_fix_are_shown_before_injection(tmp_path: P
     ],
     ids=["orderly", "the monitor slept", "never came to rest", "a hung shutdown is a loss"],
 )
-def test_power_history_is_confirmed_only_if_nut_reacted_and_the_outage_ended(
+def test_staged_mains_outage_counts_as_injected_only_if_nut_reacted_and_mains_returned(
     world: World, states: str, trouble: str, holds: bool
 ) -> None:
     site, fault = site_of(world), fault_of(FAMILY)

@@ -50,7 +50,7 @@ def test_shutdownexit_is_trusted_only_from_nut_2_8_5(version: str, right: str) -
     assert forecast(parts, stop="90s").verdict == right
 
 
-def test_nfs_client_that_outlasts_its_server_at_shutdown_is_reported() -> None:
+def test_power_forecast_reports_an_nfs_client_still_shutting_down_after_its_server_stops() -> None:
     """systemd/systemd 6115."""
     mounted = {"mounted +": "192.0.2.12:/vms /mnt/vms nfs4 rw,hard 0 0"}
     (problem,) = forecast(mounted, stop="25s").problems("nas")
@@ -66,13 +66,13 @@ def test_nfs_client_that_outlasts_its_server_at_shutdown_is_reported() -> None:
     ],
     ids=["networkupstools/nut 731", "networkupstools/nut 983", "networkupstools/nut 2190"],
 )
-def test_implausible_battery_runtime_leaves_the_battery_unproven(upsc: str) -> None:
+def test_battery_check_is_unproven_when_the_ups_reports_an_implausible_runtime(upsc: str) -> None:
     told = forecast({"a2: upsc": upsc})
     assert {gap.machine for gap in told.gaps("battery")} == {"a1", "a2"}
     assert not told.problems()
 
 
-def test_synology_without_ups_clients_need_not_cut_the_outlets() -> None:
+def test_ups_outlet_cut_check_passes_on_a_synology_nas_without_ups_clients() -> None:
     settings = 'ups_enabled="yes"\nups_safeshutdown="no"'
     given = powered({"inventory": "", "file /usr/syno/etc/ups/synoups.conf": settings})
     given["host_boots"]["nas"] = given["host_boots"]["a2"]

@@ -50,7 +50,7 @@ def timed(script: str, rules: str = "AT ONLINE * CANCEL-TIMER early") -> dict[st
     }
 
 
-def test_power_setup_is_built_from_a_healthy_primary_and_secondary() -> None:
+def test_ups_timings_and_roles_are_read_from_a_healthy_nut_primary_and_secondary() -> None:
     made = setup(PAIR | declared("cycles_on_mains: true"))
     supply, a1, a2 = made.supplies["cellar"], made.machines["a1"], made.machines["a2"]
     numbers = (supply.runtime_s, supply.low_s, supply.off_delay_s, supply.on_delay_s, supply.poll_s)
@@ -69,7 +69,9 @@ def test_power_setup_is_built_from_a_healthy_primary_and_secondary() -> None:
 
 
 @pytest.mark.parametrize("parts", [{"inventory": "{}"}, {"nut installed": ""}])
-def test_power_setup_has_no_supplies_without_a_ups(parts: dict[str, str]) -> None:
+def test_power_model_has_no_ups_when_none_is_declared_or_nut_is_not_installed(
+    parts: dict[str, str],
+) -> None:
     made = setup(parts)
     assert made.supplies == {}
     a1 = made.machines["a1"]
@@ -84,13 +86,13 @@ def test_host_is_assumed_to_be_fed_by_the_ups_that_it_monitors(inventory: str) -
     assert "assumed to feed a1, a2" in made.supplies["ups"].runtime_s.source
 
 
-def test_undeclared_ups_server_is_read_through_its_secondary() -> None:
+def test_ups_values_are_read_through_a_nut_secondary_when_the_server_is_not_declared() -> None:
     line = f"MONITOR ups@192.0.2.99 1 monuser {PASSWORD} slave"
     made = setup({"nut secondary": "", "file /etc/nut/upsmon.conf -MONITOR": line})
     assert (made.supplies["ups"].host, made.supplies["ups"].low_s.value) == ("192.0.2.99", 180)
 
 
-def test_unreachable_host_is_marked_unread_and_not_as_unmonitored() -> None:
+def test_unreachable_host_has_unknown_ups_monitoring_rather_than_none() -> None:
     gone = unknown_record(HostBootFacts, "ssh a1", "No route to host")
     made = build_power_setup(site(ups={"host": "a2", "name": "ups"}), {"a1": gone}, {})
     assert "No route to host" in made.machines["a1"].unread
@@ -138,7 +140,7 @@ def test_declared_low_battery_duration_overrides_the_ups_estimate() -> None:
 
 
 @pytest.mark.parametrize(("commands", "cycles"), [("load.off", False), ("shutdown.return", None)])
-def test_ups_cannot_cycle_on_mains_only_if_it_lacks_the_command(
+def test_ups_is_known_not_to_power_cycle_on_mains_only_if_it_lacks_shutdown_return(
     commands: str, cycles: bool | None
 ) -> None:
     assert alone({"upscmd": commands}).supplies["ups"].cycles_on_mains.value is cycles
@@ -160,7 +162,7 @@ def test_cyberpower_delays_are_rounded_down_to_whole_minutes() -> None:
         ({UPSMON: "POWERDOWNFLAG /run/nut/killpower"}, True),
     ],
 )
-def test_shutdown_hook_runs_only_if_it_is_installed_and_enabled(
+def test_nut_shutdown_hook_counts_as_active_only_if_installed_and_enabled(
     parts: dict[str, str], runs: bool
 ) -> None:
     assert alone(parts).machines["a1"].monitor.runs_hook.value is runs
@@ -178,7 +180,7 @@ def test_shutdown_hook_runs_only_if_it_is_installed_and_enabled(
         ("/usr/local/bin/missing", None),
     ],
 )
-def test_shutdowncmd_is_classified_by_whether_it_stops_the_host(
+def test_nut_shutdowncmd_counts_as_stopping_the_host_only_if_it_really_powers_off(
     command: str, stops: bool | None
 ) -> None:
     script = f"#!/bin/bash\nTOKEN={PASSWORD}\nqm shutdown 100\nshutdown -h now"
@@ -209,14 +211,16 @@ def test_upssched_timer_counts_only_if_upsmon_may_create_its_pipe(
     assert bool(alone(parts | change).machines["a1"].monitor.timers) == starts
 
 
-def test_power_setup_includes_minsupplies_and_the_hook_timeout() -> None:
+def test_nut_minsupplies_zero_and_the_distro_shutdown_hook_timeout_are_read() -> None:
     made = alone({UPSMON: "MINSUPPLIES 0", "file /etc/os-release": "ID=fedora\nVERSION_ID=42"})
     monitor = made.machines["a1"].monitor
     assert (monitor.ignores_ups, monitor.hook_timeout_s) == (True, 45)
 
 
 @pytest.mark.parametrize(("written", "seconds"), [("20", 20), ('"1m"', 60), ("soon", 0)])
-def test_poweroff_wait_is_parsed_into_seconds(written: str, seconds: float | None) -> None:
+def test_nut_poweroff_wait_setting_is_parsed_into_seconds(
+    written: str, seconds: float | None
+) -> None:
     made = alone({NUT_CONF: f"POWEROFF_WAIT={written}"})
     assert made.machines["a1"].monitor.reboots_after_s == seconds
 
@@ -251,7 +255,7 @@ def test_upssched_timer_counts_only_if_upsmon_starts_it() -> None:
     assert alone(silent).machines["a1"].monitor.timers == ()
 
 
-def test_power_setup_is_built_from_apcupsd_configuration() -> None:
+def test_ups_timings_and_shutdown_timer_are_read_from_apcupsd_configuration() -> None:
     made = setup({"apcupsd": "", "file /etc/apcupsd/apcupsd.conf +": "TIMEOUT 60"})
     supply, monitor = made.supplies["ups"], made.machines["a1"].monitor
     assert (supply.runtime_s.value, supply.low_s.value, supply.off_delay_s.value) == (1200, 180, 90)
@@ -269,7 +273,7 @@ def test_power_setup_is_built_from_apcupsd_configuration() -> None:
         ((), None, None, None),
     ],
 )
-def test_stop_time_is_the_longest_measurement_or_else_the_budget(
+def test_host_shutdown_time_is_the_longest_measured_or_else_the_declared_limit(
     journal: tuple[float, ...], drilled: float | None, budget: str | None, seconds: float | None
 ) -> None:
     nodes = document()["nodes"]
@@ -279,7 +283,7 @@ def test_stop_time_is_the_longest_measurement_or_else_the_budget(
     assert made.machines["a1"].stop_s.value == seconds
 
 
-def test_stop_time_is_unknown_after_a_hung_shutdown_in_a_drill() -> None:
+def test_host_shutdown_time_is_unknown_after_a_hung_shutdown_in_a_drill() -> None:
     hung = Observed[float](source="drill", error="a1 was not off after 10m00s")
     made = build_power_setup(site(), {"a1": but(shutdowns=(40.0,))}, {}, {"a1": hung})
     assert made.machines["a1"].stop_s == hung
@@ -315,7 +319,7 @@ def test_implausible_battery_runtime_makes_the_battery_margin_unproven(wrong: st
     assert (gives(wrong), gives("600")) == (None, 180)
 
 
-def test_sleeps_in_shutdown_scripts_add_to_the_delays() -> None:
+def test_sleep_commands_in_ups_shutdown_scripts_are_added_to_the_modelled_delays() -> None:
     assert (
         alone(timed("sleep 1m; upsmon -c fsd")).machines["a1"].monitor.timers[0].after_s.value == 90
     )
@@ -329,7 +333,7 @@ def test_sleeps_in_shutdown_scripts_add_to_the_delays() -> None:
 
 
 @pytest.mark.parametrize("check", checks_in("test_ups"))
-def test_ups_checks_pass_on_a_healthy_primary_and_secondary(check: str) -> None:
+def test_ups_checks_pass_on_a_healthy_nut_primary_and_secondary(check: str) -> None:
     """With a repeater for a driver, which lists no command that cycles the outlets."""
     supply = (
         "{host: a2, name: ups, feeds: [a1, a2, switch], secondaries: [a1], cycles_on_mains: true}"

@@ -59,7 +59,9 @@ def nothing_read() -> Forecast:
     return calculate(document, {name: unreachable(it) for name, it in HOST_KEYS.items()})
 
 
-def test_power_output_has_one_unproven_line_per_cause(nothing_read: Forecast) -> None:
+def test_power_command_prints_each_reason_for_unreadable_hosts_once_with_its_fix(
+    nothing_read: Forecast,
+) -> None:
     assert nothing_read.verdict == "unproven"
     lines = unproven_lines(nothing_read)
     fixes = ("`ssh:` login", "power_returns", *(it.fix for it in HOST_KEYS.values()))
@@ -68,7 +70,7 @@ def test_power_output_has_one_unproven_line_per_cause(nothing_read: Forecast) ->
 
 
 @pytest.mark.parametrize("view", ["terminal", "svg", "page"])
-def test_power_views_state_each_cause_once_without_unrelated_advice(
+def test_terminal_svg_and_html_power_reports_show_each_ssh_host_key_error_once(
     nothing_read: Forecast, view: str, tmp_path: Path
 ) -> None:
     if view == "terminal":
@@ -86,7 +88,7 @@ def test_power_views_state_each_cause_once_without_unrelated_advice(
     assert "simulated outage sequences" not in text
 
 
-def test_missing_root_access_is_the_only_unproven_cause_reported() -> None:
+def test_power_forecast_reports_only_missing_root_access_when_nut_files_are_unreadable() -> None:
     hosts, cause = HEALTHY.hosts(), needs_root_cause("pve1")
     closed = Observed(source="ssh pve1", error="no right", because=cause)
     hosts["pve1"] = hosts["pve1"].model_copy(update={"power": closed})
@@ -94,7 +96,7 @@ def test_missing_root_access_is_the_only_unproven_cause_reported() -> None:
     assert line.endswith(f"{cause.problem}; fix: {cause.fix}")
 
 
-def test_ups_without_any_values_is_reported_as_one_cause() -> None:
+def test_ups_that_reports_no_values_gives_one_unproven_line_that_suggests_upsc() -> None:
     silent = replace(HEALTHY, values=dict.fromkeys(VALUES))
     (line,) = unproven_lines(calculate(silent.document(), silent.hosts()))
     assert "`upsc ups@localhost`" in line
@@ -105,7 +107,7 @@ def test_missing_battery_runtime_advises_calibrating_the_ups() -> None:
     assert "calibrate the UPS" in printed(calculate(home.document(), home.hosts()))
 
 
-def test_power_forecast_stored_by_a_release_keeps_its_unproven_reasons() -> None:
+def test_power_forecast_saved_by_an_older_release_loads_with_its_unproven_reasons() -> None:
     forecast = page.Saved.model_validate_json(RELEASED.read_bytes()).forecast
     reasons = {gap.why for gap in forecast.gaps()}
     assert reasons == {it.missing for it in forecast.outlook.numbers if it.missing}

@@ -37,14 +37,18 @@ def drilled(root: Path, name: str, stop_s: float, *, simulated: bool = False) ->
     return harness.drills / name
 
 
-def test_ups_shutdown_summary_shows_the_stop_time(tmp_path: Path) -> None:
+def test_ups_shutdown_drill_summary_shows_how_long_the_node_took_to_power_off(
+    tmp_path: Path,
+) -> None:
     directory = drilled(tmp_path, "1", 10)
     assert "shutdown  a2 powered off 10s after its shutdown command" in brief_result_lines(
         summarise(directory), directory
     )
 
 
-def test_measured_stop_time_is_the_longest_of_the_last_three_real_drills(tmp_path: Path) -> None:
+def test_measured_shutdown_time_is_the_longest_of_the_last_three_real_drills(
+    tmp_path: Path,
+) -> None:
     for name, stop_s in enumerate((50, 5, 12, 8), start=1):
         drilled(tmp_path, str(name), stop_s)
     drilled(tmp_path, "5", 40, simulated=True)
@@ -54,7 +58,7 @@ def test_measured_stop_time_is_the_longest_of_the_last_three_real_drills(tmp_pat
     assert not measured_stops("lab", tmp_path / "missing")
 
 
-def test_measured_stop_time_is_unknown_after_a_hung_shutdown(tmp_path: Path) -> None:
+def test_measured_shutdown_time_is_unknown_after_a_hung_shutdown(tmp_path: Path) -> None:
     drilled(tmp_path, "1", 100)
     drilled(tmp_path, "2", 10)
     stop = measured_stops("lab", tmp_path / "drills")["a2"]
@@ -92,7 +96,7 @@ def test_simulated_ups_shutdown_runs_unattended_but_notes_that_a_real_one_cannot
     assert "--attended" in reason
 
 
-def test_ups_shutdown_on_the_rack_may_run_unattended() -> None:
+def test_ups_shutdown_drill_may_run_unattended_on_the_virtual_test_rack() -> None:
     site = site_of(World(RACK))
     terms = Terms("test", 600.0, "rack", Path(), Path(), Path())
     request = Request(site, terms, ups_shutdown("pve2").plan(site), SiteFacts(taken_at=0.0))
@@ -134,7 +138,7 @@ class SaysOn(SimulatedPower):
         (SaysOn, Lies(), "instead of staying off"),
     ],
 )
-def test_ups_shutdown_measures_no_stop_time_when_power_off_is_unconfirmed(
+def test_ups_shutdown_drill_records_no_shutdown_time_when_power_off_is_unconfirmed(
     power: type[SimulatedPower], lies: Lies, detail: str
 ) -> None:
     world = World(shared_site(), lies)
@@ -148,7 +152,7 @@ def test_ups_shutdown_measures_no_stop_time_when_power_off_is_unconfirmed(
 
 
 @pytest.mark.parametrize(("stop_budget", "within_s"), [(None, 600), (60, 600), (900, 1800)])
-def test_ups_shutdown_timeout_grows_with_the_declared_stop_budget(
+def test_ups_shutdown_drill_timeout_grows_with_the_declared_shutdown_time_of_the_node(
     stop_budget: float | None, within_s: int
 ) -> None:
     site = shared_site()

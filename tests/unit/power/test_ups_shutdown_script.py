@@ -106,7 +106,9 @@ def own_script(text: str) -> dict[str, str]:
     return {**command("ROOT/stop.sh"), "stop.sh": f"#!/bin/bash\n{text}\n"}
 
 
-def test_ups_script_query_changes_nothing_and_start_sets_the_wake_alarm(node: Node) -> None:
+def test_ups_shutdown_script_sets_the_rtc_wake_alarm_on_start_but_not_on_a_query(
+    node: Node,
+) -> None:
     assert node.ask("ask") == "program upsmon\nclock 1800000000\n"
     assert not node.text(ALARM)
     assert not (node.root / "started").exists()
@@ -126,7 +128,7 @@ def test_ups_script_neither_overwrites_nor_clears_an_existing_wake_alarm(node: N
     assert node.text(ALARM) == "1800050000"
 
 
-def test_ups_script_shuts_down_a_node_without_a_wake_alarm(node: Node) -> None:
+def test_ups_shutdown_script_still_shuts_down_a_node_that_has_no_rtc_wake_alarm(node: Node) -> None:
     (node.root / ALARM).unlink()
     assert node.ask("start 0") == "started upsmon\n"
 
@@ -166,7 +168,7 @@ exec systemctl poweroff \\
         ({**APCUPSD, "etc/apcupsd/doshutdown": "#!/bin/sh\nsync\n"}, "doshutdown; [ $$? != 99 ]"),
     ],
 )
-def test_ups_script_runs_a_shutdown_command_that_affects_only_the_node(
+def test_ups_shutdown_script_runs_the_configured_shutdown_command_without_killpower(
     node: Node, files: dict[str, str], started: str
 ) -> None:
     node.write(files)
