@@ -77,14 +77,16 @@ def test_downtime_forecast_range_narrows_as_more_reboot_drills_are_recorded():
 
 @pytest.mark.parametrize("given", [SITE, thin(SITE)], ids=["whole", "thin"])
 @pytest.mark.parametrize("occasion", [POWER_CUT, GUEST_STOP, REBOOT], ids=lambda it: it.fault)
-def test_cold_start_drill_informs_forecasts_of_other_operations(given, occasion):
+def test_cold_start_timings_are_used_to_forecast_power_cuts_guest_stops_and_reboots(
+    given, occasion
+):
     known = sources(given, [drill(COLD_START)])
     assert holds(known, occasion)
     bases = {item.basis for item in forecast(known, occasion).returns}
     assert bases == {Basis.ESTIMATE if occasion is REBOOT else Basis.OTHER_DRILLS}, "its shutdown"
 
 
-def test_system_journals_alone_give_a_forecast():
+def test_reboot_downtime_is_forecast_from_systemd_journals_when_no_drill_has_run():
     known = sources(pve1=journal_of_pve1(), maas=journal_of_maas())
     scored = score(forecast(known, REBOOT), drill(REBOOT).measured)
     assert str(scored) == "9 of 9 recovery times were within the forecast range (1 had no forecast)"
@@ -99,7 +101,7 @@ def test_system_journals_alone_give_a_forecast():
     assert by_name["service/app2"].basis is Basis.BUDGET
 
 
-def test_forecast_from_the_current_boot_lists_its_assumed_times():
+def test_forecast_from_a_single_boot_says_that_shutdown_and_firmware_times_are_assumed():
     node = returns(sources(pve1=journal_of_pve1(1)), REBOOT)["node/pve1"]
     assert node.basis is Basis.ESTIMATE
     assert (
@@ -111,14 +113,14 @@ def test_forecast_from_the_current_boot_lists_its_assumed_times():
     assert (node.basis, node.back.likely_s) == (Basis.PRESENT_BOOT, 50)
 
 
-def test_forecast_prefers_drills_to_system_journals():
+def test_downtime_forecast_prefers_drill_measurements_to_systemd_journals():
     known = sources(drills=[drill(COLD_START)], pve1=journal_of_pve1(), maas=journal_of_maas())
     assert returns(known, COLD_START)["dns/maas"].basis is Basis.DRILLS
     power_cut = Occasion(fault="power-cut", target="pve1")
     assert returns(known, power_cut)["dns/maas"].basis is Basis.OTHER_DRILLS
 
 
-def test_upgrade_forecast_counts_from_the_reboot_of_each_node():
+def test_upgrade_downtime_of_a_service_is_forecast_from_the_reboot_of_its_own_node():
     known = sources(drills=[drill(REBOOT), drill(OTHER_REBOOT)])
     by_name = returns(known, Occasion(fault="upgrade"))
     assert (by_name["dns/maas"].during, by_name["dns/dns2"].during) == ("pve1", "pve2")
@@ -126,7 +128,7 @@ def test_upgrade_forecast_counts_from_the_reboot_of_each_node():
     assert (by_name["mount/pve1-vms"].during, by_name["mount/pve1-vms"].back) == ("nas1", None)
 
 
-def test_rehearsal_forecast_uses_earlier_restore_times_of_each_copy():
+def test_restore_test_duration_is_forecast_from_earlier_restores_of_the_same_guest():
     occasion = Occasion(fault="rehearsal", target="pve1", held=True, copies=("maas", "vault"))
     seen = {"copy/maas": Seen(gone_s=0, lower_s=90, upper_s=90)}
     measured = Measured(held_s=120, seen=seen)
@@ -151,7 +153,7 @@ def test_forecast_ignores_drills_of_another_scenario_with_the_same_fault():
 # --- What gets no number.
 
 
-def test_forecast_explains_why_a_guest_would_never_return():
+def test_forecast_says_that_a_guest_with_onboot_off_will_not_return_after_a_reboot():
     off = sites.with_guest(SITE, "maas", onboot=sites.seen(False))
     by_name = returns(sources(off, [drill(COLD_START)]), REBOOT)
     for name in ("guest/maas", "dns/maas", "service/app2"):  # app2 gets no lease
@@ -182,14 +184,14 @@ def test_forecast_is_unknown_for_an_unreadable_or_unrecovered_guest():
 # --- What is not spread.
 
 
-def test_forecast_excludes_the_fault_hold_time_from_recovery():
+def test_forecast_recovery_time_excludes_how_long_the_fault_was_kept_active():
     known = sources(drills=[drill(GUEST_STOP, held_s=it) for it in (10, 300, 60)])
     guest = returns(known, GUEST_STOP)["guest/app1"]
     assert (guest.counted_from, guest.back.likely_s) == ("revert", pytest.approx(16, abs=0.5))
     assert holds(known, GUEST_STOP, held_s=1000)
 
 
-def test_configured_start_delay_does_not_widen_the_forecast():
+def test_configured_start_delay_does_not_widen_the_forecast_time_range():
     def width_s(up):
         given = with_startup(maas=f"order=1,up={up}")
         known = sources(given, [drill(REBOOT, given)] * 2)
@@ -234,7 +236,7 @@ def slow(seconds):
     return 2 * seconds
 
 
-def test_single_outlier_widens_only_the_next_forecast():
+def test_one_unusually_slow_drill_widens_the_forecast_range_until_the_next_normal_drill():
     usual, odd = [drill(REBOOT)] * 5, drill(REBOOT, took=slow)
     after = sources(drills=[*usual, odd])
     assert holds(after, REBOOT)
@@ -244,7 +246,7 @@ def test_single_outlier_widens_only_the_next_forecast():
     assert not holds(later, REBOOT, took=slow)
 
 
-def test_two_slow_drills_shift_the_forecast_and_one_widens_other_operations():
+def test_two_slow_reboots_shift_the_reboot_forecast_and_one_widens_the_power_cut_forecast():
     usual, odd = [drill(REBOOT), drill(POWER_CUT)] * 4, drill(REBOOT, took=slow)
     assert not holds(sources(drills=usual), POWER_CUT, took=slow)
     assert holds(sources(drills=[*usual, odd]), POWER_CUT, took=slow)
@@ -262,7 +264,7 @@ def test_one_slow_guest_start_barely_affects_the_node_reboot_forecast():
     assert holds(odd, GUEST_STOP, took=slow)
 
 
-def test_rarely_drilled_operation_borrows_the_variance_of_other_operations():
+def test_forecast_of_a_rarely_tested_operation_uses_the_variance_of_other_operations():
     def width(paces, reboots):
         stops = [drill(GUEST_STOP, took=lambda it, pace=pace: it * pace) for pace in paces]
         back = returns(sources(drills=stops + [drill(REBOOT)] * reboots), REBOOT)["dns/maas"].back
@@ -290,11 +292,11 @@ def test_variance_of_past_boots_sets_the_forecast_width_until_drills_outweigh_it
     assert width_s(*mixed, drills=3) < steady_s, "drills that agree soon outweigh them"
 
 
-def test_forecast_allows_a_guest_to_start_faster_alone_than_in_a_cold_start():
+def test_forecast_range_allows_a_guest_to_start_faster_alone_than_in_a_cold_start():
     assert holds(sources(drills=[drill(COLD_START)]), GUEST_STOP, took=lambda it: it / 4)
 
 
-def test_forecast_allows_a_node_to_boot_faster_but_not_slower_alone():
+def test_forecast_range_allows_a_node_to_boot_faster_alone_than_in_a_cold_start():
     alone, together = (sources(drills=[drill(it)] * 3) for it in (POWER_CUT, COLD_START))
     assert holds(together, POWER_CUT, took=lambda it: it * 0.6)
     assert not holds(together, POWER_CUT, took=lambda it: it / 0.6)
@@ -303,13 +305,13 @@ def test_forecast_allows_a_node_to_boot_faster_but_not_slower_alone():
     assert node.likely_s / 0.6 < node.upper_s
 
 
-def test_forecast_allows_that_a_late_guest_waited_for_a_powered_off_nas():
+def test_guest_restart_forecast_is_not_inflated_by_a_cold_start_spent_waiting_for_the_nas():
     cold = drill(COLD_START.model_copy(update={"later_s": {"node/nas1": 200.0}}))
     late = Seen(gone_s=0, lower_s=300, upper_s=300.5)
     assert holds(sources(drills=[measuring(cold, guest_app1=late, service_app1=late)]), GUEST_STOP)
 
 
-def test_guest_journal_outranks_a_drill_in_which_the_guest_may_have_waited():
+def test_forecast_prefers_the_guest_journal_to_a_drill_in_which_the_nas_was_late():
     cold = drill(COLD_START.model_copy(update={"later_s": {"node/nas1": 200.0}}))
     late = measuring(cold, guest_app1=Seen(gone_s=0, lower_s=300, upper_s=300.5))
     back = returns(sources(drills=[late], app1=journal_of_maas()), GUEST_STOP)["guest/app1"].back
@@ -341,7 +343,7 @@ def narrowed(made: Forecast, by: float) -> Forecast:
     return made.model_copy(update={"returns": tuple(changed)})
 
 
-def test_repeated_forecast_misses_widen_the_interval():
+def test_forecast_range_widens_after_repeated_wrong_forecasts_but_not_after_one():
     wrong = forecast(sources(drills=[drill(REBOOT, took=slow)] * 9), REBOOT)
     plain, missed = drill(REBOOT), drill(REBOOT).model_copy(update={"forecast": wrong})
     never, once, often = (
@@ -377,7 +379,7 @@ def history(seed: int, drift=0.0, spread=0.04, stalls=0.04, kinds=BOOTS):
     return scored[1:]
 
 
-def test_forecasts_cover_nine_in_ten_recoveries_and_too_narrow_ones_are_flagged():
+def test_forecast_ranges_contain_nine_in_ten_recoveries_and_too_narrow_ones_are_flagged():
     histories = [history(seed, drift) for seed, drift in enumerate([0.0, 0.01, -0.01] * 2)]
     scores = [[score(*pair) for pair in one] for one in histories]
     whole = summarise_accuracy(it for one in scores for it in one)
@@ -391,7 +393,9 @@ def test_forecasts_cover_nine_in_ten_recoveries_and_too_narrow_ones_are_flagged(
 
 @pytest.mark.parametrize("kinds", [BOOTS, AS_ON_THE_RACK], ids=["boots", "as on the rack"])
 @pytest.mark.parametrize(("spread", "width"), [(0.01, 1 / 3), (0.25, 1.6)])
-def test_forecast_width_follows_the_variance_of_the_site(kinds, spread, width):
+def test_forecast_range_is_narrow_for_steady_boot_times_and_wide_for_erratic_ones(
+    kinds, spread, width
+):
     histories = (history(seed, spread=spread, stalls=0.0, kinds=kinds) for seed in range(6))
     whole = summarise_accuracy(score(*pair) for one in histories for pair in one)
     assert whole.coverage >= 0.9
@@ -401,7 +405,7 @@ def test_forecast_width_follows_the_variance_of_the_site(kinds, spread, width):
 # --- Scores.
 
 
-def test_score_counts_only_recoveries_that_were_both_forecast_and_measured():
+def test_forecast_accuracy_counts_only_recoveries_that_were_both_forecast_and_measured():
     made = forecast(sources(drills=[drill(GUEST_STOP)] * 3), GUEST_STOP)
     measured = drill(GUEST_STOP).measured
     assert str(score(made, measured)) == "2 of 2 recovery times were within the forecast range"
@@ -424,7 +428,9 @@ def test_score_counts_only_recoveries_that_were_both_forecast_and_measured():
         (0, 33, Outcome.NOT_MEASURED),
     ],
 )
-def test_score_treats_a_measured_recovery_as_an_interval(lower_s, upper_s, outcome):
+def test_measured_recovery_is_rated_early_late_or_within_the_forecast_range(
+    lower_s, upper_s, outcome
+):
     made = forecast(sources(drills=[drill(GUEST_STOP)] * 5), GUEST_STOP)
     measured = Measured(seen={"guest/app1": Seen(gone_s=0, lower_s=lower_s, upper_s=upper_s)})
     assert score(made, measured).returns[0].outcome is outcome
@@ -434,7 +440,9 @@ def test_score_treats_a_measured_recovery_as_an_interval(lower_s, upper_s, outco
     ("missed", "drills", "alarm"),
     [(1, 1, False), (1, 10, False), (2, 10, False), (4, 20, False), (3, 4, True), (7, 20, True)],
 )
-def test_too_narrow_warning_counts_missed_drills_and_not_missed_subjects(missed, drills, alarm):
+def test_warning_about_too_narrow_forecasts_counts_missed_drills_not_missed_services(
+    missed, drills, alarm
+):
     made = forecast(sources(drills=[drill(REBOOT)] * 5), REBOOT)
     hit, miss = (score(made, drill(REBOOT, took=it).measured) for it in (float, slow))
     assert (hit.hit_count, miss.hit_count, miss.scored_count) == (10, 0, 10)

@@ -156,7 +156,7 @@ NEXT = DAY + HOUR + 20 + 45
         *("corrected late", "never corrected before"),
     ],
 )
-def test_journal_gives_the_kind_of_shutdown_and_the_gap_between_boots(
+def test_shutdown_type_and_gap_between_boots_are_read_from_the_systemd_journal(
     before: Journal, after: Journal, ending: str, gap_s: float | None
 ) -> None:
     first, second = past(before, after).boots
@@ -185,14 +185,14 @@ def test_delayed_boot_is_marked_unusual_and_excluded_from_typical_boots(
     assert boots.typical_boots == boots.boots[1:]
 
 
-def test_shutdown_is_measured_even_if_the_boot_start_was_rotated_away() -> None:
+def test_shutdown_duration_is_measured_even_if_the_journal_lost_the_start_of_that_boot() -> None:
     old = Journal(usual=False).say(HOUR - 60, JOURNAL_STARTED).end()
     boots = past(old, Journal(NEXT))
     assert [it.took_s for it in boots.shutdowns] == [20]
     assert (boots.reboot_gaps_s, len(boots.typical_boots)) == ((45,), 1)
 
 
-def test_boot_records_when_network_ssh_docker_and_mounts_became_ready() -> None:
+def test_ready_times_of_network_ssh_docker_and_mounts_are_read_from_the_boot_journal() -> None:
     journal = Journal().say(2, STARTED, "network.target").say(12, STARTED, "network.target")
     journal.say(13, STARTING, "mnt-nas.mount").start("mnt-nas.mount", 25, 26)
     journal.start("docker.service", 14, 22).start("docker.service", 100, 101)
@@ -220,7 +220,7 @@ def test_shutdown_without_logind_is_measured_from_its_first_unit_stop() -> None:
     assert "other.service" not in shutdown.units
 
 
-def test_reboot_gap_is_measured_when_the_journal_ends_at_its_flush_stop() -> None:
+def test_time_between_boots_is_measured_when_the_journal_ends_before_shutdown_finishes() -> None:
     journal = Journal().say(HOUR, SHUTDOWN, SHUTDOWN="reboot")
     journal.say(HOUR + 20, STOPPING, "systemd-journal-flush.service")
     assert past(journal, Journal(NEXT)).reboot_gaps_s == (45,)
@@ -250,7 +250,7 @@ def test_proxmox_guest_start_and_stop_times_come_from_units_and_tasks() -> None:
     assert boots.shutdowns[0].guests == {"app": span(1.5, 4.5), "dns": span(5.5, 12)}
 
 
-def test_libvirt_and_incus_guest_start_times_are_read() -> None:
+def test_libvirt_and_incus_guest_start_times_are_read_from_the_journal_and_run_files() -> None:
     journal = Journal().say(22, STARTED, r"machine-qemu\x2d1\x2dwebshop\x2d1.scope")
     assert past(journal, host="kvm1").boots[0].guests == {"web": span(22, 22)}
     files = (
@@ -260,7 +260,7 @@ def test_libvirt_and_incus_guest_start_times_are_read() -> None:
     assert past(Journal(), host="box", started=files).boots[0].guests == {"db": span(25.5, 25.5)}
 
 
-def test_only_a_stop_followed_directly_by_a_start_counts_as_a_restart() -> None:
+def test_unit_stop_counts_as_a_restart_only_when_directly_followed_by_a_start() -> None:
     journal = Journal(usual=False).stop("app.service", 100, 103).start("app.service", 103, 110)
     journal.stop("app.service", 200, 201).start("app.service", 300, 301)
     journal.say(400, STOPPED, "app.service").start("app.service", 400, 401)
@@ -286,7 +286,7 @@ def test_current_boot_is_read_from_systemd_when_the_journal_lacks_it() -> None:
     assert past(journal) == PastBoots(boots=(expected,), persistent=False)
 
 
-def test_guest_boots_are_matched_to_the_boots_of_their_host() -> None:
+def test_guest_boot_is_paired_with_the_host_boot_that_shortly_preceded_it() -> None:
     def boots(*began_s: float, **guests: Span) -> PastBoots:
         made = (Boot(began_at=DAY + it, finished_s=40, guests=guests) for it in began_s)
         return PastBoots(boots=tuple(made))
@@ -326,7 +326,7 @@ def recorded(name: str) -> PastBoots:
     return fact.value
 
 
-def test_recorded_journal_of_a_slow_vm_gives_its_boot_and_shutdown_times() -> None:
+def test_boot_and_shutdown_times_are_parsed_from_a_recorded_journal_of_a_slow_vm() -> None:
     """Debian 13; the ends of the boots are those that ``systemd-analyze`` printed."""
     boots = recorded("systemd-257")
     first, second = boots.boots

@@ -23,7 +23,7 @@ def only(*returns: Return) -> Expectation:
     return Expectation(forecast=made)
 
 
-def test_short_forecast_shows_downtime_critical_path_and_one_speedup() -> None:
+def test_short_forecast_prints_downtime_the_slowest_service_and_one_way_to_speed_it_up() -> None:
     assert forecast.lines(expectation(*FIVE), everything=False) == [
         (
             "downtime",
@@ -54,7 +54,7 @@ def test_short_forecast_shows_downtime_critical_path_and_one_speedup() -> None:
     ]
 
 
-def test_full_forecast_shows_every_subject_step_and_undo_command() -> None:
+def test_full_forecast_prints_all_services_boot_steps_and_undo_commands() -> None:
     given = expectation(*FIVE, others=(BUDGET,)).model_copy(update={"unread": {"maas": "no right"}})
     texts = [text.strip() for _, text in forecast.lines(given, everything=True)]
     assert all(any(text.startswith(f"{name}: ") for text in texts) for name in FIVE)
@@ -80,7 +80,7 @@ def test_full_forecast_shows_every_subject_step_and_undo_command() -> None:
         ),
     ],
 )
-def test_forecast_headline_makes_no_promise_for_subjects_without_an_interval(
+def test_forecast_headline_does_not_count_services_without_a_time_range_as_expected_back(
     given: Expectation, headline: str
 ) -> None:
     assert forecast.headline(given) == headline
@@ -94,7 +94,7 @@ def test_forecast_headline_makes_no_promise_for_subjects_without_an_interval(
         ({"during": "pve2"}, "back 40s to 50s into the reboot of pve2"),
     ],
 )
-def test_forecast_line_says_from_which_event_the_time_counts(
+def test_forecast_line_says_whether_recovery_counts_from_power_return_or_fault_revert(
     given: dict[str, object], words: str
 ) -> None:
     item = Return(subject="guest/a", basis=Basis.BOOTS, source="2 boots", back=between(40, 50))
@@ -112,7 +112,7 @@ def screen(found: list[Finding], expected: Expectation) -> tuple[verify.Line, ..
 
 
 @pytest.mark.parametrize("name", SITES)
-def test_forecast_details_never_displace_a_finding_on_screen(name: str) -> None:
+def test_forecast_lines_never_push_a_finding_off_the_one_screen_verify_output(name: str) -> None:
     whole = screen(SITES[name][0], expectation(*FIVE))
     bare = screen(SITES[name][0], only(BUDGET.model_copy(update={"basis": Basis.NEVER})))
     assert {line for line in bare if line[0] != "downtime"} <= {*whole}

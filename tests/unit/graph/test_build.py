@@ -53,13 +53,13 @@ SITES = {
 
 
 @pytest.mark.parametrize("name", SITES)
-def test_every_link_and_its_evidence_are_as_written_down(name: str) -> None:
+def test_boot_dependency_graph_of_sample_sites_matches_the_golden_files(name: str) -> None:
     golden = GOLDEN / f"{name}.txt"
     assert golden.exists(), f"write {golden} by hand, after reading what it should say"
     assert written(sites.graph(SITES[name])) == golden.read_text()
 
 
-def test_every_link_has_its_evidence() -> None:
+def test_every_edge_of_the_boot_dependency_graph_cites_its_source() -> None:
     for given in SITES.values():
         assert all(item.evidence and all(item.evidence) for item in sites.graph(given).links)
 
@@ -73,7 +73,9 @@ def test_every_link_has_its_evidence() -> None:
         ("defaults,x-systemd.automount", LinkKind.WANTS),
     ],
 )
-def test_a_boot_waits_for_mounts_that_are_not_nofail(options: str, kind: LinkKind) -> None:
+def test_node_boot_depends_on_an_nfs_mount_unless_it_has_nofail_or_bg(
+    options: str, kind: LinkKind
+) -> None:
     graph = sites.graph(with_fstab(inputs(), pve1=fstab(options)))
     found = link(graph, "mount/pve1-vms", "boot/pve1")
     assert found.kind is kind
@@ -82,7 +84,7 @@ def test_a_boot_waits_for_mounts_that_are_not_nofail(options: str, kind: LinkKin
     )
 
 
-def test_a_plain_host_waits_for_its_mounts_too_and_starts_no_guests() -> None:
+def test_boot_of_a_host_that_is_not_a_hypervisor_also_depends_on_its_nfs_mounts() -> None:
     given = with_fstab(inputs(), nas1=fstab("defaults,_netdev", "10.0.0.11"))
     plain = given.inventory.nodes["nas1"].model_copy(update={"role": "host"})
     inventory = given.inventory.model_copy(
@@ -94,13 +96,13 @@ def test_a_plain_host_waits_for_its_mounts_too_and_starts_no_guests() -> None:
     assert link(graph, "mount/nas1:/mnt/nas/vms", "boot/nas1").kind is LinkKind.NEEDS
 
 
-def test_noauto_is_mounted_by_nobody_at_boot() -> None:
+def test_noauto_mount_is_not_a_boot_dependency_and_its_start_is_reported_as_unknown() -> None:
     graph = sites.graph(with_fstab(inputs(), pve1=fstab("noauto")))
     assert not linked(graph, "mount/pve1-vms", "boot/pve1")
     assert [gap.part for gap in graph.unknown] == ["mount/pve1-vms"]
 
 
-def test_a_mount_on_a_mount_needs_it() -> None:
+def test_bind_or_nested_mount_depends_on_the_mount_beneath_it() -> None:
     bind = ("/mnt/nas/vms/x", "/srv/x", "none", "bind")
     below = ("10.0.0.20:/export/more", "/mnt/nas/vms/more", "nfs", "nofail")
     given = with_fstab(inputs(), pve1=fstab("nofail", "10.0.0.20", bind, below))
@@ -110,7 +112,7 @@ def test_a_mount_on_a_mount_needs_it() -> None:
     assert linked(graph, "mount/pve1:/srv/x", "start/maas")
 
 
-def test_a_name_in_the_hosts_own_table_waits_for_nobody() -> None:
+def test_mount_by_a_hostname_listed_in_etc_hosts_does_not_depend_on_dns() -> None:
     given = by_name(inputs(), "pve1")
     table = HostNames(table=seen({"nas1.lab.test": "/etc/hosts:3"}), resolvers=seen(("10.0.0.50",)))
     graph = sites.graph(replace(given, names={**given.names, "pve1": table}))
@@ -119,14 +121,14 @@ def test_a_name_in_the_hosts_own_table_waits_for_nobody() -> None:
 
 
 @pytest.mark.parametrize("server", ["nas1.lab.test", "nas1", "NAS1"])
-def test_a_short_name_is_one_of_the_sites_domain(server: str) -> None:
+def test_short_or_uppercase_nfs_server_name_is_resolved_within_the_site_domain(server: str) -> None:
     graph = sites.graph(with_fstab(inputs(), pve1=fstab("_netdev", server)))
     assert linked(graph, "name/nas1.lab.test for pve1", "mount/pve1-vms")
     assert linked(graph, "dns/maas", "name/nas1.lab.test for pve1")
     assert linked(graph, "node/nas1", "mount/pve1-vms")
 
 
-def test_a_resolver_that_does_not_know_the_name_is_none() -> None:
+def test_hostname_lookup_does_not_depend_on_a_dns_server_that_lacks_the_record() -> None:
     given = by_name(inputs(), "pve1")
     names = {**given.facts.names, "maas/nas1.lab.test": seen((), "dns maas")}
     facts = given.facts.model_copy(update={"names": names})
@@ -137,7 +139,9 @@ def test_a_resolver_that_does_not_know_the_name_is_none() -> None:
 
 
 @pytest.mark.parametrize("resolvers", [seen(("127.0.0.53",)), seen(()), lost(), None])
-def test_without_the_hosts_resolvers_the_declared_ones_count_with_a_gap(resolvers: object) -> None:
+def test_boot_graph_assumes_the_declared_dns_servers_when_host_resolvers_are_unknown(
+    resolvers: object,
+) -> None:
     given = by_name(inputs(), "pve1")
     names = dict(given.names)
     if resolvers is None:
@@ -149,7 +153,7 @@ def test_without_the_hosts_resolvers_the_declared_ones_count_with_a_gap(resolver
     assert "name/nas1.lab.test for pve1" in {gap.part for gap in graph.unknown}
 
 
-def test_a_resolver_outside_may_know_the_name_or_not() -> None:
+def test_dependency_on_an_undeclared_dns_server_is_reported_as_unknown() -> None:
     given = by_name(inputs(), "pve1")
     names = replace(given.names["pve1"], resolvers=seen(("192.0.2.1",), "resolv.conf"))
     graph = sites.graph(replace(given, names={**given.names, "pve1": names}))
@@ -158,7 +162,7 @@ def test_a_resolver_outside_may_know_the_name_or_not() -> None:
     assert "192.0.2.1 is not a declared DNS server" in gap.what
 
 
-def test_a_network_store_asks_its_server_itself() -> None:
+def test_proxmox_nfs_storage_depends_on_its_server_and_on_resolving_its_name() -> None:
     given = with_guest(inputs(), "docker1", scsi0="nas-nfs:102/x.qcow2")
     store = StoreDefinition(
         name="nas-nfs", kind="nfs", path="/mnt/pve/nas-nfs", servers=("nas1.lab.test",)
@@ -169,14 +173,14 @@ def test_a_network_store_asks_its_server_itself() -> None:
     assert linked(graph, "store/nas-nfs on pve1", "start/docker1")
 
 
-def test_a_store_that_is_not_defined_is_a_gap() -> None:
+def test_guest_disk_on_undefined_storage_is_reported_as_an_unknown_boot_dependency() -> None:
     graph = sites.graph(with_guest(inputs(), "docker1", scsi0="gone:102/x.qcow2"))
     assert [str(gap) for gap in graph.unknown] == [
         "store/gone on pve1: no storage named gone is defined (api GET storage)"
     ]
 
 
-def test_turns_go_by_order_then_by_vmid_and_those_without_order_are_last() -> None:
+def test_guests_start_by_order_then_by_vmid_and_those_without_an_order_start_last() -> None:
     given = with_guest(inputs(7), "maas", startup="up=5")  # no order
     given = with_guest(given, "vault", startup="order=3")
     graph = sites.graph(with_guest(given, "k3s2", startup="3"))
@@ -188,20 +192,20 @@ def test_turns_go_by_order_then_by_vmid_and_those_without_order_are_last() -> No
     ]
 
 
-def test_a_guest_is_where_it_is_now_and_not_where_it_is_declared() -> None:
+def test_migrated_guest_depends_on_its_current_node_rather_than_the_declared_one() -> None:
     graph = sites.graph(with_guest(inputs(), "maas", node=seen("pve2", "api GET resources")))
     assert linked(graph, "boot/pve2", "start/maas")
     assert graph.by_id["guest/maas"].host == "pve2"
     assert linked(graph, "store/local on pve2", "start/maas")
 
 
-def test_a_guest_on_a_node_that_nobody_declared_is_a_gap() -> None:
+def test_guest_on_a_node_missing_from_the_inventory_has_an_unknown_boot_dependency() -> None:
     graph = sites.graph(with_guest(inputs(), "maas", node=seen("pve9", "api")))
     assert linked(graph, "outside/pve9", "start/maas")
     assert "start/maas" in {gap.part for gap in graph.unknown}
 
 
-def test_who_is_meant_to_be_off_never_starts() -> None:
+def test_guest_declared_off_and_its_compose_project_never_start_in_the_boot_graph() -> None:
     document = sites.document(3, 2)
     document["guests"]["docker1"]["running"] = False
     graph = sites.graph(inputs(guests=document["guests"]))
@@ -209,7 +213,7 @@ def test_who_is_meant_to_be_off_never_starts() -> None:
     assert "compose/web" not in graph.ready()
 
 
-def test_a_compose_project_may_run_on_a_node_itself() -> None:
+def test_compose_project_that_runs_directly_on_a_node_depends_on_that_node() -> None:
     project = {"guest": "pve1", "directory": "/opt/web", "services": ["web"]}
     found = inputs(compose={"web": {**project, "sentinel": "/opt/web/data"}})
     graph = sites.graph(found)
@@ -217,7 +221,7 @@ def test_a_compose_project_may_run_on_a_node_itself() -> None:
     assert graph.by_id["compose/web"].host == "pve1"
 
 
-def test_names_of_a_host_come_from_its_first_line_that_has_them() -> None:
+def test_hostname_listed_twice_in_etc_hosts_is_attributed_to_its_first_line() -> None:
     lines = tuple(
         HostsLine(file="/etc/hosts", line=number, address="10.0.0.20", names=("NAS1.lab.test",))
         for number in (3, 9)
@@ -233,7 +237,7 @@ def test_names_of_a_host_come_from_its_first_line_that_has_them() -> None:
 
 
 @pytest.mark.parametrize(("login", "unseen"), [("none", set()), (None, {"node/nas1"})])
-def test_a_nas_without_a_login_is_taken_to_boot_by_itself(
+def test_nas_declared_without_ssh_is_assumed_to_have_no_boot_dependencies(
     login: str | None, unseen: set[str]
 ) -> None:
     whole = sites.document(3, 2)
@@ -244,7 +248,7 @@ def test_a_nas_without_a_login_is_taken_to_boot_by_itself(
     assert {gap.part for gap in found} == unseen
 
 
-def test_guests_of_libvirt_have_no_turn_and_wait_for_the_mount_of_their_image() -> None:
+def test_libvirt_guests_have_no_start_order_and_depend_on_the_mount_with_their_image() -> None:
     given = inputs(3)
     nodes = {
         name: node.model_copy(update={"api": "libvirt" if node.api else None})

@@ -30,7 +30,7 @@ def only_its_own(given: BootInputs) -> BootInputs:
 INCIDENT = only_its_own(by_name(inputs(3), "pve1"))
 
 
-def test_the_nas_by_a_name_that_only_a_guest_of_this_host_resolves() -> None:
+def test_boot_deadlock_is_found_when_only_a_guest_of_the_host_resolves_its_nas_name() -> None:
     (cycle,) = found(INCIDENT)
     assert cycle.deadlock
     assert cycle.parts == (
@@ -46,7 +46,7 @@ def test_the_nas_by_a_name_that_only_a_guest_of_this_host_resolves() -> None:
     )
 
 
-def test_everything_on_that_host_never_starts_and_the_other_host_does() -> None:
+def test_boot_deadlock_blocks_all_guests_of_the_affected_host_but_not_the_other_host() -> None:
     graph = sites.graph(INCIDENT)
     assert {"guest/maas", "guest/docker1", "compose/web", "dhcp/maas"} <= parts_that_never_start(
         graph
@@ -70,17 +70,17 @@ BROKEN_BY = {
 
 
 @pytest.mark.parametrize("name", BROKEN_BY)
-def test_it_is_broken_by(name: str) -> None:
+def test_dns_and_nfs_boot_deadlock_disappears_after_any_of_the_known_fixes(name: str) -> None:
     assert found(BROKEN_BY[name]) == ()
     assert "guest/maas" in sites.graph(BROKEN_BY[name]).starting()
 
 
-def test_two_hosts_that_wait_for_each_others_resolver() -> None:
+def test_two_boot_deadlocks_are_found_when_two_hosts_need_each_others_dns_guest() -> None:
     both = found(by_name(inputs(3), "pve1", "pve2"))
     assert [cycle.parts[0] for cycle in both] == ["mount/pve1-vms", "mount/pve2-vms"]
 
 
-def test_each_entry_is_a_cycle_of_its_own() -> None:
+def test_two_deadlocking_fstab_entries_are_reported_as_two_separate_cycles() -> None:
     more = (f"{NAS_NAME}:/export/iso", "/mnt/iso", "nfs", "_netdev")
     given = with_fstab(INCIDENT, pve1=fstab("_netdev", NAS_NAME, more))
     assert [cycle.evidence[0].split()[0] for cycle in found(given)] == [
@@ -89,7 +89,7 @@ def test_each_entry_is_a_cycle_of_its_own() -> None:
     ]
 
 
-def test_a_nas_that_is_a_guest_of_the_host_that_waits_for_it() -> None:
+def test_boot_deadlock_is_found_when_a_host_requires_an_nfs_mount_from_its_own_guest() -> None:
     (cycle,) = found(with_fstab(inputs(3), pve1=fstab("_netdev", "10.0.0.50")))
     assert cycle.parts == ("mount/pve1-vms", "boot/pve1", "start/maas", "guest/maas")
     assert cycle.evidence[0].startswith("pve1:/etc/fstab:7: 10.0.0.50:/export/vms")
@@ -102,7 +102,7 @@ def on_a_store_by_name(name: str, **changes: str) -> BootInputs:
     return replace(given, stores=seen((store, *sites.STORES), "api GET storage"))
 
 
-def test_a_guest_whose_disk_is_reached_by_the_name_that_it_resolves() -> None:
+def test_boot_deadlock_is_found_when_the_dns_guest_disk_is_on_nfs_mounted_by_name() -> None:
     (cycle,) = found(on_a_store_by_name("maas"))
     assert cycle.deadlock
     assert set(cycle.parts) >= {"store/nfs on pve1", "start/maas", "guest/maas", "dns/maas"}
@@ -111,7 +111,7 @@ def test_a_guest_whose_disk_is_reached_by_the_name_that_it_resolves() -> None:
     )
 
 
-def test_a_guest_whose_turn_is_before_the_resolver_it_needs() -> None:
+def test_guest_ordered_before_the_dns_guest_that_its_storage_needs_never_starts() -> None:
     given = on_a_store_by_name("docker1", startup="order=0")
     (cycle,) = found(given)
     assert not cycle.deadlock
@@ -124,7 +124,7 @@ def test_a_guest_whose_turn_is_before_the_resolver_it_needs() -> None:
     assert found(on_a_store_by_name("docker1")) == (), "in its turn, all is well"
 
 
-def test_what_does_not_start_holds_up_nobody_in_turn() -> None:
+def test_guest_with_onboot_off_fails_the_boot_analysis_but_does_not_block_later_guests() -> None:
     given = with_guest(inputs(3), "maas", onboot=seen(False, "api GET config"))
     graph = sites.graph(given)
     assert graph.by_id["start/maas"].never == "onboot is 0, so its node does not start it"
@@ -132,7 +132,7 @@ def test_what_does_not_start_holds_up_nobody_in_turn() -> None:
     assert analyse_boot_graph(graph, given.inventory).verdict is Verdict.FAIL
 
 
-def test_a_guest_that_high_availability_starts_needs_no_onboot() -> None:
+def test_ha_managed_guest_starts_in_the_boot_graph_even_with_onboot_off() -> None:
     managed = (Managed(sid="vm:100", node="pve1", state="started"),)
     whole = HighAvailability(managed=managed, maintenance=(), disarmed=False)
     off = with_guest(inputs(3), "maas", onboot=seen(False, "api GET config"))
@@ -142,7 +142,7 @@ def test_a_guest_that_high_availability_starts_needs_no_onboot() -> None:
     assert {gap.part for gap in unread.unknown} == {it for it in unread.by_id if "start/" in it}
 
 
-def test_high_availability_starts_its_guests_in_no_order() -> None:
+def test_start_order_of_an_ha_managed_guest_does_not_create_a_boot_cycle() -> None:
     """The local resource manager starts them once their node has started all the others."""
     given = on_a_store_by_name("docker1", startup="order=0")
     assert len(found(given)) == 1
@@ -153,7 +153,9 @@ def test_high_availability_starts_its_guests_in_no_order() -> None:
 
 
 @pytest.mark.parametrize("changes", [{"requested": "stopped"}, {"state": "error"}])
-def test_what_high_availability_keeps_off_does_not_start(changes: dict[str, str]) -> None:
+def test_guest_with_ha_state_stopped_or_error_never_starts_in_the_boot_graph(
+    changes: dict[str, str],
+) -> None:
     item = Managed.model_validate({"sid": "vm:100", "node": "pve1", "state": "started", **changes})
     whole = HighAvailability(managed=(item,), maintenance=(), disarmed=False)
     graph = sites.graph(replace(inputs(3), high_availability=seen(whole)))
@@ -173,5 +175,7 @@ def test_what_high_availability_keeps_off_does_not_start(changes: dict[str, str]
         (replace(inputs(3), stores=lost()), Verdict.UNPROVEN),
     ],
 )
-def test_what_it_decides(given: BootInputs, verdict: Verdict) -> None:
+def test_boot_analysis_passes_if_healthy_fails_on_deadlock_and_is_unproven_without_fstab(
+    given: BootInputs, verdict: Verdict
+) -> None:
     assert analyse_boot_graph(sites.graph(given), given.inventory).verdict is verdict

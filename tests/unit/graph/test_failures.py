@@ -30,26 +30,26 @@ def pairs(given: BootInputs) -> dict[str, Shared]:
     }
 
 
-def test_a_machine_takes_its_guests_and_what_they_serve() -> None:
+def test_node_failure_is_predicted_to_take_down_its_guests_and_their_services() -> None:
     found = failing(inputs(3))
     assert found["node/pve2"].takes == ("mount/pve2-vms", "guest/dns2", "dns/dns2")
     assert "guest/dns2" not in found, "a guest that takes only what it serves is no news"
     assert "store/local on pve1" not in found, "a disk of its machine is the machine"
 
 
-def test_the_only_dhcp_server_takes_everybody_with_a_lease() -> None:
+def test_failure_of_the_only_dhcp_server_is_predicted_to_take_down_all_dhcp_guests() -> None:
     found = failing(inputs(7))["guest/maas"]
     assert {"guest/docker1", "guest/k3s1", "guest/k3s2", "guest/k3s3"} <= set(found.takes)
     assert found.groups == ("k3s",)
 
 
-def test_a_nas_takes_the_guests_whose_disks_are_there() -> None:
+def test_nas_failure_is_predicted_to_take_down_only_guests_with_disks_on_the_nas() -> None:
     given = with_guest(inputs(3), "docker1", scsi0="nas-vms:1/x.raw")
     assert "guest/docker1" in failing(given)["node/nas1"].takes
     assert "guest/docker1" not in failing(inputs(3))["node/nas1"].takes
 
 
-def test_the_last_of_two_resolvers_is_a_single_point() -> None:
+def test_dns_guest_is_a_single_point_of_failure_when_the_other_one_needs_it_to_boot() -> None:
     given = by_name(inputs(3), "pve1")
     names = replace(given.names["pve1"], resolvers=seen(("10.0.0.51",), "resolv.conf"))
     found = failing(replace(given, names={**given.names, "pve1": names}))
@@ -57,16 +57,16 @@ def test_the_last_of_two_resolvers_is_a_single_point() -> None:
     assert found["guest/dns2"].groups == ("dns", "never-down/household-dns")
 
 
-def test_a_pair_on_two_hosts_has_nothing_in_common() -> None:
+def test_dns_guests_on_two_hosts_share_no_single_point_of_failure() -> None:
     assert pairs(inputs(3))["dns"].domains == ()
 
 
-def test_a_pair_on_one_host_has_the_host_in_common() -> None:
+def test_dns_guests_on_one_host_have_that_host_as_a_single_point_of_failure() -> None:
     given = with_guest(inputs(3), "dns2", node=seen("pve1", "api"))
     assert [item.part for item in pairs(given)["dns"].domains] == ["node/pve1"]
 
 
-def test_a_local_store_that_is_on_a_disk_of_its_own_is_its_host_all_the_same() -> None:
+def test_shared_local_storage_on_a_separate_disk_is_reported_as_its_host_failing() -> None:
     disk = sites.fstab(sites.NOFAIL, sites.NAS, ("UUID=2", "/srv/local", "ext4", "defaults"))
     store = StoreDefinition(name="local", kind="dir", path="/srv/local")
     given = replace(with_fstab(inputs(3), pve1=disk), stores=seen((store,), "api GET storage"))
@@ -75,25 +75,25 @@ def test_a_local_store_that_is_on_a_disk_of_its_own_is_its_host_all_the_same() -
     assert [item.part for item in pairs(given)["dns"].domains] == ["node/pve1"]
 
 
-def test_a_pair_on_two_hosts_and_one_nas_has_the_nas_in_common() -> None:
+def test_dns_guests_with_disks_on_one_nas_have_that_nas_as_a_single_point_of_failure() -> None:
     given = with_guest(inputs(3), "maas", scsi0="nas-vms:1/x.raw")
     given = with_guest(given, "dns2", scsi0="nas-vms:2/x.raw")
     (domain,) = pairs(given)["dns"].domains
     assert (domain.part, domain.takes) == ("node/nas1", ("guest/dns2", "guest/maas"))
 
 
-def test_a_majority_of_k3s_on_one_host_is_enough_to_lose_it() -> None:
+def test_host_with_a_majority_of_k3s_servers_is_a_single_point_of_failure() -> None:
     (domain,) = pairs(inputs(7))["k3s"].domains
     assert (domain.part, domain.takes) == ("node/pve2", ("guest/k3s1", "guest/k3s3"))
     assert pairs(inputs(7, nodes=3))["k3s"].domains == ()
 
 
-def test_a_lease_is_no_failure_that_a_running_pair_shares() -> None:
+def test_dhcp_dependency_is_not_a_single_point_of_failure_for_running_dns_guests() -> None:
     given = with_guest(inputs(3), "dns2", ipconfig0="ip=dhcp")
     assert "guest/dns2" in failing(given)["guest/maas"].takes, "after a cold start it is"
     assert pairs(given)["dns"].domains == ()
 
 
-def test_a_group_that_does_not_start_says_so_and_blames_nobody() -> None:
+def test_redundant_group_that_can_never_start_has_no_single_point_of_failure_listed() -> None:
     pair = pairs(by_name(inputs(3), "pve1", "pve2"))["dns"]
     assert (pair.starts, pair.domains) == (False, ())

@@ -35,7 +35,7 @@ def deadlocks(*lines):
         (f"{NAME}@tcp:/data", "lustre"),
     ],
 )
-def test_deadlock_through_any_network_file_system(spec, fstype):
+def test_boot_deadlock_is_found_for_any_network_file_system_type_mounted_by_name(spec, fstype):
     (cycle,) = deadlocks((spec, "/mnt/data", fstype, "_netdev"))
     assert f"replace the name {NAME} with its IP address" in cycle.fix
     assert not deadlocks((spec, "/mnt/data", fstype, "_netdev,nofail"))
@@ -50,20 +50,20 @@ def test_deadlock_through_any_network_file_system(spec, fstype):
         ("nofail,x-systemd.required-by=remote-fs.target", True),
     ],
 )
-def test_options_that_decide_whether_the_boot_waits(options, waits):
+def test_mount_causes_a_boot_deadlock_only_if_its_fstab_options_make_the_boot_wait(options, waits):
     assert bool(deadlocks((f"{NAME}:/data", "/mnt/data", "nfs", options))) == waits
 
 
-def test_required_bind_mount_of_an_optional_share():
+def test_required_bind_mount_of_a_nofail_share_still_causes_a_boot_deadlock():
     share = (f"{NAME}:/data", "/mnt/data", "nfs", "nofail")
     assert deadlocks(share, ("/mnt/data/www", "/srv/www", "none", "rbind"))
 
 
-def test_share_with_its_address_in_an_option_needs_no_resolver():
+def test_cifs_share_with_an_ip_option_does_not_depend_on_dns_at_boot():
     assert not deadlocks((f"//{NAME}/data", "/mnt/data", "cifs", f"ip={sites.NAS}"))
 
 
-def test_server_of_a_mounted_file_system():
+def test_server_is_parsed_from_webdav_and_glusterfs_sources_and_is_none_for_a_local_disk():
     assert server_of("https://192.0.2.9/dav", "fuse") == "192.0.2.9"
     assert server_of("a,b:/volume", "fuse.glusterfs") == "a"
     assert server_of("/dev/sda1", "ext4") is None

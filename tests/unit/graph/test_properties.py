@@ -49,7 +49,7 @@ def made(draw: st.DrawFn, servers: st.SearchStrategy[str] = SERVERS) -> BootInpu
 
 
 @given(made(st.just(NAS)))
-def test_without_names_and_without_guests_as_servers_nothing_waits_for_itself(
+def test_random_site_has_no_boot_cycle_when_mounts_use_ips_and_no_guest_serves_them(
     site: BootInputs,
 ) -> None:
     graph = sites.graph(site)
@@ -63,7 +63,7 @@ def test_without_names_and_without_guests_as_servers_nothing_waits_for_itself(
 
 
 @given(made())
-def test_what_never_starts_waits_in_a_cycle_or_for_one_that_does(site: BootInputs) -> None:
+def test_component_that_never_starts_is_in_a_boot_cycle_or_depends_on_one(site: BootInputs) -> None:
     graph = sites.graph(site)
     waiting, found = parts_that_never_start(graph), find_cycles(graph)
     assert bool(waiting) == bool(found)
@@ -72,7 +72,9 @@ def test_what_never_starts_waits_in_a_cycle_or_for_one_that_does(site: BootInput
 
 
 @given(made())
-def test_every_reported_cycle_is_closed_and_part_of_the_graph(site: BootInputs) -> None:
+def test_every_reported_boot_cycle_is_a_closed_loop_of_real_dependency_edges(
+    site: BootInputs,
+) -> None:
     graph = sites.graph(site)
     for cycle in find_cycles(graph):
         ends = [link.after for link in cycle.links]
@@ -93,7 +95,7 @@ def test_nofail_mounts_never_block_a_node_boot(site: BootInputs) -> None:
     made(),
     st.dictionaries(st.sampled_from(["node/pve1", "guest/maas", "dns/dns2"]), st.floats(0, 1000)),
 )
-def test_no_component_is_predicted_before_its_dependencies(
+def test_no_component_is_predicted_to_start_before_its_dependencies(
     site: BootInputs, back_s: dict[str, float]
 ) -> None:
     graph = sites.graph(site)

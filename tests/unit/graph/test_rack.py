@@ -74,21 +74,21 @@ def rack() -> Outlook:
     return analyse_boot_graph(sites.graph(inputs()), RACK)
 
 
-def test_rack_boot_graph_has_no_cycles_or_unknowns() -> None:
+def test_boot_graph_of_the_virtual_test_rack_has_no_cycles_or_unknown_dependencies() -> None:
     found = rack()
     assert found.graph.unknown == ()
     assert (found.cycles, found.never) == ((), ())
     assert found.verdict is Verdict.PASS
 
 
-def test_no_rack_guest_depends_on_the_nas() -> None:
+def test_no_guest_of_the_virtual_test_rack_needs_the_nas_to_boot() -> None:
     graph = rack().graph
     waiting = [link for link in graph.links if link.before.startswith("mount/")]
     assert {link.kind for link in waiting} == {LinkKind.WANTS}
     assert not any("node/nas1" in graph.behind(f"guest/{name}") for name in RACK.guests)
 
 
-def test_rack_stages_put_nodes_first_and_services_after_their_guests() -> None:
+def test_test_rack_boot_order_puts_nodes_first_and_services_after_their_guests() -> None:
     stages = {
         item.part: stage.number for stage in rack().prediction.stages() for item in stage.parts
     }
@@ -98,7 +98,7 @@ def test_rack_stages_put_nodes_first_and_services_after_their_guests() -> None:
     assert set(stages) >= {f"guest/{name}" for name in RACK.guests}
 
 
-def test_rack_start_order_follows_the_topology() -> None:
+def test_boot_graph_of_the_test_rack_has_the_configured_guest_start_order_and_delays() -> None:
     graph = rack().graph
     turns = [
         (link.before, link.after, link.delay_s)
@@ -109,7 +109,7 @@ def test_rack_start_order_follows_the_topology() -> None:
     assert ("start/k3s3", "start/app1", 0.0) in turns
 
 
-def test_forecasts_cover_nine_in_ten_recorded_rack_recoveries() -> None:
+def test_forecast_ranges_contain_nine_in_ten_recovery_times_recorded_on_the_test_rack() -> None:
     """From benchmarks/forecast.py on shared processors: a power cut took 35 s, the next 62."""
     given, past, scores = inputs(), [], []
     for line in Path(__file__).with_name("rack_drills.jsonl").read_text().splitlines():

@@ -37,7 +37,9 @@ def graph(pairs: Pairs, kind: PartKind) -> BootGraph:
 
 @pytest.mark.parametrize("kind", [PartKind.SERVICE, PartKind.MOUNT])
 @given(pairs=PAIRS)
-def test_each_deadlock_is_reported_by_its_shortest_cycle(kind: PartKind, pairs: Pairs) -> None:
+def test_deadlock_in_a_random_dependency_graph_is_reported_as_its_shortest_cycle(
+    kind: PartKind, pairs: Pairs
+) -> None:
     """By one; where mounts wait for themselves, by one for each of them."""
     far = distances(pairs)
     around = [part for part in IDS if far[part, part] < inf]

@@ -28,19 +28,19 @@ def at(found: Prediction, late: dict[str, float] | None = None) -> dict[str, Exp
     return {item.part: item for item in found.expected(late)}
 
 
-def test_without_drills_only_declared_delays_count_and_are_lower_bounds() -> None:
+def test_predicted_boot_times_are_lower_bounds_from_start_delays_when_nothing_is_measured() -> None:
     found = at(prediction(inputs(3)))
     assert (found["start/docker1"].at_s, found["start/docker1"].lower_bound) == (30.0, True)
     assert (found["guest/maas"].at_s, found["guest/maas"].lower_bound) == (0.0, True)
 
 
-def test_prediction_reproduces_the_measured_cold_start() -> None:
+def test_predicted_boot_times_equal_those_measured_in_an_earlier_cold_start() -> None:
     found = at(prediction(inputs(3), cold=COLD))
     assert {part: found[part].at_s for part in COLD} == COLD
     assert not any(found[part].lower_bound for part in COLD)
 
 
-def test_longer_start_delay_shifts_later_guests() -> None:
+def test_longer_start_delay_of_one_guest_postpones_the_predicted_start_of_later_guests() -> None:
     slower = with_guest(inputs(3), "maas", startup="order=1,up=120")
     measured = prediction(inputs(3), cold=COLD)
     found = at(measured.model_copy(update={"graph": sites.graph(slower)}))
@@ -49,21 +49,21 @@ def test_longer_start_delay_shifts_later_guests() -> None:
     assert found["guest/docker1"].held_by == "start/docker1"
 
 
-def test_late_power_delays_a_node_and_its_dependents() -> None:
+def test_powering_on_the_nas_later_postpones_the_predicted_start_of_its_mounts() -> None:
     found = at(prediction(inputs(3), cold=COLD), {"node/nas1": 120.0})
     assert found["node/nas1"].at_s == 150.0
     assert found["mount/pve1-vms"].at_s == 150.0 + 15.0
     assert found["guest/maas"].at_s == 70.0, "nofail: nobody waits for it"
 
 
-def test_reboot_measurements_fill_gaps_in_cold_start_measurements() -> None:
+def test_boot_prediction_uses_reboot_timings_where_cold_start_timings_are_missing() -> None:
     reboot = {"node/pve1": 100.0, "guest/maas": 130.0}
     found = prediction(inputs(3), cold={"node/pve1": 40.0, "node/pve2": 50.0}, reboot=reboot)
     assert (found.own["node/pve1"].drill, found.own["node/pve1"].seconds) == ("cold", 40.0)
     assert (found.own["guest/maas"].drill, found.own["guest/maas"].seconds) == ("reboot", 30.0)
 
 
-def test_component_that_responded_before_its_dependency_takes_zero_time() -> None:
+def test_service_measured_up_before_its_dependency_gets_a_startup_time_of_zero() -> None:
     assert prediction(inputs(3), cold={**COLD, "dns/maas": 69.0}).own["dns/maas"].seconds == 0.0
 
 
@@ -80,7 +80,7 @@ def test_boot_stages_follow_dependencies_and_not_start_order() -> None:
     assert [stage.number for stage in stages] == [1, 2, 3, 4, 5, 6]
 
 
-def test_name_resolves_as_soon_as_the_first_resolver_is_up() -> None:
+def test_hostname_is_predicted_to_resolve_as_soon_as_the_first_dns_server_is_up() -> None:
     found = at(prediction(by_name(inputs(3), "pve1"), cold={"dns/dns2": 66.0, "node/pve1": 40.0}))
     assert found["name/nas1.lab.test for pve1"].held_by == "dns/dns2"
     assert found["boot/pve1"].at_s == 66.0
@@ -92,7 +92,7 @@ def test_component_that_never_starts_has_no_predicted_time() -> None:
     assert "node/pve1" in found
 
 
-def test_the_critical_path_leads_from_power_to_what_comes_last() -> None:
+def test_boot_critical_path_leads_from_power_on_to_the_last_service_to_start() -> None:
     path = critical_path(prediction(inputs(3), cold=COLD).expected())
     assert [item.part for item in path] == [
         *("power/lab", "node/pve1", "boot/pve1", "start/maas", "guest/maas"),
@@ -101,7 +101,7 @@ def test_the_critical_path_leads_from_power_to_what_comes_last() -> None:
     assert critical_path(()) == ()
 
 
-def test_conflicting_start_orders_of_two_hosts_do_not_block_the_prediction() -> None:
+def test_boot_times_are_predicted_even_when_start_orders_of_two_hosts_conflict() -> None:
     def part(name: str) -> Part:
         return Part(id=f"start/{name}", kind=PartKind.START, label=name)
 
@@ -121,7 +121,7 @@ def test_conflicting_start_orders_of_two_hosts_do_not_block_the_prediction() -> 
 
 
 @pytest.mark.parametrize("count", [3, 10, 30])
-def test_everything_that_starts_is_expected_once(count: int) -> None:
+def test_boot_prediction_lists_every_component_that_starts_exactly_once(count: int) -> None:
     found = prediction(inputs(count, 3))
     parts = [item.part for item in found.expected()]
     assert sorted(parts) == sorted(found.graph.starting())

@@ -8,7 +8,7 @@ from blackstart.model.observed import Observed
 from tests.unit.graph import sites
 
 
-def test_gaps_with_one_cause_are_reported_once_and_others_stay() -> None:
+def test_boot_analysis_reports_one_ssh_error_once_even_if_it_hides_several_inputs() -> None:
     cause = Cause("pve1", "the host key of pve1 is unknown", "add pve1 to known_hosts")
     refused = Observed(source="ssh pve1", error="no login", because=cause)
     given = sites.with_fstab(sites.inputs(), pve1=refused, pve2=sites.lost())

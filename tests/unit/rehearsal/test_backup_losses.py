@@ -141,7 +141,9 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_restored_copy_is_judged_by_its_difference_from_the_original(compared, case: str) -> None:
+def test_restored_guest_fails_for_lost_data_but_not_for_differences_due_to_backup_age(
+    compared, case: str
+) -> None:
     expected, original, copy, options = CASES[case]
     assert verdict(compared(original, copy, **options)) == expected
 
@@ -156,6 +158,6 @@ def test_restore_failure_names_the_empty_database_and_the_excluded_disk(compared
     assert reason.endswith("not in the backup: mp0")
 
 
-def test_restore_pass_lists_what_was_excused_or_not_compared(compared) -> None:
+def test_passing_restore_test_lists_what_was_excused_or_could_not_be_compared(compared) -> None:
     assert compared(app(age_s=60), app("")).summary.endswith("(app.service)")
     assert compared(Rejected("no agent"), {}).summary.endswith("were not compared: no agent")

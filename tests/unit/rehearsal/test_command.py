@@ -87,7 +87,9 @@ def typed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     return run
 
 
-def test_rehearse_plan_shows_each_guests_backup_host_and_vmid(typed: Any) -> None:
+def test_restore_test_plan_shows_the_backup_target_host_and_new_vmid_of_each_guest(
+    typed: Any,
+) -> None:
     code, told = typed("--all", rehearse={"share": 0.9})
     assert code == 0, told
     assert told.startswith("PLAN      rehearsal of home: 3 guests in 1 batch")
@@ -97,7 +99,7 @@ def test_rehearse_plan_shows_each_guests_backup_host_and_vmid(typed: Any) -> Non
     assert "nothing was changed" in told
 
 
-def test_rehearse_plan_forecasts_duration_from_earlier_rehearsals(
+def test_restore_test_plan_forecasts_its_duration_from_earlier_restore_tests(
     typed: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert "forecast  duration unknown" in typed("box")[1]
@@ -112,7 +114,7 @@ def test_rehearse_plan_forecasts_duration_from_earlier_rehearsals(
     assert back["lower_s"] < 200 < back["upper_s"]
 
 
-def test_rehearse_plan_is_written_as_json(typed: Any) -> None:
+def test_restore_test_plan_is_written_as_json_with_vmids_and_memory(typed: Any) -> None:
     code, _ = typed("box", "--json", "plan.json")
     told = json.loads(Path("plan.json").read_text())
     assert code == 0
@@ -124,7 +126,7 @@ def test_rehearse_plan_is_written_as_json(typed: Any) -> None:
 
 
 @pytest.mark.parametrize("onboot", [False, True])
-def test_rehearse_plan_includes_the_dependencies_of_a_guest(
+def test_restore_test_plan_also_restores_the_dhcp_server_guest_that_a_guest_needs(
     typed: Any, monkeypatch: pytest.MonkeyPatch, onboot: bool
 ) -> None:
     """The router's DHCP server is no alternative for a copy."""
@@ -147,7 +149,9 @@ def test_rehearse_plan_includes_the_dependencies_of_a_guest(
     ) == (0, True), told
 
 
-def test_guest_that_does_not_fit_in_memory_is_refused_with_a_fix(typed: Any) -> None:
+def test_restore_test_refuses_a_guest_that_does_not_fit_in_memory_and_prints_a_fix(
+    typed: Any,
+) -> None:
     code, told = typed("--all", rehearse={"share": 0.5})
     assert code == 1
     assert "FAIL" in told
@@ -155,7 +159,7 @@ def test_guest_that_does_not_fit_in_memory_is_refused_with_a_fix(typed: Any) -> 
     assert "fix: shut down unneeded guests there, or raise `rehearse: {share: ...}`" in told
 
 
-def test_rehearse_plan_fails_for_a_missing_or_outdated_backup(typed: Any) -> None:
+def test_restore_test_plan_fails_for_a_missing_or_outdated_backup(typed: Any) -> None:
     old = BACKUPS[0].model_copy(update={"made_at": NOW - 9 * DAY_S})
     code, told = typed("box", "far", given=saved(old))
     assert code == 1
@@ -164,14 +168,14 @@ def test_rehearse_plan_fails_for_a_missing_or_outdated_backup(typed: Any) -> Non
     assert "fix: vzdump 102 --storage STORE --mode snapshot" in told
 
 
-def test_rehearse_plan_skips_a_backup_that_failed_verification(typed: Any) -> None:
+def test_restore_test_plan_skips_a_backup_that_failed_verification(typed: Any) -> None:
     bad = {"volid": "pbs:backup/vm/101/new", "made_at": NOW - 60, "verified": "failed"}
     code, told = typed("box", given=saved(BACKUPS[0].model_copy(update=bad), BACKUPS[0]))
     assert code == 0
     assert "from pbs:backup/vm/101, " in told
 
 
-def test_rehearse_plan_is_unproven_when_a_backup_is_unreadable(typed: Any) -> None:
+def test_restore_test_plan_is_unproven_when_a_backup_is_unreadable(typed: Any) -> None:
     code, told = typed("box", archives={"box": lost("api extractconfig", "500 cut off")})
     assert code == 3
     assert "unproven  box: pbs:backup/vm/101 could not be opened: api extractconfig: 500" in told
@@ -180,14 +184,16 @@ def test_rehearse_plan_is_unproven_when_a_backup_is_unreadable(typed: Any) -> No
     assert (code, "api pbs: no answer" in told) == (3, True)
 
 
-def test_no_copy_is_planned_on_a_host_with_unreadable_capacity(typed: Any) -> None:
+def test_restore_test_plan_avoids_a_host_whose_free_memory_is_unreadable(typed: Any) -> None:
     silent = hypervisor("a1", memory=lost("api a1 status"))
     code, told = typed("box", given=cluster(hypervisors={"a1": silent, "a2": hypervisor("a2")}))
     assert code == 0
     assert "on a2, uses" in told
 
 
-def test_guests_of_a_lost_host_are_planned_on_the_other_hosts(typed: Any) -> None:
+def test_host_loss_restore_test_places_the_guests_of_that_host_on_the_other_hosts(
+    typed: Any,
+) -> None:
     code, told = typed("--lost", "a1", rehearse={"share": 0.9})
     assert code == 0, told
     assert "on a2, uses" in told
@@ -196,7 +202,9 @@ def test_guests_of_a_lost_host_are_planned_on_the_other_hosts(typed: Any) -> Non
     assert "far (102)" in typed("--lost", "a1", "far", rehearse={"share": 0.9})[1]
 
 
-def test_rehearse_lost_is_refused_when_the_host_loss_would_break_quorum(typed: Any) -> None:
+def test_host_loss_restore_test_is_refused_when_losing_the_host_would_break_quorum(
+    typed: Any,
+) -> None:
     """Proxmox VE refuses to restore anything then; the guests' backups are well all the same."""
     votes = Votes(nodes={"a1": 2, "a2": 1}, device=None, links={})
     code, told = typed("--lost", "a1", given=cluster(votes=seen(votes)), rehearse={"share": 0.9})
@@ -218,14 +226,14 @@ def test_rehearse_lost_is_refused_when_the_host_loss_would_break_quorum(typed: A
         (("bax",), "bax is not a guest of home.*box"),
     ],
 )
-def test_invalid_rehearse_arguments_are_usage_errors(
+def test_restore_test_command_rejects_invalid_arguments_with_a_usage_error(
     typed: Any, words: tuple[str, ...], told: str
 ) -> None:
     with pytest.raises(UsageError, match=told):
         typed(*words)
 
 
-def test_rehearse_without_proxmox_is_a_usage_error(typed: Any) -> None:
+def test_restore_test_command_is_a_usage_error_on_a_site_without_proxmox(typed: Any) -> None:
     with pytest.raises(UsageError, match="has no Proxmox VE"):
         typed(
             "--all",
@@ -256,7 +264,7 @@ class TestArmed:
         monkeypatch.setattr("blackstart.cli.rehearse.drill", drill)
         return asked
 
-    def test_armed_rehearsal_runs_its_batches_as_drills(
+    def test_restore_test_command_with_arm_hands_its_batches_to_the_drill_runner(
         self, typed: Any, drilled: list[dict[str, Any]], pytester: pytest.Pytester
     ) -> None:
         code, told = typed("--all", plan=("--arm", "home"), rehearse={"share": 0.65})
@@ -269,7 +277,7 @@ class TestArmed:
         assert [line for line in result.outlines if "test_restore[" in line] != []
 
     @pytest.mark.usefixtures("drilled")
-    def test_feasible_rehearsal_plan_is_not_reported_as_a_pass(self, typed: Any) -> None:
+    def test_dry_run_of_a_restore_test_does_not_print_pass(self, typed: Any) -> None:
         code, told = typed("box", "--json", "plan.json")
         assert (code, "PASS" in told) == (0, False)
         assert json.loads(Path("plan.json").read_text())["plan_only"] is True
@@ -278,7 +286,7 @@ class TestArmed:
         done = json.loads(Path("done.json").read_text())
         assert (done["verdict"], done["plan_only"]) == ("fail", False)
 
-    def test_rehearsal_plan_file_is_deleted_once_read(
+    def test_temporary_plan_file_of_a_restore_test_is_deleted_once_read(
         self, typed: Any, drilled: list[dict[str, Any]], pytester: pytest.Pytester
     ) -> None:
         """So that a drill that is killed does not leave it."""
@@ -288,7 +296,7 @@ class TestArmed:
         assert inner.run(pytester, scenario, f"--rehearsal={plan}", "--collect-only").ret == 0
         assert not plan.exists()
 
-    def test_concurrent_rehearsals_use_separate_plan_files(
+    def test_concurrent_restore_tests_use_separate_plan_files(
         self, typed: Any, drilled: list[dict[str, Any]], monkeypatch: pytest.MonkeyPatch
     ) -> None:
         for process in (41, 42):
@@ -296,7 +304,7 @@ class TestArmed:
             typed("box", plan=("--arm", "home"))
         assert len({words["plan"] for words in drilled}) == 2
 
-    def test_rehearse_lost_runs_the_node_lost_scenario(
+    def test_host_loss_restore_test_runs_the_node_lost_scenario(
         self, typed: Any, drilled: list[dict[str, Any]], pytester: pytest.Pytester
     ) -> None:
         typed("--lost", "a1", plan=("--arm", "home"), rehearse={"share": 0.9})
@@ -304,7 +312,7 @@ class TestArmed:
         result = inner.run(pytester, scenario, str(option), "--collect-only", "-q")
         assert [line for line in result.outlines if "test_node_lost[a1-1]" in line] != []
 
-    def test_raw_lxc_entries_are_removed_from_a_rehearsed_container(
+    def test_raw_lxc_mount_entries_are_removed_from_a_test_restored_container(
         self, typed: Any, drilled: list[dict[str, Any]]
     ) -> None:
         held = ArchivedGuest(
@@ -314,14 +322,16 @@ class TestArmed:
         assert len(drilled) == 1
         assert "removed from the copy's configuration: lxc.mount.entry" in told
 
-    def test_restore_scenario_is_skipped_without_a_rehearsal_plan(
+    def test_restore_scenario_is_skipped_when_run_directly_without_a_plan_file(
         self, pytester: pytest.Pytester
     ) -> None:
         result = inner.run(pytester, resolve_test_argument("scenarios/test_restore.py"), "-rs")
         result.assert_outcomes(skipped=1)
         result.stdout.fnmatch_lines(["*runs only as part of `blackstart rehearse`*"])
 
-    def test_rehearse_requires_exactly_one_of_plan_and_arm(self, typed: Any) -> None:
+    def test_restore_test_command_requires_exactly_one_of_the_plan_and_arm_options(
+        self, typed: Any
+    ) -> None:
         for words in ((), ("--plan", "--arm", "home")):
             with pytest.raises(UsageError, match=r"give --plan .* or --arm SITE"):
                 typed("--all", plan=words)
@@ -332,7 +342,9 @@ RESTORES = {
 }
 
 
-def test_custom_restore_is_planned_alone_or_with_all_guests(typed: Any) -> None:
+def test_user_defined_restore_command_is_planned_when_named_or_with_the_all_option(
+    typed: Any,
+) -> None:
     line = "restore   photos on a1, below /var/tmp: restic restore latest"
     unchanged = "plan      nothing was changed"
     code, told = typed("photos", restores=RESTORES)
@@ -344,7 +356,9 @@ def test_custom_restore_is_planned_alone_or_with_all_guests(typed: Any) -> None:
     assert json.loads(Path("plan.json").read_text())["restores"]["photos"]["host"] == "a1"
 
 
-def test_custom_restore_runs_as_its_own_drill(typed: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_user_defined_restore_command_runs_as_a_separate_drill(
+    typed: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     given: list[str] = []
 
     def callback(**words: Any) -> None:
@@ -358,7 +372,7 @@ def test_custom_restore_runs_as_its_own_drill(typed: Any, monkeypatch: pytest.Mo
     assert test.endswith("scenarios/test_own_restore.py::test_own_restore[photos]")
 
 
-def test_unrestorable_guest_fails_the_rehearsal_even_if_its_drills_are_unproven(
+def test_restore_test_fails_for_an_unrestorable_guest_even_if_the_rest_is_unproven(
     typed: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("blackstart.cli.rehearse._run_as_drills", lambda *_: 3)
@@ -390,7 +404,7 @@ class TestUpgrade:
 
         monkeypatch.setattr("blackstart.cli.rehearse.read_guest_upgrade", upgrade_of)
 
-    def test_upgrade_rehearsal_plan_lists_the_pending_changes_of_each_guest(
+    def test_upgrade_trial_plan_lists_the_pending_package_changes_of_each_guest(
         self, typed: Any
     ) -> None:
         code, told = typed("--all", "--upgrade", "--json", "plan.json")
@@ -408,7 +422,7 @@ class TestUpgrade:
         written = json.loads(Path("plan.json").read_text())
         assert (written["verdict"], written["upgrades"]["box"]["removed"]) == ("unproven", ["old"])
 
-    def test_upgrade_rehearsal_restores_nothing_without_pending_upgrades(
+    def test_upgrade_trial_restores_no_guest_when_no_upgrades_are_pending(
         self, typed: Any, monkeypatch: Any
     ) -> None:
         monkeypatch.delattr("blackstart.cli.rehearse._run_as_drills")
@@ -416,7 +430,7 @@ class TestUpgrade:
         assert (code, told) == (0, "current   far: no pending upgrades; its lists are 2h old\n")
 
     @pytest.mark.parametrize(("days", "exit_code"), [(7, 0), (8, 3)])
-    def test_stale_package_lists_make_an_empty_upgrade_unproven(
+    def test_no_pending_upgrades_is_unproven_when_package_lists_are_over_a_week_old(
         self, typed: Any, monkeypatch: Any, days: int, exit_code: int
     ) -> None:
         upgrade = Upgrade(guest="far", lists_age_s=days * DAY_S)

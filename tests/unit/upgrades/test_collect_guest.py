@@ -390,7 +390,7 @@ def shop(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> Shop:
     return Shop(machine, Registry(machine.server), f"127.0.0.1:{machine.server.port}")
 
 
-def test_image_upgrade_is_pending_when_its_tag_has_moved(shop: Shop) -> None:
+def test_container_image_upgrade_is_pending_when_its_tag_points_to_a_new_digest(shop: Shop) -> None:
     assert shop.due("image: {}/app:1") == Upgrade(guest="web")
     shop.registry.image("app", "new", "1")
     (image,) = shop.due("image: {}/app:1").images
@@ -447,6 +447,6 @@ def test_upgrade_collection_does_not_start_a_stopped_docker_daemon(shop: Shop) -
     assert not (shop.machine.root / "woken").exists()
 
 
-def test_image_tag_from_an_unset_variable_is_unproven(shop: Shop) -> None:
+def test_upgrade_is_unproven_when_an_unset_variable_leaves_the_image_tag_empty(shop: Shop) -> None:
     with pytest.raises(Unproven, match="'app:' is not a valid image reference; correct the"):
         shop.due("image: 'app:'")

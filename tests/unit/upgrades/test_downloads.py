@@ -221,7 +221,9 @@ def test_image_without_the_wanted_platform_raises_driver_error(server: Web) -> N
         newest(server)
 
 
-def test_image_is_up_to_date_if_any_of_its_digests_is_known(server: Web) -> None:
+def test_image_counts_as_up_to_date_if_its_index_manifest_or_config_digest_is_local(
+    server: Web,
+) -> None:
     registry = Registry(server)
     digests = registry.index("app", "2", AMD64)
     for known in (*digests.values(), registry.config_of("app", digests[AMD64])):

@@ -217,13 +217,15 @@ class TestRealApt:
         edited = {Path(it.path).name: it.certain for it in troubled.plan.value.edited}
         assert edited == {"asks.conf": True, "far.conf": False, "made": False}
 
-    def test_downloaded_kernel_package_shows_which_modules_it_ships(
+    def test_kernel_modules_in_use_are_looked_up_in_the_downloaded_kernel_package(
         self, troubled: HostDue
     ) -> None:
         shipped = {it.name: it.shipped for it in troubled.plan.value.modules}
         assert shipped == {"veth": True, "dm_crypt": True, "vxlan": False, "zfs": False}
 
-    def test_upgrade_checks_fail_on_a_troubled_apt_plan(self, troubled: HostDue) -> None:
+    def test_upgrade_checks_fail_when_apt_would_remove_downgrade_or_hold_back_packages(
+        self, troubled: HostDue
+    ) -> None:
         red = {name for name, it in DUE.items() if verdict(it, _given(troubled)) == "fail"}
         assert red >= {
             *("no_package_is_half_installed", "upgrade_removes_nothing_vital"),
@@ -232,7 +234,7 @@ class TestRealApt:
             "upgrade_keeps_changed_configuration",
         }
 
-    def test_routine_upgrade_passes_and_stale_package_lists_are_an_error(
+    def test_routine_apt_upgrade_passes_all_checks_and_stale_package_lists_are_an_error(
         self, tmp_path: Path
     ) -> None:
         debian = Debian(tmp_path)
@@ -354,7 +356,7 @@ def test_pending_upgrades_are_not_queried_on_an_unreachable_host() -> None:
     }
 
 
-def test_not_applicable_entry_is_not_flagged_when_its_upgrade_check_did_not_run() -> None:
+def test_exemption_for_an_upgrade_check_is_not_flagged_unused_when_the_check_did_not_run() -> None:
     assert {name for name in EVERY if DUE_CHECKS.fullmatch(name)} == {*DUE}
     entry = {"check": "upgrade_has_room", "targets": ["a1"], "reason": "the disk grows by itself"}
     assert apply_not_applicable((), site(not_applicable=[entry])) == ()
@@ -378,7 +380,9 @@ def site():
 """
 
 
-def test_upgrade_checks_run_only_with_the_due_option(pytester: pytest.Pytester) -> None:
+def test_pending_upgrade_checks_run_only_when_enabled_by_their_pytest_option(
+    pytester: pytest.Pytester,
+) -> None:
     pytester.makefile(".yaml", lab=json.dumps(LAB))
     pytester.makeconftest(CONFTEST)
     shutil.copy(CHECKS / "test_due_packages.py", pytester.path)
@@ -391,7 +395,7 @@ def test_upgrade_checks_run_only_with_the_due_option(pytester: pytest.Pytester) 
 
 
 @pytest.mark.parametrize("check", ["upgrade_has_room", "boot_has_room"])
-def test_look_captures_pending_upgrades_only_for_an_upgrade_check(
+def test_capture_command_records_pending_upgrades_only_for_an_upgrade_check(
     check: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     said = answers() | healthy.answers()

@@ -231,7 +231,7 @@ UNDECIDED = {
 
 
 @pytest.mark.parametrize("text", LOSSES)
-def test_loss_after_an_upgrade_is_reported_with_a_fix(text: str) -> None:
+def test_regression_after_an_upgrade_is_reported_with_a_fix(text: str) -> None:
     result = changes(*LOSSES[text])
     (loss,) = result.lost
     assert text in loss.text
@@ -240,19 +240,21 @@ def test_loss_after_an_upgrade_is_reported_with_a_fix(text: str) -> None:
 
 
 @pytest.mark.parametrize("case", HARMLESS)
-def test_normal_reboot_differences_are_not_losses(case: str) -> None:
+def test_normal_reboot_differences_are_not_reported_as_upgrade_regressions(case: str) -> None:
     result = changes(*HARMLESS[case])
     assert (result.describe_regressions, result.describe_unknowns) == ((), ())
 
 
 @pytest.mark.parametrize("text", UNDECIDED)
-def test_unreadable_or_still_starting_state_is_unknown_and_not_a_loss(text: str) -> None:
+def test_unreadable_or_still_booting_host_after_an_upgrade_is_unknown_not_a_regression(
+    text: str,
+) -> None:
     result = changes(*UNDECIDED[text])
     assert result.describe_regressions == ()
     assert text in " ".join(result.describe_unknowns)
 
 
-def test_truncated_state_output_is_unreadable_and_not_empty() -> None:
+def test_truncated_host_state_output_is_marked_unreadable_rather_than_empty() -> None:
     text = output()
     assert read_state(text[: text.index("end files")]).unread.keys() == {"files"}
     assert read_state("sh: not found").unread.keys() == {*PARTS}
@@ -279,7 +281,9 @@ def test_upgrade_summary_lists_changed_packages_images_and_files() -> None:
     )
 
 
-def test_state_script_reports_unreadable_parts_when_tools_are_missing(tmp_path: Path) -> None:
+def test_host_state_script_marks_packages_and_ports_unreadable_when_tools_are_missing(
+    tmp_path: Path,
+) -> None:
     """Without timeout(1) and everything else it still says what it could not read."""
     for tool in ("sh", "head"):
         found = subprocess.run(["sh", "-c", f"command -v {tool}"], capture_output=True, check=True)
@@ -300,7 +304,7 @@ def test_state_script_reports_unreadable_parts_when_tools_are_missing(tmp_path: 
     assert {"packages", "units", "ports", "files"} <= unread.keys()
 
 
-def test_state_and_rollback_scripts_are_read_only() -> None:
+def test_scripts_that_read_host_state_and_rollback_options_use_only_read_only_commands() -> None:
     """Beside what collection may do anyway."""
     more = ("rpm -qa ", "ss -H -l ", "find /etc ", "btrfs subvolume show ", "lvs --readonly ")
     for section in (*SECTIONS, *way_back.SECTIONS):

@@ -88,7 +88,7 @@ def text(run: Upgrading) -> str:
     return "\n".join(line for _, line in run.lines)
 
 
-def test_verify_after_upgrade_is_unproven_without_any_login() -> None:
+def test_verify_after_upgrade_is_unproven_when_no_host_has_an_ssh_login() -> None:
     run = Upgrading(SITE, None, EVENING)
     run.after({})
     assert wrong(run) == [("state_is_kept", "unproven", "critical")]
@@ -101,7 +101,7 @@ def test_verify_after_upgrade_passes_and_says_so_when_nothing_was_upgraded() -> 
     assert "box: nothing has been upgraded since 2027-01-15 20:00 UTC" in text(run)
 
 
-def test_loss_after_an_upgrade_fails_with_a_fix_and_rollback_advice() -> None:
+def test_unit_that_fails_after_an_upgrade_is_reported_with_a_fix_and_rollback_advice() -> None:
     before(reading())
     run = after(reading(**UPGRADED, **units(FAILED)))
     assert wrong(run) == [("units_survive_the_upgrade", "fail", "critical")]
@@ -110,7 +110,7 @@ def test_loss_after_an_upgrade_fails_with_a_fix_and_rollback_advice() -> None:
     assert "rollback: reinstall the earlier package" in loss.evidence[-1]
 
 
-def test_pre_upgrade_state_saved_by_release_befa9636_is_compared() -> None:
+def test_pre_upgrade_state_saved_by_an_older_release_still_detects_lost_services() -> None:
     FILE.parent.mkdir(parents=True)
     FILE.write_bytes(Path(__file__).with_name("state-befa9636.json").read_bytes())
     same = reading(**port("443/tcp", program="nginx"), **container(), **loaded("igb"))
@@ -120,7 +120,7 @@ def test_pre_upgrade_state_saved_by_release_befa9636_is_compared() -> None:
     assert lost == {f"{part}_survive_the_upgrade" for part in parts}
 
 
-def test_format_1_state_is_migrated_fully_and_newer_parts_are_not_compared() -> None:
+def test_old_pre_upgrade_state_file_is_migrated_and_data_that_it_lacks_is_not_compared() -> None:
     released = json.loads(Path(__file__).with_name("state-befa9636.json").read_text())
     FILE.parent.mkdir(parents=True)
     FILE.write_text(json.dumps(released))
@@ -143,14 +143,14 @@ def with_database(host: HostReading, filled: int) -> HostReading:
     return HostReading.model_validate(fields)
 
 
-def test_emptied_database_fails_after_an_upgrade() -> None:
+def test_verify_after_upgrade_fails_when_a_database_was_emptied() -> None:
     before(with_database(reading(), filled=9))
     assert "1 database came back" in text(after(with_database(reading(), filled=9)))
     run = after(with_database(reading(), filled=0))
     assert wrong(run) == [("databases_survive_the_upgrade", "fail", "critical")]
 
 
-def test_failed_unit_and_its_port_are_one_finding_with_the_log_line() -> None:
+def test_failed_unit_and_its_closed_port_are_one_finding_that_quotes_the_log() -> None:
     before(reading(**port("80/tcp", program="web", group="/system.slice/web.service")))
     logs = {"web.service": ["web: unknown option tls"]}
     run = after(reading(**units(FAILED)).model_copy(update={"logs": logs}))
@@ -159,7 +159,7 @@ def test_failed_unit_and_its_port_are_one_finding_with_the_log_line() -> None:
     assert "ports_survive_the_upgrade" not in {it.check for it in run.findings}
 
 
-def test_guest_without_a_login_is_required_only_if_its_state_was_saved() -> None:
+def test_unreadable_guest_is_unproven_after_an_upgrade_only_if_it_was_readable_before() -> None:
     inventory, closed = site_with_guest(), unreadable_host_reading("no guest agent")
 
     def verdicts(guest_before: HostReading) -> list[tuple[str, str, str]]:
@@ -178,7 +178,7 @@ def test_installed_but_unbooted_kernel_is_a_warning() -> None:
     assert wrong(run) == [("new_kernel_runs", "fail", "warning")]
 
 
-def test_verify_after_upgrade_is_unproven_without_both_states() -> None:
+def test_verify_after_upgrade_is_unproven_when_the_state_before_or_after_is_missing() -> None:
     unproven = [("state_is_kept", "unproven", "critical")]
     run = after(reading())
     assert wrong(run) == unproven
@@ -207,7 +207,7 @@ def test_damaged_pre_upgrade_state_is_neither_used_nor_overwritten(content: str)
     ],
     ids=["upgraded", "read in part", "booting", "away"],
 )
-def test_second_verify_before_upgrade_keeps_the_state_if_the_host_changed(
+def test_repeated_verify_before_upgrade_keeps_the_first_baseline_if_the_host_changed(
     later: HostReading,
 ) -> None:
     before(reading())
@@ -216,7 +216,7 @@ def test_second_verify_before_upgrade_keeps_the_state_if_the_host_changed(
     assert FILE.read_text() == kept
 
 
-def test_pre_upgrade_state_is_refreshed_before_and_after_a_passed_upgrade() -> None:
+def test_pre_upgrade_baseline_is_replaced_if_unchanged_or_a_day_after_a_passed_upgrade() -> None:
     def taken() -> datetime:
         return datetime.fromisoformat(json.loads(FILE.read_text())["taken_at"])
 
@@ -351,7 +351,7 @@ def test_kernel_missing_from_the_boot_menu_gives_a_rollback_warning(tmp_path: Pa
         ("/dev/mapper/v-r / xfs", "  /dev/mapper/v-r|v|r|||0 ", "no space for a new one"),
     ],
 )
-def test_snapshot_rollback_names_an_existing_snapshot_or_suggests_one(
+def test_rollback_advice_names_an_existing_root_snapshot_or_suggests_taking_one(
     tmp_path, root, answer, end
 ) -> None:
     tools = dict.fromkeys(("zfs", "btrfs", "lvs"), f"echo '{answer}'")
@@ -360,7 +360,9 @@ def test_snapshot_rollback_names_an_existing_snapshot_or_suggests_one(
 
 
 @pytest.mark.parametrize("verdict", list(Verdict))
-def test_upgrade_and_reboot_commands_are_shown_only_on_go(verdict: Verdict) -> None:
+def test_upgrade_and_reboot_commands_are_printed_only_when_the_verdict_is_go(
+    verdict: Verdict,
+) -> None:
     run = before(reading())
     run.decided(verdict)
     go = verdict is Verdict.PASS
@@ -370,7 +372,7 @@ def test_upgrade_and_reboot_commands_are_shown_only_on_go(verdict: Verdict) -> N
     assert "rollback: " in text(run)
 
 
-def test_a_stopped_guest_blocks_after_an_upgrade_and_other_warnings_do_not() -> None:
+def test_stopped_guest_makes_verify_after_upgrade_fail_but_other_warnings_do_not() -> None:
     def verdict(check: str) -> Verdict:
         assert check in checks_in("test_guest_boot")
         about = {"target": "box", "claim": "it holds", "problem": "it does not", "fix": "fix it"}
