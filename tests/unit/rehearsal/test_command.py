@@ -438,7 +438,7 @@ class TestUpgrade:
         code, told = typed("far", "--upgrade", plan=("--arm", "home"))
         assert (code, "apt-get update" in told) == (exit_code, bool(exit_code)), told
 
-    def test_upgrade_rehearsal_without_a_verdict_is_unproven(
+    def test_upgrade_trial_on_a_restored_guest_is_unproven_if_it_ends_before_the_upgrade_does(
         self, typed: Any, monkeypatch: Any
     ) -> None:
         def drill(**words: Any) -> None:
@@ -454,6 +454,8 @@ class TestUpgrade:
             "UNPROVEN  upgrade of box: the rehearsal ended before the upgrade finished\n"
         )
 
-    def test_rehearse_upgrade_and_lost_are_mutually_exclusive(self, typed: Any) -> None:
+    def test_restore_test_command_rejects_upgrade_and_lost_options_together(
+        self, typed: Any
+    ) -> None:
         with pytest.raises(UsageError, match="--upgrade or --lost, not both"):
             typed("--upgrade", "--lost", "a1")

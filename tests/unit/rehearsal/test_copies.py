@@ -121,7 +121,9 @@ def node(tmp_path: Path) -> Node:
     return Node(tmp_path)
 
 
-def test_copy_is_restored_started_and_destroyed(node: Node) -> None:
+def test_temporary_guest_is_restored_from_backup_started_and_destroyed_without_leftovers(
+    node: Node,
+) -> None:
     assert node.holds(RESTORE.possible())
     assert node.holds(RESTORE.command())
     assert not node.holds(RESTORE.possible())
@@ -136,7 +138,7 @@ def test_copy_is_restored_started_and_destroyed(node: Node) -> None:
 
 
 @pytest.mark.parametrize("whose", ["name: web\n", "#blackstart-copy-x2-9000\n", f"#{MARK}0\n"])
-def test_unrelated_guest_with_the_copy_vmid_is_never_started_or_destroyed(
+def test_restore_test_never_starts_or_destroys_an_unrelated_guest_with_the_same_vmid(
     node: Node, whose: str
 ) -> None:
     node.guest.write_text(whose)
@@ -147,7 +149,7 @@ def test_unrelated_guest_with_the_copy_vmid_is_never_started_or_destroyed(
     assert (node.guest.read_text(), node.said) == (whose, "")
 
 
-def test_partly_restored_copy_is_recognised_and_destroyed(node: Node) -> None:
+def test_partly_restored_guest_is_not_started_and_is_destroyed_with_its_disks(node: Node) -> None:
     (node.pve / "cut-off").touch()
     assert not node.holds(failure_log_command(MARK))
     assert node.holds(RESTORE.command())
@@ -161,7 +163,9 @@ def test_partly_restored_copy_is_recognised_and_destroyed(node: Node) -> None:
     assert not Path(node.here(claim_file_path(MARK))).exists()
 
 
-def test_copy_that_fails_to_start_is_logged_without_aborting_the_batch(node: Node) -> None:
+def test_restored_guest_that_fails_to_start_is_logged_without_aborting_the_other_guests(
+    node: Node,
+) -> None:
     (node.pve / "no-init").touch()
     assert node.holds(RESTORE.command())
     assert node.holds(START.command()), "others may start"
@@ -173,7 +177,7 @@ def test_copy_that_fails_to_start_is_logged_without_aborting_the_batch(node: Nod
     assert node.holds(DESTROY.proof())
 
 
-def test_hanging_copy_start_times_out(node: Node) -> None:
+def test_hanging_start_of_a_restored_guest_is_reported_as_a_timeout(node: Node) -> None:
     (node.pve / "hangs").touch()
     assert node.holds(RESTORE.command())
     assert node.holds(START.model_copy(update={"within_s": 1}).command())
@@ -184,7 +188,7 @@ def test_hanging_copy_start_times_out(node: Node) -> None:
 
 
 @pytest.mark.parametrize("text", ["memory: 128\n", "memory: 128\nlock: create", "name: web\n"])
-def test_guest_created_concurrently_under_the_copy_vmid_is_left_alone(
+def test_restore_test_leaves_alone_a_guest_created_concurrently_under_its_vmid(
     node: Node, text: str
 ) -> None:
     node.guest.write_text(text)
@@ -197,7 +201,9 @@ def test_guest_created_concurrently_under_the_copy_vmid_is_left_alone(
     assert "destroy" not in node.said
 
 
-def test_copy_removal_is_not_confirmed_while_the_cluster_file_system_is_down(node: Node) -> None:
+def test_removal_of_a_restored_guest_is_not_confirmed_while_etc_pve_is_unavailable(
+    node: Node,
+) -> None:
     (node.pve / "nodes").rename(node.pve / "gone")
     assert not node.holds(DESTROY.proof())
     assert not node.holds(RESTORE.possible())
@@ -218,7 +224,7 @@ def test_copy_removal_is_not_confirmed_while_the_cluster_file_system_is_down(nod
         ("scsi0: local:9000/vm-9000-disk-0.raw,size=8G\n", "", "has no disk"),
     ],
 )
-def test_copy_that_references_production_resources_is_not_started(
+def test_restored_guest_that_references_production_networks_or_disks_is_not_started(
     node: Node, before: str, after: str, why: str
 ) -> None:
     node.guest.write_text(RESTORED)
@@ -231,7 +237,7 @@ def test_copy_that_references_production_resources_is_not_started(
     assert not node.holds(START.active())
 
 
-def test_host_devices_are_removed_before_the_copy_starts(node: Node) -> None:
+def test_passthrough_usb_device_is_removed_before_the_restored_guest_starts(node: Node) -> None:
     node.guest.write_text(f"{RESTORED}usb0: host=0bda:8153\n")
     assert not node.holds(START.command())
     assert node.holds(START.model_copy(update={"left_out": ("usb0",)}).command())
@@ -246,7 +252,7 @@ def test_restore_failure_quotes_the_disk_full_error_over_the_generic_one() -> No
     assert explain_restore_failure(f"{NOT_RESTORED}\n") == f"{BROKEN}: no output"
 
 
-def test_container_copy_keeps_its_mac_but_loses_its_bridge_and_vlan() -> None:
+def test_restored_container_keeps_its_mac_but_loses_its_production_bridge_and_vlan() -> None:
     net = "name=eth0,bridge=vmbr0,firewall=1,hwaddr=BC:24:11:00:00:02,ip=dhcp,tag=7,type=veth"
     kept = ArchivedGuest(config={"net0": net, "rootfs": "local:1/x,size=1G"}).cards
     assert kept == {"net0": "name=eth0,hwaddr=BC:24:11:00:00:02,ip=dhcp,type=veth"}
@@ -260,7 +266,7 @@ def test_container_copy_keeps_its_mac_but_loses_its_bridge_and_vlan() -> None:
         ("lxc.mount.entry: /srv srv none bind\n", "has a device of its host"),
     ],
 )
-def test_container_copy_with_host_mounts_or_devices_is_not_started(
+def test_restored_container_with_host_mounts_or_devices_is_not_started(
     node: Node, line: str, why: str
 ) -> None:
     start = START.model_copy(update={"tool": "pct"})
@@ -272,7 +278,9 @@ def test_container_copy_with_host_mounts_or_devices_is_not_started(
     assert "the copy" not in node.run(start.command()).stderr
 
 
-def test_slow_copy_removal_is_neither_an_error_nor_confirmed(node: Node) -> None:
+def test_slow_removal_of_a_restored_guest_is_neither_an_error_nor_confirmed_as_done(
+    node: Node,
+) -> None:
     assert node.holds(RESTORE.command())
     (node.pve.parent / "bin/systemctl").write_text('#!/bin/sh\n[ "$*" != "${*%-destroy*}" ]\n')
     at_once = DESTROY.command().replace(f"--foreground {PATIENCE_S}", "--foreground 0.1")

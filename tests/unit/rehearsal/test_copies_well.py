@@ -60,13 +60,17 @@ def lost(error: str) -> CopyFacts:
         ({"box": lost("container '9000' not running!")}, "fail"),
     ],
 )
-def test_copy_verdict_follows_the_cause_of_its_missing_facts(facts, verdict) -> None:
+def test_unreadable_restored_guest_is_unproven_unless_the_backup_or_boot_is_at_fault(
+    facts, verdict
+) -> None:
     (judgement,) = copies_well(TURN, facts).judge(good())
     assert judgement.verdict == verdict, judgement.reason
 
 
 @pytest.mark.parametrize(("stayed", "verdict"), [(True, "pass"), (False, "unproven")])
-def test_serving_copy_passes_only_if_it_was_seen_to_stay_up(stayed, verdict) -> None:
+def test_restored_guest_with_listening_services_passes_only_if_seen_to_stay_up(
+    stayed, verdict
+) -> None:
     evidence = good()
     box = evidence.inventory.guests["box"]
     ports = declared_ports(evidence.inventory, "box").values()
@@ -81,7 +85,7 @@ def test_serving_copy_passes_only_if_it_was_seen_to_stay_up(stayed, verdict) -> 
 
 
 @pytest.mark.parametrize(("ports", "verdict"), [((67,), "pass"), ((), "fail")])
-def test_dhcp_server_copy_fails_unless_it_listens_on_port_67(ports, verdict) -> None:
+def test_restored_dhcp_server_fails_unless_it_listens_on_port_67(ports, verdict) -> None:
     evidence = good()
     box = evidence.inventory.guests["box"]
     lan = DhcpServer(address=str(box.address), interface="br0", guest="box")
@@ -108,7 +112,7 @@ def test_dhcp_server_copy_fails_unless_it_listens_on_port_67(ports, verdict) -> 
         ("box", (), "fail", "the copy has no address, not 192.0.2.61"),
     ],
 )
-def test_copy_without_an_address_is_unproven_if_its_dhcp_server_was_not_restored(
+def test_restored_guest_without_an_ip_is_unproven_if_its_dhcp_server_was_not_restored(
     giving, addresses, verdict, told
 ) -> None:
     evidence = good()
@@ -125,7 +129,7 @@ def test_copy_without_an_address_is_unproven_if_its_dhcp_server_was_not_restored
     assert (judgement.verdict, told in judgement.reason) == (verdict, True), judgement
 
 
-def test_batch_without_copies_is_unproven() -> None:
+def test_restore_check_is_unproven_when_no_guest_was_restored() -> None:
     (judgement,) = copies_well(Turn(host="a1", copies=()), {}).judge(good())
     assert judgement.verdict == "unproven"
 
@@ -209,7 +213,7 @@ CAUGHT = """dynamic
         (None, "unproven", "the network of the copies"),
     ],
 )
-def test_isolation_passes_only_if_nothing_but_copies_was_on_the_bridge(
+def test_network_isolation_passes_only_if_the_test_bridge_had_only_restored_guests(
     said, verdict, reason
 ) -> None:
     seen = {"a1": Observed(source="ls", value=parse_isolation(said, (9000, 9001)))} if said else {}
@@ -217,7 +221,7 @@ def test_isolation_passes_only_if_nothing_but_copies_was_on_the_bridge(
     assert (judgement.verdict, reason in judgement.reason) == (verdict, True), judgement
 
 
-def test_isolation_evidence_includes_captured_frame_counts() -> None:
+def test_network_isolation_result_reports_how_many_frames_restored_guests_leaked() -> None:
     seen = {"a1": Observed(source="ls", value=parse_isolation(f"tap9000i0\n{TABLE}", (9000,)))}
     (judgement,) = copies_cut_off(TURN, seen).judge(good())
     assert (
@@ -246,7 +250,7 @@ FSTAB = "# <file system>\nUUID=1-2 / {} {} 0 1\nUUID=3-4 /srv ext4 ro 0 2\n"
         (ROOT.format("ro", "ext4", "ro"), False),
     ],
 )
-def test_read_only_root_file_system_of_a_copy_is_detected(inside, read_only) -> None:
+def test_read_only_root_file_system_of_a_restored_guest_is_detected(inside, read_only) -> None:
     seen = parse_sockets_and_root({"out-data": SOCKETS + inside, "exitcode": 0})
     assert (seen.sockets, seen.read_only) == ((Listening(port=80),), read_only)
 
@@ -267,7 +271,9 @@ def test_read_only_root_file_system_of_a_copy_is_detected(inside, read_only) -> 
         ("017AA8C0:0035 00000000:0000 07", set()),
     ],
 )
-def test_copy_service_counts_only_if_it_listens_on_a_reachable_address(socket, served) -> None:
+def test_service_in_a_restored_guest_counts_as_up_only_if_bound_to_a_reachable_address(
+    socket, served
+) -> None:
     inventory = good().inventory
     box = inventory.guests["box"]
     services = {
@@ -313,7 +319,7 @@ def test_missing_sha256sum_program_is_not_mistaken_for_a_missing_file(said, foun
         ("", "unproven", NO_AGENT),
     ],
 )
-def test_copy_without_a_guest_agent_is_judged_by_its_console(
+def test_restored_guest_without_agent_is_unproven_at_a_login_prompt_and_fails_if_stuck(
     shown: str, verdict: str, said: str
 ) -> None:
     facts = lost(NO_AGENT).model_copy(update={"console": shown})
@@ -321,7 +327,7 @@ def test_copy_without_a_guest_agent_is_judged_by_its_console(
     assert (judgement.verdict, said in judgement.reason) == (verdict, True), judgement
 
 
-def test_console_login_prompt_passes_a_copy_without_declared_services() -> None:
+def test_restored_guest_without_declared_services_passes_on_a_console_login_prompt() -> None:
     facts = lost(NO_AGENT).model_copy(update={"console": "lab login: "})
     (judgement,) = copies_well(Turn(host="a1", copies=copies("lab")), {"lab": facts}).judge(good())
     assert (judgement.verdict, "nothing else was checked" in judgement.reason) == (
@@ -331,7 +337,7 @@ def test_console_login_prompt_passes_a_copy_without_declared_services() -> None:
 
 
 @pytest.mark.parametrize(("status", "verdict"), [("running", "unproven"), ("stopped", "fail")])
-def test_silent_agent_in_a_copy_is_unproven_if_also_silent_in_the_original(
+def test_silent_agent_in_a_restored_guest_is_unproven_if_also_silent_in_the_original(
     status: str, verdict: str
 ) -> None:
     before = put(good(), "before", "guests.box.booted", seen(False))
@@ -341,7 +347,7 @@ def test_silent_agent_in_a_copy_is_unproven_if_also_silent_in_the_original(
     assert judgement.verdict == verdict, judgement
 
 
-def test_console_login_prompt_leaves_compose_data_unproven() -> None:
+def test_console_login_prompt_does_not_prove_compose_data_of_a_restored_guest() -> None:
     evidence = good()
     alone = evidence.inventory.model_copy(update={"services": {}})
     facts = {"box": lost(NO_AGENT).model_copy(update={"console": "box login: "})}
@@ -359,7 +365,7 @@ def test_console_login_prompt_leaves_compose_data_unproven() -> None:
         ("affinity", "fail"),
     ],
 )
-def test_copy_that_lacks_a_passthrough_device_is_unproven_and_not_failed(
+def test_restored_guest_that_lacks_its_passthrough_device_is_unproven_rather_than_failed(
     left_out: str, verdict: str
 ) -> None:
     (copy,) = copies("box")

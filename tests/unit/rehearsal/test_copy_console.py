@@ -67,7 +67,7 @@ def test_console_reader_reports_a_missing_serial_socket(
     assert "it has no serial console: No such file or directory" in done.stderr
 
 
-def test_copy_without_an_agent_is_polled_on_its_console_until_login() -> None:
+def test_restored_guest_without_an_agent_is_polled_on_its_console_until_a_login_prompt() -> None:
     shown = iter(["", "Booting...", "box login: "])
     line = console_command(9000)
     site, shell = scripted(
@@ -89,7 +89,7 @@ def test_copy_without_an_agent_is_polled_on_its_console_until_login() -> None:
     ("agent", "by_console"),
     [("0", True), ("type=isa,enabled=0", True), ("1,type=isa", False), ("enabled=on", False)],
 )
-def test_console_is_used_when_the_backup_has_the_guest_agent_disabled(
+def test_restored_guest_is_checked_by_console_when_its_config_disables_the_guest_agent(
     agent: str, by_console: bool
 ) -> None:
     silent = CommandResult(255, "", "QEMU guest agent is not running")

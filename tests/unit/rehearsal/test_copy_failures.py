@@ -31,7 +31,7 @@ def error_of(*lines: str) -> str:
         "volume 'local:iso/setup.iso' does not exist",
     ],
 )
-def test_restore_error_caused_by_the_environment_does_not_blame_the_backup(cause: str) -> None:
+def test_restore_error_such_as_a_full_disk_is_not_blamed_on_the_backup(cause: str) -> None:
     assert error_of(cause, "tar: Unexpected EOF in archive", COMMAND) == cause
     assert SAYS_NOTHING.search(cause)
 
@@ -51,7 +51,7 @@ def test_corrupt_backup_error_is_reported_despite_unrelated_warnings(cause: str)
     assert not SAYS_NOTHING.search(cause)
 
 
-def test_corruption_error_takes_priority_over_a_later_timeout() -> None:
+def test_restore_failure_quotes_the_corruption_error_rather_than_a_later_timeout() -> None:
     assert error_of("premature end", "command 'vma' failed: got timeout") == "premature end"
 
 
@@ -59,7 +59,7 @@ def test_long_command_in_a_restore_error_is_shortened() -> None:
     assert error_of(COMMAND).endswith("--option ...' failed: exit code 2")
 
 
-def test_failed_copy_start_reports_the_underlying_qemu_error() -> None:
+def test_failed_start_of_a_restored_guest_reports_the_underlying_qemu_error() -> None:
     cause = "kvm: -drive id=scsi0: Image is not in qcow2 format"
     log = f"{cause}\nstart failed: QEMU exited with code 1\n{NOT_STARTED}"
     assert explain_restore_failure(log) == f"{NEVER_RAN}: {cause}"

@@ -59,7 +59,7 @@ def started_with(node: Node, start: StartCopy) -> str:
         ("pct", "mp0: volume=/srv,mp=/srv,backup=1\ndev0: /dev/dri/card0", ""),
     ],
 )
-def test_unsafe_options_are_removed_before_the_copy_starts(
+def test_unsafe_config_options_are_removed_before_a_restored_guest_starts(
     tmp_path: Path, tool: CopyTool, entry: str, left: str
 ) -> None:
     node, start = restored(tmp_path, tool, entry)
@@ -81,7 +81,7 @@ def test_unsafe_options_are_removed_before_the_copy_starts(
         ("pct", "mp0: tank:subvol-9000-disk-1,mp=/Bücher,backup=1,size=1G"),
     ],
 )
-def test_harmless_options_are_kept_in_the_copy(
+def test_harmless_config_options_are_kept_in_a_restored_guest(
     tmp_path: Path, tool: CopyTool, entries: str
 ) -> None:
     node, start = restored(tmp_path, tool, entries)
@@ -90,13 +90,15 @@ def test_harmless_options_are_kept_in_the_copy(
 
 
 @pytest.mark.parametrize("section", ["PENDING", "pve:pending", "before-upgrade"])
-def test_pending_and_snapshot_sections_are_removed_from_the_copy_config(
+def test_pending_and_snapshot_sections_are_removed_from_the_restored_guest_config(
     tmp_path: Path, section: str
 ) -> None:
     assert started_with(*restored(tmp_path, "qm", f"\n[{section}]\nhostpci0: 01:00")) == ""
 
 
-def test_only_options_present_in_the_restored_config_are_deleted(tmp_path: Path) -> None:
+def test_cleanup_of_a_restored_guest_config_deletes_only_options_that_are_present(
+    tmp_path: Path,
+) -> None:
     """An older node drops an option that it does not know, and refuses to delete it."""
     node, start = restored(tmp_path, "qm", "ivshmem: size=1")
     started_with(node, start.model_copy(update={"left_out": ("ivshmem", "newer")}))
@@ -114,7 +116,7 @@ def test_only_options_present_in_the_restored_config_are_deleted(tmp_path: Path)
         ("tank:vm-101-cloudinit,media=cdrom", False),
     ],
 )
-def test_disk_ownership_of_a_copy_is_verified_with_pvesm(
+def test_restored_guest_starts_only_if_pvesm_lists_its_disks_under_its_own_vmid(
     tmp_path: Path, volume: str, own: bool
 ) -> None:
     node, _ = restored(tmp_path, "qm", f"scsi1: {volume}")
@@ -124,19 +126,19 @@ def test_disk_ownership_of_a_copy_is_verified_with_pvesm(
     assert node.holds(START.command()) is own
 
 
-def test_backed_up_passthrough_disk_is_not_removed_from_the_copy() -> None:
+def test_backed_up_passthrough_disk_is_kept_in_the_restored_guest() -> None:
     assert (
         archived_guest(f"{DISK['qm']}scsi1: /dev/disk/by-id/ata-X,size=1G").options_to_remove == ()
     )
 
 
-def test_copy_nic_keeps_only_allowed_options() -> None:
+def test_nic_of_a_restored_guest_loses_its_bridge_mtu_and_unknown_options() -> None:
     card = "macaddr=BC:24:11:00:00:01,model=virtio,link_down=1"
     assert archived_guest(f"net0: bridge=vmbr0,{card},mtu=9000,new=1").cards == {"net0": card}
 
 
 @pytest.mark.parametrize(("sizes", "mtu"), [((4000, 9000), 9000), ((1280,), 1500)])
-def test_isolated_bridge_keeps_the_largest_mtu_of_its_copies(
+def test_isolated_test_bridge_gets_the_largest_mtu_of_the_restored_guests(
     sizes: tuple[int, ...], mtu: int
 ) -> None:
     def isolated(line: str) -> subprocess.CompletedProcess[str]:

@@ -38,7 +38,7 @@ def judged(found: RestoredFiles | None) -> Judgement:
     return judgement
 
 
-def test_file_restore_passes_when_the_result_matches_the_declaration() -> None:
+def test_file_restore_check_passes_when_the_restored_files_match_the_inventory() -> None:
     assert judged(WELL).verdict == "pass"
 
 
@@ -57,7 +57,7 @@ def test_file_restore_passes_when_the_result_matches_the_declaration() -> None:
         ({"proof": seen("exit 1 torn page")}, "fail", "command failed: exit 1 torn page"),
     ],
 )
-def test_unsuccessful_file_restore_states_the_reason(
+def test_file_restore_that_hangs_or_fills_the_disk_does_not_pass_and_states_the_reason(
     changes: dict[str, object], verdict: str, said: str
 ) -> None:
     judgement = judged(WELL.model_copy(update=changes))
@@ -65,7 +65,7 @@ def test_unsuccessful_file_restore_states_the_reason(
 
 
 @pytest.mark.parametrize("fact", ["ended", "sentinel", "running", "age_s", "proof"])
-def test_file_restore_is_unproven_when_a_fact_is_unreadable(fact: str) -> None:
+def test_file_restore_check_is_unproven_when_part_of_the_result_is_unreadable(fact: str) -> None:
     for nothing in (lost(), None):
         if fact == "ended" and nothing is None:
             continue
@@ -73,6 +73,6 @@ def test_file_restore_is_unproven_when_a_fact_is_unreadable(fact: str) -> None:
     assert judged(None).verdict == "unproven"
 
 
-def test_custom_restore_without_any_verification_is_rejected() -> None:
+def test_user_defined_restore_command_without_any_verification_is_rejected() -> None:
     with pytest.raises(ValidationError, match="nothing to verify it"):
         OwnRestore(host="box", command="true")

@@ -61,7 +61,7 @@ def refused(made: RehearsalPlan) -> dict[str, str]:
     return {item.guest: item.why for item in made.refused}
 
 
-def test_guests_that_fit_form_one_batch_in_boot_order() -> None:
+def test_guests_that_fit_on_one_host_are_restored_as_one_batch_in_boot_order() -> None:
     given = sites.inputs(4, 2)
     order = boot_order(sites.graph(given), given.inventory)
     assert order.index("maas") < order.index("docker1")
@@ -72,7 +72,7 @@ def test_guests_that_fit_form_one_batch_in_boot_order() -> None:
     assert made.verdict is Verdict.PASS
 
 
-def test_dependency_is_restored_in_every_batch_that_needs_it() -> None:
+def test_dhcp_server_guest_is_restored_in_every_batch_whose_guests_need_it() -> None:
     """``docker1`` and ``k3s1`` take their leases from ``maas``."""
     made = planned(room("pve1", memory=6))
     assert turns(made)[0] == ("pve1", ("maas", "dns2", "docker1"))
@@ -83,7 +83,7 @@ def test_dependency_is_restored_in_every_batch_that_needs_it() -> None:
     assert len(set(ids)) == len(ids)
 
 
-def test_backup_readable_only_by_the_lost_host_counts_as_lost() -> None:
+def test_backup_stored_only_on_the_failed_host_counts_as_unavailable_for_restore() -> None:
     shared, own = point("maas"), point("k3s1", readers=("pve1",), archive="local:backup/x.vma")
     (kept,), (lost,) = points_surviving_host_loss([shared, own], "pve1")
     assert (kept.guest, kept.readers) == ("maas", ("pve2",))
@@ -93,13 +93,13 @@ def test_backup_readable_only_by_the_lost_host_counts_as_lost() -> None:
     assert lost.known
 
 
-def test_guest_that_fits_only_alone_is_planned_without_its_dependency() -> None:
+def test_guest_is_restored_without_its_dependency_when_both_do_not_fit_in_memory() -> None:
     made = planned(room("pve1", memory=3), points=(point("maas"), point("docker1")))
     assert turns(made) == [("pve1", ("maas",)), ("pve1", ("docker1",))]
     assert "maas" in made.turns[1].copies[0].without
 
 
-def test_no_batch_exceeds_the_memory_of_its_host() -> None:
+def test_no_batch_of_restored_guests_exceeds_the_free_memory_of_its_host() -> None:
     sizes = {"maas": 3, "dns2": 1, "docker1": 5, "k3s1": 4}
     points = tuple(point(name, memory=size * GIB) for name, size in sizes.items())
     for memory in range(12):
@@ -111,7 +111,7 @@ def test_no_batch_exceeds_the_memory_of_its_host() -> None:
         assert not done & refused(made).keys()
 
 
-def test_planner_handles_a_hundred_guests() -> None:
+def test_restore_plan_for_a_hundred_guests_places_those_that_fit_and_refuses_the_rest() -> None:
     """Half of them fit nowhere, and a turn has room for two."""
     given = sites.inputs(100, 2)
     names = list(given.inventory.guests)
@@ -146,7 +146,7 @@ class TestRefusals:
             (point("maas"), room("pve1", memory=-3), "only 0.0 GiB .* on pve1"),
         ],
     )
-    def test_guest_that_fits_nowhere_is_refused_with_a_remedy(
+    def test_restore_plan_refuses_a_guest_that_fits_on_no_host_and_suggests_a_fix(
         self, given: Point, where: Room, why: str
     ) -> None:
         made = planned(where, points=(given,))
@@ -156,17 +156,21 @@ class TestRefusals:
             raise AssertionError(made.refused[0].why)
         assert made.verdict is Verdict.FAIL
 
-    def test_guest_is_refused_when_no_single_host_has_both_memory_and_disk(self) -> None:
+    def test_restore_plan_refuses_a_guest_when_no_single_host_has_both_memory_and_disk(
+        self,
+    ) -> None:
         made = planned(room("pve1", memory=1), room("pve2", local=1), points=(point("maas"),))
         assert "no single host has 2.0 GiB of memory and 10.0 GiB of disk" in refused(made)["maas"]
 
-    def test_plan_is_unproven_when_the_only_host_with_the_backup_is_unreadable(self) -> None:
+    def test_restore_plan_is_unproven_when_the_only_host_with_the_backup_is_unreadable(
+        self,
+    ) -> None:
         made = planned(room("pve2"), points=(point("maas", readers=("pve1",)),))
         assert "only pve1 can read" in refused(made)["maas"]
         assert made.verdict is Verdict.UNPROVEN
 
 
-def test_rehearsal_capacity_subtracts_current_usage_from_the_share() -> None:
+def test_capacity_for_restore_tests_is_the_allowed_share_of_a_host_minus_current_usage() -> None:
     """Of 16 GiB of memory 8 are used, of 100 GiB of each store 40."""
     found = {it.host: it for it in host_capacities(cluster(), Rehearse(share=0.75))}
     assert found["a1"].memory == 4 * GIB
@@ -176,7 +180,7 @@ def test_rehearsal_capacity_subtracts_current_usage_from_the_share() -> None:
     assert host_capacities(cluster(), Rehearse(share=0.3))[0].memory < 0
 
 
-def test_inactive_storage_has_no_capacity_for_copies() -> None:
+def test_inactive_storage_is_not_used_as_a_restore_target() -> None:
     nodes = cluster().hypervisors
     away = seen((state("local", active=None), state("fast", enabled=False)))
     changed = nodes["a1"].model_copy(update={"stores": away})
@@ -184,20 +188,20 @@ def test_inactive_storage_has_no_capacity_for_copies() -> None:
     assert found[0].stores["images"] == {}
 
 
-def test_free_vmids_skip_those_of_existing_guests_and_volumes() -> None:
+def test_vmids_for_restored_guests_skip_those_of_existing_guests_and_volumes() -> None:
     ids = free_ids(cluster(), 900)
     assert next(ids) == 901
     assert next(free_ids(cluster(), 101)) == 104
 
 
-def test_planner_prefers_a_consenting_host_to_one_with_more_capacity() -> None:
+def test_restore_plan_prefers_a_host_that_opted_in_to_one_with_more_capacity() -> None:
     large = room("pve1").model_copy(update={"willing": False})
     made = planned(large, room("pve2", memory=4))
     assert made.turns[0].host == "pve2"
     assert {name for _, names in turns(made) for name in names} == {*GUESTS}
 
 
-def test_plan_refusal_says_why_host_capacity_was_unreadable() -> None:
+def test_refused_restore_quotes_the_error_that_made_host_capacity_unreadable() -> None:
     nodes = cluster().hypervisors
     away = nodes["a1"].model_copy(update={"stores": lost(error="no answer within 10 s")})
     silent = capacity_errors(cluster(hypervisors={**nodes, "a1": away}))
@@ -208,7 +212,7 @@ def test_plan_refusal_says_why_host_capacity_was_unreadable() -> None:
 
 
 @pytest.mark.parametrize(("memory", "along"), [(2, ("maas",)), (99, ())])
-def test_dependency_is_added_to_the_batch_only_if_it_fits(
+def test_guest_needed_by_a_restored_guest_is_restored_with_it_only_if_memory_allows(
     memory: int, along: tuple[str, ...]
 ) -> None:
     points = [point("maas", memory=memory * GIB), *map(point, GUESTS[1:])]

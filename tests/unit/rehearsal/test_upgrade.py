@@ -49,7 +49,9 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_no_command_runs_in_a_guest_that_is_not_marked_as_a_copy(host: Path) -> None:
+def test_upgrade_trial_runs_no_command_in_a_guest_that_is_not_marked_as_a_test_copy(
+    host: Path,
+) -> None:
     inside = InsideCopy(HERE, "a1", CONTAINER, MARK)
     assert inside.run('echo "$1"', "$(a 'text')").stdout == "$(a 'text')\n"
     (host / "ran").unlink()
@@ -68,7 +70,7 @@ def test_no_command_runs_in_a_guest_that_is_not_marked_as_a_copy(host: Path) -> 
 
 
 @pytest.mark.parametrize("damaged", [False, True])
-def test_file_transfer_to_a_copy_survives_a_repeated_chunk_and_detects_damage(
+def test_file_transfer_into_a_guest_survives_a_repeated_chunk_and_detects_corruption(
     host: Path, damaged: bool
 ) -> None:
     files = {"a.deb": bytes(range(256)), "b.deb": b"b", "c.deb": b"c" * 243}
@@ -95,7 +97,7 @@ def reported(directory: Path, log: str) -> Log:
     return Log.read(subprocess.run(words, capture_output=True, text=True, check=True).stdout)
 
 
-def test_dpkg_log_names_the_failed_package_and_not_the_last_one(tmp_path: Path) -> None:
+def test_dpkg_log_parser_names_the_failed_package_and_not_the_last_one(tmp_path: Path) -> None:
     log = reported(
         tmp_path,
         "Setting up first (1) ...\nall is well\nSetting up app:amd64 (2) ...\n"
@@ -113,7 +115,7 @@ def test_dpkg_log_names_the_failed_package_and_not_the_last_one(tmp_path: Path) 
     )
 
 
-def test_dpkg_log_names_a_package_that_could_not_be_unpacked(tmp_path: Path) -> None:
+def test_dpkg_log_parser_names_a_package_that_could_not_be_unpacked(tmp_path: Path) -> None:
     log = reported(
         tmp_path,
         "Preparing to unpack .../3-linux-image_2_amd64.deb ...\nUnpacking linux-image (2) ...\n"
@@ -124,11 +126,11 @@ def test_dpkg_log_names_a_package_that_could_not_be_unpacked(tmp_path: Path) -> 
     assert log.words == "cannot copy to '/boot/vmlinuz': No space left on device"
 
 
-def test_repeated_last_log_lines_are_quoted_once() -> None:
+def test_identical_last_log_lines_are_quoted_once_in_a_failure_message() -> None:
     assert join_last_lines(["begin", *["old format"] * 4]) == "old format"
 
 
-def test_upgrade_outcome_prints_each_failure_reason_once() -> None:
+def test_failed_upgrade_trial_prints_each_failure_reason_once() -> None:
     console = Console(file=io.StringIO())
     trial = Trial(failed=("a has failed", "b has failed"), took={"boot": 3.0})
     show_outcomes(console, {"box": Outcome(Verdict.FAIL, "a has failed; and 1 more", trial)})
