@@ -69,7 +69,7 @@ INTEGRATION = (
     "tests/unit/faults/test_fill_memory.py",
     # New Python processes: real signals, a real terminal, and imports that start from nothing
     "tests/unit/cli/test_stopped_terminal.py",
-    "tests/unit/cli/test_verify_isolation.py::test_files_in_the_working_directory_shadow_no_module",
+    "tests/unit/cli/test_verify_isolation.py::test_python_files_in_the_working_directory_do_not_shadow_modules_that_verify_imports",
     "tests/unit/replay/test_broken_off.py",
     "tests/unit/test_children.py",
     "tests/unit/test_extras.py",

@@ -43,11 +43,13 @@ def compare(folder: Path, told: str) -> None:
 
 
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda path: path.name)
-def test_drill_case_matches_its_golden_journal(folder: Path, root: Path) -> None:
+def test_simulated_drill_writes_the_same_journal_as_its_golden_file(
+    folder: Path, root: Path
+) -> None:
     compare(folder, tell(folder, root))
 
 
-def test_at_least_fourteen_drill_cases_are_found() -> None:
+def test_at_least_fourteen_golden_file_test_cases_for_drills_are_found() -> None:
     assert len(FOLDERS) >= 14
 
 
@@ -55,7 +57,7 @@ def copied(tmp_path: Path) -> Path:
     return Path(shutil.copytree(CASES / "nas-block", tmp_path / "nas-block"))
 
 
-def test_drill_case_fails_without_its_golden_journal(
+def test_golden_file_comparison_fails_when_the_golden_journal_is_missing(
     tmp_path: Path, root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv(WRITE, raising=False)
@@ -65,7 +67,7 @@ def test_drill_case_fails_without_its_golden_journal(
         compare(folder, tell(folder, root))
 
 
-def test_drill_case_fails_with_a_diff_when_its_golden_journal_differs(
+def test_golden_file_comparison_fails_with_a_diff_when_the_journal_differs(
     tmp_path: Path, root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv(WRITE, raising=False)
@@ -76,7 +78,9 @@ def test_drill_case_fails_with_a_diff_when_its_golden_journal_differs(
         compare(folder, tell(folder, root))
 
 
-def test_drill_case_fails_when_its_expected_verdict_is_wrong(tmp_path: Path, root: Path) -> None:
+def test_golden_file_test_case_fails_when_the_drill_verdict_is_not_the_expected_one(
+    tmp_path: Path, root: Path
+) -> None:
     folder = copied(tmp_path)
     commands = folder / "commands"
     commands.write_text(commands.read_text().replace("verdict pass", "verdict fail"))
@@ -84,7 +88,9 @@ def test_drill_case_fails_when_its_expected_verdict_is_wrong(tmp_path: Path, roo
         tell(folder, root)
 
 
-def test_drill_case_fails_on_an_unknown_failure_mode(tmp_path: Path, root: Path) -> None:
+def test_golden_file_test_case_is_rejected_when_it_names_an_unknown_simulated_failure(
+    tmp_path: Path, root: Path
+) -> None:
     folder = copied(tmp_path)
     (folder / "world.yaml").write_text("no_such_lie: true\n")
     with pytest.raises(ValueError, match="no_such_lie"):

@@ -80,7 +80,7 @@ def put(drills: tuple[Path, ...], into: Path, prefix: str) -> None:
 
 @pytest.mark.parametrize("reader", READERS)
 @pytest.mark.parametrize("kind", [SiteKind.TWIN, SiteKind.SIMULATED])
-def test_twin_and_simulated_drills_are_not_counted_as_real_ones(
+def test_drills_on_vm_clones_or_in_simulation_are_not_counted_as_real_drills(
     reader: str, kind: SiteKind, made: Mapping[SiteKind, tuple[Path, ...]], tmp_path: Path
 ) -> None:
     ask = READERS[reader]

@@ -21,7 +21,9 @@ ALONE = "the inventory declares no DNS server other than "
 @pytest.mark.parametrize(
     "inventory", INVENTORIES, ids=lambda it: it.parent.name if it.stem == "inventory" else it.stem
 )
-def test_simulated_tour_passes_on_every_example_inventory(inventory: Path, tmp_path: Path) -> None:
+def test_one_simulated_drill_per_fault_type_passes_on_every_example_inventory(
+    inventory: Path, tmp_path: Path
+) -> None:
     words = ["--simulated", "--tour", f"--inventory={inventory}", f"--drill-log={tmp_path}/log"]
     ran = run(tmp_path, "pytest", str(ROOT / "scenarios"), f"--rootdir={tmp_path}", *words)
     wrong = {

@@ -78,20 +78,22 @@ def shown(directory: Path) -> str:
     return next(it.text for it in lines(summarise(directory), directory) if it.label == "forecast")
 
 
-def test_forecast_is_journaled_before_the_fault_and_scored_before_the_end(made: Path) -> None:
+def test_downtime_forecast_is_logged_before_the_fault_and_scored_before_the_drill_ends(
+    made: Path,
+) -> None:
     steps = [entry.step for entry in read_directory(made / "2").journal.entries]
     assert steps.index(STEP) < steps.index("fault.planned")
     assert steps[-2:] == [SCORED, "drill.end"]
 
 
-def test_first_drill_reports_that_it_had_no_forecast(made: Path) -> None:
+def test_first_drill_on_a_site_reports_that_it_had_no_recovery_time_forecast(made: Path) -> None:
     assert (
         shown(made / "1")
         == "no recovery time could be compared with a forecast (5 had no forecast)"
     )
 
 
-def test_second_drill_reports_the_accuracy_of_its_forecast(made: Path) -> None:
+def test_second_drill_reports_how_many_recovery_times_were_within_the_forecast(made: Path) -> None:
     directory, result = made / "2", "5 of 5 recovery times were within the forecast range"
     summary = summarise(directory)
     assert f"forecast  {result}" in brief_result_lines(summary, directory)
@@ -99,20 +101,24 @@ def test_second_drill_reports_the_accuracy_of_its_forecast(made: Path) -> None:
     assert Summary.model_validate_json((directory / "summary.json").read_bytes()) == summary
 
 
-def test_evidence_pack_summary_omits_the_forecast(made: Path) -> None:
+def test_summary_in_the_exported_evidence_archive_omits_the_downtime_forecast(made: Path) -> None:
     files = pack(made / "2", made_at=NOW.isoformat(), made_by="a test")
     assert verify_pack(files).format == 3
     assert {"forecast", "score"}.isdisjoint(json.loads(files["drill/summary.json"]))
 
 
-def test_forecast_miss_is_reported_without_failing_the_drill(made: Path) -> None:
+def test_recovery_time_outside_the_forecast_is_reported_without_failing_the_drill(
+    made: Path,
+) -> None:
     assert shown(made / "3").startswith(
         "1 of 5 recovery times were within the forecast range: guest/"
     )
     assert summarise(made / "3").verdict is Verdict.PASS
 
 
-def test_forecast_score_is_computed_from_the_journal_alone(made: Path, tmp_path: Path) -> None:
+def test_forecast_accuracy_can_be_recomputed_from_the_drill_journal_alone(
+    made: Path, tmp_path: Path
+) -> None:
     shutil.copy(made / "3/journal.jsonl", tmp_path)
     assert summarise(tmp_path).score == summarise(made / "3").score
 
@@ -142,7 +148,7 @@ def test_simulated_drill_forecast_ignores_real_drills(made: Path, tmp_path: Path
     assert (alone.forecast, alone.score) == (beside.forecast, beside.score)
 
 
-def test_first_service_restart_on_a_node_has_an_unknown_forecast() -> None:
+def test_recovery_time_forecast_is_unknown_for_the_first_service_restart_on_a_node() -> None:
     inventory = small_site(services={"ui": {"http": "http://10.0.0.11/"}})
     given = inputs_of_a_drill(inventory, site_of(World(inventory)).facts())
     expected = calculate_expectation(
@@ -179,7 +185,7 @@ def test_crash_in_forecast_scoring_does_not_change_the_verdict(
 
 
 @pytest.mark.parametrize("hangs", [True, False])
-def test_past_boots_are_saved_if_read_in_time_and_never_waited_for(
+def test_forecast_saves_past_boot_times_read_in_time_and_does_not_wait_for_a_hung_host(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, hangs: bool
 ) -> None:
     over = threading.Event()
@@ -204,7 +210,9 @@ def test_past_boots_are_saved_if_read_in_time_and_never_waited_for(
     assert [*kept] == ([] if hangs else ["a1", "box"])
 
 
-def test_past_boots_are_not_read_from_an_unreachable_host(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_forecast_does_not_query_an_unreachable_host_for_its_past_boot_times(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("blackstart.forecast.collect.past_boots", defect)
     site = site_of(World(SITE))
     facts = site.facts()
@@ -230,7 +238,9 @@ def history_of(made: Path, into: Path, order: str) -> tuple[str, Any]:
     return console.export_text(), history_as_json(found)
 
 
-def test_history_shows_forecast_coverage_and_width_over_time(made: Path, tmp_path: Path) -> None:
+def test_history_command_prints_forecast_hit_rate_per_period_and_the_median_range_width(
+    made: Path, tmp_path: Path
+) -> None:
     text, plain = history_of(made, tmp_path, "13222222222")
     assert "2026-01-02 to 2026-01-06, 5 drills: 21 of 25 recovery times as forecast (84%)" in text
     assert "2026-01-07 to 2026-01-11, 5 drills: 25 of 25 recovery times as forecast (100%)" in text
@@ -241,7 +251,7 @@ def test_history_shows_forecast_coverage_and_width_over_time(made: Path, tmp_pat
     assert (plain["forecasts"]["coverage"], len(plain["forecasts"]["each"])) == (0.92, 10)
 
 
-def test_frequent_forecast_misses_give_a_warning_and_do_not_fail_the_history(
+def test_history_command_warns_of_frequent_forecast_misses_but_still_passes(
     made: Path, tmp_path: Path
 ) -> None:
     text, plain = history_of(made, tmp_path, "33332")

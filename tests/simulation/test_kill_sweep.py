@@ -25,7 +25,7 @@ def root() -> Iterator[Path]:
 
 
 @pytest.mark.parametrize("family", FAMILIES)
-def test_killing_a_drill_at_any_step_leaves_nothing_broken(
+def test_killing_blackstart_at_any_step_of_a_drill_leaves_no_fault_in_place(
     root: Path, family: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     swept = sweep(root, family)
@@ -39,7 +39,9 @@ def test_killing_a_drill_at_any_step_leaves_nothing_broken(
     )
 
 
-def test_killing_a_drill_between_two_faults_leaves_nothing_broken(root: Path) -> None:
+def test_killing_blackstart_during_a_drill_with_three_faults_leaves_no_fault_in_place(
+    root: Path,
+) -> None:
     then = [("guest-reboot", "k1"), ("lease-renewal", "box")]
     swept = sweep(root, "service-restart", then=then)
     planned = sum(point == "after fault.planned" for point in swept.points)
@@ -47,24 +49,24 @@ def test_killing_a_drill_between_two_faults_leaves_nothing_broken(root: Path) ->
     assert not swept.failures, "\n".join(swept.failures[:20])
 
 
-def test_kill_sweep_covers_every_shipped_fault() -> None:
+def test_every_built_in_fault_is_in_the_kill_at_every_step_test() -> None:
     swept = {fault_of(family).name for family in FAMILIES}
     assert swept == {"mark", *(name for name, row in SHIPPED.items() if row.has_drill)}
 
 
-def test_kill_sweep_detects_a_deadman_that_never_fires(root: Path) -> None:
+def test_kill_at_every_step_test_fails_when_the_deadman_timer_never_fires(root: Path) -> None:
     swept = sweep(root, "nas-block", Lies(deadman_idle=True))
     red = [failure for failure in swept.failures if failure.startswith("after fault.active")]
     assert "left without the harness" in red[0]
 
 
-def test_kill_sweep_detects_a_recover_that_does_not_confirm_its_revert(root: Path) -> None:
+def test_kill_at_every_step_test_fails_when_recover_does_not_confirm_its_revert(root: Path) -> None:
     swept = sweep_proving_nothing(root)
     red = {failure.partition(":")[0] for failure in swept.failures}
     assert {"after fault.injected", "torn fault.active", "after fault.active"} <= red
     assert "before fault.injecting" not in red
 
 
-def test_kill_sweep_detects_a_forgotten_revert(root: Path) -> None:
+def test_kill_at_every_step_test_fails_when_a_fault_is_left_unreverted(root: Path) -> None:
     swept = sweep_forgetting(root)
     assert any("still open" in failure for failure in swept.failures)

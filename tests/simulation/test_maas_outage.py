@@ -75,7 +75,7 @@ def test_drill_passes_when_maas_recovers_in_time(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
 @pytest.mark.parametrize("begins", [6.2, MID_DRILL], ids=["at the import", "while it imports"])
-def test_image_import_is_reverted_when_maas_stops_answering(
+def test_image_import_fault_is_reverted_even_when_maas_stops_answering(
     reason: str, begins: float, tmp_path: Path
 ) -> None:
     folder = Path(shutil.copytree(CASES / "image-sync", tmp_path / "case"))

@@ -83,7 +83,7 @@ RESTARTS = [name for name in TARGETS if name.endswith(("_restart", "_guest_reboo
 
 
 @pytest.mark.parametrize("name", RESTARTS)
-def test_maas_restart_scenarios_renew_the_lease_of_every_consenting_guest(
+def test_maas_restart_scenarios_renew_the_dhcp_lease_of_every_guest_that_opted_in(
     tmp_path: Path, name: str
 ) -> None:
     harness = run(tmp_path, name, TARGETS[name])
@@ -141,7 +141,7 @@ ILL: tuple[tuple[str, str, dict[str, Any], str, str], ...] = (
 
 
 @pytest.mark.parametrize("ill", ILL, ids=lambda ill: f"{ill[0]}-{ill[1]}-{ill[3]}")
-def test_maas_scenario_reports_the_simulated_failure(
+def test_maas_scenarios_do_not_pass_on_a_broken_simulated_site_and_give_the_reason(
     tmp_path: Path, ill: tuple[str, str, dict[str, Any], str, str]
 ) -> None:
     name, target, lies, verdict, said = ill
@@ -158,7 +158,9 @@ def test_maas_and_dhcp_scenarios_target_the_hosts_that_run_those_services() -> N
     assert SERVING["maas"](bare) == SERVING["dhcp"](bare) == []
 
 
-def test_name_server_outage_is_held_although_maas_restarts_the_unit(tmp_path: Path) -> None:
+def test_dns_outage_drill_keeps_named_stopped_although_maas_tries_to_restart_it(
+    tmp_path: Path,
+) -> None:
     harness = run(tmp_path, "test_name_server_away", "dns1", watched=frozenset({"named.service"}))
     assert harness.verdict() == "pass"
     assert not harness.world.differences_from_initial_state()

@@ -19,13 +19,13 @@ SCENARIO = runpy.run_path(str(Path(__file__).parents[2] / "scenarios/test_nas_ou
 ]
 
 
-def test_nas_away_at_boot_passes_when_the_client_boots_without_the_nas(tmp_path: Path) -> None:
+def test_drill_passes_when_an_nfs_client_boots_while_the_nas_is_down(tmp_path: Path) -> None:
     world = World(load(CASES / "inventory.yaml"))
     SCENARIO(Harness(tmp_path, world).drill(budget_s=900.0), "nas1")
     assert world.differences_from_initial_state() == ()
 
 
-def test_nas_away_at_boot_fails_when_the_client_hangs_waiting_for_the_nas(
+def test_drill_fails_when_an_nfs_client_hangs_at_boot_waiting_for_the_nas(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(SCENARIO.__globals__, "has_booted", lambda *_: False)
@@ -35,7 +35,7 @@ def test_nas_away_at_boot_fails_when_the_client_hangs_waiting_for_the_nas(
 
 
 @pytest.mark.parametrize("change", [{"host": "a1", "protocol": "smb"}, {"host": "nas1"}])
-def test_nas_away_at_boot_reboots_only_another_node_with_an_nfs_mount(
+def test_boot_without_nas_drill_reboots_only_an_nfs_client_not_an_smb_client_or_the_nas(
     tmp_path: Path, change: dict
 ) -> None:
     site = load(CASES / "inventory.yaml")

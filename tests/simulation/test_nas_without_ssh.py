@@ -42,7 +42,7 @@ def harness(root: Path, world: World) -> Harness:
 
 
 @pytest.mark.parametrize("family", ["reboot", "power-cut", "guest-stop"])
-def test_drill_beside_a_nas_without_ssh_passes_and_lists_what_was_not_checked(
+def test_drill_on_a_site_whose_nas_has_no_ssh_passes_and_lists_what_was_not_checked(
     tmp_path: Path, family: str
 ) -> None:
     world = World(closed_site())

@@ -46,19 +46,19 @@ def run_to_end(made, block):
 
 
 @pytest.mark.parametrize("text", [TEXT, TEXT.replace("guest: box", "host: box")])
-def test_services_may_name_their_node_with_the_host_or_guest_key(text):
+def test_inventory_accepts_either_host_or_guest_as_the_key_for_where_a_service_runs(text):
     site = parse(text, "site")
     entries = [site.maas, site.dns.servers["main"], site.dhcp["main"], site.compose["photos"]]
     assert {(it.host, it.guest) for it in entries} == {("box", "box")}
     assert {it.under for it in subjects_of(site)} == {None, "node/box"}
 
 
-def test_host_and_guest_together_are_rejected():
+def test_inventory_service_with_both_host_and_guest_keys_is_rejected():
     with pytest.raises(InventoryError, match="'guest' is the earlier name of 'host'"):
         parse(TEXT.replace("eth0, guest: box", "eth0, guest: box, host: box"), "site")
 
 
-def test_service_drills_run_on_a_plain_host_and_skips_give_accurate_reasons(tmp_path):
+def test_service_drills_run_on_a_host_without_guests_and_skipped_drills_say_why(tmp_path):
     chosen = "dns_restart or dhcp_restart or docker or full_disk or memory or guest_stop"
     chosen += " or maas_restart or image_sync or dhcp_away or nas_stops"
     ran = run(
@@ -82,7 +82,7 @@ def test_service_drills_run_on_a_plain_host_and_skips_give_accurate_reasons(tmp_
     assert "no Docker Compose project" not in ran.said
 
 
-def test_plan_names_the_drills_that_a_nodes_consent_allows(tmp_path):
+def test_drill_plan_lists_the_scenarios_whose_faults_a_node_has_opted_in_to(tmp_path):
     words = ("--simulated", "--plan", f"--inventory={FILE}")
     ran = run(tmp_path, "blackstart", "drill", *words, "-k", "test_memory_until_oom or full_disk")
     assert "earlier versions ran them only on guests" in ran.said
@@ -91,7 +91,7 @@ def test_plan_names_the_drills_that_a_nodes_consent_allows(tmp_path):
     assert ran.code == 0, ran.said
 
 
-def test_willing_guest_fixture_never_yields_a_node(tmp_path):
+def test_scenario_for_guests_only_is_skipped_when_the_service_runs_directly_on_a_node(tmp_path):
     (tmp_path / "test_own.py").write_text(
         "import pytest\n"
         "@pytest.mark.drill(fault='service-restart', serving='compose', budget='5m')\n"
@@ -102,34 +102,34 @@ def test_willing_guest_fixture_never_yields_a_node(tmp_path):
     assert "the scenario is for guests only, and compose runs on box" in ran.said
 
 
-def test_container_loss_on_a_node_restarts_docker_without_a_reboot(tmp_path):
+def test_container_deletion_fault_on_a_node_restarts_docker_instead_of_rebooting(tmp_path):
     harness, made, block = drill(tmp_path, lose_containers("box"))
     assert "every other Docker container on box" in run_to_end(made, block).blast_radius
     assert harness.world.bitten == ["wipe box", "restart-unit box"]
     assert harness.world.differences_from_initial_state() == ()
 
 
-def test_node_that_does_not_redeploy_fails_and_gets_its_containers_back(tmp_path):
+def test_drill_fails_and_restores_deleted_containers_when_the_node_does_not_redeploy_them(tmp_path):
     harness, made, block = drill(tmp_path, lose_containers("box"), Lies(no_redeploy=True))
     with pytest.raises(DrillFailed, match=r"photos was not redeployed.*/srv/photos .*up --det"):
         run_to_end(made, block)
     assert harness.world.differences_from_initial_state() == ()
 
 
-def test_container_loss_on_a_guest_includes_a_hard_stop(tmp_path):
+def test_container_deletion_fault_on_a_guest_deletes_the_containers_then_stops_the_guest(tmp_path):
     harness, made, block = drill(tmp_path, lose_containers("box"), inventory=shared_site())
     run_to_end(made, block)
     assert harness.world.bitten == ["wipe box", "stop-guest a1"]
 
 
-def test_oom_drill_passes_when_the_killed_service_returns(tmp_path):
+def test_oom_drill_passes_when_the_killed_service_restarts_by_itself(tmp_path):
     harness, made, block = drill(tmp_path, memory_until_oom("box"))
     run_to_end(made, block)
     (active,) = harness.journal().of("fault.active")
     assert "killed docker of docker.service" in active.data["proof"]
 
 
-def test_oom_drill_fails_when_the_killed_service_stays_down_and_starts_it(tmp_path):
+def test_oom_drill_fails_and_restarts_the_killed_service_when_it_stays_down(tmp_path):
     lies = Lies(stays_down=frozenset({"docker.service"}))
     harness, made, block = drill(tmp_path, memory_until_oom("box"), lies)
     with pytest.raises(DrillFailed, match=r"killed and not running: docker\.service \(set Restart"):
@@ -137,7 +137,7 @@ def test_oom_drill_fails_when_the_killed_service_stays_down_and_starts_it(tmp_pa
     assert harness.world.differences_from_initial_state() == ()
 
 
-def test_oom_drill_fails_for_a_service_that_crashed_although_the_undo_starts_it(tmp_path):
+def test_oom_drill_fails_when_another_service_crashes_even_though_the_undo_restarts_it(tmp_path):
     harness, made, block = drill(tmp_path, memory_until_oom("box"))
     host = harness.world.hosts["box"]
     *_, bystander = host.units
@@ -152,14 +152,14 @@ def test_oom_drill_fails_for_a_service_that_crashed_although_the_undo_starts_it(
     assert harness.world.differences_from_initial_state() == ()
 
 
-def test_oom_drill_without_guests_is_refused_unless_selected_by_name(tmp_path):
+def test_oom_drill_on_a_host_without_guests_is_refused_unless_selected_by_name(tmp_path):
     harness, made, block = drill(tmp_path, memory_until_oom("box"), named=False)
     with pytest.raises(Refusal, match="runs only when selected by name"):
         run_to_end(made, block)
     assert harness.world.bitten == []
 
 
-def test_image_import_that_kills_a_service_of_the_node_fails_and_starts_it(tmp_path):
+def test_drill_fails_and_restarts_docker_when_a_maas_image_import_gets_it_oom_killed(tmp_path):
     lies = Lies(import_kills=True, stays_down=frozenset({"docker.service"}))
     harness, made, block = drill(tmp_path, sync_images("box"), lies)
 
@@ -173,7 +173,7 @@ def test_image_import_that_kills_a_service_of_the_node_fails_and_starts_it(tmp_p
     assert harness.world.hosts["box"].active("docker.service")
 
 
-def test_lease_renewal_on_a_node_needs_a_bmc_or_a_waiver(tmp_path):
+def test_dhcp_renewal_drill_is_refused_on_a_node_without_a_bmc(tmp_path):
     harness, made, block = drill(tmp_path, renew_lease("box"))
     with pytest.raises(Refusal, match="out-of-band: box declares no BMC"):
         run_to_end(made, block)
@@ -182,7 +182,9 @@ def test_lease_renewal_on_a_node_needs_a_bmc_or_a_waiver(tmp_path):
 
 @pytest.mark.parametrize("by_dead_man", [True, False], ids=["dead-man", "recover"])
 @pytest.mark.parametrize("make", [lose_containers, memory_until_oom, renew_lease])
-def test_node_recovers_when_blackstart_dies_after_the_injection(tmp_path, make, by_dead_man):
+def test_deadman_timer_or_recover_restores_a_node_when_blackstart_dies_after_injection(
+    tmp_path, make, by_dead_man
+):
     lies = Lies(
         no_redeploy=True,
         stays_down=frozenset({"docker.service"} if make is memory_until_oom else ()),

@@ -19,7 +19,9 @@ from .test_rehearsal import SCENARIO, TURN
 from .test_upgrade import Told, tried  # noqa: F401 - a fixture
 
 
-def test_rehearsal_progress_names_the_copy_and_what_it_is_waiting_for(tmp_path: Path) -> None:
+def test_restore_test_progress_names_the_restored_guest_and_the_service_it_waits_for(
+    tmp_path: Path,
+) -> None:
     lies = LiesOfCopies(never_answers=frozenset({"dns1"}))
     harness = Harness(tmp_path, World(shared_site(), lies))
     with suppress(DrillFailed):
@@ -30,7 +32,7 @@ def test_rehearsal_progress_names_the_copy_and_what_it_is_waiting_for(tmp_path: 
     assert 15 <= notes.count(line) <= 20
 
 
-def test_upgrade_rehearsal_progress_names_the_current_step(
+def test_upgrade_rehearsal_progress_output_names_the_current_step(
     tried,  # noqa: F811
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -43,7 +45,7 @@ def test_upgrade_rehearsal_progress_names_the_current_step(
     assert steps >= {"to boot", "to stay up", "to finish the step 'install packages'"}
 
 
-def test_progress_reminders_name_a_custom_condition_and_repeat_recovery_status(
+def test_long_drill_wait_repeatedly_prints_the_awaited_condition_and_the_recovery_status(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def never() -> bool:

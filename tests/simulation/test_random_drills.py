@@ -123,7 +123,7 @@ def test_random_drill_never_passes_falsely_and_leaves_nothing_behind(seed: int, 
     no_loose_end(world, harness)
 
 
-def test_random_drills_reach_every_verdict_and_enough_pass(
+def test_random_drills_produce_all_four_verdicts_and_a_minimum_share_of_passes(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     drawn = sum(VERDICTS.values())
@@ -135,7 +135,7 @@ def test_random_drills_reach_every_verdict_and_enough_pass(
     assert set(VERDICTS) == {"pass", "fail", "unproven", "refused"}
 
 
-def test_random_drills_cover_every_fault_and_many_failure_modes() -> None:
+def test_random_drills_use_every_fault_type_and_at_least_twenty_simulated_failures() -> None:
     every = [draw(seed) for seed in range(SEEDS)]
     assert {item.family for item in every} == set(TARGETS)
     assert sum(item.honest for item in every) >= 0.2 * SEEDS

@@ -52,7 +52,7 @@ def accept_redeploy_without_project_name(world, plan):
             world.run = lambda host, line, run=run, lines=lines: run(host, lines.get(line, line))
 
 
-def test_stored_plans_exist_for_every_fault_of_each_release():
+def test_fixtures_hold_a_stored_fault_plan_for_every_fault_type_of_every_release():
     assert {version: len(released_plans(version)) for version in FAMILY_COUNTS} == FAMILY_COUNTS
 
 
@@ -64,7 +64,7 @@ def test_stored_plans_exist_for_every_fault_of_each_release():
         for row in released_plans(version)
     ],
 )
-def test_recover_reverts_a_fault_from_a_plan_stored_by_a_release(family, stored, tmp_path):
+def test_recover_reverts_a_fault_from_a_plan_stored_by_an_earlier_release(family, stored, tmp_path):
     # Only recover may undo the fault, and no release held a unit down.
     world = World(site_for(family), Lies(deadman_idle=True, swallowed=frozenset({"hold-unit"})))
     harness, plan = Harness(tmp_path, world), PLAN.validate_python(stored)
@@ -87,7 +87,7 @@ def test_recover_reverts_a_fault_from_a_plan_stored_by_a_release(family, stored,
     assert world.differences_from_initial_state() == ()
 
 
-def test_recover_does_not_close_a_plan_with_an_unknown_undo_step(tmp_path):
+def test_recover_does_not_mark_a_fault_as_reverted_when_its_undo_step_is_unknown(tmp_path):
     stored = next(row["plan"] for row in released_plans("5f579ac") if row["family"] == "nas-block")
     harness = Harness(tmp_path, World(site_for("nas-block")))
     leave_open(harness, {**stored, "undo": [{"kind": "of-a-later-version"}]})

@@ -336,7 +336,7 @@ def test_discover_identifies_the_maas_guest_by_the_address_in_its_url(
 class TestTls:
     """Whose certificate is believed, and that the token goes to nobody else."""
 
-    def test_discover_shows_the_fingerprint_of_a_self_signed_certificate(
+    def test_discover_exits_3_and_prints_the_fingerprint_of_a_self_signed_certificate(
         self, node: Server, certificate: Path
     ) -> None:
         done = discover(node.port, None)
@@ -357,7 +357,7 @@ class TestTls:
         assert "AB:6E:4B:15:E6:DE" in done.stdout
         assert "decide: a pinned certificate is rejected once renewed" in done.stdout
 
-    def test_discover_sends_no_request_when_the_fingerprint_is_wrong(
+    def test_discover_sends_no_request_when_the_tls_fingerprint_does_not_match(
         self, node: Server, certificate: Path
     ) -> None:
         done = discover(node.port, None, "--fingerprint", "AB:" * 31 + "CD")
@@ -408,7 +408,9 @@ def test_discover_explains_a_rejected_token_without_printing_it(
     assert SECRET not in done.stderr
 
 
-def test_discover_prints_the_grant_command_on_a_403(node: Server, authority: Authority) -> None:
+def test_discover_prints_the_pveum_command_that_grants_privileges_on_http_403(
+    node: Server, authority: Authority
+) -> None:
     refused = "Permission check failed (/, Sys.Audit)"
     node.answers[f"{BASE}/cluster/status"] = Reply(403, refused)
     done = discover(node.port, authority.ca)

@@ -51,7 +51,7 @@ pathlib.Path("reverted").write_text(" ".join(heard))
         ("each", ("scenarios/test_nas_outage.py",), ["--tour"]),
     ],
 )
-def test_drill_runs_the_short_tour_unless_scenarios_are_selected(
+def test_drill_command_runs_a_short_default_set_of_scenarios_unless_others_are_selected(
     extent: Extent,
     words: tuple[str, ...],
     chosen: list[str],
@@ -61,13 +61,13 @@ def test_drill_runs_the_short_tour_unless_scenarios_are_selected(
     assert select_scenarios(extent, words) == chosen
 
 
-def test_default_tour_scenario_file_exists() -> None:
+def test_scenario_file_that_the_drill_command_runs_by_default_exists() -> None:
     assert (ROOT / MAIN_JOB).is_file()
 
 
 @pytest.mark.usefixtures("hangup")
 @pytest.mark.parametrize("number", ENDS, ids=lambda number: number.name)
-def test_signal_is_forwarded_to_the_drill_and_its_revert_awaited(
+def test_drill_command_forwards_a_signal_to_its_child_and_waits_for_the_fault_revert(
     number: signal.Signals, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -84,7 +84,7 @@ def test_signal_is_forwarded_to_the_drill_and_its_revert_awaited(
     assert Path("reverted").read_text() == number.name
 
 
-def test_drill_command_returns_the_exit_code_of_its_child() -> None:
+def test_drill_command_returns_the_exit_code_of_its_child_process() -> None:
     assert HERE.run([sys.executable, "-c", "raise SystemExit(3)"]) == 3
 
 
@@ -100,7 +100,7 @@ def test_drill_command_returns_the_exit_code_of_its_child() -> None:
         (("--collect-only",), True),
     ],
 )
-def test_pytest_output_is_shown_only_when_its_options_are_given(
+def test_drill_command_shows_raw_pytest_output_only_with_options_like_vv_or_tb(
     words: tuple[str, ...], more: bool
 ) -> None:
     assert wants_pytest_output(words) is more
@@ -132,7 +132,7 @@ class Rack:
 SLOWNESS = [sys.executable, "-c", f"import os, sys; sys.exit(int('{VARIABLE}' in os.environ))"]
 
 
-def test_rack_started_for_a_drill_is_stopped_afterwards_unless_kept(
+def test_test_lab_started_for_a_drill_is_shut_down_afterwards_unless_keep_is_given(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     rack = Rack(monkeypatch)
@@ -142,7 +142,9 @@ def test_rack_started_for_a_drill_is_stopped_afterwards_unless_kept(
     assert rack.downs == 1, "kept"
 
 
-def test_rack_started_by_another_command_is_left_running(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_drill_leaves_the_test_lab_running_when_another_command_started_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     rack = Rack(monkeypatch)
     rack.up = lifecycle.ALREADY
     RackLocation("pve").run(SLOWNESS)
@@ -152,7 +154,9 @@ def test_rack_started_by_another_command_is_left_running(monkeypatch: pytest.Mon
     assert rack.downs == 0
 
 
-def test_interrupted_drill_stops_the_rack_that_it_started(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_drill_shuts_down_the_test_lab_that_it_started(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     rack = Rack(monkeypatch)
 
     def broken_off(*_: object) -> int:
@@ -164,7 +168,7 @@ def test_interrupted_drill_stops_the_rack_that_it_started(monkeypatch: pytest.Mo
     assert rack.downs == 1
 
 
-def test_slow_rack_does_not_scale_the_timeouts_of_a_real_site(
+def test_timeout_multiplier_of_a_slow_test_lab_is_not_applied_to_a_real_site(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     Rack(monkeypatch)
@@ -187,7 +191,7 @@ def test_drill_writes_reports_to_the_working_directory(
     assert f"--rootdir={tmp_path}" in ran[0]
 
 
-def test_local_copy_of_the_tour_scenario_replaces_the_shipped_one_with_a_notice(
+def test_local_copy_of_the_default_scenario_replaces_the_shipped_one_with_a_notice(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -227,7 +231,7 @@ class Tour:
         (True, ("-k", "dns"), ["real"]),
     ],
 )
-def test_simulated_drill_runs_first_while_the_rack_is_not_built_yet(
+def test_default_drill_runs_a_simulation_first_when_the_test_lab_is_not_built_yet(
     new: bool,
     words: tuple[str, ...],
     ran: list[str],
@@ -240,7 +244,7 @@ def test_simulated_drill_runs_first_while_the_rack_is_not_built_yet(
     assert tour.ran == ran
 
 
-def test_drill_falls_back_to_simulation_and_exits_3_when_the_rack_cannot_run(
+def test_drill_falls_back_to_simulation_and_exits_3_when_the_test_lab_cannot_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)

@@ -53,14 +53,14 @@ def labelled(said, label):
     return [line[10:] for line in said.splitlines() if line.startswith(f"{label} ")]
 
 
-def test_a_skipped_drill_gives_its_reason_and_no_report_error(home):
+def test_skipped_drill_prints_its_reason_exits_3_and_mentions_no_report(home):
     ran = drill(home, "-k", "test_cold_start")
     assert ran.code == 3
     assert labelled(ran.said, "skipped")[0].startswith("test_cold_start: cold-start needs a BMC")
     assert "report" not in ran.said
 
 
-def test_a_run_ends_with_each_cause_once_and_a_tally(home):
+def test_drill_run_ends_with_each_failure_reason_once_and_the_counts_per_verdict(home):
     (home / "test_mine.py").write_text(SCENARIOS)
     ran = drill(home, "test_mine.py", "scenarios/test_node_reboot.py::test_node_reboot")
     assert ran.code == 1, ran.said
@@ -78,7 +78,7 @@ def test_a_run_ends_with_each_cause_once_and_a_tally(home):
     assert not re.search(r"(?m)^[.sFE]+( |$)|===|[\x1b\r]", ran.said)
 
 
-def test_refused_plan_is_reported_as_a_plan_without_pytest_noise(home):
+def test_refused_plan_only_drill_prints_impact_and_refusal_without_pytest_output(home):
     (home / "home.yaml").write_text(
         (home / "home.yaml").read_text()
         + "guests:\n  web: {node: nuc1, kind: qemu, vmid: 100, address: 192.0.2.30, "
@@ -93,7 +93,9 @@ def test_refused_plan_is_reported_as_a_plan_without_pytest_noise(home):
         assert noise not in ran.said
 
 
-def test_a_terminal_gets_colour_a_progress_line_and_whole_words(home, monkeypatch):
+def test_drill_output_on_a_terminal_has_colour_a_progress_line_and_no_split_words(
+    home, monkeypatch
+):
     # Before version 14, rich turns colour off even if NO_COLOR is empty.
     monkeypatch.delenv("NO_COLOR", raising=False)
     (home / "world.yaml").write_text("node_moves: {nuc1: 192.0.2.99}\n")

@@ -106,7 +106,7 @@ def screen(
 
 @pytest.mark.parametrize("full", [False, True], ids=["", "and all else"])
 @pytest.mark.parametrize("name", SITES)
-def test_verify_summary_fits_on_one_screen(name: str, full: bool) -> None:
+def test_verify_summary_fits_in_an_80_by_24_terminal(name: str, full: bool) -> None:
     found, site, down = SITES[name]
     shown = screen(found, site, down, full=full)
     print("\n".join(shown))
@@ -114,7 +114,7 @@ def test_verify_summary_fits_on_one_screen(name: str, full: bool) -> None:
 
 
 @pytest.mark.parametrize("name", SITES)
-def test_verify_summary_sections_are_in_priority_order(
+def test_verify_summary_prints_verdict_then_blockers_then_warnings_then_the_next_step(
     name: str,
 ) -> None:
     found, site, down = SITES[name]
@@ -135,7 +135,7 @@ def test_verify_summary_shows_at_most_five_blockers_each_with_a_fix() -> None:
     assert any(row.lstrip().startswith("... and ") for row in rows)
 
 
-def test_verify_summary_never_truncates_a_fix() -> None:
+def test_verify_summary_never_truncates_a_suggested_fix_command() -> None:
     """Half a command may be another one."""
     rows = screen(*SITES["long names"])
     fixes = [row.strip() for row in rows if "fix: " in row]

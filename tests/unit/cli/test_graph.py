@@ -79,7 +79,7 @@ def typed(
     return result.exit_code, result.output
 
 
-def test_graph_next_command_works_without_a_checkout(
+def test_drill_command_suggested_by_graph_resolves_its_scenario_without_a_source_checkout(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """From an empty folder: ``blackstart drill`` finds the scenarios that came with the package."""
@@ -96,7 +96,7 @@ def lines(output: str, begins: str) -> list[str]:
     return [line[10:] for line in output.splitlines() if line.startswith(begins)]
 
 
-def test_graph_is_go_when_everything_would_start(
+def test_boot_dependency_graph_exits_0_when_everything_would_start_after_a_power_loss(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     code, output = typed(tmp_path, monkeypatch, inputs(3))
@@ -113,7 +113,7 @@ def test_graph_is_go_when_everything_would_start(
     assert "no drill has booted a machine here yet" in output
 
 
-def test_graph_shows_the_recovery_forecast_of_each_component(
+def test_boot_dependency_graph_prints_the_estimated_recovery_time_per_component(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     _, output = typed(tmp_path, monkeypatch, inputs(3), "--all", "--json", "out.json")
@@ -123,7 +123,7 @@ def test_graph_shows_the_recovery_forecast_of_each_component(
     assert (outage["forecast"]["counted_from"], outage["error"]) == ("power", None)
 
 
-def test_graph_is_no_go_for_a_boot_deadlock_and_cites_its_causes(
+def test_boot_dependency_graph_exits_1_for_a_cycle_and_cites_the_fstab_line_causing_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     code, output = typed(tmp_path, monkeypatch, by_name(inputs(3), "pve1", "pve2"))
@@ -144,7 +144,7 @@ def test_graph_is_no_go_for_a_boot_deadlock_and_cites_its_causes(
     assert "fix: in pve1:/etc/fstab:7, replace the name nas1.lab.test with its IP" in output
 
 
-def test_graph_reports_a_guest_without_onboot_and_its_dependents(
+def test_boot_dependency_graph_reports_a_guest_without_onboot_and_its_dependents(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     given = with_guest(inputs(3), "maas", onboot=seen(False, "api GET config"))
@@ -159,7 +159,7 @@ def test_graph_reports_a_guest_without_onboot_and_its_dependents(
     )
 
 
-def test_graph_is_unproven_when_fstab_is_unreadable(
+def test_boot_dependency_graph_is_unproven_when_fstab_is_unreadable(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     given = with_fstab(inputs(3), pve1=lost("ssh pve1: /etc/fstab", "no route to host"))
@@ -171,7 +171,9 @@ def test_graph_is_unproven_when_fstab_is_unreadable(
     ]
 
 
-def test_graph_is_unproven_when_the_site_is_unreachable(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_boot_dependency_graph_is_unproven_when_the_site_is_unreachable(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     def nobody(_: Connected) -> Any:
         raise Unreachable("no route to host")
 
@@ -182,7 +184,9 @@ def test_graph_is_unproven_when_the_site_is_unreachable(monkeypatch: pytest.Monk
         boot_inputs_of(site)
 
 
-def test_graph_writes_json_and_svg_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_graph_command_writes_json_and_svg_files(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     given = by_name(inputs(3), "pve1", "pve2")
     code, _ = typed(tmp_path, monkeypatch, given, "--json", "out.json", "--svg", "boot.svg")
     assert code == 1
@@ -197,7 +201,7 @@ def test_graph_writes_json_and_svg_files(tmp_path: Path, monkeypatch: pytest.Mon
     assert not list(tmp_path.glob("*.part"))
 
 
-def test_graph_all_shows_the_lines_that_the_summary_omits(
+def test_graph_command_with_the_all_option_prints_the_lines_that_the_summary_omits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     given = by_name(inputs(12), "pve1")

@@ -34,7 +34,7 @@ def error(*words: str) -> BlackstartError:
 @pytest.mark.parametrize(
     "words", [("list",), ("run", "hypervisor-down"), ("score",)], ids=lambda words: words[0]
 )
-def test_incidents_refuses_a_site_that_is_not_a_rack(
+def test_incident_replay_commands_refuse_a_site_that_is_not_the_test_lab(
     tmp_path: Path, words: tuple[str, ...]
 ) -> None:
     lab = tmp_path / "lab.yaml"
@@ -46,7 +46,7 @@ def test_incidents_refuses_a_site_that_is_not_a_rack(
     )
 
 
-def test_incidents_list_shows_the_check_or_drill_of_each_incident() -> None:
+def test_incidents_list_shows_which_check_or_drill_detects_every_incident() -> None:
     said = run("list", "--inventory", RACK).output
     assert "2025-12-07-missing-efi-disk efi-file-gone: k3s1's EFI disk file is deleted" in said
     assert "before reboot:pve1: no-go; test_node_reboot.py::test_node_reboot[pve1]" in said
@@ -81,7 +81,9 @@ def test_incidents_help_has_examples_and_exit_codes() -> None:
     assert "  blackstart rack reset\n" in run("run", "--help").output
 
 
-def test_incidents_covers_every_rack_without_an_inventory(tmp_path: Path) -> None:
+def test_incidents_list_without_an_inventory_shows_the_incidents_of_all_test_labs(
+    tmp_path: Path,
+) -> None:
     whole = [
         json.loads(run("list", "--json", *named).output) for named in ([], ["--inventory", RACK])
     ]
@@ -95,7 +97,7 @@ def test_incidents_covers_every_rack_without_an_inventory(tmp_path: Path) -> Non
     assert "there is no incident" in str(refused)
 
 
-def test_incident_score_is_unproven_without_replays(tmp_path: Path) -> None:
+def test_incidents_score_command_is_unproven_when_no_incident_was_replayed(tmp_path: Path) -> None:
     done = run("score", "--inventory", RACK, "--results", str(tmp_path))
     assert done.exit_code == 3
     assert "not replayed  hypervisor-down@loopback-name" in done.output
@@ -107,7 +109,9 @@ def test_incident_score_is_unproven_without_replays(tmp_path: Path) -> None:
     )
 
 
-def test_stored_replays_are_judged_against_current_expectations(tmp_path: Path) -> None:
+def test_stored_incident_replay_is_rescored_with_current_expectations_and_dropped_if_outdated(
+    tmp_path: Path,
+) -> None:
     replays = Replays.from_inventory_file(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
     record = drifts.record(
@@ -131,7 +135,9 @@ def test_stored_replays_are_judged_against_current_expectations(tmp_path: Path) 
     assert replays.load_outcomes((case,)) == ((), (case.id,))
 
 
-def test_incident_score_lists_unexpected_and_unproven_replays(tmp_path: Path) -> None:
+def test_incidents_score_command_lists_replays_with_unexpected_or_unproven_results(
+    tmp_path: Path,
+) -> None:
     replays = Replays.from_inventory_file(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
     done = replay_digest(replays.records.code, case)
@@ -153,7 +159,7 @@ def test_incident_score_lists_unexpected_and_unproven_replays(tmp_path: Path) ->
     )
 
 
-def test_replay_is_refused_on_a_rack_of_another_topology(
+def test_incident_replay_is_refused_when_the_running_test_lab_has_another_topology(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(host, "ask_for_root", lambda: None)

@@ -23,7 +23,9 @@ def write(folder: Path) -> int:
     return CliRunner().invoke(init, [str(folder)]).exit_code
 
 
-def test_initialised_folder_shows_its_drill_plan_without_a_rack(tmp_path: Path) -> None:
+def test_folder_created_by_init_prints_its_drill_plan_without_a_running_test_lab(
+    tmp_path: Path,
+) -> None:
     if enter.rack_home() is not None:
         pytest.skip("a rack is up, and would be asked")
     assert write(tmp_path) == 0
@@ -42,7 +44,7 @@ def test_initialised_folder_shows_its_drill_plan_without_a_rack(tmp_path: Path) 
     assert not (tmp_path / "reports").exists()
 
 
-def test_init_suggests_rack_up_as_the_next_command(tmp_path: Path) -> None:
+def test_init_prints_the_command_that_starts_the_test_lab_as_the_next_step(tmp_path: Path) -> None:
     """sudo looks for commands in the system's folders alone; ``rack up`` calls it by itself."""
     said = CliRunner().invoke(init, [str(tmp_path / "lab")]).output
     assert "&& blackstart rack up" in said
@@ -54,7 +56,7 @@ def test_init_never_overwrites_existing_files(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["conftest.py"]
 
 
-def test_starter_check_passes_on_a_healthy_site(pytester: pytest.Pytester) -> None:
+def test_example_check_written_by_init_passes_on_a_healthy_site(pytester: pytest.Pytester) -> None:
     assert write(pytester.path) == 0
     pytester.makeconftest(CONFTEST.format(lies=""))
     pytester.path.joinpath("lab.yaml").write_text(inventory_text())
@@ -71,7 +73,7 @@ def job(folder: Path) -> dict[str, Any]:
     return read
 
 
-def test_nightly_job_installs_the_same_blackstart_as_this_computer(
+def test_ci_workflow_written_by_init_installs_the_same_blackstart_revision_as_is_running(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     known = "blackstart[report] @ git+https://git.example.org/ops/blackstart@3f2a0c8d"
@@ -81,7 +83,7 @@ def test_nightly_job_installs_the_same_blackstart_as_this_computer(
     assert "nightly:" not in done.output
 
 
-def test_nightly_job_without_a_known_source_asks_for_it_and_fails(
+def test_ci_workflow_written_by_init_fails_with_a_hint_when_the_install_source_is_unknown(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cli_init, "portable_requirement", lambda *_: None)

@@ -67,7 +67,9 @@ def test_first_ctrl_c_reverts_the_fault(harness: Harness, family: str) -> None:
     assert not harness.world.differences_from_initial_state()
 
 
-def test_second_ctrl_c_abandons_the_revert_and_reports_the_open_fault(harness: Harness) -> None:
+def test_second_ctrl_c_abandons_the_revert_and_reports_the_fault_as_unreverted(
+    harness: Harness,
+) -> None:
     with patch.object(PlannedUndo, "revert", second_ctrl_c), pytest.raises(KeyboardInterrupt):
         harness.run(fault_of("nas-block"), body=ctrl_c)
     said = "\n".join(harness.watcher.notes)
@@ -84,7 +86,7 @@ def test_second_ctrl_c_abandons_the_revert_and_reports_the_open_fault(harness: H
 
 
 @pytest.mark.parametrize(("signals", "left_open"), [(1, 0), (2, 1)])
-def test_ctrl_c_during_the_revert_abandons_it_only_the_second_time(
+def test_revert_of_a_fault_survives_one_ctrl_c_and_is_abandoned_on_the_second(
     harness: Harness, signals: int, left_open: int
 ) -> None:
     """The drill reverts by itself when it comes: it reverts whole, and only the next one leaves."""
@@ -107,7 +109,7 @@ def test_ctrl_c_during_the_revert_abandons_it_only_the_second_time(
 
 
 @pytest.mark.parametrize("between", ["record_error", "roll_back"])
-def test_ctrl_c_between_two_steps_leaves_no_open_fault(
+def test_ctrl_c_between_two_drill_steps_still_reverts_the_fault(
     harness: Harness, monkeypatch: pytest.MonkeyPatch, between: str
 ) -> None:
     """It may come before the drill has begun to put things back, where nothing catches it."""
@@ -127,7 +129,7 @@ def test_ctrl_c_between_two_steps_leaves_no_open_fault(
     assert not harness.world.differences_from_initial_state()
 
 
-def test_crashing_rollback_is_retried_and_then_left_to_the_deadman(
+def test_deadman_timer_reverts_the_fault_when_the_drills_own_rollback_keeps_crashing(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def defect(self: Run) -> None:
@@ -174,7 +176,9 @@ class EndOfDrill(Exception):
 
 
 @pytest.mark.parametrize("family", ["nas-block", "guest-stop", "memory", "reboot"])
-def test_ctrl_c_at_any_point_leaves_nothing_broken(in_memory: Path, family: str) -> None:
+def test_ctrl_c_at_any_point_of_a_drill_leaves_no_fault_in_place(
+    in_memory: Path, family: str
+) -> None:
     wrong: list[str] = []
     for number in itertools.count(1, STRIDE[family]):
         harness = Harness(in_memory / str(number), World(shared_site()))

@@ -35,7 +35,7 @@ def test_inventory_check_says_when_no_faults_are_allowed(tmp_path: Path) -> None
     assert check(str(path)).stdout.endswith("; no faults are allowed\n")
 
 
-def test_inventory_check_json_describes_a_valid_inventory() -> None:
+def test_inventory_check_json_gives_site_counts_and_allowed_faults_of_a_valid_inventory() -> None:
     document = json.loads(check(str(RIGHT), "--json").stdout)
     assert document["ok"] is True
     assert document["site"] == "lab"
@@ -44,7 +44,9 @@ def test_inventory_check_json_describes_a_valid_inventory() -> None:
     assert willing == {"a1": {"reboot": "2099-12-31"}}
 
 
-def test_inventory_check_lists_expired_consent_separately(tmp_path: Path) -> None:
+def test_inventory_check_lists_expired_fault_opt_ins_separately_from_valid_ones(
+    tmp_path: Path,
+) -> None:
     path = tmp_path / "home.yaml"
     ended = (
         "      reboot:\n        until: 2020-01-31\n      power-cut:\n        until: 2099-12-31\n"
@@ -58,7 +60,9 @@ def test_inventory_check_lists_expired_consent_separately(tmp_path: Path) -> Non
     assert document["expired"] == {"a1": {"reboot": "2020-01-31"}, "nas": {}, "dns1": {}, "box": {}}
 
 
-def test_inventory_check_allows_no_faults_when_all_consent_has_expired(tmp_path: Path) -> None:
+def test_inventory_check_says_no_faults_are_allowed_when_all_opt_ins_have_expired(
+    tmp_path: Path,
+) -> None:
     path = tmp_path / "home.yaml"
     path.write_text(RIGHT.read_text().replace("until: 2099-12-31", "until: 2020-01-31"))
     said = "; no faults are allowed; consent expired for a1 (reboot on 2020-01-31)\n"

@@ -41,7 +41,7 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return path
 
 
-def test_capture_contains_no_identifying_names(written: Path) -> None:
+def test_anonymised_host_capture_contains_no_identifying_names(written: Path) -> None:
     text = written.read_text()
     assert not [word for word in OWNERS.values() if word in text]
     assert "== content !\nno answer within 8 s of a1\n" in text
@@ -69,7 +69,9 @@ def test_every_check_gives_the_same_verdict_on_the_anonymised_capture(written: P
         ("/etc/pve/nodes", "/etc/pve/nodes"),
     ],
 )
-def test_capture_pseudonymises_names_and_removes_passwords(line: str, hidden: str) -> None:
+def test_host_capture_replaces_names_with_pseudonyms_and_removes_passwords(
+    line: str, hidden: str
+) -> None:
     said = {"own_name": Answer(("orion",)), "files": Answer(())}
     names = build_pseudonyms(said, ["lyra", "pve"], "smallville.example")
     shown = names.hide(line)
@@ -78,7 +80,9 @@ def test_capture_pseudonymises_names_and_removes_passwords(line: str, hidden: st
 
 
 @pytest.mark.parametrize("own", ["pve", "pve.smallville"])
-def test_pseudonyms_keep_system_paths_and_hide_a_single_label_domain(own: str) -> None:
+def test_anonymising_keeps_system_paths_like_etc_pve_but_replaces_a_single_label_domain(
+    own: str,
+) -> None:
     said = {"own_name": Answer((own,)), "files": Answer(())}
     names = build_pseudonyms(said, [], "smallville")
     assert names.hide("/etc/pve on nas.smallville") == "/etc/pve on nas.lab.test"

@@ -79,7 +79,7 @@ def timed(site: Site) -> tuple[Mapping[str, Any], float]:
 
 
 @pytest.mark.parametrize("at_once", [1, 3])
-def test_hung_host_and_hung_api_share_one_timeout(
+def test_hung_ssh_host_and_hung_api_time_out_concurrently_instead_of_one_after_the_other(
     sshd: server.Sshd, tmp_path: Path, at_once: int
 ) -> None:
     with (
@@ -98,7 +98,9 @@ def test_hung_host_and_hung_api_share_one_timeout(
     assert sshd.logins() == 1, "a greeting is the login of all that follows"
 
 
-def test_hosts_are_read_when_the_api_refuses_connections(sshd: server.Sshd, tmp_path: Path) -> None:
+def test_hosts_are_still_read_over_ssh_when_the_proxmox_api_refuses_connections(
+    sshd: server.Sshd, tmp_path: Path
+) -> None:
     closed = lab(sshd, server.free_port(), tmp_path, 1)
     with silent("127.0.0.2", sshd.port), connect(closed) as site:
         found, took_s = timed(site)
@@ -107,7 +109,7 @@ def test_hosts_are_read_when_the_api_refuses_connections(sshd: server.Sshd, tmp_
     assert "refused" in found[READINESS].proxmox.online.error
 
 
-def test_hosts_are_no_longer_marked_unreachable_after_the_snapshots(
+def test_ssh_to_a_host_that_was_down_during_data_collection_is_attempted_again_afterwards(
     sshd: server.Sshd, tmp_path: Path
 ) -> None:
     with connect(lab(sshd, server.free_port(), tmp_path, 1)) as site:
@@ -236,7 +238,9 @@ def slow_site(at_once: int, away: bool, **needs_s: float) -> tuple[Site, Slow]:
     ("away", "declared", "at_once"),
     [(False, 1, 1), (False, 2, 2), (False, 3, 3), (True, 1, 2), (True, 2, 2), (True, 3, 3)],
 )
-def test_snapshot_concurrency_is_limited(away: bool, declared: int, at_once: int) -> None:
+def test_data_collectors_run_up_to_the_concurrency_limit_and_two_at_once_if_a_host_is_down(
+    away: bool, declared: int, at_once: int
+) -> None:
     """While somebody is waited for, another look goes on."""
     site, slow = slow_site(declared, away, facts=0.3, hosts=0.3, readiness=0.3)
     slow.together = at_once
@@ -244,7 +248,7 @@ def test_snapshot_concurrency_is_limited(away: bool, declared: int, at_once: int
     assert slow.most == at_once
 
 
-def test_hung_snapshot_leaves_time_for_the_others() -> None:
+def test_hung_data_collector_is_cut_off_in_time_for_the_other_collectors_to_finish() -> None:
     site, slow = slow_site(1, True, facts=99, hosts=1, readiness=1)
     found, took_s = timed(site)
     assert dict(found) == {READINESS: "done", FACTS: "cut", HOSTS: "done"}
@@ -252,20 +256,20 @@ def test_hung_snapshot_leaves_time_for_the_others() -> None:
     assert took_s < WHOLE_S + looking.GRACE_S
 
 
-def test_snapshots_end_in_time_when_all_of_them_hang() -> None:
+def test_data_collection_ends_within_its_overall_timeout_when_all_collectors_hang() -> None:
     site, _ = slow_site(3, False, facts=99, hosts=99, readiness=99)
     found, took_s = timed(site)
     assert set(found.values()) == {"cut"}
     assert took_s < WHOLE_S + looking.GRACE_S
 
 
-def test_responsive_slow_site_gets_the_full_snapshot_timeout() -> None:
+def test_data_collectors_get_their_full_timeout_when_every_host_responds() -> None:
     site, slow = slow_site(1, False, facts=0.1, hosts=0.1, readiness=0.1)
     assert set(take_snapshots(site).values()) == {"done"}
     assert set(slow.given.values()) == {60.0}
 
 
-def test_host_that_rejects_a_request_is_not_treated_as_unreachable() -> None:
+def test_host_that_answers_403_is_not_treated_as_unreachable_during_data_collection() -> None:
     site, slow = slow_site(1, False, facts=0, hosts=0, readiness=0)
 
     def refuses() -> None:
@@ -275,7 +279,7 @@ def test_host_that_rejects_a_request_is_not_treated_as_unreachable() -> None:
     assert set(slow.given.values()) == {60.0}
 
 
-def test_snapshot_error_is_returned_as_its_result() -> None:
+def test_error_in_one_data_collector_is_returned_while_the_others_complete() -> None:
     site, _ = slow_site(3, False, facts=0, hosts=0, readiness=0)
 
     def fails() -> Readiness:

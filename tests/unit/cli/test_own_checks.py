@@ -51,7 +51,7 @@ def files(tests: list[str], below: str) -> set[str]:
     return {path.name for path in found if str(path.parent) == below}
 
 
-def test_shipped_checks_run_beside_a_user_file_of_the_same_name(
+def test_built_in_checks_still_run_when_a_user_check_file_has_the_same_name(
     folder: pytest.Pytester,
 ) -> None:
     folder.path.joinpath("checks/test_last_boot.py").write_text(CHECK)
@@ -62,13 +62,15 @@ def test_shipped_checks_run_beside_a_user_file_of_the_same_name(
     assert {test.partition("::")[0] for test in alone} == {"checks/test_last_boot.py"}
 
 
-def test_explicitly_named_check_file_runs_alone(folder: pytest.Pytester) -> None:
+def test_naming_one_check_file_on_the_command_line_collects_only_that_file(
+    folder: pytest.Pytester,
+) -> None:
     folder.path.joinpath("checks/test_last_boot.py").write_text(CHECK)
     found = collected(folder, "checks/test_last_boot.py")
     assert {test.partition("::")[0] for test in found} == {"checks/test_last_boot.py"}
 
 
-def test_in_a_checkout_no_check_runs_twice(folder: pytest.Pytester) -> None:
+def test_no_check_is_collected_twice_in_a_source_checkout(folder: pytest.Pytester) -> None:
     folder.path.joinpath("checks").rmdir()
     folder.path.joinpath("checks").symlink_to(ROOT / "checks")
     found = collected(folder, "checks", "--due")
@@ -76,7 +78,7 @@ def test_in_a_checkout_no_check_runs_twice(folder: pytest.Pytester) -> None:
     assert len({test.partition("::")[0] for test in found}) == len(shipped("checks"))
 
 
-def test_own_scenarios_run_beside_the_shipped_ones_when_a_drill_asks_for_both(
+def test_built_in_scenarios_are_collected_beside_user_scenarios_only_with_shipped_all(
     folder: pytest.Pytester,
 ) -> None:
     folder.mkdir("scenarios")
@@ -125,7 +127,7 @@ PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
         ((UNPROVEN, "away"), (FAIL, "off"), [(UNPROVEN, None), (FAIL, "checks/test_a.py")]),
     ],
 )
-def test_duplicate_findings_are_merged_only_when_they_agree(
+def test_results_of_a_built_in_check_and_its_user_copy_merge_without_hiding_a_failure(
     ours: tuple[Verdict, str], theirs: tuple[Verdict, str], left: list[tuple[Verdict, str | None]]
 ) -> None:
     copied = finding(*theirs, own="checks/test_a.py")
@@ -237,7 +239,9 @@ def test_node(node):
 """
 
 
-def test_finding_on_an_unknown_target_affects_the_whole_site(folder: pytest.Pytester) -> None:
+def test_check_result_for_a_target_not_in_the_inventory_applies_to_the_whole_site(
+    folder: pytest.Pytester,
+) -> None:
     folder.path.joinpath("checks/test_words.py").write_text(OWN_WORDS)
     found = found_by(folder, "--shipped=none")
     assert found["page", "https://a1.lab.test"][0].touches == ("lab",)
@@ -268,7 +272,7 @@ def test_user_fixture_overrides_a_blackstart_fixture_of_the_same_name(
     assert [(key, item.verdict) for key, (item,) in found.items()] == [(("unmarked", "lab"), PASS)]
 
 
-def test_shipped_argument_ignores_a_user_scenario_of_the_same_name(
+def test_path_of_a_built_in_scenario_is_not_shadowed_by_a_user_scenario_of_the_same_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """``blackstart rehearse`` and replays of incidents read what the shipped one writes."""

@@ -79,11 +79,13 @@ def left_open(here: Path, world: World, **begin: str) -> Path:
     return journal.path
 
 
-def test_recover_exits_0_without_open_faults(here: Path) -> None:
+def test_recover_exits_0_when_there_are_no_unreverted_faults(here: Path) -> None:
     assert typed("recover") == (0, "lab has no open faults (reports/drills does not exist)\n")
 
 
-def test_recover_list_changes_nothing_and_exits_3(here: Path, world: World) -> None:
+def test_recover_list_prints_an_unreverted_fault_changes_nothing_and_exits_3(
+    here: Path, world: World
+) -> None:
     path = left_open(here, world)
     before = path.read_bytes()
     code, said = typed("recover", "--list")
@@ -92,7 +94,9 @@ def test_recover_list_changes_nothing_and_exits_3(here: Path, world: World) -> N
     assert (path.read_bytes(), world.commands) == (before, [])
 
 
-def test_recover_reverts_an_open_fault_and_updates_its_summary(here: Path, world: World) -> None:
+def test_recover_reverts_a_leftover_fault_and_updates_the_drill_summary(
+    here: Path, world: World
+) -> None:
     path = left_open(here, world)
     code, said = typed("recover")
     assert code == 0, said
@@ -104,7 +108,9 @@ def test_recover_reverts_an_open_fault_and_updates_its_summary(here: Path, world
     assert typed("recover") == (0, "lab has no open faults\n")
 
 
-def test_failed_recover_exits_3_with_the_manual_command(here: Path, world: World) -> None:
+def test_failed_recover_exits_3_and_prints_the_command_to_revert_manually(
+    here: Path, world: World
+) -> None:
     left_open(here, world)
     world.nodes["a1"].up_at = world.clock.now + 100_000
     code, said = typed("recover")
@@ -120,7 +126,7 @@ def follow(printed: str) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize("words", [["recover"], ["recover", "--list"]])
-def test_recover_without_an_inventory_prints_the_command_for_the_open_site(
+def test_recover_without_an_inventory_prints_the_command_for_the_site_with_a_leftover_fault(
     here, world, monkeypatch, words
 ):
     path = left_open(here, world, inventory=str(here / "lab.yaml"))
@@ -140,7 +146,9 @@ def test_resume_command_printed_by_halt_resumes_that_site(here: Path) -> None:
     assert follow(typed("halt")[1]) == (0, "lab: drills may run again\n")
 
 
-def test_resume_lifts_a_halt_and_reports_when_there_is_none(here: Path) -> None:
+def test_resume_allows_drills_again_after_halt_and_says_so_when_they_were_not_halted(
+    here: Path,
+) -> None:
     assert typed("halt", "--why", "visitors")[0] == 0
     assert "drills may run again" in typed("resume")[1]
     assert "was not halted" in typed("resume")[1]
@@ -164,7 +172,7 @@ def test_recover_exits_3_when_the_drills_path_is_not_a_directory(here: Path) -> 
     assert "cannot list the journals in reports/drills" in said
 
 
-def test_recover_finds_a_registered_drill_from_any_directory(
+def test_recover_finds_an_unfinished_drill_from_any_working_directory(
     here: Path, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """pytest writes below its rootdir, and a person types this anywhere."""
@@ -180,7 +188,7 @@ def test_recover_finds_a_registered_drill_from_any_directory(
     assert typed("recover") == (0, "lab has no open faults (reports/drills does not exist)\n")
 
 
-def test_recover_reverts_and_exits_3_when_its_output_is_lost(
+def test_recover_reverts_the_fault_and_exits_3_when_stdout_is_a_broken_pipe(
     here: Path, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = left_open(here, world)
@@ -198,7 +206,7 @@ def test_recover_reverts_and_exits_3_when_its_output_is_lost(
     assert "fault.closed" in [entry.step for entry in read(path).entries]
 
 
-def test_recover_exits_3_when_it_cannot_write_its_records(
+def test_recover_exits_3_when_the_disk_is_too_full_to_record_the_revert(
     here: Path, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left_open(here, world)

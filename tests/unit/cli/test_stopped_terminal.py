@@ -36,7 +36,9 @@ def read_all(terminal: int, printed: list[bytes]) -> None:
             return
 
 
-def test_drill_reverts_while_its_terminal_is_paused(tmp_path: Path) -> None:
+def test_drill_reverts_its_fault_while_terminal_output_is_paused_with_ctrl_s(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "lab.yaml").write_text(inventory_text())
     (tmp_path / "conftest.py").write_text(CONFTEST.format(lies=""))
     (tmp_path / "test_stopped.py").write_text(SCENARIO)

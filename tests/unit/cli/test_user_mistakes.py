@@ -34,7 +34,7 @@ def simulate(pytester, *words, unit="pihole-FTL"):
 
 
 @pytest.mark.parametrize("fault", [stop_service, restart_service, kill_service])
-def test_a_unit_is_a_service_unless_it_has_another_suffix(fault):
+def test_systemd_unit_name_without_a_unit_suffix_gets_dot_service_appended(fault):
     given = fault("box", "pihole-FTL", "php8.2-fpm", "getty@tty1", "ssh.socket", "mount")
     assert given.units == (
         *("pihole-FTL.service", "php8.2-fpm.service", "getty@tty1.service"),
@@ -51,12 +51,12 @@ def test_invalid_unit_name_gives_a_scenario_error_without_a_traceback(pytester, 
 
 
 @pytest.mark.parametrize("seconds", [10**12, 7.5, float("nan")])
-def test_an_impossible_clock_step_is_a_scenario_error(seconds):
+def test_huge_fractional_or_nan_clock_offset_raises_a_scenario_error(seconds):
     with pytest.raises(ScenarioError, match="whole number of seconds"):
         step_clock("a1", seconds)
 
 
-def test_a_simulation_says_that_it_assumed_a_quorum_device(pytester):
+def test_simulated_drill_prints_that_it_assumed_a_quorum_device_for_two_nodes(pytester):
     assumed = "assumed   the cluster has a quorum device in addition to the nodes' 2 votes"
     assert assumed in simulate(pytester).stdout.str()
     pytester.makefile(".yaml", world="votes: 2")
@@ -74,7 +74,7 @@ def test_a_simulation_says_that_it_assumed_a_quorum_device(pytester):
         ("mnt", "is not an absolute path"),
     ],
 )
-def test_invalid_path_error_names_the_cause(path, cause):
+def test_invalid_path_error_names_the_space_dollar_sign_or_trailing_slash(path, cause):
     with pytest.raises(ValidationError) as refused:
         TypeAdapter(Path).validate_python(path)
     assert cause in str(refused.value)

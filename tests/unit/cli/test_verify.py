@@ -129,7 +129,7 @@ def test_verify_is_go_on_a_healthy_site(home: Home) -> None:
     assert any(line.startswith("downtime ") for line in rest)
 
 
-def test_allure_results_are_written_and_never_change_the_verdict(home: Home) -> None:
+def test_verify_writes_allure_results_and_keeps_its_exit_code_when_it_cannot(home: Home) -> None:
     home.site()
     assert home.verify("--alluredir", "results").returncode == 0
     assert [*home.path.glob("results/*-result.json")]
@@ -137,21 +137,21 @@ def test_allure_results_are_written_and_never_change_the_verdict(home: Home) -> 
     assert (done.returncode, "cannot write the Allure results" in done.stderr) == (0, True)
 
 
-def test_explain_needs_no_inventory_after_a_verify_with_one(home: Home) -> None:
+def test_explain_command_without_an_inventory_uses_the_site_of_the_last_verify(home: Home) -> None:
     home.site()
     home.verify()
     explained = home.run("explain", "1").stdout.splitlines()
     assert explained[-2:] == ["site      lab", "next      blackstart verify --inventory lab.yaml"]
 
 
-def test_in_a_source_checkout_the_shipped_checks_run(home: Home) -> None:
+def test_checks_directory_of_a_source_checkout_does_not_count_as_user_checks(home: Home) -> None:
     home.path.joinpath("blackstart").mkdir()
     home.path.joinpath("blackstart/checks").symlink_to("../checks")
     with chdir(home.path):
         assert own_checks(checks_directory(CHECKS)) is None
 
 
-def test_a_go_says_that_a_twin_was_booted(home: Home) -> None:
+def test_go_verdict_says_that_a_vm_copy_of_the_host_was_booted(home: Home) -> None:
     home.site()
     booted = Twins(lines=("a twin of a1 was booted",), booted=True)
     with patch("blackstart.cli.verify.boot_twins", return_value=booted):
@@ -202,7 +202,9 @@ def host_boots():
 """
 
 
-def test_a_go_lists_the_services_that_changed_after_they_started(home: Home) -> None:
+def test_go_verdict_lists_services_whose_config_files_changed_after_they_started(
+    home: Home,
+) -> None:
     home.site()
     with home.path.joinpath("conftest.py").open("a") as conftest:
         conftest.write(CHANGED)
@@ -233,7 +235,7 @@ def test_verify_forecasts_downtime_from_earlier_drills(home: Home) -> None:
     assert {"node/a1", "dns/dns1", "service/web"} <= {it["subject"] for it in returns if it["back"]}
 
 
-def test_crashing_forecast_does_not_change_the_verify_decision(home: Home) -> None:
+def test_crash_in_the_downtime_forecast_does_not_change_the_verify_verdict(home: Home) -> None:
     home.site()
     with home.path.joinpath("conftest.py").open("a") as conftest:
         conftest.write("import blackstart.forecast.collect as f\nf.forecast = lambda *_: 1/0\n")
@@ -243,7 +245,7 @@ def test_crashing_forecast_does_not_change_the_verify_decision(home: Home) -> No
     assert "will go down: a1, dns1, box" in done.stdout
 
 
-def test_no_go_names_the_guest_its_evidence_and_its_fix(home: Home) -> None:
+def test_verify_is_no_go_for_a_guest_without_onboot_and_prints_evidence_and_fix(home: Home) -> None:
     home.site("not_onboot=frozenset({'box'})")
     done = home.verify("--before", "reboot:a1")
     assert done.returncode == 1
@@ -270,7 +272,9 @@ def test_verify_json_contains_the_decision_and_finding_details(home: Home) -> No
     assert wrong["evidence"]
 
 
-def test_verify_is_unproven_only_for_operations_on_an_unreadable_guest(home: Home) -> None:
+def test_unreadable_guest_makes_verify_unproven_only_for_a_reboot_of_its_own_node(
+    home: Home,
+) -> None:
     home.site("unreadable=frozenset({'box'})")
     done = home.verify("--before", "reboot:a1")
     assert (done.returncode, done.stdout.split()[0]) == (3, "UNPROVEN")
@@ -287,7 +291,9 @@ def test_verify_reports_findings_that_are_new_since_the_last_run(home: Home) -> 
     assert (home.path / "reports/verify/history/lab.json").exists()
 
 
-def test_accepted_finding_is_shown_and_blocks_again_after_expiry(home: Home) -> None:
+def test_verify_lists_an_accepted_failure_and_fails_again_once_the_acceptance_expires(
+    home: Home,
+) -> None:
     document = json.loads(inventory_text())
     entry = {"check": "guest_starts_with_its_node", "target": "box", "reason": "on loan"}
     document["accept"] = [{**entry, "until": "2099-12-31"}]
@@ -303,7 +309,9 @@ def test_accepted_finding_is_shown_and_blocks_again_after_expiry(home: Home) -> 
     assert "acceptance_has_not_expired [box]" in late.stdout
 
 
-def test_overdue_finding_is_reported_until_its_check_passes(home: Home) -> None:
+def test_verify_prints_a_problem_past_its_due_date_as_overdue_until_its_check_passes(
+    home: Home,
+) -> None:
     home.site("not_onboot=frozenset({'box'})")
     home.verify()
     known = json.loads(home.path.joinpath("reports/findings/lab.json").read_text())
@@ -316,7 +324,9 @@ def test_overdue_finding_is_reported_until_its_check_passes(home: Home) -> None:
     assert "\noverdue" not in home.verify().stdout
 
 
-def test_explain_shows_a_finding_and_rejects_an_unknown_number(home: Home) -> None:
+def test_explain_command_prints_details_of_a_numbered_result_and_rejects_an_unknown_number(
+    home: Home,
+) -> None:
     home.site("not_onboot=frozenset({'box'})")
     home.verify()
     done = home.run("explain", "--inventory", "lab.yaml", "1")
@@ -366,7 +376,7 @@ def test_verify_is_unproven_when_checks_are_deselected(
 
 
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"findings": 1}'])
-def test_explain_reports_a_damaged_verify_result_file(home: Home, text: str) -> None:
+def test_explain_command_exits_2_for_a_damaged_verify_result_file(home: Home, text: str) -> None:
     kept = home.path / "reports/verify/lab.json"
     kept.parent.mkdir(parents=True)
     kept.write_text(text)
@@ -383,7 +393,7 @@ def test_explain_reports_a_damaged_verify_result_file(home: Home, text: str) -> 
         (("--before", "lunch"), "'lunch' is not a known operation"),
     ],
 )
-def test_invalid_before_operation_is_a_usage_error(
+def test_verify_before_option_with_an_unknown_node_or_operation_is_a_usage_error(
     home: Home, words: tuple[str, ...], said: str
 ) -> None:
     home.site()
@@ -405,14 +415,16 @@ def test_check_declared_not_applicable_is_shown_and_does_not_block(home: Home) -
     assert line in done.stdout.splitlines()
 
 
-def test_user_checks_directory_takes_priority_over_the_checkout(tmp_path: Path) -> None:
+def test_local_checks_directory_is_used_when_it_exists_and_the_built_in_one_otherwise(
+    tmp_path: Path,
+) -> None:
     own, shipped = tmp_path / "checks", ROOT / "checks"
     assert checks_directory((own, *CHECKS[1:])).resolve() == shipped
     own.mkdir()
     assert checks_directory((own, *CHECKS[1:])) == own
 
 
-def test_user_checks_never_hide_the_shipped_ones(home: Home) -> None:
+def test_verify_still_runs_built_in_checks_when_user_checks_have_the_same_names(home: Home) -> None:
     """Neither a check in a file of the same name, nor an old copy, nor settings of pytest."""
     home.path.joinpath("checks/test_last_boot.py").write_text(OWN)
     home.site()
@@ -429,7 +441,7 @@ def test_user_checks_never_hide_the_shipped_ones(home: Home) -> None:
     assert document["own_checks"] is None
 
 
-def test_verify_reports_which_user_checks_ran_and_which_are_copies() -> None:
+def test_verify_says_that_user_checks_ran_and_names_those_that_duplicate_built_in_ones() -> None:
     shipped = Finding(
         check="starts",
         target="a1",
@@ -449,7 +461,7 @@ def test_verify_reports_which_user_checks_ran_and_which_are_copies() -> None:
     )
 
 
-def test_only_own_never_gives_go(home: Home) -> None:
+def test_verify_with_only_user_checks_is_unproven_even_when_they_pass(home: Home) -> None:
     own = home.path / "checks"
     own.joinpath("test_guest_boot.py").unlink()
     own.joinpath("test_own.py").write_text(OWN)
@@ -472,7 +484,7 @@ def test_only_own_never_gives_go(home: Home) -> None:
     assert not home.path.joinpath("reports/verify/lab.json").exists(), "the site's own decision"
 
 
-def test_only_own_without_user_checks_is_a_usage_error(home: Home) -> None:
+def test_verify_only_own_option_is_a_usage_error_when_there_are_no_user_checks(home: Home) -> None:
     shutil.rmtree(home.path / "checks")
     home.site()
     done = home.verify("--only-own")
@@ -480,7 +492,9 @@ def test_only_own_without_user_checks_is_a_usage_error(home: Home) -> None:
     assert "--only-own needs your own checks" in done.stderr
 
 
-def test_unmarked_user_test_counts_as_a_check(home: Home) -> None:
+def test_verify_runs_a_user_test_without_the_check_marker_and_reports_its_failure(
+    home: Home,
+) -> None:
     home.site()
     home.path.joinpath("checks/test_own.py").write_text(
         "def test_the_lamp_is_on():\n    assert 0, 'it is off'\n"
@@ -490,7 +504,7 @@ def test_unmarked_user_test_counts_as_a_check(home: Home) -> None:
     assert "#1 the_lamp_is_on [lab]: it is off" in done.stdout
 
 
-def test_uncollectable_check_file_is_named_with_the_error(home: Home) -> None:
+def test_verify_names_a_check_file_that_fails_to_import_together_with_the_error(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_own.py").write_text("import pytest\nimport no_such_module\n")
     home.path.joinpath("checks/test_typo.py").write_text("def test_own(:\n")
@@ -504,11 +518,11 @@ def test_uncollectable_check_file_is_named_with_the_error(home: Home) -> None:
     )
 
 
-def test_shipped_checks_are_not_classified_as_user_checks() -> None:
+def test_built_in_checks_directory_does_not_count_as_user_checks() -> None:
     assert [own_checks(directory) for directory in CHECKS[1:]] == [None]
 
 
-def test_packaged_checks_directory_resolves_to_the_checkout() -> None:
+def test_checks_directory_in_the_package_is_a_link_to_the_one_in_the_repository() -> None:
     """The package links to them, and the wheel has what the link leads to."""
     assert CHECKS[1].resolve() == ROOT / "checks"
 
@@ -566,7 +580,7 @@ def test_setup_errors_are_deduplicated_for_test_names_of_any_length() -> None:
     assert _setup_errors(f"{said}\n=== short test summary info ===") == "wrong; do this\nand that"
 
 
-def test_verify_json_to_stdout_contains_nothing_else(home: Home) -> None:
+def test_verify_with_json_on_stdout_prints_its_summary_on_stderr(home: Home) -> None:
     home.site()
     done = home.verify("--json", "-")
     assert json.loads(done.stdout)["decision"] == "go"
@@ -612,7 +626,9 @@ def test_votes(hypervisor):
 """
 
 
-def test_cold_start_only_blockers_suggest_verifying_a_single_reboot(home: Home) -> None:
+def test_verify_suggests_checking_a_single_reboot_when_only_a_cold_start_would_fail(
+    home: Home,
+) -> None:
     home.site()
     home.path.joinpath("checks/test_votes.py").write_text(TOO_FEW_VOTES)
     done = home.verify()
@@ -630,7 +646,9 @@ def test_what_is_due(host_dues):
 """
 
 
-def test_pending_upgrades_are_read_only_with_before_upgrade(home: Home) -> None:
+def test_pending_package_upgrades_are_checked_before_an_upgrade_but_not_after_it(
+    home: Home,
+) -> None:
     home.site()
     home.path.joinpath("checks/test_due.py").write_text(DUE)
     planned = home.document("--before", "upgrade")
@@ -649,7 +667,7 @@ def test_own():
 """
 
 
-def test_own_check_runs_from_another_directory_and_past_an_accepted_item(
+def test_user_check_run_from_another_directory_fails_on_an_item_that_was_not_accepted(
     home: Home, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     entry = {"check": "own", "target": "lab", "item": "a", "reason": "x", "until": "2999-01-01"}

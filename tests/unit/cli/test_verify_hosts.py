@@ -68,7 +68,7 @@ def test_verify_host_is_unproven_when_its_name_does_not_resolve(
         (("nas", "--save", "taken.yaml"), "taken.yaml already exists and will not be overwritten"),
     ],
 )
-def test_invalid_verify_host_arguments_contact_no_host(
+def test_verify_with_invalid_host_arguments_exits_2_without_contacting_any_host(
     words: tuple[str, ...], said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -79,7 +79,7 @@ def test_invalid_verify_host_arguments_contact_no_host(
     assert said in done.stderr
 
 
-def test_localhost_is_identified_by_its_address_on_the_gateway_network(
+def test_localhost_resolves_to_its_address_on_the_default_gateway_network(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     bridge, lan, gateway = map(ip_address, ("172.17.0.1", "192.0.2.7", "192.0.2.1"))
@@ -106,7 +106,7 @@ def test_localhost_with_another_user_or_port_uses_ssh(text: str) -> None:
     assert not asked.own
 
 
-def test_facts_that_need_more_access_are_unproven_with_the_command_to_get_them(
+def test_checks_that_need_root_or_the_container_host_are_unproven_with_a_command_to_run(
     tmp_path: Path,
 ) -> None:
     pve = plain("pve1", ONE, kinds="proxmox", container="container \nuser 1000")
@@ -125,7 +125,7 @@ def test_facts_that_need_more_access_are_unproven_with_the_command_to_get_them(
     assert first.because.fix.startswith(f"blackstart verify root@{ONE}:{home.ports[ONE]} ")
 
 
-def test_one_unreachable_host_of_several_prevents_go(
+def test_one_unresolvable_host_among_several_is_reported_as_a_critical_unproven_check(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def address(name: str) -> str:
@@ -143,7 +143,7 @@ def test_one_unreachable_host_of_several_prevents_go(
 
 
 @pytest.mark.parametrize(("own", "alias"), [("nas", None), ("diskstation", "nas")])
-def test_host_key_known_only_by_host_name_is_accepted(
+def test_ssh_host_key_stored_under_the_host_name_but_not_the_ip_is_accepted(
     own: str, alias: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """ssh(1) keeps the name that was typed, and not the address behind it."""

@@ -93,7 +93,9 @@ def verdicts(home: Home, *words: str) -> tuple[int, dict[tuple[str, str], str], 
         ("addopts = -n 2", "own"),
     ],
 )
-def test_shipped_and_own_checks_run_with_the_users_settings(home, monkeypatch, settings, own):
+def test_built_in_and_user_checks_both_run_despite_custom_pytest_collection_settings(
+    home, monkeypatch, settings, own
+):
     monkeypatch.setenv("PYTEST_ADDOPTS", "-p no:hypothesispytest")
     (home.path / "pytest.ini").write_text(f"[pytest]\n{settings}\n")
     code, found, _ = verdicts(home)
@@ -102,7 +104,7 @@ def test_shipped_and_own_checks_run_with_the_users_settings(home, monkeypatch, s
 
 
 @pytest.mark.parametrize("how", SUPPRESSING)
-def test_a_suppressed_check_is_unproven_for_every_act(home, how):
+def test_verify_is_unproven_when_a_user_hook_keeps_a_built_in_check_from_running(home, how):
     with_hooks(home, SUPPRESSING[how])
     code, found, output = verdicts(home, "--before", "reboot:a2")
     assert code == 3
@@ -111,7 +113,7 @@ def test_a_suppressed_check_is_unproven_for_every_act(home, how):
 
 
 @pytest.mark.parametrize("how", HIDING)
-def test_a_hook_does_not_change_the_result_of_a_shipped_check(home, how):
+def test_user_pytest_hook_cannot_turn_a_failing_built_in_check_into_a_pass(home, how):
     with_hooks(home, HIDING[how])
     code, found, _ = verdicts(home)
     assert (code, found[STAYS_OFF, "box"]) == (1, "fail")
@@ -120,12 +122,14 @@ def test_a_hook_does_not_change_the_result_of_a_shipped_check(home, how):
 @pytest.mark.parametrize(
     "options", ["-k own", "--co", "--setup-only", "-p no:blackstart-own", "-p no:blackstart"]
 )
-def test_options_that_keep_checks_from_running_are_unproven(home, monkeypatch, options):
+def test_verify_is_unproven_when_pytest_addopts_keeps_checks_from_running(
+    home, monkeypatch, options
+):
     monkeypatch.setenv("PYTEST_ADDOPTS", " ".join((*inner.UNUSED, options)))
     assert home.verify().returncode == 3
 
 
-def test_an_own_file_that_cannot_be_collected_is_never_ignored(home):
+def test_syntax_error_in_a_user_check_exits_2_despite_continue_on_collection_errors(home):
     (home.path / "pytest.ini").write_text("[pytest]\naddopts = --continue-on-collection-errors\n")
     (home.path / "checks/test_typo.py").write_text("def test_own(:\n")
     done = home.verify()
@@ -141,7 +145,7 @@ def test_plain_pytest_is_unproven_when_a_hook_removes_shipped_checks(home, pytes
     assert "kept shipped checks from running" in result.stdout.str()
 
 
-def test_files_in_the_working_directory_shadow_no_module(home):
+def test_python_files_in_the_working_directory_do_not_shadow_modules_that_verify_imports(home):
     for name in ("secrets", "typing", "json", "pytest", "click", "statistics", "checks/ipaddress"):
         (home.path / f"{name}.py").write_text("open('shadowed', 'a').write(__name__)\n")
     (home.path / "helper.py").write_text("ANSWER = 42\n")
@@ -153,7 +157,7 @@ def test_files_in_the_working_directory_shadow_no_module(home):
     assert (done.returncode, "helped" in done.stdout) == (1, False), done.stdout + done.stderr
 
 
-def test_a_long_run_reports_its_step_on_standard_error(home, monkeypatch):
+def test_slow_verify_prints_the_name_of_the_running_check_on_stderr(home, monkeypatch):
     monkeypatch.setattr(progress, "LINE_S", 0.05)
     (home.path / "checks/test_slow.py").write_text("import time\ndef test_slow(): time.sleep(1)\n")
     done = home.run("verify", "--inventory", "lab.yaml")
@@ -161,7 +165,7 @@ def test_a_long_run_reports_its_step_on_standard_error(home, monkeypatch):
     assert done.stdout.startswith("NO-GO")
 
 
-def test_a_timeout_names_the_step(home, monkeypatch):
+def test_verify_timeout_exits_3_and_names_the_step_that_was_running(home, monkeypatch):
     monkeypatch.setattr("blackstart.verification.checks.BOUND_S", 0.001)
     done = home.verify()
     assert (done.returncode, done.stderr.endswith(", while loading checks\n")) == (3, True)
