@@ -97,7 +97,9 @@ def test_recover_does_not_mark_a_fault_as_reverted_when_its_undo_step_is_unknown
 
 
 @pytest.mark.parametrize(("version", "count"), [(".", 4), ("5cc2fd6e", 2), ("befa9636", 2)])
-def test_recover_closes_a_released_journal_that_ends_at_injection(version, count, tmp_path):
+def test_recover_reverts_the_fault_in_an_earlier_releases_journal_that_ends_at_injection(
+    version, count, tmp_path
+):
     inventory = load(RELEASED / "site.yaml" if version == "." else ROOT / "inventory/rack.yaml")
     closed = 0
     for journal in sorted((RELEASED / version / "reports/drills").glob(f"*/{FILE_NAME}")):

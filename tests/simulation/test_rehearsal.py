@@ -52,27 +52,29 @@ def rehearsed(
     return harness.verdict(), said
 
 
-def test_rehearsal_passes_when_copies_boot_and_serve(tmp_path: Path) -> None:
+def test_restore_test_passes_when_the_restored_guests_boot_and_serve(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path)
     assert verdict == "pass", said
     assert said["dns1"] == "pass: the copy booted with the declared address and serves dns/dns1"
     assert set(said) == {"box", "dns1"}
 
 
-def test_rehearsal_forecast_covers_its_copies(tmp_path: Path) -> None:
+def test_forecast_input_lists_the_restored_guests_for_a_restore_test_and_none_for_a_reboot(
+    tmp_path: Path,
+) -> None:
     harness = Harness(tmp_path, World(shared_site(), LiesOfCopies()))
     for fault, guests in ((rehearse(TURN), ("box", "dns1")), (reboot("a1"), ())):
         plan = fault.plan(harness.site)
         assert describe_drill_for_forecast(harness.drill().terms, [fault], plan).copies == guests
 
 
-def test_rehearsal_evidence_records_the_restore_time_of_each_copy(tmp_path: Path) -> None:
+def test_restore_test_journal_records_the_restore_time_of_every_guest(tmp_path: Path) -> None:
     rehearsed(tmp_path)
     (journal,) = tmp_path.rglob("journal.jsonl")
     assert journal.read_text().count("restored, booted and serving after at most ") == 2
 
 
-def test_rehearsal_fails_when_the_restore_exceeds_its_budget(tmp_path: Path) -> None:
+def test_restore_test_fails_when_the_restore_exceeds_its_time_limit(tmp_path: Path) -> None:
     assert rehearsed(tmp_path / "enough", budget_s=600.0)[0] == "pass"
     verdict, said = rehearsed(tmp_path / "late", budget_s=1.0)
     assert verdict == "fail"
@@ -82,7 +84,9 @@ def test_rehearsal_fails_when_the_restore_exceeds_its_budget(tmp_path: Path) -> 
     )
 
 
-def test_lost_host_rehearsal_reports_how_much_data_would_be_lost(tmp_path: Path) -> None:
+def test_restore_test_for_a_lost_host_reports_how_much_recent_data_would_be_lost(
+    tmp_path: Path,
+) -> None:
     verdict, said = rehearsed(tmp_path, TURN.model_copy(update={"lost": "a2"}))
     assert verdict == "pass", said
     assert re.fullmatch(
@@ -91,7 +95,9 @@ def test_lost_host_rehearsal_reports_how_much_data_would_be_lost(tmp_path: Path)
     )
 
 
-def test_rehearsal_fails_for_a_copy_whose_service_does_not_listen(tmp_path: Path) -> None:
+def test_restore_test_fails_when_the_service_of_a_restored_guest_does_not_listen(
+    tmp_path: Path,
+) -> None:
     verdict, said = rehearsed(tmp_path, never_answers=frozenset({"dns1"}))
     assert verdict == "fail"
     assert said["dns1"] == "fail: dns/dns1: nothing listens on port 53"
@@ -99,7 +105,7 @@ def test_rehearsal_fails_for_a_copy_whose_service_does_not_listen(tmp_path: Path
 
 
 @pytest.mark.parametrize("other", ["pass", "fail"])
-def test_rehearsal_fails_for_a_copy_that_stops_soon_after_serving(
+def test_restore_test_fails_when_a_restored_guest_stops_soon_after_serving(
     tmp_path: Path, other: str
 ) -> None:
     silent = frozenset({"box"} if other == "fail" else ())
@@ -109,21 +115,21 @@ def test_rehearsal_fails_for_a_copy_that_stops_soon_after_serving(
     assert said["box"].startswith(other)
 
 
-def test_truncated_backup_fails_only_its_own_guest(tmp_path: Path) -> None:
+def test_truncated_backup_fails_the_restore_test_only_for_its_own_guest(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path, cut_off=frozenset({"dns1"}))
     assert verdict == "fail"
     assert said["dns1"] == f"fail: the backup could not be restored: {CUT_OFF}"
     assert said["box"].startswith("pass")
 
 
-def test_rehearsal_fails_when_the_backup_lacks_the_sentinel_file(tmp_path: Path) -> None:
+def test_restore_test_fails_when_the_backup_lacks_the_sentinel_file(tmp_path: Path) -> None:
     verdict, said = rehearsed(tmp_path, emptied=frozenset({"box"}))
     assert verdict == "fail"
     assert said["box"].startswith("fail: sentinel ")
     assert said["box"].endswith(" is missing from the backup")
 
 
-def test_rehearsal_fails_when_the_backup_is_older_than_allowed(tmp_path: Path) -> None:
+def test_restore_test_fails_when_the_backup_is_older_than_allowed(tmp_path: Path) -> None:
     box, dns1 = TURN.copies
     old = dns1.point.model_copy(update={"made_at": dns1.point.made_at - 60 * 86400.0})
     turn = Turn(host="a1", copies=(box, dns1.model_copy(update={"point": old})))
@@ -148,7 +154,7 @@ def test_rehearsal_fails_when_the_backup_is_older_than_allowed(tmp_path: Path) -
         ),
     ],
 )
-def test_rehearsal_ends_immediately_when_network_isolation_is_broken(
+def test_restore_test_fails_immediately_when_its_isolated_network_is_breached(
     tmp_path: Path, lies, reason
 ) -> None:
     verdict, _ = rehearsed(tmp_path, **lies, never_answers=frozenset({"box"}))
@@ -161,7 +167,9 @@ def test_rehearsal_ends_immediately_when_network_isolation_is_broken(
     assert at["fault.revert-proven"] - at["fault.active"] < 60
 
 
-def test_copy_failure_is_unproven_when_its_dependency_was_not_restored(tmp_path: Path) -> None:
+def test_failing_restored_guest_is_unproven_when_its_dependency_was_not_restored_with_it(
+    tmp_path: Path,
+) -> None:
     box, dns1 = TURN.copies
     alone = Turn(host="a1", copies=(box, dns1.model_copy(update={"without": ("dns2",)})))
     verdict, said = rehearsed(tmp_path, alone, never_answers=frozenset({"dns1"}))
@@ -176,13 +184,13 @@ def test_copy_failure_is_unproven_when_its_dependency_was_not_restored(tmp_path:
 
 
 @pytest.mark.parametrize("step", ["restore-copy", "start-copy"])
-def test_rehearsal_is_unproven_when_a_copy_was_not_restored_or_started(
+def test_restore_test_is_unproven_when_the_restore_or_start_command_had_no_effect(
     tmp_path: Path, step: str
 ) -> None:
     assert rehearsed(tmp_path, swallowed=frozenset({step}))[0] == "unproven"
 
 
-def test_copy_without_an_address_is_unproven_without_its_dhcp_server(
+def test_restored_guest_without_an_ip_is_unproven_when_its_dhcp_server_was_not_restored(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     read = copy_look.addresses_by_mac

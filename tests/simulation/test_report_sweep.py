@@ -185,7 +185,7 @@ def test_sighup_during_a_cold_start_leaves_no_machine_off(
     assert run.harness.verdict() == "unproven"
 
 
-def test_undo_is_sent_before_anything_is_journaled_or_printed(root: Path) -> None:
+def test_fault_undo_is_sent_before_the_end_of_the_fault_is_logged_or_printed(root: Path) -> None:
     """A journal on a mount that hangs with the fault would otherwise never let it be sent."""
     run = Run(root, DRILLS["nas-block"]())
     real, seen = Journal.write, []
@@ -206,7 +206,7 @@ def test_undo_is_sent_before_anything_is_journaled_or_printed(root: Path) -> Non
     assert not any(active for _, active in seen[held:])
 
 
-def test_broken_output_pipe_ends_the_fault_hold_early(root: Path) -> None:
+def test_broken_stdout_pipe_ends_the_fault_early_and_makes_the_drill_unproven(root: Path) -> None:
     run = Run(root, DRILLS["nas-block"]())
     drill, clock = run.harness.drill(), run.harness.world.clock
     began = clock.now
@@ -221,7 +221,9 @@ def test_broken_output_pipe_ends_the_fault_hold_early(root: Path) -> None:
     assert clock.now - began < 60.0
 
 
-def test_error_while_reporting_the_result_fails_the_test_but_keeps_the_verdict(root: Path) -> None:
+def test_error_while_writing_the_report_fails_the_run_but_the_journal_still_says_pass(
+    root: Path,
+) -> None:
     """All is judged and the journal closed; then the files or the summary fail."""
     run = Run(root, DRILLS["nas-block"]())
 

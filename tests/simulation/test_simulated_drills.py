@@ -49,7 +49,9 @@ def failing(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     return run(home, "blackstart", "drill", "--simulated", "--world", FAILING, "--junitxml=it.xml")
 
 
-def test_simulated_tour_passes_and_says_that_the_real_site_was_not_tested(tmp_path: Path) -> None:
+def test_default_simulated_drills_pass_and_say_that_the_real_site_was_not_tested(
+    tmp_path: Path,
+) -> None:
     ran = run(tmp_path, "blackstart", "drill", "--simulated")
     assert ran.code == 0, ran.said
     assert [it["scenario"] for it in ran.summaries] == [
@@ -66,14 +68,16 @@ def test_failure_reason_of_a_simulated_drill_is_printed_once(failing: Ran) -> No
     assert failing.said.count("guests-boot [docker1]") == 1, failing.said
 
 
-def test_simulated_drill_exits_1_when_an_invariant_fails(failing: Ran) -> None:
+def test_simulated_drill_exits_1_when_a_guest_does_not_boot_again(failing: Ran) -> None:
     assert failing.code == 1, failing.said
     assert "guests-boot [docker1]: docker1 is stopped" in failing.said
     assert [it["verdict"] for it in failing.summaries] == ["fail", "pass"]
     assert failing.last_line == NOTHING_PROVEN
 
 
-def test_journal_pages_and_junit_results_mark_the_drill_as_simulated(failing: Ran) -> None:
+def test_journal_html_report_and_junit_xml_mark_a_simulated_drill_as_simulated(
+    failing: Ran,
+) -> None:
     for drill in failing.drills:
         first = json.loads((drill / "journal.jsonl").read_text().splitlines()[0])
         assert first["data"]["simulated"] is True
@@ -84,7 +88,9 @@ def test_journal_pages_and_junit_results_mark_the_drill_as_simulated(failing: Ra
     assert [it.find(".//property[@name='simulated']") is not None for it in cases] == [True, True]
 
 
-def test_custom_scenarios_run_in_the_simulation(tmp_path: Path) -> None:
+def test_custom_scenarios_run_in_simulation_and_are_unproven_on_an_unsupported_command(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "test_own.py").write_text(OWN)
     ran = run(tmp_path, "pytest", "--simulated", RACK, "test_own.py", "-k", "pve1 or app1")
     told = {it["scenario"]: (it["verdict"], it["reason"]) for it in ran.summaries}
@@ -121,7 +127,7 @@ def test_command_that_the_simulation_does_not_support_exits_3(tmp_path: Path) ->
         ),
     ],
 )
-def test_invalid_use_of_simulated_is_a_usage_error(
+def test_invalid_use_of_the_simulated_option_exits_2_without_running_a_drill(
     words: list[str], said: str, tmp_path: Path
 ) -> None:
     (tmp_path / "it.yaml").write_text("\nnever_returns: [dokcer1]\n")
@@ -131,7 +137,7 @@ def test_invalid_use_of_simulated_is_a_usage_error(
     assert ran.drills == []
 
 
-def test_checks_are_skipped_in_the_simulation(tmp_path: Path) -> None:
+def test_checks_that_need_real_hosts_are_skipped_with_the_simulated_option(tmp_path: Path) -> None:
     ran = run(tmp_path, "pytest", "--simulated", RACK, str(ROOT / "checks"), "-k", "quorum", "-rs")
     assert ran.code == 3, ran.said
     assert "real hosts" in ran.said

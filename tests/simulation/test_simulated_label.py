@@ -39,7 +39,7 @@ def simulated(tmp_path_factory: pytest.TempPathFactory) -> Recorded:
     return drill(tmp_path_factory.mktemp("simulated"), simulated=True)
 
 
-def test_only_a_simulated_drill_summary_has_the_simulated_fields(
+def test_summary_json_has_the_simulated_flag_only_for_a_simulated_drill(
     simulated: Recorded, tmp_path: Path
 ) -> None:
     told, real = (
@@ -50,18 +50,22 @@ def test_only_a_simulated_drill_summary_has_the_simulated_fields(
     assert told.keys() - real.keys() == {"simulated", "not_permitted"}
 
 
-def test_notification_marks_a_simulated_drill(simulated: Recorded) -> None:
+def test_notification_of_a_simulated_drill_says_simulated_in_title_and_body(
+    simulated: Recorded,
+) -> None:
     said = compose_drill_message("lab", [simulated])
     assert "SIMULATED, proves nothing about the site" in said.title
     assert "PASS SIMULATED one" in said.body
 
 
-def test_simulated_drill_cannot_be_packed_as_evidence(simulated: Recorded) -> None:
+def test_exporting_a_simulated_drill_as_an_evidence_archive_is_a_usage_error(
+    simulated: Recorded,
+) -> None:
     with pytest.raises(UsageError, match="one is a simulated drill, so it is not evidence"):
         pack(simulated.directory, made_at="", made_by="")
 
 
-def test_evidence_pack_of_a_simulated_drill_verifies_as_unproven(
+def test_verifying_an_evidence_archive_of_a_simulated_drill_is_unproven(
     simulated: Recorded, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def taken_for_real(recorded: Recorded) -> Summary:

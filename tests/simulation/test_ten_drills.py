@@ -144,7 +144,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Home]:
         receiver.shutdown()
 
 
-def test_ten_scheduled_and_manual_drills_are_notified_and_reported_accurately(
+def test_notifications_and_reports_match_the_results_of_ten_scheduled_and_manual_drills(
     home: Home, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for _ in range(3):

@@ -372,7 +372,9 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_upgrade_rehearsal_distinguishes_each_cause_of_failure(tried: Any, case: str) -> None:
+def test_upgrade_rehearsal_reports_the_specific_cause_when_an_upgrade_does_not_pass(
+    tried: Any, case: str
+) -> None:
     inside, due, expected = CASES[case]
     told = Told(**inside)
     assert said(tried(told, drilled=case == "failed unit", **due)["box"]).startswith(expected)
@@ -382,21 +384,25 @@ def test_upgrade_rehearsal_distinguishes_each_cause_of_failure(tried: Any, case:
         assert told.at("start") is None
 
 
-def test_unhealthy_copy_is_not_upgraded_and_does_not_block_the_others(tried: Any) -> None:
+def test_upgrade_rehearsal_skips_an_already_unhealthy_guest_copy_and_upgrades_the_others(
+    tried: Any,
+) -> None:
     dns1 = Told()
     ended = tried(Told(), dns1, lies={"never_answers": frozenset({"dns1"})})
     assert said(ended["dns1"]).endswith("already unhealthy: dns/dns1: nothing listens on port 53")
     assert (ended["box"].verdict, dns1.done) == ("pass", [])
 
 
-def test_copies_are_upgraded_concurrently(tried: Any) -> None:
+def test_upgrade_rehearsal_upgrades_the_guest_copies_concurrently(tried: Any) -> None:
     box, dns1 = Told(job="running 9", log=SETTING_UP), Told()
     ended = tried(box, dns1)
     assert [it.verdict for it in ended.values()] == ["fail", "pass"]
     assert dns1.done[-1][1] < box.at("report")
 
 
-def test_copy_failure_is_unproven_when_its_dependency_failed_the_upgrade(tried: Any) -> None:
+def test_failing_guest_copy_is_unproven_when_its_dependency_failed_the_test_upgrade(
+    tried: Any,
+) -> None:
     box, dns1 = (Told(after={"unit": {"active": "failed"}}) for _ in range(2))
     ended = tried(box, dns1, needs=True)
     assert ended["box"].verdict == "fail"
