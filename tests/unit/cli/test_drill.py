@@ -132,7 +132,7 @@ class Rack:
 SLOWNESS = [sys.executable, "-c", f"import os, sys; sys.exit(int('{VARIABLE}' in os.environ))"]
 
 
-def test_test_lab_started_for_a_drill_is_shut_down_afterwards_unless_keep_is_given(
+def test_lab_started_for_a_drill_is_shut_down_afterwards_unless_keep_is_given(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     rack = Rack(monkeypatch)

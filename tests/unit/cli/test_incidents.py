@@ -109,7 +109,7 @@ def test_incidents_score_command_is_unproven_when_no_incident_was_replayed(tmp_p
     )
 
 
-def test_stored_incident_replay_is_rescored_with_current_expectations_and_dropped_if_outdated(
+def test_stored_incident_replay_is_scored_unless_other_code_produced_it(
     tmp_path: Path,
 ) -> None:
     replays = Replays.from_inventory_file(RACK, tmp_path)

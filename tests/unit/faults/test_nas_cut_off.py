@@ -86,7 +86,7 @@ def test_cutting_a_client_off_the_nas_is_allowed_with_submounts_or_other_file_se
     ],
     ids=["undeclared", "home", "dead-man", "elsewhere", "no-address"],
 )
-def test_cutting_a_client_off_the_nas_is_rejected_when_undeclared_data_would_be_cut_off_too(
+def test_cutting_a_client_off_the_nas_is_rejected_when_other_data_may_be_cut_off_too(
     mounts: list[str], home: str, refusal: str
 ) -> None:
     with pytest.raises(Rejected, match=refusal):

@@ -93,7 +93,7 @@ def test_guest_name_in_the_kernel_log_matches_despite_dropped_dashes_and_undersc
         ("14, api: libvirt", "14, ssh: none, api: libvirt", "works over ssh"),
     ],
 )
-def test_inventory_with_an_invalid_vmid_or_libvirt_domain_is_rejected_with_the_reason(
+def test_inventory_with_an_invalid_or_duplicate_libvirt_domain_is_rejected_with_the_reason(
     old: str, new: str, said: str | None
 ) -> None:
     assert old in BOTH

@@ -36,7 +36,7 @@ TREE = {
         ("blackstart/inner_most.py", "blackstart/inner.py", ["test_other"]),
     ],
 )
-def test_test_selection_finds_the_tests_for_a_source_file_from_imports_and_recorded_runs(
+def test_selecting_tests_for_a_source_file_uses_imports_and_recorded_runs(
     path: str, recorded: str, expected: list[str], tmp_path: Path
 ) -> None:
     entries = {f"map/tests/{it}.py.txt": recorded for it in ("test_a_command", "test_deleted")}
@@ -47,7 +47,7 @@ def test_test_selection_finds_the_tests_for_a_source_file_from_imports_and_recor
     assert [it.stem for it in tests] == expected
 
 
-def test_test_selection_records_the_files_a_process_used_even_when_it_is_killed(
+def test_source_files_used_by_a_test_process_are_recorded_even_when_it_is_killed(
     tmp_path: Path,
 ) -> None:
     (record := tmp_path / "record").touch()

@@ -71,7 +71,7 @@ def test_nightly_run_counts_as_missed_twelve_hours_after_it_was_due():
         ("ports 80 and 443 are closed", "ports 80, 443 and 53 are closed", False),
     ],
 )
-def test_problem_messages_compare_equal_when_only_numbers_differ_but_not_when_names_do(
+def test_problem_messages_compare_equal_when_measurements_differ_but_not_when_ids_do(
     one, other, same
 ):
     assert (mask_measurements(one) == mask_measurements(other)) is same

@@ -154,7 +154,7 @@ class TestUps:
         assert said.because == "the UPS rack-ups reports OL CHRG"
 
     @pytest.mark.parametrize("status", ["OB", "OB LB", "OB DISCHRG", "OL LB", "FSD OL", "WAIT"])
-    def test_drill_is_refused_when_the_ups_is_on_battery_or_low_on_charge(
+    def test_drill_is_refused_unless_the_ups_is_on_mains_power_with_a_charged_battery(
         self, tmp_path: Path, status: str
     ) -> None:
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=observed(status))

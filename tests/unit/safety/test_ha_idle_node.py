@@ -71,6 +71,8 @@ def test_check_for_ha_self_fencing_is_skipped_when_ha_is_disarmed() -> None:
 
 @needs_captures
 @pytest.mark.parametrize("name", ["200-ha-status-armed", "200-ha-status-lrm-dead"])
-def test_ha_status_parser_reports_a_master_node_with_an_idle_lrm_as_idle(name: str) -> None:
+def test_ha_status_parser_marks_only_the_idle_node_as_idle_in_recorded_proxmox_replies(
+    name: str,
+) -> None:
     ha = parse_ha_status(json.loads(replay(name).body)["data"])
     assert (ha.are_idle(["pve1"]), ha.are_idle(["pve2"])) == (True, False)
