@@ -127,7 +127,7 @@ UNPROVEN = [
 
 
 @pytest.mark.parametrize(("name", "facts"), UNPROVEN, ids=[item[0] for item in UNPROVEN])
-def test_address_checks_are_unproven_when_sources_are_unreadable(
+def test_address_checks_are_unproven_when_dhcp_dns_or_guest_data_is_unreadable(
     pytester: pytest.Pytester, name: str, facts: str
 ) -> None:
     result = check(pytester, facts, name)

@@ -220,7 +220,9 @@ class TestPower:
         told = "nas has no BMC; check in the firmware"
         assert_unproven(FILES, POWER, nas(power_returns=None), told)
 
-    def test_last_state_power_policy_passes_without_a_ups(self) -> None:
+    def test_power_restore_check_passes_the_bios_last_state_policy_when_there_is_no_ups(
+        self,
+    ) -> None:
         told = controller(restore_policy=seen("LastState", "redfish a1"))
         call(checks_in(*FILES)[POWER], site(readiness=told))
 
@@ -239,11 +241,15 @@ class TestPower:
 class TestWhatATokenIsNotShown:
     """A backup that is not in the list is missing only to who would see it there."""
 
-    def test_backup_freshness_is_unproven_without_the_storage_privilege(self) -> None:
+    def test_backup_age_check_is_unproven_when_the_api_token_lacks_the_storage_privilege(
+        self,
+    ) -> None:
         given = site(saved(rights={**RIGHTS, "/storage/pbs": seen(("Datastore.Audit",))}))
         assert_unproven(FILES, FRESH, given, "Datastore.AllocateSpace.*acl modify /storage/pbs")
 
-    def test_pool_backup_job_coverage_is_unproven_without_pool_audit(self) -> None:
+    def test_backup_job_check_is_unproven_for_a_pool_job_when_the_token_lacks_pool_audit(
+        self,
+    ) -> None:
         """Without Pool.Audit no guest seems to be in any."""
         by_pool = seen((JOB.model_copy(update={"pool": "prod"}),), "api backup")
         blind = {**RIGHTS, "/pool/prod": seen(("VM.Audit",))}
@@ -258,7 +264,9 @@ class TestWhatATokenIsNotShown:
         given = site(saved(hidden=hidden))
         assert_unproven(FILES, FRESH, given, "no permission to see /storage/nas2")
 
-    def test_backup_freshness_is_unproven_without_the_guest_privilege(self) -> None:
+    def test_backup_age_check_is_unproven_when_the_api_token_lacks_the_vm_backup_privilege(
+        self,
+    ) -> None:
         space = seen(("Datastore.Audit", "Datastore.AllocateSpace"))
         given = site(saved(rights={**RIGHTS, "/storage/pbs": space, "/vms/101": seen(())}))
         assert_unproven(FILES, FRESH, given, "VM.Backup.*acl modify /vms/101")

@@ -89,7 +89,7 @@ def test_boot_order_check_fails_when_a_guest_starts_before_its_dependency(
     )
 
 
-def test_boot_order_checks_are_unproven_when_inputs_are_unreadable(
+def test_boot_order_checks_are_unproven_when_fstab_or_a_guest_config_is_unreadable(
     pytester: pytest.Pytester,
 ) -> None:
     given = with_fstab(inputs(3), pve1=lost("ssh pve1: /etc/fstab", "no route to host"))

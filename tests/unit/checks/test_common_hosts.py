@@ -167,7 +167,9 @@ WARNED = {
 
 
 @pytest.mark.parametrize("name", WARNED)
-def test_common_healthy_host_is_fully_parsed_and_gets_only_warnings(name: str) -> None:
+def test_typical_healthy_hosts_are_parsed_without_errors_and_get_at_most_warnings(
+    name: str,
+) -> None:
     facts = parse_boot_facts("nas", answers(name))
     assert [item for item in HostBootFacts.model_fields if getattr(facts, item).error] == []
     said = {check: ask(check, facts, host="nas") for check in checks()}
@@ -180,7 +182,7 @@ def test_common_healthy_host_is_fully_parsed_and_gets_only_warnings(name: str) -
 
 
 @pytest.mark.parametrize(("check", "host"), WELL, ids=[row[0] for row in WELL])
-def test_common_host_configuration_raises_no_false_alarm(check: str, host: Drift) -> None:
+def test_host_checks_do_not_fail_on_common_valid_configurations(check: str, host: Drift) -> None:
     said = ask(check, host())
     assert said.verdict in ("pass", "n/a"), said
 

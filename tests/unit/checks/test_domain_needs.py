@@ -83,7 +83,7 @@ def test_backing_file_chain_is_not_followed_past_a_raw_image(
         (2, "<address bus='1' device='1'/>", True),
     ],
 )
-def test_passthrough_usb_device_is_present_only_when_it_matches_unambiguously(
+def test_passthrough_usb_device_counts_as_missing_if_its_id_matches_none_or_is_ambiguous(
     tmp_path: Path, plugged: int, address: str, there: bool
 ) -> None:
     source = f"<source><vendor id='0x10c4'/><product id='0xea60'/>{address}</source>"

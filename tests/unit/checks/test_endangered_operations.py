@@ -170,7 +170,7 @@ def test_dependency_finding_blocks_cold_start_and_only_the_reboots_that_it_affec
         assert harmed(check, made) == acts
 
 
-def test_dead_maas_service_endangers_cold_start_and_reboot_of_its_node() -> None:
+def test_dead_maas_service_blocks_a_cold_start_and_a_reboot_of_the_node_hosting_maas() -> None:
     rack = addresses.maas().racks.value
     assert rack is None or rack
     given = region(racks=seen((SimpleNamespace(hostname="m", system_id="r", services=DNS),)))
@@ -211,7 +211,9 @@ class TestUsualSites:
         with pytest.raises(Found, match="there is no backup"):
             call(check, cluster_site(cluster(content=content)))
 
-    def test_dhcp_server_guest_passes_the_dhcp_restart_check(self) -> None:
+    def test_guest_running_the_dhcp_server_passes_the_check_that_its_ip_survives_a_restart(
+        self,
+    ) -> None:
         facts = addresses.agreeing()
         far = addresses.with_guest("far", config=seen({"net0": f"virtio={addresses.FAR}"}))
         given = {"facts": far, "guest": "far", "inventory": addresses.inventory()}

@@ -48,7 +48,7 @@ def test_missing_kernel_module_fix_names_dkms_or_the_package(file: str, words: s
 @pytest.mark.parametrize(
     ("links", "right"), [((), "pass"), (("file /etc/libvirt/qemu/autostart/a.xml",), "fail")]
 )
-def test_masked_libvirt_fails_only_on_a_host_with_autostart_guests(
+def test_masked_unit_check_fails_for_libvirtd_only_on_a_host_with_autostart_guests(
     links: tuple[str, ...], right: str
 ) -> None:
     masked = saying("unit_files", *answers()["unit_files"].lines, "libvirtd.service masked")

@@ -227,7 +227,7 @@ class TestWhatIsNoFinding:
     def green(self, name: str, given: Given) -> None:
         call(checks_in(*FILES)[name], given)
 
-    def test_ha_managed_guest_passes_without_onboot(self) -> None:
+    def test_autostart_check_passes_an_ha_managed_guest_without_onboot(self) -> None:
         given = site(managing(), facts=guest_facts(onboot=seen(False, "api config")))
         self.green("guest_starts_with_its_node", given)
 
@@ -241,10 +241,10 @@ class TestWhatIsNoFinding:
             for name in (VOLUME, STORE, LASTING):
                 self.green(name, site(config(**{key: text})))
 
-    def test_efi_disk_without_a_size_passes(self) -> None:
+    def test_efi_disk_check_passes_when_the_guest_config_gives_no_disk_size(self) -> None:
         self.green(EFI, site(config(efidisk0="local:101/vm-101-disk-0.raw,pre-enrolled-keys=1")))
 
-    def test_usb_passthrough_by_spice_or_vendor_id_passes(self) -> None:
+    def test_usb_passthrough_check_passes_devices_given_by_spice_or_vendor_id(self) -> None:
         self.green(LASTING, site(config(usb1="spice", usb2="host=1234:abcd,usb3=1")))
 
     def test_guest_location_check_is_skipped_for_an_ha_managed_guest(self) -> None:
@@ -266,7 +266,7 @@ class TestWhatATokenIsNotShown:
             ("user.yaml", "Datastore.Allocate.*pveum acl modify /storage/local"),
         ],
     )
-    def test_volume_check_without_privileges_is_unproven_and_prints_the_grant(
+    def test_volume_check_without_api_privileges_is_unproven_and_prints_the_pveum_command(
         self, part: str, told: str
     ) -> None:
         audit = {**RIGHTS, "/storage/local": seen(("Datastore.Audit",)), "/vms/101": seen(())}

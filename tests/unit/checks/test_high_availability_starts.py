@@ -65,7 +65,7 @@ def test_drill_stops_waiting_for_a_stopped_guest_only_if_ha_will_not_start_it(
 
 
 @pytest.mark.parametrize(("said", "may_come"), SAID)
-def test_undeclared_guest_is_waited_for_only_if_ha_may_start_it(
+def test_drill_waits_for_a_guest_missing_from_the_inventory_only_if_ha_may_start_it(
     said: Observed[HighAvailability], may_come: bool
 ) -> None:
     site = booted(said)

@@ -412,7 +412,7 @@ def test_missing_second_boot_partition_blocks_only_a_cold_start() -> None:
     assert caught.value.harms == ("cold-start",)
 
 
-def test_pool_check_is_unproven_when_btrfs_state_is_unknown() -> None:
+def test_storage_pool_check_is_unproven_when_btrfs_state_is_unknown() -> None:
     said = ask("pools_have_their_disks", saying("pools", f"btrfs UNKNOWN {BTRFS}"))
     assert (said.verdict, "whether btrfs" in said.words) == ("unproven", True)
 

@@ -151,7 +151,7 @@ class TestDoctor:
             running_guests(site(host), NODE)
         assert not (tmp_path / "woken").exists()
 
-    def test_clustered_incus_is_rejected(self, tmp_path: Path) -> None:
+    def test_incus_host_in_cluster_mode_is_rejected_as_unsupported(self, tmp_path: Path) -> None:
         host = host_with(tmp_path, IN_A_CLUSTER)
         assert (self.ask(host).state, CLUSTERED in self.ask(host).said) == (State.WRONG, True)
         assert IncusGuests(host, declared()).observe()["web"].status.error == CLUSTERED

@@ -223,7 +223,7 @@ def test_ipv6_addresses_and_routes_of_the_local_machine_are_read_from_proc(tmp_p
     assert here.gateway_to(IPv6Address("2001:db8:1::9")) == IPv6Address("fe80::1")
 
 
-def test_dhcp_restart_check_is_unproven_for_an_ipv6_guest() -> None:
+def test_check_that_an_ip_survives_a_dhcp_restart_is_unproven_for_an_ipv6_guest() -> None:
     check = checks_in("test_addresses")["address_outlives_a_dhcp_restart"]
     given = sites.inputs(3).inventory
     name, guest_there = next(iter(given.guests.items()))

@@ -141,7 +141,7 @@ def test_k3s_checks_fail_with_details_and_a_fix_on_misconfigured_servers(
         ({"ready": False, "why": "no news"}, "*agent is not ready: no news*delete node*"),
     ],
 )
-def test_cordoned_or_unready_k3s_agent_fails(
+def test_k3s_check_fails_for_a_cordoned_or_unready_agent_node(
     pytester: pytest.Pytester, ill: dict[str, Any], told: str
 ) -> None:
     agent = node("agent", "10.0.0.8", **ill)

@@ -294,7 +294,7 @@ RED: list[tuple[str, Given, str]] = [
 
 
 @pytest.mark.parametrize(("name", "case", "told"), RED)
-def test_libvirt_check_fails_for_a_guest_that_would_stay_off(
+def test_libvirt_check_fails_for_a_guest_that_would_stay_off_after_a_host_reboot(
     name: str, case: Given, told: str
 ) -> None:
     assert_red(FILES, name, case, told)
@@ -354,7 +354,7 @@ def test_libvirt_vlan_check_passes_when_vlans_are_persistent(case: Given) -> Non
         given(ends=ended("shutdown", WENT_DOWN - 60)),
     ],
 )
-def test_deliberately_stopped_libvirt_guest_passes(case: Given) -> None:
+def test_libvirt_restart_check_passes_a_guest_that_was_shut_down_deliberately(case: Given) -> None:
     call(checks_in(*FILES)[AGAIN], case)
 
 

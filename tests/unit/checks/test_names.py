@@ -65,7 +65,7 @@ def test_dns_check_accepts_an_empty_answer_for_a_blocked_name(said: str) -> None
         ({"web": seen((), "dns"), "ads": lost("dns")}, "web.lab.test to no address"),
     ],
 )
-def test_dns_check_fails_on_a_wrong_answer_and_names_the_server_guest(
+def test_dns_check_fails_on_a_wrong_answer_and_names_the_guest_running_the_server(
     change: dict[str, Any], told: str
 ) -> None:
     with pytest.raises(Found, match=told) as found:

@@ -97,12 +97,14 @@ INSIDE: list[tuple[Given, str]] = [
 
 
 @pytest.mark.parametrize(("given", "told"), INSIDE, ids=[told for _, told in INSIDE])
-def test_quorum_device_hosted_inside_the_cluster_fails(given: Given, told: str) -> None:
+def test_quorum_device_check_fails_when_the_device_runs_inside_the_cluster(
+    given: Given, told: str
+) -> None:
     assert_red(FILES, CHECK, given, told)
 
 
 @pytest.mark.parametrize("host", ["nas", "nas.lab.test", "192.0.2.20", "203.0.113.5", "qnet"])
-def test_quorum_device_outside_the_cluster_passes(host: str) -> None:
+def test_quorum_device_check_passes_when_the_device_runs_outside_the_cluster(host: str) -> None:
     given = site(device_at(host), host_boots=tables(a1="203.0.113.5 qnet"))
     call(checks_in(*FILES)[CHECK], given)
 

@@ -54,7 +54,7 @@ CLEAN = "No known data errors"
         ("ONLINE", "0", "2 data errors, use '-v'", ("pool tank: 2 data errors, use '-v'",)),
     ],
 )
-def test_zfs_pool_is_reported_as_damaged_only_for_real_damage(
+def test_zfs_pool_is_reported_as_damaged_only_when_degraded_or_showing_errors(
     state: str, errors: str, said: str, damage: tuple[str, ...]
 ) -> None:
     lines = tuple(POOL.format(state=state, errors=errors, said=said).splitlines())
@@ -184,7 +184,7 @@ def test_second_address_of_one_nic_is_not_an_address_conflict(more: str) -> None
     assert judged(agreeing(dhcp={"far": dhcp(declared=seen(entries, "conf"))})).findings == ()
 
 
-def test_dhcp_host_entry_without_a_maas_reservation_is_reported() -> None:
+def test_dhcpd_host_entry_without_a_maas_reservation_is_reported_as_an_unstable_ip() -> None:
     """Its dhcpd.conf has the host until MAAS writes it anew."""
     found = judged(agreeing(maas=maas(reservations=seen((), "maas"))))
     (gap,) = [item for item in found.gaps if item.kind == "moves"]
@@ -210,7 +210,9 @@ def test_ip_of_a_machine_known_to_maas_is_not_reported_as_an_orphaned_reservatio
 
 
 @pytest.mark.parametrize(("name", "told"), [("www.lab.test", 0), ("box.lab.test", 1)])
-def test_dns_record_may_point_only_to_addresses_declared_for_its_name(name: str, told: int) -> None:
+def test_maas_dns_record_is_reported_when_its_ip_is_not_declared_for_that_name(
+    name: str, told: int
+) -> None:
     """www.lab.test is declared at two addresses, box.lab.test at one of them."""
     site = inventory()
     box = site.guests["box"].model_copy(update={"names": ("box.lab.test", "www.lab.test")})

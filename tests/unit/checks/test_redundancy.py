@@ -34,7 +34,7 @@ def test_redundancy_check_passes_when_two_dns_guests_share_no_dependency() -> No
         CHECK(group, sites.graph(given), given.inventory)
 
 
-def test_dns_servers_form_no_redundancy_group_when_one_is_external() -> None:
+def test_dns_redundancy_is_not_checked_when_one_dns_server_is_outside_the_site() -> None:
     site = inputs(3).inventory
     assert site.dns is not None
     router = site.dns.servers["maas"].model_copy(update={"host": None})
@@ -77,7 +77,7 @@ def test_redundancy_check_is_unproven_when_fstab_is_unreadable() -> None:
     assert "no route to host" in said(given)
 
 
-def test_redundancy_check_is_unproven_when_the_node_of_a_member_is_unreadable() -> None:
+def test_redundancy_check_is_unproven_when_it_is_unknown_which_node_runs_a_guest() -> None:
     told = said(with_guest(inputs(3), "dns2", node=lost("api GET cluster/resources", "403 no")))
     assert told == (
         "Unproven: start/dns2: could not read which node starts it (403 no) (api GET "
@@ -85,7 +85,7 @@ def test_redundancy_check_is_unproven_when_the_node_of_a_member_is_unreadable() 
     )
 
 
-def test_redundancy_check_is_unproven_when_the_members_do_not_autostart() -> None:
+def test_redundancy_check_is_unproven_when_the_redundant_guests_do_not_autostart() -> None:
     given = with_guest(inputs(3), "maas", onboot=seen(False, "api"))
     given = with_guest(given, "dns2", onboot=seen(False, "api"))
     assert said(given) == (
@@ -94,7 +94,7 @@ def test_redundancy_check_is_unproven_when_the_members_do_not_autostart() -> Non
     )
 
 
-def test_redundancy_check_is_unproven_for_a_member_declared_only_by_address() -> None:
+def test_redundancy_check_is_unproven_for_a_k3s_server_declared_only_by_ip() -> None:
     given = inputs(7)
     assert given.inventory.k3s is not None
     k3s = given.inventory.k3s.model_copy(update={"servers": ("10.0.0.9:6443", "k3s1")})
@@ -124,7 +124,7 @@ def with_etcd_on(*members: str, readable: bool = True) -> BootInputs:
     return replace(given, facts=given.facts.model_copy(update={"k3s": k3s}))
 
 
-def test_k3s_with_an_external_database_needs_one_server() -> None:
+def test_k3s_with_an_external_database_counts_as_available_with_only_one_server() -> None:
     given = with_etcd_on()
     CHECK("k3s", sites.graph(given), given.inventory)
     pairs = analyse_boot_graph(sites.graph(given), given.inventory).pairs

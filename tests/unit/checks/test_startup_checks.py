@@ -178,7 +178,7 @@ UNSEEN: list[tuple[str, Drift, str]] = [
 
 
 @pytest.mark.parametrize(("check", "host", "words"), UNSEEN, ids=[row[0] for row in UNSEEN])
-def test_startup_checks_are_unproven_when_evidence_is_missing(
+def test_host_startup_checks_are_unproven_when_the_host_data_is_inconclusive(
     check: str, host: Drift, words: str
 ) -> None:
     said = ask(check, host())

@@ -176,7 +176,7 @@ HUNG = "[  725.1] INFO: task umount:912 blocked for more than 604 seconds."
         (f"{HUNG}\n[    0.0] Linux version 6.12\na1 login: ", []),
     ],
 )
-def test_hung_task_message_on_the_console_is_printed_once_during_a_long_wait_for_boot(
+def test_last_console_message_is_printed_once_during_a_long_wait_for_boot(
     tmp_path: Path, console: str, quoted: list
 ) -> None:
     shown, said = iter([""]), []

@@ -32,7 +32,7 @@ def _no_guest(facts: SiteFacts) -> SiteFacts:
 
 @pytest.mark.parametrize("hides", [_no_host, _no_guest])
 @pytest.mark.parametrize("busy_looks", [1, 2])
-def test_drill_retries_an_unresponsive_host_once_before_refusing(
+def test_drill_retries_an_unresponsive_host_once_before_refusing_to_start(
     tmp_path, hides, busy_looks
 ) -> None:
     site, looks = site_of(World(small_site())), []

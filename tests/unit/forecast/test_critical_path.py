@@ -66,7 +66,7 @@ def test_no_critical_path_or_speedup_is_suggested_without_measured_boot_times():
 @pytest.mark.parametrize(
     "occasion", [REBOOT, COLD_START, Occasion(fault="upgrade")], ids=lambda it: it.fault
 )
-def test_no_speedup_is_suggested_for_a_well_configured_site(occasion):
+def test_no_startup_change_is_suggested_for_a_site_that_already_boots_efficiently(occasion):
     known = sources(SITE, [drill(REBOOT), drill(COLD_START)] * 3, pve1=journal_of_pve1())
     assert suggest_speedups(known, occasion) == ()
 

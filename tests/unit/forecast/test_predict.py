@@ -164,7 +164,7 @@ def test_forecast_says_that_a_guest_with_onboot_off_will_not_return_after_a_rebo
     assert returns(sources(off), stop)["guest/maas"].basis is Basis.BUDGET, "the drill starts it"
 
 
-def test_dependency_cycle_blocks_a_cold_start_but_not_a_single_power_cut():
+def test_boot_cycle_between_two_hosts_blocks_a_cold_start_but_not_a_power_cut_of_one():
     known = sources(sites.by_name(SITE, "pve1", "pve2"), [drill(OTHER_REBOOT)])
     assert returns(known, COLD_START)["guest/dns2"].basis is Basis.NEVER
     assert returns(known, POWER_CUT)["guest/dns2"].back is not None
@@ -209,7 +209,7 @@ def test_configured_start_delay_does_not_widen_the_forecast_time_range():
         ({"vault": "order=7"}, {"vault": "order=7,down=30"}),
     ],
 )
-def test_old_drill_times_are_adjusted_for_changed_startup_settings(then, now):
+def test_forecast_adjusts_times_from_earlier_drills_when_guest_startup_settings_changed(then, now):
     deaf = "vault" if "down" in now.get("vault", "") else ""
     past = [drill(REBOOT, with_startup(**then), deaf=deaf)] * 6
     given = with_startup(**now)

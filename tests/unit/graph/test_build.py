@@ -73,7 +73,7 @@ def test_every_edge_of_the_boot_dependency_graph_cites_its_source() -> None:
         ("defaults,x-systemd.automount", LinkKind.WANTS),
     ],
 )
-def test_node_boot_depends_on_an_nfs_mount_unless_it_has_nofail_or_bg(
+def test_node_boot_requires_an_nfs_mount_unless_it_has_nofail_bg_or_automount(
     options: str, kind: LinkKind
 ) -> None:
     graph = sites.graph(with_fstab(inputs(), pve1=fstab(options)))

@@ -70,7 +70,9 @@ BROKEN_BY = {
 
 
 @pytest.mark.parametrize("name", BROKEN_BY)
-def test_dns_and_nfs_boot_deadlock_disappears_after_any_of_the_known_fixes(name: str) -> None:
+def test_nfs_boot_deadlock_disappears_with_nofail_an_ip_or_an_independent_resolver(
+    name: str,
+) -> None:
     assert found(BROKEN_BY[name]) == ()
     assert "guest/maas" in sites.graph(BROKEN_BY[name]).starting()
 

@@ -110,7 +110,9 @@ def test_no_component_is_predicted_to_start_before_its_dependencies(
 
 
 @given(made())
-def test_removing_more_nodes_never_leaves_more_components_ready(site: BootInputs) -> None:
+def test_failing_more_nodes_never_leaves_more_services_running_in_the_boot_graph(
+    site: BootInputs,
+) -> None:
     graph = sites.graph(site)
     one = graph.ready(gone=("node/pve1",))
     both = graph.ready(gone=("node/pve1", "node/nas1"))

@@ -88,7 +88,7 @@ def test_no_guest_of_the_virtual_test_rack_needs_the_nas_to_boot() -> None:
     assert not any("node/nas1" in graph.behind(f"guest/{name}") for name in RACK.guests)
 
 
-def test_test_rack_boot_order_puts_nodes_first_and_services_after_their_guests() -> None:
+def test_nodes_of_the_virtual_rack_boot_first_and_services_start_after_their_guests() -> None:
     stages = {
         item.part: stage.number for stage in rack().prediction.stages() for item in stage.parts
     }

@@ -67,7 +67,7 @@ def test_service_measured_up_before_its_dependency_gets_a_startup_time_of_zero()
     assert prediction(inputs(3), cold={**COLD, "dns/maas": 69.0}).own["dns/maas"].seconds == 0.0
 
 
-def test_boot_stages_follow_dependencies_and_not_start_order() -> None:
+def test_predicted_boot_stages_are_grouped_by_dependencies_and_not_by_guest_start_order() -> None:
     stages = prediction(inputs(3)).stages()
     assert [[item.part for item in stage.parts] for stage in stages] == [
         ["node/pve1", "node/pve2", "node/nas1"],
@@ -86,7 +86,7 @@ def test_hostname_is_predicted_to_resolve_as_soon_as_the_first_dns_server_is_up(
     assert found["boot/pve1"].at_s == 66.0
 
 
-def test_component_that_never_starts_has_no_predicted_time() -> None:
+def test_guest_in_a_boot_deadlock_has_no_predicted_start_time() -> None:
     found = at(prediction(by_name(inputs(3), "pve1", "pve2")))
     assert "guest/maas" not in found
     assert "node/pve1" in found

@@ -261,7 +261,7 @@ def test_non_empty_mysql_tables_are_counted_from_the_root_page_of_their_ibd_file
         ("mqtt", b"\x20\2\0\5", "not authorised"),
     ],
 )
-def test_file_server_and_broker_probes_return_accepted_or_denied_from_the_reply_bytes(
+def test_smb_nfs_and_mqtt_probes_tell_an_accepted_connection_from_a_denied_one(
     protocol, reply, result
 ):
     ours, theirs = socket.socketpair()

@@ -196,7 +196,7 @@ def test_allowlisted_unit_failure_and_its_failed_requests_pass_until_the_entry_e
         (["a: parameter not set", "systemd: Main process exited, status=1/FAILURE"], "not set"),
     ],
 )
-def test_failure_reason_quotes_the_program_log_rather_than_systemd(log, expected):
+def test_failed_unit_message_quotes_the_program_log_rather_than_systemd_messages(log, expected):
     before, after = state(**nginx("active")), state(**nginx("failed"))
     assert expected in judge(before, after, logs={"nginx.service": log})[0].reason
 

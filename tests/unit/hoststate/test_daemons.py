@@ -53,7 +53,7 @@ def test_unbound_zones_are_listed_without_the_root_hints(tmp_path, monkeypatch):
     assert [*_read_unbound(process("unbound"))] == ["the forward zone lab. of Unbound"]
 
 
-def test_program_in_a_login_session_is_named_without_its_arguments():
+def test_program_running_in_a_login_session_is_recorded_without_its_arguments():
     session = [process("bash"), process("htop"), process("python3", "/opt/meter.py", "secret")]
     owners = {"session-x1.scope": session, "web.service": [process("nginx")]}
     assert read_programs(SimpleNamespace(owners=owners)) == {"python3 meter.py": "a login session"}

@@ -56,7 +56,7 @@ def test_stopped_podman_container_is_a_regression_unless_it_is_one_off_or_on_dem
 
 
 @pytest.mark.parametrize(("policy", "key"), [("remove", "unnamed-web-1"), ("always", "brave_pike")])
-def test_docker_container_that_is_recreated_at_each_start_is_named_by_its_image(policy, key):
+def test_auto_removed_docker_container_is_identified_by_its_image_not_its_random_name(policy, key):
     row = ["/brave_pike", "own/web:1", "sha256:1", "running", "", 0, False, policy, *[""] * 7]
     assert [*CONTAINERS.parse(Output({"containers": Printed(("0", json.dumps(row)))}))] == [key]
 

@@ -69,7 +69,7 @@ def test_boot_order_check_passes_when_everything_starts_in_the_predicted_order()
     assert "guest/maas: predicted 70s, came back after 69s to 70s" in found["stage 3"].evidence
 
 
-def test_boot_order_fails_when_a_guest_responds_before_its_dependency() -> None:
+def test_boot_order_check_fails_when_a_guest_responds_before_its_dependency() -> None:
     found = judged(drill(guest__docker1=60.0))["stage 5"]
     assert found.verdict is FAIL
     assert found.reason.startswith(
@@ -83,7 +83,7 @@ def test_boot_order_check_passes_when_the_order_is_off_by_one_sampling_interval(
     assert judged(drill(dns__maas=68.0))["stage 4"].verdict is PASS
 
 
-def test_boot_order_fails_when_recovery_is_far_later_than_predicted() -> None:
+def test_boot_order_check_fails_when_a_guest_recovers_far_later_than_predicted() -> None:
     found = judged(drill(guest__maas=230.0, dns__maas=231.0))
     assert found["stage 3"].verdict is FAIL
     assert found["stage 3"].reason == (
@@ -99,7 +99,7 @@ def test_boot_order_check_passes_a_late_guest_whose_predicted_time_was_never_mea
     assert "guest/maas: predicted at least 0.0s, came back after 3m49s to 3m50s" in found.evidence
 
 
-def test_boot_order_fails_when_a_guest_predicted_to_recover_does_not() -> None:
+def test_boot_order_check_fails_when_a_guest_predicted_to_recover_stays_down() -> None:
     found = judged(drill(guest__dns2=9999.0))["stage 3"]
     assert (found.verdict, found.reason) == (
         FAIL,
@@ -115,13 +115,13 @@ def test_boot_order_check_passes_when_a_node_is_late_because_it_was_powered_on_l
     assert {item.verdict for item in judged(evidence).values()} == {PASS}
 
 
-def test_boot_order_fails_when_a_predicted_deadlock_does_not_occur() -> None:
+def test_boot_prediction_check_fails_when_a_service_predicted_to_deadlock_starts() -> None:
     found = judged(drill(), prediction(by_name(inputs(3), "pve1", "pve2")))["never"]
     assert found.verdict is FAIL
     assert "dns/maas was predicted never to start, but came back after 75s" in found.evidence
 
 
-def test_boot_order_passes_when_a_predicted_deadlock_occurs() -> None:
+def test_boot_prediction_check_passes_when_a_predicted_deadlock_really_occurs() -> None:
     dark = {part: 9999.0 for part in BACK_S if not part.startswith("node/")}
     evidence = with_series(drill(), *(came(part, at) for part, at in dark.items()))
     found = judged(evidence, prediction(by_name(inputs(3), "pve1", "pve2")))
@@ -149,13 +149,13 @@ UNKNOWN = {
 
 
 @pytest.mark.parametrize("name", UNKNOWN)
-def test_boot_order_is_unproven_when_recovery_was_not_observed(name: str) -> None:
+def test_boot_order_check_is_unproven_when_a_guest_recovery_was_not_observed(name: str) -> None:
     evidence, reason = UNKNOWN[name]
     found = judged(evidence)["stage 3"]
     assert (found.verdict, found.reason) == (UNPROVEN, reason)
 
 
-def test_boot_order_is_unproven_when_the_boot_graph_is_incomplete() -> None:
+def test_boot_order_check_is_unproven_when_fstab_or_a_guest_config_is_unreadable() -> None:
     all_of_it = judged(drill(), prediction(with_fstab(inputs(3), pve1=None)))
     assert all_of_it["stage 1"].verdict is PASS, "a machine boots whatever it mounts"
     found = all_of_it["stage 3"]
@@ -185,7 +185,7 @@ def test_boot_order_check_passes_a_mount_by_hostname_once_any_dns_server_is_up()
     assert "name/nas1.lab.test for pve1 was down until at least 3m26s" in early["stage 5"].reason
 
 
-def test_boot_order_is_unproven_when_nothing_is_probed() -> None:
+def test_boot_order_check_is_unproven_when_no_host_or_service_is_probed() -> None:
     empty = prediction().model_copy(update={"probed": frozenset()})
     (found,) = boot_order_as_predicted(empty).judge(drill())
     assert (found.verdict, found.reason) == (

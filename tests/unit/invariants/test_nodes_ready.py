@@ -229,7 +229,7 @@ def test_failed_or_unproven_k3s_check_never_passes_after_evidence_is_removed(nam
         (with_server(verified=seen(False)), "k3s/servers/box/verified", "identity"),
     ],
 )
-def test_changed_k3s_version_or_node_is_reported_as_one_difference_with_its_category(
+def test_changed_k3s_value_is_reported_once_as_must_be_equal_or_may_still_settle(
     after: K3sFacts, path: str, klass: str
 ) -> None:
     evidence = drill(after=after)
@@ -239,7 +239,7 @@ def test_changed_k3s_version_or_node_is_reported_as_one_difference_with_its_cate
     ]
 
 
-def test_unread_k3s_server_is_listed_as_not_compared() -> None:
+def test_k3s_server_unreadable_after_the_fault_is_listed_as_not_compared() -> None:
     evidence = drill(after=None)
     told = describe_uncompared_facts(evidence.inventory, evidence.before, evidence.after)
     assert "k3s/servers/far after: not read" in told

@@ -78,14 +78,14 @@ def test_virtual_ip_without_declared_hosts_may_move_to_any_host() -> None:
     assert (judged.verdict, judged.target) == (UNPROVEN, "home")
 
 
-def test_vrrp_virtual_mac_interface_may_move_with_its_address() -> None:
+def test_address_check_passes_when_a_vrrp_virtual_mac_moves_with_its_virtual_ip() -> None:
     own = {MACS["box"]: (ADDRESSES["box"],), GROUP: (VIP,)}
     evidence = put(moved(), "before", "guests.box.interfaces", seen(own))
     assert verdicts(evidence) == ALL_WELL
     assert verdicts(put(evidence, "after", "guests.far.interfaces", lost()))["far"] is UNPROVEN
 
 
-def test_virtual_address_on_nodes_is_found_on_any_interface() -> None:
+def test_virtual_ip_check_finds_an_ip_that_moved_to_a_different_interface_of_another_node() -> None:
     evidence = put(good(), "before", "hosts.a1.addresses", seen({"vmbr0": ("192.0.2.11", VIP)}))
     two = {"vmbr0": ("192.0.2.12",), "vrrp.51": (VIP,)}
     evidence = put(evidence, "after", "hosts.a2.addresses", seen(two))
@@ -99,7 +99,9 @@ def test_virtual_address_on_nodes_is_found_on_any_interface() -> None:
     ("card", "compared"),
     [("00:00:5E:00:02:33", False), ("vrrp6.51", False), ("vrrp6-2-1", False), ("eth1", True)],
 )
-def test_ipv6_vrrp_interfaces_are_excluded_from_the_comparison(card: str, compared: bool) -> None:
+def test_ipv6_vrrp_interfaces_are_excluded_from_the_before_and_after_comparison(
+    card: str, compared: bool
+) -> None:
     evidence = put(good(), "after", "hosts.a2.addresses", seen({card: ("2001:db8::53",)}))
     inventory = site(virtual_addresses={"names": {"address": "2001:db8::53"}})
     cards = without_virtual(inventory, evidence.after).hosts["a2"].addresses.value

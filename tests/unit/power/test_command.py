@@ -275,7 +275,9 @@ def test_power_check_is_unproven_when_hosts_monitor_a_ups_missing_from_the_inven
         assert decide((*found, good), act, inventory, today).word == "go"
 
 
-def test_site_without_a_ups_gets_no_power_findings_or_pages(site: Site) -> None:
+def test_site_without_a_ups_gets_no_power_findings_and_no_power_section_in_reports(
+    site: Site,
+) -> None:
     site.of(DEAD_WINDOW).power()
     site.of(HEALTHY, ups=False).hosts = lambda: dict.fromkeys(sites.NODES, well())
     assert all(it.not_applicable for it in site.findings("--keep-forecast"))
@@ -287,7 +289,7 @@ def test_site_without_a_ups_gets_no_power_findings_or_pages(site: Site) -> None:
 
 
 @pytest.mark.parametrize("way", ["power", "--keep-forecast", "--alluredir=reports/results"])
-def test_report_pages_include_the_power_chart_and_shortest_outage_sequence(
+def test_html_reports_show_the_power_chart_and_the_shortest_outage_that_leaves_hosts_off(
     site: Site, way: str
 ) -> None:
     site.of(DEAD_WINDOW)

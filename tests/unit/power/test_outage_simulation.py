@@ -364,7 +364,7 @@ def test_suggested_nut_poweroff_wait_still_brings_all_hosts_back_after_a_long_ou
     assert all(is_well(play(fixed, back(999), phase)) for phase in (0, 0.5, 1))
 
 
-def test_unknown_ups_behaviour_is_unproven_only_where_it_affects_the_outcome() -> None:
+def test_unknown_ups_power_cycling_is_unproven_only_for_outages_whose_result_it_affects() -> None:
     unknown = {"cycles_on_mains": UNSEEN}
     outcome = play(site(ups=unknown), EARLY)
     assert (tuple(outcome.unproven), outcome.lost) == (ALL, {})
@@ -418,7 +418,7 @@ def test_outage_result_is_unproven_when_the_ups_server_is_not_in_the_inventory()
         (PowerSetup(supplies={}, machines={}), back(5), "no UPS"),
     ],
 )
-def test_impossible_outage_sequence_raises_value_error(
+def test_outage_simulation_raises_value_error_for_a_step_that_can_never_happen(
     setup: PowerSetup, history: History, message: str
 ) -> None:
     with pytest.raises(ValueError, match=message):
@@ -433,7 +433,7 @@ def test_outage_simulation_matches_recordings_of_real_nut(version: str, name: st
     assert differences(*histories(version)[name], seen)[1] <= SLACK_S
 
 
-def test_nut_2_8_1_recording_differs_from_the_2_8_0_simulation() -> None:
+def test_recording_of_nut_2_8_1_does_not_match_the_outage_simulated_for_nut_2_8_0() -> None:
     name = "the server goes on battery"
     seen = json.loads((RECORDED / "nut-2.8.1.json").read_text())[name]
     assert differences(*histories("2.8.0")[name], seen)[1] > 5

@@ -94,7 +94,7 @@ def test_host_predicted_to_stay_off_is_shown_with_a_fix_before_the_outage_is_inj
     ],
     ids=["orderly", "the monitor slept", "never came to rest", "a hung shutdown is a loss"],
 )
-def test_staged_mains_outage_counts_as_injected_only_if_nut_reacted_and_mains_returned(
+def test_staged_mains_outage_counts_as_injected_only_if_the_host_began_to_shut_down(
     world: World, states: str, trouble: str, holds: bool
 ) -> None:
     site, fault = site_of(world), fault_of(FAMILY)

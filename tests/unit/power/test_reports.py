@@ -35,7 +35,7 @@ def forecast(parts: dict[str, str], stop: str = "10s") -> Forecast:
     )
 
 
-def test_long_hostsync_does_not_protect_a_slow_secondary_from_the_outlet_cut() -> None:
+def test_long_nut_hostsync_does_not_protect_a_slow_secondary_from_the_ups_outlet_cut() -> None:
     """rgc2000/NutClient-ESXi 14, networkupstools/nut 2133: a long HOSTSYNC does not help."""
     patient = {f"a2: {UPSMON}": "HOSTSYNC 150"}
     (cut,) = forecast(patient, stop="2m").problems("cut")
@@ -44,7 +44,9 @@ def test_long_hostsync_does_not_protect_a_slow_secondary_from_the_outlet_cut() -
 
 
 @pytest.mark.parametrize(("version", "right"), [("2.8.4", "unproven"), ("2.8.5", "pass")])
-def test_shutdownexit_is_trusted_only_from_nut_2_8_5(version: str, right: str) -> None:
+def test_nut_shutdownexit_setting_passes_from_version_2_8_5_and_is_unproven_before(
+    version: str, right: str
+) -> None:
     """networkupstools/nut 3086."""
     parts = {f"a2: {UPSMON}": "HOSTSYNC 120", UPSMON: "SHUTDOWNEXIT -1", "nut version": version}
     assert forecast(parts, stop="90s").verdict == right

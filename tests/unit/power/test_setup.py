@@ -243,7 +243,9 @@ def test_nut_poweroff_wait_setting_is_parsed_into_seconds(
         (f'case $1 in early) curl -d "on battery" https://u:{PASSWORD}@ntfy.test ;; esac', None),
     ],
 )
-def test_upssched_timer_action_is_derived_from_its_script(script: str, action: str | None) -> None:
+def test_upssched_timer_script_is_parsed_to_tell_if_it_shuts_down_the_host(
+    script: str, action: str | None
+) -> None:
     timers = alone(timed(script)).machines["a1"].monitor.timers
     expected = [(30, action, True)] if action else []
     assert [(it.after_s.value, it.action, it.cancelled) for it in timers] == expected

@@ -161,6 +161,6 @@ def test_ups_shutdown_drill_timeout_grows_with_the_declared_shutdown_time_of_the
     assert ups_shutdown("a2").plan(site_of(world)).parameters["within_s"] == within_s
 
 
-def test_ups_shutdown_timeout_out_of_range_raises_scenario_error() -> None:
+def test_ups_shutdown_drill_rejects_a_timeout_outside_60_to_3600_seconds() -> None:
     with pytest.raises(ScenarioError, match="from 60 to 3600"):
         ups_shutdown("a2", within_s=5)

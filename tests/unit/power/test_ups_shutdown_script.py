@@ -137,7 +137,9 @@ def test_ups_shutdown_script_still_shuts_down_a_node_that_has_no_rtc_wake_alarm(
     "files",
     [{"run/systemd/shutdown/scheduled": ""}, {"active": "blackstart-ups-shutdown.service\n"}],
 )
-def test_ups_script_detects_a_scheduled_shutdown(node: Node, files: dict[str, str]) -> None:
+def test_ups_shutdown_script_reports_when_a_shutdown_is_already_scheduled(
+    node: Node, files: dict[str, str]
+) -> None:
     assert node.ask("look") == "under-way no\n"
     node.write(files)
     assert node.ask("look") == "under-way yes\n"

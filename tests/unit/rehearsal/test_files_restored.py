@@ -57,7 +57,7 @@ def test_file_restore_check_passes_when_the_restored_files_match_the_inventory()
         ({"proof": seen("exit 1 torn page")}, "fail", "command failed: exit 1 torn page"),
     ],
 )
-def test_file_restore_that_hangs_or_fills_the_disk_does_not_pass_and_states_the_reason(
+def test_file_restore_that_errors_hangs_or_misses_files_does_not_pass_and_says_why(
     changes: dict[str, object], verdict: str, said: str
 ) -> None:
     judgement = judged(WELL.model_copy(update=changes))

@@ -155,7 +155,7 @@ def test_long_log_line_is_redacted_before_it_is_truncated() -> None:
         ("universe/libs", "old", ", ", []),
     ],
 )
-def test_removed_manual_package_is_reported_unless_another_replaces_it(
+def test_manually_installed_package_removed_by_an_upgrade_is_reported_unless_replaced(
     section: str, manual: str, new: str, expected: list[str]
 ) -> None:
     before = Installed.read(f"installed\told:all\t1\t{section}\t, \n{manual}")

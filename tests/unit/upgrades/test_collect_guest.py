@@ -300,7 +300,9 @@ def test_upgrade_is_unproven_without_ssh_or_a_guest_agent(machine: Machine) -> N
 
 
 @pytest.mark.parametrize("kind", ["lxc", "qemu"])
-def test_guest_runner_preserves_stdin_output_and_exit_code(machine: Machine, kind: str) -> None:
+def test_command_run_in_a_guest_via_the_hypervisor_keeps_stdin_output_and_exit_code(
+    machine: Machine, kind: str
+) -> None:
     inside = GuestRunner(LocalRunner(machine.tools), "pve", 101, kind)
     result = inside.run("web", "cat; printf no >&2; exit 255", timeout_s=60, stdin="'$(id)' %s\n")
     assert result == CommandResult(255, "'$(id)' %s\n", "no")
@@ -316,7 +318,7 @@ def test_guest_runner_preserves_stdin_output_and_exit_code(machine: Machine, kin
         ("qemu", CommandResult(0, "", ""), Rejected),
     ],
 )
-def test_guest_runner_raises_when_the_command_result_is_unknown(
+def test_command_run_in_a_guest_via_the_hypervisor_raises_when_its_result_is_unknown(
     kind: str, result: CommandResult, error: type[Exception]
 ) -> None:
     with pytest.raises(error):
@@ -439,7 +441,7 @@ def test_plain_http_registry_is_used_only_if_docker_lists_it_as_insecure(shop: S
     assert not shop.machine.server.asked
 
 
-def test_upgrade_collection_does_not_start_a_stopped_docker_daemon(shop: Shop) -> None:
+def test_listing_pending_image_upgrades_does_not_start_a_stopped_docker_daemon(shop: Shop) -> None:
     tool(shop.machine.tools, "systemctl", "exit 3")
     tool(shop.machine.tools, "docker", f"touch {shop.machine.root}/woken")
     with pytest.raises(Unproven, match=r"docker\.service is not active"):

@@ -209,7 +209,9 @@ def test_image_archive_is_valid_in_both_docker_and_oci_formats(
         ("linux/arm/v6", "linux/arm/v5"),
     ],
 )
-def test_image_manifest_is_selected_by_platform(server: Web, wanted: str, chosen: str) -> None:
+def test_image_manifest_for_the_requested_cpu_architecture_is_chosen_from_the_index(
+    server: Web, wanted: str, chosen: str
+) -> None:
     offered = ("linux/amd64/v3", AMD64, "linux/arm64/v8", "linux/arm/v5", "linux/arm/v7")
     digests = Registry(server).index("app", "2", *offered)
     assert newest(server, wanted).manifest == digests[chosen]

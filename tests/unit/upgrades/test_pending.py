@@ -211,7 +211,7 @@ class TestRealApt:
             f"new kernel {NEXT}; restarts ssh"
         )
 
-    def test_conffile_conflict_is_certain_only_if_owner_and_package_changed_it(
+    def test_conffile_conflict_is_certain_only_if_both_admin_and_package_changed_the_file(
         self, troubled: HostDue
     ) -> None:
         edited = {Path(it.path).name: it.certain for it in troubled.plan.value.edited}
@@ -281,7 +281,7 @@ class TestRealApt:
         ("release", "kernels", "result"),
         [(NEXT, (NEXT,), "fail"), ("", ("board-linux 2",), "fail"), (NOW, (), "pass")],
     )
-    def test_kernel_replaced_in_place_is_checked_for_missing_modules(
+    def test_kernel_upgraded_under_the_same_package_name_fails_if_it_lacks_a_module_in_use(
         self, release, kernels, result, tmp_path
     ) -> None:
         debian = Debian(tmp_path)
@@ -319,7 +319,7 @@ def _given(host: HostDue) -> dict[str, object]:
     }
 
 
-def test_proxmox_release_checker_runs_on_a_read_only_file_system() -> None:
+def test_pve8to9_is_run_without_write_access_when_apt_sources_name_the_next_release() -> None:
     probe = ["unshare", "--mount", "mount", "-n", "--rbind", "/etc", "/etc"]
     if not shutil.which("unshare") or subprocess.run(probe, check=False).returncode:
         pytest.skip("a mount namespace needs root")

@@ -248,7 +248,9 @@ def test_upgrade_order_puts_nodes_that_others_depend_on_last() -> None:
         ("--after upgrade --engine dask://127.0.0.1:1", "leave out --engine"),
     ],
 )
-def test_invalid_before_and_after_options_are_usage_errors(words: str, said: str) -> None:
+def test_verify_rejects_invalid_before_and_after_options_with_a_usage_error(
+    words: str, said: str
+) -> None:
     done = typed("verify", *words.split())
     assert done.code == 2
     assert said in done.stderr

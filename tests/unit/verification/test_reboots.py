@@ -135,7 +135,7 @@ def test_only_units_stopped_before_shutdown_count_as_stopped_by_the_owner(marker
     assert previous == PreviousBoot(True, frozenset({"stopped"}), frozenset({"stopped"}))
 
 
-def test_power_loss_is_claimed_only_with_a_journal_of_the_previous_boot():
+def test_reboot_is_attributed_to_power_loss_only_if_the_previous_boot_has_a_journal():
     assert parse_previous_boot([entry(110)], [], []).clean is False
     assert parse_previous_boot([], [], []).clean is None
 
@@ -206,7 +206,9 @@ def test_verify_passes_again_once_a_temporarily_unreachable_host_responds(home):
 
 
 @pytest.mark.parametrize(("rejections", "is_noticed"), [(1, True), (MOST_REJECTIONS, False)])
-def test_reboot_detector_tolerates_a_few_rejected_logins_during_boot(home, rejections, is_noticed):
+def test_reboot_is_still_detected_after_a_few_ssh_logins_were_rejected_during_boot(
+    home, rejections, is_noticed
+):
     def reject(*_):
         raise Rejected("System is booting up")
 
@@ -219,7 +221,7 @@ def test_reboot_detector_tolerates_a_few_rejected_logins_during_boot(home, rejec
     assert detector.needs_run(inventory, None) is is_noticed
 
 
-def test_reboot_detector_waits_briefly_for_other_hosts_to_return(home, monkeypatch):
+def test_verification_after_a_reboot_waits_briefly_for_other_hosts_to_return(home, monkeypatch):
     def read_boot(_, host):
         if host == "other":
             raise Unreachable("other: timed out")

@@ -117,7 +117,7 @@ def test_unreverted_injected_fault_is_no_go_even_with_a_risk_acceptance(home):
     assert "has not been reverted" in home.run("findings list").output
 
 
-def test_declared_service_that_is_down_is_a_no_go(home):
+def test_verify_is_no_go_while_a_service_in_the_inventory_is_down(home):
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
         home.declare(
