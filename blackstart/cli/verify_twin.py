@@ -239,6 +239,7 @@ def _trial_factory(options: TwinOptions, display: _Progress) -> Callable[..., Mo
 def _settings(options: TwinOptions, inventory: Inventory, display: _Progress) -> Settings:
     from blackstart.secrets import resolve_path
     from blackstart.twin import emulator, shell
+    from blackstart.twin.guests.trials import boot_guests
     from blackstart.twin.trial import Settings
 
     @cache
@@ -264,6 +265,7 @@ def _settings(options: TwinOptions, inventory: Inventory, display: _Progress) ->
         keep_blocks=options.cache,
         passphrase=display.ask_passphrase,
         visit=open_shell if options.shell else None,
+        boot_guests=boot_guests,
     )
 
 
@@ -283,6 +285,7 @@ def _document(trial: Trial) -> dict[str, Any]:
     return {
         "boots": trial.boots,
         "emulator": str(trial.emulator or ""),
+        "guests": trial.booted_guests,
         "generic_kernel": trial.kernel is not None,
         "seconds": round(trial.seconds, 1),
         "bytes_read": trial.cache.fetched if trial.cache else 0,

@@ -13,25 +13,22 @@ from blackstart.drivers.ssh.link import REFUSED_PAUSE_S
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Sudo
 from blackstart.errors import DriverError
-from blackstart.hoststate.assessment import EVIDENCE_LINES, Assessment
-from blackstart.hoststate.logs import best_line
+from blackstart.hoststate.assessment import Assessment
 from blackstart.hoststate.outside import Outside
 from blackstart.hoststate.read import StateReader
 from blackstart.pace import paced
-from blackstart.twin import judge, overlay, probes
+from blackstart.twin import judge, probes
 from blackstart.twin.blame.examiner import (
     Examiner,
     clean,
-    console_cause,
 )
 from blackstart.twin.blame.live import LiveHost
 from blackstart.twin.comparison import Baseline
 from blackstart.twin.console import LOGIN_PROMPT, Console
+from blackstart.twin.guests.hypervisor import Hypervisor
 from blackstart.twin.judge import CALM_S, DEAD_END_S, IDLE_S, Hold, Observation, Sample, no_login
 from blackstart.twin.loss import (
     BOOTS,
-    LOGIN,
-    NETWORK,
     REBOOTS,
     SLOW,
     Lack,
@@ -39,6 +36,7 @@ from blackstart.twin.loss import (
 )
 from blackstart.twin.machine import Machine
 from blackstart.twin.states import TWIN_PARTS, States
+from blackstart.twin.stuck import with_console
 
 POLL_S = 1.0
 CONNECT_S = paced(4.0)
@@ -55,15 +53,6 @@ _WAIT_FOR_SYSTEMD = (
 )
 """systemd calls itself starting for as long as any job is queued, as in a restart loop."""
 _REBOOT = "(sleep 1; systemctl reboot || reboot) >/dev/null 2>&1 </dev/null &"
-_RELEVANT = {
-    LOGIN: re.compile(r"ssh|nftables|firewall|ufw|iptables", re.IGNORECASE),
-    NETWORK: re.compile(r"network|ifup|netplan|dhc|interface|device \"|link", re.IGNORECASE),
-    BOOTS: re.compile(r"mount|fsck|device|file ?system|fstab|cryptsetup|depend", re.IGNORECASE),
-}
-_TROUBLE = re.compile(
-    r"error|fail|bad |cannot|unable|unknown|not found|ALERT|Kernel panic|timed out|wrong fs|fatal",
-    re.IGNORECASE,
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +64,7 @@ class Expected:
         address: Where the twin's sshd must answer.
         same_path: Whether we reach the live host at that address, too.
         timeout_s: For the boot, and again for the comparison on top of ``hold_s``.
+        guests: Those of the host, if this boot must start and compare them.
     """
 
     name: str
@@ -88,6 +78,7 @@ class Expected:
     timeout_s: float
     warm_up_s: float = judge.WARM_UP_S
     live: LiveHost = field(default_factory=LiveHost)
+    guests: Hypervisor | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,6 +161,7 @@ class Boot:
         try:
             self.wait_for_login()
             self._wait_for_systemd()
+            self._start_guests()
             losses = self._hold()
         except Stuck as stuck:
             self._machine.has_stopped()
@@ -195,6 +187,8 @@ class Boot:
     def reboot(self) -> Outcome | None:
         """Shut the twin down cleanly and start it again; the outcome if it does not get there."""
         self._report("shutting down")
+        if self._expected.guests is not None:
+            self._expected.guests.stop(self._runner)
         with suppress(DriverError):
             self._runner.run(self._expected.name, _REBOOT, timeout_s=COMMAND_S)
         self._runner.close()
@@ -324,8 +318,9 @@ class Boot:
             timed_out=now > self._deadline,
             # OVMF is silent until it starts a boot entry.
             has_loader=plan.kernel is None
-            and (plan.firmware is None or b"BdsDxe" in machine.serial_output()),
-            has_kernel=machine.bytes_read() - self._read_before >= LOADER_BYTES,
+            and (not plan.has_uefi or b"BdsDxe" in machine.serial_output()),
+            has_kernel=bool(plan.loaded)
+            or machine.bytes_read() - self._read_before >= LOADER_BYTES,
             has_sent_frames=machine.network.frames > 0,
             has_address=resolve_s > 0 and machine.network.resolve(expected.address, resolve_s),
             refusal=clean(refusal),
@@ -340,29 +335,7 @@ class Boot:
         )
 
     def _stuck(self, loss: Loss) -> Stuck:
-        """Describe a twin without a login by its console and by the journal in its overlay."""
-        self._console.read(thoroughly=True)
-        seen = [clean(line) for line in self._console.history]
-        written = (it for file in self._machine.overlays for it in overlay.journal_messages(file))
-        journal = [clean(line) for line in dict.fromkeys(written) if _TROUBLE.search(line)]
-        relevant = [*filter(_RELEVANT.get(loss.check, _TROUBLE).search, journal)]
-        trouble = [*filter(_TROUBLE.search, seen)]
-        panics = [line for line in trouble if re.search("Kernel panic|ALERT|unpacking", line)]
-        last = [clean(line) for line in self._console.lines[-EVIDENCE_LINES:]]
-        shown = dict.fromkeys([*panics, *trouble[-EVIDENCE_LINES // 2 :], *last])
-        cause = best_line(relevant)
-        if loss.check == BOOTS:
-            cause = next(iter(panics), "") or cause or console_cause(trouble, last)
-        loss = replace(
-            loss,
-            cause=cause,
-            evidence=(
-                *(f"console: {line}" for line in shown),
-                *(f"journal: {line}" for line in relevant[:EVIDENCE_LINES]),
-            ),
-            lack=loss.lack or self._examiner.lack_of_machine("\n".join([*seen, *journal])),
-        )
-        return Stuck(loss)
+        return Stuck(with_console(loss, self._machine, self._console, self._examiner))
 
     # --- After the login.
 
@@ -370,6 +343,8 @@ class Boot:
         self._report("starting services")
         calm_since = time.monotonic()
         while self._expected.baseline.state.runs_systemd:
+            if self._expected.guests is not None:
+                self._expected.guests.release(self._runner)
             with suppress(DriverError):
                 result = self._runner.run(
                     self._expected.name, _WAIT_FOR_SYSTEMD, timeout_s=COMMAND_S
@@ -381,6 +356,11 @@ class Boot:
             if time.monotonic() > min(self._deadline, calm_since + 3 * IDLE_S):
                 return
 
+    def _start_guests(self) -> None:
+        if (guests := self._expected.guests) is not None:
+            self._report("starting guests" if guests.vms else "starting services")
+            guests.start(self._runner, self._machine)
+
     def _compare(self, now_s: float) -> list[Loss]:
         expected, baseline = self._expected, self._expected.baseline
         # A refused request can earn a ban, so it is repeated only once, when the warm-up is over.
@@ -389,7 +369,13 @@ class Boot:
         self._has_retried |= retry
         losses, self._assessment = baseline.compare(state)
         failed = probes.failures(expected.probes, self._machine.network, baseline.state)
-        return probes.merge(losses, failed)
+        losses = probes.merge(losses, failed)
+        if expected.guests is not None:
+            is_early, slowness = now_s < expected.warm_up_s, self._states.reader.slowness
+            losses += expected.guests.compare(
+                self._runner, state, is_early=is_early, slowness=slowness
+            )
+        return losses
 
     def _hold(self) -> list[Loss]:
         """Compare the twin with its host until the result has been the same for the hold time."""
@@ -439,6 +425,11 @@ class Boot:
         return self._console.calm_s < CALM_S / 2
 
     def _explain(self, losses: Sequence[Loss], *, slow: bool = False) -> list[Loss]:
-        explained = self._examiner.explain(losses, self._runner, self._expected.name)
+        guests = self._expected.guests
+        of_guests = [it for it in losses if guests is not None and guests.owns(it)]
+        own = [it for it in losses if it not in of_guests]
+        explained = self._examiner.explain(own, self._runner, self._expected.name)
+        if guests is not None:
+            explained += guests.explain(of_guests, self._runner, self._machine)
         self._machine.has_stopped()  # raises if the disks have failed meanwhile
         return [judge.excuse_late(loss, slow=slow) for loss in explained]

@@ -12,7 +12,6 @@ from blackstart.hoststate.causes import Cause, group_by_cause, owner_of
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.comparison import rules_for
 from blackstart.hoststate.model import HostState
-from blackstart.hoststate.subjects.workloads import VIRTUAL_MACHINE
 from blackstart.hoststate.tolerances import path_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
@@ -27,7 +26,6 @@ from blackstart.twin.loss import (
     MODULES,
     MOUNTS,
     NETWORK,
-    NO_KVM,
     NO_NAS,
     NO_PEERS,
     PORTS,
@@ -87,13 +85,6 @@ class Baseline:
     def _omitted(self) -> frozenset[str]:
         has_other_kernel = self.host.architecture == ARM
         return frozenset({*self.omit, *(("modules",) if has_other_kernel else ())})
-
-    def untested_guests(self) -> Iterator[Loss]:
-        """Yield an unproven loss for each running virtual machine."""
-        for guest in self.state.guests.value or ():
-            if guest.startswith(VIRTUAL_MACHINE):
-                name = guest.removeprefix(VIRTUAL_MACHINE)
-                yield Loss(GUESTS, name, f"the start of the {guest} was not tested", lack=NO_KVM)
 
     def compare(self, twin: HostState) -> tuple[list[Loss], Assessment]:
         """Return one loss for each cause, and the assessment that they come from."""

@@ -9,6 +9,7 @@ import shutil
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 from blackstart.errors import Unproven
@@ -94,6 +95,13 @@ def _examine(command: tuple[str, ...], architecture: str) -> Emulator | None:
     return Emulator(command, version, architecture == X86 and kvm_works(command))
 
 
+@cache
+def machine_types(emulator: Emulator) -> frozenset[str]:
+    """Return the values that a QEMU accepts for ``-machine``."""
+    listed = _output([*emulator.command, "-machine", "help"]).splitlines()[1:]
+    return frozenset(line.partition(" ")[0] for line in listed)
+
+
 def _output(arguments: list[str]) -> str:
     try:
         done = subprocess.run(
@@ -106,7 +114,7 @@ def _output(arguments: list[str]) -> str:
 
 # --- KVM.
 
-KVM_TEST_S = 3.0
+KVM_TEST_S = paced(3.0)
 _KVM_TEST = bytes.fromhex(
     "66b900e1f505"  # mov ecx, 100000000
     "6649"  # again: dec ecx

@@ -30,7 +30,8 @@ def describe(loss: Loss) -> str:
 
 def evidence_of(loss: Loss, trial: Trial) -> tuple[str, ...]:
     """Return the evidence of a loss, with the screenshot if the twin got stuck."""
-    if trial.screenshot and any(line.startswith("console: ") for line in loss.evidence):
+    is_stuck = any(line.startswith("console: ") for line in loss.evidence)
+    if trial.screenshot and is_stuck and loss.check != GUESTS:  # a guest has its own
         return (*loss.evidence, f"screenshot: {trial.screenshot}")
     return loss.evidence
 
@@ -104,7 +105,15 @@ def summary(trial: Trial) -> str:
     return (
         f"a twin of {trial.name} was booted {times} ({', '.join(trial.boots)}){kernel}: "
         f"{trial.cache.fetched >> 20} MiB read in {minutes}:{seconds:02}{_compared(trial)}"
+        f"{_guests(trial)}"
     )
+
+
+def _guests(trial: Trial) -> str:
+    texts = trial.guests.remarks if trial.guests else []
+    if names := trial.booted_guests:
+        texts = [f"virtual machines with a twin of their own: {', '.join(names)}", *texts]
+    return "".join(f"; {it}" for it in texts)
 
 
 def _compared(trial: Trial) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from blackstart.twin.emulator import ARM, Emulator
@@ -75,6 +75,8 @@ def board(host: Host, emulator: Emulator, cpus: int, *, nested: bool = False) ->
     # docs/pitfalls.md has the reasons for one processor and for masking cx16. Enterprise Linux
     # refuses a processor without it.
     model = "max,-vmx,-svm" if "rhel" in host.distributions else _EMULATED_CPU
+    if nested:
+        model = model.replace("-svm", "+svm,+npt")
     return [*chipset, "-accel", "tcg,tb-size=256", "-cpu", model, "-smp", "1"]
 
 
@@ -90,7 +92,7 @@ def devices(host: Host, boot_order: Sequence[int]) -> Devices:
         # OVMF would put a boot index before the host's own boot entries. Index 0 is for -kernel.
         boot = f",bootindex={boot_order.index(index) + 1}" if host.efi is None else ""
         layout.add_disk(disk, f"drive=disk{index}{boot}")
-    layout.result.arguments += _smbios(host)
+    layout.result.arguments += smbios(host.dmi)
     if host.selects_nics_by_driver:
         imitated = (*_NIC_MODELS, "virtio_net")
         layout.result.other_drivers += (it for it in host.nics if it.driver not in imitated)
@@ -126,17 +128,15 @@ def _virtio_devices(host: Host) -> Devices:
     )
 
 
-def _smbios(host: Host) -> Iterator[str]:
+def smbios(dmi: Mapping[str, str]) -> Iterator[str]:
     """Keep the machine's identity: cloud-init takes another one for a new instance."""
     keys = {"sys_vendor": "manufacturer", "product_name": "product", "product_serial": "serial"}
-    values = [
-        f"{option}={escape(host.dmi[key])}" for key, option in keys.items() if key in host.dmi
-    ]
-    if re.fullmatch(r"\w{8}(-\w{4}){3}-\w{12}", identity := host.dmi.get("product_uuid", "")):
+    values = [f"{option}={escape(dmi[key])}" for key, option in keys.items() if key in dmi]
+    if re.fullmatch(r"\w{8}(-\w{4}){3}-\w{12}", identity := dmi.get("product_uuid", "")):
         values.append(f"uuid={identity}")
     if values:
         yield from ("-smbios", ",".join(["type=1", *values]))
-    if tag := host.dmi.get("chassis_asset_tag"):
+    if tag := dmi.get("chassis_asset_tag"):
         yield from ("-smbios", f"type=3,asset={escape(tag)}")
 
 

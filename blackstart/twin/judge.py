@@ -9,6 +9,7 @@ from enum import Enum, auto
 from itertools import takewhile
 from typing import TypeVar
 
+from blackstart.hoststate.changes import join_first_names
 from blackstart.pace import paced
 from blackstart.twin.console import DeadEnd
 from blackstart.twin.loss import (
@@ -135,6 +136,120 @@ def classify_unreachable(twin: Observation, lack: Lack | None) -> Loss:
         )
     text = f"address {twin.address} does not come up on {twin.interface}, so ssh is lost"
     return no_login(NETWORK, text, lack)
+
+
+# --- A guest without a login.
+
+
+@dataclass(frozen=True, slots=True)
+class Omitted:
+    """What a virtual machine has, and its twin lacks.
+
+    Attributes:
+        boot_medium: It boots from the network, or from a device that is passed through.
+        shares: It mounts directories of its hypervisor.
+    """
+
+    boot_medium: bool = False
+    pci: bool = False
+    usb: bool = False
+    shares: bool = False
+    tpm: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Appliance:
+    """The twin of a guest without a login. The other attributes are those of ``Observation``.
+
+    Attributes:
+        stopped: How it has ended by itself.
+        passphrase: The prompt at which it waits.
+        in_boot_sector: Whether the BIOS has read a boot sector, and that has read nothing.
+        missing_address: The live guest's address, if the twin lacks it.
+        missing: What answers on the live guest and not in the twin.
+        has_answered: Whether a port, a declared service or the guest agent answers.
+        dropped: The machines that it tried in vain to reach.
+    """
+
+    stopped: str = ""
+    dead_end: DeadEnd | None = None
+    passphrase: str = ""
+    silent_s: float = 0.0
+    idle_s: float = 0.0
+    prompt_s: float | None = None
+    timed_out: bool = False
+    kvm: bool = True
+    has_loader: bool = True
+    has_kernel: bool = True
+    in_boot_sector: bool = False
+    missing_address: str = ""
+    missing: Sequence[str] = ()
+    has_answered: bool = False
+    dropped: Sequence[str] = ()
+
+    @property
+    def has_booted(self) -> bool:
+        """Whether something shows the end of the boot. An address does not: initrds have one."""
+        return self.has_answered or self.prompt_s is not None
+
+    @property
+    def is_up(self) -> bool:
+        """Whether it has booted, and has everything that the live guest has."""
+        is_complete = not (self.missing_address or self.missing)
+        return self.has_booted and is_complete and self.dead_end is None
+
+
+def classify_appliance(twin: Appliance, omitted: Omitted) -> Loss | None:
+    """Return why a guest without a login will not serve; ``None`` if it does, or still may."""
+    if twin.is_up and not twin.stopped:
+        return None
+    if not twin.has_kernel:
+        medium = omitted.boot_medium and Lack("the twin lacks the device that the guest boots from")
+        return _classify_firmware(twin, medium or None, _lack_of_tpm(omitted))
+    devices = None
+    if omitted.pci or omitted.shares:
+        devices = Lack("the twin lacks the guest's PCI devices or shared directories")
+    if twin.dead_end is not None and (twin.stopped or twin.silent_s > DEAD_END_S):
+        return no_login(BOOTS, twin.dead_end.text, devices)
+    devices = devices or _lack_of_tpm(omitted)
+    if twin.stopped:
+        return no_login(BOOTS, f"the system {twin.stopped}", devices)
+    return _classify_system(twin, omitted, devices)
+
+
+def _classify_system(twin: Appliance, omitted: Omitted, devices: Lack | None) -> Loss | None:
+    network = (
+        Lack(f"the twin cannot reach {join_first_names(twin.dropped, 3)}") if twin.dropped else None
+    )
+    if twin.passphrase and twin.silent_s > IDLE_AT_PROMPT_S:
+        return no_login(BOOTS, "the boot waits for a passphrase", devices or network)
+    is_idle = twin.idle_s > (IDLE_AT_PROMPT_S if twin.has_booted else IDLE_S)
+    if not (is_idle or twin.timed_out or (twin.prompt_s or 0) > AT_PROMPT_S):
+        return None
+    lack = devices or (None if is_idle else SLOW)
+    if twin.missing_address:
+        return no_login(NETWORK, f"address {twin.missing_address} does not come up", lack)
+    if twin.missing:
+        usb = Lack("the twin lacks the guest's USB devices") if omitted.usb else None
+        return no_login(SERVICES, join_first_names(twin.missing, 3), lack or network or usb)
+    unseen = Lack("it shows no login prompt, and has no guest agent and no known port")
+    return no_login(BOOTS, "the end of the boot was not observed", unseen)
+
+
+def _lack_of_tpm(omitted: Omitted) -> Lack | None:
+    return Lack("the twin lacks the guest's TPM") if omitted.tpm else None
+
+
+def _classify_firmware(twin: Appliance, medium: Lack | None, tpm: Lack | None) -> Loss | None:
+    if twin.dead_end is not None and (twin.stopped or twin.silent_s > DEAD_END_S):
+        return no_login(BOOTS, twin.dead_end.text, medium)
+    if twin.stopped:
+        return no_login(BOOTS, f"the system {twin.stopped} before a kernel is loaded", medium)
+    if twin.in_boot_sector and twin.silent_s > 2 * DEAD_END_S:
+        return no_login(BOOTS, "the boot sector starts no boot loader", medium)
+    if twin.has_loader and twin.silent_s > (LOADER_SILENCE_S if twin.kvm else IDLE_S):
+        return no_login(BOOTS, "the boot loader hangs", medium or tpm)
+    return no_login(BOOTS, "no kernel was loaded", SLOW) if twin.timed_out else None
 
 
 # --- After the login.

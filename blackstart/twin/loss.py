@@ -24,7 +24,7 @@ CLAIMS: Mapping[str, str] = {
     MOUNTS: "The twin mounts the host's file systems.",
     NETWORK: "The twin has the host's addresses and routes.",
     MODULES: "The kernel that the twin boots has the modules that the host uses.",
-    GUESTS: "Every LXC guest that runs on the host runs in its twin.",
+    GUESTS: "The twin starts every guest that runs on the host, and each virtual machine boots.",
     SERVICES: "The twin's services answer as the host's do, and as the inventory declares.",
     DATA: "The twin's services and containers have the host's databases and files.",
     RULES: "The twin has the host's firewall and NAT rules, sysctls and WireGuard peers.",
@@ -64,7 +64,6 @@ NO_NETWORK = Lack("the twin cannot reach the internet or other machines")
 NO_HARDWARE = Lack("the twin lacks the host's hardware")
 OTHER_KERNEL = Lack("the twin runs a generic kernel, not the host's")
 NO_NAS = Lack("the twin cannot reach a file server")
-NO_KVM = Lack("a twin runs no virtual machines; only a real reboot shows that they start")
 NO_PEERS = Lack("the twin has no Wi-Fi, no VPN peer and no cluster")
 
 

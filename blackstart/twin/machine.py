@@ -14,11 +14,11 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import IO, Any, Self
+from typing import IO, Any, BinaryIO, Self
 
 from blackstart.errors import Unproven
 from blackstart.pace import paced
@@ -37,6 +37,7 @@ _KEY_NAMES = (
     *("grave_accent", *"1234567890", "minus", "equal", "bracket_left", "bracket_right"),
     *("backslash", "semicolon", "apostrophe", "comma", "dot", "slash"),
 )
+Chain = Sequence[tuple[int, str]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +49,11 @@ class Plan:
         kernel: What boots in place of the host's firmware and kernel, for an arm64 host.
         nested: Whether the twin may use KVM for virtual machines of its own.
         boot_files: The kernel and initrd of a virtual machine that has no boot loader.
+        board: The arguments for the chipset and the processor, if not those of a host's twin.
+        chains: For each disk's block node, the index in the cache and the format of its image and
+            of each backing file. By default, the Nth disk is the node ``diskN`` and a raw image.
+        loaded: The index in the cache of the ``kernel`` and the ``initrd`` that QEMU loads.
+        has_own_uefi: Whether the firmware is among the ``chains``.
     """
 
     host: Host
@@ -59,6 +65,20 @@ class Plan:
     kernel: generic_kernel.GenericKernel | None = None
     nested: bool = False
     boot_files: tuple[Path, Path] | None = None
+    board: Sequence[str] = ()
+    chains: Mapping[str, Chain] = field(default_factory=dict)
+    loaded: Mapping[str, int] = field(default_factory=dict)
+    has_own_uefi: bool = False
+
+    @property
+    def has_uefi(self) -> bool:
+        """Whether the twin boots with OVMF."""
+        return self.firmware is not None or self.has_own_uefi
+
+    @property
+    def nodes(self) -> Mapping[str, Chain]:
+        """The files behind each disk."""
+        return self.chains or {f"disk{n}": ((n, "raw"),) for n in range(len(self.host.disks))}
 
 
 class Machine:
@@ -74,6 +94,8 @@ class Machine:
         self._stack = ExitStack()
         self._inherited: list[int] = []
         self._serial_output = bytearray()
+        self._read_at_reset: int | None = None
+        self._may_reboot = False
         self.shutdown_reason = ""
 
     def __enter__(self) -> Self:
@@ -97,12 +119,11 @@ class Machine:
         with ExitStack() as theirs:
             self._monitor, monitor = socket.socketpair()
             self._serial, serial = socket.socketpair()
-            exports = [nbd.export(self.cache, disk) for disk in range(len(self.overlays))]
-            for end in (monitor, serial, *exports):
+            for end in (monitor, serial):
                 theirs.enter_context(end)
             enter(self._monitor).settimeout(MONITOR_TIMEOUT_S)
             enter(self._serial)
-            self.arguments = self._arguments(monitor, serial, exports)
+            self.arguments = self._arguments(monitor, serial, theirs)
             launcher = [sys.executable, "-I", "-S", str(Path(__file__).with_name("launcher.py"))]
             self.process = subprocess.Popen(
                 [*launcher, str(os.getpid()), *self.arguments],
@@ -126,25 +147,48 @@ class Machine:
         self._inherited.append(file.fileno())
         return file.fileno()
 
+    def _backing(self, chain: Chain, theirs: ExitStack) -> dict[str, Any] | None:
+        """Describe a read-only image. Each layer is explicit, so QEMU opens no file by its name."""
+        if not chain:
+            return None
+        (index, image_format), *rest = chain
+        export = theirs.enter_context(nbd.export(self.cache, index))
+        server = {"type": "fd", "str": str(self._inherit(export))}
+        file = {"driver": "nbd", "server": server, "read-only": True}
+        if image_format == "raw":
+            return file
+        backing = self._backing(rest, theirs)
+        return {"driver": image_format, "read-only": True, "file": file, "backing": backing}
+
+    def _copy(self, index: int) -> BinaryIO:
+        """Return a whole file of the cache as a file without a name."""
+        copy, size = self._stack.enter_context(anonymous_file()), self.cache.disks[index].size
+        for future in self.cache.request(index, 0, size):
+            future.result()
+        copy.write(self.cache.read(index, 0, size))
+        return copy
+
     def _arguments(
-        self, monitor: socket.socket, serial: socket.socket, exports: Sequence[socket.socket]
+        self, monitor: socket.socket, serial: socket.socket, theirs: ExitStack
     ) -> list[str]:
         plan = self.plan
         arguments = [
             *plan.emulator.command,
             *("-name", "blackstart-twin", "-nodefaults", "-no-user-config", "-display", "none"),
             *("-sandbox", _SANDBOX, "-S", "-no-reboot", "-no-shutdown", "-rtc", "base=utc"),
-            *hardware.board(plan.host, plan.emulator, plan.cpus, nested=plan.nested),
+            *(
+                plan.board
+                or hardware.board(plan.host, plan.emulator, plan.cpus, nested=plan.nested)
+            ),
             *("-m", str(plan.memory_mib)),
             *("-chardev", f"socket,id=monitor,fd={self._inherit(monitor)}"),
             *("-mon", "chardev=monitor,mode=control"),
             *("-chardev", f"socket,id=serial,fd={self._inherit(serial)}"),
             *("-serial", "chardev:serial"),
         ]
-        for index, (export, file) in enumerate(zip(exports, self.overlays, strict=True)):
-            server = {"type": "fd", "str": str(self._inherit(export))}
+        for (name, chain), file in zip(plan.nodes.items(), self.overlays, strict=True):
             node = {
-                "node-name": f"disk{index}",
+                "node-name": name,
                 "driver": "qcow2",
                 "cache": {"no-flush": True},
                 "file": {
@@ -152,7 +196,7 @@ class Machine:
                     "filename": _path(self._inherit(file)),
                     "locking": "off",
                 },
-                "backing": {"driver": "nbd", "server": server, "read-only": True},
+                "backing": self._backing(chain, theirs),
             }
             arguments += ["-blockdev", json.dumps(node)]
         for index, end in enumerate(self.network.nic_sockets.values()):
@@ -172,6 +216,10 @@ class Machine:
             arguments += ["-append", generic_kernel.command_line(plan.host)]
         elif plan.boot_files is not None:
             arguments += ["-kernel", str(plan.boot_files[0]), "-initrd", str(plan.boot_files[1])]
+            arguments += ["-append", " ".join(plan.host.kernel_parameters)]
+        elif plan.loaded:
+            for option, index in plan.loaded.items():
+                arguments += [f"-{option}", _path(self._inherit(self._copy(index)))]
             arguments += ["-append", " ".join(plan.host.kernel_parameters)]
         return [*arguments, *plan.devices.arguments]
 
@@ -200,6 +248,9 @@ class Machine:
 
         Raises ``Unproven`` if QEMU or the disks have failed, or the twin has written too much.
         """
+        if self._read_at_reset is not None and self.bytes_read() > self._read_at_reset:
+            self._read_at_reset = None
+            self.execute("set-action", reboot="shutdown")
         status = self.execute("query-status")["status"]
         if self.cache.error is not None:
             raise self.cache.error
@@ -209,6 +260,11 @@ class Machine:
         if status not in ("running", "shutdown"):
             raise Unproven(f"QEMU stopped the twin ({status}): {self._last_error()}")
         return bool(status == "shutdown")
+
+    def allow_reboots(self) -> None:
+        """Let the twin reboot by itself from now on, instead of stopping."""
+        self._may_reboot, self._read_at_reset = True, None
+        self.execute("set-action", reboot="reset")
 
     def restart(self) -> None:
         """Boot a twin that has stopped again, with what it has written."""
@@ -223,7 +279,8 @@ class Machine:
             if time.monotonic() > deadline:
                 raise Unproven("QEMU does not reset the twin")
             time.sleep(0.05)
-        self.execute("set-action", reboot="shutdown")
+        # After a warm reset SeaBIOS resets once more, so resets count only once a disk was read.
+        self._read_at_reset = None if self._may_reboot else self.bytes_read()
         self.execute("cont")
 
     def bytes_read(self) -> int:

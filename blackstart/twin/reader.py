@@ -27,6 +27,8 @@ DIGEST_SIZE = 16
 SILENCE_S = paced(90.0)
 """Long enough for a sleeping disk to spin up."""
 RECONNECT_DELAYS_S = (0.0, 2.0, 5.0, 10.0, 20.0)
+MAY_GROW = "+"
+"""Marks a path as an image file, which may grow. Whatever is beyond its end reads as zeros."""
 GREETING = b"\nblackstart-reader "
 REQUEST, REPLY = struct.Struct(">cBIQ"), struct.Struct(">cI")
 _BROKEN = (OSError, EOFError, SSHException, DriverError)

@@ -3,6 +3,7 @@ use strict;
 use Fcntl qw(O_RDONLY O_DIRECT);
 
 my ($chunk, @paths) = @ARGV;
+my @may_grow = map { s/^\+// } @paths;
 my @disks = map {
     my $disk;
     sysopen($disk, $_, O_RDONLY | O_DIRECT) or (-f $_ and sysopen($disk, $_, O_RDONLY))
@@ -23,8 +24,16 @@ while (read(STDIN, my $request, 14) == 14) {
     my ($operation, $disk, $length, $high, $low) = unpack('a C N N N', $request);
     my $skip = 4096 - unpack('L!', pack('p', $buffer)) % 4096;
     $! = 0;
-    sysseek($disks[$disk], $high * 4294967296 + $low, 0);
-    my $count = sysread($disks[$disk], $buffer, $length, $skip);
+    my ($offset, $count) = ($high * 4294967296 + $low, 0);
+    if ($offset < sysseek($disks[$disk], 0, 2)) {
+        sysseek($disks[$disk], $offset, 0);
+        $count = sysread($disks[$disk], $buffer, $length, $skip);
+    }
+    if ($may_grow[$disk] and defined $count and $count < $length) {
+        vec($buffer, $skip + $length, 8) = 0;
+        substr($buffer, $skip + $count, $length - $count) = "\0" x ($length - $count);
+        $count = $length;
+    }
     my ($kind, $reply);
     if (!defined $count or $count != $length) {
         ($kind, $reply) = ('E', "$!" || 'short read');

@@ -3,6 +3,7 @@
 Arguments: the chunk size, then the disks. A request is an operation, a disk's index, a length of at
 most 1 MiB and an offset. ``R`` asks for the data, ``H`` for the MD5 of each chunk. A reply is a
 kind (``D`` data, ``H`` digests, ``E`` error), a length and the payload. Nothing else is possible.
+A disk whose path follows a ``+`` is an image that may grow, and has zeros beyond its end.
 """
 
 import hashlib
@@ -13,7 +14,7 @@ import sys
 
 if __name__ == "__main__":
     chunk, disks = int(sys.argv[1]), []
-    for path in sys.argv[2:]:
+    for path in (it.lstrip("+") for it in sys.argv[2:]):
         # A disk's page cache is not that of its partitions, so it would be stale.
         direct = 0 if os.path.isfile(path) else os.O_DIRECT  # noqa: PTH113
         disks.append(os.open(path, os.O_RDONLY | direct))
@@ -30,9 +31,13 @@ if __name__ == "__main__":
         operation, disk, length, offset = struct.unpack(">cBIQ", request)
         data = buffer[:length]
         try:
-            os.lseek(disks[disk], offset, os.SEEK_SET)
-            if os.readv(disks[disk], [data]) != length:
+            count = 0
+            if offset < os.lseek(disks[disk], 0, os.SEEK_END):
+                os.lseek(disks[disk], offset, os.SEEK_SET)
+                count = os.readv(disks[disk], [data])
+            if count != length and sys.argv[2 + disk][0] != "+":
                 raise OSError("short read")
+            data[count:] = bytes(length - count)
             kind, reply = b"D", data.tobytes()
         except OSError as error:
             kind, reply = b"E", str(error).encode()

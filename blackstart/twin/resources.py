@@ -54,6 +54,12 @@ class Resources:
             raise Unproven(f"this computer has only {self._total} MiB of memory available")
         return size
 
+    def memory_for_guest(self, configured_mib: int) -> int:
+        """Return the memory of a virtual machine's twin: its own, if we have that much."""
+        if self._total - OVERHEAD_MIB < min(configured_mib, LEAST_MIB):
+            raise Unproven(f"this computer has only {self._total} MiB of memory available")
+        return min(configured_mib, self._total - OVERHEAD_MIB)
+
     @contextmanager
     def reserve(self, memory_mib: int) -> Iterator[None]:
         """Wait until a twin of this size fits."""

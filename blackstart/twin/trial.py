@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
@@ -35,7 +35,8 @@ from blackstart.twin.blocks import BlockCache
 from blackstart.twin.boot import Boot, Expected, Outcome
 from blackstart.twin.comparison import Baseline
 from blackstart.twin.emulator import ARM, Emulator
-from blackstart.twin.host import Host, describe
+from blackstart.twin.guests.hypervisor import Hypervisor
+from blackstart.twin.host import Disk, Host, describe
 from blackstart.twin.loss import (
     BOOTS,
     COMPLETE,
@@ -71,6 +72,8 @@ class Settings:
         keep_blocks: A directory in which the blocks are kept for the next run.
         passphrase: Takes the host's name and a prompt, and returns what to type or ``None``.
         visit: Gets the twin of the last boot, once its result is final.
+        boot_guests: Gets the trial once its twin is closed, and returns what the host's virtual
+            machines lose in twins of their own.
     """
 
     inventory: Inventory
@@ -82,6 +85,7 @@ class Settings:
     keep_blocks: Path | None = None
     passphrase: Callable[[str, str], str | None] = lambda _host, _prompt: None
     visit: Callable[[Trial], None] | None = None
+    boot_guests: Callable[[Trial], Iterable[Loss]] | None = None
 
 
 class Trial:
@@ -96,10 +100,12 @@ class Trial:
         assessment: The comparison of that boot.
         screenshot: The screen of a twin that got stuck.
         kernel: The generic kernel of an arm64 twin.
+        guests: The host's running guests, once it has been read.
+        booted_guests: The virtual machines that were booted in twins of their own.
     """
 
     def __init__(self, name: str, target: SshTarget, runner: SshRunner, settings: Settings) -> None:
-        self.name, self._target, self._runner, self._settings = name, target, runner, settings
+        self.name, self._target, self.runner, self.settings = name, target, runner, settings
         self.stage = "waiting"
         self.boots: list[str] = []
         self.losses: list[Loss] = []
@@ -110,6 +116,8 @@ class Trial:
         self.emulator: Emulator | None = None
         self.kernel: generic_kernel.GenericKernel | None = None
         self.cache: BlockCache | None = None
+        self.guests: Hypervisor | None = None
+        self.booted_guests: list[str] = []
         self.last = Outcome(logged_in=False)
         self._began: float | None = None
         self._ended: float | None = None
@@ -131,55 +139,68 @@ class Trial:
             self.losses.append(Loss(BOOTS, "trial", what, lack=lack))
             self.compared.clear()
         finally:
-            self._ended = self._ended or time.monotonic()
+            self._ended = time.monotonic()
             self.stage = "done"
 
     def _run(self) -> None:
-        settings = self._settings
-        host = describe(self._runner, self.name)
+        settings, host = self.settings, self._describe()
         if not host.segments:
             raise Unproven("the host has no address on a wired NIC, and a twin has no Wi-Fi")
         qemu = self.emulator = settings.find_emulator(host.architecture)
         if host.architecture == ARM:
             generic_kernel.root_device(host)
             self.kernel = generic_kernel.find(self._report)
-        uefi = host.efi is not None and self.kernel is None
         memory_mib = settings.resources.memory_for(host)
         with settings.resources.reserve(memory_mib), ExitStack() as stack:
             self._began, self.stage = time.monotonic(), "reading the host"
-            self.expected = self._read_host(host)
+            self._host, self.expected = host, self._read_host(host)
+            assert self.guests is not None
             self.cache = cache = stack.enter_context(closing(self._open_disks(host)))
             stack.enter_context(self._running)
-            self._plan = Plan(
-                host=host,
-                emulator=qemu,
-                devices=hardware.devices(host, boot_order(cache)),
-                memory_mib=memory_mib,
-                cpus=settings.resources.cpus,
-                firmware=emulator.uefi_firmware(self._report) if uefi else None,
-                kernel=self.kernel,
-            )
+            wired = replace(host, segments=(*host.segments, *self.guests.segments))
+            self._plan = self._plan_for(wired, qemu, memory_mib)
             self._try()
             self.logged_in, self.assessment = self.last.logged_in, self.last.assessment
             if REBOOTS in self.compared:
                 self.expected.live.remember(self.losses, self.expected.baseline.state)
             self._try_change()
-            self.losses += [*self.expected.baseline.untested_guests(), *self._differences()]
+            self.losses += [*self.guests.gaps(self.losses), *self._differences()]
+            self.store_blocks(cache, self.name)
+            self._visit()
+        if self.logged_in and settings.boot_guests is not None:
+            self.losses += [*settings.boot_guests(self)]
+
+    def _visit(self) -> None:
+        """Hand the twin to the user, whose time does not count."""
+        if self.settings.visit is not None and self._began is not None:
             self._ended = time.monotonic()
-            stored.save_order(cache, settings.records / f"{self.name}.chunks")
-            if settings.keep_blocks is not None:
-                stored.save_blocks(cache, settings.keep_blocks / f"{self.name}.blocks")
-            if settings.visit is not None:
-                with suppress(Unproven, DriverError):  # the result stands
-                    settings.visit(self)
+            with suppress(Unproven, DriverError):  # the result stands
+                self.settings.visit(self)
+            self._began, self._ended = self._began + time.monotonic() - self._ended, None
+
+    def _plan_for(self, host: Host, qemu: Emulator, memory_mib: int) -> Plan:
+        assert self.cache is not None
+        uefi = host.efi is not None and self.kernel is None
+        return Plan(
+            host=host,
+            emulator=qemu,
+            devices=hardware.devices(host, boot_order(self.cache)),
+            memory_mib=memory_mib,
+            cpus=self.settings.resources.cpus,
+            firmware=emulator.uefi_firmware(self._report) if uefi else None,
+            kernel=self.kernel,
+        )
 
     def _report(self, stage: str) -> None:
         self.stage = f"boot {len(self.boots)} ({self.boots[-1]}): {stage}" if self.boots else stage
 
     # --- The host.
 
+    def _describe(self) -> Host:
+        return describe(self.runner, self.name)
+
     def _read_host(self, host: Host) -> Expected:
-        inventory, login = self._settings.inventory, host.login
+        inventory, login = self.settings.inventory, host.login
         addresses = [str(own.ip) for segment in host.segments for own in segment.addresses]
         same_path = login is not None and login.server in addresses
         ipv4_first = sorted(addresses, key=lambda address: ":" in address)
@@ -189,21 +210,24 @@ class Trial:
             is_direct = self._target.jump is None and self._target.address == address
             outside = Outside(Direct(), address) if is_direct else None
             self._states = States(
-                StateReader(self._runner, self.name, inventory.compare, outside=outside)
+                StateReader(self.runner, self.name, inventory.compare, outside=outside)
             )
         node = inventory.nodes.get(self.name)
         budget_s = max(LEAST_BOOT_S, 2 * node.boot_budget if node else 0)
         kvm = self.emulator is not None and self.emulator.kvm
         state = self._states.read_baseline()
+        baseline = Baseline(self.name, state, host, inventory)
+        self.guests = self.guests or Hypervisor(self.runner, baseline)
         return Expected(
             name=self.name,
             target=self._target,
             address=address,
             port=port,
             same_path=same_path,
-            baseline=Baseline(self.name, state, host, inventory),
-            live=LiveHost.read(self._runner, self.name, state, self._settings.records),
-            probes=[*probes.declared(inventory, addresses, self._settings.authorities)],
+            baseline=baseline,
+            guests=self.guests,
+            live=LiveHost.read(self.runner, self.name, state, self.settings.records),
+            probes=[*probes.declared(inventory, addresses, self.settings.authorities)],
             warm_up_s=min(judge.WARM_UP_S, node.boot_budget if node else judge.WARM_UP_S),
             hold_s=inventory.hold,
             timeout_s=paced(budget_s) * (1 if kvm else EMULATION_FACTOR),
@@ -211,22 +235,31 @@ class Trial:
 
     def _sync(self) -> None:
         """Flush the host's page cache, so that its disks have the latest changes."""
-        self._runner.run(self.name, "sync", timeout_s=SYNC_S)
+        self.runner.run(self.name, "sync", timeout_s=SYNC_S)
 
     def _open_disks(self, host: Host) -> BlockCache:
+        return self.open_files([f"/dev/{disk.name}" for disk in host.disks], host.disks, self.name)
+
+    def open_files(self, paths: Sequence[str], files: Sequence[Disk], record: str) -> BlockCache:
+        """Open disks or images of the host for reading; ``record`` names what is stored of them."""
         self._sync()
-        stream = partial(self._runner.stream, self.name, timeout_s=CONNECT_S)
-        reader = Reader(stream, [f"/dev/{disk.name}" for disk in host.disks])
-        cache = BlockCache(reader, host.disks, self._settings.limit)
+        stream = partial(self.runner.stream, self.name, timeout_s=CONNECT_S)
+        cache = BlockCache(Reader(stream, paths), files, self.settings.limit)
         try:
-            if self._settings.keep_blocks is not None:
-                stored.load_blocks(cache, self._settings.keep_blocks / f"{self.name}.blocks")
+            if self.settings.keep_blocks is not None:
+                stored.load_blocks(cache, self.settings.keep_blocks / f"{record}.blocks")
         except BaseException:
             cache.close()
             raise
-        order = stored.load_order(cache, self._settings.records / f"{self.name}.chunks")
+        order = stored.load_order(cache, self.settings.records / f"{record}.chunks")
         threading.Thread(target=cache.prefetch, args=(order,), daemon=True).start()
         return cache
+
+    def store_blocks(self, cache: BlockCache, record: str) -> None:
+        """Store which blocks a twin has read, and on request their content, for the next run."""
+        stored.save_order(cache, self.settings.records / f"{record}.chunks")
+        if self.settings.keep_blocks is not None:
+            stored.save_blocks(cache, self.settings.keep_blocks / f"{record}.blocks")
 
     # --- The boots.
 
@@ -255,7 +288,7 @@ class Trial:
         self._running.close()
         if self.boots:
             self.stage = "fetching the disk blocks that changed on the host"
-            self.expected = self._read_host(self._plan.host)
+            self.expected = self._read_host(self._host)
             self._sync()
             self.cache.refresh()
         self.machine = self._running.enter_context(Machine(self._plan, self.cache))
@@ -279,7 +312,7 @@ class Trial:
 
         def passphrase(prompt: str) -> str | None:
             if prompt in tried or prompt not in self._passphrases:
-                self._passphrases[prompt] = self._settings.passphrase(self.name, prompt) or ""
+                self._passphrases[prompt] = self.settings.passphrase(self.name, prompt) or ""
             tried.add(prompt)
             return self._passphrases[prompt]
 
@@ -287,13 +320,18 @@ class Trial:
 
     def _record(self, outcome: Outcome) -> Outcome:
         self.last = outcome
-        if outcome.screenshot:
-            with suppress(OSError):  # the console's text is in the finding
-                file = self._settings.records / f"{self.name}.png"
+        self.screenshot = self.save_screenshot(outcome, self.name) or self.screenshot
+        return outcome
+
+    def save_screenshot(self, outcome: Outcome, record: str) -> Path | None:
+        """Write the screen of a twin that got stuck, and return the file."""
+        with suppress(OSError):  # the console's text is in the finding
+            if outcome.screenshot:
+                file = self.settings.records / f"{record}.png"
                 private_directory(file.parent)
                 write_private(file, screen.to_png(outcome.screenshot))
-                self.screenshot = file
-        return outcome
+                return file
+        return None
 
     def _differences(self) -> Iterator[Loss]:
         """Yield what this twin could not show about its host."""

@@ -146,21 +146,22 @@ def plan_site(
     """Read the site and plan its twins. Raises ``Unproven`` and ``UsageError``."""
     find_emulator = cache(lambda architecture: emulator.find(report, architecture))
 
-    def has_nested_kvm(host: Host) -> bool:
-        return find_emulator(host.architecture).kvm and nested_kvm_enabled()
-
-    survey = survey_site(inventory, runner, select_nodes(inventory, options.names), has_nested_kvm)
+    survey = survey_site(inventory, runner, select_nodes(inventory, options.names))
     layout, memory = lay_out(inventory, survey), share_memory(survey.hosts, available_mib())
     machines = {}
     for name, host in survey.hosts.items():
+        qemu, nested = find_emulator(host.architecture), survey.originals[name].runs_vms
+        if nested and qemu.kvm and not nested_kvm_enabled():
+            report(f"{name} is emulated, because this computer's KVM has nesting switched off")
+            qemu = replace(qemu, kvm=False)
         plan = Plan(
             host=host,
-            emulator=find_emulator(host.architecture),
+            emulator=qemu,
             devices=hardware.Devices(),  # they depend on the boot sectors, which are read later
             memory_mib=memory[name],
             cpus=Resources().cpus,
             boot_files=options.boot_files,
-            nested=survey.originals[name].has_kvm and has_nested_kvm(host),
+            nested=nested,
         )
         if host.architecture == emulator.ARM:
             generic_kernel.root_device(host)

@@ -38,7 +38,7 @@ class TwinPower:
         """Let the twins reboot by themselves from now on, as real machines do."""
         for host in self._machines:
             with self._machine(host) as machine:
-                machine.execute("set-action", reboot="reset")
+                machine.allow_reboots()
 
     def supports(self, host: str) -> bool:
         """Return whether the host has a twin."""
@@ -65,8 +65,8 @@ class TwinPower:
         with self._machine(host) as machine:
             self._cancel_timer(host)
             if self.state(host) == "off":
+                machine.allow_reboots()
                 machine.restart()
-                machine.execute("set-action", reboot="reset")
                 self._links[host].is_on = True
 
     def power_cycle(self, host: str) -> None:

@@ -18,19 +18,21 @@ from blackstart.faults.running_guests import RunningGuest, list_running_guests
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.read import READ_S
 from blackstart.hoststate.readers import reader_for
+from blackstart.hoststate.subjects.workloads import VIRTUAL_MACHINE
 from blackstart.model.guest_ids import declared_guest
 from blackstart.model.guest_tools import TOOLS
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import AT_ONCE
 from blackstart.twin.blame.lacks import remote_mounts
 from blackstart.twin.blame.usage import Usage, read_usage
+from blackstart.twin.emulator import ARM
 from blackstart.twin.host import SECTIONS as HARDWARE
 from blackstart.twin.host import Host, describe
 from blackstart.twin.site.lans import Ip
 
 _EXTRAS = (sections.shell_section("extras", 30, sections.ShellFile(__file__)("extras")),)
 NO_LOGIN = "the inventory has no ssh login for it"
-NO_NESTED_KVM = "it is a virtual machine, and this computer has no nested KVM"
+NO_NESTED_KVM = "it is a virtual machine, and an arm64 twin has no KVM"
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +57,13 @@ class Original:
     guests: Mapping[str, RunningGuest] = field(default_factory=dict)
     usage: Usage = field(default_factory=Usage)
 
+    @property
+    def runs_vms(self) -> bool:
+        """Whether its twin needs KVM, too. An emulated twin has AMD's SVM for that."""
+        guests = self.state.guests.value or ()
+        is_listed = any(TOOLS[it.tool].kind != "lxc" for it in self.guests.values())
+        return self.has_kvm and (is_listed or any(it.startswith(VIRTUAL_MACHINE) for it in guests))
+
 
 @dataclass(frozen=True, slots=True)
 class Survey:
@@ -72,12 +81,7 @@ class Survey:
         return {name: it.host for name, it in self.originals.items() if it.host is not None}
 
 
-def survey_site(
-    inventory: Inventory,
-    runner: CommandRunner,
-    nodes: Sequence[str],
-    has_nested_kvm: Callable[[Host], bool],
-) -> Survey:
+def survey_site(inventory: Inventory, runner: CommandRunner, nodes: Sequence[str]) -> Survey:
     """Read the nodes and their guests. Raises ``Unproven`` if no node can have a twin."""
     missing = {name: NO_LOGIN for name in nodes if inventory.ssh_of(name) is None}
     readers = {it: partial(_read_node, inventory, runner, it) for it in nodes if it not in missing}
@@ -87,7 +91,7 @@ def survey_site(
         raise Unproven(f"no machine of {inventory.site} can have a twin: {reasons}")
     for node, original in list(originals.items()):
         assert original.host is not None
-        if original.has_kvm and not has_nested_kvm(original.host):
+        if original.has_kvm and original.host.architecture == ARM:
             guests = original.guests.items()
             containers = {name: it for name, it in guests if TOOLS[it.tool].kind == "lxc"}
             missing |= {name: NO_NESTED_KVM for name, _ in guests if name not in containers}

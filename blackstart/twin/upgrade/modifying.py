@@ -44,7 +44,7 @@ class ModifyingTrial(Trial):
         if not self.suites:
             return []
         self.stage = "running the testinfra suites"
-        known = Hosts.from_inventory(self._settings.inventory, [self.name])
+        known = Hosts.from_inventory(self.settings.inventory, [self.name])
         aliases = {alias: name for alias, name in known.aliases.items() if name == self.name}
         hosts = Hosts(aliases, known.defaults)
         with self._session() as session:

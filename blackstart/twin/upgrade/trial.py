@@ -71,7 +71,7 @@ class UpgradeTrial(ModifyingTrial):
 
     def _install(self, before: Sequence[Loss]) -> bool:
         """Upgrade the twin, and report whether it should reboot."""
-        budget_s = self._settings.inventory.rehearse.upgrade_budget
+        budget_s = self.settings.inventory.rehearse.upgrade_budget
         with self._session() as session:
             if self.release:
                 switch_release(session, self.release, paced(budget_s) * session.slowness)
