@@ -63,6 +63,7 @@ INTEGRATION = (
     "tests/unit/plugin/test_engine.py",
     "tests/unit/drivers/test_mqtt.py",
     "tests/unit/twin/test_machine.py",
+    "tests/unit/twin/guests/test_sibling.py",
     "tests/unit/twin/site/test_sandbox.py",
     "tests/unit/twin/change/test_isolation.py",
     "tests/unit/twin/frozen/test_btrfs.py",

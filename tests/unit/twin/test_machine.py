@@ -48,12 +48,11 @@ def test_a_write_goes_to_the_overlay_and_not_to_the_host(booted, image):
     assert nodes["nbd"] is True
 
 
-def test_a_read_from_the_overlay_counts_as_progress(qemu, image):
+def test_read_from_the_overlay_counts_as_boot_progress(qemu, image):
     """After an upgrade, the kernel and the initrd are in the overlay and not on the host."""
 
     def has_read_again():
-        if machine.has_stopped():  # SeaBIOS resets once more after a reset
-            machine.restart()
+        assert not machine.has_stopped()  # although SeaBIOS resets once more after a reset
         return machine.bytes_read() > before
 
     with cache_of(image) as cache, Machine(parts.plan(qemu, parts.host()), cache) as machine:
@@ -64,14 +63,14 @@ def test_a_read_from_the_overlay_counts_as_progress(qemu, image):
         assert cache.served == from_host
 
 
-def test_the_console_is_read_from_the_screen(booted):
+def test_grub_rescue_prompt_on_the_screen_is_detected(booted):
     console = Console(booted)
     console.read()
     assert console.dead_end().text == "GRUB stops in its rescue shell"
     assert screen.to_png(console.screenshot).startswith(b"\x89PNG")
 
 
-def test_frames_end_in_this_process(booted):
+def test_qemu_holds_only_socket_pairs_and_files_without_a_name(booted):
     booted.execute("announce-self", initial=10, max=10, rounds=1, step=10)
     wait_until(lambda: booted.network.frames)
     process = Path(f"/proc/{booted.process.pid}")
@@ -173,7 +172,7 @@ def is_running(pid):
 
 
 @pytest.mark.parametrize("stage", ["reading", "starting", "booting", "written"])
-def test_nothing_remains_after_sigkill(qemu, image, tmp_path, stage):
+def test_twin_leaves_no_process_or_file_after_sigkill(qemu, image, tmp_path, stage):
     environment = {**os.environ, "TMPDIR": str(tmp_path), "HOME": str(tmp_path)}
     with subprocess.Popen(
         [sys.executable, "-c", KILLED, stage, str(image), *qemu.command],

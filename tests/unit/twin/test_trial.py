@@ -16,6 +16,7 @@ from blackstart.model.observed import Observed
 from blackstart.twin import boot, console, trial
 from blackstart.twin.emulator import OLDEST, Emulator
 from blackstart.twin.findings import findings, summary
+from blackstart.twin.guests import survey
 from blackstart.twin.loss import BOOTS, COMPLETE, DATA, GUESTS, PORTS, SERVICES, UNCHANGED, UNITS
 from blackstart.twin.resources import Resources
 from tests.unit.twin import parts, states
@@ -86,7 +87,7 @@ class ScriptedTwin:
 
 @pytest.fixture
 def run(monkeypatch, tmp_path):
-    def run(twin, host=HEALTHY, **keys):
+    def run(twin, host=HEALTHY, boot_guests=None, **keys):
         cache = SimpleNamespace(close=list, refresh=list, used={}, fetched=0, is_waiting=False)
         for owner, name, value in (
             *((module, "time", twin) for module in (boot, console, trial)),
@@ -103,7 +104,9 @@ def run(monkeypatch, tmp_path):
             monkeypatch.setattr(owner, name, value)
         inventory = Inventory.model_validate(states.SITE | keys)
         qemu = Emulator(("qemu",), OLDEST, kvm=True)
-        settings = trial.Settings(inventory, lambda _: qemu, tmp_path, Resources(8192))
+        settings = trial.Settings(
+            inventory, lambda _: qemu, tmp_path, Resources(8192), boot_guests=boot_guests
+        )
         target = SshTarget(parts.ADDRESS, 22, "root", tmp_path / "key", tmp_path / "known_hosts")
         result = trial.Trial("nas", target, twin, settings)
         result.run()
@@ -116,7 +119,7 @@ def checks(found, verdict):
     return [it.check for it in found if it.verdict == verdict]
 
 
-def test_healthy_twin_is_go_and_says_what_was_compared(run):
+def test_healthy_twin_is_go_and_its_summary_counts_what_was_compared(run):
     result, found = run(ScriptedTwin(lambda _: HEALTHY))
     assert (decision(found), result.boots) == ("go", ["power cut", "reboot"])
     assert "2 units, 1 port" in summary(result)
@@ -125,12 +128,12 @@ def test_healthy_twin_is_go_and_says_what_was_compared(run):
     assert DATA not in checks(found, "pass")  # this host's data was not read
 
 
-def test_lost_service_is_one_finding_and_its_consequences_do_not_pass(run):
+def test_failed_unit_is_one_failure_and_its_port_and_page_do_not_pass(run):
     result, found = run(ScriptedTwin(lambda _: BROKEN))
     assert (decision(found), result.boots) == ("no-go", ["power cut", "power cut"])
     assert checks(found, "fail") == [UNITS]
     assert not {PORTS, SERVICES} & {*checks(found, "pass")}
-    assert "came back" not in summary(result)
+    assert "4 of 7 came back; 3 did not" in summary(result)
 
 
 def test_service_that_fails_within_the_hold_time_is_no_go(run):
@@ -146,7 +149,8 @@ def test_service_may_warm_up_for_longer_than_the_hold_time(run, ready_s, word):
     assert sum(last for _, last in twin.reads) == len(result.boots)
 
 
-def test_each_running_virtual_machine_is_unproven_and_can_be_accepted_alone(run):
+def test_virtual_machine_of_another_manager_is_unproven_and_can_be_accepted_alone(run, monkeypatch):
+    monkeypatch.setattr(survey, "read", lambda *_: survey.Survey())
     running = Observed(source="test", value=("virtual machine mail", "virtual machine web"))
     host = HEALTHY.model_copy(update={"guests": running})
     twin = HEALTHY.model_copy(update={"guests": Observed(source="test", value=())})
@@ -173,12 +177,12 @@ def test_aborted_trial_is_reported_as_unproven(run):
     assert "did not finish; unproven, because the host has rebooted" in finding.problem
 
 
-def test_difference_that_may_be_intended_is_a_warning(run):
+def test_changed_sysctl_in_the_twin_is_a_warning_and_stays_go(run):
     _, found = run(ScriptedTwin(lambda _: snapshot(sysctls={"vm/swappiness": "60"})))
     assert (decision(found), checks(found, "fail")) == ("go", [UNCHANGED])
 
 
-def test_twin_is_read_over_its_own_network_with_the_inventorys_limits(run):
+def test_requests_use_the_twins_network_and_skip_the_excluded_ports(run):
     twin = ScriptedTwin(lambda _: HEALTHY)
     result, _ = run(twin, compare={"exclude_ports": [9100]})
     used = {(it.outside.transport, it.options.exclude_ports) for it, _ in twin.reads}

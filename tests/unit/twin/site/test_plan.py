@@ -163,27 +163,30 @@ def test_twins_that_do_not_fit_are_refused(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("host_has_kvm", "nested", "left_out"),
-    [(True, False, True), (True, True, False), (False, False, False)],
+    ("host_has_kvm", "architecture", "left_out"),
+    [(True, "aarch64", True), (True, "x86_64", False), (False, "aarch64", False)],
 )
 def test_a_virtual_machine_runs_in_a_twin_unless_it_would_lose_kvm(
-    monkeypatch, host_has_kvm, nested, left_out
+    monkeypatch, host_has_kvm, architecture, left_out
 ):
     known = home.originals()
     guests = {**known["hv"].guests, "web": replace(known["hv"].guests["web"], tool="virsh")}
-    known["hv"] = replace(known["hv"], guests=guests, has_kvm=host_has_kvm)
+    host = replace(known["hv"].host, architecture=architecture)
+    known["hv"] = replace(known["hv"], host=host, guests=guests, has_kvm=host_has_kvm)
     monkeypatch.setattr(survey, "_read_node", lambda _inventory, _runner, name: known[name])
     monkeypatch.setattr(survey, "_read_system", lambda _inventory, _runner, name: known[name])
-    found = survey.survey_site(HOME, None, ["hv"], lambda _host: nested)
+    found = survey.survey_site(HOME, None, ["hv"])
     assert found.missing == ({"web": survey.NO_NESTED_KVM} if left_out else {})
     assert ("web" in found.originals["hv"].guests) is not left_out
     assert "infra" in found.originals
+    if architecture == "x86_64":
+        assert found.originals["hv"].runs_vms
 
 
 def test_a_site_without_any_login_has_no_twin():
     inventory = parse("site: a\ndomain: b\nssh: none\nnodes: {n: {address: 192.0.2.1}}", "a.yaml")
     with pytest.raises(Unproven, match="n: the inventory has no ssh login"):
-        survey.survey_site(inventory, None, ["n"], lambda _host: False)
+        survey.survey_site(inventory, None, ["n"])
 
 
 @pytest.mark.parametrize(("setting", "enabled"), [("Y\n", True), ("1\n", True), ("N\n", False)])

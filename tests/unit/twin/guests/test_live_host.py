@@ -1,0 +1,68 @@
+"""What is read from a live hypervisor about its guests."""
+
+import json
+import re
+from ipaddress import IPv4Interface
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.drivers import sections
+from blackstart.drivers.sections import Answer, ShellFile
+from blackstart.model.comparing import Comparing
+from blackstart.twin.guests import answers, images, survey
+from blackstart.twin.guests.answers import Presence
+from tests.unit.collect.shell_text import commands
+from tests.unit.twin.guests.definitions import MAC, libvirt_vm
+
+READ_ONLY = re.compile(
+    r"(\[|:|continue|echo|exit|printf|read|grep|tail|lsblk|command -v)( .*)?"
+    r"|sed -n?E (\$hide|s/[^/]*/[^/]*/p) \S+|systemctl is-active .*"
+    r"|pvesm path \S+|virsh -c \S+ vol-path .*|qemu-img info -U .*"
+    r"|(timeout 10 )?bash -c for it; do \(exec 3<>\S+ && echo \S+\) & done; wait .*"
+)
+
+
+@pytest.mark.parametrize("module", [survey, images, answers], ids=lambda it: it.__name__)
+def test_scripts_for_the_live_hypervisor_run_only_read_only_commands(module):
+    found = commands("".join(ShellFile(module.__file__).parts.values()))
+    assert [it.words for it in found if not READ_ONLY.fullmatch(" ".join(it.words))] == []
+    assert {file for it in found for file in it.written} <= {"/dev/null"}
+
+
+def read(monkeypatch, neighbour_state, opened, **options):
+    scripts = []
+    lines = {
+        "addresses": [json.dumps([{"addr_info": [{"local": "192.0.2.10", "prefixlen": 25}]}])],
+        "neighbours": [
+            json.dumps([{"dst": "192.0.2.20", "lladdr": MAC, "state": [neighbour_state]}])
+        ],
+        "connect": opened,
+    }
+
+    def run(_runner, _host, wanted, **_):
+        scripts.extend(it.line for it in wanted)
+        return {it.name: Answer(tuple(lines.get(it.name, ()))) for it in wanted}
+
+    monkeypatch.setattr(answers, "sections", SimpleNamespace(**{**vars(sections), "run": run}))
+    found = answers.read(None, "hv", [libvirt_vm()], {MAC: "192.0.2.20"}, Comparing(**options))
+    return found["web"].presences, "".join(scripts)
+
+
+def test_guest_is_expected_at_the_address_and_ports_that_answer_now(monkeypatch):
+    presences, _ = read(monkeypatch, "REACHABLE", ["192.0.2.20/80"])
+    assert presences == (Presence(MAC, IPv4Interface("192.0.2.20/25"), (80,), "192.0.2.10"),)
+
+
+def test_declared_address_that_does_not_answer_now_is_not_expected(monkeypatch):
+    assert read(monkeypatch, "FAILED", [])[0] == ()
+
+
+def test_excluded_port_of_a_guest_gets_no_connection(monkeypatch):
+    _, scripts = read(monkeypatch, "REACHABLE", [], exclude_ports=[445])
+    assert "192.0.2.20/80" in scripts
+    assert "/445" not in scripts
+
+
+def test_guest_gets_no_connection_when_requests_are_switched_off(monkeypatch):
+    assert "192.0.2.20/" not in read(monkeypatch, "REACHABLE", [], requests=False)[1]
