@@ -57,8 +57,8 @@ class LocalMachine(Machine):
     ) -> list[str]:
         arguments = super()._arguments(monitor, serial, exports)
         at = arguments.index("-blockdev") + 1
-        backing = {"driver": "file", "filename": str(self.disk), "read-only": True}
-        arguments[at] = json.dumps(json.loads(arguments[at]) | {"backing": backing})
+        local = {"driver": "file", "filename": str(self.disk), "read-only": True}
+        arguments[at] = json.dumps({"node-name": json.loads(arguments[at])["node-name"], **local})
         return arguments
 
 

@@ -14,7 +14,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -147,18 +147,29 @@ class Machine:
         self._inherited.append(file.fileno())
         return file.fileno()
 
-    def _backing(self, chain: Chain, theirs: ExitStack) -> dict[str, Any] | None:
-        """Describe a read-only image. Each layer is explicit, so QEMU opens no file by its name."""
-        if not chain:
-            return None
-        (index, image_format), *rest = chain
-        export = theirs.enter_context(nbd.export(self.cache, index))
-        server = {"type": "fd", "str": str(self._inherit(export))}
-        file = {"driver": "nbd", "server": server, "read-only": True}
-        if image_format == "raw":
-            return file
-        backing = self._backing(rest, theirs)
-        return {"driver": image_format, "read-only": True, "file": file, "backing": backing}
+    def _block_nodes(
+        self, name: str, chain: Chain, top: IO[bytes], theirs: ExitStack
+    ) -> Iterator[dict[str, Any]]:
+        """Yield the read-only layers of a disk from the lowest, and then its overlay.
+
+        Each names the node below it. QEMU would otherwise open the file that a qcow2 header names.
+        """
+        below = None
+        for depth, (index, image_format) in enumerate(reversed(chain)):
+            export = theirs.enter_context(nbd.export(self.cache, index))
+            server = {"type": "fd", "str": str(self._inherit(export))}
+            node = {"driver": "nbd", "server": server, "read-only": True}
+            if image_format != "raw":
+                node = {"driver": image_format, "read-only": True, "file": node, "backing": below}
+            below = f"{name}-layer{depth}"
+            yield {"node-name": below, **node}
+        yield {
+            "node-name": name,
+            "driver": "qcow2",
+            "cache": {"no-flush": True},
+            "file": {"driver": "file", "filename": _path(self._inherit(top)), "locking": "off"},
+            "backing": below,
+        }
 
     def _copy(self, index: int) -> BinaryIO:
         """Return a whole file of the cache as a file without a name."""
@@ -187,18 +198,8 @@ class Machine:
             *("-serial", "chardev:serial"),
         ]
         for (name, chain), file in zip(plan.nodes.items(), self.overlays, strict=True):
-            node = {
-                "node-name": name,
-                "driver": "qcow2",
-                "cache": {"no-flush": True},
-                "file": {
-                    "driver": "file",
-                    "filename": _path(self._inherit(file)),
-                    "locking": "off",
-                },
-                "backing": self._backing(chain, theirs),
-            }
-            arguments += ["-blockdev", json.dumps(node)]
+            for node in self._block_nodes(name, chain, file, theirs):
+                arguments += ["-blockdev", json.dumps(node)]
         for index, end in enumerate(self.network.nic_sockets.values()):
             arguments += ["-netdev", f"socket,id=net{index},fd={self._inherit(end)}"]
         if plan.firmware is not None:
