@@ -250,6 +250,17 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
         )
 
 
+def sibling(result: dict[str, Any]) -> Iterator[str]:
+    """Describe the boot of a guest's twin."""
+    local, remote = result["local_s"], result["twin_s"]
+    yield "The guest is the demo machine as a qcow2 image with a backing file, served by an sshd"
+    yield f"with a round trip of 1 ms; {result['emulator']}. Its own sshd answered after {remote} s"
+    yield f"in a twin, and after {local} s when QEMU opened a local copy"
+    yield f"(medians; rounds: {result['rounds']})."
+    what = f"at most 1.3 times the local boot (measured: {remote / local:.2f})"
+    yield goal(what, remote <= 1.3 * local, "see above")
+
+
 def host_state(result: dict[str, Any]) -> Iterator[str]:
     """Describe the cost of reading one host's state."""
     yield "The host is a Debian 12 home server in a container, read over ssh. Each added port is a"
@@ -279,6 +290,7 @@ SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
     "analysis": ("Boot graph of large sites", analysis),
     "forecast": ("Forecast of an outage", forecast),
     "twin": ("Booting a twin", twin),
+    "sibling": ("Booting a guest's twin", sibling),
 }
 
 
