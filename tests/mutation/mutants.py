@@ -7,6 +7,7 @@ import hashlib
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -18,12 +19,13 @@ from tests.mutation.scope import AREAS
 from tests.suites import ROOT
 
 # Left out: replacements that only raise TypeError, such as << for +, and "is" for "==".
-OPERATORS = re.compile(
+_SELECTED = re.compile(
     r"core/(AddNot|ExceptionReplacer|NumberReplacer|ZeroIterationForLoop|Replace\w+With\w+"
     r"|ReplaceUnaryOperator_Delete_\w+"
     r"|ReplaceBinaryOperator_(Add_Sub|Sub_Add|Mul_Div|Div_Mul|BitOr_BitAnd|BitAnd_BitOr)"
     r"|ReplaceComparisonOperator_(Eq_NotEq|NotEq_Eq|Is_IsNot|IsNot_Is|[LG]tE?_[LG]tE?))"
 )
+OPERATORS = {it: get_operator(it)() for it in sorted(operator_names()) if _SELECTED.fullmatch(it)}
 SOURCES = {
     file: area
     for area, patterns in AREAS.items()
@@ -53,49 +55,72 @@ def draw(seed: int) -> Iterator[Mutant]:
     def rank(value: object) -> bytes:
         return hashlib.sha256(f"{seed} {value}".encode()).digest()
 
-    places = {key: it for file in SOURCES for key, it in _places(file).items()}
-    for key in sorted(places, key=rank):
-        file, function, first, line, operator, occurrence = min(
-            places[key], key=lambda it: rank((key, it[4], places[key].index(it)))
-        )
-        original = file.read_text()
-        source = mutate_code(original, get_operator(operator)(), occurrence)
-        try:
-            ast.parse(source)
-        except SyntaxError:  # For example, "not" before an assignment expression.
-            continue
-        changed = source.splitlines()[line - 1].strip()
-        name = f"{file.relative_to(ROOT / 'blackstart')}::{function}+{line - first}: {changed}"
-        yield Mutant(file, function, line, _statement(original, line), source, name)
-
-
-def _places(file: Path) -> dict[tuple, list[tuple]]:
-    """Return the possible mutations of each position in the function bodies of a file."""
-    source = file.read_text()
-    tree = ast.parse(source)
-    functions = {
-        line: (name, node.lineno)
-        for name, node in _functions(tree)
-        for line in range(node.body[0].lineno, node.end_lineno + 1)
-    }
-    annotations = [
-        ((it.lineno, it.col_offset), (it.end_lineno, it.end_col_offset))
-        for node in ast.walk(tree)
-        if (it := getattr(node, "annotation", None) or getattr(node, "returns", None))
-    ]
-    operators = {it: get_operator(it)() for it in operator_names() if OPERATORS.fullmatch(it)}
-    occurrences = Counter()
     places = defaultdict(list)
-    for node in ast_nodes(get_ast(source)):
-        for operator in sorted(operators):
-            for start, _ in operators[operator].mutation_positions(node):
-                line, column = start
-                if line in functions and not any(a <= start < b for a, b in annotations):
-                    name, first = functions[line]
-                    key = (str(file.relative_to(ROOT)), name, line - first, column, node.type)
-                    places[key].append((file, name, first, line, operator, occurrences[operator]))
-                occurrences[operator] += 1
-    return places
+    for file in SOURCES:
+        source = file.read_text()
+        for name, node in _functions(ast.parse(source)):
+            function = _Function(file, name, node, source.splitlines(keepends=True))
+            for position, operator, occurrence in function.mutations():
+                key = (str(file.relative_to(ROOT)), name, *position)
+                places[key].append((function, operator, occurrence))
+    for key in sorted(places, key=rank):
+        _, (function, operator, occurrence) = min(
+            enumerate(places[key]), key=lambda it: rank((key, it[1][1], it[0]))
+        )
+        with suppress(SyntaxError):  # For example, "not" before an assignment expression.
+            yield function.mutate(key[2], operator, occurrence)
+
+
+@dataclass(frozen=True)
+class _Function:
+    """A function or method, with the lines of its file."""
+
+    file: Path
+    name: str
+    node: ast.FunctionDef
+    lines: list[str]
+
+    @property
+    def text(self) -> str:
+        """Return the function as a module in which it starts on the second line."""
+        body = "".join(self.lines[self.node.lineno - 1 : self.node.end_lineno])
+        return ("class _:\n" if self.node.col_offset else "\n") + body
+
+    def mutations(self) -> Iterator[tuple[tuple[int, int, str], str, int]]:
+        """Yield the position, operator and occurrence of each mutation of the body."""
+        first = self.node.lineno
+        annotations = [
+            ((it.lineno, it.col_offset), (it.end_lineno, it.end_col_offset))
+            for node in ast.walk(self.node)
+            if (it := getattr(node, "annotation", None) or getattr(node, "returns", None))
+        ]
+        occurrences = Counter()
+        for node in ast_nodes(get_ast(self.text)):
+            for name, operator in OPERATORS.items():
+                for (row, column), _ in operator.mutation_positions(node):
+                    line = first + row - 2
+                    is_annotation = any(a <= (line, column) < b for a, b in annotations)
+                    if line >= self.node.body[0].lineno and not is_annotation:
+                        yield (line - first, column, node.type), name, occurrences[name]
+                    occurrences[name] += 1
+
+    def mutate(self, offset: int, operator: str, occurrence: int) -> Mutant:
+        """Apply a mutation. Raise ``SyntaxError`` if the result does not compile."""
+        text = mutate_code(self.text, OPERATORS[operator], occurrence)
+        ast.parse(text)
+        changed, line = text.splitlines(keepends=True)[1:], self.node.lineno + offset
+        before, after = self.lines[: self.node.lineno - 1], self.lines[self.node.end_lineno :]
+        nodes = (it for it in ast.walk(self.node) if isinstance(it, ast.stmt))
+        spans = (range(it.lineno, it.end_lineno + 1) for it in nodes)
+        path = self.file.relative_to(ROOT / "blackstart")
+        return Mutant(
+            file=self.file,
+            function=self.name,
+            line=line,
+            statement=min((it for it in spans if line in it), key=len),
+            source="".join([*before, *changed, *after]),
+            name=f"{path}::{self.name}+{offset}: {' '.join(changed[offset].split())}",
+        )
 
 
 def _functions(parent: ast.AST, prefix: str = "") -> Iterator[tuple[str, ast.FunctionDef]]:
@@ -104,10 +129,3 @@ def _functions(parent: ast.AST, prefix: str = "") -> Iterator[tuple[str, ast.Fun
             yield from _functions(node, f"{prefix}{node.name}.")
         elif isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             yield f"{prefix}{node.name}", node
-
-
-def _statement(source: str, line: int) -> range:
-    """Return the lines of the innermost statement that contains a line."""
-    nodes = (it for it in ast.walk(ast.parse(source)) if isinstance(it, ast.stmt))
-    spans = (range(it.lineno, it.end_lineno + 1) for it in nodes)
-    return min((it for it in spans if line in it), key=len)

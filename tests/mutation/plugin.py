@@ -39,8 +39,8 @@ KILLERS = CACHE / "killers.json"
 EQUIVALENT = tomllib.loads(Path(__file__).with_name("equivalent.toml").read_text())
 BUDGET_S = 8.0
 """The processor time of the tests for one mutant. It survives if they all pass."""
-TIMEOUT_S = 600.0
-"""The wall time of one fork."""
+TIMEOUT_S = 240.0
+"""The wall time of the tests for one mutant."""
 REQUIRED_PERCENT = 95
 
 
@@ -54,7 +54,8 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     files = (it for pattern in scope.TESTS for it in sorted((ROOT / "tests").glob(pattern)))
-    config.args = [str(it) for it in files]
+    if config.args_source is not pytest.Config.ArgsSource.ARGS:
+        config.args = [str(it) for it in files]
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -223,11 +224,16 @@ def _coverage_of(path: Path, items: list) -> list[dict]:
         cached = json.loads(file.read_text())
         if cached["digest"] == digest(cached["records"]):
             return cached["records"]
-    records, status = _in_fork(_trace, items)
+    records, status = _in_fork(_trace, items, timeout_s=None)
     if status != 0:
         pytest.exit(f"cannot measure the coverage of {path}", returncode=1)
     file.write_text(json.dumps({"digest": digest(records), "records": records}))
     return records
+
+
+def _processor_s() -> float:
+    times = os.times()
+    return time.process_time() + times.children_user + times.children_system
 
 
 def _trace(report, items):
@@ -238,10 +244,9 @@ def _trace(report, items):
     tracer.start()
     for number, (item, following) in enumerate(zip_longest(items, items[1:])):
         tracer.switch_context(str(number))
-        began, processor = time.monotonic(), time.process_time()
+        began = _processor_s()
         failed = _fails(item, following)
-        # A quarter of the wall time accounts for child processes, even on a busy computer.
-        seconds = max(time.process_time() - processor, (time.monotonic() - began) / 4)
+        seconds = _processor_s() - began
         results.append(
             {"test": item.nodeid, "failed": failed, "seconds": seconds, "lines": defaultdict(list)}
         )
@@ -256,7 +261,7 @@ def _trace(report, items):
         report(result)
 
 
-def _in_fork(function: Callable, *arguments) -> tuple[list, int]:
+def _in_fork(function: Callable, *arguments, timeout_s=TIMEOUT_S) -> tuple[list, int]:
     """Call a function in a fork; return the values that it reported, and its wait status."""
     with tempfile.TemporaryFile() as file:
         if (child := os.fork()) == 0:
@@ -272,7 +277,7 @@ def _in_fork(function: Callable, *arguments) -> tuple[list, int]:
                 os._exit(2)
         try:
             handle = os.pidfd_open(child)
-            select.select([handle], [], [], TIMEOUT_S)
+            select.select([handle], [], [], timeout_s)
             os.close(handle)
         finally:
             with suppress(ProcessLookupError):  # Also ends what a failed test has left running.
