@@ -129,7 +129,7 @@ def _tally(trial: Trial) -> str:
     is_unproven: dict[object, bool] = {}
     for loss in (it for it in trial.losses if it.check in CLAIMS):
         problems = filter(None, (loss.problem, *loss.consequences))
-        keys: list[object] = [it.key for it in problems if it.part in _COUNTED]
+        keys: list[object] = [it.key for it in problems if it.part in _COUNTED and it.subject]
         for key in keys or [loss.key] * (loss.check == GUESTS):
             is_unproven[key] = is_unproven.get(key, True) and loss.lack is not None
     if trial.assessment is None or not is_unproven:

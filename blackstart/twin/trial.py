@@ -162,7 +162,7 @@ class Trial:
             self._try()
             self.logged_in, self.assessment = self.last.logged_in, self.last.assessment
             if REBOOTS in self.compared:
-                self.expected.live.remember(self.losses, self.expected.baseline.state)
+                self.expected.live.remember(self.losses, self.assessment)
             self._try_change()
             self.losses += [*self.guests.gaps(self.losses), *self._differences()]
             self.store_blocks(cache, self.name)

@@ -20,6 +20,8 @@ from blackstart.twin.loss import NO_HARDWARE, NO_NAS, NO_NETWORK, Lack
 
 LAST_WORDS = 3
 """How many of a service's last messages may state why it ended."""
+QUICK_EXIT_S = 30.0
+"""A service that runs for longer before it fails may have outlasted an earlier twin's test."""
 _OWN_FAULT = re.compile(
     r"Address already in use|EADDRINUSE|No space left on device|Read-only file system"
     r"|syntax ?error|parse error|unknown (directive|keyword|option)|unrecogni[sz]ed option"
@@ -105,7 +107,10 @@ class Case:
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """One dependency, with the verb for "the twin cannot ..." and the observation behind it."""
+    """One dependency, with the verb for "the twin cannot ..." and the observation behind it.
+
+    The ``machines`` of a lookup are its name, followed by the addresses that the host finds.
+    """
 
     kind: Lack
     verb: str
@@ -135,9 +140,17 @@ def rule(case: Case, around: Surroundings) -> Ruling:
     names = join_first_names((it.name for it in needs), 3)
     if fault := own_fault(case.log):
         return Ruling(None, (f"it lacks {names} in the twin, but it ended with: {fault}",))
-    if not (needs := [it for it in needs if it.name not in case.harmless]):
+    if not (needs := [it for it in needs if not _was_harmless(it, case)]):
         return Ruling(None, (f"it came back in an earlier twin, which also lacked {names}",))
     return Ruling(describe(needs), tuple(f"{it.name}: {it.basis}" for it in needs[:8]))
+
+
+def _was_harmless(need: Need, case: Case) -> bool:
+    """Return whether the service came back in an earlier twin, which also lacked this."""
+    if case.status is not None and (case.status.lifetime_s or 0) > QUICK_EXIT_S:
+        return False
+    peers = [str(it) for it in case.held.peers if it.address in need.machines[1:]]
+    return all(it in case.harmless for it in peers or [need.name])
 
 
 def describe(needs: Sequence[Need]) -> Missing:
@@ -180,7 +193,9 @@ def _configured(case: Case, around: Surroundings) -> Iterator[Need]:
     if case.status is None or case.status.result != "not created":
         return
     basis = "the container is configured with it, and could not be created"
-    yield from (device_need(it, basis) for it in case.status.devices if it in around.devices)
+    for path in case.status.devices:  # a directory, such as /dev/dri, stands for its devices
+        if any(is_below(it, path) for it in around.devices):
+            yield device_need(path, basis)
     if case.status.wants_gpu:
         yield device_need("a GPU", basis)
 

@@ -85,6 +85,9 @@ _HARDWARE_HELPERS = re.compile(
     r"|systemd-(backlight@.*|rfkill|pcr\w+|tpm2\S*|boot-random-seed))\.(service|socket)"
 )
 _TIMED_OUT = re.compile(r"timed out|a read hangs|within its timeout|statement timeout")
+_RUNNING_JOB = re.compile(r"\d+ +(\S+) +\S+ +running")
+_JOBS = ("units", "mounts")
+"""The parts of a state whose items systemd starts during the boot."""
 _PROCESSES = ("units", "user_units", "containers", "podman")
 """The parts of a state whose items can be started again."""
 
@@ -160,12 +163,17 @@ class Examiner:
                     pending=loss.pending and not self._has_exited(own),
                 )
             )
-        result = inherit_lacks([*earlier, *explained], needs, self.before)
+        observed = [
+            key
+            for key, group in behind.items()
+            if group and all(self._inquiry.has_packets_of(suspects[it]) for it in group)
+        ]
+        result = inherit_lacks([*earlier, *explained], needs, self.before, observed)
         for loss in result:
             runs = (self._inquiry.runs.get(it) for it in behind.get(loss.key, ()))
             if loss.final and any(it and it.restarted for it in runs):
                 self._restarted[loss.key] = loss
-        return result
+        return [it for it in result if not _waits_for_lost_units(it, lines.get(it.key, ()), result)]
 
     def _services(self, loss: Loss) -> list[Service]:
         """Return the services whose dependencies could explain a loss."""
@@ -175,7 +183,8 @@ class Examiner:
         if loss.fix and loss.check != CONTAINERS:  # it is disabled, or was started by hand
             return []
         is_open = problem.part in (*_PROCESSES, "ports") or may_need_backend(problem, self.before)
-        return services_behind(problem, self.before) if is_open else []
+        sockets = self._inquiry.live.usage.sockets
+        return services_behind(problem, self.before, sockets) if is_open else []
 
     def _read(
         self, losses: Sequence[Loss], services: Sequence[Service], runner: CommandRunner, name: str
@@ -204,7 +213,9 @@ class Examiner:
             return SH("guest", NAME=shlex.quote(loss.subject))
         if owner := owner_of(loss.problem) if loss.problem else loss.unit:
             return logs.log_script(owner, self.before)
-        return "systemctl list-jobs --no-legend | grep running" if loss.check == UNITS else ""
+        return (
+            "systemctl list-jobs --no-legend --full | grep running" if loss.check == UNITS else ""
+        )
 
     def _local_needs(
         self,
@@ -318,6 +329,15 @@ def _has_stopped(loss: Loss, status: Status | None) -> bool:
     if loss.problem is None or loss.problem.part not in _PROCESSES:
         return status is not None and not status.is_running
     return status is None or not status.is_up or status.restarts > 0
+
+
+def _waits_for_lost_units(loss: Loss, jobs: Sequence[str], losses: Sequence[Loss]) -> bool:
+    """Return whether a loss is an unfinished boot whose running jobs all have their own losses."""
+    if loss.problem is None or loss.problem.key != "units" or not loss.pending or loss.lack:
+        return False
+    running = {match[1] for it in jobs if (match := _RUNNING_JOB.fullmatch(it))}
+    problems = (problem for it in losses for problem in (it.problem, *it.consequences) if problem)
+    return bool(running) and running <= {owner_of(it) for it in problems if it.part in _JOBS}
 
 
 def clean(line: str) -> str:

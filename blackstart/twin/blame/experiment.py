@@ -30,7 +30,6 @@ LIMIT_S = paced(45.0)
 WATCH_S = paced(35.0)
 """How long a running service is watched: longer than the usual interval between two attempts."""
 POLL_S = 2.0
-MOST_ALONE = 6
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,12 +103,13 @@ class Experiment:
             for it in restarted
             if _is_unclear(runs[it.service]) and not self.explains(runs[it.service])
         ]
-        alone = unclear[:MOST_ALONE] if len(subjects) > 1 else []
-        for subject in alone:
-            runs |= self._round([subject], restarted)
         for subject in restarted if len(subjects) > 1 else ():
-            if subject not in unclear:
-                runs[subject.service] = replace(runs[subject.service], followed=frozenset())
+            if subject in unclear:
+                runs |= self._round([subject], restarted)
+            else:
+                runs[subject.service] = replace(
+                    runs[subject.service], followed=frozenset(), dropped=frozenset()
+                )
         self._restore(restarted, runs)
         return runs
 

@@ -5,6 +5,7 @@
 command -v perl >/dev/null || exit 0
 rm -rf @DIRECTORY@ && mkdir -m 755 @DIRECTORY@ && cd @DIRECTORY@ || exit
 # Before Linux 5.11, BPF maps count as locked memory.
+# shellcheck disable=SC3045 # dash, bash and BusyBox have it
 ulimit -l unlimited 2>/dev/null
 : >output
 { setsid perl -e @PROGRAM@ -- @DIRECTORY@ @ARGUMENTS@; echo exited; } >>output 2>/dev/null &

@@ -161,13 +161,20 @@ class Inquiry:
             addresses = {**self.around.addresses, **self.live.resolve(names)}
             self.around = replace(self.around, addresses=addresses)
 
+    def has_packets_of(self, suspect: Suspect) -> bool:
+        """Return whether all of a service's packets were recorded."""
+        run, status = self.runs.get(suspect.service), suspect.status
+        return bool(run and run.traffic is not None and status and not status.runs_containers)
+
     def local_needs(self, service: Service) -> set[str]:
         """Return the units and containers of the same host that a service asked for in vain."""
         run = self.runs.get(service)
         if run is None or run.traffic is None or run.recovered:
             return set()
         listeners = self.before.ports.value.listeners if self.before.ports.value else {}
-        local = [it for it in run.traffic.peers if not self.around.is_outside(it.address)]
+        # A service that keeps running may have given up before it was watched.
+        peers = run.traffic.peers | (frozenset() if run.restarted else self._held(service).peers)
+        local = [it for it in peers if not self.around.is_outside(it.address)]
         ports = {f"{it.port}/tcp" for it in local}
         needs = {listeners[it].unit for it in ports if it in listeners}
         names = {it.name for it in run.traffic.lookups} | {it.address for it in local}

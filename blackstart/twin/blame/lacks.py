@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS, is_below
+from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.model import HostState, Mount, Question
 from blackstart.twin.host import Host
@@ -38,6 +39,7 @@ _NETWORK_DAEMONS = re.compile(
 """Matches the units that add rules and change sysctls when they start."""
 _SERVER_ERROR = re.compile(r"^5\d\d|, then 5\d\d|SERVFAIL|timed out")
 _MISSING_CONTENT = re.compile(r"(^|, then )40[34]|^\d{3}.* (with|to) ")
+_UNIX_SOCKET = re.compile(r"unix[:/]/*(?:var/(?=run/)|(?<=/))([^:|]+)")
 _LOOPBACK_PORT = re.compile(r"(localhost|127\.[\d.]+|\[::1\])?:\d")
 
 
@@ -100,6 +102,13 @@ def upstreams_of(problem: Problem, before: HostState) -> list[str]:
     return [it.strip("[]") for it in hosts]
 
 
+def upstream_sockets(problem: Problem, before: HostState) -> list[str]:
+    """Return the Unix sockets to which a proxy passes the request of a lost answer."""
+    question = _question(problem, before)
+    found = map(_UNIX_SOCKET.match, question.upstreams if question else ())
+    return [f"/{it[1]}" for it in found if it]
+
+
 def server_of(mount: Mount) -> str:
     """Return the host name or address in the source of a network mount, or nothing."""
     match = re.match(r"(?://)?(?:[^/@]*@)?(?:\[([^]]+)\]|([^/:]+))[:/]", mount.source)
@@ -160,12 +169,18 @@ def _lack_of_network(
 
 
 def inherit_lacks(
-    losses: Sequence[Loss], requires: Mapping[tuple[str, str], Collection[str]], before: HostState
+    losses: Sequence[Loss],
+    requires: Mapping[tuple[str, str], Collection[str]],
+    before: HostState,
+    observed: Collection[tuple[str, str]] = (),
 ) -> list[Loss]:
     """Pass the lack of a unit or container on to what needs it.
 
-    ``requires`` has the units and the keys of containers for each ``Loss.key``.
+    ``requires`` has the units and the keys of containers for each ``Loss.key``. A server error
+    may also follow from any other of them, unless its backend's packets were ``observed``. Then it
+    may only follow from a database, because no packet shows the use of a Unix socket.
     """
+    databases = {it.owner for it in (before.databases.value or {}).values()}
 
     def needs(loss: Loss, other: Loss) -> bool:
         if (other.unit or other.subject) in requires[loss.key]:
@@ -174,6 +189,8 @@ def inherit_lacks(
             return False
         if loss.check == RULES or loss.subject.startswith("rule "):
             return loss.problem.part != "wireguard" and bool(_NETWORK_DAEMONS.match(other.unit))
+        if loss.key in observed and not (other.problem and owner_of(other.problem) in databases):
+            return False
         return not other.unit.endswith(".mount") and may_need_backend(loss.problem, before)
 
     result = list(losses)

@@ -8,10 +8,11 @@ from functools import partial
 from pathlib import Path
 
 from blackstart.drivers.base import CommandRunner
+from blackstart.hoststate.assessment import Assessment
 from blackstart.hoststate.model import HostState
 from blackstart.twin.blame import history
 from blackstart.twin.blame.lacks import remote_mounts
-from blackstart.twin.blame.services import services_affected_by
+from blackstart.twin.blame.services import services_behind
 from blackstart.twin.blame.usage import Usage, read_usage, resolve
 from blackstart.twin.loss import Loss
 
@@ -41,10 +42,13 @@ class LiveHost:
         """Return what each service has come back without."""
         return history.load(self.record) if self.record else {}
 
-    def remember(self, losses: Sequence[Loss], state: HostState) -> None:
-        """Record the services that had no loss in any boot of a twin."""
+    def remember(self, losses: Sequence[Loss], last: Assessment | None) -> None:
+        """Record the services that had no loss in any boot of a twin, not even a tolerated one."""
         # A loss without a problem, such as a stuck boot, may have hidden those of services.
         is_complete = all(it.problem or (it.lack and it.lack.minor) for it in losses)
-        if self.record and self.usage.held and is_complete:
-            lost = {it.holder for loss in losses for it in services_affected_by(loss, state)}
-            history.save(self.record, self.usage, lost)
+        if not (self.record and self.usage.held and last and is_complete):
+            return
+        problems = [it for loss in losses for it in (loss.problem, *loss.consequences) if it]
+        problems += (it for it, _ in last.tolerated)
+        lost = (services_behind(it, last.before, self.usage.sockets) for it in problems)
+        history.save(self.record, self.usage, {it.holder for group in lost for it in group})

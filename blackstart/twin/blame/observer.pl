@@ -85,7 +85,9 @@ sub drain {
         my ($from, $to, $flags) = unpack 'nnx9C', $payload;
         next if $protocol == 6 and not $flags & 2;
         my $port = $protocol != 6 && $protocol != 17 ? 0 : $tag & 1 ? $to : $from;
-        my $question = $protocol == 17 && $port == 53 ? substr $payload, 10 : '';
+        # Docker redirects the queries for its resolver to a random port.
+        my $is_dns = $port == 53 || ($tag & 1 && substr($addresses, 4) eq "\x7f\0\0\x0b");
+        my $question = $protocol == 17 && $is_dns ? substr $payload, 10 : '';
         next if $seen{"$tag $protocol $addresses $port $question"}++ or $count{$tag}++ > $MOST_PACKETS;
         printf "packet %d %d %s\n", $tag >> 1, $tag & 1, unpack 'H*', $packet;
     }

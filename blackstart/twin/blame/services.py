@@ -16,8 +16,7 @@ from blackstart.drivers import sections
 from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.model import HostState
-from blackstart.twin.blame.lacks import servers_behind
-from blackstart.twin.loss import Loss
+from blackstart.twin.blame.lacks import servers_behind, upstream_sockets
 
 SH = sections.ShellFile(__file__)
 _COMMANDS = ("ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost")
@@ -61,14 +60,21 @@ class Service:
         if self.user:
             systemctl += f" --user -M {shlex.quote(f'{self.user}@')}"
         if verb == "stop":
-            return f"{systemctl} stop -- {name}"
+            # The units that depend on this one keep running.
+            return f"{systemctl} stop --job-mode=ignore-dependencies -- {name}"
         return f"{systemctl} reset-failed -- {name}; {systemctl} start --no-block -- {name}"
 
 
-def services_behind(problem: Problem, before: HostState) -> list[Service]:
-    """Return the services that may have caused a problem; for a proxy, its local upstreams."""
+def services_behind(
+    problem: Problem, before: HostState, sockets: Mapping[str, str]
+) -> list[Service]:
+    """Return the services that may have caused a problem; for a proxy, its local upstreams.
+
+    ``sockets`` has the unit that listens on each Unix socket.
+    """
     user = problem.subject.partition("/")[0] if problem.part == "user_units" else ""
     owners = servers_behind(problem, before) if problem.part == "answers" else {owner_of(problem)}
+    owners |= {sockets[it] for it in upstream_sockets(problem, before) if it in sockets}
     found = []
     for owner in sorted(owners):
         key = owner.removeprefix("container ")
@@ -80,12 +86,6 @@ def services_behind(problem: Problem, before: HostState) -> list[Service]:
         elif owner.endswith(".service"):
             found.append(Service(owner, user=user))
     return found
-
-
-def services_affected_by(loss: Loss, before: HostState) -> list[Service]:
-    """Return the services behind a loss and behind its consequences."""
-    problems = filter(None, (loss.problem, *loss.consequences))
-    return [service for it in problems for service in services_behind(it, before)]
 
 
 @dataclass(frozen=True, slots=True)

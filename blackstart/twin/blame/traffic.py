@@ -16,6 +16,8 @@ from blackstart.twin.blame.usage import Peer
 from blackstart.twin.packets import ICMP, ICMPV6, IPV4, IPV6, TCP, UDP, Packet
 
 DNS_PORT = 53
+_DOCKER_RESOLVER = "127.0.0.11"
+"""Docker redirects the queries for this address to a random port before they are recorded."""
 _ECHO = {(ICMP, 8), (ICMP, 0), (ICMPV6, 128), (ICMPV6, 129)}
 _SYN, _ACK = 0x02, 0x10
 _HOST_NAME = re.compile(r"\w[\w.-]*", re.ASCII)
@@ -53,7 +55,8 @@ def failed_traffic(packets: Iterable[tuple[bool, bytes]]) -> Traffic:
         packet = Packet.parse(IPV4 if data[:1] < b"\x50" else IPV6, data)
         if packet is None or (peer := _remote_end(packet, is_outgoing=is_outgoing)) is None:
             continue
-        if (packet.protocol, peer.port) != (UDP, DNS_PORT):
+        is_dns = peer.port == DNS_PORT or peer.address == _DOCKER_RESOLVER
+        if packet.protocol != UDP or not is_dns:
             (asked if is_outgoing else answered).add(peer)
         elif (lookup := _question(packet.payload[8:], peer.address)) is None:
             continue

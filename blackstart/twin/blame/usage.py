@@ -61,12 +61,14 @@ class Usage:
         cgroups: The control group of each container, with ``{id}`` in place of its ID.
         devices: Each path of a hardware device, mapped to the device's number.
         entries: The paths directly below the network mounts.
+        sockets: The unit that listens on each Unix socket, also by the links to it in /run.
     """
 
     held: Mapping[str, Held] = field(default_factory=dict)
     cgroups: Mapping[str, str] = field(default_factory=dict)
     devices: Mapping[str, str] = field(default_factory=dict)
     entries: frozenset[str] = frozenset()
+    sockets: Mapping[str, str] = field(default_factory=dict)
 
 
 def usage_sections(mounts: Sequence[str]) -> list[sections.Section]:
@@ -95,7 +97,7 @@ def read_usage(runner: CommandRunner, name: str, mounts: Sequence[str]) -> Usage
 
 def parse_usage(lines: Sequence[str]) -> Usage:
     """Build the usage from the output of ``usage_sections``."""
-    names = dict(it.partition(" ")[::2] for it in with_prefix("container", lines))
+    names = dict(_pairs("container", lines))
     owners, cgroups = {}, {}
     for match in filter(None, (re.fullmatch(r"/proc/(\d+)/cgroup:0::(.*)", it) for it in lines)):
         container = _CONTAINER_ID.search(match[2])
@@ -107,8 +109,9 @@ def parse_usage(lines: Sequence[str]) -> Usage:
             owners[match[1]] = units[-1]
     devices, peers = hardware_devices(lines), dict(_outgoing_connections(lines))
     held: defaultdict[str, Held] = defaultdict(Held)
-    for link in with_prefix("link", lines):
-        path, _, target = link.partition(" ")
+    sockets: dict[str, str] = {}
+    listening = _listening_sockets(lines)
+    for path, target in _pairs("link", lines):
         if (holder := owners.get(path.removeprefix("/proc/").partition("/")[0])) is None:
             continue
         if target in devices:
@@ -116,9 +119,11 @@ def parse_usage(lines: Sequence[str]) -> Usage:
             held[holder] |= Held(devices=frozenset(aliases))
         elif target in peers:
             held[holder] |= Held(peers=frozenset({peers[target]}))
+        elif target in listening and holder.endswith(".service"):
+            sockets |= dict.fromkeys(listening[target], holder)
         elif not target.startswith(("/dev/", "socket:")):
             held[holder] |= Held(files=frozenset({target}))
-    return Usage(dict(held), cgroups, devices, frozenset(with_prefix("entry", lines)))
+    return Usage(dict(held), cgroups, devices, frozenset(with_prefix("entry", lines)), sockets)
 
 
 def with_prefix(word: str, lines: Iterable[str]) -> Iterator[str]:
@@ -133,11 +138,26 @@ def hardware_devices(lines: Sequence[str]) -> dict[str, str]:
         for it in with_prefix("virtual", lines)
         if re.fullmatch(r"\d+:\d+", it)
     }
-    pairs = (it.partition(" ") for it in with_prefix("device", lines))
-    numbers = {path: number for number, _, path in pairs if not _NOT_HARDWARE.fullmatch(path)}
+    pairs = _pairs("device", lines)
+    numbers = {path: number for number, path in pairs if not _NOT_HARDWARE.fullmatch(path)}
     virtual -= {number for path, number in numbers.items() if _VIRTUAL_HARDWARE.fullmatch(path)}
     devices = {path: number for path, number in numbers.items() if number not in virtual}
     return devices | {path: path for path in with_prefix("disk", lines)}
+
+
+def _listening_sockets(lines: Sequence[str]) -> dict[str, set[str]]:
+    """Return the paths of each listening Unix socket, by its name in /proc/PID/fd."""
+    files = {path: file for file, path in _pairs("socket", lines)}
+    paths = {inode: it.replace("/var/run/", "/run/") for inode, it in _pairs("listens", lines)}
+    return {
+        f"socket:[{inode}]": {path, *(it for it in files if files[it] == files.get(path))}
+        for inode, path in paths.items()
+    }
+
+
+def _pairs(word: str, lines: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yield the second word and the rest of each line that begins with a word."""
+    return (it.partition(" ")[::2] for it in with_prefix(word, lines))
 
 
 def _outgoing_connections(lines: Sequence[str]) -> Iterator[tuple[str, Peer]]:

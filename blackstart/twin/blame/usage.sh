@@ -12,6 +12,10 @@ done
 grep -sH '^0::' /proc/[0-9]*/cgroup
 find /proc/[0-9]*/fd /proc/[0-9]*/cwd /proc/[0-9]*/exe -maxdepth 1 \
     \( -lname '/dev/*' -o -lname 'socket:*' @MOUNTS@ \) -printf 'link %p %l\n' 2>/dev/null
+grep -F ' 00010000 ' /proc/net/unix | while read -r _ _ _ _ _ _ inode path; do
+    printf 'listens %s %s\n' "$inode" "$path"
+done
+find /run -xdev -maxdepth 3 -xtype s -exec stat -c 'socket %d:%i %n' -L {} + 2>/dev/null
 # Each network namespace has its own table of sockets.
 find /proc/[0-9]*/ns/net -printf '%l %h\n' 2>/dev/null | {
     seen=''
