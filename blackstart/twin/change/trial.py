@@ -167,7 +167,7 @@ class ChangeTrial(ModifyingTrial):
             self.compared.add(APPLIES)
             return True
         output = "\n".join(diagnosis.lines_of(run)[-diagnosis.LAST_LINES :])
-        lack = loss.lack or attribution.lack_of_script(output, earlier, self.machine.plan)
+        lack = loss.lack or attribution.lack_of_script(output, earlier, self.machine.plan, ())
         self.losses.append(replace(loss, lack=lack))
         return run.has_reached_twin
 
