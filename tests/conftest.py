@@ -17,6 +17,7 @@ import pytest
 from execnet import XSpec
 
 from blackstart.runtime import redaction
+from blackstart.runtime.invocation import repeating_options
 from tests import fast_disk, fast_metadata, preloaded, programs, reach, suites, untimed  # noqa: F401
 from tests.skips import Skips
 
@@ -141,7 +142,8 @@ def _each_file(request: pytest.FixtureRequest) -> Iterator[None]:
     if request.config.option.map:
         reach.begin(request.path)
     secrets = set(redaction._known)
-    with pytest.MonkeyPatch.context() as patched:
+    # A command that is invoked without its group, and fails to parse, leaves its options behind.
+    with pytest.MonkeyPatch.context() as patched, repeating_options():
         # Each host of a .look file is a tree of files that lives for milliseconds.
         if fast_disk.MEMORY and request.path.parent.name in {"looks", "sites"}:
             request.getfixturevalue("tmp_path_factory").getbasetemp()  # stays where it is

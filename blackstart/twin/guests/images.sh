@@ -2,8 +2,8 @@
 # These parts run on the live hypervisor, and only read.
 
 #: image
-source=@SOURCE@
-case @MANAGER@:$source in
+manager=@MANAGER@ source=@SOURCE@
+case $manager:$source in
 *:/*) path=$source ;;
 proxmox:*) path=$(pvesm path "$source") || exit ;;
 *) path=$(virsh -c qemu:///system vol-path --pool "${source%%/*}" --vol "${source#*/}") || exit ;;

@@ -9,7 +9,6 @@ from functools import cache, partial
 from pathlib import Path
 from urllib.parse import quote
 
-from blackstart.connect.access import ssh_targets
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.errors import DriverError, Unproven
 from blackstart.hoststate.subjects.workloads import VIRTUAL_MACHINE
@@ -76,7 +75,7 @@ def _boot(node: Trial, disks: Sibling, live: answers.Answers) -> Sequence[Loss]:
     macs = {it.mac for it in disks.vm.nics}
     name = next((key for key, it in inventory.guests.items() if it.mac.lower() in macs), None)
     if name is not None and inventory.ssh_of(name) is not None:
-        trial = _TrialWithLogin(node, disks, name, ssh_targets(inventory)[name])
+        trial = _TrialWithLogin(node, disks, name, node.runner.target(name))
         trial.run()
         if trial.boots:
             return [_with_screenshot(it, trial.screenshot) for it in trial.losses]

@@ -43,6 +43,8 @@ FROM_PROGRAMS = {
     "drivers/libvirt/domains.py": {"virsh dumpxml": "pool"},
     "monitoring/watch/fingerprint.py": {"dpkg-query": _DPKG_STATES},
     "rehearsal/upgrade_model.py": {"dpkg-query": _DPKG_STATES, "apt log": "dpkg", "sed": "file"},
+    "twin/blame/experiment.py": {"observer.pl": "end watching"},
+    "twin/change/runs.py": {"the poll script of a twin's jobs": "ended lost"},
     "twin/host.py": {"/etc/resolv.conf": "nameserver", "lsblk": "nvme"},
     "upgrades/collect_guest.py": {"dpkg-query": _DPKG_STATES, "docker compose config": "services"},
     "upgrades/package_plan.py": {
