@@ -20,7 +20,7 @@ from blackstart.model.hosting import docker_hosts, has_guests, maas_hosts
 from blackstart.model.inventory import Guest, Inventory, NfsMount, Node
 from blackstart.model.mount_answer import PORTS, MountState
 from blackstart.model.practice_ups import Course
-from blackstart.model.subjects import guest_hosting_subject
+from blackstart.model.subjects import MAAS_API, guest_hosting_subject
 from blackstart.model.undo import Undo
 from blackstart.safety.deadman import TICK_S as LOOKS_EVERY_S
 from blackstart.simulation.clock import BEGAN_AT, TICK_S, SimulatedClock
@@ -188,7 +188,8 @@ class World:
             yield from SERVING["nfs"]
         if name in docker_hosts(self.inventory):
             yield from SERVING["compose"]
-        if name in maas_hosts(self.inventory):
+        has_maas_url = self.inventory.maas is not None and self.host_of_subject(MAAS_API) == name
+        if has_maas_url or name in maas_hosts(self.inventory):
             yield PART_OF["named.service"]
         if "lease-renewal" in node.may_break:
             yield CLIENT
