@@ -48,7 +48,8 @@ def failure_of(run: Run, change: Change, name: str, new_ports: Collection[int]) 
     if run.exit_code:
         last = lines[-LAST_LINES:]
         text, cause = f"{what} exits with status {run.exit_code}", _cause(last)
-        lack = _lack("\n".join(last), change, new_ports)
+        # The twin's network sees a script's attempts, so its output alone does not excuse it.
+        lack = _lack("\n".join(last), change, new_ports, is_observed=change.script is not None)
     else:
         # A script without `set -e` goes on after a failed download, which the host would not have.
         cause = next(filter(_is_offline, lines), "")
@@ -66,7 +67,9 @@ def _is_offline(text: str) -> bool:
     return bool(found) or NOT_A_SOURCE in text
 
 
-def _lack(output: str, change: Change, new_ports: Collection[int]) -> Lack | None:
+def _lack(
+    output: str, change: Change, new_ports: Collection[int], *, is_observed: bool = False
+) -> Lack | None:
     is_offline = upgrade_model.NO_NETWORK.search(output)
     ports = [it for it in sorted(new_ports) if re.search(rf"\b{it}\b", output)]
     limit = f"; limit Ansible with --limit ${VARIABLE}" * ("UNREACHABLE!" in output)
@@ -80,7 +83,10 @@ def _lack(output: str, change: Change, new_ports: Collection[int]) -> Lack | Non
             is_offline and _PULLS_AN_IMAGE.search(output),
             "the twin cannot pull an image; add --download-image, and use the local image",
         ),
-        (is_offline, f"the change can reach only the twin, and no other machine{limit}"),
+        (
+            is_offline and not is_observed,
+            f"the change can reach only the twin, and no other machine{limit}",
+        ),
         (
             change.command and _LOGIN_FAILS.search(output),
             "the command's own login failed, and it cannot ask for a password",

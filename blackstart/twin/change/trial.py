@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, closing, suppress
 from dataclasses import replace
@@ -94,15 +95,17 @@ class ChangeTrial(ModifyingTrial):
         with self._session() as session:
             apt = self._download(session)
             before = effects.read(session)
+            unanswered = Counter(self.machine.network.unanswered)
             try:
                 self._apply(session, before, apt)
+                dropped = Counter(self.machine.network.unanswered) - unanswered
                 self._await_login()
                 try:
                     self._read_effects(session, before)
                 except DriverError:  # its last step may have begun a shutdown
                     self._await_login()
                     self._read_effects(session, before)
-                if not self._judge_run(earlier, before):
+                if not self._judge_run(earlier, before, dropped):
                     return
                 self._check = KEEPS
                 running = self._compare_running()
@@ -155,8 +158,11 @@ class ChangeTrial(ModifyingTrial):
                 )
         self.downloaded += (it for it in (apt.fetched if apt else ()) if it.endswith(".deb"))
 
-    def _judge_run(self, earlier: Sequence[Loss], before: HostState) -> bool:
-        """Record whether the change succeeded, and report whether it has touched the twin."""
+    def _judge_run(self, earlier: Sequence[Loss], before: HostState, dropped: Counter[str]) -> bool:
+        """Record whether the change succeeded, and report whether it has touched the twin.
+
+        ``dropped`` has the addresses that the twin tried in vain to reach during the change.
+        """
         run = self.run_of_change
         assert run is not None
         if run.exit_code is None and not self._has_rebooted_itself:
@@ -167,7 +173,7 @@ class ChangeTrial(ModifyingTrial):
             self.compared.add(APPLIES)
             return True
         output = "\n".join(diagnosis.lines_of(run)[-diagnosis.LAST_LINES :])
-        lack = loss.lack or attribution.lack_of_script(output, earlier, self.machine.plan, ())
+        lack = loss.lack or attribution.lack_of_script(output, earlier, self.machine.plan, dropped)
         self.losses.append(replace(loss, lack=lack))
         return run.has_reached_twin
 

@@ -3,6 +3,7 @@
 from collections import deque
 from contextlib import nullcontext
 from dataclasses import replace
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -38,6 +39,7 @@ class Scripted(module.ChangeTrial):
     def __init__(self, before, changed, boots, run, **script):
         settings = SimpleNamespace(inventory=Inventory.model_validate(SITE))
         change = Change(command="ansible-playbook site.yml", timeout_s=script.get("timeout_s"))
+        change = script.get("change", change)
         super().__init__("nas", None, None, settings, change=change, echo=print)
         self.state, self.changed, self.later, self.run = before, changed, list(boots), run
         self.script, self.stopped = script, ""
@@ -46,7 +48,7 @@ class Scripted(module.ChangeTrial):
         self.losses = list(self.last.losses)
         self.machine = SimpleNamespace(
             plan=parts.plan(Emulator(("qemu",), OLDEST, kvm=True), parts.host()),
-            network=None,
+            network=parts.link(*script.get("dropped_before", ())),
             has_stopped=lambda: bool(self.stopped),
             restart=lambda: setattr(self, "stopped", ""),
             shutdown_reason=script.get("stops"),
@@ -64,6 +66,7 @@ class Scripted(module.ChangeTrial):
 
     def _start(self, *_):
         self.state, self.stopped = self.changed, self.script.get("stops")
+        self.machine.network.unanswered.update(self.script.get("dropped", ()))
         return nullcontext(self.run)
 
     def _log_in(self):
@@ -218,6 +221,22 @@ def test_failed_change_is_unproven_if_only_a_twin_would_fail(try_change, run, ve
     trial = try_change(HEALTHY, HEALTHY, run=run)
     assert verdicts(trial) == PASSES | {APPLIES: verdict}
     assert text in problems(trial)
+
+
+@pytest.mark.parametrize(
+    ("output", "dropped", "verdict"),
+    [
+        ("connect: No route to host", ["192.0.2.50"], Verdict.UNPROVEN),
+        ("connect: No route to host", [], Verdict.FAIL),
+        ("cp: cannot stat 'x'", ["192.0.2.50"], Verdict.FAIL),
+    ],
+)
+def test_failed_script_needs_a_network_error_and_frames_dropped_while_it_ran(
+    try_change, output, dropped, verdict
+):
+    script = {"change": Change(script=Path("harden.sh")), "dropped_before": ["192.0.2.50"]}
+    trial = try_change(HEALTHY, HEALTHY, run=ended(1, output), dropped=dropped, **script)
+    assert verdicts(trial) == PASSES | {APPLIES: verdict}
 
 
 def test_refused_connection_to_a_new_port_suggests_the_option(try_change):
