@@ -120,7 +120,8 @@ class TwinSession:
             display.print("warning", f"{_describe(name, loss)}; it was started by hand in the twin")
         for name, loss in result.lacking:
             self._left_out.append(_describe(name, loss))
-            if loss.lack is None or loss.lack.minor or is_accepted(twins, name):
+            is_covered = is_accepted(twins, name, item=loss.subject)
+            if loss.lack is None or loss.lack.minor or (is_covered and not loss.lack.transient):
                 display.print("left out", self._left_out[-1])
             else:
                 self._unproven.append(self._left_out[-1])

@@ -30,7 +30,7 @@ from blackstart.twin.blame.decision import kind_of
 from blackstart.twin.blame.examiner import Examiner
 from blackstart.twin.blame.live import LiveHost
 from blackstart.twin.frozen import CONSENT as SNAPSHOTS
-from blackstart.twin.judge import WARM_UP_S, may_warm_up
+from blackstart.twin.judge import WARM_UP_S, excuse_late, may_warm_up
 from blackstart.twin.loss import (
     COMPLETE,
     GUESTS,
@@ -39,7 +39,6 @@ from blackstart.twin.loss import (
     NETWORK,
     NO_NAS,
     NO_NETWORK,
-    SLOW,
     UNITS,
     Lack,
     Loss,
@@ -78,9 +77,10 @@ class FirstBoot:
     is_usable: bool = True
 
 
-def is_accepted(twins: Twins, machine: str, check: str = COMPLETE) -> bool:
-    """Report whether the inventory's ``accept:`` covers a check on a machine today."""
-    today, accepted = datetime.now(UTC).date(), twins.plan.real.accept
+def is_accepted(twins: Twins, machine: str, check: str = COMPLETE, item: str = "") -> bool:
+    """Report whether the inventory's ``accept:`` covers a check's item on a machine today."""
+    today = datetime.now(UTC).date()
+    accepted = (it for it in twins.plan.real.accept if it.item in (None, item))
     return any((it.check, it.target) == (check, machine) and today <= it.until for it in accepted)
 
 
@@ -155,7 +155,7 @@ class CatchUp:
             doubt = doubts.get(node_of(self._plan.inventory, name))
             is_excused = doubt and found.lack is None and found.check in (GUESTS, LOGIN)
             loss = replace(found, lack=doubt) if is_excused else found
-            if loss.lack is None and not is_accepted(self._twins, name, loss.check):
+            if loss.lack is None and not is_accepted(self._twins, name, loss.check, loss.subject):
                 result.failures.append((name, loss))
             else:
                 result.lacking.append((name, loss))
@@ -275,7 +275,7 @@ class CatchUp:
         explained = examiner.explain(losses, self._site.runner, name)
         found = (self._without_false_lack(name, loss) for loss in explained)
         found = (self._with_name_dependency(name, loss) for loss in found)
-        return [replace(it, lack=it.lack or SLOW) if it.pending else it for it in found]
+        return [excuse_late(it, slow=False) for it in found]
 
     def _with_name_dependency(self, name: str, loss: Loss) -> Loss:
         """Add to the cause of a lost mount that it needs DNS, which its log rarely says."""

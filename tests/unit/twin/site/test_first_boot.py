@@ -19,6 +19,7 @@ from blackstart.plugin.display import DISPLAY
 from blackstart.reports.drill.twin_drills import read_twin_drills
 from blackstart.runtime.directories import TWIN_DRILLS
 from blackstart.safety.deadman import DeadMen
+from blackstart.twin.blame.usage import Held, Usage
 from blackstart.twin.loss import BOOTS, SLOW, UNITS, Loss
 from blackstart.twin.site import catch_up, first_boot, reader_process
 from blackstart.twin.site.running import Twins
@@ -137,8 +138,8 @@ def without_budgets(plan):
     return replace(plan, inventory=plan.inventory.model_copy(update={"guests": guests}))
 
 
-def accepting(check, target):
-    entry = Acceptance(check=check, target=target, reason="known", until=date.max)
+def accepting(check, target, item=None):
+    entry = Acceptance(check=check, target=target, item=item, reason="known", until=date.max)
     return home.HOME.model_copy(update={"accept": (entry,)})
 
 
@@ -219,21 +220,24 @@ def test_the_timer_that_a_snapshot_has_copied_is_removed_from_the_twin(booted):
     assert "blackstart-deadman-twin-0a1b.timer" in removals[0][1]
 
 
-def test_the_driver_of_a_ups_is_unproven_and_not_restarted(booted):
-    unit = "nut-driver@ups.service"
+def with_lost_ups(booted):
+    """Return the plan of a site whose UPS driver holds a USB device, and fails in the twin."""
+    unit, device = "nut-driver@ups.service", "/dev/bus/usb/001/002"
     booted.broken["hv"] = states.snapshot({**states.UNITS, unit: states.FAILED}, mounts=home.MEDIA)
     real = states.snapshot({**states.UNITS, unit: states.RUNNING}, mounts=home.MEDIA)
-    assert booted.drill(with_hv(real)) == (True, Unproven.exit_code)
-    assert "the twin has no UPS" in booted.output
+    usage = Usage({unit: Held(frozenset({device}))}, devices={device: "bd:1"})
+    return home.plan(hv=replace(home.originals()["hv"], state=real, usage=usage))
+
+
+def test_the_driver_of_a_ups_is_unproven_and_not_restarted(booted):
+    assert booted.drill(with_lost_ups(booted)) == (True, Unproven.exit_code)
+    assert "the twin lacks /dev/bus/usb/001/002" in booted.output
     assert not [it for _, it in booted.commands if "systemctl start" in it]
 
 
 def test_a_unit_without_its_hardware_is_masked_before_the_rest_is_awaited(booted):
-    unit = "nut-driver@ups.service"
-    booted.broken["hv"] = states.snapshot({**states.UNITS, unit: states.FAILED}, mounts=home.MEDIA)
     booted.broken["guest web"], booted.fixes["blackstart-start-web"] = None, "guest web"
-    real = states.snapshot({**states.UNITS, unit: states.RUNNING}, mounts=home.MEDIA)
-    assert booted.drill(with_hv(real)) == (True, Unproven.exit_code)
+    assert booted.drill(with_lost_ups(booted)) == (True, Unproven.exit_code)
     changes = [it for _, it in booted.commands if "ln -sf" in it or "blackstart-start-web" in it]
     assert ["ln -sf" in it for it in changes] == [True, False]
 
@@ -330,3 +334,18 @@ def test_lost_answer_fails_the_first_boot_without_a_restart(booted):
 def test_drills_on_twins_keep_the_inventorys_compare_section():
     inventory = parse(f"{home.TEXT}compare: {{exclude_ports: [9100]}}\n", "home.yaml")
     assert home.plan(inventory).inventory.compare.exclude_ports == (9100,)
+
+
+@pytest.mark.parametrize(
+    ("item", "result"), [("nginx.service", (True, 0)), ("a.service", (False, 1))]
+)
+def test_accepted_item_hides_no_other_failed_unit(booted, item, result):
+    units = states.UNITS | {"nginx.service": states.FAILED}
+    booted.broken["hv"] = states.snapshot(units, mounts=home.MEDIA)
+    assert booted.drill(home.plan(accepting(UNITS, "hv", item))) == result
+
+
+def test_accepted_lack_hides_no_failure_that_one_boot_showed(booted):
+    booted.broken["hv"], booted.fixes["new"] = states.snapshot(), "hv"
+    plan = home.plan(accepting("twin_lacks_nothing", "hv"))
+    assert booted.drill(plan) == (True, Unproven.exit_code)
