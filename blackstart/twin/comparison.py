@@ -116,7 +116,8 @@ class Baseline:
         others = [
             it
             for it in cause.consequences
-            if it.part == cause.problem.part and self._lack(it, twin) != lack
+            if (it.part == cause.problem.part and self._lack(it, twin) != lack)
+            or (it.part == "units" and _PREVENTIVE_FIX.search(it.fix))  # it is also disabled
         ]
         yield Cause(cause.problem, tuple(it for it in cause.consequences if it not in others))
         for other in group_by_cause(others, self.state):

@@ -133,7 +133,9 @@ def rule(case: Case, around: Surroundings) -> Ruling:
         return Ruling()
     if case.run is not None and case.run.recovered:
         return Ruling(None, ("it stayed up when it was started again in the twin",))
-    found = [*_configured(case, around), *_reached_for(case, around)] or [*_held(case, around)]
+    found = [*_configured(case, around), *_reached_for(case, around)]
+    if all(_was_harmless(it, case) for it in found):
+        found += _held(case, around)
     needs = [*{it.name: it for it in found}.values()]
     if not needs:
         return Ruling(None, tuple(_why_not(case, around)))

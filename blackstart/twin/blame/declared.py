@@ -56,6 +56,11 @@ def needs_of_unit(
     for path in map(_path_of, sorted(it for it in required_units(lines) if it.endswith(".device"))):
         if path in around.devices or _WIRELESS.fullmatch(path):
             needs.append(device_need(path, "its unit requires this device"))
+    # Targets are not compared, so this one has no loss from which the unit could inherit.
+    if "remote-fs.target" in required_units(lines) and not has_failed:
+        needs += (
+            mount_need(it, "its unit requires remote-fs.target", around) for it in around.mounts
+        )
     if "ConditionResult=no" in lines:
         needs += _conditions(lines, around)
     return _ruling(needs)

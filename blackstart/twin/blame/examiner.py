@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -47,6 +47,7 @@ from blackstart.twin.screen import printable
 SH = sections.ShellFile(__file__)
 MOST_EXPLAINED = 40
 OTHER_PROCESSOR = Lack("the twin's processor lacks an instruction")
+NOT_EXAMINED = Lack("the service could not be examined in the twin", transient=True)
 
 _KERNEL_TROUBLE = (
     "EXT4-fs error|XFS .*([Cc]orrupt|Metadata)|BTRFS.*(error|critical)|JBD2: .*(Invalid|error)"
@@ -149,8 +150,10 @@ class Examiner:
         for loss in new:
             own = [suspects[it] for it in behind.get(loss.key, ())]
             ruling = self._rule(loss, lines[loss.key], log[loss.key], own, rulings)
+            # A disabled unit stays down on the host too, whatever else the twin lacks.
+            is_disabled = loss.check == UNITS and bool(loss.fix)
             needs[loss.key] = {
-                *declared.required_units(lines[loss.key]),
+                *(() if is_disabled else declared.required_units(lines[loss.key])),
                 *self._local_needs(loss, own, new, suspects),
             }
             evidence = (*log[loss.key][-EVIDENCE_LINES:], *map(clean, ruling.evidence))
@@ -159,7 +162,7 @@ class Examiner:
                     loss,
                     cause=self._cause(loss.problem, log[loss.key]),
                     evidence=(*evidence, *loss.evidence, *(kernel if general else ())),
-                    lack=ruling.lack or general,
+                    lack=ruling.lack or (None if is_disabled else general),
                     pending=loss.pending and not self._has_exited(own),
                 )
             )
@@ -169,6 +172,8 @@ class Examiner:
             if group and all(self._inquiry.has_packets_of(suspects[it]) for it in group)
         ]
         result = inherit_lacks([*earlier, *explained], needs, self.before, observed)
+        unread = (it for number, it in enumerate(new) if f"loss{number}" not in output)
+        result = _excuse_unexamined(result, {it.key for it in unread if self._services(it)})
         for loss in result:
             runs = (self._inquiry.runs.get(it) for it in behind.get(loss.key, ()))
             if loss.final and any(it and it.restarted for it in runs):
@@ -329,6 +334,15 @@ def _has_stopped(loss: Loss, status: Status | None) -> bool:
     if loss.problem is None or loss.problem.part not in _PROCESSES:
         return status is not None and not status.is_running
     return status is None or not status.is_up or status.restarts > 0
+
+
+def _excuse_unexamined(losses: list[Loss], unexamined: Collection[tuple[str, str]]) -> list[Loss]:
+    """Make the losses of unexamined services unproven, unless another loss is a failure."""
+    if any(not (it.lack or it.pending or it.key in unexamined) for it in losses):
+        return losses
+    return [
+        replace(it, lack=it.lack or NOT_EXAMINED) if it.key in unexamined else it for it in losses
+    ]
 
 
 def _waits_for_lost_units(loss: Loss, jobs: Sequence[str], losses: Sequence[Loss]) -> bool:

@@ -59,6 +59,8 @@ def findings_of(*losses, logged_in=True, kernel=None):
         seconds=61,
         kernel=kernel,
         assessment=None,
+        guests=None,
+        booted_guests=(),
         cache=SimpleNamespace(fetched=300 << 20),
     )
     return list(findings(trial, "blackstart verify nas --twin"))

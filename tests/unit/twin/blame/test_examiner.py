@@ -2,10 +2,12 @@
 
 import pytest
 
+from blackstart.errors import TimedOut
 from blackstart.hoststate.model import Listener, Unit
-from blackstart.twin.blame import history
+from blackstart.twin.blame import examiner, history
 from blackstart.twin.blame.usage import Held, Peer, Usage
 from blackstart.twin.judge import STILL_STARTING
+from blackstart.twin.loss import NO_NAS
 from tests.unit.twin.blame.twin import NAS, UP, Program, connect, look_up, reasons
 from tests.unit.twin.parts import GATEWAY
 from tests.unit.twin.states import DEAD, FAILED, RUNNING, baseline, snapshot
@@ -196,6 +198,89 @@ def test_unit_that_never_starts_is_unproven_only_if_it_requires_a_host_device(tw
     program = Program(status=status, shown=shown)
     losses = twin.explain({APP: program}, twin={"units": {APP: DEAD}}, devices=ZIGBEE)
     assert reasons(losses) == {APP: reason}
+
+
+NEVER_STARTED = {"ActiveState": "inactive", "InactiveExitTimestampMonotonic": 0}
+MEDIA = "mnt-media.mount"
+
+
+@pytest.mark.parametrize(
+    ("result", "host", "reason"),
+    [
+        ("success", {"mounts": NFS}, "the twin cannot mount /mnt/media"),
+        ("exit-code", {"mounts": NFS}, None),
+        ("success", {}, None),
+    ],
+    ids=["never started", "started and failed", "no network mount"],
+)
+def test_unit_that_requires_remote_fs_target_is_unproven_without_the_nas(
+    twin, result, host, reason
+):
+    program = Program(status=NEVER_STARTED, shown=f"Result={result}\nRequires=remote-fs.target\n")
+    losses = twin.explain({APP: program}, host, {"units": {APP: DEAD}})
+    assert reasons(losses)[APP] == reason
+
+
+@pytest.mark.parametrize("file", ["enabled", "disabled"])
+def test_unit_that_requires_a_missing_mount_still_fails_if_it_is_disabled(twin, file):
+    running = RUNNING.model_copy(update={"file": file, "requires": (MEDIA,)})
+    mounted = Unit(active="active", sub="mounted", file="generated")
+    host = {"units": {APP: running, MEDIA: mounted}, "mounts": NFS}
+    now = {"units": {APP: DEAD.model_copy(update={"file": file}), MEDIA: FAILED}}
+    program = Program(status=NEVER_STARTED, shown=f"Requires={MEDIA}\n")
+    failure = {APP: None} if file == "disabled" else {}
+    assert reasons(twin.explain({APP: program}, host, now)) == {MEDIA: NO_NAS.reason, **failure}
+
+
+@pytest.mark.parametrize(("file", "is_unproven"), [("enabled", True), ("disabled", False)])
+def test_lack_of_memory_does_not_excuse_a_disabled_unit(twin, file, is_unproven):
+    (twin.directory / "dmesg").write_text("#!/bin/sh\necho 'Out of memory: Killed process 7'\n")
+    now = {"units": {APP: DEAD.model_copy(update={"file": file})}}
+    (loss,) = twin.explain({APP: Program(status=NEVER_STARTED)}, twin=now)
+    assert (loss.lack is not None) == is_unproven
+
+
+# --- Boots that do not end, and twins that cannot be examined.
+
+STARTING = Unit(active="activating", sub="start-pre", file="enabled")
+WAITING = NEVER_STARTED | {"Job": 71}
+
+
+@pytest.mark.parametrize(
+    ("unit", "program", "job"),
+    [
+        (STARTING, Program(status={"ActiveState": "activating", "SubState": "start-pre"}), APP),
+        (DEAD, Program(status=WAITING, shown="After=remote-fs.target\n"), MEDIA),
+        (DEAD, Program(status=WAITING, shown="BindsTo=dev-zigbee.device\n"), "dev-zigbee.device"),
+    ],
+    ids=["polls for the mount", "ordered after the mount", "bound to a device"],
+)
+def test_boot_that_waits_for_an_absent_nas_or_device_has_no_failure(twin, unit, program, job):
+    (twin.directory / "jobs").write_text(f"70 {job} start running\n")
+    now = {"units": {APP: unit}, "state": "starting"}
+    found = reasons(twin.explain({APP: program}, {"mounts": NFS}, now, devices=ZIGBEE))
+    assert APP in found
+    assert all(found.values())
+
+
+def test_service_is_unproven_when_the_twin_does_not_answer_the_examiner(twin, monkeypatch):
+    def time_out(*_, **__):
+        raise TimedOut("nas: the command timed out")
+
+    monkeypatch.setattr(twin, "run", time_out)
+    (loss,) = twin.explain({APP: Program()})
+    assert loss.lack == examiner.NOT_EXAMINED
+
+
+@pytest.mark.parametrize(
+    ("packets", "lack"), [(connect(NAS, 1883), examiner.NOT_EXAMINED), ([], None)]
+)
+def test_service_beyond_the_limit_is_unproven_unless_an_examined_one_fails(
+    twin, monkeypatch, packets, lack
+):
+    monkeypatch.setattr(examiner, "MOST_EXPLAINED", 1)
+    _, last = twin.explain({APP: Program(packets=packets), "web.service": Program()})
+    assert (last.subject, last.lack) == ("web.service", lack)
 
 
 # --- Services that depend on each other.

@@ -66,7 +66,7 @@ PROGRAMS = {
 }
 
 
-def _packet(protocol, remote, payload, *, outgoing=True):
+def packet(protocol, remote, payload, *, outgoing=True):
     ends = [ip_address(it).packed for it in (parts.ADDRESS, remote)][:: 1 if outgoing else -1]
     header = struct.pack("!BxH5xB2x4s4s", 0x45, 20 + len(payload), protocol, *ends)
     return outgoing, header + payload
@@ -75,8 +75,8 @@ def _packet(protocol, remote, payload, *, outgoing=True):
 def connect(address, port, *, accepted=False):
     """Return the packets of a TCP handshake."""
     segment = struct.Struct("!HH8xBB6x").pack
-    syn = _packet(socket.IPPROTO_TCP, address, segment(40000, port, 0x50, 0x02))
-    reply = _packet(socket.IPPROTO_TCP, address, segment(port, 40000, 0x50, 0x12), outgoing=False)
+    syn = packet(socket.IPPROTO_TCP, address, segment(40000, port, 0x50, 0x02))
+    reply = packet(socket.IPPROTO_TCP, address, segment(port, 40000, 0x50, 0x12), outgoing=False)
     return [syn, reply] if accepted else [syn]
 
 
@@ -86,7 +86,7 @@ def look_up(name, reply=None, server=RESOLVER, port=53, kind="A"):
     def datagram(ports, message, **more):
         wire = message.to_wire()
         header = struct.pack("!HHH2x", *ports, 8 + len(wire))
-        return _packet(socket.IPPROTO_UDP, server, header + wire, **more)
+        return packet(socket.IPPROTO_UDP, server, header + wire, **more)
 
     query = dns.message.make_query(name, kind)
     response = dns.message.make_response(query)
@@ -183,7 +183,7 @@ class Twin:
             record,
         )
         plan = SimpleNamespace(
-            kernel=None, emulator=SimpleNamespace(kvm=True), memory_mib=64, host=parts.host()
+            kernel=None, emulator=SimpleNamespace(kvm=True), memory_mib=32, host=parts.host()
         )
         cache = SimpleNamespace(changed=list)
         machine = SimpleNamespace(plan=plan, network=parts.link(*dropped), cache=cache)

@@ -1,0 +1,74 @@
+"""How a service that could not be tested is reported and accepted."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.twin.findings import findings, summary
+from blackstart.twin.loss import CLAIMS, COMPLETE
+from tests.unit.twin.blame.twin import NAS, Program, connect
+from tests.unit.twin.states import FAILED, RUNNING, SITE, UNITS, baseline, snapshot
+from tests.unit.twin.test_verdict import decision
+
+NODES = SITE["nodes"] | {"broker": {"address": NAS}}
+MQTT, BACKUP, BROKEN = "mqtt.service", "backup.service", "broken.service"
+PROGRAMS = {
+    MQTT: Program(packets=connect(NAS, 1883)),
+    BACKUP: Program(packets=connect("203.0.113.5", 443)),
+    BROKEN: Program(),
+}
+
+
+def trial_of(twin, *names):
+    expected = baseline(snapshot(UNITS | dict.fromkeys(names, RUNNING)), nodes=NODES)
+    _, assessment = expected.compare(snapshot(UNITS | dict.fromkeys(names, FAILED), boot_id="twin"))
+    return SimpleNamespace(
+        name="nas",
+        losses=twin.explain({it: PROGRAMS[it] for it in names}),
+        expected=SimpleNamespace(baseline=expected),
+        assessment=assessment,
+        compared={*CLAIMS},
+        logged_in=True,
+        boots=["power cut"],
+        seconds=61,
+        cache=SimpleNamespace(fetched=0),
+        **dict.fromkeys(("screenshot", "kernel", "guests", "booted_guests")),
+    )
+
+
+def accept(*items):
+    entry = {"check": COMPLETE, "target": "nas", "reason": "isolated", "until": "2031-01-01"}
+    return [entry | {"item": it} for it in items]
+
+
+def test_each_untested_service_is_accepted_alone(twin):
+    found = [*findings(trial_of(twin, MQTT, BACKUP), "blackstart verify --twin")]
+    assert decision(found, accept=accept(MQTT)) == "unproven"
+    assert decision(found, accept=accept(MQTT, BACKUP)) == "go"
+    assert decision(found, accept=accept(None)) == "go"
+
+
+def test_accepting_an_item_does_not_hide_its_failure(twin):
+    found = [*findings(trial_of(twin, BROKEN), "blackstart verify --twin")]
+    assert decision(found, accept=accept(None, BROKEN)) == "no-go"
+
+
+def test_summary_counts_failed_and_untested_items(twin):
+    trial = trial_of(twin, *PROGRAMS)
+    total = sum(trial.assessment.changes.compared.values())
+    tally = f": {total - 3} of {total} came back; 1 did not; 2 could not be tested"
+    assert summary(trial).endswith(tally)
+
+
+@pytest.mark.parametrize(
+    ("unit", "command", "has_fix"),
+    [
+        (MQTT, "blackstart verify --twin", True),
+        (BACKUP, "blackstart verify --twin", False),
+        (MQTT, "blackstart verify root@nas --twin", False),
+    ],
+    ids=["declared machine", "undeclared machine", "no inventory file"],
+)
+def test_fix_is_the_drill_that_twins_both_machines(twin, unit, command, has_fix):
+    (finding,) = (it for it in findings(trial_of(twin, unit), command) if it.check == COMPLETE)
+    assert ("drill --twin --twin-of nas --twin-of broker" in finding.fix) == has_fix

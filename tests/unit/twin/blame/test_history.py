@@ -1,0 +1,69 @@
+"""The file HOST.services, which records what services came back without."""
+
+import json
+
+import pytest
+
+from blackstart.twin.blame import history
+from blackstart.twin.blame.live import LiveHost
+from blackstart.twin.blame.usage import Held, Peer, Usage
+from blackstart.twin.judge import no_login
+from blackstart.twin.loss import BOOTS
+from tests.unit.twin.states import FAILED, UNITS, baseline, snapshot
+
+NGINX, CRON = UNITS
+HELD = Held(frozenset({"/dev/zigbee"}), frozenset({"/mnt/a"}), frozenset({Peer("192.0.2.50", 80)}))
+NAMES = ["/dev/zigbee", "192.0.2.50 port 80"]
+FORMAT_1 = {"format": 1, "services": {NGINX: NAMES}}
+
+
+@pytest.fixture
+def file(tmp_path):
+    return tmp_path / "twin" / "nas.services"
+
+
+def test_file_is_private_and_has_format_1(file):
+    history.save(file, Usage({NGINX: HELD}), lost=())
+    assert json.loads(file.read_text()) == FORMAT_1
+    assert file.stat().st_mode & 0o077 == 0
+    assert history.load(file) == {NGINX: {*NAMES}}
+
+
+@pytest.mark.parametrize(
+    "text", ["", "[]", '{"format": 1, "services": 3}', json.dumps(FORMAT_1 | {"format": 2})]
+)
+def test_damaged_or_newer_file_is_ignored(file, text):
+    file.parent.mkdir()
+    file.write_text(text)
+    assert history.load(file) == {}
+
+
+def test_lost_service_keeps_its_record_and_a_removed_one_does_not(file):
+    history.save(file, Usage({NGINX: HELD, CRON: HELD}), lost=())
+    history.save(file, Usage({NGINX: Held(frozenset({"/dev/kvm"}))}), lost=[NGINX])
+    assert history.load(file) == {NGINX: {*NAMES}}
+
+
+def test_directory_that_cannot_be_created_is_no_error(file):
+    file.parent.write_text("not a directory")
+    history.save(file, Usage({NGINX: HELD}), lost=())
+    assert history.load(file) == {}
+
+
+TOLERATE_CRON = [{"path": f"hosts/nas/units/{CRON}", "reason": "known", "until": "2999-01-01"}]
+
+
+@pytest.mark.parametrize("tolerate", [[], TOLERATE_CRON], ids=["lost", "tolerated"])
+def test_only_services_that_came_back_are_remembered(file, tolerate):
+    live = LiveHost(Usage({NGINX: HELD, CRON: HELD}), record=file)
+    twin = snapshot(UNITS | {CRON: FAILED}, boot_id="twin")
+    losses, assessment = baseline(tolerate=tolerate).compare(twin)
+    assert bool(losses) != bool(tolerate)
+    live.remember(losses, assessment)
+    assert [*live.harmless()] == [NGINX]
+
+
+def test_nothing_is_remembered_after_a_stuck_boot(file):
+    _, assessment = baseline().compare(snapshot(boot_id="twin"))
+    LiveHost(Usage({NGINX: HELD}), record=file).remember([no_login(BOOTS, "panic")], assessment)
+    assert not file.exists()
