@@ -107,7 +107,7 @@ class _Function:
     def mutate(self, offset: int, operator: str, occurrence: int) -> Mutant:
         """Apply a mutation. Raise ``SyntaxError`` if the result does not compile."""
         text = mutate_code(self.text, OPERATORS[operator], occurrence)
-        ast.parse(text)
+        compile(text, str(self.file), "exec", dont_inherit=True)
         changed, line = text.splitlines(keepends=True)[1:], self.node.lineno + offset
         before, after = self.lines[: self.node.lineno - 1], self.lines[self.node.end_lineno :]
         nodes = (it for it in ast.walk(self.node) if isinstance(it, ast.stmt))

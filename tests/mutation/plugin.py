@@ -41,6 +41,8 @@ BUDGET_S = 8.0
 """The processor time of the tests for one mutant. It survives if they all pass."""
 TIMEOUT_S = 240.0
 """The wall time of the tests for one mutant."""
+MOST_FAILURES = 10
+"""The run stops if more tests than this fail without a mutant. Such tests kill nothing."""
 REQUIRED_PERCENT = 95
 
 
@@ -85,6 +87,8 @@ def pytest_runtestloop(session):
             session.config.get_terminal_writer().flush()
         if (drawn := drawn + 1) == option.sample:
             break
+    for test in sorted(runner.failing):
+        write(f"fails without a mutant: {test}")
     for area in scope.AREAS:
         write(f"{area}: {killed[area]} of {total[area]} killed")
     write(f"{killed.total()} of {total.total()} killed; {equivalent} equivalent mutants left out")
@@ -101,11 +105,14 @@ class Runner:
         self.seconds = {}
         self.covering = defaultdict(list)
         self.outcomes = {}
+        self.failing = set()
         CACHE.mkdir(parents=True, exist_ok=True)
         self.killers = json.loads(KILLERS.read_text()) if KILLERS.exists() else {}
         for path, tests in groupby(items, key=lambda it: it.path):
             for record in _coverage_of(path, list(tests)):
-                if record["test"] in self.items and not record["failed"]:
+                if record["failed"]:
+                    self._note_failure(record["test"])
+                elif record["test"] in self.items:
                     self._add(record["test"], record["seconds"], record["lines"])
         for file in SOURCES:
             import_module(
@@ -126,6 +133,12 @@ class Runner:
             for number in numbers:
                 self.covering[file, number].append(test)
 
+    def _note_failure(self, test):
+        self.failing.add(test)
+        if len(self.failing) > MOST_FAILURES:
+            names = "\n".join(sorted(self.failing))
+            pytest.exit(f"these tests fail without a mutant; fix them first:\n{names}", 1)
+
     def find_killer(self, mutant: Mutant) -> str | None:
         """Return a test that fails or hangs with the mutant, and passes without it."""
         tests = self._select(mutant)
@@ -139,7 +152,9 @@ class Runner:
                 pytest.exit(f"cannot apply {mutant.name}", returncode=1)
             killer = started[-1]
             fails_alone = len(started) == 1 or not self._passes(killer, mutant)
-            if fails_alone and self._passes(killer, None):
+            if fails_alone and not self._passes(killer, None):
+                self._note_failure(killer)
+            elif fails_alone:
                 self.killers[mutant.name] = killer
                 KILLERS.write_text(json.dumps(self.killers))
                 return killer
@@ -227,7 +242,8 @@ def _coverage_of(path: Path, items: list) -> list[dict]:
     records, status = _in_fork(_trace, items, timeout_s=None)
     if status != 0:
         pytest.exit(f"cannot measure the coverage of {path}", returncode=1)
-    file.write_text(json.dumps({"digest": digest(records), "records": records}))
+    if not any(it["failed"] for it in records):
+        file.write_text(json.dumps({"digest": digest(records), "records": records}))
     return records
 
 
