@@ -177,6 +177,12 @@ def _find_renamed_unit(name: str, old: Mapping[str, Unit], new: Mapping[str, Uni
     )
 
 
+def _has_lost_packages(comparison: Comparison) -> bool:
+    """Return whether a package was removed, which may have taken its units with it."""
+    old, new = comparison.before.packages.value, comparison.after.packages.value
+    return bool(old and new and old.versions.keys() - new.versions.keys())
+
+
 def _compare_units(comparison: Comparison, old: Mapping[str, Unit], after: Units) -> None:
     new, triggers = after.units, after.triggers
     for name, unit in sorted(new.items()):
@@ -192,7 +198,7 @@ def _compare_units(comparison: Comparison, old: Mapping[str, Unit], after: Units
             continue
         lasting = was.sub in ("running", "mounted")
         installed = now is not None or re.sub(r"@.*\.", "@.", name) in after.installed
-        retired = not installed and not comparison.fields.get("removed")
+        retired = not installed and not _has_lost_packages(comparison)
         if not lasting and (retired or (now is not None and now.skipped)):
             ended.append(name)
         elif (now or was).file == "static" and was.local and not was.wanted_by:
