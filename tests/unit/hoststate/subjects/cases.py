@@ -1,0 +1,90 @@
+"""Tables of two host states, each pair with all the differences that a comparison must report."""
+
+import re
+from dataclasses import dataclass
+
+import pytest
+
+from blackstart.drivers.sections import Answer
+from blackstart.hoststate.compare import Rules, compare
+from blackstart.hoststate.model import EngineContainer, System, Unit, Units
+from blackstart.hoststate.subject import Output
+from tests.unit.hoststate.states import state
+
+
+class Ending(str):
+    """Equals any text that ends like this one, where ``...`` stands for anything."""
+
+    def __eq__(self, other):
+        return bool(re.search(".*".join(map(re.escape, self.split("..."))) + "$", other))
+
+    __hash__ = str.__hash__
+
+
+def _expect(kind):
+    return lambda text="", **fields: (kind, {"text": Ending(text), **fields})
+
+
+KINDS = ("lost", "pending", "unread", "warnings", "uncompared", "notes")
+lost, pending, unread, warning, uncompared, note = map(_expect, KINDS)
+
+
+@dataclass
+class Case:
+    before: dict
+    after: dict
+    expected: tuple
+    rules: dict
+    rebooted: bool
+
+    def check(self):
+        before, after = self.before, self.after
+        if self.rebooted:
+            before, after = boot("first") | before, boot("second") | after
+        changes = compare(state(**before), state(**after), Rules(**self.rules))
+        found = [
+            (kind, {"text": it} if isinstance(it, str) else dict(it))
+            for kind in KINDS
+            for it in getattr(changes, kind)
+        ]
+        assert len(found) == len(self.expected), found
+        for (kind, fields), expected in zip(found, self.expected, strict=True):
+            assert (kind, {name: fields.get(name) for name in expected[1]}) == expected
+
+
+def case(name, before, after, *expected, rebooted=False, **rules):
+    """Return a row. The expected differences are in the order of ``KINDS``."""
+    return pytest.param(Case(before, after, expected, rules, rebooted), id=name)
+
+
+def table(*cases):
+    return pytest.mark.parametrize("row", cases)
+
+
+def boot(boot_id="first", kernel="6.1.0-1", **fields):
+    return {"system": System(kernel=kernel, boot_id=boot_id, **fields)}
+
+
+def unit(active="active", sub="running", file="enabled", **fields):
+    return Unit(active=active, sub=sub, file=file, **fields)
+
+
+def units(by_name=(), state="running", **fields):
+    return {"units": Units(state=state, units=dict(by_name), **fields)}
+
+
+def engines(**by_key):
+    usual = {"engine": "docker", "image": "web"}
+    return {
+        "engines": {
+            key: EngineContainer(**usual | {"name": key} | it) for key, it in by_key.items()
+        }
+    }
+
+
+def parse(subject, *lines):
+    return subject.parse(Output({subject.name: Answer(lines)}))
+
+
+def counted(**parts):
+    return compare(state(**parts), state(**parts)).compared

@@ -1,0 +1,69 @@
+"""When a mount counts as lost, and how it is identified across boots."""
+
+import pytest
+
+from blackstart.hoststate.model import Mount
+from blackstart.hoststate.subjects.mounts import MOUNTS, mount_unit
+from tests.unit.hoststate.subjects.cases import case, lost, parse, table, warning
+
+NONE = {"mounts": {}}
+
+
+@pytest.mark.parametrize(
+    ("root", "path", "kind", "source", "identity"),
+    [
+        ("/", "/srv", "xfs", "/dev/sdb", "UUID=1"),
+        ("/", "/srv", "xfs", "/dev/sdc", ""),
+        ("/a", "/srv", "xfs", "/dev/sdb", "UUID=1[/a]"),
+        ("/@", "/", "btrfs", "/dev/sdb", "UUID=1"),
+        ("/", "/srv", "nfs4", "nas:/a", "nas:/a"),
+        ("/", "/srv", "tmpfs", "tmpfs", ""),
+        ("/", "/srv", "fuse.mergerfs", "a:b", ""),
+        ("/", "/srv", "overlay", "overlay", None),
+        ("/", "/run/a", "xfs", "/dev/sdb", None),
+    ],
+)
+def test_mount_is_identified_by_a_name_that_survives_a_boot(root, path, kind, source, identity):
+    line = f"1 0 8:1 {root} {path} rw - {kind} {source} rw"
+    found = parse(MOUNTS, "lrwxrwxrwx 1 -> ../../sdb", line)
+    expected = {} if identity is None else {path: identity}
+    assert {at: it.identity for at, it in found.items()} == expected
+
+
+@pytest.mark.parametrize(("path", "name"), [("/", "-.mount"), ("/a/b-c", "a-b\\x2dc.mount")])
+def test_mount_unit_is_named_as_systemd_does(path, name):
+    assert mount_unit(path) == name
+
+
+def mounted(kind="xfs", path="/srv", beside=NONE, **fields):
+    return {"mounts": {**beside["mounts"], path: Mount(source="dev", type=kind, **fields)}}
+
+
+NFS, AUTOFS = mounted("nfs"), mounted("autofs")
+ANOTHER = lost("/srv was ..., and is now ...")
+
+
+@table(
+    case("gone", mounted(), NONE, lost("is not mounted", owner="srv.mount", external=False)),
+    case("share gone", NFS, NONE, lost("is not mounted", external=True, before="nfs of dev")),
+    case("automount", NFS, AUTOFS),
+    case("automount in a twin", NFS, AUTOFS, lost("is not mounted"), isolated=True),
+    case("local automount in a twin", mounted(), AUTOFS, isolated=True),
+    case("inside an export", mounted("nfs", "/srv/a", NFS), NFS),
+    case("inside a local mount", mounted("xfs", "/srv/a", mounted()), mounted(), lost()),
+    case("automount in use", AUTOFS, NFS),
+    case("below an automount", AUTOFS, mounted("nfs", "/srv/a", AUTOFS)),
+    case("new", mounted(), mounted("nfs", "/srv/a", mounted()), warning("is newly mounted")),
+    case("read-only", mounted(), mounted(writable=False), lost("is mounted read-only")),
+    case("read-only before", mounted(writable=False), mounted(writable=False)),
+    case("other type", mounted(), mounted("zfs"), ANOTHER),
+    case("other NFS version", NFS, mounted("nfs4")),
+    case("other device", mounted(identity="a"), mounted(identity="b"), lost("now xfs of b")),
+    case("other directory", mounted(identity="a[/x]"), mounted(identity="a[/y]"), ANOTHER),
+    case("device unnamed now", mounted(identity="a[/x]"), mounted(identity="[/x]")),
+    case("no identity now", mounted(identity="a[/x]"), mounted()),
+    case("no identity before", mounted(), mounted(identity="a[/x]")),
+    case("backup on another device", mounted(identity="a"), mounted(identity="b"), older=True),
+)
+def test_mount_is_lost_when_it_is_gone_read_only_or_another_file_system(row):
+    row.check()

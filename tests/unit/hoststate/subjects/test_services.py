@@ -1,0 +1,81 @@
+"""What daemons hold at run time, what a shutdown killed, and the owner's own subjects."""
+
+from blackstart.drivers.sections import Answer
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.model import DaemonItem, DatabaseServer, Directory, HostState
+from blackstart.hoststate.subject import Output
+from blackstart.hoststate.subjects.custom import LONGEST_VALUE, custom_subject
+from blackstart.hoststate.subjects.jails import JAILS
+from blackstart.hoststate.subjects.previous_boot import KILLED
+from blackstart.model.observed import Observed
+from tests.unit.hoststate.subjects.cases import Ending, case, lost, parse, table, warning
+
+
+def daemon(**fields):
+    return {"daemons": {"zone": DaemonItem(owner="a.service", **fields)}}
+
+
+NO_ITEMS, PROGRAM = {"daemons": {}}, {"programs": {"a": "cron"}}
+
+
+@table(
+    case("kept", daemon(), daemon()),
+    case("gone", daemon(), NO_ITEMS, lost("is missing", fix="journalctl -b -n 50 -u a.service")),
+    case("gone at a boot", daemon(), NO_ITEMS, lost("may not have been saved"), rebooted=True),
+    case("backend", daemon(is_backend=True), NO_ITEMS, lost("zone is down", external=True)),
+    case("program ended", PROGRAM, {"programs": {}}),
+    case("program ended at a boot", PROGRAM, {"programs": {}}, warning("runs"), rebooted=True),
+    case("program runs again", PROGRAM, PROGRAM, rebooted=True),
+)
+def test_item_that_a_daemon_no_longer_has_is_lost(row):
+    row.check()
+
+
+def killed(empty, owner="a.service", key="d"):
+    found = Directory(owner=owner, role="", path="/srv", empty=empty)
+    return {"killed": ("a.service",), "directories": {key: found}}
+
+
+DATABASE = {"databases": {"db": DatabaseServer(owner="a.service", engine="MySQL")}}
+ONLY_KILLED = warning("the shutdown killed it")
+
+
+@table(
+    case("writing", killed(0), killed(1), lost("writing to /srv", final=True), rebooted=True),
+    case("same boot", killed(0), killed(1)),
+    case("not writing", killed(1), killed(1), ONLY_KILLED, rebooted=True),
+    case("fewer empty files", killed(1), killed(0), ONLY_KILLED, rebooted=True),
+    case("another unit's files", killed(0), killed(1, "b.service"), ONLY_KILLED, rebooted=True),
+    case("new directory", killed(0), killed(1, key="e"), ONLY_KILLED, rebooted=True),
+    case("database server", killed(0) | DATABASE, killed(1), ONLY_KILLED, rebooted=True),
+)
+def test_service_that_the_shutdown_killed_is_lost_only_if_it_left_empty_files(row):
+    row.check()
+
+
+def test_killed_services_are_parsed_from_the_journal():
+    assert parse(KILLED, "a.service: State 'stop-sigterm' timed out.", "other") == ("a.service",)
+
+
+def test_jails_are_parsed_from_the_status_of_fail2ban():
+    assert parse(JAILS, "|- Number of jail: 2", "`- Jail list: sshd, nginx") == ("nginx", "sshd")
+
+
+def test_custom_items_are_parsed_with_a_digest_for_a_long_value():
+    subject, longest = custom_subject("own"), "x" * LONGEST_VALUE
+    lines = ("a", "", "b one  two ", f"c {longest}", f"d {longest}x")
+    found = subject.parse(Output({subject.sections[0].name: Answer(lines)}))
+    assert found == {"a": "", "b": "one  two", "c": longest, "d": Ending("digest ...")}
+    assert len(found["d"]) == len("digest ") + 12
+
+
+def test_custom_item_that_disappears_or_changes_is_lost():
+    before, after = (
+        HostState(custom={"own": Observed(source="test", value=it)})
+        for it in ({"a": "", "b": "1", "c": "1", "d": ""}, {"b": "2", "c": "1", "d": "1"})
+    )
+    assert [(it.text, it.before, it.after) for it in compare(before, after).lost] == [
+        ("own: a is missing", "present", "absent"),
+        ("own: b was 1, and is now 2", "1", "2"),
+        ("own: d was empty, and is now 1", "present", "1"),
+    ]
