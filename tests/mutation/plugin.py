@@ -44,6 +44,7 @@ TIMEOUT_S = 240.0
 MOST_FAILURES = 10
 """The run stops if more tests than this fail without a mutant. Such tests kill nothing."""
 REQUIRED_PERCENT = 95
+REPORTS = pytest.StashKey[list[pytest.TestReport]]()
 
 
 def pytest_addoption(parser):
@@ -97,6 +98,13 @@ def pytest_runtestloop(session):
     return True
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item, nextitem):
+    """Run a test silently, inside the hook's wrappers, which apply its warning filters."""
+    item.stash[REPORTS] = runtestprotocol(item, log=False, nextitem=nextitem)
+    return True
+
+
 class Runner:
     """Knows which tests execute each line, and runs them against a mutant."""
 
@@ -111,7 +119,7 @@ class Runner:
         for path, tests in groupby(items, key=lambda it: it.path):
             for record in _coverage_of(path, list(tests)):
                 if record["failed"]:
-                    self._note_failure(record["test"])
+                    self._note_failure(f"{record['test']} ({record['failed']})")
                 elif record["test"] in self.items:
                     self._add(record["test"], record["seconds"], record["lines"])
         for file in SOURCES:
@@ -176,11 +184,16 @@ class Runner:
         by_file = defaultdict(list)
         for test in sorted(tests, key=lambda it: (self.seconds[it], it)):
             by_file[self.items[test].path].append(test)
-        # Tests of the mutant's own package come first. The files take turns.
         package = mutant.file.relative_to(ROOT / "blackstart").parts[0]
+
+        def distance(test):
+            path = self.items[test].path
+            return package not in path.relative_to(ROOT).parts, mutant.file.stem not in path.stem
+
+        # Tests of the mutant's own package and module come first. The files take turns.
         turns = [it for turn in zip_longest(*by_file.values()) for it in turn if it]
         selected, spent = [], 0.0
-        for test in sorted(turns, key=lambda it: self.items[it].path.parent.name != package):
+        for test in sorted(turns, key=distance):
             if not selected or spent + self.seconds[test] <= BUDGET_S:
                 selected.append(test)
                 spent += self.seconds[test]
@@ -194,7 +207,7 @@ class Runner:
             report(item.nodeid)
             # SIGPROF ends an endless loop.
             signal.setitimer(signal.ITIMER_PROF, 5 + 3 * self.seconds[item.nodeid])
-            if _fails(item, following):
+            if _failure(item, following):
                 os._exit(1)
 
     def _apply(self, mutant):
@@ -220,8 +233,11 @@ def _codes(code: CodeType) -> Iterator[CodeType]:
             yield from _codes(constant)
 
 
-def _fails(item, following) -> bool:
-    return any(it.failed for it in runtestprotocol(item, log=False, nextitem=following))
+def _failure(item, following) -> str:
+    """Run a test. Return the last line of its error, or an empty string if it does not fail."""
+    item.ihook.pytest_runtest_protocol(item=item, nextitem=following)
+    errors = (it.longreprtext.rpartition("\n")[2] for it in item.stash[REPORTS] if it.failed)
+    return next((it or "failed" for it in errors), "")
 
 
 def _coverage_of(path: Path, items: list) -> list[dict]:
@@ -261,7 +277,7 @@ def _trace(report, items):
     for number, (item, following) in enumerate(zip_longest(items, items[1:])):
         tracer.switch_context(str(number))
         began = _processor_s()
-        failed = _fails(item, following)
+        failed = _failure(item, following)
         seconds = _processor_s() - began
         results.append(
             {"test": item.nodeid, "failed": failed, "seconds": seconds, "lines": defaultdict(list)}
