@@ -26,11 +26,11 @@ def keys(found):
     return [loss.key for loss in found]
 
 
-def test_an_equal_twin_has_lost_nothing():
+def test_comparison_finds_no_loss_when_the_twins_state_equals_the_hosts():
     assert losses() == []
 
 
-def test_a_failed_unit_is_one_loss_with_its_port():
+def test_comparison_reports_a_failed_unit_and_its_closed_port_as_one_loss():
     (loss,) = losses(units={**host.UNITS, "nginx.service": FAILED}, listeners={})
     assert (loss.key, loss.final) == ((UNITS, "nginx.service"), True)
     assert loss.evidence == (
@@ -39,19 +39,19 @@ def test_a_failed_unit_is_one_loss_with_its_port():
     )
 
 
-def test_nothing_is_lost_before_the_boot_has_ended():
+def test_comparison_marks_all_losses_as_pending_while_the_twin_is_still_booting():
     found = losses(units={**host.UNITS, "nginx.service": DEAD}, state="starting", mounts={})
     assert {loss.pending for loss in found} == {True}
 
 
-def test_a_server_in_a_login_session_is_lost():
+def test_comparison_reports_the_missing_port_of_a_server_started_from_a_login_session():
     game = Listener(program="python3", unit="session-4.scope")
     assert keys(losses(snapshot(listeners={**host.LISTENERS, "8130/tcp": game}))) == [
         (PORTS, "8130/tcp")
     ]
 
 
-def test_a_container_takes_its_published_port_along():
+def test_comparison_reports_a_missing_container_and_its_published_port_as_one_loss():
     wiki = Container(name="wiki", image="web", image_id="1", status="running")
     proxy = Listener(program="docker-proxy", unit="docker.service")
     before = snapshot(containers={"wiki": wiki}, listeners={**host.LISTENERS, "8111/tcp": proxy})
@@ -59,7 +59,7 @@ def test_a_container_takes_its_published_port_along():
     assert keys(losses(snapshot(podman={"wiki": ""}))) == [(CONTAINERS, "wiki")]
 
 
-def test_addresses_routes_and_mounts_are_compared_without_systemd():
+def test_comparison_reports_missing_addresses_routes_and_mounts_on_a_host_without_systemd():
     before = snapshot(
         units=None,
         addresses={"192.0.2.10/24": Interface(name="eth0"), "192.0.2.53/24": Interface(name="lo")},
@@ -90,12 +90,12 @@ def test_addresses_routes_and_mounts_are_compared_without_systemd():
         snapshot(state="starting"),
     ],
 )
-def test_what_the_twin_cannot_have_or_was_not_read_is_unproven(before):
+def test_missing_item_is_unproven_when_a_twin_cannot_have_it_or_it_was_not_collected(before):
     (loss,) = losses(before)
     assert loss.lack is not None
 
 
-def test_a_module_is_lost_only_if_the_kernel_lacks_it():
+def test_comparison_reports_a_kernel_module_only_when_it_is_unavailable_in_the_twin():
     loaded = {"zfs": Module(foreign=True), "coretemp": Module()}
     before = snapshot(modules=Modules(loaded=loaded, available=("zfs", "coretemp")))
     twin = Modules(available=("coretemp",), wanted=("coretemp",))
@@ -105,7 +105,7 @@ def test_a_module_is_lost_only_if_the_kernel_lacks_it():
 @pytest.mark.parametrize(
     ("path", "unit"), [("/", "-.mount"), ("/srv/my-data/ä", r"srv-my\x2ddata-\xc3\xa4.mount")]
 )
-def test_mount_units_are_named_as_by_systemd(path, unit):
+def test_mount_unit_name_is_escaped_from_the_path_as_systemd_does(path, unit):
     assert mount_unit(path) == unit
 
 
@@ -153,7 +153,7 @@ def explain(tmp_path, journals, *, kvm=True, changed=(), kernel_image=None, **mo
     return causes.Examiner(machine, before).explain(found, Twin(tmp_path, journals, **more), "nas")
 
 
-def test_the_cause_is_the_programs_own_error(tmp_path):
+def test_cause_of_a_failed_unit_is_the_programs_error_line_rather_than_a_systemd_message(tmp_path):
     journal = [
         "systemd[1]: Starting app.service - App...",
         "python[7]: Traceback (most recent call last):",
@@ -189,7 +189,9 @@ def test_the_cause_is_the_programs_own_error(tmp_path):
         ("bind() to 0.0.0.0:80 failed (98: Address already in use)", {"changed": [1]}, None),
     ],
 )
-def test_the_twins_own_lacks_are_told_from_the_hosts_faults(tmp_path, line, options, reason):
+def test_failed_unit_is_unproven_only_when_a_twin_limitation_explains_the_failure(
+    tmp_path, line, options, reason
+):
     (loss,) = explain(tmp_path, {"app.service": [f"app[7]: {line}"]}, **options)
     assert reason in loss.lack.reason if reason else loss.lack is None
 
@@ -198,7 +200,9 @@ def test_the_twins_own_lacks_are_told_from_the_hosts_faults(tmp_path, line, opti
     ("device", "kvm", "lack"),
     [("vdb1", False, causes.SLOW), ("vdb1", True, None), ("vdc1", False, None)],
 )
-def test_a_timeout_for_a_device_that_the_host_has_may_be_slowness(device, kvm, lack):
+def test_device_timeout_is_blamed_on_slow_emulation_only_without_kvm_and_if_the_host_has_it(
+    device, kvm, lack
+):
     described = parts.host(block_devices=frozenset({"/dev/vdb1"}))
     plan = SimpleNamespace(
         kernel=None, emulator=SimpleNamespace(kvm=kvm), memory_mib=64, host=described
@@ -218,14 +222,16 @@ def test_a_timeout_for_a_device_that_the_host_has_may_be_slowness(device, kvm, l
         ("Kernel panic - not syncing: Attempted to kill init! exitcode=0x00000004", "processor"),
     ],
 )
-def test_console_excuses_only_what_the_host_has(console, reason):
+def test_missing_device_on_the_console_is_a_twin_limitation_only_if_the_host_has_the_device(
+    console, reason
+):
     described = parts.host(block_devices=frozenset({"/dev/disk/by-id/ata-1"}))
     plan = SimpleNamespace(emulator=SimpleNamespace(kvm=True), memory_mib=64, host=described)
     lack = causes.Examiner(SimpleNamespace(plan=plan), snapshot()).lack_of_machine(console)
     assert reason in lack.reason if reason else lack is None
 
 
-def test_a_lack_passes_to_the_units_that_require_it(tmp_path):
+def test_unit_is_unproven_when_it_requires_a_unit_that_lacks_hardware_in_the_twin(tmp_path):
     journals = {"app.service": ["systemd[1]: Dependency failed."], "bluetooth.service": []}
     found = explain(tmp_path, journals, shown="Requires=bluetooth.service sysinit.target\n")
     assert found[0].lack == causes.NO_HARDWARE

@@ -32,11 +32,11 @@ def reason(around=AROUND, **case):
     return lack and lack.reason
 
 
-def test_service_without_observations_has_no_excuse():
+def test_failed_service_is_not_excused_by_its_log_when_it_was_not_traced():
     assert reason(log=["Network is unreachable"]) is None
 
 
-def test_lack_names_every_dependency_and_its_machines():
+def test_excuse_for_a_failed_service_names_every_missing_device_mount_and_machine():
     run = tried(BROKER, followed=frozenset({"/mnt/media/4k/a", "/dev/zigbee"}))
     lack = rule(Case(run=run), AROUND).lack
     assert lack.reason == (
@@ -53,16 +53,16 @@ def test_lack_names_every_dependency_and_its_machines():
         (tried(followed=frozenset({"/dev/zigbee"})), NO_HARDWARE),
     ],
 )
-def test_lack_has_the_kind_of_its_dependency(run, kind):
+def test_excuse_for_a_failed_service_is_classified_by_the_type_of_missing_dependency(run, kind):
     assert kind_of(rule(Case(run=run), AROUND).lack) is kind
 
 
 @pytest.mark.parametrize("address", ["127.0.0.53", "::1", "172.17.0.3"])
-def test_peer_inside_the_twin_is_no_excuse(address):
+def test_failed_service_is_not_excused_when_the_unreachable_peer_is_inside_the_twin(address):
     assert reason(run=tried(Peer(address, 5432))) is None
 
 
-def test_service_that_stays_up_after_a_restart_has_no_excuse():
+def test_failed_service_is_not_excused_when_it_stays_up_after_a_restart():
     assert reason(run=tried(BROKER, recovered=True)) is None
 
 
@@ -76,12 +76,14 @@ def test_service_that_stays_up_after_a_restart_has_no_excuse():
         (Lookup("typo.lan", "203.0.113.53"), "the twin cannot reach 203.0.113.53 port 53"),
     ],
 )
-def test_failed_lookup_is_an_excuse_unless_the_host_gets_no_address_either(lookup, expected):
+def test_failed_dns_lookup_excuses_a_service_unless_the_host_cannot_resolve_the_name_either(
+    lookup, expected
+):
     assert reason(run=tried(lookups=[lookup])) == expected
 
 
 @pytest.mark.parametrize(("device", "is_unproven"), [(CORAL, True), ("/dev/zigbee", False)])
-def test_held_device_that_was_not_opened_is_an_excuse_only_if_programs_enumerate_it(
+def test_unopened_host_device_excuses_a_failed_service_only_if_programs_find_it_by_enumeration(
     device, is_unproven
 ):
     run = tried(planted=frozenset({device}))
@@ -89,14 +91,18 @@ def test_held_device_that_was_not_opened_is_an_excuse_only_if_programs_enumerate
 
 
 @pytest.mark.parametrize("has_route", [True, False])
-def test_held_ipv6_peer_is_an_excuse_only_if_the_twin_has_no_route(has_route):
+def test_ipv6_connection_on_the_host_excuses_a_failed_service_only_if_twin_has_no_ipv6_route(
+    has_route,
+):
     held = Held(peers=frozenset({Peer("2001:db8::9", 443)}))
     around = replace(AROUND, has_ipv6_route=has_route)
     assert bool(reason(around, run=tried(), held=held)) != has_route
 
 
 @pytest.mark.parametrize(("path", "is_unproven"), [("/mnt/media", True), ("/mnt/media2", False)])
-def test_mount_point_on_the_command_line_is_an_excuse(path, is_unproven):
+def test_failed_service_is_excused_when_its_command_line_names_a_missing_nas_mount(
+    path, is_unproven
+):
     status = Status(commands=f"ExecStartPre={{ argv[]=/bin/mountpoint {path} ; }}")
     assert bool(reason(status=status, run=tried())) == is_unproven
 
@@ -105,11 +111,13 @@ def test_mount_point_on_the_command_line_is_an_excuse(path, is_unproven):
     ("harmless", "expected"),
     [([str(BROKER)], f"the twin lacks {CORAL}"), ([str(BROKER), CORAL], None)],
 )
-def test_harmless_connection_does_not_hide_a_newly_held_device(harmless, expected):
+def test_failed_container_is_excused_by_a_missing_device_unless_it_ran_without_it_before(
+    harmless, expected
+):
     held = Held(frozenset({CORAL}), peers=frozenset({BROKER}))
     assert reason(run=tried(BROKER), held=held, harmless=harmless, is_container=True) == expected
 
 
-def test_messages_of_systemd_do_not_displace_the_services_own_error():
+def test_service_error_is_found_in_the_log_even_when_systemd_messages_follow_it():
     log = ["app: unknown directive", *["systemd: app.service: Failed"] * 5]
     assert own_fault(log) == log[0]

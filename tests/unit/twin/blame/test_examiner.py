@@ -65,7 +65,9 @@ def test_service_fails_when_it_ends_with_a_port_conflict_after_a_failed_lookup(t
     assert f"it lacks example.org in the twin, but it ended with: app: {log[1]}" in loss.evidence
 
 
-def test_early_syntax_error_in_the_log_does_not_refute_an_excuse(twin):
+def test_service_with_an_unreachable_peer_is_unproven_despite_an_early_syntax_error_in_its_log(
+    twin,
+):
     log = ["plugin: syntax error", "starting", "connecting", "giving up"]
     (loss,) = twin.explain({APP: Program(log, connect(NAS, 1883))})
     assert loss.lack is not None
@@ -106,14 +108,14 @@ def test_answered_or_local_request_does_not_excuse_a_failed_service(twin, packet
     assert reasons(twin.explain({APP: Program(packets=packets)})) == {APP: None}
 
 
-def test_service_fails_when_it_stops_before_reaching_what_it_holds_on_the_host(twin):
+def test_service_fails_when_it_exits_before_using_the_devices_and_peers_it_uses_on_the_host(twin):
     held = {APP: Held(frozenset(ZIGBEE), peers=frozenset({Peer(NAS, 1883)}))}
     losses = twin.explain({APP: Program()}, devices=ZIGBEE, held=held, dropped=[NAS])
     assert reasons(losses) == {APP: None}
 
 
 @pytest.mark.parametrize(("dropped", "is_unproven"), [([NAS], True), ([], False)])
-def test_twin_without_perl_excuses_a_held_connection_only_if_it_dropped_frames_for_it(
+def test_without_perl_failed_service_is_unproven_only_if_the_twin_dropped_frames_to_its_peer(
     twin, dropped, is_unproven
 ):
     (twin.directory / "no-perl").touch()
@@ -142,7 +144,7 @@ def test_missing_device_excuses_only_the_one_of_eight_failed_units_that_opens_it
     assert [it.subject for it in losses if it.lack] == ["zigbee.service"]
 
 
-def test_container_is_unproven_when_it_holds_a_coral_on_the_host(twin):
+def test_failed_container_is_unproven_when_it_uses_a_coral_usb_device_on_the_host(twin):
     coral = "/dev/bus/usb/002/003"
     held = {"container frigate": Held(frozenset({coral}))}
     losses = twin.explain({"frigate": Program([NO_CORAL])}, devices={coral: "bd:82"}, held=held)
@@ -233,7 +235,9 @@ def test_unit_that_requires_a_missing_mount_still_fails_if_it_is_disabled(twin, 
 
 
 @pytest.mark.parametrize(("file", "is_unproven"), [("enabled", True), ("disabled", False)])
-def test_lack_of_memory_does_not_excuse_a_disabled_unit(twin, file, is_unproven):
+def test_out_of_memory_twin_makes_an_inactive_unit_unproven_only_if_the_unit_is_enabled(
+    twin, file, is_unproven
+):
     (twin.directory / "dmesg").write_text("#!/bin/sh\necho 'Out of memory: Killed process 7'\n")
     now = {"units": {APP: DEAD.model_copy(update={"file": file})}}
     (loss,) = twin.explain({APP: Program(status=NEVER_STARTED)}, twin=now)
@@ -255,7 +259,9 @@ WAITING = NEVER_STARTED | {"Job": 71}
     ],
     ids=["polls for the mount", "ordered after the mount", "bound to a device"],
 )
-def test_boot_that_waits_for_an_absent_nas_or_device_has_no_failure(twin, unit, program, job):
+def test_unit_is_unproven_when_the_twins_boot_waits_for_an_absent_nas_or_device(
+    twin, unit, program, job
+):
     (twin.directory / "jobs").write_text(f"70 {job} start running\n")
     now = {"units": {APP: unit}, "state": "starting"}
     found = reasons(twin.explain({APP: program}, {"mounts": NFS}, now, devices=ZIGBEE))
@@ -263,7 +269,9 @@ def test_boot_that_waits_for_an_absent_nas_or_device_has_no_failure(twin, unit, 
     assert all(found.values())
 
 
-def test_service_is_unproven_when_the_twin_does_not_answer_the_examiner(twin, monkeypatch):
+def test_failed_service_is_unproven_when_the_diagnostic_command_times_out_in_the_twin(
+    twin, monkeypatch
+):
     def time_out(*_, **__):
         raise TimedOut("nas: the command timed out")
 
@@ -275,7 +283,7 @@ def test_service_is_unproven_when_the_twin_does_not_answer_the_examiner(twin, mo
 @pytest.mark.parametrize(
     ("packets", "lack"), [(connect(NAS, 1883), examiner.NOT_EXAMINED), ([], None)]
 )
-def test_service_beyond_the_limit_is_unproven_unless_an_examined_one_fails(
+def test_service_beyond_the_examination_limit_is_unproven_unless_an_examined_service_fails(
     twin, monkeypatch, packets, lack
 ):
     monkeypatch.setattr(examiner, "MOST_EXPLAINED", 1)
@@ -311,16 +319,16 @@ def explain_status_500(twin, backend, other, host=None):
     return next(it.lack and it.lack.reason for it in losses if "photos.lan" in it.text)
 
 
-def test_status_500_fails_when_only_an_unrelated_unit_needs_another_machine(twin):
+def test_http_500_is_a_failure_when_only_an_unrelated_unit_needs_another_machine(twin):
     assert explain_status_500(twin, [], "mqtt.service") is None
 
 
-def test_status_500_is_unproven_when_its_backend_cannot_reach_another_machine(twin):
+def test_http_500_is_unproven_when_the_backend_cannot_reach_another_machine(twin):
     reason = explain_status_500(twin, connect(NAS, 3306), "mqtt.service")
     assert reason == f"the twin cannot reach {NAS} port 3306"
 
 
-def test_status_500_is_unproven_when_a_local_database_is_unproven(twin):
+def test_http_500_is_unproven_when_a_local_database_is_unproven(twin):
     host = {"databases": server("PostgreSQL", "/srv/a", tables=4)}
     assert explain_status_500(twin, [], "db.service", host) is not None
 
@@ -344,7 +352,7 @@ def test_unfinished_boot_is_not_reported_when_it_only_waits_for_an_unproven_unit
     assert reasons(losses) == {APP: "the twin cannot resolve nas.lan", **unfinished_boot}
 
 
-def test_restarted_service_keeps_its_loss_and_is_not_restarted_again(twin):
+def test_examiner_reuses_its_result_for_a_failed_service_instead_of_restarting_it_again(twin):
     twin.install({APP: Program(packets=connect(NAS, 1883))})
     before = snapshot({APP: RUNNING})
     examiner = twin.examiner(before)
@@ -383,7 +391,9 @@ def test_service_is_unproven_when_it_has_a_new_peer_since_the_earlier_twin(twin,
     assert loss.lack is not None
 
 
-def test_earlier_twin_is_ignored_when_the_service_takes_minutes_to_fail(twin, record):
+def test_service_that_takes_minutes_to_fail_is_unproven_even_if_it_ran_in_an_earlier_twin(
+    twin, record
+):
     slow = Program(packets=connect(NAS, 1883), status={"ExecMainExitTimestampMonotonic": 130 << 20})
     (loss,) = twin.explain({APP: slow}, held={APP: BROKER}, record=record)
     assert loss.lack is not None

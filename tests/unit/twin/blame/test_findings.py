@@ -41,19 +41,19 @@ def accept(*items):
     return [entry | {"item": it} for it in items]
 
 
-def test_each_untested_service_is_accepted_alone(twin):
+def test_decision_is_go_only_when_every_untested_service_is_accepted(twin):
     found = [*findings(trial_of(twin, MQTT, BACKUP), "blackstart verify --twin")]
     assert decision(found, accept=accept(MQTT)) == "unproven"
     assert decision(found, accept=accept(MQTT, BACKUP)) == "go"
     assert decision(found, accept=accept(None)) == "go"
 
 
-def test_accepting_an_item_does_not_hide_its_failure(twin):
+def test_decision_is_no_go_when_a_service_accepted_as_untested_fails_in_the_twin(twin):
     found = [*findings(trial_of(twin, BROKEN), "blackstart verify --twin")]
     assert decision(found, accept=accept(None, BROKEN)) == "no-go"
 
 
-def test_summary_counts_failed_and_untested_items(twin):
+def test_twin_summary_counts_recovered_failed_and_untested_items(twin):
     trial = trial_of(twin, *PROGRAMS)
     total = sum(trial.assessment.changes.compared.values())
     tally = f": {total - 3} of {total} came back; 1 did not; 2 could not be tested"
@@ -69,6 +69,8 @@ def test_summary_counts_failed_and_untested_items(twin):
     ],
     ids=["declared machine", "undeclared machine", "no inventory file"],
 )
-def test_fix_is_the_drill_that_twins_both_machines(twin, unit, command, has_fix):
+def test_untested_service_finding_suggests_a_twin_drill_only_when_its_peer_can_have_a_twin(
+    twin, unit, command, has_fix
+):
     (finding,) = (it for it in findings(trial_of(twin, unit), command) if it.check == COMPLETE)
     assert ("drill --twin --twin-of nas --twin-of broker" in finding.fix) == has_fix

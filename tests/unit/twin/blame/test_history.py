@@ -22,7 +22,7 @@ def file(tmp_path):
     return tmp_path / "twin" / "nas.services"
 
 
-def test_file_is_private_and_has_format_1(file):
+def test_saved_service_history_is_owner_only_in_format_1_and_loads_back(file):
     history.save(file, Usage({NGINX: HELD}), lost=())
     assert json.loads(file.read_text()) == FORMAT_1
     assert file.stat().st_mode & 0o077 == 0
@@ -32,19 +32,19 @@ def test_file_is_private_and_has_format_1(file):
 @pytest.mark.parametrize(
     "text", ["", "[]", '{"format": 1, "services": 3}', json.dumps(FORMAT_1 | {"format": 2})]
 )
-def test_damaged_or_newer_file_is_ignored(file, text):
+def test_service_history_loads_as_empty_when_the_file_is_corrupt_or_has_a_newer_format(file, text):
     file.parent.mkdir()
     file.write_text(text)
     assert history.load(file) == {}
 
 
-def test_lost_service_keeps_its_record_and_a_removed_one_does_not(file):
+def test_saving_service_history_keeps_a_failed_services_entry_and_drops_a_removed_services(file):
     history.save(file, Usage({NGINX: HELD, CRON: HELD}), lost=())
     history.save(file, Usage({NGINX: Held(frozenset({"/dev/kvm"}))}), lost=[NGINX])
     assert history.load(file) == {NGINX: {*NAMES}}
 
 
-def test_directory_that_cannot_be_created_is_no_error(file):
+def test_saving_service_history_does_not_raise_when_its_directory_cannot_be_created(file):
     file.parent.write_text("not a directory")
     history.save(file, Usage({NGINX: HELD}), lost=())
     assert history.load(file) == {}
@@ -54,7 +54,7 @@ TOLERATE_CRON = [{"path": f"hosts/nas/units/{CRON}", "reason": "known", "until":
 
 
 @pytest.mark.parametrize("tolerate", [[], TOLERATE_CRON], ids=["lost", "tolerated"])
-def test_only_services_that_came_back_are_remembered(file, tolerate):
+def test_service_history_records_only_services_that_recovered_in_the_twin(file, tolerate):
     live = LiveHost(Usage({NGINX: HELD, CRON: HELD}), record=file)
     twin = snapshot(UNITS | {CRON: FAILED}, boot_id="twin")
     losses, assessment = baseline(tolerate=tolerate).compare(twin)
@@ -63,7 +63,7 @@ def test_only_services_that_came_back_are_remembered(file, tolerate):
     assert [*live.harmless()] == [NGINX]
 
 
-def test_nothing_is_remembered_after_a_stuck_boot(file):
+def test_service_history_is_not_written_when_the_twins_boot_is_stuck(file):
     _, assessment = baseline().compare(snapshot(boot_id="twin"))
     LiveHost(Usage({NGINX: HELD}), record=file).remember([no_login(BOOTS, "panic")], assessment)
     assert not file.exists()

@@ -18,13 +18,13 @@ def row(own_port, peer, state, inode):
     return f"   0: 0A0200C0:{own_port:04X} {peer} {state} 0:0 00:0 0   0   0 {inode} 1 0"
 
 
-def test_service_holds_every_name_of_its_device():
+def test_service_usage_lists_every_path_of_a_device_that_the_service_has_open():
     devices = ["device bc:0 /dev/ttyUSB0", "device bc:0 /dev/zigbee", "device bc:1 /dev/ttyUSB1"]
     found = parse_usage([PROCESS, *devices, "link /proc/7/fd/3 /dev/ttyUSB0"])
     assert found.held == {APP: Held(frozenset({"/dev/ttyUSB0", "/dev/zigbee"}))}
 
 
-def test_virtual_devices_are_no_hardware_unless_they_need_some():
+def test_hardware_device_list_includes_dev_kvm_but_not_null_tun_or_pts():
     lines = ["virtual 1:3", "virtual 10:200", "virtual 10:232", "device 1:3 /dev/null"]
     lines += ["device a:c8 /dev/net/tun", "device a:e8 /dev/kvm", "device 88:0 /dev/pts/0"]
     assert usage.hardware_devices(lines) == {"/dev/kvm": "a:e8"}
@@ -38,7 +38,7 @@ def test_virtual_devices_are_no_hardware_unless_they_need_some():
         ("B80D0120000000000000000009000000", "2001:db8::9"),
     ],
 )
-def test_service_holds_its_outgoing_connections_but_not_its_clients(address, peer):
+def test_service_usage_lists_outgoing_connections_but_not_incoming_ones(address, peer):
     table = [
         row(80, "00000000:0000", "0A", 1),
         row(80, "630200C0:9C40", "01", 2),
@@ -49,7 +49,7 @@ def test_service_holds_its_outgoing_connections_but_not_its_clients(address, pee
     assert found.held == {APP: Held(peers=frozenset({Peer(peer, 1883)}))}
 
 
-def test_listener_in_another_namespace_does_not_hide_a_connection():
+def test_outgoing_connection_is_listed_when_another_namespace_listens_on_its_source_port():
     lines = [
         PROCESS,
         "link /proc/7/fd/3 socket:[3]",
@@ -60,7 +60,7 @@ def test_listener_in_another_namespace_does_not_hide_a_connection():
     assert parse_usage(lines).held[APP].peers == {Peer("192.0.2.50", 1883)}
 
 
-def test_file_belongs_to_the_container_and_not_to_a_login_session():
+def test_service_usage_lists_open_files_of_a_container_but_not_of_a_login_session():
     found = parse_usage(
         [
             f"container {ID} photos",
@@ -74,7 +74,7 @@ def test_file_belongs_to_the_container_and_not_to_a_login_session():
     assert found.cgroups == {"container photos": "/system.slice/docker-{id}.scope"}
 
 
-def test_unix_socket_is_also_known_by_its_symbolic_link():
+def test_service_usage_maps_a_unix_socket_and_its_symlink_to_the_listening_unit():
     lines = [PROCESS, "link /proc/7/fd/3 socket:[5]", "listens 5 /var/run/php/8.2.sock"]
     lines += [
         "socket 25:9 /run/php/8.2.sock",
@@ -84,7 +84,7 @@ def test_unix_socket_is_also_known_by_its_symbolic_link():
     assert parse_usage(lines).sockets == {"/run/php/8.2.sock": APP, "/run/php/fpm.sock": APP}
 
 
-def test_script_finds_the_open_file_and_connection_of_a_real_process(twin, tmp_path):
+def test_usage_script_finds_the_open_file_and_tcp_connection_of_a_real_process(twin, tmp_path):
     for name in ("find", "sed"):
         (tmp_path / name).unlink()
     (mount := tmp_path / "my [nas]").mkdir()
@@ -100,7 +100,9 @@ def test_script_finds_the_open_file_and_connection_of_a_real_process(twin, tmp_p
         assert Peer(*server.getsockname()) in held.peers
 
 
-def test_lookup_tells_an_unknown_name_from_a_failed_command(twin, tmp_path):
+def test_resolve_returns_no_addresses_for_an_unknown_name_and_omits_a_name_when_getent_fails(
+    twin, tmp_path
+):
     getent = 'case $3 in nas) echo "192.0.2.50 STREAM";; typo) exit 2;; *) exit 1;; esac'
     (tmp_path / "getent").write_text(f"#!/bin/sh\n{getent}\n")
     (tmp_path / "getent").chmod(0o755)
@@ -108,7 +110,7 @@ def test_lookup_tells_an_unknown_name_from_a_failed_command(twin, tmp_path):
     assert found == {"nas": ("192.0.2.50",), "typo": ()}
 
 
-def test_host_that_does_not_answer_gives_no_evidence():
+def test_service_usage_and_name_lookups_are_empty_when_the_host_times_out():
     def time_out(*_, **__):
         raise TimedOut("nas: the command timed out")
 

@@ -28,12 +28,12 @@ def run_script(twin, text, apt=None):
     return run
 
 
-def test_script_runs_with_its_own_interpreter_and_without_input(twin):
+def test_change_script_runs_with_its_shebang_interpreter_and_empty_stdin(twin):
     run = run_script(twin, "#!/bin/bash\necho ${BASH:+bash} $BLACKSTART_TWIN >&2; cat; exit 7\n")
     assert (run.exit_code, [*run.output]) == (7, ["bash nas"])
 
 
-def test_apt_updates_its_lists_and_installs_a_new_package(twin):
+def test_change_script_can_update_apt_lists_and_install_a_package_when_downloads_are_enabled(twin):
     twin.offer(twin.package("other", "1"))
     shutil.rmtree(twin.root.parent / "debian/dists")
     twin.publish("old", twin.package("album", "2", "Depends: lib"), twin.package("lib", "1"))
@@ -45,7 +45,7 @@ def test_apt_updates_its_lists_and_installs_a_new_package(twin):
     assert {"album-2.deb", "lib-1.deb"} <= {*apt.fetched}
 
 
-def test_source_that_the_change_adds_is_not_downloaded_from(twin):
+def test_apt_source_added_by_a_change_is_never_requested_and_makes_the_change_unproven(twin):
     twin.offer(twin.package("other", "1"))
     apt = downloads.offer_packages(twin.session())
     twin.write("etc/apt/sources.list", f"deb [trusted=yes] {twin.server.url}/admin old main\n")
@@ -68,7 +68,7 @@ def docker(twin, monkeypatch):
     return twin.root / "loaded.tar"
 
 
-def test_image_is_downloaded_and_loaded(twin, docker):
+def test_container_image_is_downloaded_from_the_registry_and_loaded_into_the_twin(twin, docker):
     Registry(twin.server).index("app", "2", "linux/arm64", "linux/amd64")
     name = f"127.0.0.1:{twin.server.port}/app:2"
     downloads.load_image(twin.session(), name, 0, 120)
@@ -76,6 +76,6 @@ def test_image_is_downloaded_and_loaded(twin, docker):
         assert json.load(archive.extractfile("manifest.json"))[0]["RepoTags"] == [name]
 
 
-def test_unknown_image_is_unproven(twin, docker):
+def test_image_download_raises_unproven_when_the_registry_does_not_have_the_image(twin, docker):
     with pytest.raises(Unproven, match="check its name and tag"):
         downloads.load_image(twin.session(), f"127.0.0.1:{twin.server.port}/typo", 0, 120)

@@ -99,26 +99,26 @@ def site(tmp_path_factory, monkeypatch):
         yield Site(tmp_path_factory.mktemp("s"), stack)  # the path of a socket must be short
 
 
-def test_address_of_the_host_leads_to_the_twin(site):
+def test_sandboxed_ssh_to_the_hosts_address_changes_the_twin_instead_of_the_host(site):
     command = f"{site.ssh} 127.0.0.1 {CHANGE}"
     site.prove_it_leads_to_the_host(command)
     run = site.run(command)
     assert (run.exit_code, run.has_reached_twin, site.has_changed("twin")) == (0, True, True)
 
 
-def test_names_and_own_addresses_of_the_host_lead_to_the_twin(site):
+def test_sandboxed_ssh_to_any_name_or_address_of_the_host_reaches_the_twin(site):
     places = ("$BLACKSTART_TWIN", "nas.lan", "files.example.org", f"-p 22 {parts.ADDRESS}")
     run = site.run(" && ".join(f"{site.ssh} {it} 'echo $DISK'" for it in places))
     assert [*run.output] == [str(site.directory / "twin")] * len(places)
 
 
-def test_host_without_a_twin_is_unreachable(site):
+def test_sandboxed_ssh_to_a_host_without_a_twin_fails(site):
     site.target = replace(site.target, address=parts.ADDRESS, port=22)
     run = site.run(f"{site.ssh} 127.0.0.1 {CHANGE}")
     assert (run.exit_code, run.has_reached_twin) == (255, False)
 
 
-def test_sandbox_has_no_route_and_no_interface_but_loopback(site, monkeypatch):
+def test_change_sandbox_has_loopback_but_no_routes_and_no_proxy_variable(site, monkeypatch):
     monkeypatch.setenv("https_proxy", "http://127.0.0.1:1")
     run = site.run("echo $https_proxy; tail -n +2 /proc/net/route; tail -n +3 /proc/net/dev")
     assert run.output[0] == ""
@@ -126,14 +126,16 @@ def test_sandbox_has_no_route_and_no_interface_but_loopback(site, monkeypatch):
     assert not [line for line in run.output if "\t" in line]
 
 
-def test_jump_host_does_not_lead_to_the_host(site):
+def test_sandboxed_ssh_cannot_reach_the_real_host_through_a_jump_host(site):
     site.target = replace(site.target, address=parts.ADDRESS, port=22)
     command = f"{site.ssh} -o ProxyCommand='{site.ssh} -W %h:%p 127.0.0.1' 127.0.0.1 {CHANGE}"
     site.prove_it_leads_to_the_host(command)
     assert site.run(command).exit_code == 255
 
 
-def test_twin_of_a_host_behind_a_jump_host_is_reached_directly(site, monkeypatch):
+def test_sandboxed_ssh_reaches_the_twin_directly_when_ssh_config_names_a_jump_host(
+    site, monkeypatch
+):
     (site.directory / ".ssh").mkdir()
     own = site.directory / ".ssh/config"
     own.write_text(f"ProxyJump bastion\n{site.config.read_text()}")
@@ -146,7 +148,7 @@ def test_twin_of_a_host_behind_a_jump_host_is_reached_directly(site, monkeypatch
     assert own.read_text().startswith("ProxyJump")
 
 
-def test_open_control_socket_does_not_lead_to_the_host(site):
+def test_sandboxed_ssh_reaches_the_twin_even_when_a_control_socket_to_the_real_host_is_open(site):
     control = site.directory / "control"
     ssh = f"{site.ssh} -S {control} -o ControlMaster=auto"
     with subprocess.Popen(shlex.split(f"{ssh} -N 127.0.0.1")) as master:
@@ -170,7 +172,7 @@ for path in sys.argv[1:]:
 """
 
 
-def test_no_unix_socket_can_be_reached(site):
+def test_sandboxed_command_cannot_connect_to_unix_sockets_outside_the_sandbox(site):
     docker, late, link = (site.directory / it for it in ("docker.sock", "late.sock", "link"))
     link.symlink_to(docker)
     abstract, through_proc = f"@{site.directory}", f"/proc/{os.getpid()}/root{docker}"
@@ -193,7 +195,9 @@ def test_no_unix_socket_can_be_reached(site):
         assert subprocess.check_output(command, shell=True).split() == [b"True"] * len(paths)
 
 
-def test_files_fifos_and_devices_of_this_computer_are_not_written(site, monkeypatch):
+def test_sandboxed_command_cannot_write_to_files_fifos_or_devices_outside_the_sandbox(
+    site, monkeypatch
+):
     monkeypatch.chdir(site.directory)
     Path("state").write_text("real\n")
     os.mkfifo("fifo")
@@ -205,13 +209,15 @@ def test_files_fifos_and_devices_of_this_computer_are_not_written(site, monkeypa
     assert [*run.output] == ["real", "twin", " ".join(f"/dev/{it}" for it in names)]
 
 
-def test_vsock_cannot_be_created(site):
+def test_sandboxed_command_gets_permission_error_when_it_creates_a_vsock_socket(site):
     code = "import socket; socket.socket(socket.AF_VSOCK)"
     run = site.run(shlex.join([sys.executable, "-S", "-c", code]))
     assert run.output[-1].startswith("PermissionError")
 
 
-def test_agent_signs_but_its_keys_cannot_be_removed(site, monkeypatch):
+def test_sandboxed_command_can_log_in_with_the_ssh_agent_but_cannot_remove_its_keys(
+    site, monkeypatch
+):
     path = site.directory / "agent"
     monkeypatch.setenv("SSH_AUTH_SOCK", str(path))
     with subprocess.Popen(["ssh-agent", "-D", "-a", path], stdout=subprocess.DEVNULL) as agent:
@@ -228,7 +234,7 @@ def test_agent_signs_but_its_keys_cannot_be_removed(site, monkeypatch):
 
 
 @pytest.mark.skipif(not shutil.which("ansible-playbook"), reason="pip install ansible-core")
-def test_ansible_with_an_unchanged_inventory_changes_only_the_twin(site):
+def test_sandboxed_ansible_with_the_real_inventory_changes_only_the_twin(site):
     inventory, playbook = site.directory / "hosts.ini", site.directory / "site.yml"
     inventory.write_text(
         f"nas ansible_host=127.0.0.1 ansible_private_key_file={site.host.key} "
@@ -252,14 +258,14 @@ def is_running(marker):
     return any(command_line(it) == wanted for it in Path("/proc").glob("[0-9]*/cmdline"))
 
 
-def test_daemons_end_with_the_block():
+def test_daemon_started_in_the_sandbox_ends_when_the_sandbox_context_exits():
     marker = f"600.{os.getpid()}"
     with sandbox.running(f"setsid sleep {marker} & wait", sandbox.Access()):
         wait_until(lambda: is_running(marker))
     wait_until(lambda: not is_running(marker))
 
 
-def test_daemons_end_when_blackstart_is_killed():
+def test_daemon_started_in_the_sandbox_ends_when_blackstart_is_killed():
     marker = f"601.{os.getpid()}"
     code = (
         "from blackstart.twin.change.sandbox import *\n"
@@ -271,7 +277,9 @@ def test_daemons_end_when_blackstart_is_killed():
     wait_until(lambda: not is_running(marker))
 
 
-def test_container_that_forbids_namespaces_gets_a_refusal_with_the_docker_option(tmp_path):
+def test_change_command_is_refused_with_a_docker_hint_when_the_container_forbids_namespaces(
+    tmp_path,
+):
     """Docker's default seccomp profile fails unshare(2) with EPERM."""
     unshare = {"x86_64": 272, "aarch64": 97}[os.uname().machine]
     profile = [

@@ -37,7 +37,7 @@ def parse(text):
         ("--twin --change-script fix.sh --download-image 'a b'", "not a valid image"),
     ],
 )
-def test_wrong_options_are_refused(text, message):
+def test_invalid_change_options_raise_a_usage_error(text, message):
     with pytest.raises(UsageError, match=message):
         parse(text)
 
@@ -49,6 +49,6 @@ def test_wrong_options_are_refused(text, message):
         "--change-command 'play -l $X' --change-port 81 --change-timeout 5 --testinfra fix.sh",
     ],
 )
-def test_printed_arguments_select_the_same_test(text):
+def test_printed_change_arguments_parse_back_to_the_same_options(text):
     options = parse(f"--twin {text}")
     assert parse(shlex.join(options.arguments)) == options

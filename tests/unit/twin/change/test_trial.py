@@ -124,44 +124,48 @@ def problems(trial):
     return "\n".join(it.problem for it in found(trial))
 
 
-def test_good_change_passes_and_lists_what_it_added(try_change):
+def test_change_that_adds_a_healthy_unit_passes_and_its_summary_lists_the_unit(try_change):
     trial = try_change(WITH_ALBUM, WITH_ALBUM)
     assert (verdicts(trial), decision(found(trial))) == (PASSES, "go")
     assert [*findings.summary(trial)] == ["the change on the twin of nas: new units: album.service"]
     assert findings.document(trial)["units"] == ["album.service"]
 
 
-def test_added_service_that_does_not_survive_the_reboot_fails(try_change):
+def test_change_fails_when_the_service_it_added_does_not_run_after_a_reboot(try_change):
     trial = try_change(WITH_ALBUM, HEALTHY, HEALTHY)
     assert verdicts(trial) == PASSES | {KEEPS: Verdict.FAIL}
     assert "after the change and a reboot, album.service no longer runs" in problems(trial)
 
 
-def test_loss_in_only_one_reboot_is_unproven(try_change):
+def test_change_is_unproven_when_a_service_fails_in_only_one_of_two_reboots(try_change):
     assert verdicts(try_change(HEALTHY, NO_CRON, HEALTHY)) == PASSES | {KEEPS: Verdict.UNPROVEN}
 
 
 @pytest.mark.parametrize("after_reboot", [NO_CRON, HEALTHY])
-def test_service_that_breaks_at_once_is_reported_once(try_change, after_reboot):
+def test_change_that_breaks_a_service_before_the_reboot_yields_exactly_one_failure(
+    try_change, after_reboot
+):
     trial = try_change(NO_CRON, after_reboot)
     (failure,) = (it for it in found(trial) if it.verdict is not Verdict.PASS)
     assert (failure.check, failure.problem) == (KEEPS, "after the change, cron.service has failed")
     assert decision(found(trial), "reboot:nas") == "no-go"
 
 
-def test_earlier_failure_is_not_blamed_on_the_change(try_change):
+def test_change_passes_when_the_failed_unit_had_already_failed_before_the_change(try_change):
     trial = try_change(NO_CRON, NO_CRON, before=NO_CRON)
     assert (verdicts(trial), trial.repaired) == (PASSES, ())
     assert [it.check for it in trial.losses] == ["twin_runs_units"]
 
 
 @pytest.mark.parametrize(("after_reboot", "repaired"), [(HEALTHY, ["cron.service"]), (NO_CRON, [])])
-def test_repair_counts_only_if_it_survives_the_reboot(try_change, after_reboot, repaired):
+def test_unit_is_reported_as_repaired_by_a_change_only_if_it_still_runs_after_the_reboot(
+    try_change, after_reboot, repaired
+):
     trial = try_change(HEALTHY, after_reboot, before=NO_CRON)
     assert findings.document(trial)["repaired"] == repaired
 
 
-def test_network_that_breaks_at_the_next_boot_fails_and_names_the_file(try_change):
+def test_change_that_breaks_networking_at_the_next_boot_fails_and_names_the_edited_file(try_change):
     trial = try_change(NEW_NETWORK, NO_ADDRESS, NO_ADDRESS)
     assert verdicts(trial) == {APPLIES: Verdict.PASS, LOGIN: Verdict.PASS, BOOTS: Verdict.FAIL}
     assert "does not come up (the change edited /etc/network/interfaces)" in problems(trial)
@@ -175,20 +179,20 @@ def test_network_that_breaks_at_the_next_boot_fails_and_names_the_file(try_chang
         (TimedOut("nas: the handshake timed out"), Verdict.UNPROVEN, "too slow"),
     ],
 )
-def test_lockout_is_reported_with_its_cause(try_change, error, verdict, text):
+def test_ssh_lockout_after_a_change_is_reported_with_its_cause(try_change, error, verdict, text):
     trial = try_change(HEALTHY, login=error, sshd_log="User root not allowed\nolder")
     assert verdicts(trial) == {LOGIN: verdict}
     assert text in problems(trial)
     assert not trial.last.logged_in
 
 
-def test_command_that_hangs_after_locking_itself_out_fails(try_change):
+def test_change_fails_the_login_check_when_its_command_hangs_and_ssh_times_out(try_change):
     run = ended(None, has_ended=False)
     trial = try_change(HEALTHY, run=run, timeout_s=0.05, login=ConnectTimeout("timed out"))
     assert verdicts(trial) == {LOGIN: Verdict.FAIL}
 
 
-def test_change_may_reboot_the_twin_but_not_switch_it_off(try_change):
+def test_change_passes_when_it_reboots_the_twin_and_fails_when_it_powers_the_twin_off(try_change):
     assert verdicts(try_change(HEALTHY, HEALTHY, run=ended(None), stops="guest-reset")) == PASSES
     assert verdicts(try_change(HEALTHY, stops="guest-shutdown")) == {LOGIN: Verdict.FAIL}
 
@@ -196,7 +200,9 @@ def test_change_may_reboot_the_twin_but_not_switch_it_off(try_change):
 @pytest.mark.parametrize(
     ("second", "verdict"), [(NO_ADDRESS, Verdict.FAIL), (HEALTHY, Verdict.UNPROVEN)]
 )
-def test_failed_reboot_within_the_change_needs_a_second_boot(try_change, second, verdict):
+def test_failed_reboot_during_a_change_is_a_failure_only_if_a_second_boot_fails_too(
+    try_change, second, verdict
+):
     trial = try_change(HEALTHY, second, stops="guest-reset", own_boot=NO_ADDRESS)
     assert verdicts(trial) == {BOOTS: verdict}
 
@@ -217,7 +223,9 @@ UNREACHABLE = 'fatal: [pi]: UNREACHABLE! => {"msg": "port 22: Network is unreach
         (ended(4, "Host key verification failed."), Verdict.UNPROVEN, "own login failed"),
     ],
 )
-def test_failed_change_is_unproven_if_only_a_twin_would_fail(try_change, run, verdict, text):
+def test_change_with_a_nonzero_exit_fails_unless_a_twin_limitation_explains_the_error(
+    try_change, run, verdict, text
+):
     trial = try_change(HEALTHY, HEALTHY, run=run)
     assert verdicts(trial) == PASSES | {APPLIES: verdict}
     assert text in problems(trial)
@@ -231,7 +239,7 @@ def test_failed_change_is_unproven_if_only_a_twin_would_fail(try_change, run, ve
         ("cp: cannot stat 'x'", ["192.0.2.50"], Verdict.FAIL),
     ],
 )
-def test_failed_script_needs_a_network_error_and_frames_dropped_while_it_ran(
+def test_failed_change_script_is_unproven_only_with_both_a_network_error_and_dropped_frames(
     try_change, output, dropped, verdict
 ):
     script = {"change": Change(script=Path("harden.sh")), "dropped_before": ["192.0.2.50"]}
@@ -239,7 +247,7 @@ def test_failed_script_needs_a_network_error_and_frames_dropped_while_it_ran(
     assert verdicts(trial) == PASSES | {APPLIES: verdict}
 
 
-def test_refused_connection_to_a_new_port_suggests_the_option(try_change):
+def test_change_report_suggests_change_port_when_a_connection_to_a_new_port_is_refused(try_change):
     listeners = HEALTHY.ports.value.listeners
     state = snapshot(listeners=listeners | {"8081/tcp": listeners["80/tcp"]})
     trial = try_change(state, state, run=ended(7, "nas port 8081: Connection refused"))
@@ -255,13 +263,13 @@ def test_refused_connection_to_a_new_port_suggests_the_option(try_change):
         ({"run": ended(None, has_ended=False), "timeout_s": 0.05}, "raise --change-timeout"),
     ],
 )
-def test_change_that_was_not_applied_is_unproven(try_change, script, text):
+def test_change_is_unproven_when_it_was_never_applied_to_the_twin(try_change, script, text):
     trial = try_change(HEALTHY, **script)
     assert verdicts(trial) == {APPLIES: Verdict.UNPROVEN}
     assert text in problems(trial)
 
 
-def test_twin_without_a_login_is_not_changed():
+def test_change_is_unproven_when_login_to_the_twin_failed_beforehand():
     trial = Scripted(HEALTHY, None, (), None)
     trial.logged_in = False
     trial._try_change()
@@ -284,13 +292,17 @@ def suite(*outcomes):
         ([replace(it, error="bad") for it in suite("passed") * 2], Verdict.UNPROVEN, "tests: bad"),
     ],
 )
-def test_suite_is_judged_after_the_last_boot(try_change, runs, verdict, text):
+def test_testinfra_verdict_of_a_change_comes_from_the_run_after_the_last_boot(
+    try_change, runs, verdict, text
+):
     trial = try_change(HEALTHY, HEALTHY, suite=runs)
     assert verdicts(trial) == PASSES | {suites.CHECK: verdict}
     assert text in problems(trial)
 
 
-def test_suite_is_not_judged_if_the_change_could_not_be_applied(try_change, monkeypatch):
+def test_testinfra_verdict_is_unproven_when_the_change_could_not_be_applied(
+    try_change, monkeypatch
+):
     def fail(*_):
         raise Unproven("the image cannot be fetched")
 

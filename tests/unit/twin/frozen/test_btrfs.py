@@ -96,7 +96,9 @@ def btrfs(tmp_path):
         yield Mounted(tmp_path, stack)
 
 
-def test_the_copy_is_consistent_and_has_the_old_files(btrfs):
+def test_frozen_btrfs_stays_consistent_with_its_original_files_while_the_host_overwrites_them(
+    btrfs,
+):
     files = fill(btrfs.mount)
 
     def write_between_snapshot_and_copy():
@@ -111,7 +113,7 @@ def test_the_copy_is_consistent_and_has_the_old_files(btrfs):
     assert btrfs.files_in(btrfs.copy(regions), files) == files
 
 
-def test_snapshots_and_the_old_superblock_alone_are_not_enough(btrfs):
+def test_btrfs_check_fails_on_a_copy_that_preserves_superblocks_but_no_other_metadata(btrfs):
     fill(btrfs.mount)
     superblocks = [it for it in btrfs.freeze() if it.start in btrfs_trees.SUPERBLOCKS]
     btrfs.churn()
@@ -119,7 +121,7 @@ def test_snapshots_and_the_old_superblock_alone_are_not_enough(btrfs):
     assert subprocess.run(check, capture_output=True, check=False).returncode != 0
 
 
-def test_commits_during_the_copy_restart_it(btrfs):
+def test_frozen_btrfs_is_consistent_when_the_host_commits_during_the_metadata_copy(btrfs):
     files = fill(btrfs.mount)
 
     class Interrupted(Reader):
@@ -137,13 +139,15 @@ def test_commits_during_the_copy_restart_it(btrfs):
     assert btrfs.files_in(btrfs.copy(regions), files) == files
 
 
-def test_too_much_metadata_is_refused(btrfs, monkeypatch):
+def test_freezing_btrfs_raises_unproven_when_its_metadata_exceeds_the_size_limit(
+    btrfs, monkeypatch
+):
     monkeypatch.setattr(btrfs_trees, "MOST_BYTES", 32 << 10)
     with pytest.raises(Unproven, match="would have to be copied"):
         btrfs.freeze()
 
 
-def test_a_balance_changes_the_status_but_writing_does_not(btrfs):
+def test_btrfs_snapshot_status_changes_after_a_balance_but_not_after_ordinary_writes(btrfs):
     fill(btrfs.mount)
     btrfs.freeze()
     before = sh(btrfs.source.status)
@@ -153,7 +157,7 @@ def test_a_balance_changes_the_status_but_writing_does_not(btrfs):
     assert sh(btrfs.source.status) != before
 
 
-def test_the_undo_removes_only_our_snapshots(btrfs):
+def test_btrfs_undo_removes_blackstarts_snapshots_and_keeps_the_users_subvolumes(btrfs):
     sh(f"btrfs subvolume snapshot -r {btrfs.mount} {btrfs.mount}/yesterday")
     btrfs.freeze()
     (undo,) = btrfs.change.undo()

@@ -32,7 +32,7 @@ def open_disks(files, trouble=lambda: None):
     return closing(Disks(LocalStreams(), [str(it) for it in files[:2]], (), regions, trouble))
 
 
-def test_every_range_has_the_data_and_the_digests_of_its_regions(files):
+def test_frozen_disk_returns_snapshot_data_and_digests_for_ranges_that_overlap_a_snapshot(files):
     expected = bytearray(files[1].read_bytes())
     expected[512:1536] = b"s" * 1024
     expected[CHUNK + 512 : 5 * CHUNK + 512] = (
@@ -48,7 +48,9 @@ def test_every_range_has_the_data_and_the_digests_of_its_regions(files):
                 assert disks.digests(1, start, end - start).result() == b"".join(digests)
 
 
-def test_a_snapshot_that_fails_just_after_a_read_invalidates_that_read(files, monkeypatch):
+def test_frozen_disk_read_raises_unproven_when_the_snapshot_overflows_right_after_it(
+    files, monkeypatch
+):
     submit = Reader._submit
 
     def overflow_after_the_first(reader, request):
@@ -63,7 +65,7 @@ def test_a_snapshot_that_fails_just_after_a_read_invalidates_that_read(files, mo
 
 
 @pytest.mark.parametrize("offset", [512, 2 * CHUNK, 7 * CHUNK])
-def test_nothing_is_read_once_the_snapshots_may_be_gone(files, offset):
+def test_frozen_disk_read_raises_unproven_after_the_dead_man_timer_has_fired(files, offset):
     with open_disks(files, lambda: "fired") as disks, pytest.raises(Unproven, match="fired"):
         disks.read(1, offset, 512).result()
 
@@ -77,7 +79,7 @@ def label_with(txgs, offset, slot_size):
 
 
 @pytest.mark.parametrize("slot_size", [1024, 4096, 8192])
-def test_a_zfs_label_keeps_only_the_uberblock_of_the_checkpoint(slot_size):
+def test_rewinding_a_zfs_label_keeps_only_the_uberblock_of_the_checkpoint(slot_size):
     label = label_with([40, 41, 42], zfs.LABEL, slot_size)
     rewound = zfs.rewind(label, zfs.LABEL, 41)
     at = zfs.LABEL - zfs.RING + slot_size
@@ -92,10 +94,12 @@ def test_a_zfs_label_keeps_only_the_uberblock_of_the_checkpoint(slot_size):
     [([27, 30, 31], 30), ([27, 28, 31], 28), ([31, 32], None), ([28, 31, 61], None)],
     ids=["written", "without changes", "overwritten", "the ring has wrapped"],
 )
-def test_the_uberblock_of_a_checkpoint_is_the_last_one_written_until_then(txgs, expected):
+def test_zfs_uberblock_search_returns_the_last_txg_written_at_or_before_the_checkpoint(
+    txgs, expected
+):
     assert zfs.last_written([(0, label_with(txgs, 0, 4096))], 30) == expected
 
 
-def test_a_torn_uberblock_is_not_used():
+def test_zfs_uberblock_search_ignores_an_uberblock_with_a_bad_checksum():
     torn = label_with([30], 0, 4096).replace(struct.pack("<Q", 5000), bytes(8))
     assert zfs.last_written([(0, torn)], 30) is None

@@ -106,7 +106,9 @@ def expect_live_disks(nas, reason, inventory=None):
         yield
 
 
-def test_the_volume_and_the_metadata_stay_as_they_were(nas):
+def test_frozen_disk_returns_the_original_lvm_volume_and_metadata_after_the_host_overwrites_them(
+    nas,
+):
     before = nas.disk.read_bytes()
     with nas.hold() as disks:
         nas.overwrite(PARTITION, SIZE - PARTITION)
@@ -115,7 +117,7 @@ def test_the_volume_and_the_metadata_stay_as_they_were(nas):
     assert seen == before[: free.start] + nas.disk.read_bytes()[free] + before[free.stop :]
 
 
-def test_the_undo_is_recorded_and_armed_first_and_nothing_remains(nas):
+def test_snapshot_undo_is_journaled_and_armed_before_lvcreate_and_cleaned_up_on_release(nas):
     with nas.hold(), pytest.raises(Refusal, match="snapshots for twins"), lock(nas):
         pass
     steps = [it for it in nas.events if it in ("arm", "lvcreate", "lvremove") or "stop" in it]
@@ -127,14 +129,14 @@ def test_the_undo_is_recorded_and_armed_first_and_nothing_remains(nas):
         assert not nas.snapshot.exists()
 
 
-def test_an_interrupt_removes_the_snapshot(nas):
+def test_keyboard_interrupt_removes_the_host_snapshot_and_leaves_no_open_fault(nas):
     with pytest.raises(KeyboardInterrupt), nas.hold():
         raise KeyboardInterrupt
     assert not nas.snapshot.exists()
     assert not nas.open_faults()
 
 
-def test_several_hosts_share_the_lock_until_the_last_is_released(nas):
+def test_site_lock_stays_held_until_the_last_of_several_snapshots_is_released(nas):
     with nas.hold():
         with nas.hold() as second:
             assert second.is_frozen
@@ -149,25 +151,25 @@ def test_several_hosts_share_the_lock_until_the_last_is_released(nas):
         ("{twin-snapshot: {until: 2020-01-01}}", "expired on 2020-01-01"),
     ],
 )
-def test_without_consent_no_command_runs(nas, consent, reason):
+def test_host_is_not_snapshotted_without_valid_twin_snapshot_consent(nas, consent, reason):
     with expect_live_disks(nas, reason, inventory_with(consent)):
         assert not nas.events
 
 
-def test_no_snapshot_outside_the_maintenance_window(nas):
+def test_host_is_not_snapshotted_outside_the_maintenance_window(nas):
     day = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")[(TODAY.weekday() + 3) % 7]
     window = f"window: {{days: [{day}], opens: '02:00', closes: '03:00', timezone: UTC}}"
     with expect_live_disks(nas, "maintenance window", inventory_with(more=window)):
         assert not nas.events
 
 
-def test_no_snapshot_while_drills_are_halted(nas):
+def test_host_is_not_snapshotted_while_drills_are_halted(nas):
     halt(nas.state, "home", "moving the rack")
     with expect_live_disks(nas, "moving the rack"):
         assert not nas.events
 
 
-def test_no_snapshot_while_a_drill_has_the_lock(nas):
+def test_host_is_not_snapshotted_while_a_drill_holds_the_site_lock(nas):
     with lock(nas), expect_live_disks(nas, "is locked by"):
         assert not nas.events
 
@@ -175,27 +177,29 @@ def test_no_snapshot_while_a_drill_has_the_lock(nas):
 @pytest.mark.parametrize(
     ("step", "reason"), [("arm", "could not be armed"), ("vg_seqno", "has changed")]
 )
-def test_no_snapshot_without_a_timer_or_after_a_change_of_the_layout(nas, step, reason):
+def test_host_is_not_snapshotted_when_the_timer_cannot_be_armed_or_the_lvm_layout_changed(
+    nas, step, reason
+):
     nas.failing[step] = 1
     with expect_live_disks(nas, reason):
         assert "lvcreate" not in nas.events
         assert not nas.open_faults()
 
 
-def test_a_snapshot_that_fails_is_undone_before_the_live_disks_are_read(nas):
+def test_failed_lvcreate_is_undone_and_the_twin_falls_back_to_the_live_disks(nas):
     nas.failing["lvcreate"] = 5
     with expect_live_disks(nas, "lvcreate failed"):
         assert "lvremove" in nas.events
         assert not nas.open_faults()
 
 
-def test_a_snapshot_that_was_lost_makes_the_block_unproven(nas):
+def test_releasing_a_snapshot_raises_unproven_when_the_snapshot_was_lost_while_in_use(nas):
     with pytest.raises(Unproven, match="LVM group vg0 on nas was lost"), nas.hold():
         nas.failing["dmsetup"] = 1
     assert not nas.open_faults()
 
 
-def test_a_halt_removes_the_snapshot_at_once(nas, monkeypatch):
+def test_halting_drills_removes_a_snapshot_in_use_and_makes_disk_reads_unproven(nas, monkeypatch):
     monkeypatch.setattr(holding, "WATCH_S", 0.05)
 
     def drill():
@@ -208,7 +212,7 @@ def test_a_halt_removes_the_snapshot_at_once(nas, monkeypatch):
         drill()
 
 
-def test_the_lease_is_renewed_and_a_fired_timer_ends_the_reads(nas):
+def test_disk_reads_raise_unproven_when_lease_renewal_finds_that_the_dead_man_timer_fired(nas):
     def drill():
         with nas.hold() as disks:
             nas.failing["lease"] = FIRED
@@ -218,7 +222,7 @@ def test_the_lease_is_renewed_and_a_fired_timer_ends_the_reads(nas):
         drill()
 
 
-def test_an_unconfirmed_removal_stays_open_until_recover(nas):
+def test_unconfirmed_snapshot_removal_stays_an_open_fault_until_recover_removes_the_snapshot(nas):
     with pytest.raises(Unproven, match=r"not confirmed.*recover"), nas.hold():
         nas.failing["lvremove"] = Unreachable("no route")
     assert "systemctl --quiet stop" not in nas.events

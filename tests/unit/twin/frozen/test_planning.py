@@ -30,13 +30,13 @@ def mount(target, root, number):
     return {"target": target, "source": "/dev/vda2", "fsroot": root, "options": options}
 
 
-def test_a_plain_partition_has_no_snapshot():
+def test_snapshot_plan_is_empty_for_a_host_without_lvm_zfs_or_btrfs():
     planned = plan(on_partition=())
     assert planned.lines == ("no snapshot: the host has no LVM, ZFS or btrfs",)
     assert not planned.sources
 
 
-def test_each_run_of_extents_is_redirected_to_its_place_in_the_snapshot():
+def test_snapshot_plan_maps_each_segment_of_a_split_lvm_volume_to_its_snapshot_offset():
     planned = plan(rows=SPLIT_ROOT)
     (group,) = planned.sources
     path, first = f"/dev/vg0/{planned.name}-0", PARTITION + MIB
@@ -51,7 +51,7 @@ def test_each_run_of_extents_is_redirected_to_its_place_in_the_snapshot():
     )
 
 
-def test_snapshots_share_half_of_the_free_extents_and_skip_swap():
+def test_snapshot_plan_divides_half_of_the_free_lvm_extents_among_volumes_and_skips_swap():
     sizes = {"lv_size": 100 << 30}
     rows = [
         extents(**sizes),
@@ -63,17 +63,17 @@ def test_snapshots_share_half_of_the_free_extents_and_skip_swap():
     assert {it.volume: it.size for it in group.changes} == {"root": 256 * MIB, "data": 256 * MIB}
 
 
-def test_every_plan_has_its_own_name():
+def test_two_snapshot_plans_for_the_same_layout_get_different_names():
     assert plan(rows=SPLIT_ROOT).name != plan(rows=SPLIT_ROOT).name
 
 
-def test_a_pool_is_checkpointed_and_the_side_effects_are_named():
+def test_snapshot_plan_for_a_zfs_pool_covers_its_partition_and_states_checkpoint_side_effects():
     planned = plan(pools=POOL, on_partition=())
     assert planned.sources[0].places == [Place(0, PARTITION, SIZE - PARTITION)]
     assert "no disk can be attached, replaced or removed" in planned.lines[0]
 
 
-def test_every_subvolume_that_the_host_can_write_to_is_snapshotted():
+def test_snapshot_plan_includes_every_mounted_writable_btrfs_subvolume():
     listed = {256: "@", 257: "@home", 258: "@/var/lib/my machines", 259: "@/old", 260: "@other"}
     text = "".join(f"subvolume {number} {path}\n" for number, path in listed.items())
     mounts = [mount("/home", "/@home", 257), mount("/", "/@", 256)]
@@ -127,7 +127,9 @@ MANY = "".join(f"subvolume {number} s{number}\n" for number in range(256, 280))
         ),
     ],
 )
-def test_an_unsuitable_layout_has_no_snapshot_and_says_why(storage, reason):
+def test_snapshot_plan_is_empty_and_gives_the_reason_when_the_storage_layout_is_unsupported(
+    storage, reason
+):
     planned = plan(**storage)
     assert not planned.sources
     assert reason in planned.lines[0]

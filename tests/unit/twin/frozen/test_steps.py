@@ -68,14 +68,14 @@ def host(tmp_path):
     return Host(tmp_path)
 
 
-def test_taking_a_checkpoint_touches_no_dataset(host):
+def test_creating_a_zpool_checkpoint_runs_no_zfs_dataset_command(host):
     assert host.succeeds(CHANGE.command())
     assert host.checkpoint.exists()
     assert (host.root / "zfs-calls").read_text() == ""
 
 
 @pytest.mark.parametrize("interrupted", [False, True])
-def test_our_checkpoint_is_discarded(host, interrupted):
+def test_zfs_undo_discards_the_checkpoint_that_blackstart_created(host, interrupted):
     assert host.succeeds(CHANGE.command())
     if interrupted:
         (host.timer / "checkpoint-tank").write_text("")
@@ -84,14 +84,14 @@ def test_our_checkpoint_is_discarded(host, interrupted):
     assert not host.checkpoint.exists()
 
 
-def test_undo_is_unconfirmed_when_the_discard_fails(host):
+def test_zfs_undo_is_unconfirmed_when_discarding_the_checkpoint_fails(host):
     assert host.succeeds(CHANGE.command())
     (host.root / "busy").touch()
     assert not host.confirms_undo()
 
 
 @pytest.mark.parametrize("created", ["before", "meanwhile", "after"])
-def test_the_owners_checkpoint_stays(host, created):
+def test_zfs_undo_keeps_a_checkpoint_that_the_user_created(host, created):
     if created == "before":
         host.checkpoint.write_text(THEIRS)
     elif created == "meanwhile":
@@ -102,7 +102,7 @@ def test_the_owners_checkpoint_stays(host, created):
     assert host.checkpoint.exists()
 
 
-def test_undo_is_unconfirmed_while_an_unidentified_checkpoint_exists(host):
+def test_zfs_undo_is_unconfirmed_while_a_checkpoint_of_unknown_origin_exists(host):
     assert host.succeeds(CHANGE.command())
     shutil.rmtree(host.timer)
     assert not host.confirms_undo()
@@ -112,7 +112,9 @@ def test_undo_is_unconfirmed_while_an_unidentified_checkpoint_exists(host):
 
 
 @pytest.mark.parametrize("fired", ["before", "meanwhile"])
-def test_no_checkpoint_outlives_a_timer_that_fires_during_its_creation(host, fired):
+def test_zfs_checkpoint_is_not_left_behind_when_the_dead_man_timer_fires_during_creation(
+    host, fired
+):
     if fired == "before":
         host.timer.rmdir()
     (host.root / "meanwhile").write_text(f"rm -r {host.timer}")
@@ -121,7 +123,9 @@ def test_no_checkpoint_outlives_a_timer_that_fires_during_its_creation(host, fir
 
 
 @pytest.mark.parametrize(("marked", "created"), [(OURS, OURS), ("-", OURS), (OURS, THEIRS)])
-def test_undo_removes_the_marker_snapshot_of_an_earlier_release(host, marked, created):
+def test_zfs_undo_removes_the_marker_snapshot_of_an_earlier_blackstart_release(
+    host, marked, created
+):
     host.marker.write_text(marked)
     if marked != "-":
         (host.root / "history").write_text(
@@ -134,7 +138,9 @@ def test_undo_removes_the_marker_snapshot_of_an_earlier_release(host, marked, cr
 
 
 @pytest.mark.parametrize("created", [OURS, THEIRS])
-def test_history_identifies_a_checkpoint_whose_marker_was_destroyed(host, created):
+def test_zfs_undo_uses_pool_history_to_discard_only_its_own_checkpoint_when_the_marker_is_gone(
+    host, created
+):
     (host.root / "history").write_text(
         f"2026-12-05.23:00:01 zfs set blackstart:checkpoint={OURS} tank@{NAME}\n"
         f"2026-12-05.23:10:00 zfs destroy tank@{NAME}\n"
@@ -145,7 +151,7 @@ def test_history_identifies_a_checkpoint_whose_marker_was_destroyed(host, create
     assert host.checkpoint.exists() is (created == THEIRS)
 
 
-def test_a_pool_that_is_not_imported_does_not_confirm_the_undo(host):
+def test_zfs_undo_is_unconfirmed_when_the_pool_is_not_imported(host):
     (host.root / "exported").touch()
     assert not host.confirms_undo()
 
@@ -158,7 +164,7 @@ def test_a_pool_that_is_not_imported_does_not_confirm_the_undo(host):
         {"kind": "remove-btrfs-snapshots", "mount": "/", "name": NAME},
     ],
 )
-def test_a_journal_cannot_name_anything_else(step):
+def test_snapshot_undo_step_is_rejected_when_its_name_is_not_a_blackstart_snapshot_name(step):
     assert read_undo(step).model_dump() == step
     for name in ("root", f"{step['name']}/../home", f"{step['name']}\nroot"):
         with pytest.raises(ValidationError):

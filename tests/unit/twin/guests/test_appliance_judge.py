@@ -48,17 +48,19 @@ def test_guest_that_is_still_booting_is_neither_up_nor_failed(seen):
         ({"missing": CLOSED, "prompt_s": 1.0, "idle_s": LONG_S}, SERVICES, "port 80"),
     ],
 )
-def test_stuck_or_idle_guest_fails_with_what_it_lost(seen, check, text):
+def test_stuck_or_idle_guest_fails_the_matching_check_with_a_description_of_the_symptom(
+    seen, check, text
+):
     loss = classify(**seen)
     assert (loss.check, loss.lack) == (check, None)
     assert text in loss.text
 
 
-def test_idle_guest_is_unproven_when_nothing_shows_the_end_of_its_boot():
+def test_idle_guest_is_unproven_when_it_shows_no_login_prompt_and_no_open_port():
     assert "no login prompt" in classify(idle_s=LONG_S).lack.reason
 
 
-def test_busy_guest_is_unproven_at_the_timeout():
+def test_guest_is_unproven_when_it_is_still_busy_at_the_boot_timeout():
     assert classify(missing=CLOSED, timed_out=True).lack is SLOW
 
 
@@ -77,5 +79,7 @@ def test_closed_port_is_unproven_when_the_guest_tried_to_reach_another_machine()
         (Omitted(pci=True), {"has_kernel": False, "in_boot_sector": True, "silent_s": 20}, False),
     ],
 )
-def test_omitted_device_excuses_only_failures_that_it_can_cause(omitted, seen, is_excused):
+def test_guest_failure_is_unproven_only_if_a_device_omitted_from_the_twin_could_cause_it(
+    omitted, seen, is_excused
+):
     assert (classify(omitted, **seen).lack is not None) is is_excused

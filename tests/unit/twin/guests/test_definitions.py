@@ -25,7 +25,7 @@ def device_of(vm, model):
     return next(it for it in vm.devices if it.startswith(model))
 
 
-def test_libvirt_nic_keeps_its_pci_address_so_that_its_name_stays():
+def test_libvirt_nic_keeps_its_pci_address_in_the_guests_twin():
     port = "<controller type='pci' index='1' model='pcie-root-port'/>"
     address = "<address type='pci' bus='0x01' slot='0x00' function='0x0'/></interface>"
     vm = libvirt_vm(disk() + port + BRIDGE.replace("</interface>", address), "pc-q35-9.2")
@@ -65,7 +65,9 @@ def test_comma_in_a_disk_serial_adds_no_qemu_option():
     ],
     ids=["transient", "damaged", "arm64", "network disk", "unknown bus"],
 )
-def test_unsupported_libvirt_domain_names_why_it_gets_no_twin(saved, obstacle):
+def test_parsing_an_unsupported_libvirt_domain_gives_the_reason_why_it_gets_no_twin(
+    saved, obstacle
+):
     assert obstacle in libvirt.parse("web", saved, "<domstatus/>").obstacle
 
 
@@ -81,11 +83,11 @@ def test_unsupported_libvirt_domain_names_why_it_gets_no_twin(saved, obstacle):
         (proxmox_vm(boot="order=net0;scsi0"), Omitted(boot_medium=True)),
     ],
 )
-def test_devices_that_a_twin_cannot_have_are_recorded_as_omitted(vm, omitted):
+def test_passthrough_and_tpm_devices_of_a_vm_are_recorded_as_omitted_from_its_twin(vm, omitted):
     assert (vm.obstacle, vm.omitted) == ("", omitted)
 
 
-def test_parked_libvirt_domain_needs_no_kvm_and_keeps_its_disks_and_bridge():
+def test_libvirt_placeholder_domain_needs_no_kvm_and_keeps_its_disks_and_bridge():
     large = domain(disk() + BRIDGE + GPU, more="<cpu mode='host-passthrough'/>")
     parked = fromstring(libvirt.park(large.replace("65536", str(64 << 20))))
     assert (parked.get("type"), parked.findtext("memory")) == ("qemu", str(PARKED_MIB))
@@ -93,7 +95,7 @@ def test_parked_libvirt_domain_needs_no_kvm_and_keeps_its_disks_and_bridge():
     assert (parked.find("cpu"), parked.find("vcpu").attrib) == (None, {})
 
 
-def test_proxmox_pending_changes_apply_and_snapshots_do_not():
+def test_proxmox_config_parser_applies_pending_changes_and_ignores_snapshot_sections():
     pending = "[PENDING]\nmemory: 2048\ndelete: net0\n[before-upgrade]\nmemory: 99\n"
     vm = proxmox.parse("100", config() + pending)
     assert (vm.memory_mib, vm.nics, vm.label) == (2048, (), "100 (web)")
@@ -113,7 +115,7 @@ def test_proxmox_cloud_init_address_is_recorded_for_its_nic():
     assert proxmox_vm(ipconfig0="ip=192.0.2.20/24,gw=192.0.2.1").addresses == {MAC: "192.0.2.20/24"}
 
 
-def test_parked_proxmox_vm_stays_paused_and_keeps_its_storage_and_hook():
+def test_proxmox_placeholder_vm_starts_paused_and_keeps_its_disk_nic_and_hookscript():
     saved = config(memory="32768", cpu="host", hostpci0="01:00", hookscript="local:snippets/a.sh")
     parked = proxmox.next_config(proxmox.park(saved))
     assert (parked["kvm"], parked["freeze"], parked["memory"]) == ("0", "1", str(PARKED_MIB))

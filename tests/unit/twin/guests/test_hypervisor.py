@@ -123,17 +123,17 @@ def test_running_guest_without_autostart_is_no_go_with_the_command_that_fixes_it
     assert failure(found).fix.endswith("virsh -c qemu:///system autostart web")
 
 
-def test_guest_that_starts_by_hand_but_not_during_the_boot_is_no_go(verify):
+def test_hypervisor_is_no_go_when_its_guest_starts_manually_but_not_at_boot(verify):
     _, found = verify(Libvirt(starts_at_boot=False))
     assert "after a clean reboot, the virtual machine web does not" in failure(found).problem
 
 
-def test_guest_that_starts_but_does_not_boot_is_no_go_and_is_named(verify):
+def test_hypervisor_is_no_go_and_names_the_guest_when_the_guest_starts_but_does_not_boot(verify):
     _, found = verify(Libvirt(), inner=[no_login(BOOTS, "the boot loader hangs")])
     assert failure(found).problem == "in the virtual machine web, the boot loader hangs"
 
 
-def test_guest_whose_twin_cannot_run_is_unproven_and_can_be_accepted_alone(verify):
+def test_guest_whose_twin_cannot_run_is_unproven_and_can_be_accepted_by_name(verify):
     _, found = verify(Libvirt(), inner=Unproven("its machine type is microvm"))
     assert decision(found) == "unproven"
     assert GUESTS not in checks(found, "pass")
@@ -147,24 +147,26 @@ def test_guest_with_a_remote_disk_is_unproven_when_it_cannot_start(verify):
     assert (decision(found), checks(found, "fail")) == ("unproven", [])
 
 
-def test_guest_of_the_ha_manager_is_unproven(verify):
+def test_hypervisor_is_unproven_when_its_guest_is_managed_by_the_ha_manager(verify):
     _, found = verify(Libvirt(), highly_available=frozenset({"web"}))
     assert decision(found) == "unproven"
     assert any("HA manager" in it.problem for it in found if it.verdict == "unproven")
 
 
-def test_cluster_node_is_granted_quorum_and_the_summary_says_so(verify):
+def test_twin_of_a_cluster_node_is_given_quorum_and_the_summary_reports_that(verify):
     result, found = verify(Libvirt(needs_quorum=True), is_clustered=True)
     assert decision(found) == "go"
     assert "given quorum" in summary(result)
 
 
-def test_passthrough_device_is_only_a_warning(verify):
+def test_hypervisor_is_go_with_a_warning_when_its_guest_has_a_passthrough_device(verify):
     _, found = verify(Libvirt(), libvirt_vm(disk() + "<hostdev type='pci'/>"))
     assert (decision(found), checks(found, "unproven")) == ("go", [RESEMBLES])
 
 
-def test_guest_that_only_libvirt_guests_restores_fails_for_a_power_cut_alone(verify):
+def test_guest_restored_only_by_libvirt_guests_fails_after_a_power_cut_but_not_after_a_reboot(
+    verify,
+):
     _, found = verify(Libvirt(autostart=False), restored=frozenset({"web"}))
     (finding,) = (it for it in found if it.verdict == "fail")
     assert finding.problem.startswith("after a power cut, but not after a clean reboot")

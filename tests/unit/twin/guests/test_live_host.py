@@ -49,20 +49,24 @@ def read(monkeypatch, neighbour_state, opened, **options):
     return found["web"].presences, "".join(scripts)
 
 
-def test_guest_is_expected_at_the_address_and_ports_that_answer_now(monkeypatch):
+def test_guest_survey_records_the_address_and_ports_that_respond_on_the_live_hypervisor(
+    monkeypatch,
+):
     presences, _ = read(monkeypatch, "REACHABLE", ["192.0.2.20/80"])
     assert presences == (Presence(MAC, IPv4Interface("192.0.2.20/25"), (80,), "192.0.2.10"),)
 
 
-def test_declared_address_that_does_not_answer_now_is_not_expected(monkeypatch):
+def test_guest_survey_omits_a_declared_address_that_is_unreachable_on_the_live_hypervisor(
+    monkeypatch,
+):
     assert read(monkeypatch, "FAILED", [])[0] == ()
 
 
-def test_excluded_port_of_a_guest_gets_no_connection(monkeypatch):
+def test_guest_survey_does_not_connect_to_an_excluded_port(monkeypatch):
     _, scripts = read(monkeypatch, "REACHABLE", [], exclude_ports=[445])
     assert "192.0.2.20/80" in scripts
     assert "/445" not in scripts
 
 
-def test_guest_gets_no_connection_when_requests_are_switched_off(monkeypatch):
+def test_guest_survey_connects_to_no_guest_port_when_requests_are_disabled(monkeypatch):
     assert "192.0.2.20/" not in read(monkeypatch, "REACHABLE", [], requests=False)[1]

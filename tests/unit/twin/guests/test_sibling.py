@@ -67,11 +67,11 @@ def follow(qemu, vm):
         return Watch(machine, vm, Answers(), (), lambda _: None).follow(0, 120)
 
 
-def test_guest_that_shows_a_login_prompt_has_no_loss(qemu, overlay):
+def test_guest_twin_reports_no_failure_when_it_shows_a_login_prompt(qemu, overlay):
     assert follow(qemu, libvirt_vm(disk(overlay, "qcow2") + BRIDGE)).losses == ()
 
 
-def test_guest_with_zeroed_boot_code_fails(qemu, tmp_path, monkeypatch):
+def test_guest_twin_fails_the_boot_check_when_its_boot_code_is_zeroed(qemu, tmp_path, monkeypatch):
     monkeypatch.setattr(judge, "DEAD_END_S", 1.0)
     image = boot_sector(tmp_path / "web.raw", PROMPT)
     image.write_bytes(bytes(446) + image.read_bytes()[446:])
@@ -79,7 +79,7 @@ def test_guest_with_zeroed_boot_code_fails(qemu, tmp_path, monkeypatch):
     assert (loss.check, loss.lack) == ("twin_boots", None)
 
 
-def test_guests_writes_reach_neither_its_image_nor_the_backing_file(qemu, overlay):
+def test_guest_twin_writes_change_neither_the_disk_image_nor_its_backing_file(qemu, overlay):
     before = {it: it.read_bytes() for it in overlay.parent.iterdir()}
     sector = before[overlay.with_name("base.raw")][:512]
     with booted(qemu, libvirt_vm(disk(overlay, "qcow2"))) as machine:
@@ -87,7 +87,7 @@ def test_guests_writes_reach_neither_its_image_nor_the_backing_file(qemu, overla
     assert {it: it.read_bytes() for it in overlay.parent.iterdir()} == before
 
 
-def test_guests_qemu_holds_only_socket_pairs_and_files_without_a_name(qemu, overlay):
+def test_qemu_of_a_guest_twin_has_only_socket_pairs_and_unlinked_files_open(qemu, overlay):
     with booted(qemu, libvirt_vm(disk(overlay, "qcow2") + BRIDGE)) as machine:
         wait_for_prompt(machine)
         machine.execute("announce-self", initial=10, max=10, rounds=1, step=10)
@@ -158,7 +158,7 @@ def test_libvirt_guest_boots_from_each_kind_of_disk(qemu, overlay, machine, bus,
         wait_for_prompt(running)
 
 
-def test_image_that_grows_during_the_read_returns_its_new_content(overlay):
+def test_guest_image_reader_returns_data_appended_after_the_image_was_opened(overlay):
     with cache_for(found(libvirt_vm(disk(overlay, "qcow2")))) as cache:
         parts.read(cache, 0, 512)
         with overlay.open("r+b") as file:
@@ -179,6 +179,6 @@ def test_qcow2_image_with_an_external_data_file_is_rejected(tmp_path):
         found(libvirt_vm(disk(image, "qcow2")))
 
 
-def test_missing_disk_is_reported_by_its_path():
+def test_missing_guest_disk_raises_unproven_with_its_path():
     with pytest.raises(Unproven, match=r"/gone/\$\(id\)\.raw does not exist"):
         found(libvirt_vm(disk("/gone/$(id).raw")))

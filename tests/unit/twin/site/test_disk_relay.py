@@ -26,14 +26,14 @@ def served(tmp_path):
         yield theirs, image.read_bytes(), source
 
 
-def test_data_and_digests_are_relayed(served):
+def test_disk_relay_returns_the_data_and_digests_of_the_source_disk(served):
     connection, data, _ = served
     with closing(disk_relay.relayed_reader(connection, DISKS)) as reader:
         assert reader.read(0, CHUNK, LARGEST_READ).result(60) == data[CHUNK:][:LARGEST_READ]
         assert reader.digests(0, 0, CHUNK).result(60) == digest(data[:CHUNK])
 
 
-def test_a_failure_of_the_real_reader_reaches_the_drill_process(served):
+def test_disk_relay_passes_a_source_read_error_to_the_client_as_unproven(served):
     connection, _, source = served
     source.close()
     with (
@@ -48,7 +48,7 @@ def test_a_failure_of_the_real_reader_reaches_the_drill_process(served):
     [(b"W", 0, 512, 0), (b"R", 1, 512, 0), (b"R", 0, 512, SIZE), (b"R", 0, LARGEST_READ + 1, 0)],
     ids=["write", "other disk", "past the end", "too long"],
 )
-def test_any_other_request_ends_the_connection(served, fields):
+def test_disk_relay_closes_the_connection_on_a_write_or_out_of_range_request(served, fields):
     connection = served[0]
     connection.settimeout(60)
     connection.sendall(REQUEST.pack(*fields) + REQUEST.pack(b"R", 0, 512, 0))

@@ -143,7 +143,7 @@ def accepting(check, target, item=None):
     return home.HOME.model_copy(update={"accept": (entry,)})
 
 
-def test_twins_that_match_the_site_are_drilled(booted):
+def test_drills_run_without_warnings_when_the_twins_first_boot_matches_the_real_site(booted):
     assert booted.drill(home.plan()) == (True, 0)
     assert "warning" not in booted.output
     assert not [it for _, it in booted.commands if "start" in it]
@@ -157,7 +157,9 @@ def test_twins_that_match_the_site_are_drilled(booted):
         ("guest web", None, "blackstart-start-web", "guest web does not run"),
     ],
 )
-def test_what_the_first_boot_loses_is_started_and_reported(booted, broken, state, command, text):
+def test_item_missing_after_the_twins_first_boot_is_started_with_a_warning(
+    booted, broken, state, command, text
+):
     booted.broken[broken], booted.fixes[command] = state, broken
     real = states.snapshot(mounts=home.MEDIA, containers={"app": APP})
     assert booted.drill(with_hv(real)) == (True, 0)
@@ -165,21 +167,21 @@ def test_what_the_first_boot_loses_is_started_and_reported(booted, broken, state
     assert text in warning
 
 
-def test_a_mount_from_a_twin_that_cannot_be_started_fails(booted):
+def test_first_boot_fails_when_a_mount_served_by_another_twin_cannot_be_started(booted):
     booted.broken["hv"] = states.snapshot()
     assert booted.drill(home.plan()) == (False, 1)
     assert "FAIL after a cold start of the twins, hv: /mnt/media" in booted.output
     assert sum("start" in it for _, it in booted.commands) == 2 * catch_up.MOST_ATTEMPTS
 
 
-def test_a_failure_that_a_second_boot_does_not_repeat_is_unproven(booted):
+def test_first_boot_failure_is_unproven_when_a_second_boot_does_not_repeat_it(booted):
     booted.broken["hv"], booted.fixes["new"] = states.snapshot(), "hv"
     assert booted.drill(home.plan()) == (True, Unproven.exit_code)
     assert "only one of the twin's boots" in booted.output
 
 
 @pytest.mark.parametrize(("lack", "code"), [(None, 1), (SLOW, Unproven.exit_code)])
-def test_a_twin_without_a_login_stops_the_drills(booted, lack, code):
+def test_drills_do_not_run_when_a_twin_never_accepts_a_login(booted, lack, code):
     booted.stuck = [("nas", Loss(BOOTS, "no login", "the kernel panics", lack=lack))]
     assert booted.drill(home.plan()) == (False, code)
     assert "nas: the kernel panics" in booted.output
@@ -189,14 +191,14 @@ def test_a_twin_without_a_login_stops_the_drills(booted, lack, code):
     )
 
 
-def test_a_failure_that_cannot_be_saved_is_still_a_failure(booted):
+def test_failed_first_boot_exits_1_with_a_warning_when_its_result_cannot_be_saved(booted):
     (booted.root / "reports").write_text("not a directory")
     booted.stuck = [("nas", Loss(BOOTS, "no login", "the kernel panics"))]
     assert booted.drill(home.plan()) == (False, 1)
     assert "warning the result could not be saved" in booted.output
 
 
-def test_only_a_drill_that_ran_and_did_not_pass_is_followed_by_new_twins(booted):
+def test_twins_are_recreated_after_a_failed_drill_but_not_after_a_passed_or_refused_one(booted):
     refused = SimpleNamespace(failed=True, blackstart_refused=True)
     passed, failed = SimpleNamespace(failed=False), SimpleNamespace(failed=True)
     booted.drill(home.plan(), [passed, refused, failed, passed, passed])
@@ -205,14 +207,14 @@ def test_only_a_drill_that_ran_and_did_not_pass_is_followed_by_new_twins(booted)
     )
 
 
-def test_a_lost_mount_whose_server_has_a_name_points_to_dns(booted):
+def test_first_boot_report_hints_at_dns_when_a_missing_mount_uses_a_server_name(booted):
     booted.broken["hv"] = states.snapshot()
     named = {**states.MOUNTS, "/mnt/media": states.Mount(source="files:/media", type="nfs4")}
     booted.drill(with_hv(states.snapshot(mounts=named)))
     assert "files:/media names its server" in booted.output
 
 
-def test_the_timer_that_a_snapshot_has_copied_is_removed_from_the_twin(booted):
+def test_first_boot_removes_the_dead_man_timer_that_a_twin_inherited_from_the_host_snapshot(booted):
     consent = "role: nas\n    may_break: {twin-snapshot: {until: 2099-01-01}}"
     booted.drill(home.plan(parse(home.TEXT.replace("role: nas", consent), "home.yaml")))
     removals = [(host, it) for host, it in booted.commands if "rm -rf" in it]
@@ -229,27 +231,29 @@ def with_lost_ups(booted):
     return home.plan(hv=replace(home.originals()["hv"], state=real, usage=usage))
 
 
-def test_the_driver_of_a_ups_is_unproven_and_not_restarted(booted):
+def test_ups_driver_is_unproven_and_not_restarted_when_the_twin_lacks_its_usb_device(booted):
     assert booted.drill(with_lost_ups(booted)) == (True, Unproven.exit_code)
     assert "the twin lacks /dev/bus/usb/001/002" in booted.output
     assert not [it for _, it in booted.commands if "systemctl start" in it]
 
 
-def test_a_unit_without_its_hardware_is_masked_before_the_rest_is_awaited(booted):
+def test_first_boot_masks_a_unit_with_missing_hardware_before_starting_missing_guests(booted):
     booted.broken["guest web"], booted.fixes["blackstart-start-web"] = None, "guest web"
     assert booted.drill(with_lost_ups(booted)) == (True, Unproven.exit_code)
     changes = [it for _, it in booted.commands if "ln -sf" in it or "blackstart-start-web" in it]
     assert ["ln -sf" in it for it in changes] == [True, False]
 
 
-def test_a_machine_that_matches_is_compared_only_once(booted):
+def test_first_boot_does_not_compare_a_twin_again_once_it_matches_its_host(booted):
     booted.broken["guest web"], booted.fixes["blackstart-start-web"] = None, "guest web"
     booted.drill(home.plan())
     compared = [host for host, it in booted.commands if it == "compare"]
     assert (compared.count("nas"), compared.count("hv") > 1) == (1, True)
 
 
-def test_guests_that_cannot_be_listed_are_unproven_and_not_started(booted, monkeypatch):
+def test_first_boot_is_unproven_and_starts_no_guest_when_guests_cannot_be_listed(
+    booted, monkeypatch
+):
     monkeypatch.setattr(catch_up, "LEAST_BOOT_S", 0.05)
     booted.broken["list of hv"] = Unreachable("hv: no answer within 30 s")
     assert booted.drill(without_budgets(home.plan())) == (True, Unproven.exit_code)
@@ -258,7 +262,9 @@ def test_guests_that_cannot_be_listed_are_unproven_and_not_started(booted, monke
 
 
 @pytest.mark.parametrize(("is_slow", "code"), [(True, Unproven.exit_code), (False, 1)])
-def test_a_missing_guest_is_unproven_if_its_node_was_too_slow(booted, monkeypatch, is_slow, code):
+def test_guest_missing_after_first_boot_is_unproven_if_its_node_timed_out_and_fails_otherwise(
+    booted, monkeypatch, is_slow, code
+):
     booted.broken["guest web"] = None
     slow = [Loss(UNITS, "a.service", "a.service timed out", lack=SLOW)] * is_slow
     monkeypatch.setattr(catch_up.CatchUp, "_compare_system", lambda *_, **__: slow)
@@ -267,25 +273,27 @@ def test_a_missing_guest_is_unproven_if_its_node_was_too_slow(booted, monkeypatc
 
 
 @pytest.mark.parametrize(("given", "factor"), [(1, 6), (1.27, 6), (10, 10)])
-def test_the_slowness_of_the_rack_does_not_shorten_the_timeouts(monkeypatch, given, factor):
+def test_timeout_factor_of_emulated_twins_is_at_least_6_whatever_the_configured_slowness(
+    monkeypatch, given, factor
+):
     monkeypatch.setattr(reader_process.pace, "SLOWNESS", given)
     assert reader_process.slowness_of_twins(uses_kvm=False) == factor
 
 
-def test_an_accepted_loss_does_not_stop_the_drills(booted):
+def test_drills_run_when_the_mount_missing_after_first_boot_is_accepted_in_the_inventory(booted):
     booted.broken["hv"] = states.snapshot()
     assert booted.drill(home.plan(accepting("twin_has_mounts", "hv"))) == (True, 0)
     assert "left out hv: /mnt/media" in booted.output
 
 
-def test_a_guest_that_moved_fails_with_both_addresses_and_no_ssh_error(booted):
+def test_first_boot_fails_naming_both_addresses_when_a_guest_gets_a_different_address(booted):
     booted.addresses["web"], booted.broken["web"] = "192.0.2.150", Unreachable("no route")
     assert booted.drill(home.plan()) == (False, 1)
     assert "guest web has 192.0.2.150 instead of its address 192.0.2.80" in booted.output
     assert "no route" not in booted.output
 
 
-def test_a_unit_that_needs_hardware_is_masked_and_left_out(booted):
+def test_first_boot_masks_and_excludes_a_unit_that_needs_physical_hardware(booted):
     booted.broken["hv"] = states.snapshot(
         SMARTD | {"smartd.service": states.FAILED}, mounts=home.MEDIA
     )
@@ -296,7 +304,7 @@ def test_a_unit_that_needs_hardware_is_masked_and_left_out(booted):
     ] == ["hv"]
 
 
-def test_a_nas_without_a_twin_is_substituted_and_unproven_unless_accepted(booted):
+def test_nas_without_a_twin_is_replaced_by_tmpfs_and_the_run_is_unproven_unless_accepted(booted):
     assert booted.drill(home.plan(missing=["nas"])) == (True, Unproven.exit_code)
     assert "UNPROVEN nas has no twin" in booted.output
     assert [host for host, it in booted.commands if "What=tmpfs" in it] == ["hv"]
@@ -306,13 +314,15 @@ def test_a_nas_without_a_twin_is_substituted_and_unproven_unless_accepted(booted
 
 
 @pytest.mark.parametrize(("changed", "code"), [([(0, 7)], Unproven.exit_code), ([], 0)])
-def test_damage_after_the_host_changed_blocks_makes_the_run_unproven(booted, changed, code):
+def test_twin_drill_is_unproven_when_a_file_system_error_follows_block_changes_on_the_host(
+    booted, changed, code
+):
     booted.kernel_log, booted.changed_blocks = "EXT4-fs error (device vda1): bad inode", changed
     assert booted.drill(home.plan()) == (True, code)
     assert ("the results above prove nothing" in booted.output) is bool(changed)
 
 
-def test_race_in_which_each_boot_loses_another_unit_fails(booted, monkeypatch):
+def test_first_boot_fails_when_a_different_unit_fails_in_each_of_two_boots(booted, monkeypatch):
     def read(name, usual=booted.read):
         unit = "cron.service" if ("all", "new") in booted.commands else "nginx.service"
         booted.broken["nas"] = states.snapshot({**states.UNITS, unit: states.FAILED})
@@ -324,7 +334,7 @@ def test_race_in_which_each_boot_loses_another_unit_fails(booted, monkeypatch):
     assert "UNPROVEN nas: nginx.service has failed" in booted.output
 
 
-def test_lost_answer_fails_the_first_boot_without_a_restart(booted):
+def test_first_boot_fails_without_restarting_units_when_an_http_status_changes_to_404(booted):
     booted.broken["hv"] = states.snapshot(answers=web_site(404))
     assert booted.drill(with_hv(states.snapshot(answers=web_site(200)))) == (False, 1)
     assert "answered 200, and now 404" in booted.output
@@ -339,13 +349,15 @@ def test_drills_on_twins_keep_the_inventorys_compare_section():
 @pytest.mark.parametrize(
     ("item", "result"), [("nginx.service", (True, 0)), ("a.service", (False, 1))]
 )
-def test_accepted_item_hides_no_other_failed_unit(booted, item, result):
+def test_first_boot_passes_with_a_failed_unit_only_if_that_unit_is_the_accepted_item(
+    booted, item, result
+):
     units = states.UNITS | {"nginx.service": states.FAILED}
     booted.broken["hv"] = states.snapshot(units, mounts=home.MEDIA)
     assert booted.drill(home.plan(accepting(UNITS, "hv", item))) == result
 
 
-def test_accepted_lack_hides_no_failure_that_one_boot_showed(booted):
+def test_intermittent_first_boot_failure_stays_unproven_when_twin_limitations_are_accepted(booted):
     booted.broken["hv"], booted.fixes["new"] = states.snapshot(), "hv"
     plan = home.plan(accepting("twin_lacks_nothing", "hv"))
     assert booted.drill(plan) == (True, Unproven.exit_code)

@@ -27,14 +27,18 @@ def pytest_words(tmp_path, monkeypatch):
     return run
 
 
-def test_twins_need_no_arming_and_get_a_cold_start_by_default(pytest_words):
+def test_drill_twin_selects_the_cold_start_scenario_by_default_and_passes_no_arm_option(
+    pytest_words,
+):
     words = pytest_words("--twin", "--twin-of", "web")
     assert {"--twin", "--twin-of=web"} <= {*words}
     assert [it.rpartition("/")[2] for it in words if it.endswith(".py")] == ["test_cold_start.py"]
     assert not [it for it in words if it.startswith("--arm")]
 
 
-def test_an_existing_drills_directory_is_not_taken_for_scenarios(pytest_words, tmp_path):
+def test_drill_twin_does_not_treat_an_option_value_naming_a_directory_as_a_scenario_path(
+    pytest_words, tmp_path
+):
     (tmp_path / "kept").mkdir()
     words = pytest_words("--twin", "-k", "kept", "--drills", "kept")
     assert {"-kkept", "--drills=kept", "--shipped=all"} <= {*words}
@@ -49,7 +53,7 @@ def test_an_existing_drills_directory_is_not_taken_for_scenarios(pytest_words, t
         (["--twin-of=web"], "--twin-of needs twins; add --twin"),
     ],
 )
-def test_conflicting_options_are_usage_errors(words, message):
+def test_drill_twin_raises_a_usage_error_for_conflicting_options(words, message):
     parser = pytest.Parser(_ispytest=True)
     twin.add_options(parser.getgroup("test"))
     parser.addoption("--inventory", default="home.yaml")

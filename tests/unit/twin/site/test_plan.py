@@ -28,16 +28,18 @@ def changed(old, new):
     ("named", "nodes"),
     [([], ("hv", "nas", "pi")), (["web"], ("hv", "nas")), (["pi"], ("hv", "nas", "pi"))],
 )
-def test_named_machines_bring_their_storage_dns_and_dhcp(named, nodes):
+def test_twin_selection_adds_the_storage_dns_and_dhcp_hosts_that_the_named_machines_need(
+    named, nodes
+):
     assert select_nodes(HOME, named) == nodes
 
 
-def test_an_unknown_name_gets_a_suggestion():
+def test_twin_of_with_an_unknown_machine_name_raises_a_usage_error_with_a_suggestion():
     with pytest.raises(UsageError, match=r"--twin-of nsa.*nas"):
         select_nodes(HOME, ["nsa"])
 
 
-def test_a_tagged_vlan_meets_an_access_port_in_the_same_subnet():
+def test_tagged_vlan_and_access_port_in_the_same_subnet_are_placed_in_one_lan():
     trunk = host(segment("192.0.2.10/24"), segment("198.51.100.10/24", vlan=20))
     lans = find_lans({"hv": trunk, "nas": host(segment("198.51.100.20/24"))})
     assert [sorted(lan.ports) for lan in lans] == [
@@ -46,7 +48,7 @@ def test_a_tagged_vlan_meets_an_access_port_in_the_same_subnet():
     ]
 
 
-def test_a_host_with_two_subnets_on_one_wire_joins_their_networks():
+def test_two_subnets_become_one_lan_when_a_host_has_both_on_one_interface():
     first, second = segment("192.0.2.1/24"), segment("198.51.100.1/24")
     both = replace(first, addresses=(*first.addresses, *second.addresses))
     assert len(find_lans({"a": host(first), "b": host(second)})) == 2
@@ -62,7 +64,7 @@ def test_the_twins_inventory_names_no_real_device_or_service():
     assert not twins.supplies
 
 
-def test_only_what_has_a_twin_is_probed():
+def test_twins_inventory_contains_only_nodes_and_services_that_have_a_twin():
     twins = home.plan().inventory
     assert [*twins.nodes, *twins.dns.servers, *twins.services] == [
         "hv",
@@ -75,7 +77,7 @@ def test_only_what_has_a_twin_is_probed():
     assert twins.never_down == {}
 
 
-def test_twins_consent_to_the_faults_that_fit_them():
+def test_twins_inventory_allows_only_faults_that_apply_to_each_twin():
     twins = home.plan().inventory
     assert {"reboot", "power-cut", "cold-start", "memory"} <= twins.may_break("hv").keys()
     assert not {"nas-stop", "ups-shutdown", "rehearsal", "twin-snapshot"} & {*twins.may_break("hv")}
@@ -85,7 +87,7 @@ def test_twins_consent_to_the_faults_that_fit_them():
     assert HOME.may_break("hv") == {}
 
 
-def test_this_computer_keeps_its_address_and_stands_in_for_the_router():
+def test_twin_network_gives_the_controller_its_real_address_and_the_routers_address():
     layout = home.plan().layout
     assert layout.sources == {ip_network("192.0.2.0/24"): ("twin0", ip_address("192.0.2.77"))}
     assert list(layout.addresses) == [ip_interface("192.0.2.77/24"), ip_interface("192.0.2.1/24")]
@@ -101,14 +103,16 @@ def test_this_computer_keeps_its_address_and_stands_in_for_the_router():
         ("192.0.2.53", "192.0.2.1", "192.0.2.254"),
     ],
 )
-def test_this_computer_never_takes_the_address_of_a_twin(client, router, source):
+def test_twin_network_never_gives_the_controller_an_address_that_a_twin_uses(
+    client, router, source
+):
     described = host(segment("192.0.2.10/24", router=router), client=client)
     layout = home.plan(nas=None, hv=Original(states.snapshot(), host=described)).layout
     assert [str(it) for _, it in layout.sources.values()] == [source]
     assert not layout.twin_addresses & {it.ip for it in layout.addresses}
 
 
-def test_a_dhcp_and_dns_server_without_a_twin_is_substituted_and_named():
+def test_site_plan_substitutes_and_reports_a_dhcp_and_dns_server_that_has_no_twin():
     plan = home.plan(missing=["infra"])
     offered = {str(it.address) for it in plan.layout.leases["twin0"].values()}
     assert offered == {"192.0.2.10/24", "192.0.2.20/24", "192.0.2.80/24"}
@@ -124,14 +128,14 @@ def test_a_dhcp_and_dns_server_without_a_twin_is_substituted_and_named():
         assert expected in text
 
 
-def test_the_mounts_of_a_nas_without_a_twin_become_empty_directories():
+def test_site_plan_substitutes_the_mounts_of_a_nas_that_has_no_twin():
     assert home.plan().substituted_mounts("hv") == []
     plan = home.plan(missing=["nas"])
     assert plan.substituted_mounts("hv") == ["/mnt/media"]
     assert plan.inventory.mounts == {}
 
 
-def test_a_guest_outside_the_hosts_subnets_is_routed_or_gets_a_guessed_network():
+def test_guest_outside_its_hosts_subnets_is_reached_via_the_host_bridge_or_the_guest_vlans():
     inventory = changed(
         "web: {node: hv, address: 192.0.2.80", "web: {node: hv, address: 203.0.113.80"
     )
@@ -143,7 +147,7 @@ def test_a_guest_outside_the_hosts_subnets_is_routed_or_gets_a_guessed_network()
     assert layout.assumed == ()
 
 
-def test_a_node_behind_nat_is_reached_at_its_own_address_with_its_known_key():
+def test_twin_of_a_node_behind_nat_uses_its_internal_address_and_a_host_key_alias():
     inventory = changed("address: 192.0.2.10\n", "address: 203.0.113.5\n    ssh: {port: 2222}\n")
     node = home.plan(inventory).inventory.nodes["hv"]
     assert (str(node.address), node.ssh.port) == ("192.0.2.10", 22)
@@ -151,12 +155,12 @@ def test_a_node_behind_nat_is_reached_at_its_own_address_with_its_known_key():
 
 
 @pytest.mark.parametrize(("available", "size"), [(40000, 16384), (9500, 4000), (2000, 2500)])
-def test_twins_get_their_hosts_memory_if_it_fits(available, size):
+def test_twins_get_their_hosts_memory_size_or_less_when_available_memory_is_short(available, size):
     big = host(segment("192.0.2.10/24"), memory_mib=16200, used_mib=2000)
     assert planning.share_memory({"a": big, "b": big}, available) == {"a": size, "b": size}
 
 
-def test_twins_that_do_not_fit_are_refused(monkeypatch):
+def test_site_plan_raises_unproven_when_the_twins_need_more_memory_than_is_available(monkeypatch):
     monkeypatch.setattr(planning, "available_mib", lambda: 1000)
     with pytest.raises(Unproven, match=r"need 1152 MiB.*--twin-of"):
         home.plan().require_memory()
@@ -166,7 +170,7 @@ def test_twins_that_do_not_fit_are_refused(monkeypatch):
     ("host_has_kvm", "architecture", "left_out"),
     [(True, "aarch64", True), (True, "x86_64", False), (False, "aarch64", False)],
 )
-def test_a_virtual_machine_runs_in_a_twin_unless_it_would_lose_kvm(
+def test_site_survey_excludes_a_vm_only_when_its_host_has_kvm_and_the_twin_would_not(
     monkeypatch, host_has_kvm, architecture, left_out
 ):
     known = home.originals()
@@ -183,14 +187,16 @@ def test_a_virtual_machine_runs_in_a_twin_unless_it_would_lose_kvm(
         assert found.originals["hv"].runs_vms
 
 
-def test_a_site_without_any_login_has_no_twin():
+def test_site_survey_raises_unproven_when_no_node_has_an_ssh_login():
     inventory = parse("site: a\ndomain: b\nssh: none\nnodes: {n: {address: 192.0.2.1}}", "a.yaml")
     with pytest.raises(Unproven, match="n: the inventory has no ssh login"):
         survey.survey_site(inventory, None, ["n"])
 
 
 @pytest.mark.parametrize(("setting", "enabled"), [("Y\n", True), ("1\n", True), ("N\n", False)])
-def test_nested_kvm_is_read_from_the_modules_parameter(tmp_path, setting, enabled):
+def test_nested_kvm_is_detected_when_the_kernel_module_parameter_is_y_or_1(
+    tmp_path, setting, enabled
+):
     assert not survey.nested_kvm_enabled(tmp_path)
     (tmp_path / "kvm_amd/parameters").mkdir(parents=True)
     (tmp_path / "kvm_amd/parameters/nested").write_text(setting)

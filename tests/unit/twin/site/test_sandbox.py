@@ -56,7 +56,9 @@ def boot_two(qemu, directory, *arguments):
         return sandbox.run_isolated([*INSIDE, "power", *arguments], plan, sockets)
 
 
-def test_no_server_outside_gets_a_connection_except_the_ssh_agent(capfd, tmp_path, monkeypatch):
+def test_sandboxed_drill_can_connect_to_no_outside_server_except_the_ssh_agent(
+    capfd, tmp_path, monkeypatch
+):
     monkeypatch.setenv("https_proxy", "http://127.0.0.1:1")
     with ExitStack() as stack:
         servers = {"tcp": stack.enter_context(socket.create_server(("127.0.0.1", 0)))}
@@ -73,7 +75,9 @@ def test_no_server_outside_gets_a_connection_except_the_ssh_agent(capfd, tmp_pat
     assert (seen["state"], seen["proxy"]) == (str(sandbox.SCRATCH), None)
 
 
-def test_a_process_outside_the_sandbox_refuses_a_handover(monkeypatch, tmp_path):
+def test_sandbox_handover_is_refused_when_the_process_is_in_the_real_network_namespace(
+    monkeypatch, tmp_path
+):
     file = tmp_path / "handover"
     namespace = Path("/proc/self/ns/net").stat().st_ino
     file.write_bytes(pickle.dumps(sandbox.Handover(None, {}, namespace)))
@@ -82,7 +86,7 @@ def test_a_process_outside_the_sandbox_refuses_a_handover(monkeypatch, tmp_path)
         sandbox.take_handover()
 
 
-def test_substitutes_answer_for_the_router_and_there_is_no_way_out(capfd):
+def test_drill_sandbox_serves_substitute_dns_and_dhcp_and_has_no_default_route(capfd):
     assert run_inside(capfd, "ask_substitutes", home.plan(missing=["infra"])) == {
         "files.home.arpa": ["192.0.2.20"],
         "hv": ["192.0.2.10"],
@@ -92,7 +96,7 @@ def test_substitutes_answer_for_the_router_and_there_is_no_way_out(capfd):
     }
 
 
-def test_twins_lose_and_regain_power_and_a_dead_one_is_noticed(qemu, tmp_path, capfd):
+def test_sandboxed_twins_can_be_power_cycled_and_a_dead_qemu_is_reported(qemu, tmp_path, capfd):
     assert boot_two(qemu, tmp_path) == 0, capfd.readouterr().err
     seen = json.loads(capfd.readouterr().out)
     assert (seen["off"], seen["on"], seen["new"]) == (["off", "on"], "on", 1)
@@ -102,7 +106,7 @@ def test_twins_lose_and_regain_power_and_a_dead_one_is_noticed(qemu, tmp_path, c
     assert {it.name for it in (tmp_path / "records").iterdir()} == {"hv.chunks", "nas.chunks"}
 
 
-def test_nothing_outlives_a_killed_command(qemu, tmp_path):
+def test_sandboxed_twins_leave_no_process_or_file_when_the_parent_command_is_killed(qemu, tmp_path):
     scratch = tmp_path / "scratch"
     scratch.mkdir()
     code = (

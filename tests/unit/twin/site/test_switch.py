@@ -56,7 +56,7 @@ def site():
         end.close()
 
 
-def test_a_broadcast_stays_in_its_network_and_gets_each_ports_tag(site):
+def test_switch_delivers_a_broadcast_only_within_its_lan_using_each_ports_vlan_tag(site):
     site.send("hv", "lan")
     site.send("hv", "storage", vlan=20)
     assert site.next_frame("pi") == site.next_frame("twin0") == (0, "lan")
@@ -65,7 +65,7 @@ def test_a_broadcast_stays_in_its_network_and_gets_each_ports_tag(site):
     assert site.next_frame("hv") == (20, "reply")
 
 
-def test_a_frame_for_a_known_address_goes_only_there(site):
+def test_switch_sends_a_unicast_frame_only_to_the_port_of_the_learned_mac_address(site):
     site.send("pi", "hello")
     assert site.next_frame("hv") == site.next_frame("twin0") == (0, "hello")
     site.send("hv", "private", to=MACS["pi"])
@@ -74,7 +74,7 @@ def test_a_frame_for_a_known_address_goes_only_there(site):
     assert site.next_frame("twin0") == (0, "public")
 
 
-def test_a_vlan_of_guests_reaches_the_other_hosts_and_this_computer(site):
+def test_switch_forwards_guest_vlan_frames_to_other_twins_and_to_the_controller(site):
     site.send("hv", "guest", vlan=30)
     assert site.next_frame("pi") == (30, "guest")
     assert site.next_frame(GUEST_VLANS) == (0, "guest")
@@ -82,7 +82,7 @@ def test_a_vlan_of_guests_reaches_the_other_hosts_and_this_computer(site):
     assert site.next_frame("hv") == (30, "answer")
 
 
-def test_a_frame_that_a_hosts_bridge_sends_back_is_dropped(site, monkeypatch):
+def test_switch_drops_a_frame_that_a_twins_bridge_loops_back(site, monkeypatch):
     monkeypatch.setattr("blackstart.twin.site.switch._LOOP_S", 600)
     site.send("pi", "once")
     assert site.next_frame("hv") == site.next_frame("twin0") == (0, "once")
@@ -91,7 +91,7 @@ def test_a_frame_that_a_hosts_bridge_sends_back_is_dropped(site, monkeypatch):
     assert site.next_frame("twin0") == (0, "next")
 
 
-def test_a_machine_that_is_off_gets_no_frames(site):
+def test_switch_delivers_no_frames_to_a_powered_off_twin(site):
     site.switch.links["pi"].is_on = False
     site.send("hv", "lost")
     site.send("hv", "barrier", vlan=20)
@@ -101,7 +101,7 @@ def test_a_machine_that_is_off_gets_no_frames(site):
     assert site.next_frame("pi") == (0, "later")
 
 
-def test_a_twins_address_is_known_from_its_arp_until_it_reboots(site):
+def test_switch_learns_a_twins_ip_address_from_arp_and_forgets_it_on_reset(site):
     address, link = bytes([192, 0, 2, 30]), site.switch.links["pi"]
     request = packets.arp(1, MACS["pi"], address, bytes(6), bytes(4))
     frame = packets.frame(packets.BROADCAST, MACS["pi"], 0, packets.ARP, request)
