@@ -53,7 +53,9 @@ def everything_shown(harness: Harness) -> str:
     return "\n".join((*harness.watcher.notes, *result, *advice, summary.model_dump_json()))
 
 
-def test_the_journal_names_a_site_that_no_inventory_can_have(tmp_path: Path) -> None:
+def test_twin_drill_journal_uses_a_site_name_that_is_invalid_in_an_inventory(
+    tmp_path: Path,
+) -> None:
     """Every released ``recover`` selects journals by comparing ``site`` with the inventory's."""
     twins = on_twins(tmp_path)
     assert twins.run(reboot("a1")) == "pass"
@@ -65,7 +67,9 @@ def test_the_journal_names_a_site_that_no_inventory_can_have(tmp_path: Path) -> 
     assert ("site",) in [error["loc"] for error in refused.value.errors()]
 
 
-def test_an_open_twin_fault_concerns_neither_the_real_site_nor_new_twins(tmp_path: Path) -> None:
+def test_open_fault_on_twins_blocks_neither_real_drills_nor_drills_on_new_twins(
+    tmp_path: Path,
+) -> None:
     assert on_twins(tmp_path, NO_UNDO).run(STOP) == "fail"
     assert summarise(tmp_path / "drills/one").open_faults
     real = Harness(tmp_path, World(SITE))
@@ -76,7 +80,7 @@ def test_an_open_twin_fault_concerns_neither_the_real_site_nor_new_twins(tmp_pat
     assert on_twins(tmp_path).run(STOP, name="again") == "pass"
 
 
-def test_an_open_fault_still_blocks_the_same_twins(tmp_path: Path) -> None:
+def test_drill_is_refused_on_twins_that_still_have_an_open_fault(tmp_path: Path) -> None:
     twins = on_twins(tmp_path, NO_UNDO)
     twins.run(STOP)
     with pytest.raises(Refusal, match=r"leftovers: .* on new twins") as refused:
@@ -84,7 +88,9 @@ def test_an_open_fault_still_blocks_the_same_twins(tmp_path: Path) -> None:
     assert "blackstart recover" not in str(refused.value)
 
 
-def test_the_state_of_the_real_site_neither_blocks_twins_nor_is_changed(tmp_path: Path) -> None:
+def test_twin_drill_ignores_the_real_sites_halt_and_lock_and_keeps_its_open_faults(
+    tmp_path: Path,
+) -> None:
     real = Harness(tmp_path, World(SITE, NO_UNDO))
     real.run(STOP, name="real")
     halt(real.leases, "lab", "guests are coming")
@@ -97,7 +103,9 @@ def test_the_state_of_the_real_site_neither_blocks_twins_nor_is_changed(tmp_path
 
 
 @pytest.mark.parametrize("twin", [False, True])
-def test_only_a_real_drill_gives_commands_for_the_real_machines(twin: bool, tmp_path: Path) -> None:
+def test_failed_undo_prints_recovery_commands_for_a_real_drill_but_not_for_a_twin_drill(
+    twin: bool, tmp_path: Path
+) -> None:
     world = World(SITE, NO_UNDO)
     harness = Harness(tmp_path, world, (twins_of if twin else site_of)(world))
     harness.run(STOP)
@@ -108,7 +116,9 @@ def test_only_a_real_drill_gives_commands_for_the_real_machines(twin: bool, tmp_
     assert bool(harness.journal().of("fault.planned")[0].data["plan"]["rescue"]) is not twin
 
 
-def test_lost_output_does_not_advise_recover(tmp_path: Path) -> None:
+def test_twin_drill_whose_samples_cannot_be_saved_is_unproven_and_does_not_suggest_recover(
+    tmp_path: Path,
+) -> None:
     twins = on_twins(tmp_path)
 
     def block_the_samples_file(_: Drill) -> None:
@@ -120,7 +130,7 @@ def test_lost_output_does_not_advise_recover(tmp_path: Path) -> None:
     assert "blackstart recover" not in text
 
 
-def test_no_forecast_is_made_and_no_backup_is_written(tmp_path: Path) -> None:
+def test_twin_drill_makes_no_forecast_and_writes_no_configuration_backup(tmp_path: Path) -> None:
     world = World(SITE.model_copy(update={"backups": type(SITE.backups)()}))
     forecaster = Mock()
     twins = Harness(tmp_path, world, twins_of(world), forecaster=forecaster)
@@ -131,7 +141,9 @@ def test_no_forecast_is_made_and_no_backup_is_written(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("guard", guard_names())
-def test_only_the_guards_that_make_the_result_meaningful_refuse(guard: str, tmp_path: Path) -> None:
+def test_twin_drill_is_refused_only_by_the_guards_that_are_kept_for_twins(
+    guard: str, tmp_path: Path
+) -> None:
     request = REFUSED[guard](tmp_path)
     request = replace(request, site=replace(request.site, twin=True))
     answers = run_guards(request, [it for it in GUARDS if it.name == guard])

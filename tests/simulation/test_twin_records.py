@@ -92,7 +92,7 @@ def home_assistant() -> dict[str, Any]:
     return dict(messages(SITE, found.history, found.book, None, NOW.date()))
 
 
-def test_the_summary_and_the_terminal_are_marked() -> None:
+def test_twin_drill_is_labelled_as_twin_in_the_summary_file_and_terminal_output() -> None:
     directory = drill(1)
     stored = json.loads((directory / "summary.json").read_text())
     assert (stored["site"], stored["twin"], "simulated" in stored) == ("lab", True, False)
@@ -101,7 +101,7 @@ def test_the_summary_and_the_terminal_are_marked() -> None:
     assert TWIN_LIMITS in others[-1]
 
 
-def test_a_slow_guest_fails_on_the_real_site_but_not_on_twins() -> None:
+def test_guest_over_its_recovery_budget_fails_a_real_drill_but_not_a_twin_drill() -> None:
     assert summarise(drill(1, SLOW, twin=False)).verdict == "fail"
     summary = summarise(drill(2, SLOW))
     assert summary.verdict == "pass"
@@ -111,7 +111,7 @@ def test_a_slow_guest_fails_on_the_real_site_but_not_on_twins() -> None:
     assert box.within is None
 
 
-def test_the_pages_are_marked_and_show_no_objective() -> None:
+def test_html_reports_of_a_twin_drill_are_labelled_twin_and_show_no_recovery_objective() -> None:
     directory = drill(1, SLOW)
     own = page(read_directory(directory), summarise(directory))
     report = overview.page(load_report_contents(Path("none"), TWINS), overview.Allure(), NOW)
@@ -121,7 +121,9 @@ def test_the_pages_are_marked_and_show_no_objective() -> None:
         assert "of the objective" not in html
 
 
-def test_the_report_of_a_twin_run_shows_it_even_among_real_drills() -> None:
+def test_report_includes_a_twin_drill_stored_among_real_drills_only_when_its_results_are_given() -> (
+    None
+):
     drill(1, twin=False)
     directory = drill(2, into=REAL)
     write_result(directory, Path("results"))
@@ -131,7 +133,7 @@ def test_the_report_of_a_twin_run_shows_it_even_among_real_drills() -> None:
     assert [it.directory.name for it in load_report_contents(Path("none"), REAL).drills] == ["day1"]
 
 
-def test_junit_and_allure_are_marked(tmp_path: Path) -> None:
+def test_twin_drill_is_labelled_as_twin_in_junit_and_allure_results(tmp_path: Path) -> None:
     (tmp_path / "as_twins.py").write_text(
         "from dataclasses import replace\n"
         "from blackstart.simulation import drivers\n"
@@ -161,7 +163,9 @@ def test_junit_and_allure_are_marked(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("into", [TWINS, REAL])
-def test_a_pass_counts_as_a_twin_and_never_as_a_drill(into: Path) -> None:
+def test_status_counts_a_passed_twin_drill_as_twin_evidence_and_not_as_a_real_drill(
+    into: Path,
+) -> None:
     drill(0, into=into)
     found = status()
     (a1,) = (host for host in found.hosts if host.name == "a1")
@@ -179,7 +183,7 @@ def test_a_pass_counts_as_a_twin_and_never_as_a_drill(into: Path) -> None:
     assert "Came back in a drill" not in html
 
 
-def test_metrics_and_home_assistant_keep_twin_drills_apart() -> None:
+def test_twin_drill_adds_only_twin_specific_metrics_and_home_assistant_state() -> None:
     drill(1, twin=False)
     before, state = render_metrics(SITE, REAL), home_assistant()["blackstart/lab/state"]
     drill(2, SLOW)
@@ -195,7 +199,9 @@ def test_metrics_and_home_assistant_keep_twin_drills_apart() -> None:
 
 
 @pytest.mark.parametrize("twin", [True, False])
-def test_a_failure_on_twins_is_shown_until_the_scenario_passes_anywhere(twin: bool) -> None:
+def test_status_shows_a_failed_twin_drill_until_the_scenario_passes_on_twins_or_the_real_site(
+    twin: bool,
+) -> None:
     drill(1, BROKEN)
     save_findings(SITE, REAL)
     failed = status()
@@ -213,7 +219,7 @@ def test_a_failure_on_twins_is_shown_until_the_scenario_passes_anywhere(twin: bo
     assert home_assistant()["blackstart/lab/state"]["problem"] == "OFF"
 
 
-def test_a_failed_first_boot_is_shown_until_a_cold_start_passes() -> None:
+def test_status_shows_a_failed_first_boot_of_twins_until_a_cold_start_drill_passes() -> None:
     record_failed_boot(TWINS, SITE, [("box", "box: it has no address")], {})
     (directory,) = TWINS.iterdir()
     failed, node = status(), SITE.guests["box"].node
@@ -240,14 +246,16 @@ def test_a_failed_first_boot_is_shown_until_a_cold_start_passes() -> None:
 
 
 @pytest.mark.parametrize("twin", [True, False])
-def test_a_failed_assertion_is_a_finding_until_the_scenario_passes(twin: bool) -> None:
+def test_failed_scenario_assertion_stays_an_open_finding_until_the_scenario_passes(
+    twin: bool,
+) -> None:
     drill(1, Lies(), twin=twin, asserted=False)
     assert [it.claim for it in status().book.open_findings] == ["scenario"]
     drill(2, twin=twin)
     assert not status().book.open_findings
 
 
-def test_a_pass_on_twins_does_not_clear_a_real_failure() -> None:
+def test_passed_twin_drill_does_not_clear_the_findings_of_a_failed_real_drill() -> None:
     drill(1, BROKEN, twin=False)
     findings = load_current_findings(REAL, "lab").open_findings
     drill(2)
@@ -260,7 +268,7 @@ def test_a_pass_on_twins_does_not_clear_a_real_failure() -> None:
 
 
 @pytest.mark.parametrize("into", [TWINS, REAL])
-def test_an_evidence_pack_is_marked_and_has_no_chain(into: Path) -> None:
+def test_evidence_pack_of_a_twin_drill_is_labelled_twin_and_has_no_hash_chain(into: Path) -> None:
     drill(1, twin=False)
     drill(2, into=into)
     for arguments in (["day2", "-o", "pack.zip"], ["verify", "pack.zip"]):
@@ -272,7 +280,9 @@ def test_an_evidence_pack_is_marked_and_has_no_chain(into: Path) -> None:
     assert TWIN_LIMITS in files["report.html"].decode()
 
 
-def test_a_pack_without_the_mark_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_evidence_pack_of_a_twin_drill_is_rejected_when_its_summary_lacks_the_twin_flag(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     directory = drill(1)
     unmarked = summarise(directory).model_copy(update={"twin": False})
     with monkeypatch.context() as patched:
@@ -283,7 +293,9 @@ def test_a_pack_without_the_mark_is_rejected(monkeypatch: pytest.MonkeyPatch) ->
 
 
 @pytest.mark.parametrize("twin", [True, False])
-def test_only_a_real_drill_is_notified(twin: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_notification_is_sent_for_a_real_drill_but_not_for_a_twin_drill(
+    twin: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     sent: list[object] = []
     monkeypatch.setattr(notify, "send_with_heartbeat", lambda _, it: sent.append(it) or ())
     inventory = SITE.model_copy(update={"notify": object()})
@@ -292,7 +304,7 @@ def test_only_a_real_drill_is_notified(twin: bool, monkeypatch: pytest.MonkeyPat
     assert len(sent) == (not twin)
 
 
-def test_a_twin_drill_cannot_be_scheduled() -> None:
+def test_schedule_add_rejects_a_twin_drill() -> None:
     site = f"--inventory={ROOT}/inventory/rack.yaml"
     result = CliRunner().invoke(schedule, ["add", "x", site, "--on", "Sat 03:00", "--", "--twin"])
     assert "a twin drill sends no notification" in f"{result.exception}{result.output}"

@@ -237,12 +237,12 @@ def test_unit_is_unproven_when_it_requires_a_unit_that_lacks_hardware_in_the_twi
     assert found[0].lack == causes.NO_HARDWARE
 
 
-def test_a_hardware_monitor_is_a_minor_lack(tmp_path):
+def test_failed_smartd_unit_is_classified_as_a_minor_twin_limitation(tmp_path):
     (loss,) = explain(tmp_path, {"smartmontools.service": ["smartd[3]: Unable to monitor"]})
     assert loss.lack.minor
 
 
-def test_a_system_error_explains_more_than_an_earlier_warning():
+def test_log_line_with_a_system_error_is_chosen_as_the_cause_over_an_earlier_warning():
     log = [
         "apachectl: AH00558: Could not reliably determine the server's name",
         "apachectl: (98)Address already in use: AH00072: could not bind to address",
@@ -250,7 +250,7 @@ def test_a_system_error_explains_more_than_an_earlier_warning():
     assert best_line(log) == log[1]
 
 
-def test_the_failed_mount_explains_an_emergency_shell():
+def test_console_cause_is_the_failed_mount_line_or_else_the_last_console_line():
     errors = [
         "[FAILED] Failed to mount srv-cache.mount - /srv/cache.",
         "[DEPEND] Dependency failed for local-fs.target - Local File Systems.",

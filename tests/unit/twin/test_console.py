@@ -22,12 +22,12 @@ def framebuffer(cells, left=0, top=0):
     return b"P6\n32 64\n255\n" + pixels
 
 
-def test_a_full_row_continues_in_the_next():
+def test_screen_reader_joins_a_full_width_row_with_the_next_row():
     cells = [(0, 0), (0, 1), (0, 2), (0, 3), (1, 0), (2, 0), (2, 2)]
     assert screen.screen_lines(framebuffer(cells)) == ["AAAAA", "A A"]
 
 
-def test_text_off_the_grid_is_found_by_a_search():
+def test_screen_reader_finds_text_offset_from_the_character_grid_only_in_search_mode():
     image = framebuffer([(0, 0), (0, 1)], left=3, top=5)
     assert screen.screen_lines(image) == []
     assert screen.screen_lines(image, search=True) == ["AA"]
@@ -55,24 +55,24 @@ def console_with(output):
         ("Started emergency-lights.service\r\nnas login: ", None),
     ],
 )
-def test_dead_ends(output, text):
+def test_console_recognizes_fatal_boot_messages_such_as_a_kernel_panic(output, text):
     dead_end = console_with(output).dead_end()
     assert (dead_end and dead_end.text) == text
 
 
-def test_a_passphrase_prompt_counts_until_it_is_answered():
+def test_console_reports_a_passphrase_prompt_only_until_the_disk_is_unlocked():
     prompt = "Please unlock disk root:\r\n[  3.10] usb 1-1: new device\r\n"
     assert console_with(prompt).passphrase_prompt() == ("Please unlock disk root:", True)
     assert console_with(f"{prompt}cryptsetup: root: set up\r\n").passphrase_prompt() is None
 
 
-def test_call_traces_are_left_out():
+def test_console_lines_omit_kernel_call_traces():
     output = "[ 1.0] Call Trace:\n[ 1.1]  ? panic+0x118/0x2f0\n[ 1.2] Kernel Offset: 0x0\n"
     assert console_with(output).lines == ["[ 1.2] Kernel Offset: 0x0"]
 
 
 @pytest.mark.parametrize("header", [64, 72])
-def test_journal_messages_are_found_in_the_overlay(header):
+def test_journal_messages_are_extracted_from_raw_journal_objects_in_the_disk_overlay(header):
     payload = b"MESSAGE=Bad configuration option"
     entry = struct.pack("<B7xQ", 1, header + len(payload)).ljust(header, b"\0") + payload
     with overlay.create(1 << 30) as file:

@@ -47,7 +47,9 @@ def overwrite(image, offset, data):
         file.write(data)
 
 
-def test_reads_match_the_disk_and_refresh_finds_changes(image, streams):
+def test_block_cache_returns_disk_content_and_picks_up_changed_blocks_only_after_refresh(
+    image, streams
+):
     content = image.read_bytes()
     with cache_of(image, streams) as cache:
         for offset, length in ((0, 512), (CHUNK - 1, 2), (SIZE - 512, 512), (0, SIZE)):
@@ -59,7 +61,7 @@ def test_reads_match_the_disk_and_refresh_finds_changes(image, streams):
         assert read(cache, 5 * CHUNK, 3) == b"new"
 
 
-def test_the_reader_opens_the_disk_read_only_at_low_priority(image, streams):
+def test_remote_disk_reader_opens_the_disk_read_only_at_low_priority(image, streams):
     with cache_of(image, streams) as cache:
         read(cache, 0, 512)
         pid = streams.processes[0].pid
@@ -70,7 +72,7 @@ def test_the_reader_opens_the_disk_read_only_at_low_priority(image, streams):
     wait_until(lambda: streams.processes[0].returncode is not None)
 
 
-def test_a_broken_connection_is_restored(image):
+def test_disk_reader_reconnects_and_returns_data_after_its_connection_breaks(image):
     streams = LocalStreams()
     with cache_of(image, streams) as cache:
         read(cache, 0, 512)
@@ -79,7 +81,7 @@ def test_a_broken_connection_is_restored(image):
         assert len(streams.processes) == 2
 
 
-def test_a_lost_host_is_unproven(image, monkeypatch):
+def test_disk_read_raises_unproven_when_reconnecting_to_the_host_fails(image, monkeypatch):
     monkeypatch.setattr(reader, "RECONNECT_DELAYS_S", (0.0, 0.0))
     streams = LocalStreams()
     with cache_of(image, streams) as cache:
@@ -91,21 +93,23 @@ def test_a_lost_host_is_unproven(image, monkeypatch):
         assert cache.error is not None
 
 
-def test_a_read_error_is_unproven(image, streams):
+def test_disk_read_raises_unproven_with_the_offset_when_the_host_cannot_read_the_block(
+    image, streams
+):
     with cache_of(image, streams) as cache:
         os.truncate(image, CHUNK)
         with pytest.raises(Unproven, match=f"byte {9 * CHUNK}"):
             read(cache, 9 * CHUNK, 512)
 
 
-def test_the_limit_stops_a_twin_that_reads_everything(image):
+def test_block_cache_raises_unproven_when_the_twin_reads_more_than_the_byte_limit(image):
     with cache_of(image, limit=1 << 20) as cache:
         with pytest.raises(Unproven, match="more than 1 MiB"):
             [read(cache, index * CHUNK, CHUNK) for index in range(64)]
         assert cache.fetched <= 1 << 20
 
 
-def test_only_sequential_reads_are_fetched_ahead(image):
+def test_block_cache_reads_ahead_only_for_sequential_reads(image):
     with cache_of(image) as cache:
         for index in (60, 50, 40):
             read(cache, index * CHUNK, 512)
@@ -115,7 +119,7 @@ def test_only_sequential_reads_are_fetched_ahead(image):
         assert 19 * CHUNK < cache.fetched <= 27 * CHUNK
 
 
-def test_a_running_md_array_looks_clean(image):
+def test_block_cache_marks_the_superblock_of_a_running_md_array_as_clean(image):
     superblock = bytearray(260)
     struct.pack_into("<I", superblock, 0, 0xA92B4EFC)
     struct.pack_into("<I", superblock, 220, 2)
@@ -126,7 +130,9 @@ def test_a_running_md_array_looks_clean(image):
         assert cache.changed() == []
 
 
-def test_kept_blocks_are_private_and_revalidated(image, tmp_path):
+def test_saved_block_cache_is_owner_only_and_changed_or_corrupt_blocks_are_fetched_again(
+    image, tmp_path
+):
     file = tmp_path / "kept/host.blocks"
     with cache_of(image) as cache:
         read(cache, 0, SIZE)
@@ -141,7 +147,7 @@ def test_kept_blocks_are_private_and_revalidated(image, tmp_path):
         assert cache.fetched == 2 * CHUNK
 
 
-def test_the_prefetch_list_has_no_data(image, tmp_path):
+def test_prefetch_list_stores_only_block_numbers_and_loads_as_empty_when_truncated(image, tmp_path):
     file = tmp_path / "records/host.chunks"
     with cache_of(image) as cache:
         read(cache, 9 * CHUNK, 1)

@@ -18,7 +18,7 @@ def bare_computer(tmp_path, monkeypatch):
     ("find", "need"),
     [(emulator.find, "qemu-system-x86_64"), (emulator.uefi_firmware, "the OVMF firmware")],
 )
-def test_error_names_what_is_missing_and_one_remedy(find, need):
+def test_missing_qemu_or_ovmf_raises_unproven_with_the_install_command(find, need):
     with pytest.raises(Unproven) as error:
         find(print)
     assert str(error.value) == (
@@ -26,7 +26,7 @@ def test_error_names_what_is_missing_and_one_remedy(find, need):
     )
 
 
-def test_slow_qemu_is_used_with_the_advice_to_install_mmdebstrap(monkeypatch):
+def test_old_qemu_is_used_with_advice_to_install_mmdebstrap_when_mmdebstrap_is_missing(monkeypatch):
     old, messages = emulator.Emulator(("qemu",), (7, 2)), []
     monkeypatch.setattr("shutil.which", lambda name, **_: name if "qemu" in name else None)
     monkeypatch.setattr(emulator, "_examine", lambda *_: old)

@@ -47,13 +47,13 @@ def read_cpio(data):
         data = data[(start + size + 3) & ~3 :]
 
 
-def test_the_root_file_system_gets_its_modules_in_order(archive):
+def test_generic_initramfs_contains_the_root_file_system_modules_in_dependency_order(archive):
     assert [archive[it] for it in archive if it.startswith("early/")] == [b"neon", b"xor", b"btrfs"]
     assert lzma.decompress(archive["modules/6/xfs.ko.xz"]) == b"xfs"
     assert list(archive)[-1] == "TRAILER!!!"
 
 
-def test_disks_and_nics_keep_their_names_and_the_hosts_text_stays_text(archive):
+def test_generic_initramfs_keeps_the_hosts_disk_and_nic_names_and_quotes_mount_options(archive):
     assert archive["settings"].decode().splitlines() == [
         "device=/dev/vdb2",
         "type=btrfs",
@@ -64,25 +64,25 @@ def test_disks_and_nics_keep_their_names_and_the_hosts_text_stays_text(archive):
     assert b'"vdb[0-9]*", SYMLINK+="mmcblk0p%n"' in archive["disks.rules"]
 
 
-def test_only_parameters_for_systemd_are_kept():
+def test_generic_kernel_command_line_keeps_only_the_hosts_systemd_parameters():
     words = generic_kernel.command_line(PI).split()
     assert set(words) & set(PI.kernel_parameters) == {"systemd.mask=a.service"}
 
 
 @pytest.mark.parametrize("device", ["/dev/mapper/vg-root", "/dev/md0", "/dev/sdaa1", "overlay", ""])
-def test_a_root_that_needs_the_hosts_initrd_is_unproven(device):
+def test_generic_kernel_raises_unproven_when_the_root_device_is_not_a_plain_partition(device):
     with pytest.raises(Unproven, match="plain partition"):
         generic_kernel.root_device(replace(PI, root=Root(device, "ext4")))
 
 
 @pytest.mark.parametrize("architecture", ["aarch64", "x86_64"])
-def test_a_nic_that_is_selected_by_its_driver_is_a_known_difference(architecture):
+def test_nic_driver_difference_is_reported_only_when_the_host_selects_nics_by_driver(architecture):
     host = replace(PI, architecture=architecture)
     assert hardware.devices(host, [0, 1]).other_drivers == []
     by_driver = replace(host, selects_nics_by_driver=True)
     assert hardware.devices(by_driver, [0, 1]).other_drivers == list(PI.nics)
 
 
-def test_another_architecture_is_unproven():
+def test_emulator_lookup_raises_unproven_for_an_unsupported_architecture():
     with pytest.raises(Unproven, match="riscv64"):
         emulator.find(print, "riscv64")

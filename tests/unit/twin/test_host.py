@@ -82,7 +82,7 @@ def parse(machine=MACHINE):
     )
 
 
-def test_a_host_is_described():
+def test_host_parser_extracts_disks_nics_dhcp_lease_and_login_from_the_script_output():
     described = parse()
     (disk,), (nic,), (segment,) = described.disks, described.nics, described.segments
     assert (disk.driver, disk.model, disk.serial) == ("ahci", "WDC_WD40EFRX-68N32N0", "WD-1234")
@@ -101,12 +101,12 @@ def test_a_host_is_described():
         (MACHINE.replace("8000000", "much"), "could not parse"),
     ],
 )
-def test_a_host_that_cannot_have_a_twin_is_unproven(machine, reason):
+def test_host_parser_raises_unproven_when_the_host_cannot_have_a_twin(machine, reason):
     with pytest.raises(Unproven, match=reason):
         parse(machine)
 
 
-def test_the_scripts_run_on_this_computer():
+def test_host_description_scripts_run_without_errors_in_a_local_shell():
     wanted = [*host.SECTIONS[:3], *MOUNTS.sections]
     script = sections.build_script(wanted, "test")
     done = subprocess.run(["sh", "-s"], input=script, capture_output=True, text=True, check=True)
@@ -115,7 +115,7 @@ def test_the_scripts_run_on_this_computer():
     assert any(line.startswith("MemTotal ") for line in answers["machine"].lines)
 
 
-def test_a_vlan_on_a_bridge_on_a_bond_leads_to_both_nics():
+def test_vlan_on_a_bridge_on_a_bond_is_mapped_to_both_physical_nics():
     links = [
         *(link(name, master="bond0") for name in ("eth0", "eth1")),
         link("eth2"),
@@ -128,7 +128,7 @@ def test_a_vlan_on_a_bridge_on_a_bond_leads_to_both_nics():
     assert segment.wires == (Wire("eth0", 20), Wire("eth1", 20))
 
 
-def test_a_vlan_aware_bridge_tags_by_its_ports():
+def test_segments_of_a_vlan_aware_bridge_get_their_tags_from_the_port_vlan_table():
     native = {"flags": ["PVID", "Egress Untagged"]}
     links = [
         link("eth0", master="vmbr0"),
@@ -148,14 +148,14 @@ def boot_entry(*nodes):
     return struct.pack("<IH", 1, len(path)) + "debian\0".encode("utf-16-le") + path + b"options"
 
 
-def test_a_boot_entry_loses_the_hosts_controller():
+def test_portable_uefi_boot_entry_drops_the_pci_path_and_keeps_the_partition():
     pci, partition = b"\1\1\6\0\0\x17", b"\4\1\x2a\0" + bytes(38)
     assert nvram.portable_entry(boot_entry(pci, partition)) == boot_entry(partition)
     assert nvram.portable_entry(boot_entry(pci)) is None
     assert nvram.portable_entry(b"\1") is None
 
 
-def test_only_mounts_that_a_boot_repeats_are_compared():
+def test_mount_parser_omits_docker_and_runtime_mounts():
     rows = (
         r"1 0 8:1 / /srv/my\040data rw - ext4 /dev/sda1 ro",
         "2 1 0:9 / /var/lib/docker/btrfs rw - btrfs /dev/sda2 rw",
@@ -168,7 +168,7 @@ def test_only_mounts_that_a_boot_repeats_are_compared():
 @pytest.mark.parametrize(
     ("driver", "length"), [("megaraid_sas", 32), ("virtio_scsi", 32), ("uas", 20)]
 )
-def test_long_serial_gets_a_device_id_or_is_shortened(driver, length):
+def test_long_disk_serial_gets_a_scsi_device_id_or_is_truncated_for_usb(driver, length):
     serial = "6d09466047a1b2002a3f5c1e0b7d4e91"
     described = parts.host(disks=[host.Disk("sda", 1 << 30, driver, serial=serial)])
     options = hardware.devices(described, [0]).arguments[-1].split(",")
@@ -176,7 +176,7 @@ def test_long_serial_gets_a_device_id_or_is_shortened(driver, length):
     assert (f"device_id={serial[:20]}" in options) is (length > 20)
 
 
-def test_configured_names_of_nvme_and_usb_disks_are_reported_as_lost():
+def test_by_id_names_of_nvme_and_usb_disks_are_reported_as_missing_in_the_twin_if_configured():
     nvme, usb, sata, unused, absent = (
         f"/dev/disk/by-id/{it}"
         for it in ("nvme-eui.0025", "usb-WD_1-0:0", "ata-A", "nvme-B", "nvme-C")

@@ -37,7 +37,7 @@ def classify(observed):
         {"idle_s": IDLE_AT_PROMPT_S + 1},
     ],
 )
-def test_boot_that_may_continue_has_no_verdict(observed):
+def test_boot_gets_no_verdict_while_it_may_still_make_progress(observed):
     assert classify(observed) is None
 
 
@@ -56,7 +56,7 @@ def test_boot_that_may_continue_has_no_verdict(observed):
         ),
     ],
 )
-def test_stuck_boot_fails_its_check(observed, check, text):
+def test_stuck_boot_fails_the_check_for_the_stage_at_which_it_stopped(observed, check, text):
     loss = classify(observed)
     assert (loss.check, loss.lack) == (check, None)
     assert text in loss.text
@@ -92,7 +92,9 @@ def test_stuck_boot_is_unproven_if_the_twin_may_have_caused_it(observed, reason)
         ({0: [], 8990: [NGINX], 9001: []}, Hold.UNSTABLE),
     ],
 )
-def test_result_must_stay_the_same_for_the_hold_time(samples, result):
+def test_twin_state_is_stable_only_after_its_losses_stay_the_same_for_the_hold_time(
+    samples, result
+):
     timed = [Sample(at, at + 5, losses) for at, losses in samples.items()]
     assert judge_hold(timed, hold_s=60, timeout_s=9000, warm_up_s=0) is result
 
@@ -101,7 +103,7 @@ def test_result_must_stay_the_same_for_the_hold_time(samples, result):
     ("reboot", "logged_in", "power_cut_only"),
     [([NGINX], True, False), ([], True, True), ([], False, False)],
 )
-def test_loss_is_limited_to_power_cuts_only_if_a_reboot_restores_it(
+def test_loss_is_marked_power_cut_only_when_a_clean_reboot_does_not_repeat_it(
     reboot, logged_in, power_cut_only
 ):
     (loss,) = judge_trial([NGINX], reboot, logged_in=logged_in)
@@ -109,6 +111,6 @@ def test_loss_is_limited_to_power_cuts_only_if_a_reboot_restores_it(
 
 
 @pytest.mark.parametrize("power_cut", [[], [replace(NGINX, lack=NO_NETWORK)]])
-def test_new_failure_after_a_clean_reboot_is_added(power_cut):
+def test_trial_result_includes_a_failure_that_appears_only_after_the_clean_reboot(power_cut):
     failure = replace(NGINX, text="after a clean reboot, nginx has failed")
     assert judge_trial(power_cut, [NGINX], logged_in=True) == [*power_cut, failure]

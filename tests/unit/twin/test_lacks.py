@@ -78,7 +78,7 @@ def explain(directory, before, journals, *, unanswered=(), **twin):
     )
 
 
-def test_every_compared_part_has_a_check():
+def test_every_compared_part_of_the_host_state_is_mapped_to_a_twin_check():
     assert RUNNING_PARTS - {*CHECKS} == {"edited"}
 
 
@@ -92,12 +92,14 @@ def test_every_compared_part_has_a_check():
         (REMOTE, "connection refused", None),
     ],
 )
-def test_only_an_unreachable_remote_upstream_excuses_a_proxy(upstreams, status, lack):
+def test_proxy_error_is_unproven_only_when_a_remote_upstream_is_unreachable(
+    upstreams, status, lack
+):
     (loss,) = losses(snapshot(answers=site(200, upstreams)), answers=site(status, upstreams))
     assert (loss.check, loss.lack) == (SERVICES, lack)
 
 
-def test_remote_upstream_does_not_hide_a_broken_local_one(tmp_path):
+def test_site_with_a_broken_local_upstream_fails_even_when_a_remote_upstream_is_unproven(tmp_path):
     def sites(status):
         return site(status, REMOTE, "home.lan") | site(status, LOCAL)
 
@@ -115,7 +117,7 @@ def test_remote_upstream_does_not_hide_a_broken_local_one(tmp_path):
     ]
 
 
-def test_lost_answer_has_before_after_and_the_log_line(tmp_path):
+def test_changed_http_status_is_explained_with_both_statuses_and_the_servers_log_line(tmp_path):
     journals = {"nginx.service": ["nginx[7]: connect() to 127.0.0.1:8181 failed"]}
     (loss,) = explain(
         tmp_path, snapshot(answers=site(200, LOCAL)), journals, answers=site(502, LOCAL)
@@ -134,7 +136,7 @@ def test_lost_answer_has_before_after_and_the_log_line(tmp_path):
         ("timed out", [], SLOW.reason),
     ],
 )
-def test_error_of_an_unknown_backend_is_unproven_if_the_twin_missed_a_local_machine(
+def test_http_500_from_an_unknown_backend_is_unproven_if_the_twin_tried_to_reach_a_lan_machine(
     tmp_path, status, unanswered, reason
 ):
     was, now = (site(it, ("unix:/run/php/fpm.sock",)) for it in (200, status))
@@ -143,14 +145,16 @@ def test_error_of_an_unknown_backend_is_unproven_if_the_twin_missed_a_local_mach
 
 
 @pytest.mark.parametrize(("upstreams", "status", "lack"), [((), 404, NO_NAS), (LOCAL, 502, None)])
-def test_web_root_on_a_nas_excuses_only_its_own_pages(upstreams, status, lack):
+def test_web_root_on_a_nas_makes_a_404_unproven_but_not_a_502_from_a_local_upstream(
+    upstreams, status, lack
+):
     before = snapshot(answers=site(200, upstreams), directories={"root": MEDIA})
     empty = MEDIA.model_copy(update={"files": 0, "is_remote": False})
     (loss,) = losses(before, answers=site(status, upstreams), directories={"root": empty})
     assert loss.lack == lack
 
 
-def test_proxy_inherits_the_lack_of_the_container_behind_it():
+def test_proxy_error_is_unproven_when_its_upstream_container_lacks_hardware_in_the_twin():
     frigate = Container(name="frigate", image="frigate", image_id="1", status="running")
     before = snapshot(containers={"frigate": frigate}, answers=site(200, ("frigate:5000",)))
     container, *others = losses(before, answers=site(502, ("frigate:5000",)))
@@ -160,7 +164,7 @@ def test_proxy_inherits_the_lack_of_the_container_behind_it():
     }
 
 
-def test_resolver_without_its_upstream_has_lost_nothing():
+def test_servfail_for_the_root_zone_from_a_resolver_in_the_twin_is_not_a_loss():
     def root(result):
         about = {"protocol": "dns", "endpoint": "53/udp", "owner": "unbound.service", "port": 53}
         question = Question(id="root", name=".", path="NS", **about)
@@ -178,7 +182,9 @@ def test_resolver_without_its_upstream_has_lost_nothing():
         ("Redis", "/srv/a", "/srv/b", None),
     ],
 )
-def test_empty_database_fails_unless_its_data_is_not_on_the_disks(engine, was, now, lack):
+def test_database_that_is_empty_in_the_twin_fails_unless_its_data_is_not_on_local_disks(
+    engine, was, now, lack
+):
     filled = {"keys": 500} if engine == "Redis" else {"tables": 4, "filled": 4, "size": 1 << 20}
     before = snapshot(databases=server(engine, was, **filled), mounts=NFS)
     (loss,) = losses(before, databases=server(engine, now), mounts=NFS)
@@ -186,7 +192,9 @@ def test_empty_database_fails_unless_its_data_is_not_on_the_disks(engine, was, n
     assert loss.fix == ""  # the host has lost nothing, so there is nothing to restore
 
 
-def test_container_guest_that_never_starts_fails_with_its_log(tmp_path):
+def test_container_guest_that_never_starts_in_the_twin_fails_with_its_log_line_as_the_cause(
+    tmp_path,
+):
     before = snapshot(guests=("container 101", "virtual machine 100"))
     journal = [
         "pvesh[5]: Starting VM 100 failed: no KVM",
@@ -197,19 +205,19 @@ def test_container_guest_that_never_starts_fails_with_its_log(tmp_path):
     assert loss.cause == "pvesh: CT 101: unable to parse config"
 
 
-def test_console_port_of_a_virtual_machine_is_a_minor_lack():
+def test_missing_vnc_port_of_a_virtual_machine_is_a_minor_twin_limitation():
     vnc = Listener(program="qemu-system-x86", unit="machine-web.scope")
     (loss,) = losses(snapshot(listeners={"5900/tcp": vnc}))
     assert loss.lack.minor
 
 
-def test_unsaved_wireguard_peer_fails_with_a_fix():
+def test_wireguard_peer_missing_in_the_twin_is_a_failure_whose_fix_names_the_interface():
     (loss,) = losses(snapshot(wireguard={"wg0/AbCdEfGh": "198.51.100.7/32"}), wireguard={})
     assert (loss.check, loss.lack, "wg0" in loss.fix) == (RULES, None, True)
 
 
 @pytest.mark.parametrize("has_vpn", [True, False])
-def test_policy_rule_is_unproven_only_while_a_vpn_is_down(has_vpn):
+def test_missing_routing_policy_rule_is_unproven_only_when_a_vpn_is_down_in_the_twin(has_vpn):
     vpn = {"100.64.0.7/32": Interface(name="tailscale0", kind="tun")} if has_vpn else {}
     found = losses(snapshot(addresses=vpn, routes={"rule (IPv4) src all table 7": ""}))
     assert {it.lack for it in found} == {NO_PEERS if has_vpn else None}
@@ -218,7 +226,7 @@ def test_policy_rule_is_unproven_only_while_a_vpn_is_down(has_vpn):
 @pytest.mark.parametrize(
     ("unit", "lack"), [("wg-quick@wg0.service", NO_NETWORK), ("app.service", None)]
 )
-def test_nat_rule_inherits_only_the_lack_of_a_network_daemon(unit, lack):
+def test_missing_nat_rule_is_unproven_only_when_the_unproven_unit_is_a_network_daemon(unit, lack):
     nat = Firewall(chains={"ip nat postrouting": ("ip saddr 10.8.0.0/24 masquerade",)})
     before = snapshot({unit: RUNNING}, firewall=nat)
     failed, rule = losses(before, units={unit: FAILED}, firewall=Firewall())
@@ -232,14 +240,18 @@ def test_failed_nfs_mount_unit_is_one_unproven_loss():
 
 
 @pytest.mark.parametrize(("until", "count"), [("2999-01-01", 0), ("2001-01-01", 1)])
-def test_tolerate_entry_for_a_unit_covers_its_answers_until_it_expires(until, count):
+def test_tolerate_entry_for_a_unit_also_covers_its_http_errors_until_the_entry_expires(
+    until, count
+):
     entry = {"path": "hosts/nas/units/nginx.service", "reason": "being replaced", "until": until}
     baseline = states.baseline(snapshot(answers=site(200)), tolerate=[entry])
     assert len(baseline.compare(snapshot(answers=site(502)))[0]) == count
 
 
 @pytest.mark.parametrize(("upstreams", "count"), [(LOCAL, 1), (REMOTE, 2)])
-def test_declared_service_joins_the_failure_on_its_port_but_not_a_lack(upstreams, count):
+def test_failed_service_probe_is_merged_with_a_failure_on_its_port_but_not_with_an_unproven_loss(
+    upstreams, count
+):
     found = losses(snapshot(answers=site(200, upstreams)), answers=site(502, upstreams))
     declared = Loss(SERVICES, "service wiki", "service wiki: status 404 instead of 200")
     assert len(probes.merge(found, [("80/tcp", declared)])) == count

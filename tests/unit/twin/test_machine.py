@@ -39,7 +39,7 @@ def booted(qemu, image):
         yield machine
 
 
-def test_a_write_goes_to_the_overlay_and_not_to_the_host(booted, image):
+def test_twin_disk_write_goes_to_the_overlay_and_leaves_the_hosts_disk_unchanged(booted, image):
     sector = image.read_bytes()[:512]
     wait_until(lambda: sector * 2 in os.pread(booted.overlays[0].fileno(), 4 << 20, 0))
     assert image.read_bytes()[512:] == bytes((1 << 20) - 512)
@@ -70,7 +70,7 @@ def test_grub_rescue_prompt_on_the_screen_is_detected(booted):
     assert screen.to_png(console.screenshot).startswith(b"\x89PNG")
 
 
-def test_qemu_holds_only_socket_pairs_and_files_without_a_name(booted):
+def test_twins_qemu_has_only_socket_pairs_and_unlinked_files_open(booted):
     booted.execute("announce-self", initial=10, max=10, rounds=1, step=10)
     wait_until(lambda: booted.network.frames)
     process = Path(f"/proc/{booted.process.pid}")
@@ -131,7 +131,7 @@ def test_a_twin_that_reboots_stops_and_can_be_restarted(qemu, image):
             wait_until(lambda written=written: writes(machine) > written)
 
 
-def test_a_qemu_that_dies_is_unproven(qemu, image):
+def test_polling_a_twin_raises_unproven_when_its_qemu_has_died(qemu, image):
     with cache_of(image) as cache, Machine(parts.plan(qemu, parts.host()), cache) as machine:
         machine.process.kill()
         with pytest.raises(Unproven, match="QEMU has ended"):

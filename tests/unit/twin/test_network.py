@@ -61,11 +61,11 @@ def echoes(connection, size):
         return stream.read(size) == data
 
 
-def test_tcp_carries_data_both_ways(peer):
+def test_twin_network_tcp_connection_carries_data_in_both_directions(peer):
     assert echoes(peer[0].connect(ADDRESS, 7, 30), 500_000)
 
 
-def test_tcp_survives_lost_frames(peer, monkeypatch):
+def test_twin_network_tcp_connection_delivers_all_data_when_frames_are_dropped(peer, monkeypatch):
     network, evaluate = peer
     monkeypatch.setattr(tcp, "RETRANSMIT_S", 0.05)
     evaluate("DROP_EVERY.insert(0, 23)")
@@ -75,17 +75,17 @@ def test_tcp_survives_lost_frames(peer, monkeypatch):
         evaluate("DROP_EVERY.insert(0, 0)")
 
 
-def test_tcp_over_ipv6():
+def test_twin_network_tcp_connection_carries_data_over_ipv6():
     with kernel_peer(f"{SETUP}address add 2001:db8::10/64 dev eth0 nodad\n") as (network, _):
         assert echoes(network.connect("2001:db8::10", 7, 30), 5000)
 
 
-def test_a_closed_port_refuses(peer):
+def test_connecting_to_a_closed_port_of_the_twin_raises_connection_refused(peer):
     with pytest.raises(ConnectionRefusedError):
         peer[0].connect(ADDRESS, 9, 30)
 
 
-def test_the_twin_reaches_neither_this_computer_nor_another_network(peer):
+def test_twin_cannot_connect_to_the_controller_or_to_an_outside_network(peer):
     network, evaluate = peer
     with socket.create_server(("127.0.0.1", 0)) as service:
         port = service.getsockname()[1]
@@ -98,7 +98,7 @@ def test_the_twin_reaches_neither_this_computer_nor_another_network(peer):
     assert "198.51.100.7" in network.unanswered
 
 
-def test_declared_services_and_names_are_asked_in_the_twin(peer):
+def test_probes_of_declared_services_and_dns_names_report_those_that_fail_in_the_twin(peer):
     inventory = Inventory.model_validate(
         {
             "site": "home",
@@ -155,7 +155,7 @@ def dhcp(kind, requested=b""):
     return packets.frame(packets.BROADCAST, TWIN_MAC, 0, packets.IPV4, bytes(packet))
 
 
-def test_the_gateway_answers_only_on_the_hosts_vlan():
+def test_twin_gateway_replies_to_arp_only_for_its_own_address_on_the_hosts_vlan():
     with closing(Network(parts.host(segments=(parts.segment(vlan=20),)))) as network:
         send(network, who_has(GATEWAY))
         send(network, who_has(GATEWAY, vlan=30))
@@ -168,7 +168,7 @@ def test_the_gateway_answers_only_on_the_hosts_vlan():
         assert {*network.unanswered} == {"192.0.2.50"}
 
 
-def test_dhcp_offers_the_present_lease_and_no_other():
+def test_twin_dhcp_server_offers_the_hosts_current_lease_and_rejects_other_addresses():
     leased = parts.segment(lease=ip_interface(f"{ADDRESS}/24"))
     with closing(Network(parts.host(segments=(leased,)))) as network:
         send(network, dhcp(1))
@@ -179,14 +179,14 @@ def test_dhcp_offers_the_present_lease_and_no_other():
         assert receive(network)[42 + 242] == 6
 
 
-def test_a_static_host_gets_no_lease():
+def test_twin_dhcp_server_makes_no_offer_when_the_host_has_a_static_address():
     with closing(Network(parts.host())) as network:
         send(network, dhcp(1))
         send(network, who_has(GATEWAY))
         assert receive(network)[12:14] == packets.ARP.to_bytes(2)
 
 
-def test_no_frame_makes_this_process_open_a_socket_or_crash(monkeypatch):
+def test_twin_network_handles_random_frames_without_crashing_or_opening_a_socket(monkeypatch):
     generator = random.Random(7)
     with closing(Network(parts.host())) as network:
         monkeypatch.setattr(socket.socket, "__init__", None)

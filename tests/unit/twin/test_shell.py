@@ -7,7 +7,9 @@ from blackstart.twin import shell
 from blackstart.ui.streams import FilteredStream
 
 
-def test_the_shells_output_reaches_the_terminal_unchanged(capfdbinary, monkeypatch):
+def test_twin_shell_output_reaches_the_terminal_with_escape_sequences_intact(
+    capfdbinary, monkeypatch
+):
     monkeypatch.setattr(sys, "stdout", FilteredStream(sys.stdout))  # as in every command
     channel, twin = socket.socketpair()
     with channel, twin:

@@ -128,7 +128,7 @@ def test_healthy_twin_is_go_and_its_summary_counts_what_was_compared(run):
     assert DATA not in checks(found, "pass")  # this host's data was not read
 
 
-def test_failed_unit_is_one_failure_and_its_port_and_page_do_not_pass(run):
+def test_failed_unit_in_the_twin_is_one_failure_and_its_port_and_http_checks_do_not_pass(run):
     result, found = run(ScriptedTwin(lambda _: BROKEN))
     assert (decision(found), result.boots) == ("no-go", ["power cut", "power cut"])
     assert checks(found, "fail") == [UNITS]
@@ -142,14 +142,16 @@ def test_service_that_fails_within_the_hold_time_is_no_go(run):
 
 
 @pytest.mark.parametrize(("ready_s", "word"), [(150, "go"), (400, "no-go")])
-def test_service_may_warm_up_for_longer_than_the_hold_time(run, ready_s, word):
+def test_twin_is_go_when_a_service_warms_up_in_150_seconds_and_no_go_at_400_seconds(
+    run, ready_s, word
+):
     twin = ScriptedTwin(lambda seconds: WARMING if seconds < ready_s else HEALTHY)
     result, found = run(twin)
     assert decision(found) == word
     assert sum(last for _, last in twin.reads) == len(result.boots)
 
 
-def test_virtual_machine_of_another_manager_is_unproven_and_can_be_accepted_alone(run, monkeypatch):
+def test_vm_outside_libvirt_and_proxmox_is_unproven_and_can_be_accepted_by_name(run, monkeypatch):
     monkeypatch.setattr(survey, "read", lambda *_: survey.Survey())
     running = Observed(source="test", value=("virtual machine mail", "virtual machine web"))
     host = HEALTHY.model_copy(update={"guests": running})

@@ -40,7 +40,9 @@ TIMED_OUT, OFFLINE = replace(NGINX, lack=SLOW), replace(NGINX, lack=NO_NETWORK)
         ([[NGINX], [TIMED_OUT]], [], ["nginx"]),
     ],
 )
-def test_a_failure_needs_two_boots(boots, failures, unproven):
+def test_loss_is_a_failure_only_when_a_second_boot_of_the_twin_also_fails(
+    boots, failures, unproven
+):
     outcomes = iter(Outcome(tuple(losses)) for losses in boots)
     found = boot_until_confirmed(lambda: next(outcomes))
     assert sorted(loss.subject for loss in found if loss.lack is None) == failures
@@ -81,22 +83,24 @@ def decision(found, act="reboot:nas", **more):
         ([replace(NGINX, lack=replace(NO_HARDWARE, minor=True))], "go"),
     ],
 )
-def test_the_decision(losses, word):
+def test_twin_decision_is_no_go_for_a_failure_unproven_for_a_limitation_and_otherwise_go(
+    losses, word
+):
     assert decision(findings_of(*losses)) == word
 
 
-def test_a_loss_that_a_clean_reboot_avoids_forbids_only_a_cold_start():
+def test_power_cut_only_failure_is_no_go_for_a_cold_start_but_go_by_default():
     found = findings_of(replace(NGINX, power_cut_only=True))
     assert (decision(found), decision(found, "cold-start")) == ("go", "no-go")
 
 
-def test_accepting_a_lack_hides_no_failure():
+def test_decision_stays_no_go_for_a_real_failure_when_twin_limitations_are_accepted():
     accept = [{"check": COMPLETE, "target": "nas", "reason": "no NAS", "until": "2031-01-01"}]
     assert decision(findings_of(OFFLINE), accept=accept) == "go"
     assert decision(findings_of(OFFLINE, APACHE), accept=accept) == "no-go"
 
 
-def test_accepting_a_lack_hides_no_loss_that_one_boot_showed():
+def test_failure_in_one_of_two_boots_stays_unproven_when_twin_limitations_are_accepted():
     accept = [{"check": COMPLETE, "target": "nas", "reason": "no NAS", "until": "2031-01-01"}]
     outcomes = iter([Outcome((NGINX,)), Outcome()])
     assert (
@@ -105,19 +109,19 @@ def test_accepting_a_lack_hides_no_loss_that_one_boot_showed():
     )
 
 
-def test_a_stuck_boot_has_its_console_and_screenshot():
+def test_finding_for_a_stuck_boot_has_console_output_and_a_screenshot_as_evidence():
     panic = Loss(BOOTS, "no login", "the kernel panics", evidence=("console: Kernel panic",))
     finding = findings_of(panic, logged_in=False)[0]
     assert finding.evidence == ("console: Kernel panic", "screenshot: nas.png")
     assert "--shell" not in finding.fix
 
 
-def test_a_pass_says_when_the_kernel_was_not_the_hosts():
+def test_passing_twin_finding_mentions_the_generic_kernel_only_when_one_was_used():
     assert "generic kernel" in findings_of(kernel=object())[0].evidence[0]
     assert "generic kernel" not in findings_of()[0].evidence[0]
 
 
-def test_a_host_without_a_login_is_unproven():
+def test_no_twin_is_booted_and_the_decision_is_unproven_when_the_host_has_no_ssh_login():
     inventory = Inventory.model_validate(SITE | {"ssh": "none"})
     twins = boot_twins(TwinOptions(False, 1, None), inventory, None, (), "blackstart verify")
     assert (decision(twins.findings), twins.booted) == ("unproven", False)
@@ -131,12 +135,12 @@ def test_a_host_without_a_login_is_unproven():
         ({"twin": True, "twin_cache": __file__}, "name a directory"),
     ],
 )
-def test_wrong_options_are_refused(given, message):
+def test_invalid_twin_options_raise_a_usage_error(given, message):
     with pytest.raises(UsageError, match=message):
         take_twin_options(dict.fromkeys(["twin", "shell", "twin_limit", "twin_cache"]) | given)
 
 
-def test_a_twin_gets_no_more_memory_than_the_host_or_this_computer_has():
+def test_twin_memory_is_limited_by_the_hosts_size_and_the_controllers_available_memory():
     big = parts.host(memory_mib=64000, used_mib=20000)
     assert Resources(8192).memory_for(parts.host(memory_mib=960)) == 1024
     assert Resources(8192).memory_for(big) == 7680

@@ -7,7 +7,7 @@ from blackstart.twin.upgrade.devices import supported
 from tests.unit.collect.local import LocalRunner, tool
 
 
-def test_a_driver_is_a_module_under_any_name_or_built_in(tmp_path):
+def test_device_counts_as_supported_when_its_driver_is_built_in_or_a_module_of_any_name(tmp_path):
     (tmp_path / "bus/pci/drivers/ahci").mkdir(parents=True)
     tool(tmp_path, "modprobe", "case $3 in pci:v2*|pci:v4*) ;; *) exit 1 ;; esac")
 

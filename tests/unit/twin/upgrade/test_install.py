@@ -14,7 +14,7 @@ def upgrade(system):
     return install(system.session(), plan(system.session()), 600)
 
 
-def test_packages_are_installed_and_removed_and_changed_configuration_is_kept(system):
+def test_twin_upgrade_installs_and_removes_packages_and_keeps_edited_configuration_files(system):
     system.install(
         system.package("app", "1", files={"etc/app.conf": "1"}), system.package("tool", "1")
     )
@@ -32,7 +32,7 @@ def test_packages_are_installed_and_removed_and_changed_configuration_is_kept(sy
     assert [it[:21] for it in result.log.asked] == ["replace /etc/app.conf"]
 
 
-def test_a_failed_script_names_its_package_and_cause(system):
+def test_twin_upgrade_reports_the_package_and_error_when_a_postinst_script_fails(system):
     system.install(system.package("app", "1"), system.package("zoo", "1"))
     script = "echo building; echo sudo: unable to resolve host; echo E: hook failed >&2; exit 1"
     system.offer(system.package("app", "2", postinst=script), system.package("zoo", "2"))
@@ -42,7 +42,7 @@ def test_a_failed_script_names_its_package_and_cause(system):
     assert "E: hook failed | " in result.log.words
 
 
-def test_a_download_with_another_digest_is_not_installed(system):
+def test_twin_upgrade_raises_unproven_and_installs_nothing_when_a_package_digest_mismatches(system):
     system.install(system.package("app", "1"))
     system.offer(package := system.package("app", "2"))
     package[0].write_bytes(bytes(package[0].stat().st_size))
@@ -51,7 +51,7 @@ def test_a_download_with_another_digest_is_not_installed(system):
     assert system.versions == ["app=1"]
 
 
-def test_an_error_of_apt_itself_is_unproven(system):
+def test_twin_upgrade_raises_unproven_when_apt_fails_before_upgrading_any_package(system):
     system.install(system.package("app", "1"))
     system.offer(system.package("app", "2"))
     system.write("etc/apt/apt.conf.d/hook", 'DPkg::Pre-Invoke { "false"; };')
@@ -59,7 +59,7 @@ def test_an_error_of_apt_itself_is_unproven(system):
         upgrade(system)
 
 
-def test_a_package_that_apt_skips_is_unproven(system):
+def test_twin_upgrade_raises_unproven_when_apt_skips_a_planned_package(system):
     system.install(system.package("app", "1"))
     system.offer(system.package("app", "2"))
     planned = plan(system.session())
@@ -68,7 +68,7 @@ def test_a_package_that_apt_skips_is_unproven(system):
         install(system.session(), planned, 600)
 
 
-def test_files_that_the_twin_cannot_store_are_unproven(system):
+def test_twin_upgrade_raises_unproven_when_the_twin_cannot_store_the_downloaded_packages(system):
     system.install(system.package("app", "1"))
     system.offer(system.package("app", "2"))
     system.write("var/cache/apt/archives/blackstart-upgrade", "")
@@ -91,7 +91,7 @@ def scripted(*polls, stopped=False):
     return session.Session(SimpleNamespace(run=run), "nas", "", print, lambda: stopped)
 
 
-def test_a_job_outlasts_a_restart_of_sshd(monkeypatch):
+def test_upgrade_job_returns_its_exit_code_when_ssh_is_briefly_unreachable(monkeypatch):
     monkeypatch.setattr(session, "POLL_S", 0)
     twin = scripted("running 1", Unreachable("refused"), "ended 100")
     assert twin.run_job("packages", "/job", 600)[0] == 100
@@ -107,7 +107,9 @@ def test_a_job_outlasts_a_restart_of_sshd(monkeypatch):
         (scripted("ended 0", stopped=True), 600, "switched itself off"),
     ],
 )
-def test_a_job_that_does_not_end_is_unproven(monkeypatch, twin, timeout_s, message):
+def test_upgrade_job_raises_unproven_when_it_is_interrupted_or_never_finishes(
+    monkeypatch, twin, timeout_s, message
+):
     for name in ("POLL_S", "PROMPT_S", "SILENCE_S"):
         monkeypatch.setattr(session, name, 0)
     with pytest.raises(Unproven, match=message):

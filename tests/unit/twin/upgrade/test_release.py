@@ -27,7 +27,7 @@ Signed-By: /keys/old.gpg
 """
 
 
-def test_only_suites_are_rewritten(system):
+def test_release_switch_rewrites_only_the_suite_names_in_apt_sources(system):
     files = {"etc/apt/sources.list": LIST, "etc/apt/sources.list.d/a.sources": SOURCES}
     for path, text in files.items():
         system.write(path, text.format("old"))
@@ -36,7 +36,7 @@ def test_only_suites_are_rewritten(system):
         assert (system.root / path).read_text() == text.format("older")
 
 
-def test_the_new_release_is_installed_without_a_request_by_apt(system):
+def test_release_upgrade_installs_new_packages_when_apt_in_the_twin_has_no_network_access(system):
     system.install(system.package("app", "1"))
     system.publish("new", system.package("app", "2"))
     with web() as closed:
@@ -48,7 +48,7 @@ def test_the_new_release_is_installed_without_a_request_by_apt(system):
     assert system.versions == ["app=2"]
 
 
-def test_lists_are_fetched_by_hash_from_a_mirror_as_in_debians_cloud_images(system):
+def test_release_upgrade_works_with_a_mirror_file_source_that_serves_lists_by_hash(system):
     system.install(system.package("app", "1"))
     suite = system.publish("new", system.package("app", "2"))
     (suite / "Release").write_text(f"Acquire-By-Hash: yes\n{(suite / 'Release').read_text()}")
@@ -64,32 +64,34 @@ def test_lists_are_fetched_by_hash_from_a_mirror_as_in_debians_cloud_images(syst
     assert system.versions == ["app=2"]
 
 
-def test_a_source_without_the_release_is_unproven(system):
+def test_release_switch_raises_unproven_when_an_apt_source_lacks_the_new_release(system):
     with pytest.raises(Unproven, match=r"fails for new: .*404 Not Found.*disable"):
         release.switch_release(system.session(), "new", 600)
 
 
-def test_apt_refuses_an_unsigned_release(system):
+def test_release_switch_raises_unproven_when_the_new_release_is_unsigned(system):
     system.write("etc/apt/sources.list", f"deb {system.server.url}/debian old main\n")
     system.publish("new", system.package("app", "2"))
     with pytest.raises(Unproven, match="is not signed"):
         release.switch_release(system.session(), "new", 600)
 
 
-def test_apt_refuses_a_list_with_another_digest(system):
+def test_release_switch_raises_unproven_when_a_package_list_has_a_hash_mismatch(system):
     index = system.publish("new", system.package("app", "2")) / "main/binary-amd64/Packages.xz"
     index.write_bytes(bytes(index.stat().st_size))
     with pytest.raises(Unproven, match="Hash Sum mismatch"):
         release.switch_release(system.session(), "new", 600)
 
 
-def test_a_system_without_a_codename_is_unproven(system):
+def test_release_switch_raises_unproven_when_os_release_has_no_codename(system):
     system.write("etc/os-release", "ID=debian\n")
     with pytest.raises(Unproven, match="has no codename"):
         release.switch_release(system.session(), "new", 600)
 
 
-def test_the_number_of_requests_is_limited(system, monkeypatch):
+def test_release_switch_raises_unproven_when_apt_requests_more_lists_than_the_limit(
+    system, monkeypatch
+):
     monkeypatch.setattr(release, "MOST_REQUESTS", 0)
     with pytest.raises(Unproven, match="more than 0 package lists"):
         release.switch_release(system.session(), "new", 600)
@@ -108,7 +110,7 @@ def test_the_number_of_requests_is_limited(system, monkeypatch):
         ("http://example.net/debian/dists/new/InRelease", False),
     ],
 )
-def test_only_files_of_the_sources_are_fetched(uri, allowed):
+def test_package_list_url_is_allowed_only_when_it_belongs_to_a_configured_apt_source(uri, allowed):
     lines = (
         "source http://example.org/debian/ new main/Packages /lists/a",
         "source mirror+file:/mirrors/ new main/Packages /lists/b",
@@ -120,7 +122,9 @@ def test_only_files_of_the_sources_are_fetched(uri, allowed):
 @pytest.mark.parametrize(
     ("reply", "message"), [(Reply(401), "nas's credentials"), (Reply(body=b"12"), "more than")]
 )
-def test_a_list_that_cannot_be_fetched_is_unproven(system, monkeypatch, reply, message):
+def test_package_list_download_raises_unproven_on_http_401_or_an_oversized_response(
+    system, monkeypatch, reply, message
+):
     monkeypatch.setattr(downloads, "MAX_INDEX_BYTES", 1)
     system.server.otherwise = reply
     with pytest.raises(Unproven, match=message):

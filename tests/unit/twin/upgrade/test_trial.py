@@ -123,7 +123,7 @@ def problems(trial):
     return "\n".join(it.problem for it in all_findings(trial))
 
 
-def test_a_good_upgrade_passes_and_is_described(run):
+def test_successful_twin_upgrade_passes_and_reports_its_packages_kernel_and_prompts(run):
     trial = run([], result=Installation(Log(None, "", ("replace /etc/app.conf?",))))
     assert verdicts(trial) == dict.fromkeys(UPGRADE_CLAIMS, Verdict.PASS)
     assert [*findings.summary(trial)] == [
@@ -135,7 +135,7 @@ def test_a_good_upgrade_passes_and_is_described(run):
     assert "token" not in str(document)
 
 
-def test_a_twin_that_no_longer_boots_forbids_only_the_upgrade(run):
+def test_twin_that_does_not_boot_after_an_upgrade_is_no_go_for_upgrade_but_go_for_reboot(run):
     trial = run([STUCK], [STUCK], before=[OFFLINE])
     assert verdicts(trial) == {UPGRADE_INSTALLS: Verdict.PASS, UPGRADE_BOOTS: Verdict.FAIL}
     assert "after the upgrade, the initrd stops in its shell (ALERT! no root)" in problems(trial)
@@ -159,7 +159,9 @@ def test_a_twin_that_no_longer_boots_forbids_only_the_upgrade(run):
         ([NGINX], [[NGINX, replace(NGINX, subject="cron.service")]] * 2, Verdict.FAIL),
     ],
 )
-def test_only_a_new_loss_is_blamed_on_the_upgrade(run, before, boots, verdict):
+def test_upgrade_fails_only_for_a_confirmed_loss_that_did_not_exist_before_the_upgrade(
+    run, before, boots, verdict
+):
     trial = run(*boots, before=before)
     assert verdicts(trial) == dict.fromkeys(UPGRADE_CLAIMS, Verdict.PASS) | {UPGRADE_KEEPS: verdict}
     assert trial.losses[: len(before)] == before
@@ -182,7 +184,7 @@ def test_only_a_new_loss_is_blamed_on_the_upgrade(run, before, boots, verdict):
         (failed("cannot read file", "EXT4-fs error (device vda1)"), [], Verdict.UNPROVEN),
     ],
 )
-def test_a_failed_script_is_a_failure_unless_the_twin_may_have_caused_it(
+def test_failed_package_script_fails_the_upgrade_unless_a_twin_limitation_may_have_caused_it(
     run, result, before, verdict
 ):
     trial = run(result=result, before=before)
@@ -202,25 +204,27 @@ def test_a_failed_script_is_a_failure_unless_the_twin_may_have_caused_it(
         ([[STUCK]], {"before": [STUCK]}, "accepts no login"),
     ],
 )
-def test_what_was_not_observed_is_unproven(run, boots, changes, reason):
+def test_upgrade_decision_is_unproven_when_the_upgrade_could_not_be_completed_in_the_twin(
+    run, boots, changes, reason
+):
     trial = run(*boots, **changes)
     assert decision([*findings.findings(trial, "verify")], "upgrade") == "unproven"
     assert reason in problems(trial)
 
 
-def test_the_removal_of_a_manually_installed_package_fails(run):
+def test_upgrade_fails_when_it_removes_a_manually_installed_package(run):
     trial = run([], result=replace(INSTALLED, removed_manual=("proxmox-ve",)))
     assert verdicts(trial)[UPGRADE_KEEPS] is Verdict.FAIL
 
 
-def test_plan_that_removes_proxmox_fails_before_any_download(run):
+def test_upgrade_fails_before_any_download_when_its_plan_removes_proxmox_ve(run):
     upgrade = Upgrade(guest="nas", packages=(KERNEL,), removed=("proxmox-ve",))
     trial = run(upgrade=upgrade, result=AssertionError("the packages were downloaded"))
     assert verdicts(trial) == {UPGRADE_INSTALLS: Verdict.FAIL}
     assert "would remove proxmox-ve" in problems(trial)
 
 
-def test_a_new_kernel_that_the_boot_loader_ignores_is_a_warning(run):
+def test_upgrade_is_go_with_a_warning_when_the_twin_does_not_boot_the_new_kernel(run):
     found = all_findings(run([], kernels=("6.2.0",)))
     assert [(it.check, it.problem[:35]) for it in found if it.problem] == [
         (RESEMBLES, "the new kernel 6.2.0 was not booted")
@@ -228,7 +232,7 @@ def test_a_new_kernel_that_the_boot_loader_ignores_is_a_warning(run):
     assert decision(found, "upgrade") == "go"
 
 
-def test_a_kernel_without_the_driver_of_a_host_device_fails(run, monkeypatch):
+def test_upgrade_fails_when_the_new_kernel_lacks_the_driver_for_a_host_device(run, monkeypatch):
     raid, nic = {"pci:v1000bc01sc04": "megaraid_sas"}, {"pci:v8086bc02sc00": "igb"}
     replies = iter([raid | nic, nic])
     monkeypatch.setattr(module.devices, "supported", lambda *_: next(replies))
@@ -238,12 +242,12 @@ def test_a_kernel_without_the_driver_of_a_host_device_fails(run, monkeypatch):
     assert "igb" not in problems(trial)
 
 
-def test_without_pending_packages_the_twin_is_not_rebooted(run):
+def test_upgrade_check_is_not_applicable_when_no_package_is_pending(run):
     (finding,) = findings.findings(run(upgrade=Upgrade(guest="nas")), "verify")
     assert finding.not_applicable == "no package is pending"
 
 
-def test_the_upgrade_logs_in_to_the_twin_and_never_to_the_host(tmp_path):
+def test_upgrade_session_connects_to_the_twin_and_never_to_the_real_host(tmp_path):
     def connect(address, port, _timeout_s):
         attempts.append((address, port))
         raise ConnectionRefusedError
@@ -281,21 +285,23 @@ def options(*, upgrade, **given):
         (True, True, "a,b", "codename"),
     ],
 )
-def test_a_wrong_release_is_refused(twin, upgrade, release, message):
+def test_release_option_raises_a_usage_error_when_invalid_or_used_without_a_twin_upgrade(
+    twin, upgrade, release, message
+):
     with pytest.raises(UsageError, match=message):
         options(twin=twin, upgrade=upgrade, release=release)
 
 
-def test_the_next_run_repeats_the_release():
+def test_twin_arguments_for_a_rerun_include_the_release_option():
     given = options(twin=True, upgrade=True, release="trixie")
     assert given.arguments == ("--twin", "--release", "trixie")
 
 
-def test_network_error_of_a_script_needs_a_dropped_frame(run):
+def test_network_error_in_a_package_script_is_a_failure_when_the_twin_dropped_no_frames(run):
     trial = run(result=failed("curl: Could not resolve host: example.org"), dropped=[])
     assert [it.lack for it in trial.losses] == [None]
 
 
-def test_service_that_no_longer_reaches_for_its_dependency_has_failed(run):
+def test_upgrade_fails_when_a_previously_unproven_service_now_fails_without_a_twin_limitation(run):
     earlier = replace(NGINX, lack=Missing("the twin cannot resolve nas"))
     assert verdicts(run([NGINX], [NGINX], before=[earlier]))[UPGRADE_KEEPS] == Verdict.FAIL
