@@ -44,7 +44,9 @@ def told(tmp_path: Path, reason: str, begins: float, ends: float, verdict: str) 
 
 
 @pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
-def test_maas_that_stops_answering_fails_the_drill(reason: str, tmp_path: Path) -> None:
+def test_drill_fails_and_reverts_its_fault_when_maas_stops_responding(
+    reason: str, tmp_path: Path
+) -> None:
     story = told(tmp_path, reason, MID_DRILL, FOR_EVER, "fail")
     assert "verdict=fail name=maas-answers" in story
     assert f"maas/version after: {reason}" in story

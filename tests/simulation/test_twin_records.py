@@ -121,9 +121,7 @@ def test_html_reports_of_a_twin_drill_are_labelled_twin_and_show_no_recovery_obj
         assert "of the objective" not in html
 
 
-def test_report_includes_a_twin_drill_stored_among_real_drills_only_when_its_results_are_given() -> (
-    None
-):
+def test_report_includes_a_twin_drill_among_real_drills_only_when_given_its_results() -> None:
     drill(1, twin=False)
     directory = drill(2, into=REAL)
     write_result(directory, Path("results"))

@@ -284,7 +284,7 @@ class TestWhatATokenIsNotShown:
 class TestPointsToRestore:
     """What counts as one, and how old it may be."""
 
-    def test_guest_backup_age_limit_overrides_the_site_limit(self) -> None:
+    def test_backup_freshness_check_prefers_the_guests_age_limit_to_the_site_limit(self) -> None:
         call(checks_in(*FILES)[FRESH], promising("30d", backup(age_s=9 * DAY_S)))
 
     def test_running_backup_is_not_reported_as_incomplete(self) -> None:
@@ -294,7 +294,7 @@ class TestPointsToRestore:
         with pytest.raises(pytest.skip.Exception, match="may still be running"):
             call(checks_in(*FILES)[WHOLE], site(saved(running)))
 
-    def test_stale_backup_is_unproven_while_other_backup_storage_is_unreadable(self) -> None:
+    def test_stale_backup_is_unproven_while_a_second_backup_storage_is_unreadable(self) -> None:
         second = {"content": ("backup", "iso")}
         old = {f"{node}/pbs": seen((backup(age_s=9 * DAY_S),), "api pbs") for node in ("a1", "a2")}
         away = {f"{node}/nas": lost("api nas") for node in ("a1", "a2")}

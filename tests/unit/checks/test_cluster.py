@@ -310,7 +310,9 @@ class TestMemory:
 class TestClusters:
     """Shapes of votes."""
 
-    def test_quorum_check_passes_with_a_last_man_standing_device(self) -> None:
+    def test_quorum_check_passes_with_a_qdevice_that_uses_the_last_man_standing_algorithm(
+        self,
+    ) -> None:
         lms = votes("Connected", "LMS", a1=1, a2=1, a3=1)
         call(checks_in(*FILES)[QUORUM], site(lms, facts=UNCOUNTED))
 
@@ -324,7 +326,7 @@ class TestClusters:
     def test_quorum_check_is_unproven_for_a_node_without_listed_votes(self) -> None:
         assert_unproven(FILES, QUORUM, site(votes(b1=1, b2=1)), "no quorum votes are listed for a1")
 
-    def test_standalone_node_passes_with_corosync_disabled(self) -> None:
+    def test_cluster_service_check_passes_on_a_standalone_node_with_corosync_disabled(self) -> None:
         alone = units(corosync=("disabled", "inactive"))
         given = site(
             alone.model_copy(update={"votes": seen(Votes(nodes={}, device=None, links={}), "api")})

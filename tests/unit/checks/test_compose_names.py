@@ -21,10 +21,10 @@ def load_with(tmp_path, **changes):
 
 
 @pytest.mark.parametrize("name", ["my app", "web,db", "--all", ""])
-def test_invalid_compose_service_name_is_rejected(tmp_path, name):
+def test_inventory_with_an_invalid_compose_service_name_is_rejected(tmp_path, name):
     with pytest.raises(InventoryError, match=f"{name!r} is not the name of a Compose service"):
         load_with(tmp_path, services=["web", name])
 
 
-def test_valid_compose_service_name_is_accepted(tmp_path):
+def test_inventory_accepts_a_compose_service_name_with_an_underscore_dot_and_digit(tmp_path):
     assert load_with(tmp_path, services=["_db.2"]).compose["a"].services == ("_db.2",)

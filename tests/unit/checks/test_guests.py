@@ -308,7 +308,7 @@ class TestWhatATokenIsNotShown:
         ],
     )
     @pytest.mark.parametrize("pool", [False, True])
-    def test_resource_hidden_from_the_token_is_unproven_rather_than_missing(
+    def test_check_is_unproven_when_a_guest_storage_or_mapping_is_hidden_from_the_api_token(
         self, name: str, changes: dict[str, Any] | ProxmoxFacts, pool: bool
     ) -> None:
         """The whole of it, or the pool that it may be in."""

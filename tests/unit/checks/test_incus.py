@@ -125,7 +125,9 @@ class TestBooted:
         facts = self.web(tmp_path, ('"name": "web"', '"name": "other"'))
         assert facts.status.error == "Incus has no instance web"
 
-    def test_truncated_incus_output_gives_unknown_status(self, tmp_path: Path) -> None:
+    def test_incus_instance_status_is_unknown_when_the_incus_output_cannot_be_parsed(
+        self, tmp_path: Path
+    ) -> None:
         facts = self.web(tmp_path, ('"expanded_config"', '"'))
         assert str(facts.status.error).startswith("the output could not be parsed")
 
@@ -207,7 +209,7 @@ class TestStartOrder:
         ]
 
     @pytest.mark.parametrize("version", ["6.0.6", "6.21", "7.0.1"])
-    def test_newer_incus_imposes_no_start_order_without_autostart_settings(
+    def test_incus_6_0_6_and_later_impose_no_start_order_without_autostart_settings(
         self, tmp_path: Path, version: str
     ) -> None:
         assert self.turns(self.graph(tmp_path, (f'"{VERSION}"', f'"{version}"'))) == []

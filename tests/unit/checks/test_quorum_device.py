@@ -118,7 +118,7 @@ def test_quorum_device_check_passes_when_the_device_runs_outside_the_cluster(hos
     ],
     ids=["no line", "not read", "of another machine"],
 )
-def test_quorum_device_with_an_unresolvable_name_is_unproven(
+def test_quorum_device_check_is_unproven_when_the_device_host_name_cannot_be_resolved(
     boots: dict[str, HostBootFacts], told: str
 ) -> None:
     given = site(device_at("qnet"), host_boots=boots)

@@ -74,14 +74,16 @@ def test_zfs_pool_is_reported_as_damaged_only_when_degraded_or_showing_errors(
         ("  scan: scrub repaired 0B in 00:00:01", ()),
     ],
 )
-def test_zfs_scrub_and_similar_operations_count_as_maintenance(
+def test_zfs_scrub_resilver_removal_or_expansion_in_progress_is_parsed_as_maintenance(
     line: str, work: tuple[str, ...]
 ) -> None:
     assert parse_running_maintenance({**IDLE, "zfs": ("  pool: tank", line)}) == work
 
 
 @pytest.mark.parametrize(("word", "works"), [("PENDING", False), ("DELAYED", True), ("3.1%", True)])
-def test_pending_raid_resync_does_not_count_as_maintenance(word: str, works: bool) -> None:
+def test_raid_resync_is_parsed_as_running_maintenance_unless_its_state_is_pending(
+    word: str, works: bool
+) -> None:
     lines = (
         "Personalities : [raid1]",
         "md0 : active (auto-read-only) raid1 sda1[0] sdb1[1]",

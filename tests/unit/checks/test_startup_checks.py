@@ -269,7 +269,7 @@ def test_mount_timeout_check_is_skipped_when_the_server_has_no_declared_boot_tim
         (["compose --ansi never -f /opt/c.yaml up"], "web.service", "web.service"),
     ],
 )
-def test_container_started_by_an_enabled_unit_needs_no_restart_policy(
+def test_restart_policy_check_passes_a_container_that_an_enabled_systemd_unit_starts(
     starter: list[str], unit: str, file: str
 ) -> None:
     path = f"/etc/systemd/system/{file}"

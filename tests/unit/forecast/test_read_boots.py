@@ -210,7 +210,7 @@ def test_ready_times_of_network_ssh_docker_and_mounts_are_read_from_the_boot_jou
     assert not {"late.service", "user@0.service"} & {*boot.units}
 
 
-def test_shutdown_without_logind_is_measured_from_its_first_unit_stop() -> None:
+def test_shutdown_duration_starts_at_the_first_unit_stop_when_logind_logged_no_shutdown() -> None:
     journal = Journal().say(3, STOPPED, "timers.target").stop("other.service", 900, 901)
     journal.stop("upgraded.service", 998, 999).start("upgraded.service", 999, 999.5)
     journal.stop("last.service", 1000, 1030).say(1030, STOPPED, "multi-user.target")

@@ -105,14 +105,18 @@ def test_nut_secondary_that_stays_logged_in_delays_the_shutdown_of_the_primary(
 @pytest.mark.parametrize(
     ("version", "after_s"), [("2.8.0", 22.5), ("2.8.1", 7.5), ("2.8.2", 7.5), ("2.8.3", 22.5)]
 )
-def test_losing_the_ups_server_on_battery_triggers_shutdown(version: str, after_s: float) -> None:
+def test_simulated_nut_secondary_shuts_down_when_it_loses_the_ups_server_while_on_battery(
+    version: str, after_s: float
+) -> None:
     outcome = play(
         site(every={"version": version}, nas1={"timers": (timer(60, "stop"),)}), back(200)
     )
     assert when(outcome, "pve1", "stopping") == [63.5 + after_s]
 
 
-def test_losing_the_ups_server_while_on_mains_triggers_no_shutdown() -> None:
+def test_simulated_nut_secondary_keeps_running_when_it_loses_the_ups_server_while_on_mains() -> (
+    None
+):
     outcome = play(site(nas1={"supply": None}), back(500))
     assert not row(outcome, "pve1")
     assert causes(outcome.hard_cut) == {"nas1": "no-ups"}
@@ -142,12 +146,12 @@ def test_bios_last_state_policy_restarts_a_machine_that_lost_power_waiting_to_re
     assert is_well(play(site(pve2={"restore_policy": "LastState", "reboots_after_s": 80}), EARLY))
 
 
-def test_battery_drain_accumulates_over_consecutive_outages() -> None:
+def test_simulated_ups_battery_drain_accumulates_over_consecutive_outages() -> None:
     outcome = play(site(), (*back(200), mains_fail(after_s=100), mains_return(after_s=400)))
     assert when(outcome, "ups/ups", "low") == [400]
 
 
-def test_battery_does_not_drain_while_the_outlets_are_off() -> None:
+def test_simulated_ups_battery_does_not_drain_while_the_outlets_are_off() -> None:
     assert is_well(play(site(), (*back(5000), mains_fail(after_s=100), mains_return(after_s=400))))
 
 

@@ -104,7 +104,9 @@ def test_staged_mains_outage_counts_as_injected_only_if_the_host_began_to_shut_d
     assert fault.prove_active(ended, fault.plan(site)).holds is holds
 
 
-def test_short_outage_on_battery_stops_no_machine(tmp_path: Path, world: World) -> None:
+def test_mains_outage_drill_passes_and_stops_no_machine_when_the_battery_covers_the_outage(
+    tmp_path: Path, world: World
+) -> None:
     fault = power_history("lab", mains_fail(), mains_return(after_s=45))
     assert Harness(tmp_path, world).run(fault) == "pass"
     assert not world.bitten

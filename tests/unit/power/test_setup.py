@@ -251,7 +251,7 @@ def test_upssched_timer_script_is_parsed_to_tell_if_it_shuts_down_the_host(
     assert [(it.after_s.value, it.action, it.cancelled) for it in timers] == expected
 
 
-def test_upssched_timer_counts_only_if_upsmon_starts_it() -> None:
+def test_upssched_timer_is_ignored_when_upsmon_is_not_configured_to_trigger_it() -> None:
     assert not alone(timed("poweroff", "")).machines["a1"].monitor.timers[0].cancelled
     silent = timed("poweroff") | {UPSMON: "NOTIFYCMD /sbin/upssched"}
     assert alone(silent).machines["a1"].monitor.timers == ()
@@ -291,7 +291,9 @@ def test_host_shutdown_time_is_unknown_after_a_hung_shutdown_in_a_drill() -> Non
     assert made.machines["a1"].stop_s == hung
 
 
-def test_unfinished_shutdown_in_the_journal_is_not_measured() -> None:
+def test_shutdown_duration_parser_skips_boots_whose_journal_lacks_the_shutdown_start_or_end() -> (
+    None
+):
     begun = {"MESSAGE_ID": "98268866d1d54a499c4e98921d93bc40"}
     stopped = {"MESSAGE_ID": "d93fb3c9c24d451a97cea615ce59c00b"}
     entries = [

@@ -102,7 +102,7 @@ def test_ups_that_reports_no_values_gives_one_unproven_line_that_suggests_upsc()
     assert "`upsc ups@localhost`" in line
 
 
-def test_missing_battery_runtime_advises_calibrating_the_ups() -> None:
+def test_power_report_advises_calibrating_the_ups_when_it_reports_no_battery_runtime() -> None:
     home = replace(HEALTHY, values={"battery.runtime": None})
     assert "calibrate the UPS" in printed(calculate(home.document(), home.hosts()))
 

@@ -148,7 +148,7 @@ def test_restored_guest_fails_for_lost_data_but_not_for_differences_due_to_backu
     assert verdict(compared(original, copy, **options)) == expected
 
 
-def test_restored_service_that_recovers_from_initial_503s_passes(compared) -> None:
+def test_restore_test_passes_when_a_service_returns_503_at_first_and_then_200(compared) -> None:
     assert verdict(compared(page(200), page(503), page(503), page(200))) == "pass"
 
 
@@ -158,6 +158,8 @@ def test_restore_failure_names_the_empty_database_and_the_excluded_disk(compared
     assert reason.endswith("not in the backup: mp0")
 
 
-def test_passing_restore_test_lists_what_was_excused_or_could_not_be_compared(compared) -> None:
+def test_passing_restore_test_summary_lists_tolerated_differences_and_skipped_comparisons(
+    compared,
+) -> None:
     assert compared(app(age_s=60), app("")).summary.endswith("(app.service)")
     assert compared(Rejected("no agent"), {}).summary.endswith("were not compared: no agent")

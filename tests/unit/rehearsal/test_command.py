@@ -430,7 +430,7 @@ class TestUpgrade:
         assert (code, told) == (0, "current   far: no pending upgrades; its lists are 2h old\n")
 
     @pytest.mark.parametrize(("days", "exit_code"), [(7, 0), (8, 3)])
-    def test_no_pending_upgrades_is_unproven_when_package_lists_are_over_a_week_old(
+    def test_upgrade_trial_with_nothing_pending_is_unproven_when_package_lists_are_over_a_week_old(
         self, typed: Any, monkeypatch: Any, days: int, exit_code: int
     ) -> None:
         upgrade = Upgrade(guest="far", lists_age_s=days * DAY_S)

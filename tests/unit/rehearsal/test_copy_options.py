@@ -81,7 +81,7 @@ def test_unsafe_config_options_are_removed_before_a_restored_guest_starts(
         ("pct", "mp0: tank:subvol-9000-disk-1,mp=/Bücher,backup=1,size=1G"),
     ],
 )
-def test_harmless_config_options_are_kept_in_a_restored_guest(
+def test_restored_guest_keeps_config_options_that_do_not_touch_host_resources(
     tmp_path: Path, tool: CopyTool, entries: str
 ) -> None:
     node, start = restored(tmp_path, tool, entries)

@@ -26,11 +26,11 @@ def keys(found):
     return [loss.key for loss in found]
 
 
-def test_comparison_finds_no_loss_when_the_twins_state_equals_the_hosts():
+def test_comparison_reports_nothing_when_the_twins_state_equals_the_hosts():
     assert losses() == []
 
 
-def test_comparison_reports_a_failed_unit_and_its_closed_port_as_one_loss():
+def test_comparison_reports_a_failed_unit_and_its_closed_port_as_one_regression():
     (loss,) = losses(units={**host.UNITS, "nginx.service": FAILED}, listeners={})
     assert (loss.key, loss.final) == ((UNITS, "nginx.service"), True)
     assert loss.evidence == (
@@ -39,7 +39,7 @@ def test_comparison_reports_a_failed_unit_and_its_closed_port_as_one_loss():
     )
 
 
-def test_comparison_marks_all_losses_as_pending_while_the_twin_is_still_booting():
+def test_comparison_marks_all_regressions_as_pending_while_the_twin_is_still_booting():
     found = losses(units={**host.UNITS, "nginx.service": DEAD}, state="starting", mounts={})
     assert {loss.pending for loss in found} == {True}
 
@@ -51,7 +51,7 @@ def test_comparison_reports_the_missing_port_of_a_server_started_from_a_login_se
     ]
 
 
-def test_comparison_reports_a_missing_container_and_its_published_port_as_one_loss():
+def test_comparison_reports_a_missing_container_and_its_published_port_as_one_regression():
     wiki = Container(name="wiki", image="web", image_id="1", status="running")
     proxy = Listener(program="docker-proxy", unit="docker.service")
     before = snapshot(containers={"wiki": wiki}, listeners={**host.LISTENERS, "8111/tcp": proxy})
@@ -222,7 +222,7 @@ def test_device_timeout_is_blamed_on_slow_emulation_only_without_kvm_and_if_the_
         ("Kernel panic - not syncing: Attempted to kill init! exitcode=0x00000004", "processor"),
     ],
 )
-def test_missing_device_on_the_console_is_a_twin_limitation_only_if_the_host_has_the_device(
+def test_console_error_is_a_twin_limitation_only_for_a_renamed_disk_or_an_unsupported_cpu(
     console, reason
 ):
     described = parts.host(block_devices=frozenset({"/dev/disk/by-id/ata-1"}))

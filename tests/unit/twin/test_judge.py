@@ -56,7 +56,7 @@ def test_boot_gets_no_verdict_while_it_may_still_make_progress(observed):
         ),
     ],
 )
-def test_stuck_boot_fails_the_check_for_the_stage_at_which_it_stopped(observed, check, text):
+def test_stuck_twin_boot_fails_the_check_for_the_stage_at_which_it_stopped(observed, check, text):
     loss = classify(observed)
     assert (loss.check, loss.lack) == (check, None)
     assert text in loss.text
@@ -92,7 +92,7 @@ def test_stuck_boot_is_unproven_if_the_twin_may_have_caused_it(observed, reason)
         ({0: [], 8990: [NGINX], 9001: []}, Hold.UNSTABLE),
     ],
 )
-def test_twin_state_is_stable_only_after_its_losses_stay_the_same_for_the_hold_time(
+def test_twin_state_is_stable_only_after_its_regressions_stay_the_same_for_the_hold_time(
     samples, result
 ):
     timed = [Sample(at, at + 5, losses) for at, losses in samples.items()]
@@ -103,7 +103,7 @@ def test_twin_state_is_stable_only_after_its_losses_stay_the_same_for_the_hold_t
     ("reboot", "logged_in", "power_cut_only"),
     [([NGINX], True, False), ([], True, True), ([], False, False)],
 )
-def test_loss_is_marked_power_cut_only_when_a_clean_reboot_does_not_repeat_it(
+def test_regression_is_marked_power_cut_only_when_a_clean_reboot_does_not_repeat_it(
     reboot, logged_in, power_cut_only
 ):
     (loss,) = judge_trial([NGINX], reboot, logged_in=logged_in)

@@ -164,7 +164,7 @@ def test_proxy_error_is_unproven_when_its_upstream_container_lacks_hardware_in_t
     }
 
 
-def test_servfail_for_the_root_zone_from_a_resolver_in_the_twin_is_not_a_loss():
+def test_servfail_for_the_root_zone_from_a_resolver_in_the_twin_is_not_a_regression():
     def root(result):
         about = {"protocol": "dns", "endpoint": "53/udp", "owner": "unbound.service", "port": 53}
         question = Question(id="root", name=".", path="NS", **about)
@@ -234,7 +234,7 @@ def test_missing_nat_rule_is_unproven_only_when_the_unproven_unit_is_a_network_d
     assert [(it.check, it.lack) for it in found] == [(UNITS, NO_NETWORK), (RULES, lack)]
 
 
-def test_failed_nfs_mount_unit_is_one_unproven_loss():
+def test_failed_nfs_mount_unit_in_the_twin_is_reported_once_as_unproven():
     before = snapshot({"mnt-media.mount": RUNNING}, mounts=NFS)
     assert [it.lack for it in losses(before, units={"mnt-media.mount": FAILED})] == [NO_NAS]
 
@@ -249,7 +249,7 @@ def test_tolerate_entry_for_a_unit_also_covers_its_http_errors_until_the_entry_e
 
 
 @pytest.mark.parametrize(("upstreams", "count"), [(LOCAL, 1), (REMOTE, 2)])
-def test_failed_service_probe_is_merged_with_a_failure_on_its_port_but_not_with_an_unproven_loss(
+def test_failed_service_probe_is_merged_with_a_finding_on_its_port_unless_that_is_unproven(
     upstreams, count
 ):
     found = losses(snapshot(answers=site(200, upstreams)), answers=site(502, upstreams))

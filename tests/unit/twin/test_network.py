@@ -85,7 +85,7 @@ def test_connecting_to_a_closed_port_of_the_twin_raises_connection_refused(peer)
         peer[0].connect(ADDRESS, 9, 30)
 
 
-def test_twin_cannot_connect_to_the_controller_or_to_an_outside_network(peer):
+def test_twin_cannot_connect_to_the_local_machine_or_to_an_outside_network(peer):
     network, evaluate = peer
     with socket.create_server(("127.0.0.1", 0)) as service:
         port = service.getsockname()[1]

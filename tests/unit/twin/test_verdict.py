@@ -40,7 +40,7 @@ TIMED_OUT, OFFLINE = replace(NGINX, lack=SLOW), replace(NGINX, lack=NO_NETWORK)
         ([[NGINX], [TIMED_OUT]], [], ["nginx"]),
     ],
 )
-def test_loss_is_a_failure_only_when_a_second_boot_of_the_twin_also_fails(
+def test_regression_is_a_failure_only_when_a_second_boot_of_the_twin_also_fails(
     boots, failures, unproven
 ):
     outcomes = iter(Outcome(tuple(losses)) for losses in boots)
@@ -140,7 +140,7 @@ def test_invalid_twin_options_raise_a_usage_error(given, message):
         take_twin_options(dict.fromkeys(["twin", "shell", "twin_limit", "twin_cache"]) | given)
 
 
-def test_twin_memory_is_limited_by_the_hosts_size_and_the_controllers_available_memory():
+def test_twin_memory_is_limited_by_the_hosts_size_and_the_memory_available_locally():
     big = parts.host(memory_mib=64000, used_mib=20000)
     assert Resources(8192).memory_for(parts.host(memory_mib=960)) == 1024
     assert Resources(8192).memory_for(big) == 7680

@@ -92,14 +92,16 @@ def test_failed_package_download_is_unproven_and_hides_the_password(
     assert "s3cret" not in str(raised.value)
 
 
-def test_truncated_download_is_retried(server: Web) -> None:
+def test_download_is_retried_and_succeeds_when_the_first_response_is_truncated(server: Web) -> None:
     cut = Reply(body=BODY[:999], headers={"Content-Length": str(len(BODY))})
     replies = [Reply(body=BODY), cut]
     server.otherwise = lambda _: replies.pop()
     assert fetched(server.url) == BODY
 
 
-def test_slow_download_times_out(server: Web, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_download_raises_unproven_when_it_is_slower_than_the_minimum_rate(
+    server: Web, monkeypatch: pytest.MonkeyPatch
+) -> None:
     server.otherwise = Reply(body=BODY)
     monkeypatch.setattr(downloads, "SLOWEST_BYTES_PER_S", -1)
     with pytest.raises(Unproven, match="the download timed out"):
@@ -233,7 +235,9 @@ def test_image_counts_as_up_to_date_if_its_index_manifest_or_config_digest_is_lo
 
 
 @pytest.mark.parametrize("part", ["manifests/sha256", "blobs/sha256"])
-def test_image_with_a_wrong_digest_is_rejected(server: Web, part: str) -> None:
+def test_container_image_download_raises_unproven_when_a_manifest_or_blob_digest_is_wrong(
+    server: Web, part: str
+) -> None:
     Registry(server).image("app", "new", "2")
     image = newest(server)
     for line, reply in server.answers.items():
@@ -288,7 +292,9 @@ def docker_login(directory: Path, server: Web) -> None:
     (directory / "config.json").write_text(json.dumps({"auths": auths}))
 
 
-def test_private_image_requires_docker_login(secure: tuple[Web, Web], tmp_path: Path) -> None:
+def test_private_image_download_is_unproven_without_a_docker_login_for_its_registry(
+    secure: tuple[Web, Web], tmp_path: Path
+) -> None:
     require_tokens(*secure, login=LOGIN)
     docker_login(tmp_path, secure[0])
     image = newest(secure[0])

@@ -251,7 +251,9 @@ class TestRealApt:
         lists.mkdir()
         assert debian.read().plan.error == "there are no package lists"
 
-    def test_deleted_conffile_counts_as_an_edited_one(self, tmp_path: Path) -> None:
+    def test_deleted_conffile_is_reported_as_a_conflict_when_the_new_package_changes_it(
+        self, tmp_path: Path
+    ) -> None:
         debian = Debian(tmp_path)
         shipped = hashlib.md5(b"old").hexdigest()
         files = {it: f"{debian.root}/etc/{it}.conf" for it in ("asks", "same", "diverted")}

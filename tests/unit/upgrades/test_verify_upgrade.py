@@ -172,7 +172,7 @@ def test_unreadable_guest_is_unproven_after_an_upgrade_only_if_it_was_readable_b
     assert verdicts(reading()) == [("state_is_kept", "unproven", "critical")]
 
 
-def test_installed_but_unbooted_kernel_is_a_warning() -> None:
+def test_verify_after_upgrade_warns_when_a_new_kernel_is_installed_but_not_running() -> None:
     before(reading())
     run = after(reading(**UPGRADED, system=system(RUNNING, "a", NEW)))
     assert wrong(run) == [("new_kernel_runs", "fail", "warning")]

@@ -69,7 +69,7 @@ def test_twin_summary_counts_recovered_failed_and_untested_items(twin):
     ],
     ids=["declared machine", "undeclared machine", "no inventory file"],
 )
-def test_untested_service_finding_suggests_a_twin_drill_only_when_its_peer_can_have_a_twin(
+def test_untested_service_finding_suggests_a_twin_drill_only_if_its_peer_is_in_the_inventory(
     twin, unit, command, has_fix
 ):
     (finding,) = (it for it in findings(trial_of(twin, unit), command) if it.check == COMPLETE)

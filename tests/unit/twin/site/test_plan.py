@@ -87,7 +87,7 @@ def test_twins_inventory_allows_only_faults_that_apply_to_each_twin():
     assert HOME.may_break("hv") == {}
 
 
-def test_twin_network_gives_the_controller_its_real_address_and_the_routers_address():
+def test_twin_network_gives_the_local_machine_its_real_address_and_the_routers_address():
     layout = home.plan().layout
     assert layout.sources == {ip_network("192.0.2.0/24"): ("twin0", ip_address("192.0.2.77"))}
     assert list(layout.addresses) == [ip_interface("192.0.2.77/24"), ip_interface("192.0.2.1/24")]
@@ -103,7 +103,7 @@ def test_twin_network_gives_the_controller_its_real_address_and_the_routers_addr
         ("192.0.2.53", "192.0.2.1", "192.0.2.254"),
     ],
 )
-def test_twin_network_never_gives_the_controller_an_address_that_a_twin_uses(
+def test_twin_network_never_gives_the_local_machine_an_address_that_a_twin_uses(
     client, router, source
 ):
     described = host(segment("192.0.2.10/24", router=router), client=client)
@@ -155,7 +155,9 @@ def test_twin_of_a_node_behind_nat_uses_its_internal_address_and_a_host_key_alia
 
 
 @pytest.mark.parametrize(("available", "size"), [(40000, 16384), (9500, 4000), (2000, 2500)])
-def test_twins_get_their_hosts_memory_size_or_less_when_available_memory_is_short(available, size):
+def test_twin_memory_shrinks_from_the_hosts_size_toward_its_usage_when_memory_is_short(
+    available, size
+):
     big = host(segment("192.0.2.10/24"), memory_mib=16200, used_mib=2000)
     assert planning.share_memory({"a": big, "b": big}, available) == {"a": size, "b": size}
 

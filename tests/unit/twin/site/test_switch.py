@@ -74,7 +74,7 @@ def test_switch_sends_a_unicast_frame_only_to_the_port_of_the_learned_mac_addres
     assert site.next_frame("twin0") == (0, "public")
 
 
-def test_switch_forwards_guest_vlan_frames_to_other_twins_and_to_the_controller(site):
+def test_switch_forwards_guest_vlan_frames_to_other_twins_and_to_the_local_machine(site):
     site.send("hv", "guest", vlan=30)
     assert site.next_frame("pi") == (30, "guest")
     assert site.next_frame(GUEST_VLANS) == (0, "guest")

@@ -159,7 +159,7 @@ def test_twin_that_does_not_boot_after_an_upgrade_is_no_go_for_upgrade_but_go_fo
         ([NGINX], [[NGINX, replace(NGINX, subject="cron.service")]] * 2, Verdict.FAIL),
     ],
 )
-def test_upgrade_fails_only_for_a_confirmed_loss_that_did_not_exist_before_the_upgrade(
+def test_upgrade_fails_only_for_a_new_regression_that_two_boots_of_the_twin_confirm(
     run, before, boots, verdict
 ):
     trial = run(*boots, before=before)
@@ -204,7 +204,7 @@ def test_failed_package_script_fails_the_upgrade_unless_a_twin_limitation_may_ha
         ([[STUCK]], {"before": [STUCK]}, "accepts no login"),
     ],
 )
-def test_upgrade_decision_is_unproven_when_the_upgrade_could_not_be_completed_in_the_twin(
+def test_upgrade_is_unproven_when_the_twin_could_not_install_it_or_show_its_effect(
     run, boots, changes, reason
 ):
     trial = run(*boots, **changes)
