@@ -111,7 +111,7 @@ def test_boot_order_checks_are_unproven_when_fstab_or_a_guest_config_is_unreadab
 
 LOOKING = """
 
-def test_boot_order_check_is_unproven_when_an_input_of_the_boot_prediction_was_not_read(boot_prediction, boot_graph):
+def test_boot_prediction_uses_the_collected_boot_graph(boot_prediction, boot_graph):
     assert boot_prediction.graph == boot_graph
     assert "guest/box" in boot_prediction.probed
 """
@@ -135,7 +135,7 @@ def test_boot_order_check_is_unproven_for_a_host_whose_fstab_was_not_read(
         [
             "*::test_boot_does_not_wait_for_itself?a1? FAILED*",
             "*::test_boot_does_not_wait_for_itself?a2? FAILED*",
-            "*::test_boot_order_check_is_unproven_when_an_input_of_the_boot_prediction_was_not_read PASSED*",
+            "*::test_boot_prediction_uses_the_collected_boot_graph PASSED*",
             "boot/a1: could not read what it mounts at boot (not read) (ssh a1: /etc/fstab)",
         ]
     )
