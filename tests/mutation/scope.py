@@ -32,7 +32,9 @@ TESTS = (
     *(f"unit/upgrades/test_{it}.py" for it in ("system_state", "verify_upgrade")),
     "unit/monitoring/test_watch.py",
     "unit/suites/test_judge.py",
+    "unit/twin/test_findings.py",
     "unit/switches/test_guards.py",
+    *(f"unit/twin/guests/test_{it}.py" for it in ("appliance_judge", "hypervisor")),
     "unit/twin/site/test_first_boot.py",
     *(f"simulation/test_{it}.py" for it in ("cases", "recover_released")),
 )

@@ -1,6 +1,5 @@
 """Tables of two host states, each pair with all the differences that a comparison must report."""
 
-import re
 from dataclasses import dataclass
 
 import pytest
@@ -9,16 +8,8 @@ from blackstart.drivers.sections import Answer
 from blackstart.hoststate.compare import Rules, compare
 from blackstart.hoststate.model import EngineContainer, System, Unit, Units
 from blackstart.hoststate.subject import Output
+from tests.unit.ending import Ending
 from tests.unit.hoststate.states import state
-
-
-class Ending(str):
-    """Equals any text that ends like this one, where ``...`` stands for anything."""
-
-    def __eq__(self, other):
-        return bool(re.search(".*".join(map(re.escape, self.split("..."))) + "$", other))
-
-    __hash__ = str.__hash__
 
 
 def _expect(kind):

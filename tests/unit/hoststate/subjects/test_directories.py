@@ -4,8 +4,8 @@ from blackstart.hoststate.agent.walk import MOST_DATABASES
 from blackstart.hoststate.model import DatabaseServer, Directory, Mount
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.directories import DIRECTORIES, LEAST_BYTES
+from tests.unit.ending import Ending
 from tests.unit.hoststate.subjects.cases import (
-    Ending,
     case,
     counted,
     lost,

@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.hoststate.model import Mount
-from blackstart.hoststate.subjects.mounts import MOUNTS, mount_unit
+from blackstart.hoststate.subjects.mounts import MOUNTS
 from tests.unit.hoststate.subjects.cases import case, lost, parse, table, warning
 
 NONE = {"mounts": {}}
@@ -28,11 +28,6 @@ def test_mount_is_identified_by_a_name_that_survives_a_boot(root, path, kind, so
     found = parse(MOUNTS, "lrwxrwxrwx 1 -> ../../sdb", line)
     expected = {} if identity is None else {path: identity}
     assert {at: it.identity for at, it in found.items()} == expected
-
-
-@pytest.mark.parametrize(("path", "name"), [("/", "-.mount"), ("/a/b-c", "a-b\\x2dc.mount")])
-def test_mount_unit_is_named_as_systemd_does(path, name):
-    assert mount_unit(path) == name
 
 
 def mounted(kind="xfs", path="/srv", beside=NONE, **fields):

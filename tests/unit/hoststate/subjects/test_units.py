@@ -6,9 +6,9 @@ from blackstart.hoststate.model import LONGEST_BOOT_S, LOOP, Container, Packages
 from blackstart.hoststate.subject import Unknown
 from blackstart.hoststate.subjects.owners import may_be_stopped
 from blackstart.hoststate.subjects.units import UNITS, USER_UNITS, should_stay_active
+from tests.unit.ending import Ending
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import (
-    Ending,
     case,
     counted,
     engines,

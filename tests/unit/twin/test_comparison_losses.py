@@ -1,0 +1,131 @@
+"""Which checks a baseline covers, and what each loss says about waiting and fixing."""
+
+from dataclasses import replace
+
+import pytest
+
+from blackstart.hoststate.changes import Problem
+from blackstart.hoststate.model import Container, Module, Modules, Mount, Unit, Units
+from blackstart.model.observed import Observed
+from blackstart.twin.comparison import NOT_COMPARED, check_of
+from blackstart.twin.emulator import ARM
+from blackstart.twin.loss import (
+    CONTAINERS,
+    CUSTOM,
+    MODULES,
+    MOUNTS,
+    NETWORK,
+    NO_NAS,
+    NO_PEERS,
+    PORTS,
+    RULES,
+    SERVICES,
+    UNITS,
+)
+from tests.unit.ending import Ending
+from tests.unit.twin import parts, states
+from tests.unit.twin.states import DEAD, FAILED, RUNNING, baseline, snapshot
+
+USUAL = {UNITS, PORTS, CONTAINERS, NETWORK, MOUNTS, MODULES}
+WITH_CUSTOM = snapshot().model_copy(update={"custom": {"a": Observed(source="", value={})}})
+
+
+@pytest.mark.parametrize(
+    ("machine", "checks"),
+    [
+        (baseline(), USUAL),
+        (baseline(snapshot(units=None, containers=None)), USUAL - {UNITS, CONTAINERS}),
+        (baseline(WITH_CUSTOM), USUAL | {CUSTOM}),
+        (baseline(snapshot(answers={})), USUAL | {SERVICES}),
+        (baseline(snapshot(answers={}), compare={"requests": False}), USUAL),
+        (replace(baseline(), omit=["mounts"]), USUAL - {MOUNTS}),
+        (replace(baseline(), host=parts.host(architecture=ARM)), USUAL - {MODULES}),
+    ],
+)
+def test_check_counts_as_carried_out_only_if_its_part_was_read(machine, checks):
+    assert machine.checks == checks
+
+
+@pytest.mark.parametrize(
+    ("part", "port", "check"),
+    [("firewall", "80/tcp", PORTS), ("firewall", "", RULES), ("answers", "80/tcp", SERVICES)],
+)
+def test_blocked_port_is_reported_with_the_ports_and_not_with_the_rules(part, port, check):
+    assert check_of(Problem(part=part, text="", port=port)) == check
+
+
+def cron(unit):
+    return {"units": {**states.UNITS, "cron.service": unit}}
+
+
+def of_user(unit):
+    return {"user_units": {"ann": Units(state="running", units={"a.service": unit})}}
+
+
+WIKI = {"containers": {"a": Container(name="a", image="", image_id="", status="running")}}
+LOOPING = Unit(active="activating", sub="auto-restart", file="enabled", restarts=9)
+SHARE_UNIT = Unit(active="active", sub="mounted", file="generated", wanted_by=("a.target",))
+DISABLED = DEAD.model_copy(update={"file": "disabled"})
+
+
+def with_mount(kind):
+    mounts = {**states.MOUNTS, "/mnt": Mount(source="x:/a", type=kind)}
+    return {"units": {**states.UNITS, "mnt.mount": SHARE_UNIT}, "mounts": mounts}
+
+
+@pytest.mark.parametrize(
+    ("before", "twin", "expected"),
+    [
+        ({}, cron(DEAD), {"unit": "cron.service", "fix": "", "final": False, "pending": False}),
+        ({}, cron(DISABLED), {"fix": Ending("enable --now -- cron.service"), "final": True}),
+        ({}, cron(LOOPING), {"looping": True, "final": True}),
+        ({}, cron(Unit(active="activating", sub="start")), {"pending": True}),
+        (WIKI, {}, {"subject": "a", "unit": ""}),
+        (of_user(RUNNING), of_user(FAILED), {"unit": ""}),
+        (
+            {"sysctls": {"net/ipv4/ip_forward": "1"}},
+            {"sysctls": {"net/ipv4/ip_forward": "0"}},
+            {"fix": Ending("sysctl -p ...")},
+        ),
+        (
+            {"modules": Modules(loaded={"zfs": Module(foreign=True)})},
+            {"modules": Modules(available=())},
+            {"final": True},
+        ),
+        (with_mount("nfs4"), {}, {"subject": "mnt.mount", "lack": NO_NAS}),
+        (with_mount("xfs"), {}, {"subject": "mnt.mount", "lack": None}),
+        (
+            {},
+            {"mounts": None},
+            {"text": Ending("read in the twin: exit 1"), "pending": True, "lack": NOT_COMPARED},
+        ),
+        ({"mounts": None}, {}, {"text": Ending("read on the host: exit 1"), "pending": False}),
+        ({"workloads": {}}, {"workloads": None}, {"lack": NO_PEERS, "pending": False}),
+        ({"workloads": None}, {"workloads": {}}, {"lack": NOT_COMPARED}),
+    ],
+)
+def test_loss_says_whether_to_wait_and_which_fix_applies_to_the_host(before, twin, expected):
+    (loss,), _ = baseline(snapshot(**before)).compare(snapshot(boot_id="twin", **twin))
+    assert {name: getattr(loss, name) for name in expected} == expected
+
+
+def test_failed_unit_is_final_while_the_twin_is_still_booting():
+    found, _ = baseline().compare(snapshot(state="starting", **cron(FAILED)))
+    assert {it.subject: it.pending for it in found} == {"cron.service": False, "": True}
+
+
+def test_device_without_a_driver_is_no_loss_because_the_twin_has_other_devices():
+    before, twin = (snapshot(modules=Modules(devices={"usb:a": it})) for it in ("uas", ""))
+    assert baseline(before).compare(twin)[0] == []
+
+
+@pytest.mark.parametrize(
+    ("twin", "unread"),
+    [({}, []), ({"mounts": None}, ["unread mounts"]), ({"units": None}, ["unread units"])],
+)
+def test_host_that_is_still_booting_is_reported_once(twin, unread):
+    before = snapshot()
+    booting = Units(state="starting", units=states.UNITS)
+    before = before.model_copy(update={"units": Observed(source="", value=booting)})
+    found, _ = baseline(before).compare(snapshot(**twin))
+    assert [it.subject for it in found] == ["host boot", *unread]

@@ -1,0 +1,174 @@
+"""How the losses of a trial become findings, and what its summary counts."""
+
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.hoststate.changes import Problem
+from blackstart.hoststate.model import Interface, Mount
+from blackstart.model.finding import Breaks, Severity
+from blackstart.twin.findings import describe, evidence_of, findings, summary
+from blackstart.twin.loss import (
+    BOOTS,
+    COMPLETE,
+    GUESTS,
+    NO_NAS,
+    PORTS,
+    RESEMBLES,
+    SLOW,
+    UNCHANGED,
+    UNITS,
+    UPGRADE_BOOTS,
+    Lack,
+    Loss,
+)
+from tests.unit.ending import Ending
+from tests.unit.twin import states
+
+COMMAND = "blackstart verify --twin"
+MINOR = Lack("no sensor", minor=True)
+PORT = Problem(part="ports", text="80 is closed", subject="80/tcp")
+UNIT = Problem(part="units", text="", subject="a")
+FAILED = Loss(UNITS, "a", "a has failed")
+WITH_PORT = replace(FAILED, problem=UNIT, consequences=(PORT,))
+BASELINE = states.baseline()
+EQUAL = BASELINE.compare(states.snapshot())[1]
+CHECKS = {BOOTS, UNITS, PORTS, COMPLETE, RESEMBLES, UNCHANGED}
+
+
+def trial(*losses, **changes):
+    usual = {
+        **{"name": "nas", "losses": losses, "compared": CHECKS, "logged_in": True},
+        **{"boots": ["power cut"], "seconds": 125, "cache": SimpleNamespace(fetched=3 << 20)},
+        **dict.fromkeys(("screenshot", "kernel", "assessment", "guests", "booted_guests")),
+        "expected": SimpleNamespace(baseline=BASELINE),
+    }
+    return SimpleNamespace(**usual | changes)
+
+
+def results(*losses, **changes):
+    return list(findings(trial(*losses, **changes), COMMAND))
+
+
+@pytest.mark.parametrize(
+    ("loss", "logged_in", "check", "verdict", "withheld"),
+    [
+        (FAILED, True, UNITS, "fail", set()),
+        (WITH_PORT, True, UNITS, "fail", {PORTS}),
+        (replace(WITH_PORT, lack=NO_NAS), True, COMPLETE, "unproven", {UNITS, PORTS}),
+        (replace(WITH_PORT, lack=SLOW), True, UNITS, "unproven", {PORTS}),
+        (replace(WITH_PORT, lack=MINOR), True, RESEMBLES, "unproven", set()),
+        (replace(FAILED, lack=NO_NAS), False, UNITS, "unproven", set()),
+        (Loss(BOOTS, "a", "", lack=NO_NAS), True, BOOTS, "unproven", set()),
+    ],
+)
+def test_loss_is_reported_under_one_check_and_withholds_the_passes_that_it_affects(
+    loss, logged_in, check, verdict, withheld
+):
+    first, *others = results(Loss(UPGRADE_BOOTS, "a", ""), loss, logged_in=logged_in)
+    assert (first.check, first.verdict) == (check, verdict)
+    assert first.items == ("a",) * (check == COMPLETE)
+    assert {it.check: it.verdict for it in others} == dict.fromkeys(
+        CHECKS - withheld - {check}, "pass"
+    )
+
+
+def test_each_of_several_failures_is_reported():
+    found = results(FAILED, Loss(PORTS, "b", ""), Loss(PORTS, "", "", lack=NO_NAS), compared=set())
+    assert [(it.check, it.items) for it in found] == [(UNITS, ()), (PORTS, ()), (COMPLETE, ())]
+
+
+def test_only_differences_that_harm_no_service_are_warnings():
+    kinds = {it.check: (it.severity, it.breaks) for it in results()}
+    assert kinds == dict.fromkeys(CHECKS, (Severity.CRITICAL, Breaks.BOOT)) | dict.fromkeys(
+        (RESEMBLES, UNCHANGED), (Severity.WARNING, Breaks.VISIBILITY)
+    )
+
+
+@pytest.mark.parametrize(
+    ("loss", "logged_in", "fix"),
+    [
+        (FAILED, True, f"{COMMAND} --shell"),
+        (FAILED, False, f"before it reboots, then: {COMMAND}"),
+        (replace(FAILED, fix="systemctl enable a"), True, "on nas: systemctl enable a"),
+    ],
+)
+def test_fix_offers_a_shell_only_in_a_twin_that_accepts_a_login(loss, logged_in, fix):
+    assert results(loss, logged_in=logged_in)[0].fix == Ending(fix)
+
+
+@pytest.mark.parametrize(("server", "fix"), [("store", "--twin-of nas --twin-of store"), ("x", "")])
+def test_missing_file_server_suggests_a_drill_only_if_it_can_have_a_twin(server, fix):
+    mounts = {"/mnt": Mount(source=f"{server}:/a", type="nfs4")}
+    nodes = states.SITE["nodes"] | {"store": {"address": "192.0.2.99"}}
+    baseline = states.baseline(states.snapshot(mounts=mounts), nodes=nodes)
+    (loss,) = baseline.compare(states.snapshot(mounts={}))[0]
+    found = results(loss, expected=SimpleNamespace(baseline=baseline))[0].fix
+    assert found.endswith(fix) if fix else not found
+
+
+def test_warnings_and_uncompared_parts_are_reported_once():
+    addresses = {f"192.0.2.{it}/24": Interface(name="eth0") for it in (10, 11, 12, 13)}
+    _, assessment = BASELINE.compare(states.snapshot(addresses=addresses, mounts=None))
+    found = results(assessment=assessment)
+    (warning,) = (it for it in found if it.check == UNCHANGED)
+    assert (warning.problem, len(warning.evidence)) == (Ending("12/24...and 1 more"), 3)
+    assert [it.check for it in found if "not compared" in it.evidence[-1]] == [BOOTS]
+
+
+@pytest.mark.parametrize(
+    ("loss", "text"),
+    [
+        (FAILED, "a has failed"),
+        (replace(FAILED, power_cut_only=True), Ending("not after a clean reboot, a has failed")),
+        (replace(FAILED, consequences=(PORT, PORT)), Ending("result, 80 is closed and 1 more")),
+        (replace(FAILED, lack=MINOR), Ending("unproven, because no sensor")),
+    ],
+)
+def test_description_has_the_kind_of_boot_a_consequence_and_the_excuse(loss, text):
+    assert describe(loss) == text
+
+
+@pytest.mark.parametrize(
+    ("check", "line", "screenshot", "count"),
+    [
+        (BOOTS, "console: panic", Path("a.png"), 2),
+        (BOOTS, "console: panic", None, 1),
+        (BOOTS, "log: a", Path("a.png"), 1),
+        (GUESTS, "console: panic", Path("a.png"), 1),
+    ],
+)
+def test_screenshot_is_evidence_only_for_the_hosts_own_stuck_boot(check, line, screenshot, count):
+    loss = Loss(check, "a", "", evidence=(line,))
+    assert len(evidence_of(loss, trial(screenshot=screenshot))) == count
+
+
+def compared(*losses):
+    return trial(*losses, assessment=EQUAL)
+
+
+@pytest.mark.parametrize(
+    ("tried", "text"),
+    [
+        (trial(boots=[]), "no twin of nas was booted"),
+        (trial(cache=None), "no twin of nas was booted"),
+        (trial(), "once (power cut): 3 MiB read in 2:05"),
+        (trial(boots="ab"), "twice (a, b)..."),
+        (trial(boots="abc"), "3 times (a, b, c)..."),
+        (trial(booted_guests=["a"], guests=SimpleNamespace(remarks=["b"])), "their own: a; b"),
+        (compared(), "1 route came back"),
+        (compared(replace(FAILED, lack=MINOR)), "1 route came back"),
+        (compared(FAILED), "1 route were compared"),
+        (compared(Loss(UPGRADE_BOOTS, "a", "", problem=UNIT)), "were compared"),
+        (compared(WITH_PORT), "4 of 6 came back; 2 did not"),
+        (compared(Loss(GUESTS, "a", "", lack=SLOW)), "5 of 6 came back; 1 could not be tested"),
+        (
+            compared(replace(FAILED, problem=UNIT), replace(WITH_PORT, lack=NO_NAS)),
+            "4 of 6 came back; 1 did not; 1 could not be tested",
+        ),
+    ],
+)
+def test_summary_counts_the_boots_and_the_items_that_came_back(tried, text):
+    assert summary(tried) == Ending(text)

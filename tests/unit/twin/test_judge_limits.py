@@ -1,0 +1,233 @@
+"""The time limits after which a twin counts as stuck, and the excuses that apply at each."""
+
+from dataclasses import replace
+
+import pytest
+
+from blackstart.hoststate.changes import Problem
+from blackstart.twin import judge
+from blackstart.twin.console import DeadEnd
+from blackstart.twin.judge import (
+    AT_PROMPT_S,
+    CALM_S,
+    DEAD_END_S,
+    IDLE_AT_PROMPT_S,
+    IDLE_S,
+    LOADER_SILENCE_S,
+    STILL_STARTING,
+    Appliance,
+    Hold,
+    Observation,
+    Omitted,
+    Sample,
+)
+from blackstart.twin.loss import BOOTS, DATA, LOGIN, NETWORK, NO_NAS, PORTS, SLOW, UNITS, Loss
+
+PANIC = DeadEnd("", "panic")
+NO_KERNEL = {"has_kernel": False}
+NO_ADDRESS = {"has_address": False}
+CLOSED = {"missing": ["port 80"]}
+
+
+def host(**seen):
+    return judge.classify_boot(Observation("192.0.2.10", 22, "eth0", **seen))
+
+
+def guest(omitted=(), **seen):
+    return judge.classify_appliance(Appliance(**seen), Omitted(**dict.fromkeys(omitted, True)))
+
+
+@pytest.mark.parametrize(
+    ("classify", "seen", "timer", "limit_s"),
+    [
+        (host, {"dead_end": PANIC}, "silent_s", DEAD_END_S),
+        (host, NO_KERNEL, "silent_s", LOADER_SILENCE_S),
+        (host, NO_KERNEL | {"kvm": False}, "silent_s", IDLE_S),
+        (host, {}, "idle_s", IDLE_S),
+        (host, {"prompt_s": 0}, "idle_s", IDLE_AT_PROMPT_S),
+        (host, {"calm_s": CALM_S + 1}, "prompt_s", AT_PROMPT_S),
+        (host, {"has_sent_frames": False}, "silent_s", 2 * IDLE_S),
+        (guest, {"dead_end": PANIC}, "silent_s", DEAD_END_S),
+        (guest, NO_KERNEL | {"dead_end": PANIC}, "silent_s", DEAD_END_S),
+        (guest, NO_KERNEL | {"in_boot_sector": True}, "silent_s", 2 * DEAD_END_S),
+        (guest, NO_KERNEL, "silent_s", LOADER_SILENCE_S),
+        (guest, NO_KERNEL | {"kvm": False}, "silent_s", IDLE_S),
+        (guest, {"passphrase": "Unlock"}, "silent_s", IDLE_AT_PROMPT_S),
+        (guest, CLOSED, "idle_s", IDLE_S),
+        (guest, CLOSED | {"has_answered": True}, "idle_s", IDLE_AT_PROMPT_S),
+    ],
+)
+def test_twin_fails_only_after_its_time_limit_has_passed(classify, seen, timer, limit_s):
+    at_limit, later = (classify(**seen, **{timer: it}) for it in (limit_s, limit_s + 0.5))
+    assert (at_limit, later.lack, later.final) == (None, None, True)
+
+
+@pytest.mark.parametrize(
+    ("classify", "seen"),
+    [(host, {}), (guest, {}), (guest, NO_KERNEL | {"has_loader": False})],
+)
+def test_silent_console_alone_does_not_fail_a_twin(classify, seen):
+    assert classify(**seen, silent_s=9 * IDLE_S) is None
+
+
+IDLE = {"idle_s": IDLE_S + 1}
+STUCK = {"silent_s": 3 * IDLE_S}
+NO_DISK = DeadEnd("", "no disk", finds_no_disk=True)
+
+
+@pytest.mark.parametrize(
+    ("seen", "check", "excuse"),
+    [
+        ({"prompt_s": AT_PROMPT_S + 1, "calm_s": CALM_S}, LOGIN, "too slow"),
+        ({"prompt_s": AT_PROMPT_S + 1} | IDLE, LOGIN, None),
+        (STUCK | {"dead_end": PANIC, "generic_kernel": True}, BOOTS, None),
+        (STUCK | {"dead_end": PANIC, "missing_controllers": ["a"]}, BOOTS, None),
+        (STUCK | {"dead_end": NO_DISK}, BOOTS, None),
+        (IDLE | NO_ADDRESS, NETWORK, None),
+        (IDLE | NO_ADDRESS | {"has_sent_frames": False}, BOOTS, None),
+        (IDLE | NO_ADDRESS | {"has_sent_frames": False, "prompt_s": 1}, NETWORK, None),
+    ],
+)
+def test_stuck_host_is_excused_only_by_what_can_cause_its_failure(seen, check, excuse):
+    loss = host(**seen)
+    assert loss.check == check
+    assert excuse in loss.lack.reason if excuse else loss.lack is None
+
+
+STOPPED = {"stopped": "halts"}
+PASSPHRASE = STUCK | {"passphrase": "Unlock"}
+
+
+@pytest.mark.parametrize(
+    ("omitted", "seen", "text", "excuse"),
+    [
+        ((), STOPPED | {"dead_end": PANIC}, "panic", None),
+        ((), STOPPED | NO_KERNEL | {"dead_end": PANIC}, "panic", None),
+        (["boot_medium"], STOPPED | NO_KERNEL, "before a kernel", "boots from"),
+        (["tpm"], STUCK | NO_KERNEL, "hangs", "TPM"),
+        (["tpm"], STOPPED, "halts", "TPM"),
+        (["shares"], STOPPED, "halts", "shared directories"),
+        (["tpm"], PASSPHRASE, "passphrase", "TPM"),
+        ((), PASSPHRASE | {"dropped": ["a", "b", "c", "d"]}, "passphrase", "a, b, c and 1 more"),
+        (["pci"], IDLE | {"missing_address": "192.0.2.20"}, "does not come up", "PCI"),
+        ((), IDLE | {"missing": ["a", "b", "c", "d"]}, "a, b, c and 1 more", None),
+        ((), NO_KERNEL | {"timed_out": True}, "no kernel", "too slow"),
+        ((), CLOSED | {"prompt_s": AT_PROMPT_S + 1}, "port 80", "too slow"),
+    ],
+)
+def test_stuck_guest_is_excused_only_by_what_can_cause_its_failure(omitted, seen, text, excuse):
+    loss = guest(omitted, **seen)
+    assert text in loss.text
+    assert excuse in loss.lack.reason if excuse else loss.lack is None
+
+
+def test_busy_guest_may_stay_at_its_login_prompt_until_the_limit():
+    assert guest(**CLOSED, prompt_s=AT_PROMPT_S) is None
+
+
+def loss_of(part, check=PORTS, before="", **fields):
+    return Loss(check, "a", "", problem=Problem(part=part, text="", before=before), **fields)
+
+
+@pytest.mark.parametrize(
+    ("loss", "may_be_late", "may_warm_up"),
+    [
+        (Loss(PORTS, "a", ""), True, False),
+        (Loss(UNITS, "a", ""), False, False),
+        (loss_of("ports", before="listens"), True, False),
+        (loss_of("answers"), True, True),
+        (loss_of("answers", final=True), False, False),
+        (loss_of("guests", lack=NO_NAS), False, False),
+        (loss_of("workloads", lack=NO_NAS), False, True),
+        (loss_of("databases", DATA), True, False),
+        (loss_of("firewall", before="open"), False, False),
+    ],
+)
+def test_only_a_server_that_may_still_start_can_be_late(loss, may_be_late, may_warm_up):
+    assert (judge.may_be_late(loss), judge.may_warm_up(loss)) == (may_be_late, may_warm_up)
+
+
+@pytest.mark.parametrize(
+    ("loss", "slow", "lack"),
+    [
+        (Loss(PORTS, "a", ""), False, None),
+        (Loss(PORTS, "a", ""), True, SLOW),
+        (Loss(UNITS, "a", ""), True, None),
+        (Loss(UNITS, "a", "", pending=True), False, STILL_STARTING),
+        (Loss(UNITS, "a", "", pending=True, lack=NO_NAS), False, NO_NAS),
+    ],
+)
+def test_loss_is_unproven_if_it_was_still_starting_or_the_twin_was_slow(loss, slow, lack):
+    assert judge.excuse_late(loss, slow=slow).lack is lack
+
+
+WARMING, FAILED = loss_of("answers"), Loss(UNITS, "a", "")
+STARTING = replace(FAILED, pending=True)
+
+
+@pytest.mark.parametrize(
+    ("loss", "began_s", "timeout_s", "warm_up_s", "result"),
+    [
+        (FAILED, 60, 60, 0, Hold.STABLE),
+        (FAILED, 61, 60, 0, Hold.EXPIRED),
+        (FAILED, 59, 58, 0, Hold.UNSTABLE),
+        (FAILED, 60, 9000, 100, Hold.STABLE),
+        (WARMING, 99, 9000, 100, Hold.WAIT),
+        (WARMING, 100, 9000, 100, Hold.STABLE),
+        (WARMING, 101, 9000, 100, Hold.STABLE),
+        (STARTING, 60 + IDLE_S, 9000, 0, Hold.WAIT),
+        (STARTING, 8000, 9000, 8000, Hold.WAIT),
+        (STARTING, 8001, 9000, 8000, Hold.EXPIRED),
+    ],
+)
+def test_hold_waits_for_a_service_that_warms_up_until_a_limit(
+    loss, began_s, timeout_s, warm_up_s, result
+):
+    samples = [Sample(0, 0, [loss]), Sample(began_s, began_s, [loss])]
+    assert judge.judge_hold(samples, 60, timeout_s, warm_up_s) is result
+
+
+A, B, SPOILT = {"a": FAILED}, {"b": FAILED}, {"a": replace(FAILED, lack=SLOW)}
+
+
+@pytest.mark.parametrize(
+    ("boots", "known", "expected"),
+    [
+        ([A], ["a"], False),
+        ([A | B], ["a"], True),
+        ([SPOILT, A], [], True),
+        ([SPOILT, A], ["a"], False),
+        ([A, SPOILT], [], False),
+        ([A, SPOILT, A], [], False),
+        ([A, A, SPOILT, A], [], False),
+    ],
+)
+def test_twin_boots_again_only_to_confirm_a_failure(boots, known, expected):
+    assert judge.needs_another_boot(boots, known) is expected
+
+
+@pytest.mark.parametrize(
+    ("boots", "failures"),
+    [([A], []), ([A, {}, A], []), ([{}, A, A], ["a"]), ([{}, A, B], ["b"]), ([A, {}, B], [])],
+)
+def test_only_the_last_two_boots_confirm_a_failure(boots, failures):
+    assert [key for key, it in judge.confirm(boots).items() if it.lack is None] == failures
+
+
+@pytest.mark.parametrize(
+    ("loss", "expected"),
+    [
+        (FAILED, False),
+        (replace(FAILED, cause="stale pid file"), True),
+        (replace(FAILED, lack=NO_NAS), True),
+        (replace(FAILED, check=BOOTS), True),
+    ],
+)
+def test_clean_reboot_is_skipped_if_it_cannot_change_the_verdict(loss, expected):
+    assert judge.needs_clean_reboot([loss]) is expected
+
+
+@pytest.mark.parametrize("power_cut", [FAILED, replace(FAILED, lack=NO_NAS)])
+def test_unproven_loss_of_a_clean_reboot_adds_nothing_to_that_of_a_power_cut(power_cut):
+    reboot = replace(FAILED, lack=SLOW)
+    assert judge.judge_trial([power_cut], [reboot], logged_in=True) == [power_cut]
