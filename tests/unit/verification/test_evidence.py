@@ -1,0 +1,275 @@
+"""Which results of a later run close a finding, and which leave it open."""
+
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from blackstart.hoststate.model import Container, Mount
+from blackstart.model.finding import CAME_BACK, SERVICE_ANSWERS, Severity
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import unknown_fact
+from blackstart.model.verdict import Verdict
+from blackstart.model.verify_result import ObservedBoot
+from blackstart.reports.findings.book import Book
+from blackstart.reports.findings.deficiency import NEWLY_HIDDEN, Deficiency, Details
+from blackstart.verification.evidence import MAX_BOOTS, Evidence, apply_evidence, running_items
+from tests.unit.ending import Ending
+from tests.unit.hoststate.states import state
+from tests.unit.hoststate.subjects.cases import engines, unit, units
+from tests.unit.verification.home import SITE, finding
+
+PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
+A, B, TWIN = "a.service", "b.service", "twin_runs_units"
+
+
+def day(number):
+    return datetime(2030, 1, 1, tzinfo=UTC) + timedelta(days=number)
+
+
+def running(*names):
+    return state(**units(dict.fromkeys(names, unit())))
+
+
+def failure(*items, check="check", problem="wrong", **more):
+    return finding(check, FAIL, problem, items=items, **more)
+
+
+def boot(at=1.5, verdict=PASS, boot_id="b", **more):
+    times = {"at": day(at), "state_at": day(0)}
+    return ObservedBoot(host="nas", boot_id=boot_id, verdict=verdict, summary="", **times, **more)
+
+
+def accept(item=None, check="check"):
+    return {"check": check, "target": "nas", "reason": "known", "until": "2999-01-01", "item": item}
+
+
+def run(*findings, state=running(), boot=None, accept=(), **more):  # noqa: B008
+    states, boots = ({"nas": it} if it else {} for it in (state, boot))
+    return findings, {"states": states, "boots": boots, **more}, accept
+
+
+def recorded(*runs, **stored):
+    """Return the record after one run on each day, from day 1."""
+    book = Book(site="rack", **stored)
+    for number, (findings, more, accepted) in enumerate(runs, 1):
+        evidence = Evidence(**{"at": day(number), "findings": findings} | more)
+        inventory = Inventory.model_validate(SITE | {"accept": list(accepted)})
+        book = apply_evidence(book, evidence, inventory, Path("no drills"))
+    return book
+
+
+def test_running_items_are_lasting_units_mounts_and_running_containers():
+    docker = {
+        it: Container(name=it, image="", image_id="", status=it) for it in ("running", "dead")
+    }
+    found = state(
+        **units({A: unit(), B: unit("failed"), "c.scope": unit(file="transient")}),
+        **engines(pod={}),
+        mounts={"/srv": Mount(source="", type="xfs")},
+        containers=docker,
+    )
+    assert running_items(found) == {A, "/srv", "running", "pod"}
+
+
+PASSES = finding("check")
+BOTH, ONLY_B = running(A, B), running(B)
+PARTLY_READ = ONLY_B.model_copy(update={"ports": unknown_fact("ss", "exit 1")})
+FAILS_FOR_A = run(failure(A), state=BOTH)
+GONE = Ending("no longer running...: a.service")
+
+
+@pytest.mark.parametrize(
+    ("runs", "problem", "vanished"),
+    [
+        ([FAILS_FOR_A, run(PASSES, state=BOTH)], None, False),
+        ([FAILS_FOR_A, run(PASSES, state=ONLY_B)], GONE, True),
+        ([run(failure(problem=f"{A} is off"), state=BOTH), run(PASSES, state=ONLY_B)], GONE, True),
+        ([FAILS_FOR_A, run(failure(B), state=ONLY_B)], Ending(f"wrong; {GONE}"), False),
+        ([FAILS_FOR_A, run(failure(A), state=ONLY_B)], "wrong", False),
+        ([FAILS_FOR_A, run(failure(A), state=ONLY_B), run(PASSES, state=ONLY_B)], GONE, True),
+        ([FAILS_FOR_A, run(PASSES, state=ONLY_B), run(PASSES, state=BOTH)], None, False),
+        ([FAILS_FOR_A, run(PASSES, state=None)], "wrong", False),
+        ([FAILS_FOR_A, run(PASSES, state=PARTLY_READ)], "wrong", False),
+        ([FAILS_FOR_A, run(failure(B, problem="new"), state=None)], "new", False),
+        ([FAILS_FOR_A, run(finding("check", UNPROVEN), state=ONLY_B)], "wrong", False),
+        ([FAILS_FOR_A, run(PASSES, state=ONLY_B, accept=[accept(A)])], None, False),
+        ([FAILS_FOR_A, run(PASSES, state=ONLY_B, accept=[accept()])], None, False),
+        ([FAILS_FOR_A, run(PASSES, state=ONLY_B, accept=[accept(B)])], GONE, True),
+        ([run(failure(A), state=ONLY_B), run(PASSES)], None, False),
+        ([run(failure(A, severity=Severity.WARNING), state=BOTH), run(PASSES)], None, False),
+        ([run(failure(A, check=CAME_BACK), state=BOTH), run(finding(CAME_BACK))], None, False),
+        ([run(failure(A, check=TWIN), state=BOTH), run(finding(TWIN))], "wrong", False),
+    ],
+)
+def test_pass_closes_a_finding_only_if_the_failed_items_still_run(runs, problem, vanished):
+    (item,) = recorded(*runs).findings
+    assert (None if item.closed else item.problem, item.details.vanished) == (problem, vanished)
+
+
+@pytest.mark.parametrize(
+    ("item", "fix"),
+    [(A, "systemctl start a.service"), ("/srv", "mount /srv"), ("web", "docker start web")],
+)
+def test_vanished_item_gets_the_command_that_starts_it(item, fix):
+    before = run(failure(item, claim="first"), failure(claim="second"), state=running(item))
+    (result,) = recorded(before, run(PASSES)).findings[0].results
+    assert (result.claim, result.fix) == ("first", Ending(f"{fix}..."))
+
+
+def loss(verdict=FAIL, **more):
+    return finding(CAME_BACK, verdict, "lost", items=(A,), **more)
+
+
+@pytest.mark.parametrize(
+    ("first", "later", "stays_open"),
+    [
+        (failure(), [run(PASSES, loss(), boot=boot())], True),
+        (failure(), [run(PASSES, loss(UNPROVEN))], True),
+        (failure(), [run(PASSES, loss(PASS), boot=boot())], False),
+        (failure(), [run(PASSES, loss(severity=Severity.WARNING))], False),
+        (failure(), [run(PASSES, loss(target="other"))], False),
+        (failure(), [run(PASSES, loss(), accept=[accept(check=CAME_BACK)])], False),
+        (failure(), [run(PASSES, loss(), boot=boot(at=0.5))], False),
+        (failure(), [run(PASSES, loss(), boot=boot())] * 2, True),
+        (failure(), [run(PASSES, loss(), boot=boot()), run(PASSES, boot=boot())], False),
+        (failure(own="mine.py"), [run(PASSES, loss())], False),
+        (failure(B), [run(PASSES, loss(), state=BOTH)], False),
+    ],
+)
+def test_pass_closes_nothing_while_a_reboots_loss_may_explain_it(first, later, stays_open):
+    item = recorded(run(first, state=BOTH), *later).findings[0]
+    assert (item.closed is None, item.details.vanished) == (stays_open, stays_open)
+
+
+def test_new_failure_replaces_the_earlier_one_during_a_reboots_loss():
+    book = recorded(run(failure()), run(failure(problem="new"), loss()))
+    assert book.findings[0].problem == "new"
+
+
+def test_problem_of_a_pending_package_is_tracked_as_a_warning():
+    due = "upgrade_keeps_a_kernel"
+    found = (failure(check=due), failure(check=due, own="a.py", target="x"), failure())
+    severities = [it.severity for it in recorded(run(*found)).findings]
+    assert severities == [Severity.WARNING, Severity.CRITICAL, Severity.CRITICAL]
+
+
+def hidden_by(*entries, first, second):
+    book = recorded(run(first), run(second, accept=entries), run(second, accept=entries))
+    return [it.results[0] for it in book.open_findings if it.claim == NEWLY_HIDDEN]
+
+
+@pytest.mark.parametrize(
+    ("entries", "first", "second", "hidden"),
+    [
+        ([accept()], failure(A), failure(A, B), [B]),
+        ([accept()], failure(A, B), failure(A), []),
+        ([accept()], failure(A), PASSES, []),
+        ([accept(), accept(B)], failure(A), failure(A, B), []),
+        ([accept(A)], failure(A), failure(A, B), []),
+        ([], failure(A), failure(A, B), []),
+        ([accept()], failure(problem="91% full"), failure(problem="95% full"), []),
+        ([accept()], failure(problem="x"), failure(problem="x; y"), ["y"]),
+    ],
+)
+def test_acceptance_of_a_whole_check_warns_when_it_hides_something_new(
+    entries, first, second, hidden
+):
+    found = hidden_by(*entries, first=first, second=second)
+    assert [it.problem.rpartition(" ")[2] for it in found] == hidden
+
+
+@pytest.mark.parametrize(("items", "fix"), [((B,), Ending("each `item:`")), ((), "own fix")])
+def test_newly_hidden_failure_suggests_entries_for_items_only_if_it_has_items(items, fix):
+    second = failure(*items, problem="new", fix="own fix", touches=("x",))
+    (found,) = hidden_by(accept(), first=failure(A), second=second)
+    assert (found.fix, found.touches) == (fix, ("x",))
+
+
+def stored(source, claim, target="nas", problem=f"{A} is lost", **details):
+    times = {"since": day(0), "seen": day(0), "found_by": "", "severity": Severity.CRITICAL}
+    usual = {"source": source, "claim": claim, "target": target, "problem": problem}
+    return Deficiency(**usual, **times, details=Details(**details))
+
+
+def test_record_of_format_1_knows_the_items_that_its_text_names():
+    earlier = [stored("verify", "check")]
+    book = recorded(run(failure(A, B), accept=[accept()]), findings=earlier)
+    assert book.findings[-1].problem == Ending(f"now also hides {B}")
+
+
+def of_twin(**more):
+    return stored("verify", TWIN, results=(failure(check=TWIN, **more),))
+
+
+def of_drill(claim="came-back", fault="reboot", targets=("nas",), **more):
+    return stored("test_reboot", claim, fault=fault, targets=targets, **more)
+
+
+REBOOT, BY_TWIN = "an observed reboot", "a twin"
+GOOD_BOOT, TWIN_PASSES = run(boot=boot()), run(finding("twin_boots"))
+WEB = of_drill("services-answer", target="web")
+
+
+@pytest.mark.parametrize(
+    ("item", "later", "closed_by"),
+    [
+        (of_twin(), GOOD_BOOT, REBOOT),
+        (of_twin(), run(), ""),
+        (of_twin(), run(boot=boot(), at=day(0)), ""),
+        (of_twin(), run(boot=boot(), at=day(-1)), ""),
+        (of_twin(), run(boot=boot(at=-1)), ""),
+        (of_twin(), run(boot=boot(at=0)), ""),
+        (of_twin(), run(boot=boot(verdict=UNPROVEN)), ""),
+        (of_twin(), run(boot=boot(boot_id="recorded")), ""),
+        (of_twin(), run(boot=boot(), state=None), ""),
+        (of_twin(), run(loss(), boot=boot()), ""),
+        (of_twin(), run(boot=boot(started_later=(A,))), ""),
+        (of_twin(), run(boot=boot(started_later=("nas.service",))), ""),
+        (of_twin(), run(boot=boot(started_later=(B,))), REBOOT),
+        (of_twin(), TWIN_PASSES, ""),
+        (of_twin(harms=("cold-start",)), GOOD_BOOT, ""),
+        (of_twin(harms=("cold-start",)), run(boot=boot(clean=True)), ""),
+        (of_twin(harms=("cold-start",)), run(boot=boot(clean=False)), REBOOT),
+        (stored("verify", TWIN, running=(A,)), GOOD_BOOT, ""),
+        (stored("verify", "check"), GOOD_BOOT, ""),
+        (of_drill(), GOOD_BOOT, REBOOT),
+        (of_drill(), TWIN_PASSES, BY_TWIN),
+        (of_drill(), run(finding("twin_boots"), finding(TWIN, UNPROVEN)), ""),
+        (of_drill(), run(finding("twin_boots"), failure(check=TWIN, severity="warning")), BY_TWIN),
+        (of_drill(), run(finding("twin_boots", target="other"), PASSES), ""),
+        (of_drill(), run(boot=boot(), state=None), ""),
+        (of_drill(targets=("nas", "other")), GOOD_BOOT, REBOOT),
+        (of_drill(targets=()), GOOD_BOOT, ""),
+        (of_drill(fault="power-cut"), GOOD_BOOT, ""),
+        (of_drill(fault="service-stop"), TWIN_PASSES, ""),
+        (of_drill("mounts-answer"), GOOD_BOOT, ""),
+        (WEB, run(finding(SERVICE_ANSWERS, target="web"), boot=boot()), REBOOT),
+        (WEB, run(finding(SERVICE_ANSWERS, UNPROVEN, target="web"), boot=boot()), ""),
+        (WEB, GOOD_BOOT, ""),
+        (stored("verify", CAME_BACK), run(observed=["nas"]), "verify"),
+        (stored("verify", CAME_BACK), run(PASSES, observed=["nas"]), "verify"),
+        (stored("verify", CAME_BACK), run(), ""),
+        (stored("verify", CAME_BACK), run(loss(UNPROVEN), observed=["nas"]), ""),
+        (stored("verify", CAME_BACK, results=(loss(),)), run(observed=["nas"]), ""),
+        (stored("verify", "check"), run(observed=["nas"]), ""),
+        (of_drill().closed_at(day(0), "the owner"), GOOD_BOOT, "the owner"),
+    ],
+)
+def test_failure_of_a_twin_or_drill_is_closed_only_by_a_later_boot_that_tests_it(
+    item, later, closed_by
+):
+    book = recorded(later, findings=[item], boots=[boot(boot_id="recorded")])
+    assert book.findings[0].closed_by == closed_by
+
+
+def test_record_keeps_the_latest_boots_once_and_the_latest_time_of_a_run():
+    boots = [boot(boot_id=str(it)) for it in range(MAX_BOOTS)]
+    book = recorded(run(boot=boot()), run(boot=boot()), run(at=day(0)), boots=boots)
+    assert (book.boots, book.verified) == ((*boots[1:], boot()), day(2))
+
+
+@pytest.mark.parametrize(("whole", "is_closed"), [(True, True), (False, False)])
+def test_check_that_reports_only_failures_is_closed_only_by_a_complete_run(whole, is_closed):
+    book = recorded(run(failure(check="declaration_is_needed")), run(whole=whole))
+    assert bool(book.findings[0].closed) is is_closed

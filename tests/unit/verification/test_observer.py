@@ -1,0 +1,266 @@
+"""How one host's reboot is awaited, judged and remembered, on a virtual clock."""
+
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.hoststate.model import LONGEST_BOOT_S, Container, HostState, Listener, Ports
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import unknown_fact
+from blackstart.verification import reboots
+from blackstart.verification.memory import GoodState, HostMemory, Snapshot
+from blackstart.verification.previous_boot import Boot, PreviousBoot
+from blackstart.verification.reboots import UNREAD_FOR, HostObserver, boot_budget_s
+from tests.unit.ending import Ending
+from tests.unit.hoststate.states import state
+from tests.unit.hoststate.subjects.cases import unit, units
+from tests.unit.invariants.site import site
+from tests.unit.verification.home import SITE
+
+NOW, SECOND = datetime(2030, 1, 1, tzinfo=UTC), timedelta(seconds=1)
+BUDGET_S, STARTUP_S, UNATTENDED_S = 300, 20, 40
+INVENTORY = Inventory.model_validate(
+    SITE | {"nodes": {"nas": {"address": "127.0.0.8", "role": "host", "boot_budget": "300s"}}}
+)
+A, B = "a.service", "b.service"
+PORT = Ports(listeners={"80/tcp": Listener(program="a", unit=A)})
+
+
+def host_state(a="active", b="active", ports=PORT, system=(), **more):
+    found = {A: unit(a), B: unit(b)}
+    result = state(**units(found, **dict(system)) | more, ports=ports or PORT)
+    return result if ports else result.model_copy(update={"ports": unknown_fact("ss", "exit 1")})
+
+
+WELL, UNREAD = host_state(), host_state(ports=None)
+STOPPED, FAILED, STARTING = (host_state(it) for it in ("inactive", "failed", "activating"))
+
+
+def snapshot(found=WELL, boot_id="old", age=timedelta(hours=2)):
+    return Snapshot(at=NOW - age, boot_id=boot_id, state=found)
+
+
+class Host:
+    """The host, its reader and the clock. It is ``age_s`` into the boot ``new``."""
+
+    host, runner = "nas", None
+
+    def __init__(self, monkeypatch):
+        self.slept_s, self.previous, self.asked, self.reads = 0, PreviousBoot(), [], []
+        for name, value in {
+            "datetime": SimpleNamespace(now=lambda _: NOW + self.slept_s * SECOND),
+            "time": self,
+            "read_boot": lambda *_: Boot("new", NOW - self.age_s * SECOND),
+            "read_previous_boot": self.read_previous_boot,
+            "read_logs": lambda *_: {},
+            "STARTUP_S": STARTUP_S,
+            "UNATTENDED_STARTUP_S": UNATTENDED_S,
+            "PAUSE_S": 0,
+        }.items():
+            monkeypatch.setattr(reboots, name, value)
+
+    def sleep(self, seconds):
+        self.slept_s += seconds
+
+    def read(self, before=None, last=None):
+        self.reads.append(last)
+        return self.state
+
+    def read_baseline(self, first):
+        self.reads.append("again")
+        return first
+
+    def hold_refusals(self, _state):
+        self.reads.append("held")
+
+    def read_previous_boot(self, _runner, _host, _since, *names):
+        self.asked = names
+        return self.previous
+
+    def observe(self, found, age_s=1000, good=(), latest=snapshot(), **options):  # noqa: B008
+        self.state, self.age_s, self.lines = found, age_s, []
+        observer = HostObserver(INVENTORY, self, report=self.lines.append, **options)
+        return observer.observe(HostMemory(latest=latest, good=good, services={A: NOW - SECOND}))
+
+
+@pytest.fixture
+def host(monkeypatch):
+    return Host(monkeypatch)
+
+
+def test_boot_budget_is_that_of_the_node_or_the_guest():
+    assert [boot_budget_s(site(), it) for it in ("nas", "box")] == [10, 60]
+
+
+@pytest.mark.parametrize(
+    ("found", "options", "waited_s", "verdict"),
+    [
+        (WELL, {}, 0, "pass"),
+        (FAILED, {}, 0, "fail"),
+        (STOPPED, {}, STARTUP_S, "fail"),
+        (host_state("failed", "inactive"), {}, STARTUP_S, "fail"),
+        (STOPPED, {"is_unattended": True}, UNATTENDED_S, "fail"),
+        (STOPPED, {"is_awaited": True}, BUDGET_S, "fail"),
+        (STARTING, {}, STARTUP_S, "unproven"),
+        (STARTING, {"is_unattended": True}, BUDGET_S, "fail"),
+        (UNREAD, {}, STARTUP_S, "unproven"),
+    ],
+)
+def test_observer_waits_for_what_may_still_start_and_then_reads_once_more(
+    host, found, options, waited_s, verdict
+):
+    seen = host.observe(found, age_s=0, **options)
+    assert {it.verdict for it in seen.findings} == {verdict}
+    assert host.slept_s == (0 if found is WELL else waited_s + reboots.POLL_S)
+    assert host.reads.count(True) == (found is not WELL)
+
+
+@pytest.mark.parametrize(("age_s", "is_judged"), [(BUDGET_S - 6, False), (BUDGET_S - 5, True)])
+def test_boot_stays_unjudged_while_a_service_starts_within_the_budget(host, age_s, is_judged):
+    seen = host.observe(STARTING, age_s)
+    assert (seen.memory.boot is not None, len(seen.memory.good)) == (is_judged, 1)
+    assert seen.findings[0].problem == Ending(f"{A} is still activating")
+    assert host.lines == [Ending(f"{A} is still activating")]
+
+
+def test_loss_of_an_earlier_reboot_is_compared_without_waiting(host):
+    good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
+    seen = host.observe(host_state("activating", "failed"), 0, [good], snapshot(boot_id="new"))
+    assert [(it.verdict, it.items) for it in seen.findings] == [("fail", (A,))]
+    assert (host.slept_s, host.asked, seen.memory.boot, seen.memory.good) == (0, [], None, (good,))
+
+
+@pytest.mark.parametrize(("is_awaited", "severity"), [(True, "critical"), (False, "warning")])
+def test_unreadable_part_blocks_only_a_run_that_awaits_the_reboot(host, is_awaited, severity):
+    unread = UNREAD.model_copy(update={"mounts": UNREAD.ports})
+    seen = host.observe(unread, latest=snapshot(host_state(mounts={})), is_awaited=is_awaited)
+    assert [it.severity for it in seen.findings] == [severity]
+
+
+@pytest.mark.parametrize(
+    ("missing", "age", "found", "left"),
+    [
+        (None, None, UNREAD, [("ports",)]),
+        (
+            None,
+            None,
+            host_state("failed", ports=Ports(listeners={})),
+            [("ports/80/tcp", f"units/{A}")],
+        ),
+        (("ports",), UNREAD_FOR - SECOND, UNREAD, [("ports",)]),
+        (("ports",), UNREAD_FOR, UNREAD, []),
+        (("ports",), SECOND, WELL, []),
+        (("ports",), SECOND, host_state(ports=Ports(listeners={})), [("ports/80/tcp",)]),
+        (("ports/80/tcp",), 2 * UNREAD_FOR, UNREAD, [("ports/80/tcp",)]),
+        ((f"units/{A}",), SECOND, UNREAD, []),
+    ],
+)
+def test_earlier_state_is_kept_while_something_is_lost_or_recently_unreadable(
+    host, missing, age, found, left
+):
+    good = GoodState(snapshot=snapshot(), judged_at=age and NOW - age, missing=missing)
+    seen = host.observe(found, good=[good], latest=None)
+    assert [it.missing for it in seen.memory.good] == left
+    assert {it.verdict == "pass" for it in seen.findings} == {not left and age != UNREAD_FOR}
+
+
+def docker(status, age_s=None):
+    web = Container(name="web-1", image="", image_id="", status=status, age_s=age_s)
+    return {"containers": {"web": web, "db": web.model_copy(update={"name": "db-1"})}}
+
+
+def test_only_what_the_owner_stopped_before_the_reboot_is_excused(host):
+    host.previous = PreviousBoot(True, frozenset({A}), frozenset({"web-1"}))
+    before = snapshot(host_state(**docker("running"), mounts={}))
+    seen = host.observe(host_state("inactive", "inactive", **docker("exited")), latest=before)
+    assert host.asked == ({A, B}, {"web-1", "db-1"})
+    assert [it.items for it in seen.findings] == [(B,), ("db",)]
+    assert seen.memory.boot.summary == Ending(
+        f"1 of 3 came back; ...reboot: {A}, web-1 (observed..."
+    )
+
+
+@pytest.mark.parametrize(
+    ("before", "found", "verdict", "summary"),
+    [
+        (snapshot(), WELL, "pass", "3 of 3 came back (observed; the earlier state was 1 h old)"),
+        (snapshot(age=SECOND), WELL, "pass", "was less than a minute old)"),
+        (
+            snapshot(),
+            host_state("failed", ports=Ports(listeners={})),
+            "fail",
+            "1 of 3 came back...",
+        ),
+        (snapshot(), UNREAD, "unproven", "2 of 2 came back; the listening ports could not..."),
+        (snapshot(HostState()), WELL, "unproven", "0 of 0 came back..."),
+        (snapshot(state(**units())), FAILED, "fail", "0 of 1 came back; a.service has failed..."),
+    ],
+)
+def test_reboot_passes_only_if_something_was_compared_and_nothing_is_missing(
+    host, before, found, verdict, summary
+):
+    boot = host.observe(found, latest=before).memory.boot
+    assert (boot.verdict, boot.summary) == (verdict, Ending(summary))
+
+
+@pytest.mark.parametrize("clean", [True, False, None])
+def test_reboot_is_called_a_power_loss_only_if_the_shutdown_was_unclean(host, clean):
+    host.previous = PreviousBoot(clean)
+    assert ("power loss" in host.observe(WELL).memory.boot.summary) is (clean is False)
+
+
+def test_second_reboot_fails_while_the_loss_of_the_first_is_missing(host):
+    good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
+    boot = host.observe(STOPPED, good=[good], latest=snapshot(STOPPED)).memory.boot
+    assert (boot.verdict, boot.summary) == (
+        "fail",
+        Ending("earlier reboot lost is still missing..."),
+    )
+
+
+@pytest.mark.parametrize(("age_s", "late"), [(700, ()), (699, (A, "db-1", "web-1")), (None, ())])
+def test_service_that_started_after_the_boot_budget_is_not_proven(host, age_s, late):
+    aged = dict.fromkeys((A, "new.service", "idle.service"), unit(age_s=age_s))
+    aged["idle.socket"] = unit(triggers=("idle.service",))
+    before = state(**units(dict.fromkeys((A, "idle.service"), unit())), **docker("running"))
+    found = state(**units(aged, age_s=1000), **docker("running", age_s))
+    boot = host.observe(found, latest=snapshot(before)).memory.boot
+    assert (boot.started_later, "not proven" in boot.summary) == (late, bool(late))
+
+
+def current(found=WELL, age=SECOND):
+    return snapshot(found, "new", age)
+
+
+@pytest.mark.parametrize(
+    ("latest", "found", "is_replaced"),
+    [
+        (None, UNREAD, True),
+        (None, host_state(system={"state": "stopping"}), False),
+        (None, host_state(system={"state": "starting", "age_s": LONGEST_BOOT_S - 1}), False),
+        (None, host_state(system={"state": "starting", "age_s": LONGEST_BOOT_S}), True),
+        (current(), WELL, True),
+        (current(UNREAD), WELL, True),
+        (current(age=UNREAD_FOR), UNREAD, False),
+        (current(age=UNREAD_FOR + SECOND), UNREAD, True),
+    ],
+)
+def test_state_of_a_boot_in_progress_or_with_new_gaps_is_not_kept(host, latest, found, is_replaced):
+    seen = host.observe(found, latest=latest)
+    assert seen.memory.latest == (current(found, timedelta()) if is_replaced else latest)
+    assert seen.findings == ()
+
+
+@pytest.mark.parametrize(
+    ("latest", "reads"),
+    [
+        (None, [None, "again"]),
+        (current(), ["held", None]),
+        (current(WELL.model_copy(update={"varying": ("ports/1",)})), ["held", None, "again"]),
+        (current(host_state(guests=("container 1",))), ["held", None, "again"]),
+    ],
+)
+def test_host_is_read_twice_only_if_something_may_vary(host, latest, reads):
+    seen = host.observe(host_state(guests=()), latest=latest)
+    assert (host.reads, seen.memory.services) == (reads, {A: NOW - SECOND, B: NOW})
