@@ -1,13 +1,17 @@
-# The nightly watch and its status page. See docs/install.md and compose.yaml.
+# Runs the nightly watch by default, and any other command on request, including twins.
+# See docs/install.md and compose.yaml.
 # BASE may be any image of Debian 12 or later.
 ARG BASE=debian:13-slim
 
 FROM ${BASE} AS runtime
-# Twins also need: --build-arg EXTRA_PACKAGES="qemu-system-x86 ovmf"
+# For other tools that a --change-command runs, such as "ansible rsync".
 ARG EXTRA_PACKAGES=""
+# mmdebstrap and kmod fetch and index the generic kernel of arm64 twins.
 RUN apt-get update \
     && apt-get install -y --no-install-recommends \
-        ca-certificates openssh-client python3 tzdata ${EXTRA_PACKAGES} \
+        ca-certificates openssh-client python3 tzdata \
+        qemu-system-x86 ovmf qemu-system-arm mmdebstrap kmod \
+        ansible-core ${EXTRA_PACKAGES} \
     && rm -rf /var/lib/apt/lists/*
 
 FROM runtime AS build
@@ -15,16 +19,18 @@ RUN apt-get update \
     && apt-get install -y --no-install-recommends python3-venv \
     && python3 -m venv /opt/blackstart
 COPY . /src
-RUN /opt/blackstart/bin/pip install --no-cache-dir '/src[notify,mqtt]'
+RUN /opt/blackstart/bin/pip install --no-cache-dir '/src[notify,mqtt,dask]'
 
 FROM runtime
 COPY --from=build /opt/blackstart /opt/blackstart
-RUN useradd --uid 1000 --create-home blackstart \
+# OpenSSH, and so Ansible, refuses to run under a user ID that /etc/passwd lacks.
+ARG USER_ID=1000
+RUN useradd --uid ${USER_ID} --create-home blackstart \
     && chmod 755 /home/blackstart \
-    && install -d -o 1000 -g 1000 /site
+    && install -d -o blackstart -g blackstart /site
 # HOME and USER let the container run under any user ID, such as that of the keys' owner.
 ENV PATH=/opt/blackstart/bin:$PATH HOME=/home/blackstart USER=blackstart LANG=C.UTF-8
-USER 1000:1000
+USER ${USER_ID}
 WORKDIR /site
 EXPOSE 8080
 ENTRYPOINT ["blackstart"]

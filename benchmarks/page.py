@@ -248,6 +248,13 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
         yield goal(
             f"{what}, at most {most} (measured: {figure:.4g})", figure <= most, "see the table"
         )
+    if command := result.get("command"):
+        seconds, holds_s, floor_s = command["seconds"], command["holds_s"], 2 * floor["seconds"]
+        yield f"\nThe whole of `verify --twin` takes {seconds:.0f} s against the running demo host,"
+        yield f"with {holds_s} s of hold times. Its floor, two local boots, is {floor_s:.0f} s."
+        most = 1.3 * floor_s + holds_s
+        what = f"at most 1.3 times the floor plus the hold times ({most:.0f} s)"
+        yield goal(what, seconds <= most, f"it takes {seconds / most:.1f} times as long")
 
 
 def sibling(result: dict[str, Any]) -> Iterator[str]:

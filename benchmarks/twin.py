@@ -3,6 +3,8 @@
 The disk is that of ``blackstart rack twin``. An ordinary sshd on loopback serves it as a file, so
 that the ssh of an emulated host is not what is measured. A boot ends when our login works and
 systemd has started everything.
+
+The whole of ``verify --twin`` is timed against the running demo host. Its floor is two local boots.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ import threading
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -34,6 +36,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.rack.phases import Phases
 from blackstart.rack.twin_demo import host as demo
 from blackstart.rack.twin_demo.tour import prepare
+from blackstart.runtime.invocation import module_command
 from blackstart.twin import hardware
 from blackstart.twin.blocks import BlockCache, Key
 from blackstart.twin.boot import Boot, Expected, twin_target
@@ -45,6 +48,7 @@ from tests import programs
 
 TIMEOUT_S = 900.0
 MIB = 1 << 20
+HOLD_S = 10
 
 
 class LocalMachine(Machine):
@@ -53,9 +57,9 @@ class LocalMachine(Machine):
     disk: Path
 
     def _arguments(
-        self, monitor: socket.socket, serial: socket.socket, exports: Sequence[socket.socket]
+        self, monitor: socket.socket, serial: socket.socket, theirs: ExitStack
     ) -> list[str]:
-        arguments = super()._arguments(monitor, serial, exports)
+        arguments = super()._arguments(monitor, serial, theirs)
         at = arguments.index("-blockdev") + 1
         local = {"driver": "file", "filename": str(self.disk), "read-only": True}
         arguments[at] = json.dumps({"node-name": json.loads(arguments[at])["node-name"], **local})
@@ -116,6 +120,36 @@ def copy(server: SshTarget, disk: Path) -> dict[str, float]:
     return {"seconds": time.monotonic() - began, "mib": disk.stat().st_size / MIB}
 
 
+def whole_command(target: SshTarget, parent: str) -> float:
+    """Return the seconds until ``verify --twin`` says GO, without records of an earlier run."""
+    login = {
+        "user": target.user,
+        "port": target.port,
+        "key": f"file:{target.key}",
+        "known_hosts": f"file:{target.known_hosts}",
+    }
+    nodes = {demo.NAME: {"address": target.address, "ssh": login}}
+    site = {"site": "demo", "domain": "lan", "hold": f"{HOLD_S}s", "nodes": nodes}
+    with TemporaryDirectory(dir=parent) as directory:
+        Path(directory, "demo.yaml").write_text(json.dumps(site))
+        options = ("--inventory=demo.yaml", "--before=reboot", "--twin", "--json=result.json")
+        # The timeouts are meant for real machines, and the demo host may be emulated.
+        environment = {"BLACKSTART_SLOWNESS": "4", **os.environ, "BLACKSTART_STATE": directory}
+        began = time.monotonic()
+        subprocess.run(
+            module_command("blackstart", "verify", *options),
+            cwd=directory,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            timeout=4 * TIMEOUT_S,
+            check=True,
+        )
+        seconds = time.monotonic() - began
+        twin = json.loads(Path(directory, "result.json").read_text())["twins"][demo.NAME]
+    assert twin["boots"] == ["power cut", "reboot"], twin
+    return seconds
+
+
 def main() -> None:
     """Measure, and store the result."""
     parser = argparse.ArgumentParser(description=__doc__)
@@ -134,6 +168,7 @@ def main() -> None:
         host, state = describe(live.runner, demo.NAME), StateReader(live.runner, demo.NAME).read()
         nodes = {demo.NAME: {"address": host.login.server}}
         inventory = Inventory.model_validate({"site": "demo", "domain": "lan", "nodes": nodes})
+        commands = [whole_command(live.target, scratch) for _ in range(rounds)]
         live.process.kill()
         plan = Plan(host, emulator, hardware.devices(host, [0]), demo.MEMORY_MIB)
         expected = Expected(
@@ -175,9 +210,10 @@ def main() -> None:
         "emulator": str(emulator),
         "rounds": rounds,
         "rows": rows,
+        "command": {"seconds": round(median(commands), 1), "holds_s": 2 * HOLD_S},
         "memory_mib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss >> 10,
     }
-    results.keep("twin", result, {"boot at 1 ms, relative": ratios})
+    results.keep("twin", result, {"boot at 1 ms, relative": ratios, "verify --twin, s": commands})
 
 
 if __name__ == "__main__":

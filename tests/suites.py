@@ -61,6 +61,7 @@ INTEGRATION = (
     "tests/unit/drivers/test_ipmi.py",
     # A Dask cluster, an MQTT broker, QEMU, and real file systems
     "tests/unit/plugin/test_engine.py",
+    "tests/unit/cli/twins/test_engine.py",
     "tests/unit/drivers/test_mqtt.py",
     "tests/unit/twin/test_machine.py",
     "tests/unit/twin/guests/test_sibling.py",
@@ -70,6 +71,7 @@ INTEGRATION = (
     "tests/unit/faults/test_fill_memory.py",
     # New Python processes: real signals, a real terminal, and imports that start from nothing
     "tests/unit/cli/test_stopped_terminal.py",
+    "tests/unit/cli/twins/test_terminal.py",
     "tests/unit/cli/test_verify_isolation.py::test_python_files_in_the_working_directory_do_not_shadow_modules_that_verify_imports",
     "tests/unit/replay/test_broken_off.py",
     "tests/unit/test_children.py",

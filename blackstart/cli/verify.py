@@ -74,7 +74,7 @@ from blackstart.verification.status import OF_CHANGE, ONLY_OWN, result_file
 @click.option(
     "--engine",
     metavar="dask://HOST:PORT",
-    help="Read the site from the workers of this Dask cluster, not from this computer.",
+    help="Read the site, and run its twins, on the workers of this Dask cluster.",
 )
 @click.option(
     "--save",
@@ -146,7 +146,7 @@ def verify(  # noqa: PLR0913 - an option each
     check could not be read.
     """
     when = _upgrade_stage(before, after, engine)
-    twin = take_twin_options(given, upgrade=when == BEFORE)
+    twin = take_twin_options(given, upgrade=when == BEFORE, engine=engine)
     awaits_reboot = after is not None and not when
     if awaits_reboot and (no_state or only_own):
         raise UsageError("--after reboot compares states; leave out --no-state and --only-own")
@@ -232,7 +232,8 @@ def _load_site(
                 f"{alone} needs a host argument, as in: {program_command()} verify root@HOST"
             )
         inventory = load(Path(inventory_file))
-        prompt_before_pytest(inventory)
+        if engine is None:  # workers resolve the secrets themselves
+            prompt_before_pytest(inventory)
         return Target(inventory, inventory_file)
     if is_given("inventory_file"):
         what = f"give {' '.join(hosts)} or --inventory {inventory_file}, not both"

@@ -45,7 +45,7 @@ def read_site_on_workers(engine: str, inventory: Inventory) -> Mapping[str, Any]
     Raises ``UsageError`` if the site has no worker, and ``Unproven`` if the scheduler does not
     respond.
     """
-    with _connect_scheduler(engine, inventory) as (client, label, count):
+    with connect_scheduler(engine, inventory) as (client, label, count):
         asked = {
             part: client.submit(_take_snapshots, inventory, *part, resources={label: 1}, pure=False)
             for part in _split_tasks(hosts_to_read(inventory), count)
@@ -58,7 +58,7 @@ def read_site_on_workers(engine: str, inventory: Inventory) -> Mapping[str, Any]
 
 def census_on_workers(engine: str, inventory: Inventory) -> Census:
     """Take the census of the site on a worker. Raises as ``read_site_on_workers``."""
-    with _connect_scheduler(engine, inventory) as (client, label, _):
+    with connect_scheduler(engine, inventory) as (client, label, _):
         asked = client.submit(_take_census, inventory, resources={label: 1}, pure=False)
         answer = _await_task(asked, time.monotonic() + WHOLE_S)
     if isinstance(answer, DriverError):
@@ -77,7 +77,7 @@ def read_upgrades_on_workers(
     """Read each host's pending upgrades on the site's workers. Raises as
     ``read_site_on_workers``.
     """
-    with _connect_scheduler(engine, inventory) as (client, label, count):
+    with connect_scheduler(engine, inventory) as (client, label, count):
         shares = [dict([*boots.items()][first::count]) for first in range(min(count, len(boots)))]
         asked = [
             client.submit(
@@ -105,7 +105,7 @@ def _read_pending_upgrades(
 
 
 @contextmanager
-def _connect_scheduler(engine: str, inventory: Inventory) -> Iterator[tuple[Client, str, int]]:
+def connect_scheduler(engine: str, inventory: Inventory) -> Iterator[tuple[Client, str, int]]:
     """Connect to the scheduler; yield the client, the site's resource name and its worker count."""
     scheduler = _scheduler_address(engine)
     if inventory.rack is not None:

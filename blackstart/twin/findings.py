@@ -77,10 +77,8 @@ def findings(trial: Trial, command: str) -> Iterator[Finding]:
         if check == COMPLETE and loss.subject:
             common["items"] = (loss.subject,)
         if check == COMPLETE and loss.problem is not None:
-            baseline = trial.expected.baseline
-            drill = twin_drill_command(
-                loss, trial.name, baseline.state, baseline.inventory, command
-            )
+            state, inventory = trial.expected.baseline.state, trial.settings.inventory
+            drill = twin_drill_command(loss, trial.name, state, inventory, command)
             common["fix"] = drill and f"test it together with the machine that it needs: {drill}"
         yield finding(check, Verdict.UNPROVEN, **common)
     if trial.assessment is not None and (texts := [it.text for it in trial.assessment.warnings]):

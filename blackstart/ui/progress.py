@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
+from contextvars import ContextVar
 from pathlib import Path
 from threading import Event, Thread
 
@@ -15,6 +16,7 @@ from blackstart.ui.console import Console
 REDRAW_S = 0.5
 LINE_S = 15.0
 """Seconds between lines in a file or pipe. A shorter run prints none."""
+_display: ContextVar[Callable[[str], None] | None] = ContextVar("display", default=None)
 
 
 def last_step(file: Path) -> str:
@@ -25,18 +27,35 @@ def last_step(file: Path) -> str:
 
 
 @contextmanager
+def redirecting_progress(display: Callable[[str], None]) -> Iterator[None]:
+    """Pass the terminal's progress line to ``display``, which already redraws the terminal.
+
+    An empty line means that the child has ended.
+    """
+    token = _display.set(display)
+    try:
+        yield
+    finally:
+        _display.reset(token)
+
+
+@contextmanager
 def showing_progress(file: Path) -> Iterator[None]:
     """Show the last step in ``file`` and the elapsed time until the block ends.
 
     A terminal gets one line that is redrawn and then erased.
     """
     console, began, done = Console(stderr=True, highlight=False), time.monotonic(), Event()
-    status = console.status(last_step(file)) if _can_redraw(console) else None
+    redraws = can_redraw(console)
+    display = _display.get() if redraws else None
+    status = console.status(last_step(file)) if redraws and display is None else None
 
     def redraw_until_done() -> None:
-        while not done.wait(LINE_S if status is None else REDRAW_S):
+        while not done.wait(REDRAW_S if redraws else LINE_S):
             line = f"{last_step(file)} ({time.monotonic() - began:.0f} s)"
-            if status is not None:
+            if display is not None:
+                display(line)
+            elif status is not None:
                 status.update(Text(line))
             else:
                 with suppress(OSError):
@@ -50,7 +69,10 @@ def showing_progress(file: Path) -> Iterator[None]:
         finally:
             done.set()
             thread.join()
+            if display is not None:
+                display("")
 
 
-def _can_redraw(console: Console) -> bool:
+def can_redraw(console: Console) -> bool:
+    """Return whether the console is a terminal on which a line can be redrawn."""
     return console.is_interactive and console.file.isatty()

@@ -30,6 +30,9 @@ class Twins:
         return frozenset(host for host, twin in twins.items() if twin.get("boots"))
 
 
+BootTwins = Callable[[Inventory, Act | None, Collection[str], str, Callable[[], Inventory]], Twins]
+
+
 @dataclass(frozen=True, slots=True)
 class VerifyRequest:
     """The site and the options of one run.
@@ -38,7 +41,8 @@ class VerifyRequest:
         before: The value of ``--before``, as ``after`` is that of ``--after``.
         upgrade_stage: ``BEFORE`` or ``AFTER`` for an upgrade.
         is_unattended: Whether the watch runs it, so that ``before`` announces no real reboot.
-        boot_twins: Takes the inventory, the operation, the local hosts and this run's command.
+        boot_twins: Takes the inventory, the operation, the local hosts, this run's command, and a
+            function that runs the checks, which it may call while the twins boot.
         tries_change: Whether the twins are changed, so that the decision is not the site's.
         waited: The findings from waiting for a reboot.
     """
@@ -55,7 +59,7 @@ class VerifyRequest:
     everything: bool = False
     keeps_state: bool = True
     is_unattended: bool = False
-    boot_twins: Callable[[Inventory, Act | None, Collection[str], str], Twins] = lambda *_: Twins()
+    boot_twins: BootTwins = lambda *_: Twins()
     twin_arguments: tuple[str, ...] = ()
     tries_change: bool = False
     waited: tuple[Finding, ...] = ()

@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -78,25 +79,14 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     named, began = site.named, datetime.now(UTC)
     record = SiteRecord(site.inventory, request.drills, named.typed if named else "")
     observe = _what_to_observe(request, record)
-    read = run_checks(
-        request.checks,
-        site,
-        request.engine,
-        when,
-        act=None if request.rebooted_node else act,
-        drills=request.drills,
-        only_own=only_own,
-        observe=observe,
-    )
-    inventory = with_census_additions(site.inventory, read.census)
-    asked, now, today = read.findings, datetime.now(UTC), began.date()
-    upgrade = Upgrading(inventory, named, now, request.everything)
-    if when == BEFORE:
-        upgrade.before(read.hosts, read.due)
-    elif when == AFTER:
-        upgrade.after(read.hosts)
-        asked = upgrade.escalate_stopped_guests(asked)
-    twins = request.boot_twins(inventory, act, named.here if named else (), upgrade.command(""))
+    check = cache(partial(_check, request, observe))
+    if request.after is not None:  # the checks wait for the services that a twin is compared with
+        check()
+    command, here = Upgrading(site.inventory, named, began).command(""), named.here if named else ()
+    twins = request.boot_twins(site.inventory, act, here, command, lambda: check()[1].inventory)
+    read, upgrade = check()
+    inventory, now, today = upgrade.inventory, upgrade.now, began.date()
+    asked = upgrade.escalate_stopped_guests(read.findings) if when == AFTER else read.findings
     observed = _observed_findings(request, read.observations)
     every = (*deduplicate_findings(asked), *observed, *upgrade.findings, *twins.findings)
     found = _with_declarations(every, inventory, named, today, whole=not only_own)
@@ -158,6 +148,30 @@ def save_result(request: VerifyRequest, run: VerifyRun, output: Path | None = No
     save_site_result(_file_of(request), output, run.document)
     is_of_site = not (request.only_own or request.tries_change)
     return log_verification(run.inventory, run.document) if is_of_site else ""
+
+
+def _check(
+    request: VerifyRequest, observe: ObservationRequest | None
+) -> tuple[CheckResults, Upgrading]:
+    """Run the checks, and save or compare the hosts' states for an upgrade."""
+    site, when = request.target, request.upgrade_stage
+    read = run_checks(
+        request.checks,
+        site,
+        request.engine,
+        when,
+        act=None if request.rebooted_node else request.act,
+        drills=request.drills,
+        only_own=request.only_own,
+        observe=observe,
+    )
+    inventory = with_census_additions(site.inventory, read.census)
+    upgrade = Upgrading(inventory, site.named, datetime.now(UTC), request.everything)
+    if when == BEFORE:
+        upgrade.before(read.hosts, read.due)
+    elif when == AFTER:
+        upgrade.after(read.hosts)
+    return read, upgrade
 
 
 def _file_of(request: VerifyRequest) -> Path:

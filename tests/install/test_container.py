@@ -9,6 +9,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from blackstart.cli.watch import serve
+from blackstart.twin import emulator
 from tests.wheel import ROOT
 
 COMPOSE = (ROOT / "compose.yaml").read_text()
@@ -27,9 +28,16 @@ def test_the_command_is_valid_and_its_port_is_published_on_loopback_only(command
 
 
 def test_the_user_is_not_root_and_cannot_change_the_keys():
-    assert SERVICE["user"] == IMAGE["USER"] == "1000:1000"
+    assert (SERVICE["user"], IMAGE["USER"]) == ("1000:1000", "${USER_ID}")
+    assert "\nARG USER_ID=1000\n" in CONTAINERFILE
     (keys,) = (it for it in SERVICE["volumes"] if ".config/blackstart" in it)
     assert keys.endswith(":ro")
+
+
+def test_image_has_the_emulator_of_every_architecture():
+    needed = {it for _, packages in emulator.PACKAGES.values() for it in packages}
+    instructions = re.sub(r"(?m)^#.*", "", CONTAINERFILE.partition("FROM runtime AS build")[0])
+    assert needed <= {*instructions.split()}
 
 
 def test_the_build_context_has_everything_that_the_package_links_to():

@@ -1,0 +1,1 @@
+"""Run the twins of ``verify --twin``, on this computer or on Dask workers."""

@@ -1,0 +1,74 @@
+"""Run twins on this computer, while the checks run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from blackstart.cli.twins.options import TwinOptions
+from blackstart.cli.twins.progress import Progress, Status
+from blackstart.cli.twins.trials import TrialThreads, new_settings, trial_factory
+from blackstart.connect.access import ssh_runner, ssh_targets
+from blackstart.model.inventory import Inventory
+from blackstart.suites.model import Suite
+from blackstart.twin import shell
+from blackstart.twin.loss import Loss
+from blackstart.twin.trial import Settings, Trial
+from blackstart.twin.upgrade.modifying import ModifyingTrial
+
+POLL_S = 0.5
+
+
+def run_trials(  # noqa: PLR0913
+    options: TwinOptions,
+    inventory: Inventory,
+    names: Sequence[str],
+    *,
+    here: Collection[str],
+    records: Path,
+    run_checks: Callable[[], Inventory],
+) -> list[ModifyingTrial]:
+    """Run a trial for each host in a thread, and meanwhile call ``run_checks``.
+
+    The checks stay in the calling thread, which gets Ctrl-C. Their exception is raised at once.
+    """
+    display = Progress()
+    if options.engine is not None:
+        display.echo(f"twin      on this computer, not on Dask workers: {options.local_reason}")
+    targets = ssh_targets(inventory, None, here)
+    with ssh_runner(inventory, None, here) as runner:  # it may prompt, so no thread runs yet
+        settings = _with_terminal(
+            new_settings(options, inventory, records, display.echo), display, options.shell
+        )
+        new = trial_factory(options, display.echo)
+        trials = [new(name, targets[name], runner, settings) for name in names]
+        for trial in trials:
+            trial.suites = [Suite((path,)) for path in options.suites]
+        with display.showing(lambda: [*map(Status.of, trials)]):
+            threads = TrialThreads(trials)
+            settings = replace(settings, inventory=run_checks())
+            for trial in trials:
+                trial.settings = settings
+            display.checks_ended.set()
+            while not threads.wait(POLL_S):
+                pass
+    return trials
+
+
+def _with_terminal(settings: Settings, display: Progress, opens_shell: bool) -> Settings:
+    def open_shell(trial: Trial) -> None:
+        with display.suspended():
+            display.take_new_losses(Status.of(trial))  # the shell begins with a list of them
+            shell.visit(trial, display.echo)
+
+    def boot_guests(trial: Trial) -> Iterable[Loss]:
+        display.checks_ended.wait()  # they find the addresses of undeclared guests
+        return settings.boot_guests(trial) if settings.boot_guests else ()
+
+    return replace(
+        settings,
+        passphrase=display.ask_passphrase,
+        visit=open_shell if opens_shell else None,
+        boot_guests=boot_guests,
+    )

@@ -1,0 +1,129 @@
+"""The options of ``verify --twin``."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+
+from blackstart.cli import verify_change
+from blackstart.errors import UsageError
+from blackstart.twin.change.model import Change
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+@dataclass(frozen=True, slots=True)
+class TwinOptions:
+    """The options of ``--twin``; ``limit`` is in bytes.
+
+    With ``upgrade``, each twin is also upgraded: to ``release``, or within its present one. With
+    ``change``, that is applied to each twin. With ``engine``, Dask workers run the twins, unless
+    there is a ``local_reason``.
+    """
+
+    shell: bool
+    limit: int
+    cache: Path | None
+    upgrade: bool = False
+    release: str = ""
+    change: Change | None = None
+    suites: tuple[Path, ...] = ()
+    engine: str | None = None
+
+    @property
+    def arguments(self) -> tuple[str, ...]:
+        """The options that select the same test in another run."""
+        release = ("--release", self.release) if self.release else ()
+        suites = (f"--testinfra={it}" for it in self.suites)
+        return ("--twin", *release, *(self.change.arguments if self.change else ()), *suites)
+
+    @property
+    def local_reason(self) -> str | None:
+        """Why Dask workers cannot run these twins, if they cannot."""
+        reasons = {
+            "--shell needs this terminal": self.shell,
+            "--twin-cache must not leave a host's blocks on a worker": self.cache,
+            "a change needs this computer's files": self.change,
+            "--testinfra needs this computer's files": self.suites,
+        }
+        return next((reason for reason, value in reasons.items() if value), None)
+
+
+def twin_options(command: F) -> F:
+    """Add ``--twin`` and its options to a command; ``take_twin_options`` reads them."""
+    options = (
+        click.option(
+            "--twin",
+            is_flag=True,
+            help=(
+                "Also boot a copy of each host from its disks in QEMU (a twin), and "
+                "compare it with the host."
+            ),
+        ),
+        click.option(
+            "--shell", is_flag=True, help="With --twin: open a shell in the host's copy in QEMU."
+        ),
+        click.option(
+            "--release",
+            metavar="CODENAME",
+            help=(
+                "With --twin --before upgrade: upgrade the host's copy in QEMU to this release, "
+                "such as trixie."
+            ),
+        ),
+        click.option(
+            "--twin-limit",
+            metavar="SIZE",
+            help="Stop a twin (QEMU copy) that reads or writes more than this. Default: 4G.",
+        ),
+        click.option(
+            "--twin-cache",
+            metavar="DIR",
+            help=(
+                "Cache disk blocks here for the next --twin run. They include the host's keys "
+                "and user data."
+            ),
+        ),
+        *verify_change.OPTIONS,
+        click.option(
+            "--testinfra",
+            metavar="PATH",
+            type=click.Path(exists=True, path_type=Path),
+            multiple=True,
+            help="With --twin: run this testinfra suite against the copy. Can be repeated.",
+        ),
+    )
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+def take_twin_options(
+    given: dict[str, Any], *, upgrade: bool = False, engine: str | None = None
+) -> TwinOptions | None:
+    """Remove the twin's options from a command's arguments. Raises ``UsageError``.
+
+    ``upgrade`` is whether the command has ``--before upgrade``.
+    """
+    release = given.pop("release", None)
+    if release is not None and not (given["twin"] and upgrade):
+        raise UsageError("--release needs --twin --before upgrade")
+    if release is not None and not re.fullmatch(r"[a-z]{2,30}", release):
+        raise UsageError(f"--release {release!r}: write the release's codename, such as trixie")
+    change = verify_change.take_change(given, twin=given["twin"], upgrade=upgrade)
+    values = {name: given.pop(name) for name in ("shell", "twin_limit", "twin_cache")}
+    suites = values["testinfra"] = given.pop("testinfra", ())
+    if not given.pop("twin"):
+        if stray := next((name for name, value in values.items() if value), None):
+            raise UsageError(f"--{stray.replace('_', '-')} needs a twin; add --twin")
+        return None
+    from blackstart.twin.resources import parse_limit
+    from blackstart.twin.stored import cache_directory
+
+    limit, kept = parse_limit(values["twin_limit"]), cache_directory(values["twin_cache"])
+    return TwinOptions(values["shell"], limit, kept, upgrade, release or "", change, suites, engine)

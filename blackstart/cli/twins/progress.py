@@ -1,0 +1,154 @@
+"""Show the stage and the confirmed losses of each twin on standard error."""
+
+from __future__ import annotations
+
+import getpass
+import os
+import sys
+import termios
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Self
+
+from rich.live import Live
+from rich.text import Text
+
+from blackstart.runtime.redaction import redact
+from blackstart.ui.console import Console
+from blackstart.ui.progress import REDRAW_S, can_redraw, redirecting_progress
+
+if TYPE_CHECKING:
+    from blackstart.twin.trial import Trial
+
+LOG_INTERVAL_S = 60.0
+"""Between two lines of progress about the same stage, where there is no terminal."""
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """The progress of one twin. ``lost`` describes the failures that are confirmed so far."""
+
+    name: str
+    stage: str = "waiting"
+    seconds: float = 0.0
+    bytes_read: int = 0
+    lost: Sequence[str] = ()
+
+    @classmethod
+    def of(cls, trial: Trial) -> Self:
+        """Read a trial that runs in another thread."""
+        lost = [redact(it.explanation) for it in (*trial.losses,) if it.lack is None]
+        fetched = trial.cache.fetched if trial.cache else 0
+        return cls(trial.name, trial.stage, trial.seconds, fetched, lost)
+
+    def __str__(self) -> str:
+        minutes, seconds = divmod(int(self.seconds), 60)
+        read = f"{self.bytes_read >> 20} MiB read"
+        return f"twin      {self.name}: {minutes}:{seconds:02}, {read}, {self.stage}"
+
+
+class Progress:
+    """Shares the terminal among the twins, their prompts and shells, and the checks.
+
+    Attributes:
+        checks_ended: Prompts and shells wait for it, because the checks may end the command.
+    """
+
+    def __init__(self) -> None:
+        self._console = Console(stderr=True, highlight=False)
+        self._live = Live(
+            console=self._console,
+            auto_refresh=False,
+            transient=True,
+            redirect_stdout=False,
+            redirect_stderr=False,
+        )
+        self._terminal, self._output = threading.RLock(), threading.Lock()
+        self.checks_ended, self._ended = threading.Event(), threading.Event()
+        self._is_closed = False
+        self._checks = ""
+        self._logged: dict[str, tuple[str, float]] = {}
+        self._reported: set[tuple[str, str]] = set()
+
+    def echo(self, text: str) -> None:
+        """Print a line. A twin that outlives the display is silent."""
+        with self._output:
+            if not self._is_closed:
+                self._console.print(Text(text), soft_wrap=True)
+
+    @contextmanager
+    def showing(self, read: Callable[[], Sequence[Status]]) -> Iterator[None]:
+        """Keep showing what ``read`` returns during the block, and the progress of the checks."""
+
+        def redraw_until_ended() -> None:
+            while not self._ended.wait(REDRAW_S):
+                self._show(read())
+
+        modes = termios.tcgetattr(0) if os.isatty(0) else None
+        thread = threading.Thread(target=redraw_until_ended, name="progress", daemon=True)
+        thread.start()
+        try:
+            with redirecting_progress(lambda line: setattr(self, "_checks", line)):
+                yield
+        finally:
+            self._ended.set()
+            thread.join()
+            self._show(read())
+            with self._output:
+                self._is_closed = True
+            self._live.stop()
+            if modes is not None and modes != termios.tcgetattr(0):  # interrupted at a prompt
+                termios.tcsetattr(0, termios.TCSANOW, modes)
+
+    def _show(self, twins: Sequence[Status]) -> None:
+        if not self._terminal.acquire(blocking=False):
+            return
+        try:
+            with suppress(OSError):  # the verdict does not depend on standard error
+                self._show_stages(twins)
+                for twin in twins:
+                    for text in self.take_new_losses(twin):
+                        self.echo(f"lost      {twin.name}: {text}")
+        finally:
+            self._terminal.release()
+
+    def _show_stages(self, twins: Sequence[Status]) -> None:
+        if can_redraw(self._console):
+            checks = [f"checks    {step}"] if (step := self._checks) else []
+            self._live.start()
+            self._live.update(Text("\n".join([*checks, *map(str, twins)])), refresh=True)
+            return
+        for twin in twins:
+            stage, at = self._logged.setdefault(twin.name, ("waiting", time.monotonic()))
+            is_due = stage != "done" and time.monotonic() - at > LOG_INTERVAL_S
+            if twin.stage != stage or is_due:
+                self._logged[twin.name] = (twin.stage, time.monotonic())
+                self.echo(str(twin))
+
+    def take_new_losses(self, twin: Status) -> list[str]:
+        """Return the losses that have not been printed; the caller prints them."""
+        new = [it for it in dict.fromkeys(twin.lost) if (twin.name, it) not in self._reported]
+        self._reported.update((twin.name, it) for it in new)
+        return new
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Wait for the checks, and leave the terminal to a prompt or a shell."""
+        self.checks_ended.wait()
+        with self._terminal:
+            self._live.stop()
+            yield
+
+    def ask_passphrase(self, host: str, prompt: str) -> str | None:
+        """Return what the user types, or ``None`` without a terminal."""
+        if not sys.stdin.isatty():
+            return None
+        with self.suspended():
+            self.echo(f"The twin of {host} asks: {prompt}")
+            try:
+                return getpass.getpass("Passphrase to send to the twin (Enter to stop): ")
+            except EOFError:
+                return None

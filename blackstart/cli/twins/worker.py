@@ -1,0 +1,122 @@
+"""Run one twin for a Dask worker, in a process that ends with its task.
+
+Dask cannot interrupt a task's thread, but it can kill this process. QEMU then dies, and the kernel
+frees the blocks, which are in files without names. The process also ends when the worker does.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+from collections.abc import Callable, Mapping
+from contextlib import closing, suppress
+from dataclasses import dataclass, replace
+from multiprocessing.connection import Connection
+from pathlib import Path
+
+from blackstart.cli.twins.options import TwinOptions
+from blackstart.cli.twins.progress import Status
+from blackstart.cli.twins.trials import TrialThreads, new_settings, result_of, trial_factory
+from blackstart.connect.access import ssh_targets
+from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.errors import BlackstartError
+from blackstart.model.inventory import Inventory
+from blackstart.runtime.directories import user_state_directory
+from blackstart.twin.host import describe
+from blackstart.twin.resources import OVERHEAD_MIB, Resources, available_mib
+from blackstart.twin.trial import Trial
+from blackstart.verification.request import Twins
+
+REPORT_S = 2.0
+Report = Callable[[Status], None]
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """The twin of one host.
+
+    Attributes:
+        command: The client's ``verify`` command, for remedies.
+        records: The directory in which the client stores screenshots.
+        memory_mib: The memory that Dask reserves for it; ``None`` for all that is available.
+    """
+
+    name: str
+    inventory: Inventory
+    options: TwinOptions
+    command: str
+    records: Path
+    memory_mib: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Booted:
+    """The result of a job, its last status, and its screenshots by the client's path."""
+
+    twins: Twins
+    status: Status
+    screenshots: Mapping[Path, bytes]
+
+
+def measure(job: Job, _report: Report) -> int:
+    """Return the MiB that the twin should have, including QEMU's own."""
+    with closing(SshRunner(ssh_targets(job.inventory))) as runner:
+        return Resources(sys.maxsize).memory_for(describe(runner, job.name)) + OVERHEAD_MIB
+
+
+def boot(job: Job, report: Report) -> Booted:
+    """Run the trial, and report its status regularly."""
+    targets = ssh_targets(job.inventory)
+    records = user_state_directory() / "twin" / job.inventory.site
+    settings = replace(
+        new_settings(job.options, job.inventory, records, print),
+        resources=Resources(min(job.memory_mib or sys.maxsize, available_mib())),
+    )
+    with closing(SshRunner(targets)) as runner:
+        trial = trial_factory(job.options, print)(job.name, targets[job.name], runner, settings)
+        threads = TrialThreads([trial])
+        while not threads.wait(REPORT_S):
+            report(Status.of(trial))
+    screenshots = _take_screenshots(trial, job.records)
+    return Booted(result_of([trial], job.options, job.command), Status.of(trial), screenshots)
+
+
+def _take_screenshots(trial: Trial, destination: Path) -> dict[Path, bytes]:
+    """Remove a trial's screenshots from this computer, and make it name the client's files."""
+    prefix, taken = f"screenshot: {trial.settings.records}/", {}
+
+    def take(name: str) -> Path:
+        if destination / name not in taken:
+            file = trial.settings.records / name
+            taken[destination / name] = file.read_bytes()
+            file.unlink()
+        return destination / name
+
+    def rewrite(line: str) -> str:
+        return f"screenshot: {take(Path(line).name)}" if line.startswith(prefix) else line
+
+    trial.screenshot = take(trial.screenshot.name) if trial.screenshot else None
+    trial.losses = [replace(it, evidence=(*map(rewrite, it.evidence),)) for it in trial.losses]
+    return taken
+
+
+def main(worker: Connection) -> None:
+    """Receive a function and its job. Send each status, then the result or an error's text."""
+    function, job = worker.recv()
+
+    def exit_with_worker() -> None:
+        with suppress(EOFError, OSError):
+            worker.recv()
+        os._exit(1)
+
+    threading.Thread(target=exit_with_worker, daemon=True).start()
+    try:
+        result = function(job, worker.send)
+    except BlackstartError as error:
+        result = str(error).removeprefix(f"{job.name}: ")
+    worker.send(result)
+
+
+if __name__ == "__main__":
+    main(Connection(int(sys.argv[1])))

@@ -1,0 +1,63 @@
+"""A worker's jobs for hosts whose disk is a boot sector. Only reading the host is replaced.
+
+The test's directory is the parent of ``Job.records``. Each QEMU that starts is logged there.
+"""
+
+import json
+import os
+import shutil
+import threading
+from dataclasses import replace
+
+from blackstart.cli.twins import worker
+from blackstart.hoststate.read import StateReader
+from blackstart.twin import emulator, judge, trial
+from blackstart.twin.blame.live import LiveHost
+from blackstart.twin.blocks import BlockCache
+from blackstart.twin.loss import UNITS, Loss
+from blackstart.twin.machine import Machine
+from blackstart.twin.reader import Reader
+from tests.unit.twin import parts
+from tests.unit.twin.states import snapshot
+
+real_boot, real_measure = worker.boot, worker.measure
+MEMORY_MIB = {"small": 64, "large": 1900}
+
+
+def describe(_runner, name):
+    return parts.host(memory_mib=MEMORY_MIB[name])
+
+
+def measure(job, report):
+    worker.describe = describe
+    return real_measure(job, report)
+
+
+def boot(job, report):
+    """Boot for real. While the file ``hold`` exists, a twin stays in its first boot."""
+    directory = job.records.parent
+    image = parts.boot_sector(directory / f"{job.name}.raw", "grub rescue> ")
+
+    def open_disks(_trial, host):
+        return BlockCache(Reader(parts.LocalStreams(), [str(image)]), host.disks, 1 << 30)
+
+    def follow(self, kind, original=trial.Trial.follow):
+        record = {"host": job.name, "worker": os.getppid(), "process": os.getpid()}
+        with (directory / "started").open("a") as file:
+            print(json.dumps(record | {"qemu": self.machine.process.pid}), file=file)
+        if (directory / "hold").exists():
+            self.losses = [Loss(UNITS, "nginx", "nginx has failed")]
+            threading.Event().wait()
+        return original(self, kind)
+
+    qemu = emulator.Emulator((shutil.which("qemu-system-x86_64"),), emulator.OLDEST)
+    emulator.find = lambda *_: qemu
+    judge.DEAD_END_S = 0.5
+    StateReader.read_baseline = StateReader.read = lambda *_, **__: snapshot()
+    LiveHost.read = lambda *_: LiveHost()
+    trial.describe = describe
+    trial.Machine = lambda plan, cache: Machine(replace(plan, memory_mib=64), cache)
+    trial.Trial._sync = lambda _: None
+    trial.Trial._open_disks = open_disks
+    trial.Trial.follow = follow
+    return real_boot(job, report)

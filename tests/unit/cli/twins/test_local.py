@@ -1,0 +1,150 @@
+"""Twins boot while the checks run, and a confirmed loss is printed before the verdict."""
+
+import threading
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from blackstart.cli import verify, verify_twin
+from blackstart.cli.twins import progress, trials
+from blackstart.cli.twins.options import TwinOptions, take_twin_options
+from blackstart.errors import UsageError
+from blackstart.model.census import Census, FoundGuest, HostCensus
+from blackstart.twin.change.model import Change
+from blackstart.twin.loss import SLOW, UNITS, Loss
+from blackstart.twin.trial import Trial
+from blackstart.verification import run
+from tests.unit.twin.parts import wait_until
+from tests.unit.verification.home import scripted_home
+
+TIMEOUT_S = 60
+NGINX = Loss(UNITS, "nginx.service", "nginx.service has failed", cause="bad directive")
+
+
+@pytest.fixture
+def home(tmp_path, monkeypatch):
+    """A site whose trials run ``home.twin``, and whose checks call ``home.during_checks``."""
+
+    def run_checks(*arguments, **keywords):
+        return made.during_checks(made.run_checks(*arguments, **keywords))
+
+    with scripted_home(tmp_path) as made, monkeypatch.context() as patch:
+        made.during_checks = lambda results: results
+        patch.setattr(verify, "boot_twins", verify_twin.boot_twins)
+        patch.setattr(run, "run_checks", run_checks)
+        patch.setattr(Trial, "_run", lambda trial: made.twin(trial))  # noqa: PLW0108
+        patch.setattr(progress, "REDRAW_S", 0.01)
+        yield made
+
+
+def test_checks_run_once_while_the_twin_boots(home):
+    both, calls = threading.Barrier(2, timeout=TIMEOUT_S), []
+    home.twin = lambda _: both.wait()
+    home.during_checks = lambda results: calls.append(both.wait()) or results
+    home.disabled.add("nginx.service")
+    result = home.run("verify --twin")
+    assert (result.exit_code, len(calls)) == (1, 1)
+    assert "will not start at boot" in result.stdout
+
+
+def test_twin_waits_for_the_checks_after_a_reboot(home, monkeypatch):
+    order = []
+
+    def boot_twins(*arguments):
+        order.append("twin")
+        return home.boot_twins(*arguments)
+
+    assert home.run("verify --before reboot:nas").exit_code == 0
+    home.reboot()
+    home.during_checks = lambda results: order.append("checks") or results
+    monkeypatch.setattr(verify, "boot_twins", boot_twins)
+    home.run("verify --twin --after reboot")
+    assert order == ["checks", "twin"]
+
+
+def test_confirmed_loss_is_printed_once_while_the_twin_still_runs(home, monkeypatch):
+    printed, echo = [], progress.Progress.echo
+    monkeypatch.setattr(
+        progress.Progress, "echo", lambda self, text: (echo(self, text), printed.append(text))
+    )
+
+    def twin(trial):
+        trial.losses = [NGINX, Loss(UNITS, "cron.service", "cron.service is late", lack=SLOW)]
+        wait_until(lambda: any(it.startswith("lost") for it in printed), TIMEOUT_S)
+        trial.losses = [replace(NGINX, power_cut_only=True), trial.losses[1]]
+
+    home.twin = twin
+    result = home.run("verify --twin")
+    lost = [it for it in result.stderr.splitlines() if it.startswith("lost")]
+    assert lost == ["lost      nas: nginx.service has failed (bad directive)"]
+    assert (result.exit_code, result.stdout.split()[0]) == (1, "NO-GO")
+
+
+def test_error_of_the_checks_ends_the_command_without_waiting_for_the_twin(home):
+    release, ended = threading.Event(), threading.Event()
+
+    def fail(_results):
+        raise UsageError("checks/test_own.py cannot be loaded")
+
+    home.twin, home.during_checks = lambda _: (release.wait(TIMEOUT_S), ended.set()), fail
+    with pytest.raises(UsageError, match="cannot be loaded"):
+        verify_twin.boot_twins(
+            take_twin_options({"twin": True, "shell": 0, "twin_limit": "", "twin_cache": ""}),
+            verify.load(home.file),
+            None,
+            (),
+            "verify",
+            lambda: fail(None),
+        )
+    assert not ended.is_set()
+    release.set()
+
+
+def test_twins_of_guests_get_the_guests_that_the_checks_found(home, monkeypatch):
+    guest = FoundGuest(id=101, name="web", kind="qemu", address="192.0.2.5")
+    census = Census(hosts={"nas": HostCensus(api="proxmox", guests=(guest,))})
+    is_waiting, seen = threading.Event(), []
+
+    def checks(results):
+        assert is_waiting.wait(TIMEOUT_S)
+        return replace(results, census=census)
+
+    monkeypatch.setattr(trials, "boot_guests", lambda it: seen.extend(it.settings.inventory.guests))
+    home.twin = lambda trial: (is_waiting.set(), trial.settings.boot_guests(trial))
+    home.during_checks = checks
+    home.run("verify --twin")
+    assert seen == ["web"]
+
+
+def test_crash_of_a_twin_is_raised_after_the_checks_and_gives_no_verdict(home):
+    checked = []
+    home.twin = lambda _: 1 / 0
+    with pytest.raises(ZeroDivisionError):
+        verify_twin.boot_twins(
+            TwinOptions(False, 1, None),
+            inventory := verify.load(home.file),
+            None,
+            (),
+            "verify",
+            lambda: checked.append(True) or inventory,
+        )
+    assert checked == [True]
+
+
+@pytest.mark.parametrize(
+    ("option", "reason"),
+    [
+        ({"shell": True}, "--shell"),
+        ({"cache": Path("blocks")}, "--twin-cache"),
+        ({"change": Change(command="true")}, "a change"),
+        ({"suites": (Path("test_nas.py"),)}, "--testinfra"),
+    ],
+)
+def test_twin_that_needs_this_computer_runs_here_despite_an_engine(home, capsys, option, reason):
+    options = replace(TwinOptions(False, 1, None, engine="dask://127.0.0.1:1"), **option)
+    ran = []
+    home.twin = lambda trial: ran.append(trial.name)
+    verify_twin.boot_twins(options, verify.load(home.file), None, (), "verify")
+    assert ran == ["nas"]
+    assert f"on this computer, not on Dask workers: {reason}" in capsys.readouterr().err
