@@ -74,6 +74,8 @@ def _boot(tasks: _Tasks, jobs: Mapping[str, Job]) -> Iterator[tuple[str, Booted 
                 yield name, size
             else:
                 ready.append(replace(jobs[name], memory_mib=min(size, tasks.largest_mib() or size)))
+    # A small twin must not take the only worker that fits a large one.
+    ready.sort(key=lambda job: job.memory_mib or 0, reverse=True)
     for name, result in tasks.run(worker.boot, ready):
         tasks.finish(name, None if isinstance(result, str) else result.status)
         yield name, result
