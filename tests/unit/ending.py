@@ -4,9 +4,10 @@ import re
 
 
 class Ending(str):
-    """Equals any text that ends like this one, where ``...`` stands for anything."""
+    """Equals any text that ends like this one. ``...`` is any text, and ``^`` the start."""
 
     def __eq__(self, other):
-        return bool(re.search(".*".join(map(re.escape, self.split("..."))) + "$", other))
+        pattern = ".*".join(map(re.escape, self.removeprefix("^").split("...")))
+        return bool(re.search("^" * self.startswith("^") + f"{pattern}$", other))
 
     __hash__ = str.__hash__

@@ -96,6 +96,7 @@ def test_directory_is_lost_when_most_of_its_files_or_bytes_are_gone(row):
     case("one of two", has(2), has(2, empty=1), lost("1 of them are empty")),
     case("new empty files", has(60, empty=9), has(80, empty=29)),
     case("as many as before", has(60, empty=9), has(60, empty=9)),
+    case("as many, and others deleted", has(60, empty=9), has(50, empty=9)),
     case("fewer than before", has(60, empty=9), has(60, empty=1)),
     case("one, and others deleted", has(60), has(50, empty=1), EMPTIER),
     case("a tenth of a partial count", cut_short(100), has(100, empty=10), lost()),

@@ -1,0 +1,238 @@
+"""From two states to a host's verdict: unread parts, ``tolerate:`` entries and the table."""
+
+from datetime import date
+
+import pytest
+
+from blackstart.hoststate.assessment import EVIDENCE_LINES, assess
+from blackstart.hoststate.changes import Problem
+from blackstart.hoststate.compare import compare, without_variation
+from blackstart.hoststate.comparison import Comparison, rules_for
+from blackstart.hoststate.model import NO_SYSTEMD, UNAVAILABLE, HostState, Listener, Ports
+from blackstart.hoststate.tolerances import find_tolerance
+from blackstart.invariants.came_back import HostRecord, judge_host
+from blackstart.model.comparing import Comparing
+from blackstart.model.inventory import Tolerance
+from blackstart.model.observed import unknown_fact
+from tests.unit.ending import Ending
+from tests.unit.hoststate.states import state
+from tests.unit.hoststate.subjects.cases import boot, engines, unit, units
+from tests.unit.invariants.site import site
+
+TODAY, YESTERDAY = date(2030, 1, 2), date(2030, 1, 1)
+FAILS, LACKS = unknown_fact("test", "exit 1"), unknown_fact("test", f"{UNAVAILABLE}no Python")
+
+
+def entry(path, until=TODAY):
+    return Tolerance(path=path, reason="known", until=until)
+
+
+def problem(part, subject="", **fields):
+    return Problem(part=part, text="", subject=subject, **fields)
+
+
+FAILED_UNIT = problem("units", "a.service", after="failed")
+OF_UNIT = problem("ports", "80/tcp", owner="a.service")
+
+
+@pytest.mark.parametrize(
+    ("found", "path", "is_covered"),
+    [
+        (OF_UNIT, "hosts/nas/ports/80/tcp", True),
+        (OF_UNIT, "hosts/other/ports", False),
+        (OF_UNIT, "hosts/nas/units/a.service", True),
+        (OF_UNIT, "hosts/nas/failed_units/a.*", True),
+        (OF_UNIT, "hosts/nas/failed_units/b.*", False),
+        (OF_UNIT, "hosts/nas/failed_units/*", False),
+        (OF_UNIT, "hosts/nas/f*e", False),
+        (problem("ports", "80/tcp"), "hosts/nas/units", False),
+        (FAILED_UNIT, "hosts/nas/failed_units", True),
+        (FAILED_UNIT, "hosts/nas/system_state", False),
+        (problem("units", "a.service", looping=True), "hosts/nas/failed_units", True),
+        (problem("units", "a.service"), "hosts/nas/failed_units", False),
+        (problem("units"), "hosts/nas/system_state", True),
+        (problem("units", after="failed"), "hosts/nas/failed_units", False),
+        (problem("containers", "web"), "undeclared/nas/containers/web", True),
+        (problem("containers", "p/web"), "undeclared/nas/containers/p-web-1", True),
+        (problem("containers", "p/web"), "compose/p/containers/web", True),
+        (problem("mounts", "/srv"), "undeclared/nas/mounts//srv", True),
+        (problem("routes", "/srv"), "undeclared/nas/mounts", False),
+    ],
+)
+def test_tolerate_entry_covers_a_problem_under_its_own_its_owners_and_its_former_paths(
+    found, path, is_covered
+):
+    assert (find_tolerance("nas", found, [entry(path)], TODAY) is not None) is is_covered
+
+
+def test_valid_tolerate_entry_is_preferred_to_an_expired_one():
+    entries = [entry("hosts/nas", YESTERDAY), entry("hosts/nas")]
+    assert find_tolerance("nas", OF_UNIT, entries, TODAY) is entries[1]
+
+
+PORTS = Ports(listeners={f"{it}/tcp": Listener(program="a", unit="a.service") for it in (80, 81)})
+WELL = state(**units({"a.service": unit()}), ports=PORTS, sysctls={"vm/a": "1"})
+BROKEN = state(
+    **units({"a.service": unit("failed")}), ports=Ports(listeners={}), sysctls={"vm/a": "2"}
+)
+
+
+def assessed(before=WELL, after=BROKEN, *tolerate):
+    return assess("nas", before, after, tolerate=tolerate, today=TODAY)
+
+
+def test_table_lists_losses_consequences_warnings_and_tolerated_problems():
+    rows = assessed(WELL, BROKEN, entry("hosts/nas/ports/81")).table.rows
+    assert [(it.result, it.path, it.before, it.after) for it in rows] == [
+        ("lost", "hosts/nas/units/a.service", "running", "failed"),
+        ("consequence", "hosts/nas/ports/80/tcp", "listens", "absent"),
+        ("warning", "hosts/nas/sysctls/vm.a", "1", "2"),
+        ("tolerated", "hosts/nas/ports/81/tcp", "listens", "absent"),
+    ]
+
+
+def test_loss_names_its_first_consequence_an_expired_entry_and_the_end_of_its_log():
+    result = assessed(WELL, BROKEN, entry("hosts/nas", YESTERDAY))
+    log = [str(it) for it in range(EVIDENCE_LINES + 3)]
+    (loss,) = result.with_logs({"a.service": log}).losses
+    assert loss.reason == Ending("80/tcp...and 1 more (tolerated until 2030-01-01)")
+    assert loss.evidence[2:-1] == tuple(f"log: {it}" for it in log[3:])
+
+
+def test_tolerated_unit_does_not_cover_another_unit_that_requires_it():
+    both = {"a.service": unit(), "b.service": unit(requires=("a.service",))}
+    result = assessed(state(**units(both)), state(**units()), entry("hosts/nas/units/a.service"))
+    assert [it.problem.subject for it in result.losses] == ["b.service"]
+
+
+def test_tolerate_entry_hides_warnings_and_unread_parts_too():
+    result = assessed(WELL, BROKEN.model_copy(update={"ports": FAILS}), entry("hosts/nas"))
+    assert (result.losses, result.warnings, result.unread) == ((), (), ())
+
+
+@pytest.mark.parametrize(
+    ("before", "parts"),
+    [
+        ({"ports": FAILS, "edited": FAILS}, ["ports"]),
+        ({"units": FAILS, "containers": FAILS}, ["units", "containers"]),
+        ({"units": unknown_fact("test", NO_SYSTEMD), "containers": FAILS}, []),
+    ],
+)
+def test_unread_part_counts_unless_it_only_explains_or_needs_systemd(before, parts):
+    assert [it.part for it in assessed(HostState(**before), HostState(**before)).unread] == parts
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "text", "final"),
+    [
+        (HostState(ports=FAILS), WELL, "read before: exit 1", True),
+        (WELL, HostState(ports=LACKS), "read now: no Python", False),
+        (
+            HostState(failures={"the port 80": "x"}),
+            HostState(),
+            "80 could not be read before: x",
+            True,
+        ),
+        (HostState(), HostState(failures={"the port 80": "x"}), "read now: x", False),
+    ],
+)
+def test_unread_part_is_final_only_if_the_earlier_read_failed(before, after, text, final):
+    (found,) = compare(before, after).unread
+    assert (found.text, found.final) == (Ending(text), final)
+    assert found.subject == ("80" if found.part == "unread" else "")
+
+
+def test_unavailable_parts_are_grouped_by_their_reason():
+    before = HostState(answers=LACKS, gaps={"a": "no Python"}, varying=("ports/1", "a/b#page"))
+    assert compare(before, before).uncompared == ("a, answers: no Python", Ending("ports/1: ..."))
+
+
+def test_only_a_fluctuating_part_that_improved_between_two_reads_is_marked_as_varying():
+    assert without_variation(BROKEN, WELL).varying == (
+        "ports/80/tcp",
+        "ports/81/tcp",
+        "sysctls/vm.a",
+    )
+
+
+@pytest.mark.parametrize(
+    ("result", "options", "text"),
+    [
+        (assessed(WELL, WELL), {}, "came back"),
+        (assessed(WELL, WELL), {"exclude_ports": [9]}, "without 9 (excluded in `compare:`)"),
+        (assessed(HostState(answers=LACKS)), {}, "were not compared (not available: no Python)"),
+        (assessed(state(answers={})), {}, "came back"),
+        (assessed(WELL, BROKEN, entry("hosts/nas")), {}, "except 3 tolerated"),
+    ],
+)
+def test_pass_states_its_limits(result, options, text):
+    assert result.describe_pass(Comparing(**options)) == Ending(text)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "rebooted"),
+    [
+        (boot("a") | units(), boot("a") | units(), False),
+        (boot("a"), boot("b"), True),
+        (units(started="1"), units(started="2"), True),
+        (boot("a") | units(), {}, False),
+        ({}, boot("a") | units(), False),
+    ],
+)
+def test_reboot_is_recognised_by_the_boot_id_or_the_start_of_systemd(before, after, rebooted):
+    assert Comparison(state(**before), state(**after)).rebooted is rebooted
+
+
+@pytest.mark.parametrize(
+    ("owner", "command"),
+    [
+        ("container both", "podman logs --tail 50 new"),
+        ("container gone", "docker logs --tail 50 old"),
+        ("container other", "docker logs --tail 50 other"),
+        ("a.service", "journalctl -b -n 50 -u a.service"),
+        ("session-1.scope", "ss -lntup"),
+    ],
+)
+def test_log_command_uses_the_latest_known_name_of_the_owner(owner, command):
+    before = state(**engines(both={"name": "old"}, gone={"name": "old"}))
+    after = state(**engines(both={"name": "new", "engine": "podman"}))
+    assert Comparison(before, after).log_command(owner) == command
+
+
+@pytest.mark.parametrize(("host", "omit"), [("a1", {"guests"}), ("nas", set()), ("box", set())])
+def test_guests_are_left_to_the_api_of_a_hypervisor_that_has_one(host, omit):
+    assert rules_for(site(), host).omit == omit
+
+
+STARTING = state(**units({"a.service": unit("activating")}))
+UNREAD = HostState(ports=FAILS, sysctls=FAILS)
+EDITED = state(edited=tuple(f"/etc/firewalld/{it}" for it in "abcde"))
+
+
+@pytest.mark.parametrize(
+    ("record", "twin", "expected"),
+    [
+        (HostRecord(WELL, BROKEN), False, [("fail", "; on nas: systemctl status -- a.service")]),
+        (HostRecord(WELL, BROKEN), True, [("fail", "")]),
+        (HostRecord(WELL, STARTING), False, [("fail", "still activating")]),
+        (HostRecord(WELL, STARTING), True, [("unproven", "still activating")]),
+        (HostRecord(WELL, UNREAD), False, [("unproven", "ports could not be read now: exit 1")]),
+        (HostRecord(None, WELL, "nas: x"), False, [("unproven", "before the fault: x")]),
+        (HostRecord(None, is_optional=True), False, []),
+        (HostRecord(WELL, error="x", is_optional=True), False, [("fail", "now fails: x")]),
+        (HostRecord(WELL, error="x"), True, [("unproven", "now fails: x")]),
+        (HostRecord(WELL), False, [("unproven", "the drill ended first")]),
+        (
+            HostRecord(EDITED, error="x", lockout_risks="1234"),
+            False,
+            [("fail", "x; 1; 2; 3; edited...firewalld/d and 1 more")],
+        ),
+    ],
+)
+def test_host_fails_only_for_a_loss_that_was_observed_on_the_real_site(record, twin, expected):
+    found, _ = judge_host(site(), "nas", record, TODAY, twin=twin)
+    assert [(it.verdict, it.reason) for it in found] == [(a, Ending(b)) for a, b in expected]
+
+
+def test_host_is_judged_as_a_real_one_by_default():
+    assert judge_host(site(), "nas", HostRecord(WELL, STARTING), TODAY)[0][0].verdict == "fail"

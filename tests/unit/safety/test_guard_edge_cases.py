@@ -1,0 +1,453 @@
+"""Each guard at its limits, and with each fact that it needs missing."""
+
+from contextlib import closing
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from ipaddress import ip_address
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.drivers.base import CommandResult
+from blackstart.faults.base import ONLY_BY_NAME
+from blackstart.faults.outlets import SWITCHES
+from blackstart.model.circumstances import (
+    Capacity,
+    Managed,
+    Memory,
+    NewestFile,
+    Route,
+    StorageHealth,
+)
+from blackstart.model.facts import Mount
+from blackstart.model.inventory import Consent
+from blackstart.model.reasons import Reason
+from blackstart.safety.guard import NOT_FOR_TWINS, ON_TWINS, guard_names, run_guards
+from blackstart.safety.guards.base import IN_MEMORY, Answer, AsksOwner, Pass
+from blackstart.safety.guards.cluster import check_quorum_after_loss
+from blackstart.safety.guards.consent import TOLERATED_S, clock_is_behind
+from blackstart.safety.guards.etc_pve import CLOCKS_APART_S
+from blackstart.safety.guards.practised import count_watched_passes
+from blackstart.safety.guards.switches import is_switch_proven
+from blackstart.safety.journal import Journal
+from blackstart.safety.open_faults import PLANNED
+from blackstart.simulation.snapshot import DAY_S, GIB, observed, unavailable
+from tests.simulation.inventories import small_site
+from tests.unit.ending import Ending
+from tests.unit.guarding import answer, at, cluster, drifted, managing, planned, request_for, under
+from tests.unit.safety.test_guard_path import HERE, machine
+
+UNREAD = unavailable("no answer")
+
+
+@pytest.fixture(scope="module")
+def power_cut(tmp_path_factory):
+    """A power cut of a1, which runs the guests dns1 and box."""
+    return request_for(tmp_path_factory.mktemp("drills"))
+
+
+def changed(record, path, value):
+    """Return a copy with another value at a dotted path; ``...`` deletes a dictionary's key."""
+    name, _, rest = path.partition(".")
+    is_dict = isinstance(record, dict)
+    if rest:
+        value = changed(record[name] if is_dict else getattr(record, name), rest, value)
+    if is_dict:
+        return {key: it for key, it in (record | {name: value}).items() if it is not ...}
+    if hasattr(record, "model_copy"):
+        return record.model_copy(update={name: value})
+    return replace(record, **{name: value})
+
+
+def result_of(guard, request, changes):
+    for path, value in changes.items():
+        if callable(value):
+            request = value(request)
+        else:
+            request = changed(request, path.replace("inventory.", "site.inventory.", 1), value)
+    found = answer(guard, request)
+    return f"passed: {found.because}" if found.refusal is None else f"refused: {found.refusal}"
+
+
+def passes(because=""):
+    return Ending(f"^passed...{because}...")
+
+
+def refuses(text):
+    return Ending(f"^refused...{text}...")
+
+
+def consent(days):
+    def change(request):
+        today = datetime.fromtimestamp(request.site.clock.wall(), UTC).date()
+        given = Consent(until=today + timedelta(days=days))
+        return changed(request, "site.inventory.nodes.a1.may_break.power-cut", given)
+
+    return {"": change}
+
+
+def backup(age_s):
+    found = observed(NewestFile(path="a", age_s=age_s))
+    return {
+        "inventory.backups.etc_pve.max_age": 2 * DAY_S,
+        "": lambda it: under(it, backup=found),
+    }
+
+
+def window(left_s):
+    opening = datetime.min.time()
+    declared = {"days": ["mon"], "opens": opening, "closes": opening, "timezone": "UTC"}
+    return {"inventory.window": SimpleNamespace(**declared, open_for_s=lambda _: left_s)}
+
+
+BY_NAME = {"plan.parameters": {ONLY_BY_NAME: "it is slow"}, "terms.scenario": "test_a[b]"}
+BLOCKED = {"": lambda it: changed(it, "terms.blockers", lambda _: ["first", "second"])}
+UPS_DRILL = {"plan.fault": "ups-shutdown"}
+
+
+def cold_start(a1, a2, **more):
+    parameters = {"unwitnessed": {}, "back_on_by": {"a1": a1, "a2": a2}} | more
+    down = {"plan.nodes_down": ("a1", "a2"), "plan.parameters": parameters}
+    return {"plan.fault": "cold-start", **down}
+
+
+@pytest.mark.parametrize(
+    ("guard", "changes", "expected"),
+    [
+        ("armed", {"terms.armed": None, "terms.plan_only": True}, passes("add --arm lab")),
+        ("armed", {"terms.armed": "other", "terms.plan_only": True}, refuses("names 'other'")),
+        ("armed", {"terms.armed": None}, refuses("is not armed")),
+        ("consent", consent(0), passes()),
+        ("consent", consent(-1), refuses("expired")),
+        ("consent", {"plan.consents": ("a1", "box")}, refuses("box has not opted in")),
+        ("consent", BY_NAME, passes()),
+        ("consent", {"terms.named": False}, passes()),
+        ("consent", BY_NAME | {"terms.named": False}, Ending("it is slow...: -k test_a")),
+        ("window", window(300), passes("open for another 5m00s")),
+        ("window", window(299), refuses("closes in 4m59s")),
+        ("blockers", {"terms.refuse_blockers": True}, passes()),
+        ("blockers", BLOCKED, passes("only a warning")),
+        ("blockers", BLOCKED | {"terms.refuse_blockers": True}, refuses("first; fix")),
+        ("etc-pve-backup", backup(2 * DAY_S), passes()),
+        ("etc-pve-backup", backup(3 * DAY_S), refuses("3.0 days old (limit: 2.0)")),
+        ("etc-pve-backup", backup(-CLOCKS_APART_S), passes("is 0.0s old")),
+        ("etc-pve-backup", backup(-CLOCKS_APART_S - 1), refuses("in the future")),
+        ("witness", UPS_DRILL, refuses("a1 might stay off")),
+        ("witness", UPS_DRILL | {"terms.attended": True}, passes("can switch on a1")),
+        ("witness", UPS_DRILL | {"inventory.rack": "pve"}, passes("practice machine")),
+        ("witness", cold_start("timer", "timer"), passes("own timer")),
+        ("witness", cold_start("timer", "command"), refuses(": a2 cannot be switched on")),
+        ("witness", cold_start("timer", "command") | {"terms.attended": True}, passes("on a2")),
+        ("witness", cold_start("timer", "timer", unwitnessed={"a1": "no way"}), "refused: no way"),
+        (
+            "witness",
+            cold_start("timer", "timer", unwitnessed={"a1": "no way"}, **{SWITCHES: {"a2": "x"}}),
+            "refused: no way",
+        ),
+    ],
+)
+def test_permission_guard_refuses_just_beyond_what_the_owner_allowed(
+    power_cut, guard, changes, expected
+):
+    assert result_of(guard, power_cut, changes) == expected
+
+
+def high_availability(*sids, free=None, guests=None, **fields):
+    nodes = {name: Capacity(total=gib * GIB, used=0) for name, gib in (free or {}).items()}
+    sizes = {sid: gib * GIB for sid, gib in (guests or {}).items()}
+    told = {"memory": observed(Memory(nodes=nodes, guests=sizes))}
+    return {"": lambda it: cluster(it, high_availability=managing(*sids, **fields), **told)}
+
+
+def failover(free, **guests):
+    return high_availability(*guests, free=free, guests=guests)
+
+
+STOPPED = (
+    Managed(sid="a", node="a1", state="stopped"),
+    Managed(sid="b", node="a2", state="started"),
+)
+
+
+@pytest.mark.parametrize(
+    ("guard", "changes", "expected"),
+    [
+        ("quorum", {"facts.cluster": None}, refuses("whether the cluster has quorum")),
+        ("quorum", {"facts.cluster.quorate": UNREAD}, refuses("has quorum (...no answer)")),
+        ("quorum", {"facts.cluster.online": UNREAD}, refuses("has quorum (...no answer)")),
+        ("quorum", {"facts.cluster.quorate": observed(False)}, refuses("no quorum now")),
+        ("quorum", {"facts.cluster.online": observed(("a1",))}, "refused: a2 is already offline"),
+        ("quorum", {"facts.cluster.votes": UNREAD}, refuses("the cluster's votes")),
+        ("quorum", {"facts.cluster.quorum": UNREAD}, refuses("the cluster's votes")),
+        ("quorum", {"facts.cluster.votes": observed(1)}, passes("no other voting node")),
+        ("quorum", {"facts.cluster.votes": observed(2)}, refuses("1 votes would remain")),
+        ("quorum", {"facts.cluster.votes": observed(4)}, passes("3 votes remain")),
+        ("survivor-memory", failover({"a2": 4}, a=4), passes()),
+        ("survivor-memory", failover({"a2": 4, "a3": 2}, a=2, b=4), passes()),
+        ("survivor-memory", failover({"a1": 9}, a=1), refuses("no node remains")),
+        ("survivor-memory", high_availability(managed=STOPPED), passes("no guest fails over")),
+        ("survivor-memory", failover({}, a=1) | cold_start("", ""), passes("no node is left")),
+    ],
+)
+def test_cluster_guard_refuses_when_votes_or_memory_are_short_or_unknown(
+    power_cut, guard, changes, expected
+):
+    assert result_of(guard, power_cut, changes) == expected
+
+
+def test_votes_of_an_unread_cluster_are_never_enough(power_cut):
+    assert check_quorum_after_loss(changed(power_cut, "facts.cluster", None)) == Ending("votes")
+
+
+SHARE = {"host": "box", "path": "/mnt", "server": "a2", "export": "/a"}
+MOUNTS = small_site(mounts={"m": SHARE}).mounts
+
+
+def mounted(*answers):
+    found = (Mount(source="a2:/a", target="/mnt", fstype="nfs4", answers=it) for it in answers)
+    return {"inventory.mounts": MOUNTS, "facts.mounts": {"m": observed(tuple(found))}}
+
+
+def maas(administrator):
+    return {"facts.maas": SimpleNamespace(administrator=administrator, racks=UNREAD)}
+
+
+def never_down(*members):
+    groups = {"g": {"any_of": members}}
+    return {
+        "inventory.mounts": MOUNTS,
+        "inventory.never_down": small_site(mounts={"m": SHARE}, never_down=groups).never_down,
+    }
+
+
+def only_down(*names):
+    return {"plan.nodes_down": (), "plan.blast_radius": names}
+
+
+BOX_STOPPED = {"facts.guests.box.status": observed("stopped")}
+LEFT = {"site.deadmen": SimpleNamespace(traces=lambda host: ("old",) * (host == "box"))}
+
+
+@pytest.mark.parametrize(
+    ("guard", "changes", "expected"),
+    [
+        ("healthy", {"facts.hosts.a2": ...}, Ending("healthy: a2 was not inspected")),
+        ("healthy", mounted(True), passes()),
+        ("healthy", mounted(), refuses("is not mounted")),
+        ("healthy", mounted(True, False), refuses("does not respond")),
+        ("healthy", mounted() | {"facts.mounts": {}}, refuses("read (no data)")),
+        ("healthy", mounted() | {"facts.mounts": {"m": UNREAD}}, refuses("read (no answer)")),
+        ("healthy", maas(observed(True)), passes()),
+        ("healthy", maas(UNREAD), refuses("the API of MAAS could not be read")),
+        ("healthy", maas(UNREAD) | {"site.twin": True}, passes()),
+        ("healthy", BOX_STOPPED | {"inventory.guests.box.running": False}, passes()),
+        (
+            "healthy",
+            BOX_STOPPED | {"inventory.guests.dns1.running": False},
+            Ending("box is stopped; ...(qm start 102 on a1...every healthy guest"),
+        ),
+        ("healthy", {"facts.guests.box": ...}, Ending("(no data)...(qm terminal...healthy guest")),
+        ("healthy", {"facts.guests.box.status": UNREAD}, refuses("read (no answer)...terminal")),
+        ("healthy", {"facts.guests.box.booted": UNREAD}, Ending("(no answer)...healthy guest")),
+        ("healthy", {"facts.guests.box.booted": observed(False)}, refuses("healthy guest...agent")),
+        ("guest-locks", {"facts.guests.box": ...}, refuses("box is locked (no data)")),
+        ("guest-locks", {"facts.guests.box.config": UNREAD}, refuses("is locked (no answer)")),
+        ("guest-identity", {"facts.guests.box": ...}, passes("2 checked")),
+        ("guest-identity", {"facts.guests.box": ..., "plan.target": "box"}, refuses("(no data)")),
+        ("leftovers", LEFT, Ending("^passed...timer on a1")),
+        ("leftovers", LEFT | {"plan.undo_host": "box"}, refuses("on box: old; ...recover")),
+        ("leftovers", LEFT | {"plan.undo_host": "box", "site.twin": True}, refuses("twin of box")),
+        ("drift", {"": lambda it: drifted(it, CommandResult(0, "", ""))}, passes("on a2")),
+        ("never-down", never_down("mount/m") | only_down("a2"), refuses("every member")),
+        ("never-down", never_down("mount/m") | only_down("box"), refuses("every member")),
+        ("never-down", never_down("mount/m") | only_down("k1"), passes("1 declared")),
+        ("never-down", never_down("dns/dns2") | only_down("dns/dns2"), refuses("every member")),
+        (
+            "storage",
+            {
+                "": lambda it: under(
+                    it, arrays={"a1": observed(StorageHealth(damage=(), seen=("md0",)))}
+                )
+            },
+            passes("a1: md0"),
+        ),
+    ],
+)
+def test_site_guard_refuses_when_something_is_unhealthy_or_unread(
+    power_cut, guard, changes, expected
+):
+    assert result_of(guard, power_cut, changes) == expected
+
+
+def fixed(name, result):
+    return SimpleNamespace(name=name, refuse=lambda _: result)
+
+
+def test_twin_drill_skips_the_guards_of_the_real_site_and_marks_its_refusals(power_cut):
+    on_twins = at(power_cut, twin=True)
+    assert {it.guard for it in run_guards(on_twins)} == {*guard_names()} - NOT_FOR_TWINS
+    found = run_guards(on_twins, [fixed("healthy", "no"), fixed("drift", None)])
+    assert [it.refusal for it in found] == [f"no{ON_TWINS}", None]
+
+
+@pytest.mark.parametrize(
+    ("name", "result", "simulated", "waived"),
+    [
+        ("armed", "no", True, IN_MEMORY),
+        ("witness", AsksOwner("no"), True, IN_MEMORY),
+        ("armed", "no", False, None),
+        ("armed", Pass("yes"), True, None),
+        ("healthy", "no", True, None),
+    ],
+)
+def test_simulated_drill_ignores_only_refusals_that_ask_for_permission(
+    power_cut, name, result, simulated, waived
+):
+    (found,) = run_guards(at(power_cut, simulated=simulated), [fixed(name, result)])
+    assert found.waived == waived
+
+
+@pytest.mark.parametrize(
+    ("waived", "text"),
+    [(None, "no"), ("known", "no (waived: known)"), (IN_MEMORY, Ending("a simulated drill)"))],
+)
+def test_refusal_is_shown_with_its_waiver(waived, text):
+    assert Answer("a", "no", waived).display_text == text
+
+
+def write_journals(drills, *journals):
+    """Write one journal for each list of steps, oldest first; ``None`` is a damaged one."""
+    clock = SimpleNamespace(wall=lambda: 10 * DAY_S, monotonic=lambda: 0)
+    for number, steps in enumerate(journals):
+        with closing(Journal(drills / str(number), clock)) as journal:
+            for step, data in steps or ():
+                journal.write(step, **data)
+        if steps is None:
+            journal.path.write_text("damaged\n")
+
+
+def drill(
+    *more, site="lab", verdict="pass", fault="power-cut", switches=(("a1", "plug"),), **begin
+):
+    plan = {"fault": fault, "parameters": {SWITCHES: dict(switches)}}
+    start = ("drill.begin", {"site": site, "scenario": "test", **begin})
+    return [start, (PLANNED, {"plan": plan}), *more, ("drill.end", {"verdict": verdict})]
+
+
+@pytest.mark.parametrize(
+    ("behind_s", "is_refused"), [(TOLERATED_S, False), (TOLERATED_S + 1, True)]
+)
+def test_clock_may_be_behind_the_newest_journal_by_one_day(tmp_path, behind_s, is_refused):
+    write_journals(tmp_path, drill(), None)
+    assert bool(clock_is_behind(tmp_path, 10 * DAY_S - behind_s)) is is_refused
+
+
+@pytest.mark.parametrize(
+    ("journals", "count"),
+    [
+        ([drill()] * 4, 3),
+        ([drill(), None, drill()[:1], drill(verdict="fail"), drill()], 2),
+        ([drill(site="other"), drill(scenario="other"), drill(unattended=True)], 0),
+        ([drill(("drill.end", {"verdict": "fail"}))], 1),
+    ],
+)
+def test_only_watched_passes_of_the_same_scenario_count_as_practice(tmp_path, journals, count):
+    write_journals(tmp_path, *journals)
+    assert count_watched_passes(tmp_path, "lab", "test") == count
+
+
+OTHER_PLUG = [("a1", "other")]
+FOLLOW_UP = (PLANNED, {"plan": {"fault": "reboot"}})
+
+
+@pytest.mark.parametrize(
+    ("journals", "is_proven"),
+    [
+        ([drill(), None, drill(site="other", switches=OTHER_PLUG), drill(switches=())], True),
+        ([drill(), drill(verdict="fail"), drill(fault="cold-start")], True),
+        ([drill(verdict="fail")], False),
+        ([drill(FOLLOW_UP)], False),
+        ([drill(), drill(switches=OTHER_PLUG)], False),
+        ([drill(), drill(("fault.inactive", {}))], False),
+        ([drill(), drill(("judgement", {"name": Reason.NOT_REVERTED}))], False),
+        ([drill(), [drill()[0], FOLLOW_UP, drill(switches=OTHER_PLUG)[1]]], False),
+    ],
+)
+def test_switch_is_proven_by_a_passed_power_cut_until_a_later_drill_casts_doubt(
+    tmp_path, journals, is_proven
+):
+    write_journals(tmp_path, *journals)
+    assert is_switch_proven(tmp_path, "lab", "a1", "plug") is is_proven
+
+
+def test_affected_nodes_include_the_node_of_the_undo_host(power_cut):
+    assert planned(power_cut, undo_host="k1").affected_nodes == ("a1", "a2")
+
+
+def route(network, gateway):
+    return Route(network=network, gateway=gateway, metric=0)
+
+
+def this_machine(*routes, **changes):
+    return {"": lambda it: under(it, **machine(routes=(*routes, *HERE.routes), **changes))}
+
+
+def switch(host, timer="command", **declared):
+    """Put a1 behind a switch at ``host``, after a2 behind one with a timer."""
+    device = SimpleNamespace(**{"hosts": (host,), "reached_through": None} | declared)
+    back_on_by = {"a2": "timer", "a1": timer}
+    return {
+        **{f"inventory.nodes.{it}.power_switch": device for it in back_on_by},
+        "plan.parameters": {SWITCHES: back_on_by, "back_on_by": back_on_by},
+    }
+
+
+def floating(*holders):
+    address = SimpleNamespace(address=ip_address("10.0.0.50"), held_by=holders)
+    return {"inventory.virtual_addresses": {"v": address}}
+
+
+def jump(*addresses):
+    return {"inventory.ssh": small_site(ssh={"jump": [{"address": it} for it in addresses]}).ssh}
+
+
+BOX, HOME = "10.0.0.102", this_machine()
+ALIAS = {"inventory.guests.box.names": ("plug.example",)}
+RECORD = {"inventory.dns.names": {"plug.example": SimpleNamespace(addresses=[ip_address(BOX)])}}
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        (this_machine(route("10.0.0.104/32", BOX)), refuses("route to k1 leads through box")),
+        (this_machine(route("10.0.0.212/32", BOX)), refuses("route to the BMC of a2")),
+        (
+            this_machine(route("10.9.0.1/32", BOX)) | jump("10.9.0.1", "10.9.0.2"),
+            refuses("jump host of a1"),
+        ),
+        (this_machine(route("10.9.0.2/32", BOX)) | jump("10.9.0.1", "10.9.0.2"), passes()),
+        (HOME | switch("10.0.0.40"), passes()),
+        (HOME | switch(BOX, "timer"), passes()),
+        (HOME | switch(BOX), refuses("switch of a1 has no timer and is reached through box,")),
+        (HOME | switch(BOX, reached_through=("k1", "dns1")), refuses("through dns1,")),
+        (HOME | switch("Box.local."), refuses("through box,")),
+        (HOME | switch("plug.example"), passes()),
+        (HOME | switch("plug.example") | ALIAS, refuses("through box,")),
+        (HOME | switch("plug.example") | RECORD, refuses("through box,")),
+        (HOME | switch("10.0.0.50") | floating("box", "dns1"), refuses("through box, dns1,")),
+        (HOME | switch("10.0.0.50") | floating("a1", "box", "dns1"), refuses("through a1, box")),
+        (HOME | switch("10.0.0.50") | floating("box", "k1"), passes()),
+        (HOME | switch("10.0.0.40") | floating("box"), passes()),
+        (this_machine(route("10.9.0.0/24", BOX)) | switch("10.9.0.1"), refuses("the gateway box")),
+        (this_machine(resolvers=[BOX]) | switch("plug"), refuses("the name server that resolves")),
+        (this_machine(resolvers=["fe80::1", "::1", "x"]) | switch("plug"), refuses("name server")),
+        (this_machine(resolvers=["169.254.0.1"]) | switch("plug"), passes()),
+        (this_machine(resolvers=["2001:db8::1"]) | switch("plug"), passes()),
+        (this_machine(resolvers=[]) | switch("localhost"), passes()),
+        (this_machine(resolvers=[]) | switch("10.0.0.40"), passes()),
+    ],
+)
+def test_drill_is_refused_when_a_host_or_untimed_switch_is_reached_through_what_goes_down(
+    power_cut, changes, expected
+):
+    assert result_of("own-path", power_cut, changes) == expected

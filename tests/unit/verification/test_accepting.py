@@ -1,0 +1,45 @@
+"""A check goes on after a failure that concerns only accepted items."""
+
+import pytest
+
+from blackstart.checking.accepting import (
+    deferring_accepted,
+    raise_unless_accepted,
+    unaccepted_or_all,
+)
+from blackstart.errors import Found
+
+
+@pytest.mark.parametrize(
+    ("failures", "raised", "reached"),
+    [(["a", "b"], "a", 2), (["a", "ac", "b"], "ac", 2), (["", "a"], "", 1), (["c", "a"], "c", 1)],
+)
+def test_failure_of_accepted_items_is_raised_only_if_no_other_follows(failures, raised, reached):
+    tested = []
+
+    def check():
+        for items in failures:
+            tested.append(items)
+            raise_unless_accepted(Found("wrong", evidence="", fix="", items=tuple(items)))
+
+    with pytest.raises(Found) as caught, deferring_accepted({"a", "b"}):
+        check()
+    assert ("".join(caught.value.items), len(tested)) == (raised, reached)
+
+
+@pytest.mark.parametrize(("items", "error"), [("", pytest.skip.Exception), ("a", Found)])
+def test_skip_does_not_hide_a_deferred_failure(items, error):
+    def check():
+        for item in items:
+            raise_unless_accepted(Found("wrong", evidence="", fix="", items=(item,)))
+        pytest.skip("nothing else to check")
+
+    with pytest.raises((pytest.skip.Exception, Found)) as caught, deferring_accepted({"a"}):
+        check()
+    assert caught.type is error
+
+
+@pytest.mark.parametrize(("wrong", "listed"), [("ab", ["b"]), ("a", ["a"])])
+def test_accepted_items_are_listed_only_if_no_other_is_wrong(wrong, listed):
+    with deferring_accepted({"a"}):
+        assert unaccepted_or_all(wrong, str) == listed
