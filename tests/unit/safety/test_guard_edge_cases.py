@@ -2,7 +2,7 @@
 
 from contextlib import closing
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from ipaddress import ip_address
 from types import SimpleNamespace
 
@@ -11,6 +11,8 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.faults.base import ONLY_BY_NAME
 from blackstart.faults.outlets import SWITCHES
+from blackstart.model.cause import Cause
+from blackstart.model.census import Census, FoundGuest, HostCensus
 from blackstart.model.circumstances import (
     Capacity,
     Managed,
@@ -19,8 +21,8 @@ from blackstart.model.circumstances import (
     Route,
     StorageHealth,
 )
-from blackstart.model.facts import Mount
-from blackstart.model.inventory import Consent
+from blackstart.model.facts import AVAILABLE, Mount
+from blackstart.model.inventory import Consent, Tolerance
 from blackstart.model.reasons import Reason
 from blackstart.safety.guard import NOT_FOR_TWINS, ON_TWINS, guard_names, run_guards
 from blackstart.safety.guards.base import IN_MEMORY, Answer, AsksOwner, Pass
@@ -38,6 +40,7 @@ from tests.unit.guarding import answer, at, cluster, drifted, managing, planned,
 from tests.unit.safety.test_guard_path import HERE, machine
 
 UNREAD = unavailable("no answer")
+BARE = {"guests": {}, "dns": None, "compose": {}, "backups": {}, "services": {}, "proxmox": None}
 
 
 @pytest.fixture(scope="module")
@@ -451,3 +454,87 @@ def test_drill_is_refused_when_a_host_or_untimed_switch_is_reached_through_what_
     power_cut, changes, expected
 ):
     assert result_of("own-path", power_cut, changes) == expected
+
+
+def undeclared(node="a1", **changes):
+    """Add the guest 900 to a node, with the facts of a healthy one except for ``changes``."""
+    guest = FoundGuest(id=900, name="extra", kind="qemu", address="10.0.0.90")
+    usual = {"config": observed({"net0": "virtio=BC:24:11:00:00:90"})}
+
+    def add(request):
+        facts = request.facts.guests["box"].model_copy(update=usual | changes)
+        return changed(request, "facts.undeclared_guests", {f"{node}/900": facts})
+
+    return {"facts.census": Census(hosts={node: HostCensus(guests=(guest,))}), "": add}
+
+
+def census_gap(host, fix=""):
+    return {"facts.census": Census(hosts={host: HostCensus(gaps=(Cause(host, "no list", fix),))})}
+
+
+def undeclared_mount(seen):
+    return {"facts.census": Census(), "facts.undeclared_mounts": {"a1": seen}}
+
+
+LOCKED = observed({"lock": "backup"})
+TOLERATED = {"inventory.tolerate": [Tolerance(path="undeclared/a1", reason="a", until=date.max)]}
+
+
+@pytest.mark.parametrize(
+    ("guard", "changes", "expected"),
+    [
+        ("healthy", undeclared(), passes()),
+        ("healthy", undeclared(status=UNREAD), refuses("guest 900 on a1 could not be read")),
+        ("healthy", undeclared(status=observed("paused")), refuses("paused...undeclared/a1/900")),
+        ("healthy", undeclared(status=observed("paused")) | TOLERATED, passes()),
+        ("healthy", undeclared(booted=observed(False)), refuses("has not booted")),
+        ("healthy", undeclared(booted=observed(False), config=UNREAD), passes()),
+        ("healthy", undeclared(booted=UNREAD), passes()),
+        ("healthy", undeclared_mount(observed({"/a": AVAILABLE})), passes()),
+        ("healthy", undeclared_mount(observed({"/a": "stale"})), refuses("/a on a1 is stale")),
+        ("healthy", undeclared_mount(UNREAD), passes()),
+        ("healthy", census_gap("a1"), Ending("^refused...no list")),
+        ("healthy", census_gap("box", "log in"), refuses("no list (log in)")),
+        ("healthy", census_gap("a2"), passes()),
+        ("guest-locks", undeclared(), passes("3 checked")),
+        ("guest-locks", undeclared(config=LOCKED), refuses("extra is locked...unlock 900")),
+        ("guest-locks", undeclared("a2", config=LOCKED), passes("2 checked")),
+        ("guest-locks", undeclared(config=LOCKED) | {"facts.census": None}, passes("2 checked")),
+        (
+            "own-path",
+            undeclared("a2") | {"x": this_machine(route("10.0.0.90/32", BOX))[""]},
+            passes(),
+        ),
+    ],
+)
+def test_guards_see_the_guests_and_mounts_that_the_inventory_omits(
+    power_cut, guard, changes, expected
+):
+    assert result_of(guard, power_cut, changes) == expected
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ({}, refuses("mounts on box could not be read")),
+        ({"inventory.guests.box.running": False}, passes("/mnt on a1")),
+        ({"inventory.guests.box.ssh": False}, passes("/mnt on a1")),
+    ],
+)
+def test_nas_without_a_login_is_judged_only_from_running_clients_with_a_login(
+    power_cut, changes, expected
+):
+    nas = small_site(nodes={"nas": {"address": "10.0.0.9", "role": "nas", "ssh": "none"}}, **BARE)
+    share = Mount(source="10.0.0.9:/a", target="/mnt", fstype="nfs4", answers=True)
+    served = {
+        "inventory.nodes.nas": nas.nodes["nas"],
+        "facts.hosts.nas": power_cut.facts.hosts["a2"],
+        "facts.hosts.a1.mounts": observed((share,)),
+        "": lambda it: under(it, mounted={"box": UNREAD}),
+    }
+    assert result_of("healthy", power_cut, served | changes) == expected
+
+
+def test_backup_command_reads_the_first_node_that_goes_down(power_cut):
+    changes = backup(3 * DAY_S) | {"plan.nodes_down": ("a1", "a2")}
+    assert result_of("etc-pve-backup", power_cut, changes) == refuses("10.0.0.11...tar -C")

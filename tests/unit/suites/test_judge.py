@@ -51,6 +51,11 @@ def test_recovery_verdict_follows_from_both_outcomes(before, after, verdicts):
     assert [(it.target, it.verdict) for it in judged] == [("test_0", it) for it in verdicts]
 
 
+def test_only_a_failure_has_the_options_that_select_its_suite_as_evidence():
+    judged = judge_recovery(run_of("passed", "passed"), run_of("passed", "failed"), ("--suite",))
+    assert [it.evidence for it in judged] == [(), ("--suite",)]
+
+
 def test_incomplete_run_is_unproven_although_its_tests_passed():
     judged = judge_recovery(run_of("passed"), run_of("passed", error="pytest crashed"))
     assert [(it.target, it.verdict) for it in judged] == [("tests", "unproven"), ("test_0", "pass")]

@@ -25,6 +25,7 @@ from blackstart.twin.loss import (
 from tests.unit.ending import Ending
 from tests.unit.twin import parts, states
 from tests.unit.twin.states import DEAD, FAILED, RUNNING, baseline, snapshot
+from tests.unit.twin.test_lacks import site
 
 USUAL = {UNITS, PORTS, CONTAINERS, NETWORK, MOUNTS, MODULES}
 WITH_CUSTOM = snapshot().model_copy(update={"custom": {"a": Observed(source="", value={})}})
@@ -112,6 +113,15 @@ def test_loss_says_whether_to_wait_and_which_fix_applies_to_the_host(before, twi
 def test_failed_unit_is_final_while_the_twin_is_still_booting():
     found, _ = baseline().compare(snapshot(state="starting", **cron(FAILED)))
     assert {it.subject: it.pending for it in found} == {"cron.service": False, "": True}
+
+
+def test_sites_of_one_server_are_separate_losses_if_the_twin_causes_only_one_of_them():
+    def sites(status):
+        remote = site(status, ["192.0.2.99:80"], "remote.lan")
+        return site(status, ["192.0.2.10:80"]) | site(status, ["127.0.0.1:80"], "b.lan") | remote
+
+    found, _ = baseline(snapshot(answers=sites(200))).compare(snapshot(answers=sites(502)))
+    assert [(it.lack is None, len(it.consequences)) for it in found] == [(True, 1), (False, 0)]
 
 
 def test_device_without_a_driver_is_no_loss_because_the_twin_has_other_devices():

@@ -229,6 +229,12 @@ def test_service_that_started_after_the_boot_budget_is_not_proven(host, age_s, l
     assert (boot.started_later, "not proven" in boot.summary) == (late, bool(late))
 
 
+def test_summary_names_three_late_services(host):
+    found = state(**units({f"{it}.service": unit(age_s=1) for it in "abcd"}, age_s=1000))
+    summary = host.observe(found, latest=snapshot(found)).memory.boot.summary
+    assert summary == Ending("c.service and 1 more (observed...")
+
+
 def current(found=WELL, age=SECOND):
     return snapshot(found, "new", age)
 

@@ -161,6 +161,7 @@ def blocked_on(name, **fields):
     case("other address", *blocked_on("eth0", on="10.0.0.1"), NEW),
     case("after Docker's", *blocked_on("eth1", docker0="10.0.0.1/24", eth1="10.1.0.1/24"), lost()),
     case("policy lost", rules(CLOSED, ALLOW_HTTP), rules(), lost("now accepts them", after="open")),
+    case("policy of an inner network", rules(drop("-i eth1"), on=INNER), rules(on=INNER), lost()),
     case("policy added", rules(ALLOW_HTTP), rules(CLOSED, ALLOW_HTTP), NEW),
     case(
         "policy lost beside an open network",

@@ -1,0 +1,200 @@
+"""Retries, pauses and errors of an undo and of its dead-man timer, with a scripted host."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.drill.rollback import REVERT_PAUSE_S, Rollback
+from blackstart.drivers.base import CommandResult
+from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
+from blackstart.faults.base import Plan, Proof
+from blackstart.faults.planned_undo import SETTLE_S, PlannedUndo, run_undo_actions, undo_host
+from blackstart.model.deadman import FIRED, DeadMan
+from blackstart.model.undo import START_BOUND_S, DropTable, Redeploy, StartGuest, StartUnit
+from blackstart.safety.deadman import DeadMen, Renewal
+from tests.unit.ending import Ending
+
+OK, FAILS = CommandResult(0, "", ""), CommandResult(1, "", "")
+UNIT, TABLE = StartUnit(unit="a.service"), DropTable(table="blackstart_a")
+IN_GUEST = Redeploy(guest="box", directory="/opt/web", services=("web",))
+DEADMAN = DeadMan("one", "a1", 12)
+
+
+def plan_of(*undo, **more):
+    return Plan("service-stop", "a1", "reversible", (), (), undo=undo, **more)
+
+
+class Site:
+    """A site, its runner and its clock. ``answer`` returns a command's result or its error."""
+
+    def __init__(self, answer=lambda *_: OK):
+        self.runner = self.clock = self
+        self.answer, self.now, self.sent, self.forgotten = answer, 0.0, [], []
+
+    def run(self, host, command, **_):
+        self.sent.append((host, command))
+        if isinstance(result := self.answer(host, command), Exception):
+            raise result
+        return result
+
+    def forget(self, host):
+        self.forgotten.append(host)
+
+    def monotonic(self):
+        return self.now
+
+    def sleep(self, seconds):
+        self.now += seconds
+
+
+@pytest.mark.parametrize(
+    ("first", "others", "error", "is_skipped"),
+    [
+        (FAILS, OK, Rejected, False),
+        (Unreachable("away"), OK, Unreachable, True),
+        (TimedOut("slow"), OK, Rejected, False),
+        (TimedOut("slow"), TimedOut("slow"), Unreachable, True),
+    ],
+)
+def test_failed_undo_action_skips_only_later_actions_of_an_unreachable_host(
+    first, others, error, is_skipped
+):
+    site = Site(lambda host, it: OK if host == "box" else first if it == UNIT.command() else others)
+    with pytest.raises(error, match=r"^a1: start-unit: "):
+        run_undo_actions(site, plan_of(), (UNIT, TABLE, IN_GUEST))
+    assert (("a1", TABLE.command()) not in site.sent) is is_skipped
+    assert site.sent[-1] == ("box", IN_GUEST.command())
+
+
+@pytest.mark.parametrize(("declared", "host"), [(None, "a1"), ("a2", "a2")])
+def test_undo_runs_on_the_target_unless_the_plan_names_another_host(declared, host):
+    assert undo_host(plan_of(undo_host=declared)) == host
+
+
+@pytest.mark.parametrize(
+    ("proof", "under_way", "waited_s", "detail"),
+    [
+        (OK, FAILS, 0, "undo confirmed: drop-nft-table, start-unit"),
+        (FAILS, FAILS, SETTLE_S, "not confirmed after ... s: start-unit"),
+        (Unreachable("away"), Unreachable("away"), SETTLE_S, "not confirmed..."),
+        (FAILS, OK, START_BOUND_S, "not confirmed..."),
+    ],
+)
+def test_undo_is_awaited_for_longer_only_while_it_is_in_progress(
+    proof, under_way, waited_s, detail
+):
+    site = Site(lambda _, it: {UNIT.proof(): proof, UNIT.under_way(): under_way}.get(it, OK))
+    found = PlannedUndo().prove_reverted(site, plan_of(TABLE, UNIT))
+    assert (found.holds, found.detail) == (proof is OK, Ending(detail))
+    assert waited_s <= site.now < waited_s + SETTLE_S
+
+
+def roll_back(failures, proofs):
+    """Return the result, the journal, the notes and the number of pauses of one rollback."""
+    site, steps, notes, failures, proofs = Site(), [], [], iter(failures), iter(proofs)
+
+    def revert(*_):
+        if error := next(failures, None):
+            raise error
+
+    def prove_reverted(*_):
+        if isinstance(holds := next(proofs), Exception):
+            raise holds
+        return Proof(holds, "seen")
+
+    journal = SimpleNamespace(
+        write=lambda step, **it: steps.append(f"{step}{it.get('attempt', '')}")
+    )
+    reverter = SimpleNamespace(revert=revert, prove_reverted=prove_reverted)
+    result = Rollback(site, journal, notes.append).revert(plan_of(), reverter)
+    names = " ".join(it.removeprefix("fault.").removeprefix("revert-") for it in steps)
+    return result, names, len(notes), site.now / REVERT_PAUSE_S
+
+
+@pytest.mark.parametrize(
+    ("failures", "proofs", "detail", "steps", "counts"),
+    [
+        ([], [True], "was reverted...", "tried1 proven closed", (1, 0)),
+        ([Rejected()] * 9, [True], "", "failed1 failed2 failed3 tried1 proven closed", (1, 2)),
+        ([Unreachable()], [True], "", "failed1 tried1 proven closed", (1, 0)),
+        ([], [KeyError(), True], "was reverted...", "tried1 tried2 proven closed", (2, 1)),
+        ([], [False] * 3, "^seen", "tried1 tried2 tried3 unproven", (3, 2)),
+    ],
+)
+def test_rollback_tries_three_times_with_a_pause_and_records_each_attempt(
+    failures, proofs, detail, steps, counts
+):
+    result, *rest = roll_back(failures, proofs)
+    assert (result.holds, result.detail) == (proofs[-1], Ending(detail))
+    assert rest == [steps, *counts]
+
+
+@pytest.mark.parametrize(
+    "result", [CommandResult(1, "armed", "full"), CommandResult(0, "", "full")]
+)
+def test_deadman_is_armed_only_if_its_script_succeeds_and_says_so(result):
+    with pytest.raises(Rejected, match="could not be armed: full"):
+        DeadMen(Site(lambda *_: result)).arm(DEADMAN, [UNIT])
+
+
+def test_deadman_needs_an_undo_action_for_its_own_host():
+    with pytest.raises(ValueError, match="at least one"):
+        DeadMen(Site()).arm(DEADMAN, [IN_GUEST])
+
+
+@pytest.mark.parametrize(
+    ("result", "error", "text"),
+    [
+        (CommandResult(FIRED, "", ""), Rejected, "has fired"),
+        (CommandResult(74, "", ""), DriverError, "renewed: exit 74"),
+        (CommandResult(74, "", "full"), DriverError, "renewed: full"),
+    ],
+)
+def test_failed_renewal_is_a_rejection_only_if_the_timer_has_fired(result, error, text):
+    with pytest.raises(DriverError, match=text) as caught:
+        DeadMen(Site(lambda *_: result)).renew(DEADMAN)
+    assert caught.type is error
+
+
+def test_failed_listing_of_deadman_files_is_not_an_empty_one():
+    with pytest.raises(Rejected, match="could not check"):
+        DeadMen(Site(lambda *_: FAILS)).traces("a1")
+
+
+def test_deadman_id_must_be_safe_in_a_path():
+    with pytest.raises(ValueError, match="not a valid id"):
+        DeadMan("../a", "a1", 12)
+
+
+@pytest.mark.parametrize(
+    ("hangs", "silent_s", "trouble"),
+    [
+        ([], 12, None),
+        ([True], 13, Ending("for 13 s because the drill hung...")),
+        ([True, False], 13, Ending("because the renewals failed...")),
+    ],
+)
+def test_deadman_counts_as_fired_once_its_lease_has_passed(hangs, silent_s, trouble):
+    site = Site()
+    site.sleep(100)
+    renewal = Renewal(DeadMen(site), DEADMAN, site, iter(hangs).__next__)
+    for _ in hangs:
+        renewal.renew()
+    site.sleep(silent_s)
+    assert (renewal.trouble() or "") == (trouble or "")
+
+
+@pytest.mark.parametrize(
+    ("project", "command", "selector"),
+    [
+        (None, "docker compose --project-directory /opt/web up --detach", "working_dir=/opt/web"),
+        ("p", "--project-name p --project-directory /opt/web up --detach web", ".project=p"),
+    ],
+)
+def test_redeploy_names_the_project_and_services_if_the_plan_has_them(project, command, selector):
+    action = IN_GUEST.model_copy(update={"project": project})
+    assert (action.command(), action.containers) == (Ending(command), Ending(selector))
+
+
+def test_guest_start_of_the_hypervisor_itself_counts_as_under_way():
+    assert "||" in StartGuest(vmid=101, tool="qm").under_way()

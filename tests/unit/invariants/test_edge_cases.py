@@ -1,0 +1,240 @@
+"""The built-in invariants at their limits, and with evidence that is only partly there."""
+
+from dataclasses import replace
+from datetime import date
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.invariants import (
+    containers_run,
+    guests_boot,
+    maas_answers,
+    nobody_killed,
+    nodes_ready,
+    nothing_else_changed,
+    others_resolve,
+    reservations_kept,
+    services_answer,
+)
+from blackstart.invariants.findings import Findings, explain_missing_targets
+from blackstart.invariants.host_facts import host_differences
+from blackstart.model.differences import NOTHING
+from blackstart.model.facts import NEIGHBOURS, Mount
+from blackstart.model.samples import FROM_CACHE, Sample
+from blackstart.model.verdict import Verdict
+from tests.unit.ending import Ending
+
+from . import test_never_down as never
+from . import test_reservations_kept as reserved
+from . import test_virtual_addresses as virtual
+from .site import BEGAN, good, lost, put, seen, series, site, with_series
+from .test_every_invariant_can_fail import maas_drill
+
+
+def first(invariant, evidence):
+    found = invariant.judge(evidence)[0]
+    return found.verdict, found.reason
+
+
+def test_exit_codes_of_the_verdicts():
+    assert {it: it.exit_code for it in Verdict} == {"pass": 0, "fail": 1, "unproven": 3}
+
+
+@pytest.mark.parametrize(("reasons", "text"), [("abc", "a; b; c"), ("abcd", "a; b; c; and 1 more")])
+def test_judgement_shows_three_reasons_and_keeps_all_as_evidence(reasons, text):
+    findings = Findings("name", "target")
+    for reason in reasons:
+        findings.failed(reason)
+    judgement = findings.judgement("fine")
+    assert (judgement.reason, judgement.evidence) == (text, tuple(reasons))
+
+
+@pytest.mark.parametrize(
+    ("invariant", "target", "reason"),
+    [
+        (nodes_ready(), "a1", "the inventory declares no k3s"),
+        (others_resolve(), "far", Ending("no DNS server other than far...")),
+        (others_resolve(), "box", ""),
+        (services_answer(), "a1", ""),
+        (guests_boot(), "a1", ""),
+        (SimpleNamespace(), "a1", ""),
+    ],
+)
+def test_built_in_invariant_without_targets_is_recognised_before_the_drill(
+    invariant, target, reason
+):
+    assert explain_missing_targets(invariant, site(), target) == reason
+
+
+def with_details(probe, detail):
+    samples = tuple(it.model_copy(update={"detail": detail(it)}) for it in probe.samples)
+    return probe.model_copy(update={"samples": samples})
+
+
+@pytest.mark.parametrize(
+    ("down", "detail", "broken", "verdict", "reason"),
+    [
+        ((BEGAN + 10, 9999), "error at {}", None, "fail", "; error at 990.0"),
+        ((BEGAN + 10, 9999), "", None, "fail", "budget is ...s"),
+        ((BEGAN + 10, 9999), "error", "no key", "unproven", "no key"),
+        ((BEGAN - 99, BEGAN + 10), "ok", None, "pass", ""),
+        ((995, 9999), "too late", None, "pass", ""),
+    ],
+)
+def test_maas_that_stays_down_fails_with_its_last_error(down, detail, broken, verdict, reason):
+    evidence = replace(maas_drill(down), ended_at=990.0)
+    probe = with_details(evidence.during[0], lambda it: detail.format(it.at))
+    probe = probe.model_copy(update={"broken": broken})
+    found = first(maas_answers(), with_series(evidence, probe, series("guest/box")))
+    assert found == (verdict, Ending(reason))
+    assert not found[1].endswith("; ")
+
+
+@pytest.mark.parametrize(
+    ("box", "far", "verdict", "reason"),
+    [
+        ((110.0, 140.0), (133.0, 150.0), "fail", "at once for 6.0s..."),
+        ((110.0, 140.0), (134.0, 150.0), "unproven", "at once for 7.0s..."),
+        ((110.0, 140.0), (136.0, 150.0), "pass", "outage: 3.0s..."),
+        ((110.0, 140.0), None, "pass", "outage: none..."),
+        ((90.0, 107.0), (90.0, 107.0), "fail", "at once for 6.0s..."),
+        ((194.0, 999.0), (194.0, 999.0), "fail", "at once for 6.0s..."),
+    ],
+)
+def test_group_fails_only_if_it_was_certainly_down_for_longer_than_its_grace(
+    box, far, verdict, reason
+):
+    found = never.judged(never.evidence(*map(series, never.MEMBERS, (box, far))))
+    assert (found.verdict, found.reason) == (verdict, Ending(reason))
+
+
+def test_gap_in_the_samples_that_continues_as_an_outage_is_one_possible_outage():
+    probe = series("guest/box", (110.0, 120.0))
+    kept = tuple(it for it in probe.samples if not 112 < it.at < 117)
+    box = probe.model_copy(update={"samples": kept, "asked": None})
+    far = series("guest/far", (105.0, 150.0))
+    assert never.judged(never.evidence(box, far)).reason == Ending("at once for 11s...")
+
+
+@pytest.mark.parametrize(
+    ("withheld_s", "cached_until", "verdict", "reason"),
+    [
+        (0, 0, "unproven", "no outage to observe"),
+        (0.5, 0, "unproven", "queried only 1 times..."),
+        (2, 0, "pass", "3 names resolved..."),
+        (90, 161, "unproven", "may or may not..."),
+        (90, 162, "fail", "could only answer ... at 161.0; ..."),
+        (20, 999, "fail", "could only answer ... at 120.0; ..."),
+    ],
+)
+def test_other_dns_server_must_resolve_every_name_without_its_cache(
+    withheld_s, cached_until, verdict, reason
+):
+    def detail(sample: Sample) -> str:
+        return f"{FROM_CACHE} at {sample.at}" * (BEGAN <= sample.at < cached_until)
+
+    evidence = with_series(good(withheld_s=withheld_s), with_details(series("dns/ns"), detail))
+    assert first(others_resolve(), evidence) == (verdict, Ending(reason))
+
+
+def host(**changes):
+    return good().before.hosts["a1"].model_copy(update={k: seen(it) for k, it in changes.items()})
+
+
+def mounts(source, target="/srv"):
+    return host(mounts=(Mount(source=source, target=target, fstype="ext4", answers=True),))
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        (host(), host(failed_units=("a",)), [("hosts/a1/failed_units/a", NOTHING, "present")]),
+        (host(), host(mounts=()), [("hosts/a1/mounts//srv", "ext4 of /dev/sda1", NOTHING)]),
+        (mounts("a"), mounts("b"), [("hosts/a1/mounts//srv", "ext4 of a", "ext4 of b")]),
+        (mounts("/dev/sda"), mounts("/dev/sdb"), []),
+        (mounts("a", "/run/a"), host(mounts=()), []),
+        (host(addresses={"lo": ("127.0.0.1",), "a": ("fd00::1",)}), host(addresses={}), []),
+        (
+            host(),
+            host(addresses={}),
+            [("hosts/a1/addresses/vmbr0/192.0.2.11", "192.0.2.11", NOTHING)],
+        ),
+    ],
+)
+def test_facts_of_a_host_without_a_state_are_compared_by_the_same_rules(before, after, expected):
+    assert [
+        (it.path, it.before, it.after) for it in host_differences("a1", before, after)
+    ] == expected
+
+
+@pytest.mark.parametrize(
+    ("boot_id", "was", "now", "verdict", "reason"),
+    [
+        ("first", 2, 2, "pass", ""),
+        ("first", 2, 3, "fail", "killed 1 processes..."),
+        ("first", 0, 0, "pass", ""),
+        ("first", 0, None, "unproven", ""),
+        ("first", None, 3, "unproven", ""),
+        ("second", 2, 2, "fail", "killed 2 processes..."),
+        ("second", 2, 0, "unproven", "before the reboot are unknown"),
+    ],
+)
+def test_oom_kills_are_counted_from_the_start_of_the_same_boot(boot_id, was, now, verdict, reason):
+    evidence = put(good(), "after", "hosts.a1.boot_id", seen(boot_id))
+    for when, count in (("before", was), ("after", now)):
+        evidence = put(
+            evidence, when, "hosts.a1.oom_kills", lost() if count is None else seen(count)
+        )
+    assert first(nobody_killed(), evidence) == (verdict, Ending(reason))
+
+
+def test_project_without_a_sentinel_passes_and_says_that_its_data_is_unchecked():
+    compose = {"shop": {"guest": "box", "directory": "/opt/shop", "services": ["web"]}}
+    evidence = put(
+        good(inventory=site(compose=compose)), "after", "compose.shop.sentinel_sha256", lost()
+    )
+    assert first(containers_run(), evidence) == ("pass", Ending("no `sentinel:` is declared..."))
+
+
+@pytest.mark.parametrize(
+    ("kept", "verdict", "reason"),
+    [(3, "pass", "address: 3"), (2, "pass", "address: 2; tolerated losses: 1"), (1, "fail", "")],
+)
+def test_tolerated_reservation_is_counted_and_hides_no_other(kept, verdict, reason):
+    entries = [
+        reserved.DYNAMIC.model_copy(
+            update={"name": it, "mac": f"52:54:00:00:00:0{it}", "addresses": (f"192.0.2.{it}",)}
+        )
+        for it in "321"
+    ]
+    path = "dhcp/a2/addresses/52:54:00:00:00:01"
+    tolerate = [{"path": path, "reason": "retired", "until": "2099-01-01"}]
+    before, after = (reserved.server((), tuple(it)) for it in (entries, entries[:kept]))
+    evidence = reserved.drill(before, after, tolerate=tolerate)
+    assert first(reservations_kept(), evidence) == (verdict, Ending(reason))
+
+
+def test_virtual_address_is_unproven_if_a_holder_is_known_only_from_its_neighbours():
+    evidence = put(virtual.moved(after=()), "after", "guests.far.interfaces", seen({}, NEIGHBOURS))
+    assert virtual.held(evidence).verdict == "unproven"
+
+
+@pytest.mark.parametrize(("compared", "verdict"), [((), "fail"), (("a1",), "pass")])
+@pytest.mark.parametrize(
+    ("fact", "value"), [("failed_units", ("a",)), ("system_state", "degraded")]
+)
+def test_host_whose_whole_state_is_compared_is_not_judged_by_its_facts_too(
+    compared, verdict, fact, value
+):
+    evidence = put(
+        good(compared_hosts=frozenset(compared)), "after", f"hosts.a1.{fact}", seen(value)
+    )
+    assert first(nothing_else_changed(date.min), evidence)[0] == verdict
+
+
+@pytest.mark.parametrize(("name", "verdict"), [("a1", "pass"), ("a2", "fail")])
+def test_new_kernel_is_left_to_the_state_comparison_only_on_a_rebooted_host(name, verdict):
+    evidence = good(compared_hosts=frozenset({name}))
+    evidence = put(evidence, "after", f"hosts.{name}.kernel", seen("6.13"))
+    assert first(nothing_else_changed(date.min), evidence)[0] == verdict

@@ -1,0 +1,297 @@
+"""How stored failures, open faults and host states return in a later run or status."""
+
+import json
+import os
+from datetime import date
+from pathlib import Path
+
+import pytest
+
+from blackstart.errors import UsageError
+from blackstart.loader.inventory import load
+from blackstart.model.act import parse_act
+from blackstart.model.finding import (
+    CAME_BACK,
+    OPEN_FAULT,
+    Breaks,
+    Severity,
+    decide,
+    deduplicate_findings,
+    expired_acceptance_findings,
+)
+from blackstart.model.inventory import Acceptance, Inventory
+from blackstart.model.verdict import Verdict
+from blackstart.model.verify_result import VerifyResult
+from blackstart.reports.findings.book import findings_file, read, update_under_lock
+from blackstart.reports.findings.deficiency import NEWLY_HIDDEN, OWNER
+from blackstart.safety.open_drills import register_open_drill
+from blackstart.safety.place import machine_directory
+from blackstart.verification import recall
+from blackstart.verification.evidence import Evidence
+from blackstart.verification.memory import (
+    GoodState,
+    HostMemory,
+    PlannedReboot,
+    memory_file,
+    named_hosts_directory,
+    read_memory,
+)
+from blackstart.verification.record import HOST_FINDINGS, SiteRecord, findings_file_of_host
+from blackstart.verification.status import read_site_status, result_file
+from tests.unit.ending import Ending
+from tests.unit.safety.test_journal_kinds import planned, write
+from tests.unit.verification.home import SITE, finding
+from tests.unit.verification.test_evidence import TWIN, day, failure, of_twin, stored
+from tests.unit.verification.test_observer import snapshot
+
+INVENTORY, DRILLS = Inventory.model_validate(SITE), Path("drills")
+
+
+@pytest.mark.parametrize(
+    ("item", "hosts", "notes"),
+    [
+        (stored("verify", NEWLY_HIDDEN), "", []),
+        (stored("verify", "check"), "", ["^last seen 2 days ago...findings close ..."]),
+        (stored("verify", "check", vanished=True), "", ["^open since 2 days ago..."]),
+        (stored("verify", CAME_BACK), "me@nas", ["^open since...--host nas"]),
+        (of_twin(), "", ["a twin...--twin --before reboot:nas...", "close ..."]),
+        (of_twin(), "me@nas", ["verify me@nas --twin", "--host nas"]),
+        (
+            stored("test_a", "b", options=("-x",)),
+            "",
+            ["a drill 2...--arm rack -k test_a -x...", ""],
+        ),
+        (stored("test_a on twins", "b"), "", ["a drill on twins...--twin -k test_a...", ""]),
+        (stored("test_upgrade[a]", "b"), "", ["rehearse --upgrade --arm rack...", ""]),
+    ],
+)
+def test_stored_failure_comes_with_the_commands_that_test_and_close_it(item, hosts, notes):
+    (found,) = recall.with_open_failures([], [item], INVENTORY, day(2), hosts)
+    assert found.notes == tuple(map(Ending, notes))
+
+
+@pytest.mark.parametrize(
+    ("check", "current", "expected"),
+    [
+        ("check", finding("check"), [("fail", True)]),
+        ("check", finding("other"), [("pass", False), ("fail", True)]),
+        ("check", failure(), [("fail", False)]),
+        ("check", failure(problem="new"), [("fail", False), ("fail", True)]),
+        ("check", finding("check", problem="wrong", not_applicable="a"), [("pass", False)]),
+        (
+            "check",
+            finding("check", Verdict.UNPROVEN, "wrong"),
+            [("unproven", False), ("fail", True)],
+        ),
+        (CAME_BACK, failure(check=CAME_BACK), [("fail", True)]),
+        (CAME_BACK, finding(CAME_BACK, Verdict.UNPROVEN), [("unproven", False), ("fail", True)]),
+    ],
+)
+def test_open_failure_replaces_a_pass_and_is_not_shown_twice(check, current, expected):
+    item = stored("verify", check, results=(failure(check=check),))
+    found = recall.with_open_failures([current], [item], INVENTORY, day(1))
+    assert [(it.verdict, bool(it.notes)) for it in found] == expected
+
+
+@pytest.mark.parametrize(
+    ("changes", "inventory", "count"),
+    [
+        ({}, "other.yaml", 1),
+        ({"ssh": {"port": 2222}}, "other.yaml", 0),
+        ({"ssh": "none"}, "other.yaml", 0),
+        ({}, "missing.yaml", 0),
+        ({}, None, 0),
+    ],
+)
+def test_open_fault_of_a_site_blocks_a_run_on_one_of_its_hosts(home, changes, inventory, count):
+    Path("other.yaml").write_text(json.dumps(SITE | changes))
+    journal = write(
+        home.path / "a", ("drill.begin", {"site": "rack", "inventory": inventory}), planned()
+    )
+    machine_directory().mkdir(parents=True, exist_ok=True)
+    register_open_drill(machine_directory(), "rack", journal, ())
+    assert [it.check for it in recall.open_faults_on_hosts(INVENTORY, DRILLS)] == [
+        OPEN_FAULT
+    ] * count
+
+
+def test_damaged_journal_makes_the_site_unproven(home):
+    write(DRILLS / "a", planned())
+    assert [it.verdict for it in recall.open_fault_findings(INVENTORY, DRILLS)] == ["unproven"]
+
+
+def store(file, *findings):
+    update_under_lock(file, lambda it: it.model_copy(update={"findings": findings}))
+
+
+def closed(item, number, by=OWNER):
+    return item.closed_at(day(number), by)
+
+
+LOSS, CHECK = stored("verify", CAME_BACK), stored("verify", "check")
+
+
+@pytest.mark.parametrize(
+    ("item", "judged_at", "is_kept"),
+    [
+        (closed(LOSS, 2), day(1), False),
+        (closed(LOSS, 2), day(2), False),
+        (closed(LOSS, 2), day(3), True),
+        (closed(LOSS, 2), None, True),
+        (closed(LOSS, 2, "verify"), day(1), True),
+        (closed(CHECK, 2), day(1), True),
+    ],
+)
+def test_state_before_a_loss_is_forgotten_once_the_owner_has_closed_the_loss(
+    home, item, judged_at, is_kept
+):
+    memory = HostMemory(good=[GoodState(snapshot=snapshot(), judged_at=judged_at)])
+    SiteRecord(INVENTORY, DRILLS).add(Evidence(day(0), []), {"nas": memory})
+    store(findings_file(DRILLS, "rack"), item)
+    assert len(SiteRecord(INVENTORY, DRILLS).read_memories()["nas"].good) == is_kept
+
+
+def test_damaged_state_of_one_host_does_not_hide_that_of_the_next(home):
+    home.declare(nodes=SITE["nodes"] | {"next": {"address": "127.0.0.9"}})
+    inventory = load(home.file)
+    memory_file(inventory, "nas").parent.mkdir(parents=True)
+    memory_file(inventory, "nas").write_text("damaged")
+    assert [*SiteRecord(inventory, DRILLS).read_memories()] == ["next"]
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "kept"), [(1, 2, "second"), (2, 1, "first"), (1, 1, "second")]
+)
+def test_state_of_the_run_that_read_the_host_later_is_kept(home, first, second, kept):
+    for name, number in (("first", first), ("second", second)):
+        plan = PlannedReboot(at=day(9), boot_id="plan") if name == "first" else None
+        memory = HostMemory(at=day(number), latest=snapshot(boot_id=name), planned=plan)
+        SiteRecord(INVENTORY, DRILLS).add(Evidence(day(0), []), {"nas": memory})
+    found = read_memory(memory_file(INVENTORY, "nas"))
+    assert (found.latest.boot_id, found.planned.boot_id) == (kept, "plan")
+
+
+def test_run_without_an_inventory_records_only_the_boots_of_each_host(home):
+    found = [
+        failure(),
+        failure(check=TWIN),
+        failure(check=CAME_BACK),
+        failure(check=TWIN, target="x"),
+    ]
+    SiteRecord(INVENTORY, DRILLS, "nas").add(Evidence(day(0), found), {})
+    book = read(findings_file_of_host("nas", ""))
+    assert [it.key[1:] for it in book.findings] == [(TWIN, "nas"), (CAME_BACK, "nas")]
+
+
+def named_file(address="127.0.0.8:22"):
+    return named_hosts_directory() / f"nas@{address}" / HOST_FINDINGS
+
+
+@pytest.mark.parametrize(
+    ("own", "named", "problem"),
+    [
+        ([], of_twin(), "named"),
+        ([], closed(of_twin(), 1), None),
+        ([], CHECK, None),
+        ([of_twin()], of_twin(), "own"),
+        ([closed(of_twin(), 1)], of_twin(), "own"),
+        ([of_twin()], closed(of_twin(), 1), "named"),
+    ],
+)
+def test_twin_failure_is_taken_from_the_record_that_saw_it_last(home, own, named, problem):
+    store(findings_file(DRILLS, "rack"), *(it.model_copy(update={"problem": "own"}) for it in own))
+    store(named_file(), named.model_copy(update={"problem": "named"}))
+    SiteRecord(INVENTORY, DRILLS).add(Evidence(day(2), []), {"nas": HostMemory()})
+    found = read(findings_file(DRILLS, "rack")).findings
+    assert [it.problem for it in found] == ([problem] if problem else [])
+
+
+def test_unwritable_record_of_a_host_is_a_warning(home):
+    named_hosts_directory().parent.mkdir(parents=True, exist_ok=True)
+    named_hosts_directory().touch()
+    record = SiteRecord(INVENTORY, DRILLS)
+    record.add(Evidence(day(0), [failure(check=TWIN)]), {"nas": HostMemory()})
+    assert record.warnings == [Ending("could not be saved: ...")]
+
+
+def test_finding_is_closed_on_the_host_of_that_name_that_was_verified_last(home):
+    for number, address in enumerate("bca"):
+        store(named_file(address), LOSS if address != "a" else CHECK)
+        os.utime(named_file(address), (number, number))
+    assert findings_file_of_host("nas", LOSS.id[:4]) == named_file("c")
+    with pytest.raises(UsageError, match="no open finding"):
+        findings_file_of_host("nas", "x")
+
+
+def save_result(*findings, **more):
+    result = VerifyResult(act=None, taken_at=day(3), decision="go", findings=findings, **more)
+    result_file("rack").parent.mkdir(parents=True, exist_ok=True)
+    result_file("rack").write_text(result.model_dump_json())
+
+
+@pytest.mark.parametrize(
+    ("last", "began_at", "item", "problems"),
+    [
+        (failure(), day(2), closed(CHECK, 1), ["wrong"]),
+        (failure(), day(2), closed(CHECK, 2), []),
+        (failure(), day(2), closed(CHECK, 4), []),
+        (failure(), None, closed(CHECK, 2), ["wrong"]),
+        (finding("check", problem="fine"), day(2), closed(CHECK, 4), ["fine"]),
+        (failure(check=OPEN_FAULT), day(2), closed(CHECK, 1), []),
+        (failure(), day(2), CHECK, ["wrong", CHECK.problem]),
+        (failure(notes=("recalled",)), day(2), CHECK, [CHECK.problem]),
+        (failure(notes=("recalled",)), day(2), closed(CHECK, 1), ["wrong"]),
+    ],
+)
+def test_status_drops_the_failures_of_the_last_run_that_the_record_has_superseded(
+    home, last, began_at, item, problems
+):
+    save_result(last, began_at=began_at)
+    store(findings_file(DRILLS, "rack"), item)
+    assert [it.problem for it in read_site_status(INVENTORY, DRILLS).findings] == problems
+
+
+@pytest.mark.parametrize("damaged", [result_file, lambda site: findings_file(DRILLS, site)])
+def test_status_is_unproven_while_a_stored_file_is_damaged(home, damaged):
+    save_result(finding("check"))
+    store(findings_file(DRILLS, "rack"))
+    damaged("rack").write_text("damaged")
+    status = read_site_status(INVENTORY, DRILLS)
+    assert (status.decide().word, len(status.errors)) == ("unproven", 1)
+
+
+def test_blockers_and_warnings_are_listed_with_the_most_urgent_first():
+    found = [
+        failure(check="a", breaks=Breaks.DATA, harms=("cold-start",)),
+        failure(check="b", severity=Severity.WARNING),
+        failure(check="c", harms=("cold-start",)),
+    ]
+    decision = decide(found, parse_act("reboot:nas", INVENTORY), INVENTORY, date.min)
+    assert [it.check for it in decision.warnings] == ["c", "b", "a"]
+
+
+OWN, EXEMPT = finding("check", own="a.py"), finding("check", not_applicable="nothing")
+
+
+@pytest.mark.parametrize(
+    ("found", "kept"),
+    [
+        ([OWN, finding("check")], [finding("check")]),
+        ([EXEMPT, OWN], [OWN]),
+        ([EXEMPT.model_copy(update={"own": "a.py"}), EXEMPT], [EXEMPT]),
+        ([finding("check"), failure(own="a.py"), failure()], [failure()]),
+        ([failure(), failure(problem="other")], [failure(), failure(problem="other")]),
+    ],
+)
+def test_duplicate_of_a_built_in_check_is_kept_only_if_it_adds_something(found, kept):
+    assert [*deduplicate_findings(found)] == kept
+
+
+@pytest.mark.parametrize(
+    ("today", "is_expired"), [(date(2030, 1, 1), False), (date(2030, 1, 2), True)]
+)
+def test_acceptance_is_valid_through_its_last_day(today, is_expired):
+    entry = Acceptance(check="check", target="nas", reason="known", until=date(2030, 1, 1))
+    inventory = INVENTORY.model_copy(update={"accept": (entry,)})
+    assert len(expired_acceptance_findings(inventory, today)) == is_expired
+    assert (failure().accepted_by([entry], today) is None) is is_expired

@@ -1,0 +1,233 @@
+"""What one run of ``verify`` reads, stores and suggests for each of its options."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from blackstart.loader.inventory import load
+from blackstart.model.act import parse_act
+from blackstart.model.finding import CAME_BACK, Severity
+from blackstart.model.inventory import NotApplicable
+from blackstart.model.verdict import Verdict
+from blackstart.reports.findings.book import findings_file, read
+from blackstart.verification import run as running
+from blackstart.verification.checks import AFTER, BEFORE, CHECKS, Target
+from blackstart.verification.memory import memory_file, read_memory
+from blackstart.verification.request import VerifyRequest
+from blackstart.verification.run import run_verify, save_result
+from blackstart.verification.status import result_file
+from tests.unit.ending import Ending
+from tests.unit.verification.home import SITE, finding
+
+DRILLS, OWN = Path("drills"), Path("own")
+FAILS = finding("extra", Verdict.FAIL, "wrong")
+REBOOT, REBOOTED = {"before": "reboot:nas"}, {"after": "reboot:nas"}
+WAITED = REBOOTED | {"waited": (finding(CAME_BACK, Verdict.FAIL, "away"),)}
+
+
+def request_of(home, named=False, checks=CHECKS[1], **options):
+    inventory = load(home.file)
+    target = Target(
+        inventory, "" if named else str(home.file), (named and home.read_named()) or None
+    )
+    text = options.get("before") or options.get("after")
+    return VerifyRequest(target, checks, DRILLS, text and parse_act(text, inventory), **options)
+
+
+def verify(home, **options):
+    return run_verify(request_of(home, **options))
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ({}, {"own_checks": None, "beside": "", "after": False, "then": "", "down": ()}),
+        ({}, {"with_twin": Ending("--twin..."), "inventory": Ending("home.yaml"), "hosts": ""}),
+        ({"named": True}, {"inventory": "", "hosts": "root@nas"}),
+        ({"checks": OWN}, {"own_checks": None, "beside": Ending("and yours...")}),
+        ({"checks": OWN, "only_own": True}, {"own_checks": Ending("own"), "beside": ""}),
+        ({"twin_arguments": ("--twin",)}, {"with_twin": ""}),
+        ({"engine": "dask"}, {"with_twin": ""}),
+        (REBOOT, {"with_twin": Ending("--before reboot:nas --twin..."), "down": ("nas",)}),
+        (REBOOT, {"then": Ending("--after reboot:nas...")}),
+        (REBOOTED, {"with_twin": "", "after": True}),
+        ({"before": "upgrade", "upgrade_stage": BEFORE}, {"then": Ending("--after upgrade...")}),
+        ({"after": "upgrade", "upgrade_stage": AFTER}, {"with_twin": Ending("--after upgrade...")}),
+        ({"tries_change": True}, {"then": Ending("apply the change...")}),
+    ],
+)
+def test_report_suggests_the_next_command_that_fits_the_options(home, options, expected):
+    report = verify(home, **options).report
+    assert {name: getattr(report, name) for name in expected} == expected
+
+
+@pytest.mark.parametrize(("act", "is_offered"), [("reboot:closed", False), ("cold-start", True)])
+def test_twin_is_offered_only_if_an_affected_host_has_a_login(home, act, is_offered):
+    home.declare(nodes=SITE["nodes"] | {"closed": {"address": "127.0.0.9", "ssh": "none"}})
+    assert bool(verify(home, before=act).report.with_twin) is is_offered
+
+
+@pytest.mark.parametrize(
+    ("options", "decision", "act"),
+    [
+        ({}, "go", None),
+        ({"only_own": True}, "unproven", None),
+        ({"tries_change": True}, "go", "change"),
+        (REBOOTED, "unproven", "reboot:nas"),
+        (WAITED, "no-go", "reboot:nas"),
+    ],
+)
+def test_only_a_complete_run_can_be_go(home, options, decision, act):
+    found = verify(home, **options).report.decision
+    assert (found.word, found.act) == (decision, act)
+
+
+def test_failure_of_own_checks_stays_no_go(home):
+    home.more = [FAILS]
+    assert verify(home, only_own=True).report.decision.word == "no-go"
+
+
+COLD_ONLY = FAILS.model_copy(update={"harms": ("cold-start",)})
+
+
+@pytest.mark.parametrize(
+    ("more", "options", "possible"),
+    [
+        ([], {}, None),
+        ([FAILS.model_copy(update={"target": "other"})], {}, None),
+        ([COLD_ONLY], {}, "reboot:nas"),
+        ([COLD_ONLY], {"before": "cold-start"}, None),
+        ([COLD_ONLY], {"only_own": True}, None),
+        ([finding("extra", Verdict.UNPROVEN, target="other")], {}, "reboot:nas"),
+        ([finding("extra", Verdict.UNPROVEN)], {}, None),
+    ],
+)
+def test_safe_reboot_is_suggested_if_only_something_else_prevents_a_go(
+    home, more, options, possible
+):
+    home.more = more
+    assert verify(home, **options).report.possible == possible
+
+
+@pytest.mark.parametrize(
+    ("options", "keeps_state", "keeps_finding"),
+    [
+        ({}, True, True),
+        ({"keeps_state": False}, False, True),
+        ({"engine": "dask"}, False, True),
+        ({"only_own": True}, False, True),
+        ({"after": "upgrade", "upgrade_stage": AFTER}, False, True),
+        ({"named": True}, False, False),
+    ],
+)
+def test_host_state_is_kept_only_by_a_plain_run(home, options, keeps_state, keeps_finding):
+    home.more = [FAILS, finding("twin_change_works", Verdict.FAIL, "only in this run")]
+    found = verify(home, **options)
+    assert memory_file(found.inventory, "nas").exists() is keeps_state
+    claims = {it.claim for it in read(findings_file(DRILLS, "rack")).findings}
+    assert claims == ({"extra"} if keeps_finding else set())
+    assert "twin_change_works" in {it.check for it in found.report.findings}
+
+
+@pytest.mark.parametrize(
+    ("options", "is_planned"),
+    [({}, False), (REBOOT, True), (REBOOT | {"is_unattended": True}, False)],
+)
+def test_only_an_announced_reboot_is_remembered_as_planned(home, options, is_planned):
+    inventory = verify(home, **options).inventory
+    assert bool(read_memory(memory_file(inventory, "nas")).planned) is is_planned
+
+
+@pytest.mark.parametrize(
+    ("options", "awaited", "is_forecast"),
+    [(REBOOT, (), True), (REBOOTED, ("nas",), False), (WAITED, (), False)],
+)
+def test_rebooted_host_is_awaited_unless_the_wait_has_failed_already(
+    home, monkeypatch, options, awaited, is_forecast
+):
+    calls = []
+
+    def run_checks(*arguments, **keywords):
+        calls.append((keywords["observe"].awaited, keywords["act"] is not None))
+        return home.run_checks(*arguments, **keywords)
+
+    monkeypatch.setattr(running, "run_checks", run_checks)
+    assert ("outage" in verify(home, **options).document) is is_forecast
+    assert calls == [(awaited, is_forecast)]
+
+
+@pytest.mark.parametrize(
+    ("broken", "options", "is_shown"),
+    [
+        (set(), {}, False),
+        (set(), REBOOTED, True),
+        (set(), WAITED, False),
+        ({"nginx.service"}, REBOOTED, False),
+    ],
+)
+def test_judged_reboot_is_shown_again_only_to_a_run_that_asks_about_a_good_one(
+    home, broken, options, is_shown
+):
+    verify(home)
+    home.broken = broken
+    home.reboot()
+    assert len(verify(home).report.reboots) == 1
+    assert len(verify(home, **options).report.reboots) == is_shown
+
+
+@pytest.mark.parametrize(
+    ("options", "keys"),
+    [
+        ({}, {"inventory"}),
+        ({"named": True}, {"hosts"}),
+        ({"before": "upgrade", "upgrade_stage": BEFORE}, {"inventory", "upgrade"}),
+    ],
+)
+def test_document_names_its_site_and_has_an_upgrade_only_if_one_was_asked_about(
+    home, options, keys
+):
+    assert {"inventory", "hosts", "upgrade", "due"} & verify(
+        home, **options
+    ).document.keys() == keys
+
+
+@pytest.mark.parametrize(
+    ("options", "stored"),
+    [
+        ({}, {}),
+        ({"only_own": True}, {"only_own": True}),
+        ({"tries_change": True}, {"of_change": True}),
+    ],
+)
+def test_partial_or_changed_result_does_not_replace_that_of_the_site(
+    home, monkeypatch, options, stored
+):
+    monkeypatch.setattr(running, "log_verification", lambda *_: "logged")
+    request = request_of(home, **options)
+    assert save_result(request, run_verify(request)) == ("" if options else "logged")
+    assert result_file("rack", **stored).exists()
+    assert result_file("rack").exists() is not bool(options)
+    assert result_file("rack", only_own=True) != result_file("rack", of_change=True)
+
+
+@pytest.mark.parametrize(
+    ("check", "more", "options", "is_needless"),
+    [
+        ("other", [], {}, True),
+        ("other", [], {"only_own": True}, False),
+        ("twin_boots", [finding("twin_boots")], {}, False),
+        (CAME_BACK, [finding(CAME_BACK)], {}, False),
+        ("twin_boots", [finding("twin_boots", Verdict.UNPROVEN)], {}, False),
+    ],
+)
+def test_exception_for_an_occasional_check_is_not_reported_as_needless(
+    home, check, more, options, is_needless
+):
+    home.more = more
+    request = request_of(home, **options)
+    entry = NotApplicable.model_construct(check=check, targets=("nas",), reason="known")
+    inventory = request.target.inventory.model_copy(update={"not_applicable": (entry,)})
+    decision = run_verify(replace(request, target=Target(inventory))).report.decision
+    assert [it.severity for it in decision.warnings] == [Severity.WARNING] * is_needless
+    assert decision.unseen == ()
