@@ -359,9 +359,12 @@ def confirm(boots: Sequence[Mapping[K, Loss]], known: Collection[K] = ()) -> dic
 
 
 def needs_clean_reboot(power_cut: Sequence[Loss]) -> bool:
-    """Return whether a clean reboot can change the verdict that these losses lead to."""
+    """Return whether a clean reboot can change the verdict that these losses lead to.
+
+    It cannot if one failure has a known reason that a power cut does not explain.
+    """
     failures = (loss for loss in power_cut if loss.lack is None and loss.check != BOOTS)
-    return all(_LEFT_BY_A_POWER_CUT.search(loss.cause) for loss in failures)
+    return all(_LEFT_BY_A_POWER_CUT.search(it.cause) for it in failures if it.cause or it.fix)
 
 
 def judge_trial(

@@ -190,7 +190,7 @@ class Hypervisor:
             and not self._starts.has_tested_order
             and {*self.siblings} - lost
         ):
-            lack = Lack("the twin had no clean reboot, because of its other failures")
+            lack = Lack("the twin's other failures ended the test before its clean reboot")
             text = "whether the virtual machines start by themselves at boot was not tested"
             yield Loss(GUESTS, "autostart", text, lack=lack)
         for name, reason in self._unread.items():

@@ -217,10 +217,12 @@ def test_only_the_last_two_boots_confirm_a_failure(boots, failures):
 @pytest.mark.parametrize(
     ("loss", "expected"),
     [
-        (FAILED, False),
+        (replace(FAILED, cause="syntax error"), False),
+        (replace(FAILED, fix="systemctl enable a"), False),
+        (FAILED, True),  # as with an Incus that has never been shut down cleanly
         (replace(FAILED, cause="stale pid file"), True),
-        (replace(FAILED, lack=NO_NAS), True),
-        (replace(FAILED, check=BOOTS), True),
+        (replace(FAILED, cause="no route to host", lack=NO_NAS), True),
+        (replace(FAILED, cause="syntax error", check=BOOTS), True),
     ],
 )
 def test_clean_reboot_is_skipped_if_it_cannot_change_the_verdict(loss, expected):

@@ -130,7 +130,7 @@ def test_healthy_twin_is_go_and_its_summary_counts_what_was_compared(run):
 
 def test_failed_unit_in_the_twin_is_one_failure_and_its_port_and_http_checks_do_not_pass(run):
     result, found = run(ScriptedTwin(lambda _: BROKEN))
-    assert (decision(found), result.boots) == ("no-go", ["power cut", "power cut"])
+    assert (decision(found), result.boots) == ("no-go", ["power cut", "power cut", "reboot"])
     assert checks(found, "fail") == [UNITS]
     assert not {PORTS, SERVICES} & {*checks(found, "pass")}
     assert "4 of 7 came back; 3 did not" in summary(result)
