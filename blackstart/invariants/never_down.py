@@ -94,8 +94,6 @@ def _possible_outages(
 
 def _longest_common_outage_s(members: Sequence[Iterable[Stretch]]) -> float:
     """Return the seconds of the longest period in which all members were down at once."""
-    if not members:
-        return 0.0
     common = _merge_intervals(members[0])
     for other in members[1:]:
         common = [

@@ -7,10 +7,12 @@ import threading
 import time
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from blackstart.drill import recover
 from blackstart.errors import JournalError, Refusal, TimedOut
 from blackstart.faults.base import PLAN
 from blackstart.model.deadman import DeadMan
@@ -244,3 +246,46 @@ def test_recover_command_logs_its_start_the_revert_the_timer_removal_and_its_end
         "fault.closed",
         "recover.ended",
     ]
+
+
+def test_recover_command_reports_a_bug_in_one_revert_and_reverts_the_next(harness, monkeypatch):
+    broken(harness, "nas-block", "one")
+    broken(harness, "guest-stop", "two")
+    reverters = iter([lambda _: 1 / 0, recover.reverter_of])
+    monkeypatch.setattr(recover, "reverter_of", lambda plan: next(reverters)(plan))  # noqa: PLW0108
+    first, second = (it.proof for it in harness.recover())
+    assert (first.holds, "ZeroDivisionError" in first.detail, second.holds) == (False, True, True)
+
+
+@pytest.mark.parametrize(("directory", "closes"), [("drill", 1), ("file/drill", 0)])
+def test_journal_of_a_recovery_closes_only_a_file_that_it_has_opened(
+    harness, tmp_path, monkeypatch, directory, closes
+):
+    (tmp_path / "file").touch()
+    journal, closed = recover.BestEffortJournal(tmp_path / directory, harness.world.clock), []
+    monkeypatch.setattr(Journal, "close", lambda it, close=Journal.close: closed.append(close(it)))
+    journal.close()
+    assert (len(closed), bool(journal.lost)) == (closes, not closes)
+
+
+def test_scan_for_leftover_timers_gets_one_timeout_for_each_batch_of_hosts(harness, monkeypatch):
+    calls = []
+    monkeypatch.setattr(recover, "WORKERS", 1)
+    monkeypatch.setattr(
+        recover, "gather", lambda tasks, **it: calls.append((len(tasks), it["timeout_s"])) or {}
+    )
+    recover.Recovering(harness.site, harness.drills, harness.drills, print).leftover_deadman_files()
+    ((hosts, timeout_s),) = calls
+    assert timeout_s == hosts * recover.TRACES_S > recover.TRACES_S
+
+
+@pytest.mark.parametrize(("user", "is_reverted"), [(0, True), (4000, True), (4001, False)])
+def test_recover_command_trusts_only_root_the_caller_and_the_owner(
+    harness, monkeypatch, user, is_reverted
+):
+    broken(harness, "nas-block", "one")
+    found = recover.find_open_faults(harness.drills, "lab")
+    listed = replace(found, open=(replace(found.open[0], listed_by=user),))
+    monkeypatch.setattr(recover, "find_open_faults", lambda *_, **__: listed)
+    monkeypatch.setattr(recover, "os", SimpleNamespace(geteuid=lambda: 4000))
+    assert harness.recover()[0].proof.holds is is_reverted

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from ipaddress import ip_address
+
 import pytest
 
 from blackstart.invariants import addresses_stable
@@ -165,3 +167,29 @@ def test_stable_address_check_is_unproven_when_no_running_guest_is_declared() ->
     inventory = site(guests={}, dns=None, compose={}, certificates={})
     (judged,) = addresses_stable().judge(good(inventory=inventory))
     assert (judged.verdict, judged.target) == (UNPROVEN, "home")
+
+
+@pytest.mark.parametrize(
+    ("names", "answers", "verdict"),
+    [
+        (["unknown.lab.test"], {}, "pass"),
+        (["six.lab.test"], {}, "pass"),
+        (["box.lab.test"], {"second/box.lab.test": seen(("192.0.2.9",))}, "fail"),
+    ],
+)
+def test_every_dns_server_is_checked_for_the_declared_names_of_the_guests_ip_version(
+    names, answers, verdict
+):
+    inventory = site()
+    six = inventory.dns.names["box.lab.test"].model_copy(
+        update={"addresses": (ip_address("fd00::1"),)}
+    )
+    servers = dict.fromkeys(("ns", "second"), inventory.dns.servers["ns"])
+    dns = inventory.dns.model_copy(
+        update={"names": inventory.dns.names | {"six.lab.test": six}, "servers": servers}
+    )
+    guests = inventory.guests | {"box": inventory.guests["box"].model_copy(update={"names": names})}
+    evidence = good(inventory=inventory.model_copy(update={"dns": dns, "guests": guests}))
+    for key, answer in answers.items():
+        evidence = put(evidence, "after", f"names.{key}", answer)
+    assert box(evidence).verdict == verdict

@@ -192,3 +192,17 @@ def test_boot_order_check_is_unproven_when_no_host_or_service_is_probed() -> Non
         UNPROVEN,
         "no part of the boot graph is probed, so the boot order cannot be checked",
     )
+
+
+@pytest.mark.parametrize(("back_s", "verdict"), [(75.0, PASS), (72.0, FAIL)])
+def test_boot_order_check_counts_the_latency_of_the_first_answer(back_s, verdict):
+    probe = came("guest/docker1", back_s - 3)
+    slow = tuple(it.model_copy(update={"latency_s": 1.0}) for it in probe.samples)
+    evidence = with_series(drill(), probe.model_copy(update={"samples": slow}))
+    assert judged(evidence)["stage 5"].verdict is verdict
+
+
+@pytest.mark.parametrize(("back_s", "text"), [(1.0, "0.0s to 1.0s"), (290.0, "4m49s to 4m50s")])
+def test_boot_is_timed_from_the_first_sample_after_power_on_to_the_last(back_s, text):
+    found = judged(drill(node__nas1=back_s))["stage 1"]
+    assert any(it.startswith("node/nas1: predicted") and it.endswith(text) for it in found.evidence)

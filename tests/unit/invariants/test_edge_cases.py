@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.invariants import (
+    addresses_stable,
     containers_run,
     guests_boot,
     maas_answers,
@@ -78,13 +79,14 @@ def with_details(probe, detail):
         ((BEGAN + 10, 9999), "error at {}", None, "fail", "; error at 990.0"),
         ((BEGAN + 10, 9999), "", None, "fail", "budget is ...s"),
         ((BEGAN + 10, 9999), "error", "no key", "unproven", "no key"),
+        ((990, 9999), "error at {}", None, "fail", "; error at 990.0"),
         ((BEGAN - 99, BEGAN + 10), "ok", None, "pass", ""),
         ((995, 9999), "too late", None, "pass", ""),
     ],
 )
 def test_maas_that_stays_down_fails_with_its_last_error(down, detail, broken, verdict, reason):
     evidence = replace(maas_drill(down), ended_at=990.0)
-    probe = with_details(evidence.during[0], lambda it: detail.format(it.at))
+    probe = with_details(evidence.during[0], lambda it: detail.format(it.at) * (it.at >= 990))
     probe = probe.model_copy(update={"broken": broken})
     found = first(maas_answers(), with_series(evidence, probe, series("guest/box")))
     assert found == (verdict, Ending(reason))
@@ -206,11 +208,14 @@ def test_tolerated_reservation_is_counted_and_hides_no_other(kept, verdict, reas
         reserved.DYNAMIC.model_copy(
             update={"name": it, "mac": f"52:54:00:00:00:0{it}", "addresses": (f"192.0.2.{it}",)}
         )
-        for it in "321"
+        for it in "123"
     ]
     path = "dhcp/a2/addresses/52:54:00:00:00:01"
     tolerate = [{"path": path, "reason": "retired", "until": "2099-01-01"}]
-    before, after = (reserved.server((), tuple(it)) for it in (entries, entries[:kept]))
+    before, after = (
+        reserved.server((), tuple(it))
+        for it in (entries, [it for it in entries if int(it.name) > 3 - kept])
+    )
     evidence = reserved.drill(before, after, tolerate=tolerate)
     assert first(reservations_kept(), evidence) == (verdict, Ending(reason))
 
@@ -238,3 +243,30 @@ def test_new_kernel_is_left_to_the_state_comparison_only_on_a_rebooted_host(name
     evidence = good(compared_hosts=frozenset({name}))
     evidence = put(evidence, "after", f"hosts.{name}.kernel", seen("6.13"))
     assert first(nothing_else_changed(date.min), evidence)[0] == verdict
+
+
+def test_lost_reservation_of_another_client_for_the_same_address_is_not_the_guests():
+    other = reserved.DYNAMIC.model_copy(update={"mac": "52:54:00:00:00:99"})
+    evidence = reserved.drill(reserved.server((), (other,)), reserved.server())
+    assert first(addresses_stable(), evidence)[0] == "pass"
+
+
+def test_unreadable_holder_before_the_fault_makes_a_lost_virtual_address_unproven():
+    evidence = put(virtual.moved(after=()), "before", "guests.far.interfaces", lost())
+    assert virtual.held(evidence).verdict == "unproven"
+
+
+def test_expected_and_unread_differences_are_not_counted_as_changes():
+    evidence = put(good(), "after", "hosts.a1.uptime_s", seen(5.0))
+    assert first(nothing_else_changed(date.min), evidence) == first(
+        nothing_else_changed(date.min), good()
+    )
+
+
+def test_later_outage_with_a_gap_is_merged_with_its_own_gap_only():
+    probe = series("guest/box", (150.0, 170.0))
+    samples = (it.model_copy(update={"ok": it.ok and it.at != 105}) for it in probe.samples)
+    kept = tuple(it for it in samples if it.ok or it.at in (105, 150, 151, 155, 159, 163, 167, 169))
+    box = probe.model_copy(update={"samples": kept, "asked": None})
+    far = series("guest/far", (140.0, 190.0))
+    assert never.judged(never.evidence(box, far)).reason == Ending("at once for 21s...")

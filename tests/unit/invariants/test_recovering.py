@@ -181,3 +181,9 @@ def test_host_outside_the_blast_radius_is_reported_if_it_was_down_for_more_than_
 ):
     evidence = with_series(good(withheld_s=withheld_s), series(subject, (110.0, 111 + down_s)))
     assert [*outages_outside_radius(evidence)] == [(subject, down_s)] * is_reported
+
+
+def test_recovery_ends_when_the_first_lasting_success_has_arrived():
+    probe = sampled("+++-+++++++")
+    slow = tuple(it.model_copy(update={"latency_s": 0.5 * (it.at == 4)}) for it in probe.samples)
+    assert measure_recovery(probe.model_copy(update={"samples": slow}), 2, 10, 3).upper_s == 2.5

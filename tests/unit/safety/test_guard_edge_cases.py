@@ -342,7 +342,8 @@ def drill(
 )
 def test_clock_may_be_behind_the_newest_journal_by_one_day(tmp_path, behind_s, is_refused):
     write_journals(tmp_path, drill(), None)
-    assert bool(clock_is_behind(tmp_path, 10 * DAY_S - behind_s)) is is_refused
+    refusal = clock_is_behind(tmp_path, 10 * DAY_S - behind_s)
+    assert (f"{tmp_path}/0/journal.jsonl" in (refusal or "")) is is_refused
 
 
 @pytest.mark.parametrize(
@@ -519,6 +520,7 @@ def test_guards_see_the_guests_and_mounts_that_the_inventory_omits(
         ({}, refuses("mounts on box could not be read")),
         ({"inventory.guests.box.running": False}, passes("/mnt on a1")),
         ({"inventory.guests.box.ssh": False}, passes("/mnt on a1")),
+        ({"inventory.guests.box.running": False} | mounted(True), passes("respond: /mnt on a1;")),
     ],
 )
 def test_nas_without_a_login_is_judged_only_from_running_clients_with_a_login(
@@ -538,3 +540,77 @@ def test_nas_without_a_login_is_judged_only_from_running_clients_with_a_login(
 def test_backup_command_reads_the_first_node_that_goes_down(power_cut):
     changes = backup(3 * DAY_S) | {"plan.nodes_down": ("a1", "a2")}
     assert result_of("etc-pve-backup", power_cut, changes) == refuses("10.0.0.11...tar -C")
+
+
+def behind(address, carried_by=None):
+    """Reach every host through a jump host, which a node may run as an undeclared guest."""
+
+    def hosted_addresses(hosts, addresses):
+        return {it: observed(tuple(addresses) * (it == carried_by)) for it in hosts}
+
+    circumstances = SimpleNamespace(
+        describe_local_machine=lambda: observed(HERE),
+        login_sources=lambda _: {},
+        hosted_addresses=hosted_addresses,
+    )
+    return jump(address) | {"site.circumstances": circumstances}
+
+
+NETWORK_FAULT = only_down() | {"plan.target": "a2"}
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        (behind("10.0.0.12"), passes()),
+        (behind("10.0.0.12") | NETWORK_FAULT, refuses("a2 goes down, and is the jump host")),
+        (behind("10.0.0.12") | NETWORK_FAULT | {"plan.needs_out_of_band": False}, passes()),
+        (behind("10.0.0.77", "a1"), refuses("is or runs the jump host (10.0.0.77)")),
+        (behind("10.0.0.77", "a2"), passes()),
+        (behind("127.0.0.1", "a1"), passes()),
+        (behind("home.example.net", "a1"), passes()),
+        (
+            jump("10.0.0.77")
+            | only_down()
+            | {"plan.needs_out_of_band": False, "": lambda it: under(it, sources={"a1": UNREAD})},
+            passes(),
+        ),
+    ],
+)
+def test_jump_host_matters_only_if_the_fault_takes_it_down_or_cuts_it_off(
+    power_cut, changes, expected
+):
+    assert result_of("own-path", power_cut, changes) == expected
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ({"inventory.nodes.a1.out_of_band": None}, passes()),
+        ({"inventory.nodes.a1.power_switch": "plug"}, passes()),
+        (
+            {"inventory.nodes.a1.power_switch": "plug", "inventory.nodes.a1.out_of_band": None},
+            refuses("declares no BMC"),
+        ),
+    ],
+)
+def test_power_switch_alone_does_not_count_as_a_bmc(power_cut, changes, expected):
+    power = SimpleNamespace(supports=lambda _: True, state=lambda _: "on")
+    assert result_of("out-of-band", power_cut, changes | {"site.power": power}) == expected
+
+
+@pytest.mark.parametrize(
+    ("host", "name"),
+    [("a2", "ups@10.0.0.12"), ("k1", "ups@10.0.0.104"), ("fd00::1", "ups@[fd00::1]")],
+)
+def test_ups_without_a_login_is_queried_from_a_secondary_by_address(power_cut, host, name):
+    supply = SimpleNamespace(host=host, name="ups", secondaries=("a1",))
+    inventory = SimpleNamespace(
+        supplies={"rack": supply},
+        nodes=power_cut.site.inventory.nodes,
+        guests=power_cut.site.inventory.guests,
+        ssh_of=lambda it: "login" if it == "a1" else None,
+    )
+    circumstances = SimpleNamespace(ups_status=lambda *it: observed(f"OL {' '.join(it)}"))
+    request = at(power_cut, inventory=inventory, circumstances=circumstances)
+    assert answer("ups", request).because == Ending(f"OL a1 {name}")

@@ -1,5 +1,6 @@
 """Journals of real, twin and simulated drills, and which of their faults count as open."""
 
+import json
 from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
@@ -134,3 +135,17 @@ def test_drill_stays_registered_while_it_may_have_an_open_fault(tmp_path, steps,
 def test_open_faults_of_other_sites_leave_out_the_sites_own(tmp_path, site, others):
     register_open_drill(tmp_path, "lab", write(tmp_path / "a", BEGIN, planned()), ())
     assert [*open_faults_of_other_sites(tmp_path / "none", site, tmp_path)] == others
+
+
+def test_journal_is_private_and_masks_secrets_except_in_a_plan(tmp_path):
+    secret = {"password": "hunter2-hunter2"}
+    path = write(tmp_path, ("step", {"plan": secret, "other": secret}))
+    data = read(path).entries[0].data
+    assert (data["plan"], "hunter2" in str(data["other"])) == (secret, False)
+    assert path.stat().st_mode & 0o777 == 0o600
+
+
+def test_journal_stays_valid_when_another_program_reorders_its_keys(tmp_path):
+    path = write(tmp_path, BEGIN)
+    path.write_text(json.dumps(dict(reversed(json.loads(path.read_text()).items()))) + "\n")
+    assert read(path).entries[0].step == "drill.begin"

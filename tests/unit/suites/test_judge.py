@@ -56,6 +56,12 @@ def test_only_a_failure_has_the_options_that_select_its_suite_as_evidence():
     assert [it.evidence for it in judged] == [(), ("--suite",)]
 
 
+@pytest.mark.parametrize(("before", "is_regression"), [("passed", True), ("skipped", False)])
+def test_failure_is_called_a_regression_only_if_the_test_passed_before(before, is_regression):
+    (judged,) = judge_recovery(run_of(before), run_of("failed"))
+    assert ("no longer" in judged.reason) is is_regression
+
+
 def test_incomplete_run_is_unproven_although_its_tests_passed():
     judged = judge_recovery(run_of("passed"), run_of("passed", error="pytest crashed"))
     assert [(it.target, it.verdict) for it in judged] == [("tests", "unproven"), ("test_0", "pass")]

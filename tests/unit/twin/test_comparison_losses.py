@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from blackstart.hoststate.changes import Problem
-from blackstart.hoststate.model import Container, Module, Modules, Mount, Unit, Units
+from blackstart.hoststate.model import Container, Listener, Module, Modules, Mount, Unit, Units
 from blackstart.model.observed import Observed
 from blackstart.twin.comparison import NOT_COMPARED, check_of
 from blackstart.twin.emulator import ARM
@@ -124,6 +124,12 @@ def test_sites_of_one_server_are_separate_losses_if_the_twin_causes_only_one_of_
     assert [(it.lack is None, len(it.consequences)) for it in found] == [(True, 1), (False, 0)]
 
 
+def test_port_that_was_opened_by_hand_follows_from_its_failed_session():
+    session = Listener(program="a", unit="session-1.scope")
+    before = snapshot({"session-1.scope": RUNNING}, {"80/tcp": session})
+    assert len(baseline(before).compare(snapshot({"session-1.scope": FAILED}, {}))[0]) == 1
+
+
 def test_device_without_a_driver_is_no_loss_because_the_twin_has_other_devices():
     before, twin = (snapshot(modules=Modules(devices={"usb:a": it})) for it in ("uas", ""))
     assert baseline(before).compare(twin)[0] == []
@@ -139,3 +145,10 @@ def test_host_that_is_still_booting_is_reported_once(twin, unread):
     before = before.model_copy(update={"units": Observed(source="", value=booting)})
     found, _ = baseline(before).compare(snapshot(**twin))
     assert [it.subject for it in found] == ["host boot", *unread]
+
+
+@pytest.mark.parametrize(("unit", "count"), [(DEAD, 1), (DISABLED, 2)])
+def test_unit_that_requires_a_failed_one_is_a_loss_of_its_own_if_it_is_disabled_too(unit, count):
+    before = snapshot(**cron(RUNNING.model_copy(update={"requires": ("nginx.service",)})))
+    twin = snapshot({"nginx.service": FAILED, "cron.service": unit})
+    assert len(baseline(before).compare(twin)[0]) == count

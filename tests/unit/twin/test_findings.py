@@ -44,6 +44,7 @@ def trial(*losses, **changes):
         **{"boots": ["power cut"], "seconds": 125, "cache": SimpleNamespace(fetched=3 << 20)},
         **dict.fromkeys(("screenshot", "kernel", "assessment", "guests", "booted_guests")),
         "expected": SimpleNamespace(baseline=BASELINE),
+        "settings": SimpleNamespace(inventory=BASELINE.inventory),
     }
     return SimpleNamespace(**usual | changes)
 
@@ -105,7 +106,11 @@ def test_missing_file_server_suggests_a_drill_only_if_it_can_have_a_twin(server,
     nodes = states.SITE["nodes"] | {"store": {"address": "192.0.2.99"}}
     baseline = states.baseline(states.snapshot(mounts=mounts), nodes=nodes)
     (loss,) = baseline.compare(states.snapshot(mounts={}))[0]
-    found = results(loss, expected=SimpleNamespace(baseline=baseline))[0].fix
+    found = results(
+        loss,
+        expected=SimpleNamespace(baseline=baseline),
+        settings=SimpleNamespace(inventory=baseline.inventory),
+    )[0].fix
     assert found.endswith(fix) if fix else not found
 
 
@@ -162,6 +167,11 @@ def compared(*losses):
         (compared(replace(FAILED, lack=MINOR)), "1 route came back"),
         (compared(FAILED), "1 route were compared"),
         (compared(Loss(UPGRADE_BOOTS, "a", "", problem=UNIT)), "were compared"),
+        (compared(replace(FAILED, problem=Problem(part="units", text=""))), "were compared"),
+        (
+            compared(replace(FAILED, problem=Problem(part="sysctls", text="", subject="a"))),
+            "were compared",
+        ),
         (compared(WITH_PORT), "4 of 6 came back; 2 did not"),
         (compared(Loss(GUESTS, "a", "", lack=SLOW)), "5 of 6 came back; 1 could not be tested"),
         (

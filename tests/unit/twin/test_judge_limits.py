@@ -233,3 +233,9 @@ def test_clean_reboot_is_skipped_if_it_cannot_change_the_verdict(loss, expected)
 def test_unproven_loss_of_a_clean_reboot_adds_nothing_to_that_of_a_power_cut(power_cut):
     reboot = replace(FAILED, lack=SLOW)
     assert judge.judge_trial([power_cut], [reboot], logged_in=True) == [power_cut]
+
+
+def test_failure_of_any_earlier_boot_is_kept_as_unproven():
+    assert [(key, it.lack) for key, it in judge.confirm([SPOILT, B, {}]).items()] == [
+        ("b", judge.ONCE)
+    ]

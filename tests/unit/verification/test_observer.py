@@ -270,3 +270,15 @@ def test_state_of_a_boot_in_progress_or_with_new_gaps_is_not_kept(host, latest, 
 def test_host_is_read_twice_only_if_something_may_vary(host, latest, reads):
     seen = host.observe(host_state(guests=()), latest=latest)
     assert (host.reads, seen.memory.services) == (reads, {A: NOW - SECOND, B: NOW})
+
+
+def test_each_earlier_state_is_compared_while_the_boot_of_another_is_still_starting(host):
+    seen = host.observe(STARTING, 0, [GoodState(snapshot=snapshot(boot_id="older"))])
+    assert [it.snapshot.boot_id for it in seen.memory.good] == ["older", "old"]
+
+
+def test_item_that_two_reboots_have_lost_is_reported_once(host):
+    good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
+    without_port = host_state(ports=Ports(listeners={}))
+    found = host_state("failed", ports=Ports(listeners={}))
+    assert len(host.observe(found, good=[good], latest=snapshot(without_port)).findings) == 1

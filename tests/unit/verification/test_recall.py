@@ -24,6 +24,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import VerifyResult
 from blackstart.reports.findings.book import findings_file, read, update_under_lock
 from blackstart.reports.findings.deficiency import NEWLY_HIDDEN, OWNER
+from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.safety.open_drills import register_open_drill
 from blackstart.safety.place import machine_directory
 from blackstart.verification import recall
@@ -295,3 +296,13 @@ def test_acceptance_is_valid_through_its_last_day(today, is_expired):
     inventory = INVENTORY.model_copy(update={"accept": (entry,)})
     assert len(expired_acceptance_findings(inventory, today)) == is_expired
     assert (failure().accepted_by([entry], today) is None) is is_expired
+
+
+@pytest.mark.parametrize("found", [finding("check"), failure(check=OPEN_FAULT)])
+def test_pass_or_open_fault_is_never_accepted(found):
+    entry = Acceptance.model_construct(check=found.check, target="nas", item=None, until=date.max)
+    assert found.accepted_by([entry], date.min) is None
+
+
+def test_result_of_the_site_stays_where_earlier_versions_stored_it(home):
+    assert result_file("rack") == site_path(VERIFIED) / "rack.json"

@@ -11,10 +11,11 @@ from blackstart.model.finding import CAME_BACK, Severity
 from blackstart.model.inventory import NotApplicable
 from blackstart.model.verdict import Verdict
 from blackstart.reports.findings.book import findings_file, read
+from blackstart.upgrades.report import GUEST_RUNS
 from blackstart.verification import run as running
 from blackstart.verification.checks import AFTER, BEFORE, CHECKS, Target
 from blackstart.verification.memory import memory_file, read_memory
-from blackstart.verification.request import VerifyRequest
+from blackstart.verification.request import Twins, VerifyRequest
 from blackstart.verification.run import run_verify, save_result
 from blackstart.verification.status import result_file
 from tests.unit.ending import Ending
@@ -231,3 +232,43 @@ def test_exception_for_an_occasional_check_is_not_reported_as_needless(
     decision = run_verify(replace(request, target=Target(inventory))).report.decision
     assert [it.severity for it in decision.warnings] == [Severity.WARNING] * is_needless
     assert decision.unseen == ()
+
+
+UPGRADE, UPGRADED = ({it: "upgrade", "upgrade_stage": it} for it in (BEFORE, AFTER))
+
+
+@pytest.mark.parametrize(
+    ("options", "stage", "severity"),
+    [({}, None, "warning"), (UPGRADE, "before", "warning"), (UPGRADED, "after", "critical")],
+)
+def test_stopped_guest_is_critical_only_after_an_upgrade(home, options, stage, severity):
+    home.more = [finding(GUEST_RUNS, Verdict.FAIL, severity=Severity.WARNING)]
+    found = verify(home, **options)
+    assert [it.severity for it in found.report.findings if it.check == GUEST_RUNS] == [severity]
+    assert found.document.get("upgrade", {}).get("when") == stage
+
+
+@pytest.mark.parametrize(("options", "reads"), [({}, 0), (REBOOTED, 1)])
+def test_twin_waits_for_the_checks_only_after_a_reboot(home, monkeypatch, options, reads):
+    calls, seen = [], []
+
+    def run_checks(*arguments, **keywords):
+        calls.append(1)
+        return home.run_checks(*arguments, **keywords)
+
+    def boot_twins(*arguments):
+        seen.extend((len(calls), arguments[-1]().site))
+        return Twins()
+
+    monkeypatch.setattr(running, "run_checks", run_checks)
+    verify(home, boot_twins=boot_twins, **options)
+    assert (seen, len(calls)) == ([reads, "rack"], 1)
+
+
+@pytest.mark.parametrize("only_own", [True, False])
+def test_only_a_run_of_all_checks_closes_a_warning_that_it_no_longer_reports(home, only_own):
+    home.more = [finding("declaration_is_needed", Verdict.FAIL)]
+    verify(home)
+    home.more = []
+    verify(home, only_own=only_own)
+    assert bool(read(findings_file(DRILLS, "rack")).open_findings) is only_own

@@ -46,6 +46,7 @@ OTHER_PAGE = warning("with another page", subject="q#page")
     case("200 to 399", page(), page(399), CHANGED),
     case("399 to 400", page(399), page(400), LOST),
     case("400 to 404", page(400), page(404), CHANGED),
+    case("400 to 500", page(400), page(500), LOST),
     case("400 stays", page(400), page(400)),
     case("404 to 200", page(404), page(), CHANGED),
     case("404 to 499", page(404), page(499), CHANGED),

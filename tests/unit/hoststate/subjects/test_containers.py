@@ -122,6 +122,7 @@ LOGS = "docker logs --tail 50 web"
     case("restarts long ago", web(), web(restarts=LOOP, age_s=99)),
     case("old restarts", web(restarts=LOOP), web(restarts=LOOP, age_s=1)),
     case("one more restart", web(restarts=LOOP), web(restarts=LOOP + 1, age_s=1), RESTARTED),
+    case("no restart after a boot", web(), web(age_s=1), rebooted=True),
     case("counter was reset", web(restarts=9), web(restarts=LOOP, age_s=1), LOOPS),
     case("after a boot", web(restarts=LOOP), web(restarts=LOOP, age_s=1), LOOPS, rebooted=True),
     case("new build", web(restarts=LOOP), web(restarts=LOOP, age_s=1, image_id="b"), LOOPS),

@@ -56,6 +56,7 @@ def keys(count, path="/a"):
     case("large database shrinks", sql(size=4 * BIG), sql(size=1), lost()),
     case("backup with a tenth", sql(size=BIG), sql(10, 1), lost(), older=True),
     case("backup with under a tenth", sql(30, 30, 2 * BIG), sql(30, 1), lost(), older=True),
+    case("backup with a fifth", sql(size=BIG), sql(10, 2), older=True),
     case("backup with over a tenth", sql(10, 9, BIG), sql(10, 1), older=True),
     case("backup of a small database", sql(size=BIG - 1), sql(10, 1), older=True),
     case(

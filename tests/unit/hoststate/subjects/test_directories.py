@@ -183,6 +183,7 @@ SMALL = {"sqlite": {"a.db": 1}}
     case("old path still in use", sqlite(9), left_for(False, **SMALL)),
     case("other owner", sqlite(9), left_for(owner="b.service", **SMALL)),
     case("other kind", sqlite(9), left_for(kind="file", **SMALL)),
+    case("unrelated database", sqlite(9), left_for(sqlite={"b.db": 1})),
     case("unrelated role", ARGUMENT, left_for()),
     case("unrelated argument", has(9), left_for(role="option /srv/new")),
     case(

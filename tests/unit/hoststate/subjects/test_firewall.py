@@ -20,6 +20,7 @@ table inet own {
 \tchain input {
 \t\ttype filter hook input priority filter; policy drop;
 \t\t
+# a warning
 \t\ttcp dport 22  counter accept comment "ssh"
 \t}
 }

@@ -158,7 +158,9 @@ def test_package_and_file_changes_are_listed():
 
 
 def test_file_that_vanishes_during_the_read_is_ignored():
-    assert parse(FILES, "a" * 64 + "  /etc/a", "/etc/b: No such file") == {"/etc/a": "a" * 12}
+    assert parse(FILES, "\\" + "a" * 64 + "  /etc/a", "/etc/b: No such file") == {
+        "/etc/a": "a" * 12
+    }
 
 
 @pytest.mark.parametrize(

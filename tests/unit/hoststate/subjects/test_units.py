@@ -259,6 +259,7 @@ RESTARTED = pending("has just been restarted by systemd")
     case("restarts long ago", app(), app(restarts=LOOP, age_s=99)),
     case("old restarts", app(restarts=LOOP), app(restarts=LOOP, age_s=1)),
     case("one more restart", app(restarts=LOOP), app(restarts=LOOP + 1, age_s=1), RESTARTED),
+    case("no restart after a boot", app(), app(age_s=1), rebooted=True),
     case("counter was reset", app(restarts=9), app(restarts=LOOP, age_s=1), LOOPS),
     case("after a boot", app(restarts=LOOP), app(restarts=LOOP, age_s=1), LOOPS, rebooted=True),
     case("stopping", app(), app("deactivating"), pending("is still deactivating")),
