@@ -105,6 +105,7 @@ def window(left_s):
 
 BY_NAME = {"plan.parameters": {ONLY_BY_NAME: "it is slow"}, "terms.scenario": "test_a[b]"}
 BLOCKED = {"": lambda it: changed(it, "terms.blockers", lambda _: ["first", "second"])}
+SWITCHED = {"plan.parameters": {SWITCHES: {"a1": "plug", "a2": "plug"}}}
 UPS_DRILL = {"plan.fault": "ups-shutdown"}
 
 
@@ -135,6 +136,8 @@ def cold_start(a1, a2, **more):
         ("etc-pve-backup", backup(3 * DAY_S), refuses("3.0 days old (limit: 2.0)")),
         ("etc-pve-backup", backup(-CLOCKS_APART_S), passes("is 0.0s old")),
         ("etc-pve-backup", backup(-CLOCKS_APART_S - 1), refuses("in the future")),
+        ("practised", SWITCHED, refuses("switch of a1, a2 cuts...test_power_cut[a1]")),
+        ("practised", SWITCHED | {"terms.attended": True}, passes()),
         ("witness", UPS_DRILL, refuses("a1 might stay off")),
         ("witness", UPS_DRILL | {"terms.attended": True}, passes("can switch on a1")),
         ("witness", UPS_DRILL | {"inventory.rack": "pve"}, passes("practice machine")),

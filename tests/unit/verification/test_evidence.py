@@ -186,6 +186,11 @@ def test_newly_hidden_failure_suggests_entries_for_items_only_if_it_has_items(it
     assert (found.fix, found.touches) == (fix, ("x",))
 
 
+def test_closed_finding_hides_nothing():
+    item = stored("verify", "check", known=()).model_copy(update={"closed": day(0)})
+    assert recorded(run(accept=[accept()]), findings=[item]).open_findings == ()
+
+
 def stored(source, claim, target="nas", problem=f"{A} is lost", **details):
     times = {"since": day(0), "seen": day(0), "found_by": "", "severity": Severity.CRITICAL}
     usual = {"source": source, "claim": claim, "target": target, "problem": problem}

@@ -306,3 +306,12 @@ def test_pass_or_open_fault_is_never_accepted(found):
 
 def test_result_of_the_site_stays_where_earlier_versions_stored_it(home):
     assert result_file("rack") == site_path(VERIFIED) / "rack.json"
+
+
+def test_host_state_is_not_replaced_while_the_findings_cannot_be_saved(home, monkeypatch):
+    def refuse(*_):
+        raise OSError("disk full")
+
+    monkeypatch.setattr("blackstart.verification.record.update_under_lock", refuse)
+    SiteRecord(INVENTORY, DRILLS).add(Evidence(day(0), []), {"nas": HostMemory()})
+    assert not memory_file(INVENTORY, "nas").exists()
