@@ -149,7 +149,7 @@ class Starts:
             GUESTS,
             vm.id,
             f"the virtual machine {vm.label} does not start",
-            fix=f"fix that while it still runs; see {shlex.join([*inspect, vm.id])}",
+            fix=f"{shlex.join([*inspect, vm.id])}  # repair this while the guest still runs",
             final=True,
             cause=clean(cause),
             lack=lack,
