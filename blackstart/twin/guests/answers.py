@@ -157,7 +157,9 @@ def _candidates(
                 prefix = next((it.network.prefixlen for it in own if address.ip in it.network), 24)
                 address = IPv4Interface(f"{text}/{prefix}")
             is_own = any(it.mac == mac.lower() and it.carrier for it in vm.nics)
-            if is_own and not (address.is_link_local or address.is_loopback):
+            # The hypervisor itself would answer at these. An undeclared guest may have 0.0.0.0.
+            is_local = address.ip.is_unspecified or address.ip in {it.ip for it in own}
+            if is_own and not (is_local or address.is_link_local or address.is_loopback):
                 found.setdefault(address.ip, (mac.lower(), address))
     return [*found.values()][:MOST_ADDRESSES]
 

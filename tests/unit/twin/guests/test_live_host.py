@@ -30,7 +30,7 @@ def test_scripts_for_the_live_hypervisor_run_only_read_only_commands(module):
     assert {file for it in found for file in it.written} <= {"/dev/null"}
 
 
-def read(monkeypatch, neighbour_state, opened, **options):
+def read(monkeypatch, neighbour_state, opened, declared="192.0.2.20", **options):
     scripts = []
     lines = {
         "addresses": [json.dumps([{"addr_info": [{"local": "192.0.2.10", "prefixlen": 25}]}])],
@@ -45,7 +45,7 @@ def read(monkeypatch, neighbour_state, opened, **options):
         return {it.name: Answer(tuple(lines.get(it.name, ()))) for it in wanted}
 
     monkeypatch.setattr(answers, "sections", SimpleNamespace(**{**vars(sections), "run": run}))
-    found = answers.read(None, "hv", [libvirt_vm()], {MAC: "192.0.2.20"}, Comparing(**options))
+    found = answers.read(None, "hv", [libvirt_vm()], {MAC: declared}, Comparing(**options))
     return found["web"].presences, "".join(scripts)
 
 
@@ -60,6 +60,15 @@ def test_guest_survey_omits_a_declared_address_that_is_unreachable_on_the_live_h
     monkeypatch,
 ):
     assert read(monkeypatch, "FAILED", [])[0] == ()
+
+
+@pytest.mark.parametrize("address", ["0.0.0.0", "192.0.2.10"])
+def test_guest_survey_ignores_an_address_at_which_the_hypervisor_itself_responds(
+    monkeypatch, address
+):
+    presences, scripts = read(monkeypatch, "REACHABLE", [f"{address}/22"], declared=address)
+    assert [str(it.address.ip) for it in presences] == ["192.0.2.20"]
+    assert f"{address}/" not in scripts
 
 
 def test_guest_survey_does_not_connect_to_an_excluded_port(monkeypatch):
