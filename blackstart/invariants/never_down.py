@@ -89,6 +89,8 @@ def _possible_outages(
         (outage.began_at, ended if outage.ended_at is None else outage.ended_at)
         for outage in outages(asked, longest_silence_s(series.period_s))
     ]
+    if asked and not asked[0].ok:  # it may have been down from the start
+        found[0] = (began, found[0][1])
     return [*found, *((gap.began_at, gap.ended_at) for gap in gaps(series, began, ended))]
 
 
@@ -106,7 +108,7 @@ def _longest_common_outage_s(members: Sequence[Iterable[Stretch]]) -> float:
 
 
 def _merge_intervals(stretches: Iterable[Stretch]) -> list[Stretch]:
-    """Merge overlapping intervals, such as a gap in the samples that continues as an outage."""
+    """Merge overlapping intervals, such as an outage and a gap in the samples."""
     joined: list[Stretch] = []
     for begin, end in sorted(stretches):
         if joined and begin < joined[-1][1]:  # a successful probe in between keeps them apart

@@ -111,12 +111,24 @@ def test_group_fails_only_if_it_was_certainly_down_for_longer_than_its_grace(
     assert (found.verdict, found.reason) == (verdict, Ending(reason))
 
 
-def test_gap_in_the_samples_that_continues_as_an_outage_is_one_possible_outage():
-    probe = series("guest/box", (110.0, 120.0))
-    kept = tuple(it for it in probe.samples if not 112 < it.at < 117)
-    box = probe.model_copy(update={"samples": kept, "asked": None})
-    far = series("guest/far", (105.0, 150.0))
-    assert never.judged(never.evidence(box, far)).reason == Ending("at once for 11s...")
+@pytest.mark.parametrize(
+    ("failed", "unsampled", "slow", "length"),
+    [
+        ((104, 105, 106, 107, 108), (100, 101, 102, 103), None, "9.0s"),
+        ((104, 112, 113), (115, 116, 117), 114, "7.0s"),
+    ],
+    ids=["gap, then outage", "outage with a slow answer, then gap"],
+)
+def test_gap_in_the_samples_beside_an_outage_is_one_possible_outage(
+    failed, unsampled, slow, length
+):
+    times = (it for it in range(90, 201) if it not in unsampled)
+    samples = tuple(
+        Sample(at=it, ok=it not in failed, latency_s=0.5 * (it == slow)) for it in times
+    )
+    box = series("guest/box").model_copy(update={"samples": samples, "asked": None})
+    found = never.judged(never.evidence(box, series("guest/far", (90.0, 150.0))))
+    assert (found.verdict, found.reason) == ("unproven", Ending(f"at once for {length}..."))
 
 
 @pytest.mark.parametrize(
@@ -261,12 +273,3 @@ def test_expected_and_unread_differences_are_not_counted_as_changes():
     assert first(nothing_else_changed(date.min), evidence) == first(
         nothing_else_changed(date.min), good()
     )
-
-
-def test_later_outage_with_a_gap_is_merged_with_its_own_gap_only():
-    probe = series("guest/box", (150.0, 170.0))
-    samples = (it.model_copy(update={"ok": it.ok and it.at != 105}) for it in probe.samples)
-    kept = tuple(it for it in samples if it.ok or it.at in (105, 150, 151, 155, 159, 163, 167, 169))
-    box = probe.model_copy(update={"samples": kept, "asked": None})
-    far = series("guest/far", (140.0, 190.0))
-    assert never.judged(never.evidence(box, far)).reason == Ending("at once for 21s...")
