@@ -58,6 +58,8 @@ SYNC_S = paced(120.0)
 CONNECT_S = paced(60.0)
 LEAST_BOOT_S = 600.0
 EMULATION_FACTOR = 3
+READING = "reading the host"
+"""The stage before the first boot, which keeps the host busy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,6 +145,7 @@ class Trial:
             self.stage = "done"
 
     def _run(self) -> None:
+        self.stage = READING
         settings, host = self.settings, self._describe()
         if not host.segments:
             raise Unproven("the host has no address on a wired NIC, and a twin has no Wi-Fi")
@@ -150,9 +153,9 @@ class Trial:
         if host.architecture == ARM:
             generic_kernel.root_device(host)
             self.kernel = generic_kernel.find(self._report)
-        memory_mib = settings.resources.memory_for(host)
+        memory_mib, self.stage = settings.resources.memory_for(host), "waiting"
         with settings.resources.reserve(memory_mib), ExitStack() as stack:
-            self._began, self.stage = time.monotonic(), "reading the host"
+            self._began, self.stage = time.monotonic(), READING
             self._host, self.expected = host, self._read_host(host)
             assert self.guests is not None
             self.cache = cache = stack.enter_context(closing(self._open_disks(host)))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -14,7 +15,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.suites.model import Suite
 from blackstart.twin import shell
 from blackstart.twin.loss import Loss
-from blackstart.twin.trial import Settings, Trial
+from blackstart.twin.trial import READING, Settings, Trial
 from blackstart.twin.upgrade.modifying import ModifyingTrial
 
 POLL_S = 0.5
@@ -47,6 +48,10 @@ def run_trials(  # noqa: PLR0913
             trial.suites = [Suite((path,)) for path in options.suites]
         with display.showing(lambda: [*map(Status.of, trials)]):
             threads = TrialThreads(trials)
+            # On a small host, the checks would time out while its state is read.
+            time.sleep(POLL_S)
+            while any(it.stage == READING for it in trials):
+                time.sleep(POLL_S)
             settings = replace(settings, inventory=run_checks())
             for trial in trials:
                 trial.settings = settings

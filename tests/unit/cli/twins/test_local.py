@@ -1,19 +1,20 @@
 """Twins boot while the checks run, and a confirmed loss is printed before the verdict."""
 
 import threading
+import time
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from blackstart.cli import verify, verify_twin
-from blackstart.cli.twins import progress, trials
+from blackstart.cli.twins import local, progress, trials
 from blackstart.cli.twins.options import TwinOptions, take_twin_options
 from blackstart.errors import UsageError
 from blackstart.model.census import Census, FoundGuest, HostCensus
 from blackstart.twin.change.model import Change
 from blackstart.twin.loss import SLOW, UNITS, Loss
-from blackstart.twin.trial import Trial
+from blackstart.twin.trial import READING, Trial
 from blackstart.verification import run
 from tests.unit.twin.parts import wait_until
 from tests.unit.verification.home import scripted_home
@@ -46,6 +47,20 @@ def test_checks_run_once_while_the_twin_boots(home):
     result = home.run("verify --twin")
     assert (result.exit_code, len(calls)) == (1, 1)
     assert "will not start at boot" in result.stdout
+
+
+def test_checks_start_only_after_the_twin_has_read_its_host(home):
+    order = []
+
+    def twin(trial):
+        trial.stage = READING
+        time.sleep(3 * local.POLL_S)
+        order.append("read")
+        trial.stage = "booting"
+
+    home.twin, home.during_checks = twin, lambda results: order.append("checks") or results
+    home.run("verify --twin")
+    assert order == ["read", "checks"]
 
 
 def test_twin_waits_for_the_checks_after_a_reboot(home, monkeypatch):
