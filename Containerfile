@@ -27,7 +27,7 @@ COPY --from=build /opt/blackstart /opt/blackstart
 ARG USER_ID=1000
 RUN useradd --uid ${USER_ID} --create-home blackstart \
     && chmod 755 /home/blackstart \
-    && install -d -o blackstart -g blackstart /site
+    && install -d --owner=blackstart --group=blackstart /site
 # HOME and USER let the container run under any user ID, such as that of the keys' owner.
 ENV PATH=/opt/blackstart/bin:$PATH HOME=/home/blackstart USER=blackstart LANG=C.UTF-8
 USER ${USER_ID}

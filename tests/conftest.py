@@ -149,6 +149,8 @@ def _each_file(request: pytest.FixtureRequest) -> Iterator[None]:
             request.getfixturevalue("tmp_path_factory").getbasetemp()  # stays where it is
             patched.setattr(tempfile, "tempdir", str(fast_disk.MEMORY))
         yield
+    # A fault that one file leaves open would make `verify` NO-GO in the next.
+    shutil.rmtree(f"{STATE}/machine", ignore_errors=True)
     # What one file of tests takes for a secret is ordinary text in the next.
     redaction._known.intersection_update(secrets)
     # Probes unfreeze all that was collected, which each later search for garbage would walk.

@@ -26,6 +26,7 @@ def trial_of(twin, *names):
         name="nas",
         losses=twin.explain({it: PROGRAMS[it] for it in names}),
         expected=SimpleNamespace(baseline=expected),
+        settings=SimpleNamespace(inventory=expected.inventory),
         assessment=assessment,
         compared={*CLAIMS},
         logged_in=True,
