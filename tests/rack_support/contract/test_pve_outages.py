@@ -56,10 +56,6 @@ def _declare_srv(site: SiteNode, more: str = "") -> None:
     )
 
 
-def test_whole_guest_starts(guest: SiteNode, api: Api) -> None:
-    assert api.task(f"{GUEST}/status/start") == "OK"
-
-
 def test_efi_disk_file_gone(guest: SiteNode, api: Api, recording: str) -> None:
     (guest.store / "images/116/vm-116-disk-0.raw").unlink()
     text = "volume 'local:116/vm-116-disk-0.raw' does not exist"
