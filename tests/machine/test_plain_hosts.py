@@ -62,7 +62,7 @@ def test_only_a_service_that_failed_is_started_again(host):
 
 def test_unit_that_deploys_a_project_is_found(host):
     service = ("[Service]", "WorkingDirectory=/usr", "ExecStart=/bin/echo compose up -d")
-    host.machine.unit("pics.service", *service, "[Install]", "WantedBy=default.target")
+    host.machine.unit("pics.service", *service, "[Install]", "WantedBy=all.target")
     host.run("systemctl enable pics")
     project = Redeploy(guest="a1", directory="/usr", services=("web",))
     assert find_deployers(host.run(BOOT_JOBS), project) == ["pics.service"]

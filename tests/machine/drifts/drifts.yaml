@@ -43,6 +43,7 @@ drifts:
     - step: 2
       do: append /etc/nftables.conf 'tabel inet typo {}'
       says: nftables.service would not start
+      undo: sed -i /^tabel/d /etc/nftables.conf
   services_have_what_they_need:
     - do: sed -i /^worker:/d /etc/passwd
       says: worker.service would not start
@@ -195,8 +196,10 @@ drifts:
   saved_firewall_accepts_the_same_connections:
     - do: sed -i 's/policy accept/policy drop/' /etc/nftables.conf
       says: the firewall rules in /etc/nftables.conf would block
+      undo: sed -i 's/policy drop/policy accept/' /etc/nftables.conf
   blocked_ports_stay_blocked:
-    - do: nft add rule inet filter input ip saddr 203.0.113.0/24 drop
+    - step: 3
+      do: nft add rule inet filter input ip saddr 203.0.113.0/24 drop
       says: the firewall would no longer block
   servers_wait_for_their_address:
     - do: |
