@@ -199,7 +199,9 @@ drifts:
       undo: sed -i 's/policy drop/policy accept/' /etc/nftables.conf
   blocked_ports_stay_blocked:
     - step: 3
-      do: nft add rule inet filter input ip saddr 203.0.113.0/24 drop
+      do: |
+        systemd-run --unit=admin --socket-property=ListenStream=0.0.0.0:8081 sleep 1d
+        nft add rule inet filter input tcp dport 8081 drop
       says: the firewall would no longer block
   servers_wait_for_their_address:
     - do: |
