@@ -301,6 +301,7 @@ def _judge_boot(  # noqa: PLR0913 - a keyword each
     total = max(sum(result.changes.compared.values()), len(result.losses))
     lost = min(sum(len(_keys(it)) for it in result.losses), total)
     stopped = sorted(previous.units | previous.containers)
+    warnings = [it.text for it in result.warnings]
     back = max(total - lost - len(result.tolerated), 0)
     how = " after a power loss or crash" * (previous.clean is False)
     parts = [
@@ -308,6 +309,7 @@ def _judge_boot(  # noqa: PLR0913 - a keyword each
         f"{back} of {back + lost} came back",
         join_first_names((it.problem.text for it in result.losses), 3),
         *(it.text for it in result.unread[:1]),
+        f"warning: {join_first_names(warnings, 5)}" * bool(warnings),
         "what an earlier reboot lost is still missing" * has_older_loss,
         f"{_STOPPED}: {join_first_names(stopped, 3)}" * bool(stopped),
         f"started or restarted later, so not proven: {join_first_names(late, 3)}" * bool(late),

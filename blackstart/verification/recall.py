@@ -61,7 +61,8 @@ def _notes(item: Deficiency, inventory: Inventory, now: datetime, hosts: str) ->
     if hosts:
         close = f"{program_command()} findings close {item.id} --host {shlex.quote(item.target)}"
     if item.claim == CAME_BACK or item.details.vanished:
-        return (f"open since {format_age(item.since, now)}; if this is intended: {close}",)
+        what = "all losses of this host are" if item.claim == CAME_BACK else "this is"
+        return (f"open since {format_age(item.since, now)}; if {what} intended: {close}",)
     age = format_age(item.seen, now)
     if item.source != VERIFY:
         method = "a drill" + ON_TWINS * item.is_of_twins

@@ -194,6 +194,9 @@ def _compare_units(comparison: Comparison, old: Mapping[str, Unit], after: Units
         if not was.is_up or _is_looping(was) or _SESSIONS.fullmatch(name) or name in triggers:
             continue
         now = _find_renamed_unit(name, old, new)
+        if now is None and comparison.rebooted and _is_users_transient_timer(name, was):
+            text = f"{name} is gone: it was created with systemd-run, which a boot does not repeat"
+            comparison.add_warning("units", text, name)
         if (now and now.active != "inactive") or not should_stay_active(name, old):
             continue
         lasting = was.sub in ("running", "mounted")
@@ -218,6 +221,12 @@ def _compare_units(comparison: Comparison, old: Mapping[str, Unit], after: Units
                 "units", text, f"systemctl {verb} -- {shlex.quote(name)}", name, final=True
             )
     comparison.add_note("units that were retired or are now skipped", ended)
+
+
+def _is_users_transient_timer(name: str, unit: Unit) -> bool:
+    """Return whether a person has named a transient timer. Programs generate their names."""
+    is_generated = re.search(r"^(blackstart|run-)|[0-9a-f]{12}", name)
+    return name.endswith(".timer") and unit.file == "transient" and not is_generated
 
 
 def _check_unit_health(

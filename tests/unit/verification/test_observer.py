@@ -204,6 +204,13 @@ def test_reboot_passes_only_if_something_was_compared_and_nothing_is_missing(
     assert (boot.verdict, boot.summary) == (verdict, Ending(summary))
 
 
+def test_reboot_that_resets_a_tuning_sysctl_passes_and_its_summary_has_the_warning(host):
+    before, after = (host_state(sysctls={"vm/max_map_count": it}) for it in ("2000000", "65530"))
+    boot = host.observe(after, latest=snapshot(before)).memory.boot
+    assert boot.verdict == "pass"
+    assert "warning: vm.max_map_count was 2000000, and is now 65530" in boot.summary
+
+
 @pytest.mark.parametrize("clean", [True, False, None])
 def test_reboot_is_called_a_power_loss_only_if_the_shutdown_was_unclean(host, clean):
     host.previous = PreviousBoot(clean)

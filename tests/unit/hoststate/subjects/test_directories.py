@@ -262,6 +262,17 @@ BENEATH = "it started before /srv was mounted...order app.service after...After=
         volume(file_system="ext4", detached=True),
         lost("before /srv/app was...order its container engine...", fix="docker restart app"),
     ),
+    case(
+        "sees the mount only since the reboot",
+        volume(file_system="ext4", detached=True),
+        volume(file_system="xfs"),
+    ),
+    case(
+        "its files were beneath the mount",
+        volume(file_system="ext4", detached=True, files=50),
+        volume(file_system="xfs", files=0),
+        lost(),
+    ),
     case("not mounted", NFS | mounts(), volume(file_system="ext4"), lost("nas:/a", fix=MOUNT)),
     case(
         "another export",

@@ -20,6 +20,7 @@ from tests.unit.hoststate.subjects.cases import (
     unit,
     units,
     unread,
+    warning,
 )
 
 MANAGER = ("Now=100", "SystemState=starting", "UserspaceTimestamp=Thu 1970-01-01 00:00:10 UTC", "")
@@ -224,6 +225,23 @@ RETIRED = note("retired or are now skipped: a.service")
     ),
 )
 def test_unit_that_no_longer_runs_is_lost_unless_it_was_meant_to_end(row):
+    row.check()
+
+
+def transient(name):
+    return units({name: unit(sub="waiting", file="transient")})
+
+
+@table(
+    case("named", transient("a.timer"), units(), warning("a.timer is gone..."), rebooted=True),
+    case("elapsed without a reboot", transient("a.timer"), units()),
+    case("created again", transient("a.timer"), transient("a.timer"), rebooted=True),
+    case("unnamed", transient("run-u12.timer"), units(), rebooted=True),
+    case("health check", transient("0123456789abcdef.timer"), units(), rebooted=True),
+    case("dead-man timer", transient("blackstart-undo.timer"), units(), rebooted=True),
+    case("service", transient("a.service"), units(), rebooted=True),
+)
+def test_named_transient_timer_that_a_reboot_removed_is_a_warning(row):
     row.check()
 
 
