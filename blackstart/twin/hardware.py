@@ -24,6 +24,8 @@ _VIRTIO_NIC = "virtio-net-pci,speed=1000,duplex=full"  # a bond needs the speed
 _CHIPSET = {(0, 0), (31, 0), (31, 2), (31, 3)}
 _EMULATED_CPU = "qemu64,-svm,-cx16,+ssse3,+sse4.1,+sse4.2,+popcnt"
 """An AMD model: on an Intel one Linux isolates page tables, which is very slow to emulate."""
+_NESTING = "+svm,+npt,+xsave,+xsaveopt,+xgetbv1,+avx"
+"""Without cx16, a QEMU in the twin needs AVX for its 128-bit atomic operations."""
 _SATA_PORTS = 6
 _SERIAL_LENGTH = 20
 """QEMU refuses a longer serial number, except for a SCSI disk with its own ``device_id``."""
@@ -76,7 +78,7 @@ def board(host: Host, emulator: Emulator, cpus: int, *, nested: bool = False) ->
     # refuses a processor without it.
     model = "max,-vmx,-svm" if "rhel" in host.distributions else _EMULATED_CPU
     if nested:
-        model = model.replace("-svm", "+svm,+npt")
+        model = model.replace("-svm", _NESTING)
     return [*chipset, "-accel", "tcg,tb-size=256", "-cpu", model, "-smp", "1"]
 
 
