@@ -112,7 +112,7 @@ for place in "${HOME:-/root}/.docker/cli-plugins" /usr/local/lib/docker/cli-plug
 done
 if [ -x "$place/docker-compose" ]; then
     compose() { "$place/docker-compose" "$@" --profile '*' config $how; }
-elif docker compose version >/dev/null 2>&1 || ! command -v docker-compose >/dev/null; then
+elif ! command -v docker-compose >/dev/null || docker compose version >/dev/null 2>&1; then
     compose() { docker compose "$@" --profile '*' config $how; }
 else
     compose() { docker-compose "$@" config $how; }

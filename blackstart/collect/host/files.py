@@ -12,9 +12,18 @@ from blackstart.collect.host.subject import HIDDEN_FILE, Subject
 from blackstart.drivers.sections import Section, ShellFile, builtin_section, print_blocked
 
 MOST_ROWS = 3000
+SHELL_ROWS = 100
+"""The number of lines after which starting awk costs less than reading on in the shell."""
+_BOUND_KEYS = (
+    *("[Ll]isten", "bind", "listen_addresses", "bind[-_]address", "listener", "listen-address"),
+    *("bind-interfaces", "interface", "ip-address", "ip-freebind", "ip-transparent"),
+    *("interface-automatic", "default_bind", "ListenStream", "ListenDatagram", "FreeBind"),
+    "server[.]bind",
+)
+"""The settings that say where a server listens. Each is a shell pattern and an awk pattern."""
 
 _SH = ShellFile(__file__)
-_SHOW = _SH("show", MOST_ROWS=MOST_ROWS)
+_SHOW = _SH("show", MOST_ROWS=MOST_ROWS, SHELL_ROWS=SHELL_ROWS, BOUND_KEYS="|".join(_BOUND_KEYS))
 
 
 def files_section(subjects: Iterable[Subject]) -> Section:

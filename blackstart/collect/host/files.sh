@@ -13,6 +13,8 @@
 # - table: all lines, without passwords in mount options
 # - network: interfaces, bridges and VLANs (these files also have wireless and tunnel keys)
 # A link to /dev/null masks a file with the same name elsewhere (systemd.network(5)).
+#
+# `read` makes a system call for each byte, so awk takes over in a server's long configuration.
 show() {
     [ -f "$1" ] || [ "$1" -ef /dev/null ] || return 0
     printf 'file %s\n' "$1"
@@ -45,10 +47,7 @@ show() {
                 BRIDGE_PORT_VLANS) ;; *) kept='' ;; esac ;; esac ;;
         binding) case $line in *ip_nonlocal_bind*) ;; *) kept='' ;; esac ;;
         bound) word=${line#"${line%%[![:blank:]]*}"}
-            case ${word%%[[:blank:]=:]*} in [Ll]isten|bind|listen_addresses|bind[-_]address|\
-                listener|listen-address|bind-interfaces|interface|ip-address|ip-freebind|\
-                ip-transparent|interface-automatic|default_bind|ListenStream|ListenDatagram|\
-                FreeBind|server.bind) ;; *) kept='' ;; esac ;;
+            case ${word%%[[:blank:]=:]*} in @BOUND_KEYS@) ;; *) kept='' ;; esac ;;
         swap) case $line in *failSwapOn*|*--fail-swap-on*) ;; *) kept='' ;; esac ;;
         listen) case $line in [Ll]isten[Aa]ddress*|Restart*|ExecStartPre=?*) ;; *) kept='' ;;
             esac ;;
@@ -60,5 +59,10 @@ show() {
         esac
         case $line in *\\) before='\' ;; *) before='' ;; esac
         printf '%s:%s|\n' "$row" "$kept"
+        [ "$2/$row" = bound/@SHELL_ROWS@ ] && command -v awk >/dev/null || continue
+        awk -v row="$row" '++row > @MOST_ROWS@ { print "cut: too long"; exit }
+            { print row ":" ($0 ~ /^[ \t]*(@BOUND_KEYS@)([ \t=:]|$)/ ? $0 : "") "|" }' ||
+            echo 'cut: awk failed'
+        break
     done <"$1"
 }

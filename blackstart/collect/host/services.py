@@ -127,7 +127,8 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-_NEEDS = HIDDEN + for_each_service(_SH("settings_files") + _SH("needs", PROBE=shlex.quote(_PROBE)))
+_EXAMINE_NEEDS = _SH("needs", PROBE=shlex.quote(_PROBE), LDD=shlex.quote(_SH("ldd")))
+_NEEDS = HIDDEN + for_each_service(_SH("settings_files") + _EXAMINE_NEEDS)
 _LISTING = for_each_service(_SH("settings_files") + _SH("changed"))
 _CHANGED = _SH("service_files", LISTING=shlex.quote(_LISTING))
 

@@ -18,7 +18,7 @@ settings_files() {
             /*) if [ -n "$module" ]; then module=$word; else script=$word; fi; break ;;
             -[uBOEsex]|-OO|-jar|-X?*|-D?*) ;;
             -*) break ;;
-            *.py|*.sh|*.js|*.[mc]js|*.pl|*.rb|*.php|*.jar) script=$(workdir); script=${script%/}/$word; break ;;
+            *.py|*.sh|*.js|*.[mc]js|*.pl|*.rb|*.php|*.jar) find_workdir; script=${workdir%/}/$word; break ;;
             *) break ;;
             esac
         done ;;
@@ -31,7 +31,7 @@ settings_files() {
         esac
     done
     case $script in ''|/usr/bin/*|/usr/sbin/*|/usr/lib*|/lib/*|/etc/init.d/*) ;; *)
-        settings=$(grep -sIE '^[^#]*/' "$script" | grep -oE '/[A-Za-z0-9_./-]+\.(json|toml|ya?ml)\b' |
+        ! grep -qsE '\.(json|toml|ya?ml)' "$script" || settings=$(grep -sIE '^[^#]*/' "$script" | grep -oE '/[A-Za-z0-9_./-]+\.(json|toml|ya?ml)\b' |
             grep -E '/etc/|conf|settings')$nl ;;
     esac
     name=${unit%%[@.]*}
@@ -42,6 +42,21 @@ settings_files() {
     done
     settings=$named$settings
 }
+
+#: ldd
+# Does what glibc's ldd does, with two processes instead of seven: the first dynamic loader that
+# accepts the program $1 lists its libraries, and does not run it (ld.so(8)). $2 is ldd's own list of
+# loaders. Any other file, and any other C library, is left to ldd.
+IFS=' "'
+for loader in $2; do
+    case $loader in /*) [ -x "$loader" ] || continue ;; *) continue ;; esac
+    "$loader" --verify "$1" >/dev/null 2>&1
+    case $? in 0|2)
+        export LD_TRACE_LOADED_OBJECTS=1 LD_WARN='' LD_BIND_NOW='' LD_VERBOSE=''
+        exec "$loader" "$1" ;;
+    esac
+done
+exec /usr/bin/ldd "$1"
 
 #: needs
 lacks() { printf '%s\t%s\t%s\t%s\n' "$unit" "$1" "$2" "${3:-}"; }
@@ -66,17 +81,17 @@ permitted() {
 accounts() {
     known=yes
     case $user in *[%\\]*) known=no ;; *[!0-9]*)
-        getent passwd "$user" >/dev/null || { lacks user "$user" User=; known=no; } ;;
+        look_up passwd "$user" || { lacks user "$user" User=; known=no; } ;;
     esac
     for member in $group $supplementary; do
         case $member in *[%\\]*) known=no ;; *[!0-9]*)
-            getent group "$member" >/dev/null || { lacks group "$member" Group=; known=no; } ;;
+            look_up group "$member" || { lacks group "$member" Group=; known=no; } ;;
         esac
     done
     # A daemon that drops its privileges looks its user up by name.
     if [ -z "$user" ] && [ -r "/proc/$pid/status" ]; then
         while IFS=' 	' read -r key number rest; do [ "$key" != Uid: ] || break; done <"/proc/$pid/status"
-        [ "$number" = 0 ] || [ "$number" -ge 1000 ] || getent passwd "$number" >/dev/null ||
+        [ "$number" = 0 ] || [ "$number" -ge 1000 ] || look_up passwd "$number" ||
             ! changed /etc/passwd || lacks account "$number"
     fi
     [ $known = yes ] && become "$user"
@@ -109,7 +124,9 @@ libraries() {
     case $1 in */systemd/systemd*|*/bin/systemd-*|*/udevadm|*/agetty|*/bin/true) return ;; esac
     case $variables in *LD_*) ;; *) case $linked in *"$nl$1$nl"*) return ;; esac ;; esac
     linked=$linked$nl$1$nl
-    for line in $(as_service /usr/bin/ldd "$(readlink -f "$1")" 2>&1); do
+    real=$1; [ ! -L "$1" ] || real=$(readlink -f "$1")
+    [ -n "$loaders" ] || loaders=$(grep -sI '^RTLDLIST=' /usr/bin/ldd) || loaders=RTLDLIST=
+    for line in $(as_service /bin/sh -c @LDD@ sh "$real" "${loaders#*=}" 2>&1); do
         library=${line#"${line%%[![:blank:]]*}"}
         case $line in
         *' => not found') lacks library "${library%% *}" "$1" ;;
@@ -162,7 +179,7 @@ follow() {
     case ${runs##*/} in
     python|python3*)
         [ -z "$script" ] || probe "$runs" script "$script" ''
-        [ -z "$module" ] || probe "$runs" module "$module" "$(workdir)" ;;
+        [ -z "$module" ] || { find_workdir; probe "$runs" module "$module" "$workdir"; } ;;
     sh|dash|bash) [ -z "$script" ] || wrapper ;;
     esac
 }
@@ -238,7 +255,7 @@ examine() {
     follow "$program"
     configuration
 }
-linked='' python_probe=@PROBE@
+linked='' loaders='' python_probe=@PROBE@
 first_start=$(ls -dtr /run/systemd/units/invocation:* | head -n 1)
 system_changed=$(find -H /etc/ld.so.cache /usr/bin /usr/sbin /usr/lib /usr/lib64/ /usr/local/lib -maxdepth 3 \
     \( -type d -o -name ld.so.cache \) -cnewer "$first_start" -print -quit 2>/dev/null)

@@ -167,7 +167,7 @@ SSH_LOGIN = Subject(
         shell_section(
             "ssh_login",
             15,
-            _SH("server") + for_each_service(_SH("login")),
+            _SH("server") + for_each_service(_SH("login"), '"$units"'),
             source="sshd -T for this login",
         ),
     ),

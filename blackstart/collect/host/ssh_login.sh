@@ -19,6 +19,11 @@ while [ "$process" -gt 1 ]; do
     process=$parent
 done
 [ -n "$server" ] || exit 0
+# Only its own unit is needed. An sshd that a socket starts has moved into the login's session.
+units='*.service'
+[ ! -r "/proc/$server/cgroup" ] || while read -r line; do
+    case $line in 0::/system.slice/ssh.service|0::/system.slice/sshd.service) units=${line##*/} ;; esac
+done <"/proc/$server/cgroup"
 
 #: login
 effective() {
@@ -67,9 +72,9 @@ examine() {
         effective "$@" ;;
     esac
     echo "login $login $client $client_name $address $port"
-    for line in $(id -G "$login" | tr ' ' '\n'); do
-        line=$(getent group "$line") && echo "group ${line%%:*}"
-    done
+    IFS=' '
+    for line in $(id -G "$login"); do look_up group "$line" && echo "group ${entry%%:*}"; done
+    IFS=$nl
     case $(getent shadow "$login") in "$login:!"*) echo locked ;; esac
     # A socket unit decides where sshd listens, unless Ubuntu's generator derives it from sshd_config.
     if systemctl is-active --quiet ssh.socket sshd.socket; then

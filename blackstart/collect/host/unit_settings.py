@@ -11,9 +11,11 @@ PROGRAM_S = paced_seconds(12)
 _SH = ShellFile(__file__)
 
 
-def for_each_service(definitions: str) -> str:
+def for_each_service(definitions: str, units: str = "'*.service'") -> str:
     """Return a script that calls the function ``examine`` of ``definitions`` for each service.
 
-    ``unit_settings.sh`` describes the variables and helpers that the function can use.
+    ``unit_settings.sh`` describes the variables and helpers that the function can use. ``units``
+    is a shell word that selects the services.
     """
-    return f"{_SH('records')}{_SH('each_service', SECONDS=PROGRAM_S)}{definitions}each_service\n"
+    helpers = _SH("records", UNITS=units) + _SH("each_service", SECONDS=PROGRAM_S)
+    return f"{helpers}{definitions}each_service\n"

@@ -7,7 +7,7 @@
 # Merges the unit file and drop-ins of each active service as they are on disk, which systemctl
 # cannot show (systemd.unit(5), systemd.service(5), systemd.exec(5)). The result stays on the host:
 # it contains command lines and environment variables.
-shown=$(systemctl show --no-pager -p Id,Names,SubState,MainPID,Transient '*.service') || exit
+shown=$(systemctl show --no-pager -p Id,Names,SubState,MainPID,Transient @UNITS@) || exit
 records=$({
     for place in /etc/systemd/system.control /run/systemd/generator.early /etc/systemd/system \
         /etc/systemd/system.attached /run/systemd/system /run/systemd/generator \
@@ -97,6 +97,11 @@ function argument(word,    name, count, i, list) {
     if (word ~ /\$\{|%|\\/) print "flag unresolved"
     print "word " word
 }
+function is_system_binary(file,    line) {
+    if (file !~ /^(\/usr)?\/(s?bin|lib|libexec)\//) return 0
+    getline line < file; close(file)
+    return substr(line, 2, 3) == "ELF"
+}
 function commands(key,    at, count, i, list, marks) {
     for (at = 1; at <= size[key]; at++) {
         if (!(count = words(setting[key, at], list))) continue
@@ -105,6 +110,7 @@ function commands(key,    at, count, i, list, marks) {
         if (marks !~ /-/) print "need " key " " list[1]
         if (key != "ExecStart" || at > 1) continue
         if (marks ~ /[+!]/) print "flag privileged"
+        if (is_system_binary(list[1])) print "binary " list[1]
         print "word " list[1]
         for (i = marks ~ /@/ ? 3 : 2; i <= count && list[i] != ";"; i++) argument(list[i])
     }
@@ -209,18 +215,32 @@ locate() {
     done
     found=$1; return 1
 }
-first_line() { first=''; [ -f "$1" ] && [ -r "$1" ] && { IFS= read -r first <"$1" || :; }; }
+# `read` makes a system call for each of the thousands of bytes in a binary's first line, so awk has
+# looked at the main program already.
+first_line() {
+    [ "$1" != "$binary" ] || { first='?ELF'; return; }
+    first=''; [ -f "$1" ] && [ -r "$1" ] && { IFS= read -r first <"$1" || :; }
+}
 is_binary() { first_line "$1" && case $first in ?ELF*) ;; *) return 1 ;; esac; }
+# Sets `entry` to what `getent DATABASE KEY` prints. A key that was found is not looked up again.
+entries=''
+look_up() {
+    case $entries in
+    *"$nl$1:$2:"*) entry=${entries#*"$nl$1:$2:"}; entry=${entry%%"$nl"*} ;;
+    *) entry=$(getent "$1" "$2") && entries=$entries$nl$1:$2:$entry ;;
+    esac
+}
 # Looks up a user, and the groups of the service, for `may` and `as_service`.
 become() {
     uid='' home=/root
     case $1 in ''|root|0) return 0 ;; esac
-    entry=$(getent passwd "$1") || return
+    look_up passwd "$1" || return
     entry=${entry#*:*:}; uid=${entry%%:*} entry=${entry#*:}; gid=${entry%%:*}
     home=${entry%:*}; home=${home##*:}
-    gids=$(id -G "$1" | tr ' ' ,)
+    gids=$(id -G "$1")
+    while [ "$gids" != "${gids#* }" ]; do gids=${gids%% *},${gids#* }; done
     for member in $supplementary $group; do
-        entry=$(getent group "$member") || return
+        look_up group "$member" || return
         entry=${entry#*:*:}; gids=$gids,${entry%%:*}
     done
     [ -z "$group" ] || gid=${entry%%:*}
@@ -231,25 +251,34 @@ may() {
     else setpriv --reuid="$uid" --regid="$gid" --groups="$gids" test "$@"; fi
     [ $? -ne 1 ]
 }
-workdir() { case $directory in '~'|%h) echo "$home" ;; %h/*) echo "$home${directory#%h}" ;; *) echo "${directory:-/}" ;; esac; }
+# Sets `workdir` to the working directory of the service.
+find_workdir() {
+    case $directory in '~'|%h) workdir=$home ;; %h/*) workdir=$home${directory#%h} ;; *) workdir=${directory:-/} ;; esac
+}
 # Runs a program as that user, in the directory and environment of the service. The variables go
 # through a pipe: they may be secret, and those that the user controls must not affect root.
+# It may replace the shell, so call it only as the whole of a command substitution.
 as_service() {
+    find_workdir
     set -- sh -c 'cd "$1" 2>/dev/null; shift; while IFS= read -r line; do export "$line"; done; exec "$@"' \
-        sh "$(workdir)" "$@"
+        sh "$workdir" "$@"
     [ -z "$uid" ] || set -- setpriv --reuid="$uid" --regid="$gid" --groups="$gids" "$@"
+    [ -n "$variables" ] ||
+        exec timeout -k 1 @SECONDS@ env -i PATH="$search" HOME="$home" LC_ALL=C "$@" </dev/null
     printf '%s' "$variables" |
         timeout -k 1 @SECONDS@ env -i PATH="$search" HOME="$home" LC_ALL=C "$@"
 }
 each_service() {
     cd / || exit
-    printf '%s\n' "$records" | while IFS= read -r record; do
+    IFS=$nl; set -f
+    for record in $records; do
         value=${record#* }
         case ${record%% *} in
         unit) unit=$value flags='' files='' variables='' needs='' made='' supplementary='' words=''
-            path=$search uid='' home=/root ;;
+            path=$search uid='' home=/root binary='' ;;
         state) state=$value ;;
         pid) pid=$value ;;
+        binary) binary=$value ;;
         user) user=$value ;;
         group) group=$value ;;
         directory) directory=$value ;;
@@ -262,7 +291,7 @@ each_service() {
         variable) variables=$variables$value$nl
             case $value in PATH=*) path=${value#PATH=} ;; esac ;;
         unreadable) [ ! -e "$value" ] || flags="$flags unreadable" ;;
-        end) IFS=$nl; set -f; examine $words </dev/null; set +f ;;
+        end) IFS=$nl; set -f; examine $words </dev/null ;;
         esac
     done
     return 0

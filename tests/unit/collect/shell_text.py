@@ -243,7 +243,7 @@ def _unwrapped(command: Command) -> Iterator[Command]:
         elif words[:2] == ["unshare", "--net"] and words[2:4] == ["sh", "-c"]:
             yield from (Command(("offline", *it.words), it.written) for it in commands(words[4]))
             return
-        elif words[0] == "sh" and words[1:2] == ["-c"]:
+        elif words[0] in ("sh", "/bin/sh") and words[1:2] == ["-c"]:
             yield from commands(words[2])
             if written:
                 yield Command((":",), written)

@@ -148,6 +148,7 @@ ALLOWED |= {
     "nft": r"-c -f \S+|-j (-t )?list ruleset",
     "systemd-analyze": r"verify --man=no .*",
     "/usr/bin/ldd": ANY,
+    "$loader": r"(--verify )?\$1",  # as ldd runs it; test_libraries.py shows that nothing starts
     "$runs": r"-n \$script",  # a shell that only parses
     "$1": r"-B -c \$python_probe .*",  # Python, with python_probe.py
     "awk": r'(?!.*(\bsystem\(|\| *getline|\bprintf? [^\n;}]*[^&|=] (>>?|\|) ["a-z]))' + ANY,
