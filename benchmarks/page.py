@@ -284,6 +284,58 @@ def host_state(result: dict[str, Any]) -> Iterator[str]:
     yield goal("at most 2 s, and at most three times as long for ten times as much", met, why)
 
 
+HOST_COST_PARTS = {
+    "state": "one read of the host's state: Python, `systemctl show`, Docker, the requests",
+    "refused": "the services' own configuration tests, such as `nginx -t`",
+    "unit_needs": "the libraries, modules and accounts of each service",
+    "docker": "`docker ps`, `inspect` and `volume ls`",
+    "engine_settings": "validating Docker's settings",
+    "firewall": "loading the saved firewall, and listing both",
+    "changed_services": "finding the files that changed after their service started",
+    "unit_loading": "`systemd-analyze verify`",
+    "units": "`systemctl show` of all units",
+}
+
+
+def host_cost(result: dict[str, Any]) -> Iterator[str]:
+    """Describe what ``verify`` costs the host that it reads."""
+
+    def cells(cost: dict[str, float]) -> str:
+        return f"{cost['processes']:.0f} | {cost['cpu_s']:.2f} s"
+
+    old, now, parts = result["earlier"], result["now"], result["parts"]
+    revision = f"`{result['revision']}`"
+    yield "`verify --before reboot:HOST` reads a Debian 12 home server in a container, with"
+    yield f"{result['services']} running services. The host's kernel counts new processes and"
+    yield "threads, and the CPU time of the whole host, less its idle use"
+    yield f"(medians; rounds: {result['rounds']}). The benchmark takes an inventory and a host."
+    yield "As after an upgrade, the libraries of the distribution's own services are checked too."
+    yield "A container has no kernel images, whose decompression adds to the cost on a machine.\n"
+    yield "| | processes | CPU time |"
+    yield "|---|---|---|"
+    yield f"| {revision}, which does not read the host's state | {cells(old['later'])} |"
+    yield f"| now | {cells(now['later'])} |"
+    yield f"| now, a host's first run, which reads its state twice | {cells(now['first'])} |"
+    is_same = old["findings"] == now["findings"]
+    yield f"\n{'The same' if is_same else 'Different'} checks fail in both revisions.\n"
+    yield "| part | processes | CPU time |"
+    yield "|---|---|---|"
+    for name, title in HOST_COST_PARTS.items():
+        yield f"| {title} | {cells(parts[name])} |"
+    others = [cost for name, cost in parts.items() if name not in HOST_COST_PARTS]
+    rest = {key: sum(it[key] for it in others) for key in now["later"]}
+    yield f"| {len(others)} other sections of the checks' script | {cells(rest)} |"
+    yield "\nThe remainder is the ssh login, and short calls such as the one for past boots."
+    processes, cpu = (now["later"][key] / old["later"][key] for key in ("processes", "cpu_s"))
+    largest = [parts[name] for name in ("state", "refused", "unit_needs")]
+    shares = [sum(it[key] for it in largest) / old["later"][key] for key in ("processes", "cpu_s")]
+    why = f"{processes:.2f} times the processes and {cpu:.2f} times the CPU time. The first three"
+    why += f" parts alone take {shares[0]:.2f} and {shares[1]:.2f} times, mostly in programs whose"
+    why += " answers are the findings. Each section or test that can hang also needs one process"
+    why += " for its own timeout"
+    yield goal(f"a third of both figures of {revision}", max(processes, cpu) <= 1 / 3, why)
+
+
 SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
     "startup": ("Command startup", startup),
     "verification": ("Collecting facts from hosts", verification),
@@ -293,6 +345,7 @@ SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
     "overhead": ("Overhead of a drill", overhead),
     "verify": ("Verification of a site", verify),
     "host_state": ("Reading a host's state", host_state),
+    "host_cost": ("What `verify` costs a host", host_cost),
     "rack_start": ("Rack startup", rack_start),
     "analysis": ("Boot graph of large sites", analysis),
     "forecast": ("Forecast of an outage", forecast),
