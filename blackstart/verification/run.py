@@ -54,7 +54,7 @@ from blackstart.verification.results import (
     save_host_result,
     save_site_result,
 )
-from blackstart.verification.slow_hosts import with_timeout_cause
+from blackstart.verification.slow_hosts import has_timed_out, with_timeout_cause
 from blackstart.verification.status import result_file
 
 
@@ -84,6 +84,8 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
         check()
     command, here = Upgrading(site.inventory, named, began).command(""), named.here if named else ()
     twins = request.boot_twins(site.inventory, act, here, command, lambda: check()[1].inventory)
+    if twins.booted and request.after is None and any(map(has_timed_out, check()[0].findings)):
+        check.cache_clear()  # the twins' reads may have overloaded a host
     read, upgrade = check()
     inventory, now, today = upgrade.inventory, upgrade.now, began.date()
     asked = upgrade.escalate_stopped_guests(read.findings) if when == AFTER else read.findings

@@ -1,4 +1,4 @@
-"""Report the checks that timed out on one host as one cause, with a remedy."""
+"""Recognise checks that timed out, and report those of one host as one cause with a remedy."""
 
 from __future__ import annotations
 
@@ -13,7 +13,14 @@ from blackstart.pace import MOST, SLOWNESS, VARIABLE
 _TIMED_OUT = re.compile(
     rf"ssh ([\w.-]+): (?:no answer within \d+ s"
     rf"|.*(?:{re.escape(NOT_REACHED)}|{re.escape(CUT_OFF)}))"
+    r"|([\w.-]+): the command timed out"
 )
+_ANY_TIMEOUT = re.compile(r"no answer within|timed out")
+
+
+def has_timed_out(finding: Finding) -> bool:
+    """Report whether a finding is unproven because any command or request timed out."""
+    return finding.verdict is Verdict.UNPROVEN and bool(_ANY_TIMEOUT.search(finding.problem))
 
 
 def with_timeout_cause(finding: Finding, command: str) -> Finding:
@@ -21,9 +28,10 @@ def with_timeout_cause(finding: Finding, command: str) -> Finding:
     match = _TIMED_OUT.search(finding.problem)
     if match is None or finding.verdict is not Verdict.UNPROVEN or finding.because is not None:
         return finding
+    host = match[1] or match[2]
     cause = Cause(
-        f"timeout on {match[1]}",
-        f"{match[1]} could not be read in time; it or this computer may be overloaded",
+        f"timeout on {host}",
+        f"{host} could not be read in time; it or this computer may be overloaded",
         f"{VARIABLE}={min(4 * SLOWNESS, MOST):g} {command}",
     )
     return finding.model_copy(update={"because": cause})

@@ -39,9 +39,10 @@ def test_suggested_fix_has_sudo_only_for_a_non_root_ssh_user(home, user, prefix)
 
 def test_verify_groups_ssh_timeouts_of_one_host_and_suggests_longer_timeouts(home):
     problems = {"a": "ssh nas: no answer within 53 s", "b": f"ssh nas: lsblk: {NOT_REACHED}"}
+    problems["c"] = "api GET cluster/status: nas: the command timed out"
     home.more = [finding(check, Verdict.UNPROVEN, text) for check, text in problems.items()]
     done = home.run("verify")
-    assert (done.exit_code, "overloaded: 2 checks unproven" in done.output) == (3, True)
+    assert (done.exit_code, "overloaded: 3 checks unproven" in done.output) == (3, True)
     assert "fix: BLACKSTART_SLOWNESS=4 blackstart verify" in done.output
 
 

@@ -12,12 +12,13 @@ from blackstart.cli.twins import local, progress, trials
 from blackstart.cli.twins.options import TwinOptions, take_twin_options
 from blackstart.errors import UsageError
 from blackstart.model.census import Census, FoundGuest, HostCensus
+from blackstart.model.verdict import Verdict
 from blackstart.twin.change.model import Change
 from blackstart.twin.loss import SLOW, UNITS, Loss
 from blackstart.twin.trial import READING, Trial
 from blackstart.verification import run
 from tests.unit.twin.parts import wait_until
-from tests.unit.verification.home import scripted_home
+from tests.unit.verification.home import finding, scripted_home
 
 TIMEOUT_S = 60
 NGINX = Loss(UNITS, "nginx.service", "nginx.service has failed", cause="bad directive")
@@ -61,6 +62,30 @@ def test_checks_start_only_after_the_twin_has_read_its_host(home):
     home.twin, home.during_checks = twin, lambda results: order.append("checks") or results
     home.run("verify --twin")
     assert order == ["read", "checks"]
+
+
+@pytest.mark.parametrize(
+    ("problem", "failing_runs", "runs", "exit_code"),
+    [
+        ("ssh nas: virsh dominfo: no answer within 40 s", 1, 2, 0),
+        ("api GET cluster/status: nas: the command timed out", 1, 2, 0),
+        ("api GET cluster/status: nas: the command timed out", 2, 2, 3),
+        ("permission denied", 1, 1, 3),
+    ],
+)
+def test_checks_are_repeated_once_after_the_twin_only_if_they_timed_out(
+    home, problem, failing_runs, runs, exit_code
+):
+    calls = []
+
+    def during_checks(results):
+        calls.append(results)
+        unproven = finding("slow", Verdict.UNPROVEN, problem)
+        late = replace(results, findings=(*results.findings, unproven))
+        return late if len(calls) <= failing_runs else results
+
+    home.twin, home.during_checks = lambda trial: trial.boots.append("power cut"), during_checks
+    assert (home.run("verify --twin").exit_code, len(calls)) == (exit_code, runs)
 
 
 def test_twin_waits_for_the_checks_after_a_reboot(home, monkeypatch):
