@@ -71,20 +71,26 @@ class Pool:
 
     def freeze(self, reader: Reader, take: Callable[[], str], query: Query) -> Sequence[Region]:
         """Save the labels at once, while their rings still have the checkpoint's uberblock."""
+        earlier = self._read_labels(reader)
         take()
+        labels = self._read_labels(reader)
+        txg = query(script("zfs_txg", pool=self.change.pool)).strip()
+        if not txg.isdecimal():
+            raise Unproven(f"the history of {self.title} does not list the checkpoint")
+        before, after = ([(at, label) for _, at, label in it] for it in (earlier, labels))
+        if (last := last_written(after, int(txg))) is None:
+            last, labels = last_of_idle_pool(before, after, int(txg)), earlier
+        if last is None:
+            raise Unproven(f"{self.title} overwrote the uberblock of its checkpoint too quickly")
+        return [Saved(it.disk, it.start + at, rewind(label, at, last)) for it, at, label in labels]
+
+    def _read_labels(self, reader: Reader) -> list[tuple[Place, int, bytes]]:
         reads = [
             (place, at, reader.read(place.disk, place.start + at, LABEL))
             for place in self.places
             for at in label_offsets(place.size)
         ]
-        labels = [(place, at, future.result()) for place, at, future in reads]
-        txg = query(script("zfs_txg", pool=self.change.pool)).strip()
-        if not txg.isdecimal():
-            raise Unproven(f"the history of {self.title} does not list the checkpoint")
-        last = last_written([(at, label) for _, at, label in labels], int(txg))
-        if last is None:
-            raise Unproven(f"{self.title} overwrote the uberblock of its checkpoint too quickly")
-        return [Saved(it.disk, it.start + at, rewind(label, at, last)) for it, at, label in labels]
+        return [(place, at, future.result()) for place, at, future in reads]
 
 
 def label_offsets(size: int) -> tuple[int, ...]:
@@ -105,6 +111,21 @@ def last_written(labels: Iterable[tuple[int, bytes]], txg: int) -> int | None:
     if last is None or any(it.txg - last >= RING // it.size - 1 for it in found):
         return None
     return last
+
+
+def last_of_idle_pool(
+    before: Iterable[tuple[int, bytes]], after: Iterable[tuple[int, bytes]], txg: int
+) -> int | None:
+    """Return the newest uberblock in ``before``, if the pool wrote no other one up to ``txg``.
+
+    An idle pool, such as a boot pool, goes on counting transactions. Its last uberblock is then
+    more than a ring's length older than the checkpoint, although nothing was overwritten.
+    """
+    last = max((it.txg for at, label in before for it in _uberblocks(label, at)), default=None)
+    if last is None or last > txg:
+        return None
+    newer = (it for at, label in after for it in _uberblocks(label, at) if it.txg > last)
+    return last if all(0 < it.txg - txg < RING // it.size // 2 for it in newer) else None
 
 
 def rewind(label: bytes, offset: int, txg: int) -> bytes:

@@ -100,6 +100,23 @@ def test_zfs_uberblock_search_returns_the_last_txg_written_at_or_before_the_chec
     assert zfs.last_written([(0, label_with(txgs, 0, 4096))], 30) == expected
 
 
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        pytest.param([6, 7], [6, 7, 901, 902], 7, id="idle"),
+        pytest.param([6, 7], [6, 901], 7, id="slot reused after the checkpoint"),
+        pytest.param([6, 7], [6, 7, 899, 901], None, id="written before the checkpoint"),
+        pytest.param([6, 7], [940, 941], None, id="ring wrapped after the checkpoint"),
+        pytest.param([], [901], None, id="no uberblock"),
+    ],
+)
+def test_idle_zfs_pool_keeps_its_old_uberblock_only_if_nothing_was_written_since(
+    before, after, expected
+):
+    before, after = ([(0, label_with(it, 0, 4096))] for it in (before, after))
+    assert zfs.last_of_idle_pool(before, after, 900) == expected
+
+
 def test_zfs_uberblock_search_ignores_an_uberblock_with_a_bad_checksum():
     torn = label_with([30], 0, 4096).replace(struct.pack("<Q", 5000), bytes(8))
     assert zfs.last_written([(0, torn)], 30) is None
