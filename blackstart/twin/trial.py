@@ -153,7 +153,8 @@ class Trial:
         if host.architecture == ARM:
             generic_kernel.root_device(host)
             self.kernel = generic_kernel.find(self._report)
-        memory_mib, self.stage = settings.resources.memory_for(host), "waiting"
+        memory_mib = settings.resources.memory_for(host)
+        self.stage = "waiting"
         with settings.resources.reserve(memory_mib), ExitStack() as stack:
             self._began, self.stage = time.monotonic(), READING
             self._host, self.expected = host, self._read_host(host)

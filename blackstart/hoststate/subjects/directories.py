@@ -134,7 +134,7 @@ def _lost_view(comparison: Comparison, was: Directory, now: Directory) -> _Loss 
     if was.kind == "socket" and (now.kind != "socket" or detached):
         return _lost_socket(was, now, restart)
     moved = was.path != now.path or was.source != now.source
-    # It now sees what the host has mounted, and the count of its files shows whether any are lost.
+    # The service now sees the host's mount, which it had missed. Its file count shows any loss.
     is_repaired = was.detached and not (now.detached or was.uncounted or now.uncounted)
     if _is_other_file_system(was, now) and not (moved or is_repaired or comparison.rules.older):
         return _Loss(before, after, *_explain_other_file_system(comparison, was, now))

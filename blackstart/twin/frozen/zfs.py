@@ -119,7 +119,8 @@ def last_of_idle_pool(
     """Return the newest uberblock in ``before``, if the pool wrote no other one up to ``txg``.
 
     An idle pool, such as a boot pool, goes on counting transactions. Its last uberblock is then
-    more than a ring's length older than the checkpoint, although nothing was overwritten.
+    more than a ring's length older than the checkpoint, although nothing was overwritten. The
+    result is ``None`` once half a ring has passed since ``txg``, as a margin against a wrap-around.
     """
     last = max((it.txg for at, label in before for it in _uberblocks(label, at)), default=None)
     if last is None or last > txg:
