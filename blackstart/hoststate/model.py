@@ -116,6 +116,19 @@ class Units(Record):
         return {it: name for name, unit in self.units.items() if unit.is_up for it in unit.triggers}
 
     @property
+    def triggered(self) -> dict[str, str]:
+        """Map each active socket, timer and path unit to the service that it starts."""
+        found = {}
+        for name, unit in self.units.items():
+            stem, _, kind = name.rpartition(".")
+            services = [it for it in unit.triggers if it.endswith(".service")]
+            if kind == "socket" and "@" not in stem and all("@" in it for it in services):
+                services = [f"{stem}@0.service"]  # Accept=yes starts an instance per connection
+            if unit.is_up and services:
+                found[name] = services[0]
+        return found
+
+    @property
     def booting(self) -> bool:
         """Return whether the system is still booting."""
         return self.state in ("initializing", "starting")
@@ -368,6 +381,26 @@ class DaemonItem(Record):
     is_backend: bool = False
 
 
+class DeferredJob(Record):
+    """The files that a job of a timer, socket, path unit or crontab needs.
+
+    ``unread`` ones are on a network mount or a sleeping disk. ``digest`` identifies the paths that
+    its commands name.
+    """
+
+    present: tuple[str, ...] = ()
+    missing: tuple[str, ...] = ()
+    unread: tuple[str, ...] = ()
+    digest: str = ""
+
+
+class UnixSocket(Record):
+    """A listening Unix socket, with the users and groups besides root that may connect."""
+
+    owner: str
+    clients: tuple[str, ...] = ()
+
+
 class HostState(Record):
     """One host at one moment, with one part for each subject in ``hoststate.subjects``.
 
@@ -395,6 +428,8 @@ class HostState(Record):
     shares: Observed[dict[str, str]] = _NOT_READ
     daemons: Observed[dict[str, DaemonItem]] = _NOT_READ
     programs: Observed[dict[str, str]] = _NOT_READ
+    jobs: Observed[dict[str, DeferredJob]] = _NOT_READ
+    sockets: Observed[dict[str, UnixSocket]] = _NOT_READ
     databases: Observed[dict[str, DatabaseServer]] = _NOT_READ
     directories: Observed[dict[str, Directory]] = _NOT_READ
     killed: Observed[tuple[str, ...]] = _NOT_READ

@@ -216,6 +216,7 @@ class StateReader:
             "activated": [
                 it if it.startswith("/") else f":{it.rpartition(':')[2]}" for it in sockets
             ],
+            "triggered": state.units.value.triggered if state.units.value else {},
             "questions": None
             if asked is None
             else {

@@ -37,10 +37,10 @@ from blackstart.twin.loss import (
 )
 
 CHECKS: Mapping[str, str] = {
-    **dict.fromkeys(("system", "units", "user_units", "programs"), UNITS),
+    **dict.fromkeys(("system", "units", "user_units", "programs", "jobs"), UNITS),
     **dict.fromkeys(("containers", "podman", "engines", "workloads"), CONTAINERS),
     **dict.fromkeys(("addresses", "routes"), NETWORK),
-    **dict.fromkeys(("answers", "shares", "daemons"), SERVICES),
+    **dict.fromkeys(("answers", "shares", "daemons", "sockets"), SERVICES),
     **dict.fromkeys(("databases", "directories", "killed"), DATA),
     **dict.fromkeys(("firewall", "jails", "sysctls", "wireguard"), RULES),
     "ports": PORTS,
@@ -51,7 +51,10 @@ CHECKS: Mapping[str, str] = {
 }
 """The check for each part of a host's state."""
 NOT_COMPARED = Lack("host and twin could not be compared", transient=True)
-_SECONDARY = ("system", "user_units", "programs", "podman", "workloads", "daemons", "killed")
+_SECONDARY = (
+    *("system", "user_units", "programs", "jobs", "podman", "workloads"),
+    *("daemons", "sockets", "killed"),
+)
 """The parts that are known on any host, and so do not show that their check was carried out."""
 _PREVENTIVE_FIX = re.compile(r" (enable|enable-linger|unmask|--restart) | from a systemd unit")
 """Matches the fixes that apply to a host which has lost nothing yet."""

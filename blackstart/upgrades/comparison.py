@@ -18,7 +18,7 @@ _CHECKS = {
     "modules": ("The kernel has the modules and drivers that the host used before.", "system"),
     "units": (
         "Every unit that ran before the upgrade still runs, and no other failed.",
-        "user_units",
+        *("user_units", "jobs"),
     ),
     "ports": ("Every service listens on the same ports as before the upgrade.",),
     "containers": (
@@ -29,8 +29,7 @@ _CHECKS = {
     "mounts": ("Every file system is mounted as before the upgrade.",),
     "answers": (
         "Every identified service answers as it did before the upgrade.",
-        "shares",
-        "daemons",
+        *("shares", "daemons", "sockets"),
     ),
     "databases": ("Every database server has the data that it had before the upgrade.",),
     "directories": ("Every service has the files that it had before the upgrade.", "killed"),

@@ -5,9 +5,11 @@ from __future__ import annotations
 from blackstart.hoststate.agent.asking import read_answers
 from blackstart.hoststate.agent.daemons import read_daemons, read_programs
 from blackstart.hoststate.agent.data import read_databases, read_directories
+from blackstart.hoststate.agent.deferred import read_deferred_jobs
 from blackstart.hoststate.agent.jobs import Json
 from blackstart.hoststate.agent.services import Services
 from blackstart.hoststate.agent.shares import read_kernel_exports
+from blackstart.hoststate.agent.sockets import read_sockets
 
 
 def read(request: Json) -> Json:
@@ -31,6 +33,8 @@ def read(request: Json) -> Json:
         "directories": read_directories(services),
         "daemons": read_daemons(services),
         "programs": read_programs(services),
+        "jobs": read_deferred_jobs(services),
+        "sockets": read_sockets(services),
         "gaps": services.gaps,
         "failures": services.failures,
     }

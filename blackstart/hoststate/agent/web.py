@@ -42,6 +42,7 @@ _SETUP_BODY = re.compile(
 _ERROR_BODY = re.compile(
     r"(database|fatal|parse|connection) error|sqlstate\[|traceback \(most|uncaught \w*(exc|err)"
     r"|error establishing|(could not|couldn't|cannot|unable to|failed to) (connect|open)"
+    r"|(^|>)\s*(error|fatal|exception)\b[:!]"
 )
 _HEADING = re.compile(r"<(title|h1)\b[^>]*>(.{0,300}?)</\1", re.DOTALL)
 _VARYING = re.compile(r"[0-9a-f]{8,}|[\w-]{24,}|\d+")

@@ -5,6 +5,7 @@ from blackstart.hoststate.subjects.answers import ANSWERS, SHARES
 from blackstart.hoststate.subjects.containers import CONTAINERS, ENGINES, PODMAN
 from blackstart.hoststate.subjects.daemons import DAEMONS, PROGRAMS
 from blackstart.hoststate.subjects.databases import DATABASES
+from blackstart.hoststate.subjects.deferred import JOBS
 from blackstart.hoststate.subjects.directories import DIRECTORIES
 from blackstart.hoststate.subjects.files import FILES
 from blackstart.hoststate.subjects.firewall import FIREWALL
@@ -15,12 +16,13 @@ from blackstart.hoststate.subjects.mounts import MOUNTS
 from blackstart.hoststate.subjects.packages import PACKAGES
 from blackstart.hoststate.subjects.ports import PORTS
 from blackstart.hoststate.subjects.previous_boot import EDITED, KILLED
+from blackstart.hoststate.subjects.sockets import SOCKETS
 from blackstart.hoststate.subjects.system import SYSTEM
 from blackstart.hoststate.subjects.units import UNITS, USER_UNITS
 from blackstart.hoststate.subjects.workloads import GUESTS, WORKLOADS
 
 RUNS = (UNITS, USER_UNITS, PORTS, CONTAINERS, PODMAN, WORKLOADS, GUESTS, MOUNTS, ADDRESSES, ROUTES)
-SERVES = (ANSWERS, SHARES, DAEMONS)
+SERVES = (ANSWERS, SHARES, DAEMONS, JOBS, SOCKETS)
 DATA = (DATABASES, DIRECTORIES, KILLED)
 NETWORK = (FIREWALL, JAILS, SYSCTLS, WIREGUARD)
 SOFTWARE = (PACKAGES, MODULES, FILES)

@@ -183,8 +183,10 @@ def _http_differences(question: Question, was: Answer, now: Answer) -> Iterator[
     elif changed := [name for name, value in was.values.items() if now.values.get(name) != value]:
         before, after = (f"{changed[0]}: {it.values.get(changed[0])}" for it in (was, now))
         yield True, "#status", before, after
-    elif now.shows_error and not was.shows_error and 2 * now.size < was.size:
-        yield True, "#error", first, f"{second} with an error message in place of its content"
+    elif now.shows_error and not was.shows_error:
+        is_replaced = 2 * now.size < was.size or now.size < LEAST_PAGE_BYTES
+        where = " in place of its content" * is_replaced
+        yield is_replaced, "#error", first, f"{second} with an error message{where}"
     elif was.digest != now.digest:
         yield False, "#page", first, f"{second} with another page"
     elif was.size >= LEAST_PAGE_BYTES and 4 * now.size < was.size:

@@ -37,7 +37,7 @@ _NETWORK_DAEMONS = re.compile(
     r"|libvirt|incus"
 )
 """Matches the units that add rules and change sysctls when they start."""
-_SERVER_ERROR = re.compile(r"^5\d\d|, then 5\d\d|SERVFAIL|timed out")
+_SERVER_ERROR = re.compile(r"^5\d\d|, then 5\d\d|SERVFAIL|timed out|with an error (message|page)")
 _MISSING_CONTENT = re.compile(r"(^|, then )40[34]|^\d{3}.* (with|to) ")
 _UNIX_SOCKET = re.compile(r"unix[:/]/*(?:var/(?=run/)|(?<=/))([^:|]+)")
 _LOOPBACK_PORT = re.compile(r"(localhost|127\.[\d.]+|\[::1\])?:\d")

@@ -4,6 +4,7 @@ from datetime import date
 
 import pytest
 
+from blackstart.hoststate.agent.web import describe_page
 from blackstart.hoststate.compare import compare, without_variation
 from blackstart.hoststate.logs import messages
 from blackstart.hoststate.model import (
@@ -244,3 +245,13 @@ def test_refused_ssh_login_after_reboot_fails_and_names_the_edited_sshd_config()
     (result,) = judge(state(edited=("/etc/motd", "/etc/ssh/sshd_config")), None, error="refused")
     assert result.verdict is Verdict.FAIL
     assert result.reason.endswith("edited since the previous boot: /etc/ssh/sshd_config")
+
+
+@pytest.mark.parametrize(("padding", "losses"), [(0, 1), (2000, 0)])
+def test_new_error_text_is_a_loss_in_a_short_page_and_a_warning_in_a_long_one(padding, losses):
+    before, after = (
+        state(**page(**describe_page(f"<title>Shop</title><p>{it}</p>{' ' * padding}")))
+        for it in ("3 orders", "Error: no database")
+    )
+    changes = compare(before, after)
+    assert (len(changes.lost), len(changes.warnings)) == (losses, 1 - losses)

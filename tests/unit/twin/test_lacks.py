@@ -99,6 +99,15 @@ def test_proxy_error_is_unproven_only_when_a_remote_upstream_is_unreachable(
     assert (loss.check, loss.lack) == (SERVICES, lack)
 
 
+@pytest.mark.parametrize(("upstreams", "lack"), [(LOCAL, None), (REMOTE, NO_NETWORK)])
+def test_error_message_in_a_page_is_attributed_like_a_server_error(upstreams, lack):
+    ((key, exchange),) = site(200, upstreams).items()
+    answer = Answer(status=200, final=200, shows_error=True)
+    after = {key: exchange.model_copy(update={"answer": answer})}
+    (loss,) = losses(snapshot(answers={key: exchange}), answers=after)
+    assert loss.lack == lack
+
+
 def test_site_with_a_broken_local_upstream_fails_even_when_a_remote_upstream_is_unproven(tmp_path):
     def sites(status):
         return site(status, REMOTE, "home.lan") | site(status, LOCAL)

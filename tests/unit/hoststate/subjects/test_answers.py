@@ -87,7 +87,12 @@ OTHER_PAGE = warning("with another page", subject="q#page")
     ),
     case("same status field", page(values={"a": "1"}), page(values={"a": "1"})),
     case("error text", page(size=101), page(size=50, shows_error=True), lost(subject="q#error")),
-    case("error text in half of the page", page(size=100), page(size=50, shows_error=True)),
+    case(
+        "error text in half of the page",
+        page(size=2048),
+        page(size=1024, shows_error=True),
+        warning(subject="q#error"),
+    ),
     case("error text before", page(size=99, shows_error=True), page(size=1, shows_error=True)),
     case("title", page(digest="a"), page(digest="b"), OTHER_PAGE),
     case("much smaller", page(size=1024), page(size=255), warning("1024 bytes, and now with 255")),

@@ -1,0 +1,136 @@
+"""The files that the jobs of timers, sockets and cron need."""
+
+import pytest
+
+from blackstart.hoststate.agent import deferred
+from blackstart.hoststate.agent.disks import Disks
+from blackstart.hoststate.agent.mounts import Mount as MountedAt
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.comparison import Rules
+from blackstart.hoststate.model import DeferredJob, Mount, Unit, Units
+from tests.unit.hoststate.states import state
+
+AWAKE = Disks({}, [])
+
+
+def shown(kind, line, ignore="no"):
+    program = line.split()[0]
+    return f"{kind}={{ path={program} ; argv[]={line} ; ignore_errors={ignore} ; pid=0 }}\n"
+
+
+def jobs(line, name="backup.timer"):
+    job = DeferredJob(**deferred.examine(deferred.needs_of_command(line), AWAKE))
+    return state(jobs={name: job})
+
+
+@pytest.fixture
+def script(tmp_path):
+    (tmp_path / "volatile").write_text("#!/bin/sh\n")
+    (tmp_path / "volatile").chmod(0o755)
+    (tmp_path / "nightly").symlink_to("volatile")
+    return tmp_path / "nightly"
+
+
+@pytest.mark.parametrize(
+    ("line", "needs"),
+    [
+        ("/opt/a --all >/tmp/log 2>&1", {"/opt/a": "program"}),
+        ("cd /srv && LANG=C /opt/a", {"/opt/a": "program"}),
+        ("python3 -u /opt/a.py", {"/opt/a.py": "file"}),
+        ("sh -c '/opt/a --all=1'", {"/opt/a": "file"}),
+        ("flock /run/lock/a /opt/a", {"/run/lock/a": "argument", "/opt/a": "argument"}),
+        ("make && /tmp/built", {}),
+        ("[ -x /opt/a ] && /opt/a", {}),
+        ("/usr/bin/test -x /opt/a && /opt/a", {}),
+        ("/opt/a 'unclosed", {}),
+    ],
+)
+def test_paths_are_taken_from_the_first_unconditional_command(line, needs):
+    assert deferred.needs_of_command(line) == needs
+
+
+def test_unit_needs_its_first_command_and_its_mandatory_environment_files():
+    text = shown("ExecStart", "/run/generated") + shown("ExecStartPre", "/opt/generate")
+    text += "EnvironmentFiles=/run/secret (ignore_errors=no)\n"
+    text += "EnvironmentFiles=/etc/optional (ignore_errors=yes)\n"
+    assert deferred.needs_of_unit(text) == {"/opt/generate": "program", "/run/secret": "file"}
+    assert deferred.needs_of_unit(shown("ExecStart", "/opt/a", ignore="yes")) == {}
+
+
+def test_crontabs_are_read_with_and_without_a_user_column(tmp_path, monkeypatch):
+    (tmp_path / "system").write_text("A=/opt/x\n# 1 * * * * root /opt/y\n0 3 * * * root /opt/a\n")
+    (tmp_path / "system.bak").write_text("0 3 * * * root /opt/old\n")
+    (tmp_path / "user").write_text("@daily /opt/b %/opt/input\n")
+    monkeypatch.setattr(deferred, "SYSTEM_CRONTABS", (f"{tmp_path}/system*",))
+    monkeypatch.setattr(deferred, "USER_CRONTABS", (f"{tmp_path}/user",))
+    found = deferred._read({}, AWAKE)
+    assert {name: it["missing"] for name, it in found.items()} == {
+        f"{tmp_path}/system": ["/opt/a"],
+        f"{tmp_path}/user": ["/opt/b"],
+    }
+
+
+def test_socket_that_accepts_each_connection_is_mapped_to_an_instance():
+    def active(*triggers):
+        return Unit(active="active", sub="waiting", triggers=triggers)
+
+    units = {
+        "a.timer": active("b.service"),
+        "greet.socket": active(),
+        "echo.socket": active("echo@7-192.0.2.1:7.service"),
+        "home.automount": active("home.mount"),
+        "off.timer": Unit(active="inactive", sub="dead", triggers=("off.service",)),
+    }
+    assert Units(state="running", units=units).triggered == {
+        "a.timer": "b.service",
+        "greet.socket": "greet@0.service",
+        "echo.socket": "echo@0.service",
+    }
+
+
+@pytest.mark.parametrize("line", ["{}", "sh {}", "nice {}"])
+def test_script_behind_a_dangling_link_is_a_loss(script, line):
+    before = jobs(line.format(script))
+    assert compare(before, jobs(line.format(script))).lost == ()
+    script.resolve().unlink()
+    (loss,) = compare(before, jobs(line.format(script))).lost
+    assert loss.text.startswith(f"the service that backup.timer starts needs {script},")
+
+
+def test_changed_command_is_a_loss_only_if_its_program_is_missing(script):
+    assert compare(jobs(f"{script}"), jobs("/bin/sh")).lost == ()
+    assert "/opt/gone" in compare(jobs(f"{script}"), jobs("/opt/gone")).lost[0].text
+
+
+def test_job_that_was_already_broken_is_no_loss():
+    assert compare(jobs("/opt/gone"), jobs("/opt/gone")).lost == ()
+
+
+def test_lock_file_that_a_boot_removes_is_no_loss_and_is_not_recorded(tmp_path):
+    (lock := tmp_path / "lock").touch()
+    before = jobs(f"flock {lock} true")
+    lock.unlink()
+    assert compare(before, jobs(f"flock {lock} true")).lost == ()
+    assert str(lock) not in before.model_dump_json()
+
+
+def test_script_on_a_network_mount_is_not_read_and_not_missed_without_the_mount(monkeypatch):
+    after = jobs("/nas/job")
+    nas = MountedAt("1", "0:1", "/", "/nas", "nfs4", "nas:/", writable=True)
+    monkeypatch.setattr(deferred, "mounts_of", lambda _: [nas])
+    before = jobs("/nas/job")
+    assert before.jobs.value["backup.timer"].unread == ("/nas/job",)
+    assert compare(before, after).lost == ()
+
+
+def test_new_script_on_an_absent_network_mount_is_a_warning():
+    mounts = {"/nas": Mount(source="nas:/", type="nfs4")}
+    changes = compare(state(jobs=jobs("/bin/sh").jobs.value, mounts=mounts), jobs("/nas/job"))
+    assert (len(changes.lost), len(changes.warnings)) == (0, 1)
+
+
+def test_script_that_an_older_backup_lacks_is_a_warning():
+    before, after = (jobs(it, "/etc/crontab") for it in ("/bin/sh", "/opt/gone"))
+    changes = compare(before, after, Rules(older=True))
+    assert changes.lost == ()
+    assert changes.warnings[0].text.startswith("a job in /etc/crontab needs /opt/gone")

@@ -1,0 +1,71 @@
+"""The permissions of Unix sockets."""
+
+import os
+import re
+import socket
+import struct
+import tempfile
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.hoststate.agent import sockets
+from blackstart.hoststate.agent.disks import Disks
+from blackstart.hoststate.agent.processes import Process
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.model import Packages, UnixSocket
+from tests.unit.hoststate.states import state
+
+
+def open_to(*clients, **more):
+    return state(sockets={"/run/a.sock": UnixSocket(owner="a.service", clients=clients)}, **more)
+
+
+def test_listening_socket_is_read_with_its_service_and_mode(monkeypatch):
+    monkeypatch.setattr(sockets, "_PRIVATE", re.compile("/run/user/"))
+    with tempfile.TemporaryDirectory(dir="/tmp") as short, socket.socket(socket.AF_UNIX) as server:
+        server.bind(path := f"{short}/api")
+        server.listen()
+        owners = {"api.service": [Process(os.getpid(), 0, "api", "api.service", "")]}
+        services = SimpleNamespace(owners=owners, disks=Disks({}, []), timeout_s=30, failures={})
+        Path(path).chmod(0o666)
+        assert sockets.read_sockets(services)[path] == {
+            "owner": "api.service",
+            "clients": ["everyone"],
+        }
+        Path(path).chmod(0o444)
+        assert sockets.read_sockets(services)[path]["clients"] == []
+
+
+@pytest.mark.parametrize(
+    ("mode", "clients"), [(0o660, ["group 4002", "user 4001"]), (0o640, []), (0o666, ["everyone"])]
+)
+def test_entries_of_an_acl_count_within_its_mask(monkeypatch, mode, clients):
+    entries = [(1, 6, 0), (2, 6, 4001), (2, 6, 61500), (4, 4, 0), (8, 6, 4002), (16, 6, 0)]
+    acl = b"\2\0\0\0" + b"".join(struct.pack("<HHI", *it) for it in entries)
+    status = SimpleNamespace(st_mode=mode, st_uid=0, st_gid=4003)
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "stat", lambda _: status)
+        patch.setattr(os, "getxattr", lambda *_: acl)
+        found = sockets.clients_of("/run/a.sock")
+    assert found == clients
+
+
+@pytest.mark.parametrize("was", ["everyone", "user www-data"])
+def test_client_that_can_no_longer_connect_is_a_loss(was):
+    (loss,) = compare(open_to(was), open_to("group docker")).lost
+    assert loss.text == f"the socket /run/a.sock was open to {was}, and now only to group docker"
+    assert loss.owner == "a.service"
+
+
+@pytest.mark.parametrize("now", [("everyone",), ("group a", "group b")])
+def test_wider_permissions_are_no_loss(now):
+    assert compare(open_to("group a"), open_to(*now)).lost == ()
+
+
+def test_socket_that_an_upgrade_restricts_is_a_warning():
+    old, new = (Packages(versions={"a": it}) for it in "12")
+    changes = compare(open_to("everyone", packages=old), open_to(packages=new))
+    assert changes.lost == ()
+    assert changes.warnings[0].text.endswith("now only to root")
