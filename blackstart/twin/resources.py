@@ -18,9 +18,10 @@ OVERHEAD_MIB = 512
 """Of QEMU itself and of this process."""
 
 
-def parse_limit(text: str | None) -> int:
-    """Return the bytes of ``--twin-limit``. Raises ``UsageError``."""
-    size = re.fullmatch(r"([1-9]\d{0,6}) ?([MG])(i?B)?", text or "4G", re.IGNORECASE)
+def parse_limit(text: str | None, *, upgrade: bool = False) -> int:
+    """Return the bytes of ``--twin-limit``, or its default. Raises ``UsageError``."""
+    default = "16G" if upgrade else "4G"
+    size = re.fullmatch(r"([1-9]\d{0,6}) ?([MG])(i?B)?", text or default, re.IGNORECASE)
     if size is None:
         raise UsageError(f"--twin-limit {text!r}: write a size such as 800M or 8G")
     return int(size[1]) << (20 if size[2] in "Mm" else 30)

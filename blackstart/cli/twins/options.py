@@ -79,7 +79,10 @@ def twin_options(command: F) -> F:
         click.option(
             "--twin-limit",
             metavar="SIZE",
-            help="Stop a twin (QEMU copy) that reads or writes more than this. Default: 4G.",
+            help=(
+                "Stop a twin (QEMU copy) that reads or writes more than this. Default: 4G, or 16G "
+                "with --before upgrade."
+            ),
         ),
         click.option(
             "--twin-cache",
@@ -125,5 +128,6 @@ def take_twin_options(
     from blackstart.twin.resources import parse_limit
     from blackstart.twin.stored import cache_directory
 
-    limit, kept = parse_limit(values["twin_limit"]), cache_directory(values["twin_cache"])
+    limit = parse_limit(values["twin_limit"], upgrade=upgrade)
+    kept = cache_directory(values["twin_cache"])
     return TwinOptions(values["shell"], limit, kept, upgrade, release or "", change, suites, engine)

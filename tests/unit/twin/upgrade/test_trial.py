@@ -305,3 +305,10 @@ def test_network_error_in_a_package_script_is_a_failure_when_the_twin_dropped_no
 def test_upgrade_fails_when_a_previously_unproven_service_now_fails_without_a_twin_limitation(run):
     earlier = replace(NGINX, lack=Missing("the twin cannot resolve nas"))
     assert verdicts(run([NGINX], [NGINX], before=[earlier]))[UPGRADE_KEEPS] == Verdict.FAIL
+
+
+@pytest.mark.parametrize(
+    ("upgrade", "given", "gib"), [(False, None, 4), (True, None, 16), (True, "2G", 2)]
+)
+def test_upgrade_has_a_larger_default_limit(upgrade, given, gib):
+    assert options(upgrade=upgrade, twin=True, twin_limit=given).limit == gib << 30
