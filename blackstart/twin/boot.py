@@ -393,7 +393,8 @@ class Boot:
                     raise self._stuck(loss) from None
                 self.wait_for_login()
                 continue
-            self._report(f"comparing ({len(losses) or 'nothing'} missing)")
+            first = f": {clean(losses[0].text)[:60]}" if losses else ""
+            self._report(f"comparing ({len(losses) or 'nothing'} missing{first})")
             samples.append(Sample(began_s, time.monotonic() - start, losses))
             if (result := self._conclude(samples, timeout_s)) is not None:
                 return result
