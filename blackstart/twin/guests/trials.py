@@ -74,13 +74,16 @@ def _boot(node: Trial, disks: Sibling, live: answers.Answers) -> Sequence[Loss]:
     inventory = node.settings.inventory
     macs = {it.mac for it in disks.vm.nics}
     name = next((key for key, it in inventory.guests.items() if it.mac.lower() in macs), None)
+    unread: list[Loss] = []
     if name is not None and inventory.ssh_of(name) is not None:
         trial = _TrialWithLogin(node, disks, name, node.runner.target(name))
         trial.run()
         if trial.boots:
             return [_with_screenshot(it, trial.screenshot) for it in trial.losses]
+        unread = [replace(it, text="only the boot was tested") for it in trial.losses]
     budget_s = inventory.guests[name].budget if name is not None else 0
-    return _ApplianceTrial(node, disks, live).run(paced(max(LEAST_BOOT_S, 2 * budget_s)))
+    timeout_s = paced(max(LEAST_BOOT_S, 2 * budget_s))
+    return [*_ApplianceTrial(node, disks, live).run(timeout_s), *unread]
 
 
 def _with_screenshot(loss: Loss, file: Path | None) -> Loss:
