@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import closing
 from dataclasses import dataclass
 
@@ -23,6 +24,7 @@ from blackstart.upgrades.model import Upgrade
 
 SH = ShellFile(__file__)
 DIRECTORY = PLACES["packages"]
+PATIENCE = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +69,13 @@ def install(session: Session, upgrade: Upgrade, timeout_s: float) -> Installatio
         parcel.add_job_and_digests(SHELL("prologue") + verify + SH("upgrade"))
         session.transfer(parcel, DIRECTORY, "packages")
     session.report("installing the upgrade")
-    code, log = session.run_job("packages", DIRECTORY, timeout_s)
+
+    def show_progress() -> bool:
+        if counts := re.search(r"\d+ unpacked, \d+ configured", session.run(SH("progress"))):
+            session.report(f"installing {len(upgrade.packages)} packages ({counts[0]})")
+        return False
+
+    code, log = session.run_job("packages", DIRECTORY, timeout_s, show_progress, patience=PATIENCE)
     if code == DAMAGED:
         raise Unproven(f"files were corrupted in transfer to the twin: {log.words}")
     if code and log.package is None:

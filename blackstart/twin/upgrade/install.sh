@@ -11,6 +11,11 @@ apt-get -q -y --no-download --allow-downgrades --allow-remove-essential \
     -o Dir::Cache::archives="$PWD" -o APT::Sandbox::User=root -o DPkg::Lock::Timeout=600 \
     -o Dpkg::Use-Pty=false -o Dpkg::Options::=--force-confold dist-upgrade
 
+#: progress
+# shellcheck disable=SC2154 # the prologue sets jobs
+awk '/^Unpacking / { u++ } /^Setting up / { c++ }
+    END { print u + 0 " unpacked, " c + 0 " configured" }' "$jobs/packages/log" 2>/dev/null || :
+
 #: failed_output
 # Prints the end of what the first package that failed has printed.
 # shellcheck disable=SC2154 # the prologue sets jobs

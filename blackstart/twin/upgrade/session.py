@@ -96,16 +96,24 @@ class Session:
             raise Unproven(f"the twin cannot store the downloaded files: {error}")
 
     def run_job(
-        self, job: str, directory: str, timeout_s: float, serve: Callable[[], bool] = bool
+        self,
+        job: str,
+        directory: str,
+        timeout_s: float,
+        serve: Callable[[], bool] = bool,
+        *,
+        patience: int = 0,
     ) -> tuple[int, Log]:
         """Run ``job.sh`` of a directory in the background, and return its exit code and log.
 
-        ``serve`` is called while the job runs, and reports whether it had anything to do.
+        ``serve`` is called while the job runs, and reports whether it had anything to do. Polls
+        are ``patience`` times their own duration apart, to leave a slow twin's CPU to the job.
         """
         self.run(SHELL("start"), job, directory)
         deadline = time.monotonic() + timeout_s
         last, since = "", time.monotonic()
         while True:
+            asked_at = time.monotonic()
             answer, now = self.run(SHELL("poll"), job).strip(), time.monotonic()
             state, _, value = answer.partition(" ")
             if answer != last:
@@ -116,7 +124,7 @@ class Session:
             if state == "ended" or prompts or now > deadline:
                 break
             if not serve():
-                time.sleep(POLL_S)
+                time.sleep(min(max(POLL_S, patience * (now - asked_at)), PROMPT_S / 2))
         log = Log.read(self.run(SHELL("report"), job))
         if state == "ended":
             return int(value), log
