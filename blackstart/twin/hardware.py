@@ -24,6 +24,8 @@ _VIRTIO_NIC = "virtio-net-pci,speed=1000,duplex=full"  # a bond needs the speed
 _CHIPSET = {(0, 0), (31, 0), (31, 2), (31, 3)}
 _EMULATED_CPU = "qemu64,-svm,-cx16,+ssse3,+sse4.1,+sse4.2,+popcnt"
 """An AMD model: on an Intel one Linux isolates page tables, which is very slow to emulate."""
+FULL_EMULATED_CPU = "max,-vmx,-svm,-la57"
+"""Has every instruction that QEMU emulates. It is slower, and has the defect of cx16."""
 _NESTING = "+svm,+npt,+xsave,+xsaveopt,+xgetbv1,+avx"
 """Without cx16, a QEMU in the twin needs AVX for its 128-bit atomic operations."""
 _SATA_PORTS = 6
@@ -58,8 +60,10 @@ def escape(value: str) -> str:
     return re.sub(r"[^ -~]", "_", value).replace(",", ",,")
 
 
-def board(host: Host, emulator: Emulator, cpus: int, *, nested: bool = False) -> list[str]:
-    """Return the arguments for the chipset and the processor; ``nested`` gives the twin KVM."""
+def board(
+    host: Host, emulator: Emulator, cpus: int, *, nested: bool = False, full_cpu: bool = False
+) -> list[str]:
+    """Return the arguments for the chipset and the processor, with the options of a ``Plan``."""
     if host.architecture == ARM:
         machine = "virt,dump-guest-core=off"
         return ["-machine", machine, "-accel", "tcg,tb-size=256", "-cpu", "cortex-a72", "-smp", "1"]
@@ -76,7 +80,7 @@ def board(host: Host, emulator: Emulator, cpus: int, *, nested: bool = False) ->
         ]
     # docs/pitfalls.md has the reasons for one processor and for masking cx16. Enterprise Linux
     # refuses a processor without it.
-    model = "max,-vmx,-svm" if "rhel" in host.distributions else _EMULATED_CPU
+    model = FULL_EMULATED_CPU if full_cpu or "rhel" in host.distributions else _EMULATED_CPU
     if nested:
         model = model.replace("-svm", _NESTING)
     return [*chipset, "-accel", "tcg,tb-size=256", "-cpu", model, "-smp", "1"]

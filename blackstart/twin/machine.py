@@ -48,6 +48,7 @@ class Plan:
         firmware: OVMF's code and variable template, for a UEFI host.
         kernel: What boots in place of the host's firmware and kernel, for an arm64 host.
         nested: Whether the twin may use KVM for virtual machines of its own.
+        full_cpu: Whether an emulated processor has all instructions, rather than the usual ones.
         boot_files: The kernel and initrd of a virtual machine that has no boot loader.
         board: The arguments for the chipset and the processor, if not those of a host's twin.
         chains: For each disk's block node, the index in the cache and the format of its image and
@@ -69,11 +70,17 @@ class Plan:
     chains: Mapping[str, Chain] = field(default_factory=dict)
     loaded: Mapping[str, int] = field(default_factory=dict)
     has_own_uefi: bool = False
+    full_cpu: bool = False
 
     @property
     def has_uefi(self) -> bool:
         """Whether the twin boots with OVMF."""
         return self.firmware is not None or self.has_own_uefi
+
+    @property
+    def has_basic_cpu(self) -> bool:
+        """Whether ``full_cpu`` would give the twin more instructions."""
+        return not (self.full_cpu or self.emulator.kvm or self.board or self.kernel)
 
     @property
     def nodes(self) -> Mapping[str, Chain]:
@@ -189,7 +196,9 @@ class Machine:
             *("-sandbox", _SANDBOX, "-S", "-no-reboot", "-no-shutdown", "-rtc", "base=utc"),
             *(
                 plan.board
-                or hardware.board(plan.host, plan.emulator, plan.cpus, nested=plan.nested)
+                or hardware.board(
+                    plan.host, plan.emulator, plan.cpus, nested=plan.nested, full_cpu=plan.full_cpu
+                )
             ),
             *("-m", str(plan.memory_mib)),
             *("-chardev", f"socket,id=monitor,fd={self._inherit(monitor)}"),

@@ -30,6 +30,7 @@ from blackstart.twin import (
     screen,
     stored,
 )
+from blackstart.twin.blame.examiner import OTHER_PROCESSOR
 from blackstart.twin.blame.live import LiveHost
 from blackstart.twin.blocks import BlockCache
 from blackstart.twin.boot import Boot, Expected, Outcome
@@ -296,7 +297,11 @@ class Trial:
             self._sync()
             self.cache.refresh()
         self.machine = self._running.enter_context(Machine(self._plan, self.cache))
-        return self.follow("power cut")
+        outcome = self.follow("power cut")
+        if self._plan.has_basic_cpu and any(it.lack == OTHER_PROCESSOR for it in outcome.losses):
+            self._plan = replace(self._plan, full_cpu=True)
+            return self._power_on()
+        return outcome
 
     def reboot(self) -> Outcome:
         """Reboot the running twin and compare it. One without a login is reset."""

@@ -18,8 +18,6 @@ from blackstart.twin.machine import Plan
 from blackstart.twin.reader import MAY_GROW
 from blackstart.twin.segments import Segment, Wire
 
-_EMULATED_CPU = "max,-vmx,-svm,-la57"
-"""The guest's system is unknown, and Windows or Enterprise Linux refuses a simpler processor."""
 _UNKNOWN_SUBNET = "198.18.{}.10/24"
 """Offered by DHCP to a NIC whose address is unknown, so that the boot does not wait for it."""
 
@@ -57,9 +55,9 @@ class Sibling:
             nodes |= dict(zip(("code", "variables"), flash, strict=True))
             machine += ",pflash0=code,pflash1=variables" + ",smm=on" * vm.needs_smm
             arguments += ["-global", "driver=cfi.pflash01,property=secure,value=on"] * vm.needs_smm
-        processor = (
-            ("kvm", "host,-vmx,-svm") if emulator.kvm else ("tcg,tb-size=256", _EMULATED_CPU)
-        )
+        # The guest's system is unknown, and Windows refuses a simpler processor.
+        emulated = ("tcg,tb-size=256", hardware.FULL_EMULATED_CPU)
+        processor = ("kvm", "host,-vmx,-svm") if emulator.kvm else emulated
         board = ["-machine", machine, "-accel", processor[0], "-cpu", processor[1]]
         layers, sizes = self._layers, {key: image[0].size for key, image in nodes.items()}
         if vm.manager == "proxmox" and (template := self._image("template")):

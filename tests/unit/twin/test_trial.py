@@ -2,6 +2,7 @@
 
 import socket
 from contextlib import nullcontext
+from dataclasses import replace
 from datetime import date
 from types import SimpleNamespace
 
@@ -13,7 +14,8 @@ from blackstart.errors import Unproven
 from blackstart.hoststate.read import StateReader
 from blackstart.model.inventory import Acceptance, Inventory
 from blackstart.model.observed import Observed
-from blackstart.twin import boot, console, trial
+from blackstart.twin import boot, console, hardware, trial
+from blackstart.twin.blame.examiner import OTHER_PROCESSOR, Examiner
 from blackstart.twin.emulator import OLDEST, Emulator
 from blackstart.twin.findings import findings, summary
 from blackstart.twin.guests import survey
@@ -87,7 +89,7 @@ class ScriptedTwin:
 
 @pytest.fixture
 def run(monkeypatch, tmp_path):
-    def run(twin, host=HEALTHY, boot_guests=None, **keys):
+    def run(twin, host=HEALTHY, boot_guests=None, kvm=True, **keys):
         cache = SimpleNamespace(close=list, refresh=list, used={}, fetched=0, is_waiting=False)
         for owner, name, value in (
             *((module, "time", twin) for module in (boot, console, trial)),
@@ -103,7 +105,7 @@ def run(monkeypatch, tmp_path):
         ):
             monkeypatch.setattr(owner, name, value)
         inventory = Inventory.model_validate(states.SITE | keys)
-        qemu = Emulator(("qemu",), OLDEST, kvm=True)
+        qemu = Emulator(("qemu",), OLDEST, kvm=kvm)
         settings = trial.Settings(
             inventory, lambda _: qemu, tmp_path, Resources(8192), boot_guests=boot_guests
         )
@@ -190,3 +192,18 @@ def test_requests_use_the_twins_network_and_skip_the_excluded_ports(run):
     used = {(it.outside.transport, it.options.exclude_ports) for it, _ in twin.reads}
     assert used == {(twin.network, (9100,))}
     assert "without 9100" in summary(result)
+
+
+@pytest.mark.parametrize(("kvm", "verdict"), [(False, "go"), (True, "unproven")])
+def test_emulated_twin_gets_a_fuller_processor_after_an_illegal_instruction(
+    run, monkeypatch, kvm, verdict
+):
+    def explain(_self, losses, *_):
+        return [replace(it, lack=OTHER_PROCESSOR) for it in losses]
+
+    monkeypatch.setattr(Examiner, "explain", explain)
+    twin = ScriptedTwin(lambda _: HEALTHY if twin.plan.full_cpu else BROKEN)
+    _, found = run(twin, kvm=kvm)
+    assert decision(found) == verdict
+    board = hardware.board(twin.plan.host, twin.plan.emulator, 1, full_cpu=twin.plan.full_cpu)
+    assert "-cx16" not in board[board.index("-cpu") + 1]
