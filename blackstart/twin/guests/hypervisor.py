@@ -27,6 +27,7 @@ from blackstart.twin.segments import Segment
 QUORUM_ATTEMPTS = 5
 NO_HA = Lack("the HA manager starts it, and that needs the other nodes of the cluster")
 NO_HOST = Lack("the twin of its host accepted no login", transient=True)
+NOT_APPLIED = Lack("a twin cannot apply them")
 OTHER_MANAGER = Lack("a twin tests only the virtual machines of Proxmox VE and of qemu:///system")
 
 
@@ -183,6 +184,13 @@ class Hypervisor:
                 yield Loss(
                     GUESTS, vm.id, text, fix=starts.autostart_command(vm), power_cut_only=True
                 )
+            if vm.pending:
+                text = (
+                    f"the {VIRTUAL_MACHINE}{vm.label} gets new settings at its next start "
+                    f"({clean(', '.join(vm.pending))})"
+                )
+                fix = f"shut down and start {vm.label} while you can watch it, or undo the change"
+                yield Loss(GUESTS, vm.id, text, fix=fix, lack=NOT_APPLIED)
             if vm.omitted.pci or vm.omitted.usb:
                 yield note(f"the passthrough of devices to {vm.label}", "a twin has none of them")
         if (

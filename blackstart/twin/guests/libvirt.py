@@ -23,7 +23,7 @@ VIRSH = ("virsh", "-c", "qemu:///system")
 _QEMU = "{http://libvirt.org/schemas/domain/qemu/1.0}"
 _HALT = ("loader,addr=0x7c00,data=0xfdebf4,data-len=4", "loader,addr=0x17c00,cpu-num=0")
 """Put a HLT loop into memory, and point the processor at it. libvirt cannot autostart paused."""
-_NEEDS_THE_REAL_HOST = (
+NEEDS_THE_REAL_HOST = (
     *("cpu", "cputune", "numatune", "maxMemory", "currentMemory", "vcpus", "launchSecurity"),
     *("features/kvm", "features/hyperv", "features/ioapic", "features/pvspinlock"),
     *(f"clock/timer[@name='{it}']" for it in ("kvmclock", "hypervclock", "tsc")),
@@ -83,7 +83,7 @@ def park(definition: str) -> str:
         raise ValueError(str(error)) from None
     domain.set("type", "qemu")
     parents = {child: parent for parent in domain.iter() for child in parent}
-    for path in _NEEDS_THE_REAL_HOST:
+    for path in NEEDS_THE_REAL_HOST:
         for element in domain.findall(path):
             parents[element].remove(element)
     for memory in domain.findall("memory"):

@@ -50,6 +50,7 @@ class Vm:
         agent_runs: Whether that agent is known to run now.
         addresses: The static IPv4 addresses in its configuration, by MAC address.
         has_remote_disk: Whether QEMU itself connects to a storage server.
+        pending: The new settings of its next start that no twin applies.
         obstacle: Why it cannot have a twin of its own.
     """
 
@@ -71,6 +72,7 @@ class Vm:
     addresses: dict[str, str] = field(default_factory=dict)
     has_remote_disk: bool = False
     obstacle: str = ""
+    pending: tuple[str, ...] = ()
 
 
 class Unsupported(ValueError):

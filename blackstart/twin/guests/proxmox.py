@@ -23,7 +23,7 @@ from blackstart.twin.judge import Omitted
 
 _FIRMWARE = "/usr/share/pve-edk2-firmware/OVMF"
 _DRIVE = re.compile(r"(ide|sata|scsi|virtio)(\d+)")
-_NEEDS_THE_REAL_HOST = re.compile(
+NEEDS_THE_REAL_HOST = re.compile(
     r"(hostpci|usb|numa|parallel)\d+|cpu|vcpus|affinity|numa|balloon|hotplug|amd-sev|intel-tdx"
     r"|serial\d+: /dev/.*|vga: .*gl\b.*"
 )
@@ -79,7 +79,7 @@ def park(text: str) -> str:
     kept = {
         key: value
         for key, value in config.items()
-        if not any(map(_NEEDS_THE_REAL_HOST.fullmatch, (key, f"{key}: {value}")))
+        if not any(map(NEEDS_THE_REAL_HOST.fullmatch, (key, f"{key}: {value}")))
     }
     if "hugepages" in config:  # Proxmox VE allocates them at the start, and only with NUMA
         kept["numa"] = "1"

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.subjects.workloads import VIRTUAL_MACHINE
-from blackstart.twin.guests import libvirt, proxmox
+from blackstart.twin.guests import libvirt, pending, proxmox
 from blackstart.twin.guests.model import Vm
 
 _SH = sections.ShellFile(__file__)
@@ -53,14 +53,18 @@ def read(runner: CommandRunner, name: str) -> Survey:
     return parse(answers["machines"].lines, answers["facts"].lines)
 
 
+def _parse_machine(kind: str, name: str, saved: str, running: str) -> Vm:
+    if kind == "proxmox":
+        return replace(proxmox.parse(name, saved), pending=pending.of_proxmox(saved))
+    return replace(libvirt.parse(name, saved, running), pending=pending.of_libvirt(saved, running))
+
+
 def parse(machines: Sequence[str], facts: Sequence[str]) -> Survey:
     """Build the survey from the output of ``SECTIONS``."""
     _, *parts = _HEADING.split("\n".join(machines))
     texts = dict(zip(zip(parts[::3], parts[1::3], strict=True), parts[2::3], strict=True))
     vms = [
-        proxmox.parse(name, text)
-        if kind == "proxmox"
-        else libvirt.parse(name, text, texts.get(("running", name), ""))
+        _parse_machine(kind, name, text, texts.get(("running", name), ""))
         for (kind, name), text in texts.items()
         if kind in ("libvirt", "proxmox")
     ]
