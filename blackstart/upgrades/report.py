@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, Protocol
@@ -302,7 +302,17 @@ class Upgrading:
         else:
             absent = None if kernel.command else kernel.text
             self._add_finding(WAY_BACK, host, Verdict.PASS, not_applicable=absent)
-        return [str(kernel), self._snapshot_option(reading).text]
+        return [self._describe_rollback(host, kernel), self._snapshot_option(reading).text]
+
+    def _describe_rollback(self, host: str, option: RollbackOption) -> str:
+        return str(replace(option, command=self._as_root(host, option.command)))
+
+    def _as_root(self, host: str, commands: str) -> str:
+        """Add sudo to each command of a list, unless the host's login is root."""
+        login = self.inventory.ssh_of(host)
+        if not commands or login is None or login.user == "root":
+            return commands
+        return " && ".join(f"sudo {it}" for it in commands.split(" && "))
 
     def _upgrade_steps(
         self, node: str, reading: HostReading | None, *, alone: bool
@@ -310,14 +320,12 @@ class Upgrading:
         if not alone:
             yield "before", self.command(f"--before reboot:{node}")
         if reading is not None and (snapshot := self._snapshot_option(reading).command):
-            yield "snapshot", snapshot
+            yield "snapshot", self._as_root(node, snapshot)
         tools = reading.menu.value.tools if reading and reading.menu.value else ()
         upgrades = {"apt-get": "apt-get dist-upgrade", "dnf": "dnf upgrade", "yum": "yum update"}
         upgrade = next((line for tool, line in upgrades.items() if tool in tools), "")
-        yield (
-            "on it",
-            f"{upgrade} && systemctl reboot" if upgrade else "upgrade and reboot the node",
-        )
+        commands = self._as_root(node, f"{upgrade} && systemctl reboot")
+        yield "on it", commands if upgrade else "upgrade and reboot the node"
         yield "after", self.command("--after upgrade")
         if self.named is not None:
             return
@@ -407,7 +415,8 @@ class Upgrading:
     def _rollback_options_after(
         self, host: str, reading: HostReading, changes: StateChanges
     ) -> list[str]:
-        ways = [str(kernel_rollback(reading, changes.kernel[0]))] if changes.kernel else []
+        kernels = changes.kernel[:1] if changes.kernel else ()
+        ways = [self._describe_rollback(host, kernel_rollback(reading, it)) for it in kernels]
         root = reading.root.value
         if root is not None and root.snapshot:
             ways.append(f"restore the newest snapshot of the root file system, {root.snapshot}")

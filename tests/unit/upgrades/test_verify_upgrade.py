@@ -327,6 +327,17 @@ def test_kernel_rollback_gives_the_command_to_boot_the_running_kernel(
     assert wrong(before(host)) == []
 
 
+@pytest.mark.parametrize(("user", "sudo"), [("root", ""), ("admin", "sudo ")])
+def test_upgrade_steps_have_sudo_unless_the_login_is_root(tmp_path, user, sudo) -> None:
+    nodes = {"box": {"address": "192.0.2.11", "role": "host"}}
+    login = {"user": user, "key": "file:/key"}
+    site = Inventory.model_validate({"site": "a", "domain": "a.test", "ssh": login, "nodes": nodes})
+    run = Upgrading(site, None, EVENING)
+    run.before({"box": host_with(tmp_path, grub(RUNNING), apt_get="", grub_reboot="")}, {})
+    assert f"once: {sudo}{GRUB_REBOOT}" in text(run)
+    assert f"on box: {sudo}apt-get dist-upgrade && {sudo}systemctl reboot" in text(run)
+
+
 def test_kernel_missing_from_the_boot_menu_gives_a_rollback_warning(tmp_path: Path) -> None:
     host = host_with(tmp_path, grub(NEW))
     assert wrong(before(host)) == [("way_back_is_open", "fail", "warning")]
