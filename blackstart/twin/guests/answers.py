@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Interface
+from pathlib import Path
 from typing import Any
 
 from blackstart.drivers import sections
@@ -20,6 +21,7 @@ from blackstart.twin.guests.model import Vm
 PORTS = (22, 80, 443, 445, 3389, 8123)
 """Where guests are administered: ssh, web interfaces, Windows, and Home Assistant."""
 MOST_ADDRESSES = 4
+ARP_TABLE = Path("/proc/net/arp")
 _SH = sections.ShellFile(__file__)
 _NEIGHBOURS = program_section("neighbours", 30, "ip", "-j", "-4", "neighbour")
 _LOCAL = (
@@ -82,6 +84,7 @@ def read(
         *declared.items(),
         *((mac, it) for it, mac in leases),
         *_neighbours(first["neighbours"]),
+        *_own_neighbours(),
     ]
     candidates = {vm.id: _candidates(vm, reports.get(vm.id) or [], known, own) for vm in vms}
     ports = [it for it in PORTS if options.requests and it not in options.exclude_ports]
@@ -140,6 +143,14 @@ def _local_addresses(answer: Answer) -> Iterator[str]:
 def _neighbours(answer: Answer) -> list[tuple[str, str]]:
     entries = (it for it in _json(answer) if not _GONE & {*it.get("state", ())})
     return [(it["lladdr"], it["dst"]) for it in entries if "lladdr" in it]
+
+
+def _own_neighbours() -> list[tuple[str, str]]:
+    """Return this computer's neighbours. A hypervisor does not learn those that it only bridges."""
+    with suppress(OSError):
+        rows = (it.split() for it in ARP_TABLE.read_text().splitlines()[1:])
+        return [(it[3], it[0]) for it in rows]
+    return []
 
 
 def _candidates(

@@ -79,3 +79,15 @@ def test_guest_survey_does_not_connect_to_an_excluded_port(monkeypatch):
 
 def test_guest_survey_connects_to_no_guest_port_when_requests_are_disabled(monkeypatch):
     assert "192.0.2.20/" not in read(monkeypatch, "REACHABLE", [], requests=False)[1]
+
+
+def test_guest_survey_tries_an_address_that_only_this_computer_knows(monkeypatch, tmp_path):
+    (table := tmp_path / "arp").write_text(
+        "IP address  HW type  Flags  HW address  Mask  Device\n"
+        f"192.0.2.77  0x1  0x2  {MAC}  *  eth0\n"
+        "192.0.2.78  0x1  0x2  52:54:00:00:00:78  *  eth0\n"
+    )
+    monkeypatch.setattr(answers, "ARP_TABLE", table)
+    presences, scripts = read(monkeypatch, "FAILED", [])
+    assert ("192.0.2.77/80" in scripts, "192.0.2.78/" in scripts) == (True, False)
+    assert presences == ()  # the hypervisor has not confirmed it
