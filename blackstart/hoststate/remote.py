@@ -55,7 +55,7 @@ def run_agent(runner: CommandRunner, host: str, request: Mapping[str, Any]) -> d
     except DriverError as error:
         return str(error).removeprefix(f"{host}: ")
     if _NO_PYTHON in result.stdout.splitlines():
-        return f"{UNAVAILABLE}the host has no Python 3.9 or newer"
+        return f"{UNAVAILABLE}Python 3.9 or newer is not installed"
     try:
         report: dict[str, Any] = json.loads(result.stdout.rpartition(_MARK)[2])
     except ValueError:
