@@ -25,7 +25,7 @@ _CHIPSET = {(0, 0), (31, 0), (31, 2), (31, 3)}
 _EMULATED_CPU = "qemu64,-svm,-cx16,+ssse3,+sse4.1,+sse4.2,+popcnt"
 """An AMD model: on an Intel one Linux isolates page tables, which is very slow to emulate."""
 FULL_EMULATED_CPU = "max,-vmx,-svm,-la57"
-"""Has every instruction that QEMU emulates. It is slower, and has the defect of cx16."""
+"""Has every instruction that QEMU emulates. That includes cx16; see docs/pitfalls.md."""
 _NESTING = "+svm,+npt,+xsave,+xsaveopt,+xgetbv1,+avx"
 """Without cx16, a QEMU in the twin needs AVX for its 128-bit atomic operations."""
 _SATA_PORTS = 6
@@ -63,7 +63,7 @@ def escape(value: str) -> str:
 def board(
     host: Host, emulator: Emulator, cpus: int, *, nested: bool = False, full_cpu: bool = False
 ) -> list[str]:
-    """Return the arguments for the chipset and the processor, with the options of a ``Plan``."""
+    """Return the arguments for the chipset and the processor. ``Plan`` describes the options."""
     if host.architecture == ARM:
         machine = "virt,dump-guest-core=off"
         return ["-machine", machine, "-accel", "tcg,tb-size=256", "-cpu", "cortex-a72", "-smp", "1"]

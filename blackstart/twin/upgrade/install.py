@@ -24,7 +24,6 @@ from blackstart.upgrades.model import Upgrade
 
 SH = ShellFile(__file__)
 DIRECTORY = PLACES["packages"]
-PATIENCE = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +74,7 @@ def install(session: Session, upgrade: Upgrade, timeout_s: float) -> Installatio
             session.report(f"installing {len(upgrade.packages)} packages ({counts[0]})")
         return False
 
-    code, log = session.run_job("packages", DIRECTORY, timeout_s, show_progress, patience=PATIENCE)
+    code, log = session.run_job("packages", DIRECTORY, timeout_s, show_progress, pause_ratio=20)
     if code == DAMAGED:
         raise Unproven(f"files were corrupted in transfer to the twin: {log.words}")
     if code and log.package is None:

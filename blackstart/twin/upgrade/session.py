@@ -26,6 +26,8 @@ SILENCE_S = paced(300.0)
 PROMPT_S = paced(60.0)
 """How long a job may wait for input without printing anything."""
 POLL_S = paced(2.0)
+LONGEST_PAUSE_S = PROMPT_S / 2
+"""The longest pause between polls, so that a prompt is still noticed in time."""
 PIECE_BYTES = 8 << 20
 _RECEIVED = b"blackstart: received"
 T = TypeVar("T")
@@ -102,12 +104,12 @@ class Session:
         timeout_s: float,
         serve: Callable[[], bool] = bool,
         *,
-        patience: int = 0,
+        pause_ratio: int = 0,
     ) -> tuple[int, Log]:
         """Run ``job.sh`` of a directory in the background, and return its exit code and log.
 
-        ``serve`` is called while the job runs, and reports whether it had anything to do. Polls
-        are ``patience`` times their own duration apart, to leave a slow twin's CPU to the job.
+        ``serve`` is called while the job runs, and reports whether it had anything to do. A poll
+        takes CPU time from the job, so the pause after it is ``pause_ratio`` times its duration.
         """
         self.run(SHELL("start"), job, directory)
         deadline = time.monotonic() + timeout_s
@@ -124,7 +126,8 @@ class Session:
             if state == "ended" or prompts or now > deadline:
                 break
             if not serve():
-                time.sleep(min(max(POLL_S, patience * (now - asked_at)), PROMPT_S / 2))
+                pause_s = max(POLL_S, pause_ratio * (now - asked_at))
+                time.sleep(min(pause_s, LONGEST_PAUSE_S))
         log = Log.read(self.run(SHELL("report"), job))
         if state == "ended":
             return int(value), log
