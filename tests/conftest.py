@@ -25,15 +25,14 @@ programs.to_path()
 # As in an activated environment, where printed commands begin with the bare name.
 os.environ["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
 os.environ.pop("TOX_ENV_DIR", None)
-STATE = tempfile.mkdtemp(prefix="blackstart-state-")
-os.environ |= {"BLACKSTART_STATE": f"{STATE}/machine", "XDG_STATE_HOME": f"{STATE}/home"}
 # Scripts under test must not become root on the computer that runs the tests.
 os.environ["BLACKSTART_SUDO"] = "no"
 # Nor may verify send requests to the services of that computer.
 os.environ["BLACKSTART_NO_STATE"] = "1"
 # Tests neither read nor write the default site of whoever runs them.
 os.environ["BLACKSTART_INVENTORY"] = ""
-atexit.register(shutil.rmtree, STATE, ignore_errors=True)
+
+STATE = pytest.StashKey[str]()
 
 LONG = frozenset(
     f"tests/unit/{name}.py"
@@ -75,6 +74,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(Skips(config.option.allow_skips))
+    # Not on import: the workers fork from a process that may have imported this module.
+    state = config.stash[STATE] = tempfile.mkdtemp(prefix=f"blackstart-state-{os.getpid()}-")
+    os.environ.update(BLACKSTART_STATE=f"{state}/machine", XDG_STATE_HOME=f"{state}/home")
+    atexit.register(shutil.rmtree, state, ignore_errors=True)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
@@ -150,7 +153,7 @@ def _each_file(request: pytest.FixtureRequest) -> Iterator[None]:
             patched.setattr(tempfile, "tempdir", str(fast_disk.MEMORY))
         yield
     # A fault that one file leaves open would make `verify` NO-GO in the next.
-    shutil.rmtree(f"{STATE}/machine", ignore_errors=True)
+    shutil.rmtree(f"{request.config.stash[STATE]}/machine", ignore_errors=True)
     # What one file of tests takes for a secret is ordinary text in the next.
     redaction._known.intersection_update(secrets)
     # Probes unfreeze all that was collected, which each later search for garbage would walk.

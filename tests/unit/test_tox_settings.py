@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 from configparser import ConfigParser
@@ -63,3 +64,8 @@ def test_each_test_is_in_exactly_one_suite() -> None:
     assert not fast & integration
     assert {Path(it.partition("::")[0]).stem for it in fast} == {"test_pace", "test_installation"}
     assert len([it for it in integration if "test_installation" in it]) == 1
+
+
+def test_each_worker_has_its_own_state_directory() -> None:
+    """In a shared one, the open fault of one test makes ``verify`` NO-GO in another."""
+    assert f"blackstart-state-{os.getpid()}-" in os.environ["BLACKSTART_STATE"]
