@@ -22,7 +22,7 @@ _CONTROLLERS = {
 _NIC_MODELS = ("e1000", "e1000e", "vmxnet3")
 _VIRTIO_NIC = "virtio-net-pci,speed=1000,duplex=full"  # a bond needs the speed
 _CHIPSET = {(0, 0), (31, 0), (31, 2), (31, 3)}
-_EMULATED_CPU = "qemu64,-svm,-cx16,+ssse3,+sse4.1,+sse4.2,+popcnt"
+EMULATED_CPU = "qemu64,-svm,-cx16,+ssse3,+sse4.1,+sse4.2,+popcnt"
 """An AMD model: on an Intel one Linux isolates page tables, which is very slow to emulate."""
 FULL_EMULATED_CPU = "max,-vmx,-svm,-la57"
 """Has every instruction that QEMU emulates. That includes cx16; see docs/pitfalls.md."""
@@ -60,6 +60,11 @@ def escape(value: str) -> str:
     return re.sub(r"[^ -~]", "_", value).replace(",", ",,")
 
 
+def needs_full_cpu(host: Host) -> bool:
+    """Return whether a host refuses to boot without cx16, as Enterprise Linux does."""
+    return "rhel" in host.distributions
+
+
 def board(
     host: Host, emulator: Emulator, cpus: int, *, nested: bool = False, full_cpu: bool = False
 ) -> list[str]:
@@ -78,9 +83,8 @@ def board(
             "-smp",
             str(min(host.cpus, cpus)),
         ]
-    # docs/pitfalls.md has the reasons for one processor and for masking cx16. Enterprise Linux
-    # refuses a processor without it.
-    model = FULL_EMULATED_CPU if full_cpu or "rhel" in host.distributions else _EMULATED_CPU
+    # docs/pitfalls.md has the reasons for one processor and for masking cx16.
+    model = FULL_EMULATED_CPU if full_cpu or needs_full_cpu(host) else EMULATED_CPU
     if nested:
         model = model.replace("-svm", _NESTING)
     return [*chipset, "-accel", "tcg,tb-size=256", "-cpu", model, "-smp", "1"]

@@ -80,7 +80,8 @@ class Plan:
     @property
     def has_basic_cpu(self) -> bool:
         """Whether ``full_cpu`` would give the twin more instructions."""
-        return not (self.full_cpu or self.emulator.kvm or self.board or self.kernel)
+        is_full = self.full_cpu or hardware.needs_full_cpu(self.host)
+        return not (is_full or self.emulator.kvm or self.board or self.kernel)
 
     @property
     def nodes(self) -> Mapping[str, Chain]:

@@ -207,3 +207,11 @@ def test_emulated_twin_gets_a_fuller_processor_after_an_illegal_instruction(
     assert decision(found) == verdict
     board = hardware.board(twin.plan.host, twin.plan.emulator, 1, full_cpu=twin.plan.full_cpu)
     assert "-cx16" not in board[board.index("-cpu") + 1]
+
+
+def test_enterprise_linux_twin_has_no_fuller_processor_to_try(run):
+    twin = ScriptedTwin(lambda _: HEALTHY)
+    run(twin, kvm=False)
+    assert twin.plan.has_basic_cpu
+    host = replace(twin.plan.host, distributions=("rocky", "rhel"))
+    assert not replace(twin.plan, host=host).has_basic_cpu
