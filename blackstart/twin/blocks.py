@@ -47,6 +47,7 @@ class BlockCache:
         fetched: Bytes that were requested from the host.
         served: Bytes that the twin has read.
         used: The chunks that the twin has read, in that order.
+        waited_s: How long at least one of those reads has waited for the host.
         error: Why a read failed. The twin's result then means nothing.
     """
 
@@ -61,6 +62,7 @@ class BlockCache:
         self.fetched = self.served = 0
         self.used: dict[Key, None] = {}
         self.error: Unproven | None = None
+        self.waited_s, self._waiters, self._waiting_since = 0.0, 0, 0.0
 
     def close(self) -> None:
         """Free the cached data."""
@@ -82,6 +84,19 @@ class BlockCache:
             waiting = self._fetch(keys)
             self._read_ahead(disk, keys[-1][1])
         return waiting
+
+    def wait(self, requested: Iterable[Future[None]]) -> bool:
+        """Wait for what ``request`` returned, and report whether all of it was fetched."""
+        with self._lock:
+            if not self._waiters:
+                self._waiting_since = time.monotonic()
+            self._waiters += 1
+        has_failed = any(future.exception() for future in requested)
+        with self._lock:
+            self._waiters -= 1
+            if not self._waiters:
+                self.waited_s += time.monotonic() - self._waiting_since
+        return not has_failed
 
     def read(self, disk: int, offset: int, length: int) -> bytes:
         """Return a range that has been fetched."""

@@ -83,12 +83,18 @@ class Expected:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The result of one boot. ``screenshot`` is a PPM image of a twin that is stuck."""
+    """The result of one boot.
+
+    Attributes:
+        screenshot: A PPM image of a twin that is stuck.
+        waited_s: How long the twin waited for blocks from the host.
+    """
 
     losses: tuple[Loss, ...] = ()
     logged_in: bool = True
     screenshot: bytes = b""
     assessment: Assessment | None = None
+    waited_s: float = 0.0
 
 
 class Stuck(Exception):
@@ -382,6 +388,7 @@ class Boot:
         hold_s, start = self._expected.hold_s, time.monotonic()
         timeout_s = hold_s + self._expected.timeout_s / 2
         samples: list[Sample] = []
+        self._report("comparing")
         while True:
             began_s = time.monotonic() - start
             try:

@@ -20,6 +20,7 @@ from blackstart.twin.loss import (
     NETWORK,
     OTHER_KERNEL,
     PORTS,
+    RESEMBLES,
     SERVICES,
     SLOW,
     Lack,
@@ -39,6 +40,8 @@ WARM_UP_S = 180.0
 """The longest time for which a service in an idle twin may answer with an error."""
 MOST_BOOTS = 3
 """Of each kind: one to find a loss, one to confirm it, and one if the twin spoilt the first."""
+STALLED_S = 30.0
+"""A boot that waits this long for blocks may hit timeouts, or mix older and newer blocks."""
 NO_LOGIN = "no login"
 ONCE = Lack("this failure happened in only one of the twin's boots", transient=True)
 STILL_STARTING = Lack("the service or container was still starting in the twin", transient=True)
@@ -336,6 +339,29 @@ def _confirmed(boots: Sequence[Mapping[K, Loss]], known: Collection[K]) -> set[K
     return failures if earlier - failures else failures & {*earlier, *known}
 
 
+def excuse_stalled_boot(
+    boot: Mapping[K, Loss], waited_s: float, following: Collection[K], following_waited_s: float
+) -> dict[K, Loss]:
+    """Return a warning for each failure that occurred only while the twin waited for blocks.
+
+    The warning has a key of its own, so that it hides no later failure of the same service.
+    """
+    if waited_s < STALLED_S or following_waited_s > waited_s / 2:
+        return {}
+    reason = f"that boot waited {waited_s:.0f} s for the host's disks, and the next did not fail"
+    return {
+        key: Loss(
+            RESEMBLES,
+            f"{loss.check}/{loss.subject}",
+            f"in one boot, {loss.explanation}",
+            evidence=loss.evidence,
+            lack=Lack(reason, minor=True),
+        )
+        for key, loss in boot.items()
+        if loss.lack is None and key not in following
+    }
+
+
 def needs_another_boot(boots: Sequence[Mapping[K, Loss]], known: Collection[K] = ()) -> bool:
     """Return whether a failure is not confirmed yet, or the twin spoilt its only boot."""
     confirmed = _confirmed(boots, known)
@@ -374,7 +400,10 @@ def judge_trial(
     after_cut = {loss.key: loss for loss in power_cut}
     after_reboot = {loss.key for loss in reboot}
     losses = [
-        replace(it, power_cut_only=logged_in and it.key not in after_reboot) for it in power_cut
+        it
+        if it.check == RESEMBLES
+        else replace(it, power_cut_only=logged_in and it.key not in after_reboot)
+        for it in power_cut
     ]
     return losses + [
         replace(loss, text=f"after a clean reboot, {loss.text}")

@@ -314,7 +314,10 @@ class Trial:
     def follow(self, kind: str) -> Outcome:
         """Follow the boot that has just begun."""
         self.boots.append(kind)
-        return self._record(self._boot().follow())
+        assert self.cache is not None
+        before_s = self.cache.waited_s
+        outcome = self._boot().follow()
+        return self._record(replace(outcome, waited_s=self.cache.waited_s - before_s))
 
     def _boot(self) -> Boot:
         tried: set[str] = set()
@@ -386,6 +389,14 @@ def boot_until_confirmed(boot: Callable[[], Outcome], known: Sequence[Loss] = ()
     """Boot until two boots agree, and return the losses. ``known`` failures need only one boot."""
     confirmed = {loss.key for loss in known if loss.lack is None}
     boots: list[dict[tuple[str, str], Loss]] = []
+    excused: dict[tuple[str, str], Loss] = {}
+    waited_s = 0.0
     while not boots or judge.needs_another_boot(boots, confirmed):
-        boots.append({loss.key: loss for loss in boot().losses})
-    return [*judge.confirm(boots, confirmed).values()]
+        outcome = boot()
+        losses = {loss.key: loss for loss in outcome.losses}
+        if boots and outcome.logged_in:
+            excused |= judge.excuse_stalled_boot(boots[-1], waited_s, losses, outcome.waited_s)
+            boots[-1] = {key: it for key, it in boots[-1].items() if key not in excused}
+        boots.append(losses)
+        waited_s = outcome.waited_s
+    return [*judge.confirm(boots, confirmed).values(), *excused.values()]

@@ -4,12 +4,14 @@ import os
 import random
 import shutil
 import struct
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from blackstart.errors import Unproven
-from blackstart.twin import reader, stored
+from blackstart.twin import blocks, reader, stored
 from blackstart.twin.reader import CHUNK
 from tests.unit.twin.parts import LocalStreams, cache_of, read, wait_until
 
@@ -59,6 +61,23 @@ def test_block_cache_returns_disk_content_and_picks_up_changed_blocks_only_after
         assert cache.changed() == [(0, 5)]
         assert cache.refresh() == 0
         assert read(cache, 5 * CHUNK, 3) == b"new"
+
+
+def test_block_cache_counts_overlapping_waits_once(image, monkeypatch):
+    clock, reply = SimpleNamespace(monotonic=lambda: 100.0), Future()
+    monkeypatch.setattr(blocks, "time", clock)
+    with cache_of(image, LocalStreams()) as cache, ThreadPoolExecutor() as pool:
+        entered = []
+
+        def requested():
+            entered.append(True)
+            yield reply
+
+        waits = [pool.submit(cache.wait, requested()) for _ in range(2)]
+        wait_until(lambda: len(entered) == 2)
+        clock.monotonic = lambda: 107.0
+        reply.set_exception(Unproven("the disk cannot be read"))
+        assert ([it.result() for it in waits], cache.waited_s) == ([False, False], 7)
 
 
 def test_remote_disk_reader_opens_the_disk_read_only_at_low_priority(image, streams):

@@ -21,6 +21,7 @@ from blackstart.twin.findings import findings, summary
 from blackstart.twin.guests import survey
 from blackstart.twin.loss import BOOTS, COMPLETE, DATA, GUESTS, PORTS, SERVICES, UNCHANGED, UNITS
 from blackstart.twin.resources import Resources
+from blackstart.twin.upgrade.attribution import new_losses
 from tests.unit.twin import parts, states
 from tests.unit.twin.states import snapshot
 from tests.unit.twin.test_lacks import site
@@ -91,6 +92,7 @@ class ScriptedTwin:
 def run(monkeypatch, tmp_path):
     def run(twin, host=HEALTHY, boot_guests=None, kvm=True, **keys):
         cache = SimpleNamespace(close=list, refresh=list, used={}, fetched=0, is_waiting=False)
+        cache.waited_s = 0.0
         for owner, name, value in (
             *((module, "time", twin) for module in (boot, console, trial)),
             (boot, "SshRunner", lambda _: twin),
@@ -136,6 +138,44 @@ def test_failed_unit_in_the_twin_is_one_failure_and_its_port_and_http_checks_do_
     assert checks(found, "fail") == [UNITS]
     assert not {PORTS, SERVICES} & {*checks(found, "pass")}
     assert "4 of 7 came back; 3 did not" in summary(result)
+
+
+def twin_with_slow_disks(*boots):
+    """Return a twin whose boots each have a wait for blocks and a state; later ones are healthy."""
+    numbers = {}
+
+    def state_at(_):
+        is_new = twin.booted_at not in numbers
+        number = numbers.setdefault(twin.booted_at, len(numbers))
+        waited_s, state = boots[number] if number < len(boots) else (0, HEALTHY)
+        twin.cache.waited_s += waited_s * is_new
+        return state
+
+    twin = ScriptedTwin(state_at)
+    return twin
+
+
+@pytest.mark.parametrize(
+    ("boots", "verdict"),
+    [
+        ([(90, BROKEN)], "go"),
+        ([(5, BROKEN)], "unproven"),
+        ([(90, BROKEN), (80, HEALTHY)], "unproven"),
+        ([(90, BROKEN), (0, BROKEN), (0, BROKEN)], "no-go"),
+        ([(90, BROKEN), (0, HEALTHY), (0, BROKEN), (0, BROKEN)], "no-go"),
+    ],
+)
+def test_failure_is_excused_only_if_no_boot_with_fast_disks_has_it(run, boots, verdict):
+    assert decision(run(twin_with_slow_disks(*boots))[1]) == verdict
+
+
+def test_failure_during_slow_disk_reads_is_reported_but_hides_no_later_failure(run):
+    result, found = run(twin_with_slow_disks((90, BROKEN)))
+    (warning,) = (it for it in found if "nginx.service" in it.problem)
+    assert warning.problem.startswith("in one boot, nginx.service has failed")
+    assert "waited 90 s for the host's disks" in warning.problem
+    later = run(ScriptedTwin(lambda _: BROKEN))[0].losses
+    assert [*new_losses(later, result.losses)] == later
 
 
 def test_service_that_fails_within_the_hold_time_is_no_go(run):
