@@ -95,7 +95,9 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     if request.keeps_state or named is None:
         found = _add_to_record(request, record, found, read, began)
     found = _with_remedies(found, request, upgrade)
-    decision = decide(found, act, inventory, today)
+    # Like an upgrade, a change is followed by reboots, not by a cold start.
+    decided = act or Act(kind=UPGRADE) if request.tries_change else act
+    decision = decide(found, decided, inventory, today)
     if only_own:
         decision = downgrade_partial_decision(decision)
     if request.tries_change:

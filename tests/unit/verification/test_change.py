@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from blackstart.cli import verify
 from blackstart.model.verdict import Verdict
 from tests.unit.verification.home import finding
@@ -32,3 +34,12 @@ def test_explain_command_succeeds_after_a_change_script_was_tested_in_a_vm_clone
     script.write_text("true\n")
     assert "apply the change" in home.run(f"verify --twin --change-script {script}").stdout
     assert home.run("explain 1").exit_code == 0
+
+
+@pytest.mark.parametrize(("harms", "exit_code"), [("cold-start", 0), ("reboot:nas", 3)])
+def test_change_is_blocked_by_checks_of_a_reboot_but_not_of_a_cold_start(home, harms, exit_code):
+    script = home.path / "change.sh"
+    script.write_text("true\n")
+    home.more = [finding("power", Verdict.UNPROVEN, "no BMC", harms=(harms,))]
+    assert home.run("verify --twin").exit_code == 3
+    assert home.run(f"verify --twin --change-script {script}").exit_code == exit_code
