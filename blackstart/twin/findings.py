@@ -74,6 +74,8 @@ def findings(trial: Trial, command: str) -> Iterator[Finding]:
         lasting = not loss.lack.transient and trial.logged_in and loss.check != BOOTS
         check = RESEMBLES if loss.lack.minor else COMPLETE if lasting else loss.check
         affected |= {check, *(() if loss.lack.minor else (loss.check,))}
+        if loss.lack.transient:
+            common["fix"] = f"repeat the test while both machines are idle: {command}"
         if check == COMPLETE and loss.subject:
             common["items"] = (loss.subject,)
         if check == COMPLETE and loss.problem is not None:

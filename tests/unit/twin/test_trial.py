@@ -169,6 +169,12 @@ def test_failure_is_excused_only_if_no_boot_with_fast_disks_has_it(run, boots, v
     assert decision(run(twin_with_slow_disks(*boots))[1]) == verdict
 
 
+def test_failure_in_only_one_boot_prints_the_command_that_repeats_the_test(run):
+    _, found = run(twin_with_slow_disks((0, BROKEN)))
+    (once,) = (it for it in found if "nginx.service" in it.problem)
+    assert once.fix == "repeat the test while both machines are idle: verify"
+
+
 def test_failure_during_slow_disk_reads_is_reported_but_hides_no_later_failure(run):
     result, found = run(twin_with_slow_disks((90, BROKEN)))
     (warning,) = (it for it in found if "nginx.service" in it.problem)
