@@ -73,7 +73,8 @@ class Unit(Record):
 
     ``file`` is its ``UnitFileState``, and ``age_s`` the time since it last became active. A
     ``skipped`` unit has a condition that was not met. A socket ``listens`` at an address or path.
-    A ``local`` unit has its file in /etc, so no package provides it.
+    A ``local`` unit has its file in /etc, so no package provides it. A timer that ``never_fires``
+    has no calendar, has not fired in this boot, and is not scheduled to.
     """
 
     active: str
@@ -90,6 +91,7 @@ class Unit(Record):
     skipped: bool = False
     local: bool = False
     is_invalid: bool = False
+    never_fires: bool = False
 
     @property
     def is_up(self) -> bool:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import glob
 import hashlib
 import os
+import pwd
 import re
 import shlex
 import subprocess
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import takewhile
 
@@ -19,6 +21,9 @@ from blackstart.hoststate.agent.services import Services
 
 SYSTEM_CRONTABS = ("/etc/crontab", "/etc/cron.d/*")
 USER_CRONTABS = ("/var/spool/cron/crontabs/*", "/var/spool/cron/*", "/etc/crontabs/*")
+DEBIAN = "/etc/debian_version"
+IGNORED = "ignored "
+"""Marks a file in cron.d that Debian's cron skips, because its name has a dot."""
 _CRON_ENTRY = r"(?m)^[ \t]*(?:@\w+|[\d*]\S*(?:[ \t]+\S+){4})%s[ \t]+((?:\\.|[^%%\n])+)"
 _COMMAND = re.compile(
     r"(?m)^ExecStart(Pre)?=\{ path=(.*?) ; argv\[\]=\S*(.*?) ; ignore_errors=(\w+)"
@@ -29,7 +34,7 @@ _PREAMBLE = re.compile(r"\s*((cd|sleep)\s[^;&|]*(;|&&)\s*|\w+=\S*\s+)*")
 _PATH = re.compile(r"/[\w.+@/ -]+")
 
 Needs = dict[str, str]
-"""The role of each path: ``program``, ``file``, or ``argument`` if it need not exist."""
+"""The role of each path: ``program [USER]``, ``file``, or ``argument`` if it need not exist."""
 
 
 def read_deferred_jobs(services: Services) -> Json:
@@ -72,12 +77,19 @@ def needs_of_unit(shown: str) -> Needs:
 
 def _crontabs() -> Iterator[tuple[str, Needs]]:
     for pattern in (*SYSTEM_CRONTABS, *USER_CRONTABS):
-        entry = _CRON_ENTRY % (r"[ \t]+\S+" * (pattern in SYSTEM_CRONTABS))
+        is_system = pattern in SYSTEM_CRONTABS
+        entry = _CRON_ENTRY % (r"[ \t]+(\S+)" if is_system else "()")
         for path in glob.glob(pattern):
-            # cron ignores the files in cron.d that have a dot in their name, such as backups.
-            if pattern in USER_CRONTABS or "." not in os.path.basename(path):
-                found = map(needs_of_command, re.findall(entry, read_text(path)))
-                yield path, {name: role for needs in found for name, role in needs.items()}
+            needs: Needs = {}
+            for user, line in re.findall(entry, read_text(path)):
+                for name, role in needs_of_command(line).items():
+                    needs[name] = role
+                    if role == "program":
+                        needs[name] = f"{role} {user or os.path.basename(path)}"
+            if not (is_system and "." in os.path.basename(path)):
+                yield path, needs
+            elif os.path.exists(DEBIAN) and not re.search(r"\.(dpkg|ucf)-", path):
+                yield IGNORED + path, needs
 
 
 def needs_of_command(line: str) -> Needs:
@@ -102,6 +114,17 @@ def _script(words: Sequence[str]) -> list[str]:
     return [it.partition(" ")[0] for it in words[1:] if not it.startswith("-")][:1]
 
 
+def _is_executable(path: str, role: str) -> bool:
+    """Return whether the role's user may execute a file; anyone counts if that is not known."""
+    status, bits = os.stat(path), 0o111
+    with suppress(KeyError, OSError):
+        user = pwd.getpwnam(role.partition(" ")[2])
+        if user.pw_uid and "system.posix_acl_access" not in os.listxattr(path):
+            is_member = status.st_gid in os.getgrouplist(user.pw_name, user.pw_gid)
+            bits = 0o100 if status.st_uid == user.pw_uid else 0o010 if is_member else 0o001
+    return bool(status.st_mode & bits)
+
+
 def examine(needs: Needs, disks: Disks) -> Json:
     """Return the fields of ``DeferredJob``. An argument is named only if it is a program."""
     mounts = mounts_of("self")
@@ -110,7 +133,7 @@ def examine(needs: Needs, disks: Disks) -> Json:
         mount = mount_at(resolve(path, mounts), mounts)
         if (mount and mount.is_remote) or disks.reason_to_spare(mount):
             found["unread"].append(path)
-        elif os.path.isfile(path) and (role == "file" or os.stat(path).st_mode & 0o111):
+        elif os.path.isfile(path) and (role == "file" or _is_executable(path, role)):
             found["present"].append(path)
         elif role != "argument":
             found["missing"].append(path)

@@ -33,7 +33,7 @@ _SH = ShellFile(__file__)
 _PROPERTIES = (
     "Id,Names,LoadState,ActiveState,SubState,UnitFileState,Type,Transient,Triggers,WantedBy,"
     "RequiredBy,NRestarts,ActiveEnterTimestamp,ConditionResult,ConditionTimestampMonotonic,"
-    "Requires,BindsTo,Listen,FragmentPath"
+    "Requires,BindsTo,Listen,FragmentPath,LastTriggerUSecMonotonic,TimersCalendar"
 )
 _SESSIONS = re.compile(
     r"(user|user-runtime-dir|autovt|(serial-|container-)?getty|systemd-coredump)@.*"
@@ -82,6 +82,9 @@ def _parse_unit(shown: Mapping[str, str], now: int) -> Unit:
         skipped=checked and shown.get("ConditionResult") == "no",
         is_invalid=shown["LoadState"] in ("bad-setting", "error"),
         local=shown.get("FragmentPath", "").startswith("/etc/"),
+        never_fires=shown["SubState"] == "elapsed"
+        and shown.get("LastTriggerUSecMonotonic") == "0"
+        and not shown.get("TimersCalendar"),
     )
 
 
@@ -250,6 +253,13 @@ def _check_unit_health(
             name,
             after="failed",
             final=not trigger,
+        )
+    elif unit.never_fires and was is not None and was.sub in ("waiting", "running"):
+        comparison.add_missing(
+            "units",
+            f"{name} is active but never fires: nothing starts its first run, as OnBootSec= would",
+            f"systemctl edit {shlex.quote(name)}",
+            name,
         )
     elif _is_looping(unit, earlier):
         comparison.add_restart_loop(

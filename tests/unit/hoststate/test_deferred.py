@@ -8,6 +8,7 @@ from blackstart.hoststate.agent.mounts import Mount as MountedAt
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.comparison import Rules
 from blackstart.hoststate.model import DeferredJob, Mount, Unit, Units
+from blackstart.hoststate.subjects.units import _parse_unit
 from tests.unit.hoststate.states import state
 
 AWAKE = Disks({}, [])
@@ -63,11 +64,64 @@ def test_crontabs_are_read_with_and_without_a_user_column(tmp_path, monkeypatch)
     (tmp_path / "user").write_text("@daily /opt/b %/opt/input\n")
     monkeypatch.setattr(deferred, "SYSTEM_CRONTABS", (f"{tmp_path}/system*",))
     monkeypatch.setattr(deferred, "USER_CRONTABS", (f"{tmp_path}/user",))
+    monkeypatch.setattr(deferred, "DEBIAN", f"{tmp_path}/absent")
     found = deferred._read({}, AWAKE)
     assert {name: it["missing"] for name, it in found.items()} == {
         f"{tmp_path}/system": ["/opt/a"],
         f"{tmp_path}/user": ["/opt/b"],
     }
+
+
+@pytest.fixture
+def cron_d(tmp_path, monkeypatch):
+    monkeypatch.setattr(deferred, "SYSTEM_CRONTABS", (f"{tmp_path}/cron.d/*",))
+    monkeypatch.setattr(deferred, "USER_CRONTABS", ())
+    monkeypatch.setattr(deferred, "DEBIAN", str(tmp_path))
+    (tmp_path / "cron.d").mkdir()
+    return tmp_path / "cron.d"
+
+
+def cron_state():
+    return state(jobs={k: DeferredJob(**it) for k, it in deferred._read({}, AWAKE).items()})
+
+
+@pytest.mark.parametrize(
+    ("name", "is_lost"), [("backup.cron", True), ("nightly", False), ("backup.dpkg-bak", False)]
+)
+def test_renamed_crontab_is_a_loss_if_cron_skips_the_new_name(cron_d, name, is_lost):
+    (cron_d / "backup").write_text("0 3 * * * root /bin/sh\n")
+    before = cron_state()
+    (cron_d / "backup").rename(cron_d / name)
+    fixes = [it.fix for it in compare(before, cron_state()).lost]
+    assert fixes == [f"mv {cron_d}/{name} {cron_d}/backup"] * is_lost
+
+
+@pytest.mark.parametrize(("user", "losses"), [("daemon", 1), ("root", 0), ("no-such-user", 0)])
+def test_script_must_be_executable_for_the_user_of_its_cron_job(cron_d, script, user, losses):
+    (cron_d / "job").write_text(f"0 3 * * * {user} {script}\n")
+    before = cron_state()
+    script.chmod(0o750)
+    assert len(compare(before, cron_state()).lost) == losses
+
+
+@pytest.mark.parametrize(
+    ("earlier", "shown", "losses"),
+    [
+        ("waiting", {}, 1),
+        ("elapsed", {}, 0),
+        ("waiting", {"SubState": "waiting"}, 0),
+        ("waiting", {"LastTriggerUSecMonotonic": "15min 2s"}, 0),
+        ("waiting", {"TimersCalendar": "{ OnCalendar=2026-01-01 00:00:00 }"}, 0),
+    ],
+)
+def test_timer_that_nothing_starts_after_a_boot_is_a_loss(earlier, shown, losses):
+    def with_timer(**properties):
+        usual = {"Id": "a.timer", "LoadState": "loaded", "ActiveState": "active"}
+        usual |= {"SubState": "elapsed", "LastTriggerUSecMonotonic": "0"}
+        timer = _parse_unit(usual | properties, 0)
+        return state(units=Units(state="running", units={"a.timer": timer}))
+
+    assert len(compare(with_timer(SubState=earlier), with_timer(**shown)).lost) == losses
 
 
 def test_socket_that_accepts_each_connection_is_mapped_to_an_instance():
