@@ -400,7 +400,8 @@ class Boot:
                     raise self._stuck(loss) from None
                 self.wait_for_login()
                 continue
-            first = f": {clean(losses[0].text)[:60]}" if losses else ""
+            lead = ", such as" if len(losses) > 1 else ":"
+            first = f"{lead} {clean(losses[0].text)[:60]}" if losses else ""
             self._report(f"comparing ({len(losses) or 'nothing'} missing{first})")
             samples.append(Sample(began_s, time.monotonic() - start, losses))
             if (result := self._conclude(samples, timeout_s)) is not None:
