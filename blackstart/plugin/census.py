@@ -11,7 +11,6 @@ from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
-from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -92,18 +91,20 @@ def read_site(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[s
     site, engine = _checked_site(config), config.getoption("engine")
     if engine is None:
         return take_snapshots(site or request.getfixturevalue("site"))
-    looks = dict(_import_dask_engine().look_on_workers(engine, inventory))
+    with _explaining_missing_dask():
+        from blackstart.plugin.engine import read_site_on_workers
+    looks = dict(read_site_on_workers(engine, inventory))
     if CHECKED in config.stash and not isinstance(looks[FACTS], BlackstartError):
         looks[FACTS] = looks[FACTS].model_copy(update={"census": config.stash[CHECKED].census})
     return looks
 
 
-def _import_dask_engine() -> ModuleType:
+@contextmanager
+def _explaining_missing_dask() -> Iterator[None]:
     try:
-        from blackstart.plugin import engine
+        yield
     except ModuleNotFoundError as error:
         raise missing_dependency_error(error) or error from None
-    return engine
 
 
 def session_site(session: pytest.Session, inventory: Inventory) -> AbstractContextManager[Site]:
@@ -132,7 +133,9 @@ def _take_census(config: pytest.Config, declared: Inventory) -> Checked:
 
     site = None
     if engine := config.getoption("engine"):
-        census: Census | None = _import_dask_engine().census_on_workers(engine, declared)
+        with _explaining_missing_dask():
+            from blackstart.plugin.engine import census_on_workers
+        census: Census | None = census_on_workers(engine, declared)
     else:
         stack = ExitStack()
         config.add_cleanup(stack.close)

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -24,7 +25,7 @@ from blackstart.errors import TimedOut, Unproven, UsageError
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_record
-from blackstart.plugin import engine
+from blackstart.plugin import census, engine
 from tests.unit.drivers import sshd
 
 ROOT = Path(__file__).parents[3]
@@ -194,6 +195,12 @@ def profiled_beside_a_look() -> tuple[bool, bool]:
         during = profiler.is_running()
     until(profiler.is_running)
     return during, profiler.is_running()
+
+
+def test_checks_read_the_site_through_the_engine_option(site: tuple[sshd.Sshd, Inventory]) -> None:
+    config = SimpleNamespace(stash=pytest.Stash(), getoption={"engine": "dask://"}.get)
+    with pytest.raises(UsageError, match="dask://"):
+        census.read_site(SimpleNamespace(config=config), site[1])
 
 
 def test_no_profiler_slows_a_look() -> None:
