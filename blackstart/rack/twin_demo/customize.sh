@@ -41,6 +41,15 @@ chroot . systemctl -q disable apt-daily.timer apt-daily-upgrade.timer e2scrub_al
 mkdir etc/systemd/system/emergency.service.d
 printf '[Service]\nEnvironment=SYSTEMD_SULOGIN_FORCE=1\n' >etc/systemd/system/emergency.service.d/root.conf
 
+# Without KVM, each of these costs seconds in every boot.
+fast='mitigations=off nowatchdog audit=0 lsm=capability SYSTEMD_SECCOMP=0'
+chroot . systemctl -q mask getty-static.service dev-hugepages.mount dev-mqueue.mount \
+    sys-kernel-debug.mount sys-kernel-tracing.mount sys-kernel-config.mount \
+    sys-fs-fuse-connections.mount
+echo MODULES=list >etc/initramfs-tools/conf.d/modules
+printf '%s\n' virtio_pci virtio_blk ext4 crc32c >>etc/initramfs-tools/modules
+chroot . update-initramfs -u
+
 # grub-install needs a block device; image.py writes core.img behind the MBR instead.
 kernel=$(basename boot/vmlinuz-*)
 mkdir -p boot/grub
@@ -50,7 +59,7 @@ chroot . grub-mkimage -O i386-pc -o /boot/grub/i386-pc/core.img -p '(,msdos1)/bo
 cat >boot/grub/grub.cfg <<END
 set timeout=0
 menuentry 'Debian GNU/Linux' {
-    linux /boot/$kernel root=LABEL=root ro quiet
+    linux /boot/$kernel root=LABEL=root ro quiet $fast
     initrd /boot/initrd.img-${kernel#vmlinuz-}
 }
 END

@@ -18,9 +18,9 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError
 from blackstart.pace import paced
 from blackstart.rack.errors import MachineError
-from blackstart.rack.qemu_command import EMULATED
 from blackstart.rack.twin_demo.image import DemoImage
 from blackstart.twin.emulator import Emulator
+from blackstart.twin.hardware import EMULATED_CPU
 
 NAME = "demo"
 MEMORY_MIB = 512
@@ -75,9 +75,10 @@ def running_demo_host(image: DemoImage, emulator: Emulator) -> Iterator[DemoHost
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]
     drive = (f"file={str(image.disk).replace(',', ',,')}", "format=raw", "snapshot=on")
+    accelerator, cpu = ("kvm", "host") if emulator.kvm else ("tcg", EMULATED_CPU)
     arguments = [
         *("setpriv", "--pdeathsig", "KILL", "--", *emulator.command),
-        *(("-accel", "kvm", "-cpu", "host") if emulator.kvm else EMULATED),
+        *("-accel", accelerator, "-cpu", cpu),
         *("-machine", "q35", "-m", str(MEMORY_MIB), "-nodefaults", "-display", "none"),
         *("-vga", "std", "-drive", ",".join(["if=virtio", *drive])),
         *("-netdev", f"user,id=lan,restrict=on,ipv6=off,hostfwd=tcp:127.0.0.1:{port}-:22"),

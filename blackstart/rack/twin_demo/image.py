@@ -16,6 +16,7 @@ from blackstart.runtime.location import give_to_caller
 PACKAGES = (
     *("linux-image-cloud-amd64", "initramfs-tools", "grub-pc-bin", "e2fsprogs", "zstd"),
     *("systemd-sysv", "udev", "dbus", "iproute2", "openssh-server", "busybox"),
+    "perl",  # its digests let a second twin fetch only the blocks that have changed
 )
 CUSTOMIZE = Path(__file__).with_name("customize.sh")
 SIZE = 2 << 30

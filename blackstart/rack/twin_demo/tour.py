@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import json
 import os
-import shlex
 import subprocess
-import sys
 import tempfile
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -17,11 +16,12 @@ from blackstart.rack.home import cache
 from blackstart.rack.phases import Phases
 from blackstart.rack.twin_demo import image
 from blackstart.rack.twin_demo.host import DemoHost, running_demo_host
-from blackstart.runtime.invocation import program_command
+from blackstart.runtime.invocation import module_command, program_command
 from blackstart.twin import emulator
 
 DRIFT = "sed -i 's/^directory=/directroy=/' /etc/photos.conf"
 SERVICE = "photos.service"
+CAUSE = "directory: parameter not set"
 
 
 def prepare(phases: Phases) -> tuple[image.DemoImage, emulator.Emulator]:
@@ -47,15 +47,11 @@ def run(phases: Phases) -> None:
             f"\n1. Make a typo in the service's settings. It keeps running.\n$ {DRIFT}"
         )
         host.run(f"{DRIFT} && systemctl is-active {SERVICE}")
-        phases.print_message("\n2. Run the checks. None of them knows this service.")
-        _verify(host, phases)
-        phases.print_message("\n3. Boot a twin: a copy of the host, from its own disk.")
-        findings = _verify(host, phases, "--twin")["findings"]
-        if not any(it["verdict"] == "fail" and SERVICE in it["problem"] for it in findings):
-            raise MachineError(
-                f"the twin (a test boot of a disk copy) did not detect the broken {SERVICE}",
-                "see its output above",
-            )
+        phases.print_message(
+            "\n2. Run the checks, none of which knows this service, and boot a twin: a copy of "
+            "the host, from its own disk."
+        )
+        require_detection(_verify_with_twin(host, phases)["findings"])
         host.run(f"systemctl is-active {SERVICE}")
         phases.print_message(
             f"\nThe twin found that {SERVICE} would not survive a reboot. On the host it still "
@@ -64,22 +60,26 @@ def run(phases: Phases) -> None:
         )
 
 
-def _verify(host: DemoHost, phases: Phases, *options: str) -> dict[str, Any]:
-    """Show and run ``blackstart verify``, and return its JSON document."""
-    phases.print_message(
-        f"$ {shlex.join(['blackstart', 'verify', host.verify_arguments[0], *options])}"
+def require_detection(findings: Iterable[Mapping[str, Any]]) -> None:
+    """Raise ``MachineError`` unless a twin's finding names the broken service and the cause."""
+    problems = (
+        it["problem"]
+        for it in findings
+        if it["verdict"] == "fail" and it["check"].startswith("twin_")
     )
+    if not any(SERVICE in it and CAUSE in it for it in problems):
+        raise MachineError(
+            f"the twin (a test boot of a disk copy) did not report why {SERVICE} fails",
+            "see its output above",
+        )
+
+
+def _verify_with_twin(host: DemoHost, phases: Phases) -> dict[str, Any]:
+    """Show and run ``blackstart verify --twin``, and return its JSON document."""
+    phases.print_message(f"$ blackstart verify {host.verify_arguments[0]} --twin")
     with tempfile.TemporaryDirectory() as scratch:
         output = Path(scratch, "verify.json")
-        command = [
-            sys.executable,
-            "-P",
-            "-m",
-            "blackstart",
-            "verify",
-            *host.verify_arguments,
-            *options,
-        ]
+        command = module_command("blackstart", "verify", *host.verify_arguments, "--twin")
         # Timeouts are meant for real machines, and this one is probably emulated.
         environment = {"BLACKSTART_SLOWNESS": "4", "BLACKSTART_NO_STATE": "1", **os.environ}
         # In a directory of its own, so that the user's checks and records are not involved.
