@@ -46,9 +46,6 @@ fast='mitigations=off nowatchdog audit=0 lsm=capability SYSTEMD_SECCOMP=0'
 chroot . systemctl -q mask getty-static.service dev-hugepages.mount dev-mqueue.mount \
     sys-kernel-debug.mount sys-kernel-tracing.mount sys-kernel-config.mount \
     sys-fs-fuse-connections.mount
-echo MODULES=list >etc/initramfs-tools/conf.d/modules
-printf '%s\n' virtio_pci virtio_blk ext4 crc32c >>etc/initramfs-tools/modules
-chroot . update-initramfs -u
 
 # grub-install needs a block device; image.py writes core.img behind the MBR instead.
 kernel=$(basename boot/vmlinuz-*)

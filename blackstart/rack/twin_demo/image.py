@@ -23,6 +23,11 @@ SIZE = 2 << 30
 SECTOR = 512
 PARTITION_AT = 1 << 20
 _BOOT_CODE = 440
+_SMALL_INITRD = """cd "$1" &&
+mkdir -p etc/initramfs-tools/conf.d usr/share/initramfs-tools/modules.d &&
+echo MODULES=list >etc/initramfs-tools/conf.d/modules &&
+printf '%s\\n' virtio_pci virtio_blk ext4 crc32c >usr/share/initramfs-tools/modules.d/demo"""
+"""Runs before the kernel is installed. A small initrd is quicker to build and to boot."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,8 +66,9 @@ def build(image: DemoImage, say: Say) -> None:
             rack_image.discard(partial.directory)
         partial.directory.mkdir()
         root = partial.directory / "root"
+        program, *arguments = rack_image.mmdebstrap_command(root, PACKAGES, CUSTOMIZE)
         stream(
-            rack_image.mmdebstrap_command(root, PACKAGES, CUSTOMIZE),
+            [program, "--dpkgopt=force-unsafe-io", f"--essential-hook={_SMALL_INITRD}", *arguments],
             timeout=rack_image.BUILD_TIMEOUT_S,
             log=image.directory.with_name("build.log"),
             line=lambda line: say(line[3:].rstrip(".")) if line.startswith("I: ") else None,

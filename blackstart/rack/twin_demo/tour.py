@@ -7,6 +7,7 @@ import os
 import subprocess
 import tempfile
 from collections.abc import Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +18,8 @@ from blackstart.rack.phases import Phases
 from blackstart.rack.twin_demo import image
 from blackstart.rack.twin_demo.host import DemoHost, running_demo_host
 from blackstart.runtime.invocation import module_command, program_command
-from blackstart.twin import emulator
+from blackstart.runtime.location import give_to_caller
+from blackstart.twin import debian, emulator
 
 DRIFT = "sed -i 's/^directory=/directroy=/' /etc/photos.conf"
 SERVICE = "photos.service"
@@ -32,8 +34,14 @@ def prepare(phases: Phases) -> tuple[image.DemoImage, emulator.Emulator]:
         with phases.phase("packages", "installing the tools that build a disk") as say:
             computer.ensure_packages(say)
         computer.make_directory_for_caller(disk.directory.parent)
-        with phases.phase("image", "building the demo host (once)") as say:
+        computer.make_directory_for_caller(debian.cache_directory())
+        with (
+            phases.phase("image", "building the demo host (once)") as say,
+            ThreadPoolExecutor() as pool,
+        ):
+            pool.submit(emulator.find, say)  # if the download fails, it is repeated below
             image.build(disk, say)
+        give_to_caller(debian.cache_directory())
         computer.drop_root()
     return disk, emulator.find(phases.print_message)
 
