@@ -46,6 +46,10 @@ fast='mitigations=off nowatchdog audit=0 lsm=capability SYSTEMD_SECCOMP=0'
 chroot . systemctl -q mask getty-static.service dev-hugepages.mount dev-mqueue.mount \
     sys-kernel-debug.mount sys-kernel-tracing.mount sys-kernel-config.mount \
     sys-fs-fuse-connections.mount
+touch etc/.updated var/.updated
+# host.py waits for this line before it connects.
+mkdir -p etc/systemd/system/ssh.service.d
+printf '[Service]\nExecStartPost=-/bin/sh -c "echo sshd >/dev/ttyS0"\n' >etc/systemd/system/ssh.service.d/announce.conf
 
 # grub-install needs a block device; image.py writes core.img behind the MBR instead.
 kernel=$(basename boot/vmlinuz-*)

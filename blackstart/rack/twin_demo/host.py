@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import select
 import socket
 import subprocess
 import tempfile
@@ -53,6 +54,8 @@ class DemoHost:
     def wait_until_booted(self, interval_s: float = 2.0) -> None:
         """Wait until systemd has started everything. Raises ``MachineError``."""
         deadline = time.monotonic() + BOOT_S
+        # QEMU retries an early connection with growing pauses, so wait until sshd has started.
+        select.select([self.process.stdout], [], [], BOOT_S)
         attempts = Retrying(
             retry=retry_if_exception_type(DriverError),
             stop=lambda _: self.process.poll() is not None or time.monotonic() > deadline,
@@ -80,13 +83,16 @@ def running_demo_host(image: DemoImage, emulator: Emulator) -> Iterator[DemoHost
         *("setpriv", "--pdeathsig", "KILL", "--", *emulator.command),
         *("-accel", accelerator, "-cpu", cpu),
         *("-machine", "q35", "-m", str(MEMORY_MIB), "-nodefaults", "-display", "none"),
-        *("-vga", "std", "-drive", ",".join(["if=virtio", *drive])),
+        *("-vga", "std", "-serial", "stdio"),
+        *("-drive", ",".join(["if=virtio", *drive])),
         *("-netdev", f"user,id=lan,restrict=on,ipv6=off,hostfwd=tcp:127.0.0.1:{port}-:22"),
         *("-device", "virtio-net-pci,netdev=lan,romfile="),
     ]
     with (
         tempfile.TemporaryDirectory(prefix="blackstart-demo-") as scratch,
-        subprocess.Popen(arguments, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as process,
+        subprocess.Popen(
+            arguments, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE
+        ) as process,
     ):
         known_hosts = Path(scratch, "known_hosts")
         known_hosts.write_text(f"[127.0.0.1]:{port} {image.host_key.read_text()}")
