@@ -248,13 +248,38 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
         yield goal(
             f"{what}, at most {most} (measured: {figure:.4g})", figure <= most, "see the table"
         )
-    if command := result.get("command"):
-        seconds, holds_s, floor_s = command["seconds"], command["holds_s"], 2 * floor["seconds"]
-        yield f"\nThe whole of `verify --twin` takes {seconds:.0f} s against the running demo host,"
-        yield f"with {holds_s} s of hold times. Its floor, two local boots, is {floor_s:.0f} s."
-        most = 1.3 * floor_s + holds_s
-        what = f"at most 1.3 times the floor plus the hold times ({most:.0f} s)"
-        yield goal(what, seconds <= most, f"it takes {seconds / most:.1f} times as long")
+    yield from twin_command(result["command"], 2 * floor["seconds"])
+
+
+TWIN_STAGES = {
+    "command": "starting, and waiting for the checks after the twin has ended",
+    "reading": "reading the host's hardware, and its state twice",
+    "first_boot": "the first boot, while the host serves its blocks and runs the checks",
+    "shutdown": "shutting the twin down",
+    "second_boot": "the second boot, from cached blocks",
+    "comparing": "comparing after each boot: a read, the hold time, and another read",
+}
+
+
+def twin_command(command: dict[str, float], floor_s: float) -> Iterator[str]:
+    """Describe the time to a verdict, and where it goes."""
+    seconds, holds_s = command["seconds"], command["holds_s"]
+    yield "### The whole command\n"
+    yield f"`verify --twin` takes {seconds:.0f} s to say GO for the running demo host, including"
+    yield f"{holds_s} s of hold times. The floor, two local boots, is {floor_s:.0f} s.\n"
+    yield "| stage | seconds |"
+    yield "|---|---|"
+    for name, title in TWIN_STAGES.items():
+        yield f"| {title} | {command[name]:.0f} |"
+    strictest = 2.6 * min(command["first_boot"], command["second_boot"]) + holds_s
+    yield "\nEmulated boots vary. With the command's own quicker boot as the floor, the limit below"
+    yield f"would be {strictest:.0f} s. The host is emulated too, and spends"
+    yield f"{command['host_cpu_s']:.0f} s of CPU time on the reads, the checks and the blocks."
+    most = 1.3 * floor_s + holds_s
+    why = "the floor has no reads and no comparisons"
+    yield goal(
+        f"at most 1.3 times the floor plus the hold times ({most:.0f} s)", seconds <= most, why
+    )
 
 
 def sibling(result: dict[str, Any]) -> Iterator[str]:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import re
 import resource
 import socket
 import subprocess
@@ -49,6 +50,15 @@ from tests import programs
 TIMEOUT_S = 900.0
 MIB = 1 << 20
 HOLD_S = 10
+STAGES = {
+    "command": r"MiB read, done",
+    "reading": r"MiB read, reading the host",
+    "first_boot": r"boot 1 .*: (firmware|kernel|waiting|starting)",
+    "comparing": r": comparing",
+    "shutdown": r": shutting down",
+    "second_boot": r"boot 2 .*: (firmware|kernel|waiting|starting)",
+}
+"""The progress lines with which each stage begins."""
 
 
 class LocalMachine(Machine):
@@ -120,8 +130,40 @@ def copy(server: SshTarget, disk: Path) -> dict[str, float]:
     return {"seconds": time.monotonic() - began, "mib": disk.stat().st_size / MIB}
 
 
-def whole_command(target: SshTarget, parent: str) -> float:
-    """Return the seconds until ``verify --twin`` says GO, without records of an earlier run."""
+def time_stages(command: Sequence[str], directory: str) -> dict[str, float]:
+    """Run ``verify --twin``, and return the seconds in each stage of its progress lines."""
+    # The timeouts are meant for real machines, and the demo host may be emulated.
+    environment = {"BLACKSTART_SLOWNESS": "4", **os.environ, "BLACKSTART_STATE": directory}
+    seconds = dict.fromkeys(STAGES, 0.0)
+    stage, since = "command", time.monotonic()
+    with subprocess.Popen(
+        command,
+        cwd=directory,
+        env=environment,
+        stdin=subprocess.DEVNULL,
+        stderr=subprocess.PIPE,
+        text=True,
+    ) as process:
+        for line in process.stderr:
+            print(line, end="", file=sys.stderr)
+            if found := next((k for k, it in STAGES.items() if re.search(it, line)), None):
+                seconds[stage] += time.monotonic() - since
+                stage, since = found, time.monotonic()
+    if process.returncode:
+        raise subprocess.CalledProcessError(process.returncode, command)
+    seconds[stage] += time.monotonic() - since
+    return seconds
+
+
+def cpu_seconds(pid: int) -> float:
+    """Return the CPU time of a running process."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def whole_command(live: demo.DemoHost, parent: str) -> dict[str, float]:
+    """Time ``verify --twin`` until it says GO, without records of an earlier run."""
+    target, host_cpu_s = live.target, cpu_seconds(live.process.pid)
     login = {
         "user": target.user,
         "port": target.port,
@@ -133,21 +175,11 @@ def whole_command(target: SshTarget, parent: str) -> float:
     with TemporaryDirectory(dir=parent) as directory:
         Path(directory, "demo.yaml").write_text(json.dumps(site))
         options = ("--inventory=demo.yaml", "--before=reboot", "--twin", "--json=result.json")
-        # The timeouts are meant for real machines, and the demo host may be emulated.
-        environment = {"BLACKSTART_SLOWNESS": "4", **os.environ, "BLACKSTART_STATE": directory}
-        began = time.monotonic()
-        subprocess.run(
-            module_command("blackstart", "verify", *options),
-            cwd=directory,
-            env=environment,
-            stdin=subprocess.DEVNULL,
-            timeout=4 * TIMEOUT_S,
-            check=True,
-        )
-        seconds = time.monotonic() - began
+        stages = time_stages(module_command("blackstart", "verify", *options), directory)
         twin = json.loads(Path(directory, "result.json").read_text())["twins"][demo.NAME]
     assert twin["boots"] == ["power cut", "reboot"], twin
-    return seconds
+    host_cpu_s = cpu_seconds(live.process.pid) - host_cpu_s
+    return {"seconds": sum(stages.values()), "host_cpu_s": host_cpu_s, **stages}
 
 
 def main() -> None:
@@ -168,7 +200,7 @@ def main() -> None:
         host, state = describe(live.runner, demo.NAME), StateReader(live.runner, demo.NAME).read()
         nodes = {demo.NAME: {"address": host.login.server}}
         inventory = Inventory.model_validate({"site": "demo", "domain": "lan", "nodes": nodes})
-        commands = [whole_command(live.target, scratch) for _ in range(rounds)]
+        commands = [whole_command(live, scratch) for _ in range(rounds)]
         live.process.kill()
         plan = Plan(host, emulator, hardware.devices(host, [0]), demo.MEMORY_MIB)
         expected = Expected(
@@ -210,10 +242,14 @@ def main() -> None:
         "emulator": str(emulator),
         "rounds": rounds,
         "rows": rows,
-        "command": {"seconds": round(median(commands), 1), "holds_s": 2 * HOLD_S},
+        "command": {
+            **{key: round(median(it[key] for it in commands), 1) for key in commands[0]},
+            "holds_s": 2 * HOLD_S,
+        },
         "memory_mib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss >> 10,
     }
-    results.keep("twin", result, {"boot at 1 ms, relative": ratios, "verify --twin, s": commands})
+    totals = [it["seconds"] for it in commands]
+    results.keep("twin", result, {"boot at 1 ms, relative": ratios, "verify --twin, s": totals})
 
 
 if __name__ == "__main__":
