@@ -55,6 +55,7 @@ class DemoHost:
         """Wait until systemd has started everything. Raises ``MachineError``."""
         deadline = time.monotonic() + BOOT_S
         # QEMU retries an early connection with growing pauses, so wait until sshd has started.
+        assert self.process.stdout is not None
         select.select([self.process.stdout], [], [], BOOT_S)
         attempts = Retrying(
             retry=retry_if_exception_type(DriverError),

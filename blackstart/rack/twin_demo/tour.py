@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import subprocess
 import tempfile
 from collections.abc import Iterable, Mapping
@@ -84,7 +85,8 @@ def require_detection(findings: Iterable[Mapping[str, Any]]) -> None:
 
 def _verify_with_twin(host: DemoHost, phases: Phases) -> dict[str, Any]:
     """Show and run ``blackstart verify --twin``, and return its JSON document."""
-    phases.print_message(f"$ blackstart verify {host.verify_arguments[0]} --twin")
+    shown = shlex.join(["blackstart", "verify", host.verify_arguments[0], "--twin"])
+    phases.print_message(f"$ {shown}")
     with tempfile.TemporaryDirectory() as scratch:
         output = Path(scratch, "verify.json")
         command = module_command("blackstart", "verify", *host.verify_arguments, "--twin")
