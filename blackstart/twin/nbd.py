@@ -81,7 +81,7 @@ class _Export:
 
     def _answer(self, handle: bytes, offset: int, length: int, waiting: list[Future[None]]) -> None:
         with suppress(OSError, ValueError):  # QEMU has ended, or the cache is closed
-            if waiting and not self._cache.wait(waiting):
+            if not self._cache.wait(waiting):
                 self._reply(handle, errno.EIO)
             else:
                 self._reply(handle, 0, self._cache.read(self._disk, offset, length))

@@ -96,8 +96,8 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
         found = _add_to_record(request, record, found, read, began)
     found = _with_remedies(found, request, upgrade)
     # Like an upgrade, a change is followed by reboots, not by a cold start.
-    decided = act or Act(kind=UPGRADE) if request.tries_change else act
-    decision = decide(found, decided, inventory, today)
+    operation = Act(kind=UPGRADE) if request.tries_change and act is None else act
+    decision = decide(found, operation, inventory, today)
     if only_own:
         decision = downgrade_partial_decision(decision)
     if request.tries_change:

@@ -257,7 +257,7 @@ def _check_unit_health(
     elif unit.never_fires and was is not None and was.sub in ("waiting", "running"):
         comparison.add_missing(
             "units",
-            f"{name} is active but never fires: nothing starts its first run, as OnBootSec= would",
+            f"{name} is active but never fires: it needs a first trigger, such as OnBootSec=",
             f"systemctl edit {shlex.quote(name)}",
             name,
         )
