@@ -6,7 +6,6 @@ echo demo >etc/hostname
 printf '127.0.0.1 localhost\n10.0.2.15 demo\n' >etc/hosts
 rm -f etc/resolv.conf && : >etc/resolv.conf
 echo 'LABEL=root / ext4 defaults 0 1' >etc/fstab
-chroot . systemd-machine-id-setup
 cat >etc/systemd/network/lan.network <<'END'
 [Match]
 Name=en*
@@ -45,7 +44,13 @@ printf '[Service]\nEnvironment=SYSTEMD_SULOGIN_FORCE=1\n' >etc/systemd/system/em
 fast='mitigations=off nowatchdog audit=0 lsm=capability SYSTEMD_SECCOMP=0'
 chroot . systemctl -q mask getty-static.service dev-hugepages.mount dev-mqueue.mount \
     sys-kernel-debug.mount sys-kernel-tracing.mount sys-kernel-config.mount \
-    sys-fs-fuse-connections.mount
+    sys-fs-fuse-connections.mount modprobe@.service grub-common.service e2scrub_reap.service \
+    systemd-logind.service systemd-networkd-persistent-storage.service \
+    systemd-network-generator.service systemd-udev-load-credentials.service
+mkdir -p etc/systemd/system-generators
+for name in debug getty gpt-auto hibernate-resume rc-local run ssh system-update sysv tpm2; do
+    ln -s /dev/null "etc/systemd/system-generators/systemd-$name-generator"
+done
 touch etc/.updated var/.updated
 # host.py waits for this line before it connects.
 mkdir -p etc/systemd/system/ssh.service.d

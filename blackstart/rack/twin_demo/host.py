@@ -25,6 +25,8 @@ from blackstart.twin.hardware import EMULATED_CPU
 
 NAME = "demo"
 MEMORY_MIB = 512
+CPU = f"{EMULATED_CPU},+aes,+pclmulqdq"
+"""With these instructions, the host's sshd encrypts its disk for the twin faster."""
 BOOT_S = paced(900.0)
 COMMAND_S = paced(120.0)
 
@@ -79,12 +81,12 @@ def running_demo_host(image: DemoImage, emulator: Emulator) -> Iterator[DemoHost
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]
     drive = (f"file={str(image.disk).replace(',', ',,')}", "format=raw", "snapshot=on")
-    accelerator, cpu = ("kvm", "host") if emulator.kvm else ("tcg", EMULATED_CPU)
+    accelerator, cpu = ("kvm", "host") if emulator.kvm else ("tcg", CPU)
     arguments = [
         *("setpriv", "--pdeathsig", "KILL", "--", *emulator.command),
         *("-accel", accelerator, "-cpu", cpu),
-        *("-machine", "q35", "-m", str(MEMORY_MIB), "-nodefaults", "-display", "none"),
-        *("-vga", "std", "-serial", "stdio"),
+        *("-machine", "q35,sata=off,smbus=off", "-m", str(MEMORY_MIB), "-nodefaults"),
+        *("-display", "none", "-vga", "std", "-serial", "stdio", "-device", "virtio-rng-pci"),
         *("-drive", ",".join(["if=virtio", *drive])),
         *("-netdev", f"user,id=lan,restrict=on,ipv6=off,hostfwd=tcp:127.0.0.1:{port}-:22"),
         *("-device", "virtio-net-pci,netdev=lan,romfile="),

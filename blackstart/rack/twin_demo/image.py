@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import shutil
 import struct
+import uuid
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -28,6 +29,11 @@ mkdir -p etc/initramfs-tools/conf.d usr/share/initramfs-tools/modules.d &&
 echo MODULES=list >etc/initramfs-tools/conf.d/modules &&
 printf '%s\\n' virtio_pci virtio_blk ext4 crc32c >usr/share/initramfs-tools/modules.d/demo"""
 """Runs before the kernel is installed. A small initrd is quicker to build and to boot."""
+_OPTIONS = (
+    f"--essential-hook={_SMALL_INITRD}",
+    "--dpkgopt=force-unsafe-io",
+    "--dpkgopt=path-exclude=/usr/lib/udev/hwdb.d/*",  # a third of the initrd
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +74,7 @@ def build(image: DemoImage, say: Say) -> None:
         root = partial.directory / "root"
         program, *arguments = rack_image.mmdebstrap_command(root, PACKAGES, CUSTOMIZE)
         stream(
-            [program, "--dpkgopt=force-unsafe-io", f"--essential-hook={_SMALL_INITRD}", *arguments],
+            [program, *_OPTIONS, *arguments],
             timeout=rack_image.BUILD_TIMEOUT_S,
             log=image.directory.with_name("build.log"),
             line=lambda line: say(line[3:].rstrip(".")) if line.startswith("I: ") else None,
@@ -76,6 +82,7 @@ def build(image: DemoImage, say: Say) -> None:
         run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", partial.key], timeout=30)
         shutil.copyfile(partial.key.with_suffix(".pub"), root / "root/.ssh/authorized_keys")
         shutil.copyfile(root / "etc/ssh/ssh_host_ed25519_key.pub", partial.host_key)
+        (root / "etc/machine-id").write_text(f"{uuid.uuid4().hex}\n")  # mmdebstrap empties it
         say("writing the disk")
         write_disk(root, partial.disk, SIZE)
         shutil.rmtree(root)
