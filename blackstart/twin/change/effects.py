@@ -26,10 +26,14 @@ class Effects:
     mounts: tuple[str, ...] = ()
 
     @property
+    def edited(self) -> Observed[tuple[str, ...]]:
+        """The changed files, in the form of ``HostState.edited``."""
+        return Observed(source="files", value=tuple(self.changes.files))
+
+    @property
     def access_files(self) -> list[str]:
         """The changed files that can lock a login out."""
-        edited = Observed(source="files", value=tuple(self.changes.files))
-        return edited_access_files(HostState(edited=edited))
+        return edited_access_files(HostState(edited=self.edited))
 
     def lines(self, most: int | None) -> Iterator[str]:
         """Yield one line for each kind of difference, with up to ``most`` names."""

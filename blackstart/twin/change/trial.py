@@ -108,6 +108,7 @@ class ChangeTrial(ModifyingTrial):
                 if not self._judge_run(earlier, before, dropped):
                     return
                 self._check = KEEPS
+                self._expect_edits_of_change()
                 running = self._compare_running()
             except Stuck as stuck:
                 self._report_no_login(stuck.loss, session, before)
@@ -180,6 +181,16 @@ class ChangeTrial(ModifyingTrial):
     def _read_effects(self, session: Session, before: HostState) -> None:
         self._latest = effects.read(session)
         self.effects = effects.between(before, self._latest)
+
+    def _expect_edits_of_change(self) -> None:
+        """Let the change's edited files explain a loss, instead of the host's."""
+        assert self.effects is not None
+        state = self.expected.baseline.state
+        self._expect(state.model_copy(update={"edited": self.effects.edited}))
+
+    def _expect(self, state: HostState) -> None:
+        baseline = replace(self.expected.baseline, state=state)
+        self.expected = replace(self.expected, baseline=baseline)
 
     # --- Keeping in touch with the twin. These methods raise ``Stuck``.
 
@@ -256,8 +267,7 @@ class ChangeTrial(ModifyingTrial):
             slowness=boot.REQUEST_FACTOR_KVM if is_kvm else boot.REQUEST_FACTOR_EMULATED,
         )
         reader.hold_refusals(baseline.state)
-        state = States(reader).read_baseline()
-        self.expected = replace(expected, baseline=replace(baseline, state=state))
+        self._expect(States(reader).read_baseline())
 
     def _reboot_and_compare(self, earlier: Sequence[Loss], running: Outcome) -> None:
         seen = {loss.key for loss in running.losses}

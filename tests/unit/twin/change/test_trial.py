@@ -131,6 +131,19 @@ def test_change_that_adds_a_healthy_unit_passes_and_its_summary_lists_the_unit(t
     assert findings.document(trial)["units"] == ["album.service"]
 
 
+def test_loss_after_a_change_is_explained_by_the_files_that_the_change_edited(
+    try_change, monkeypatch
+):
+    edited = []
+    monkeypatch.setattr(
+        Scripted,
+        "_compare_running",
+        lambda it: edited.append(it.expected.baseline.state.edited.value) or it.compare(it.state),
+    )
+    try_change(NEW_NETWORK, NEW_NETWORK)
+    assert edited == [("/etc/network/interfaces",)]
+
+
 def test_change_fails_when_the_service_it_added_does_not_run_after_a_reboot(try_change):
     trial = try_change(WITH_ALBUM, HEALTHY, HEALTHY)
     assert verdicts(trial) == PASSES | {KEEPS: Verdict.FAIL}
