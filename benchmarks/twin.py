@@ -55,7 +55,7 @@ STAGES = {
     "reading": r"MiB read, reading the host",
     "first_boot": r"boot 1 .*: (firmware|kernel|waiting|starting)",
     "comparing": r": comparing",
-    "shutdown": r": shutting down",
+    "shutdown": r"MiB read, shutting down",
     "second_boot": r"boot 2 .*: (firmware|kernel|waiting|starting)",
 }
 """The progress lines with which each stage begins."""

@@ -11,6 +11,7 @@ import shlex
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future
 from typing import Any, TypeVar
 
 from blackstart.errors import DriverError, TimedOut, Unreachable
@@ -141,6 +142,20 @@ def first_success(calls: Mapping[K, Callable[[], V]], *, timeout_s: float) -> V:
             raise outcome
         failures[key] = outcome
     raise combine_errors([failures[key] for key in calls])
+
+
+def in_background(call: Callable[[], V]) -> Future[V]:
+    """Start a call in a thread that does not keep the process alive."""
+    future: Future[V] = Future()
+
+    def run() -> None:
+        try:
+            future.set_result(call())
+        except BaseException as error:  # re-raised by `result`
+            future.set_exception(error)
+
+    threading.Thread(target=run, name="background", daemon=True).start()
+    return future
 
 
 def combine_errors(failures: Sequence[DriverError]) -> DriverError:

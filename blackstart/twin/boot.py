@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable, Sequence
+from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
@@ -135,12 +136,10 @@ class Boot:
         report: Callable[[str], None],
         passphrase: Callable[[str], str | None],
     ) -> None:
-        self._machine, self._expected = machine, expected
+        self._machine = machine
+        self._expect(expected)
         self._report, self._passphrase = report, passphrase
         self._console = Console(machine)
-        self._examiner = Examiner(
-            machine, expected.baseline.state, expected.live, lambda: self._compare(0)
-        )
         self._runner = self._new_runner()
         self._deadline = time.monotonic() + expected.timeout_s
         self._read_before = machine.bytes_read()
@@ -162,11 +161,22 @@ class Boot:
         self._prompt_since: float | None = None
         self._typed_at = 0.0
 
-    def follow(self) -> Outcome:
-        """Wait for the boot and compare its result. Raises ``Unproven`` if the twin breaks."""
+    def _expect(self, expected: Expected) -> None:
+        self._expected = expected
+        self._examiner = Examiner(
+            self._machine, expected.baseline.state, expected.live, lambda: self._compare(0)
+        )
+
+    def follow(self, newer: Future[Expected] | None = None) -> Outcome:
+        """Wait for the boot and compare its result. Raises ``Unproven`` if the twin breaks.
+
+        ``newer`` is a read of the host that runs during the boot, and is compared instead.
+        """
         try:
             self.wait_for_login()
             self._wait_for_systemd()
+            if newer is not None:
+                self._expect(newer.result())
             self._start_guests()
             losses = self._hold()
         except Stuck as stuck:
@@ -192,7 +202,6 @@ class Boot:
 
     def reboot(self) -> Outcome | None:
         """Shut the twin down cleanly and start it again; the outcome if it does not get there."""
-        self._report("shutting down")
         if self._expected.guests is not None:
             self._expected.guests.stop(self._runner)
         with suppress(DriverError):

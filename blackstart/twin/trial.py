@@ -5,11 +5,13 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import Future
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
+from blackstart.drivers.bounded import in_background
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
@@ -291,13 +293,17 @@ class Trial:
         """Boot a fresh twin. A second one starts from the host as it is now."""
         assert self.cache is not None
         self._running.close()
+        newer = None
         if self.boots:
             self.stage = "fetching the disk blocks that changed on the host"
-            self.expected = self._read_host(self._host)
             self._sync()
             self.cache.refresh()
+            # This boot reads mostly cached blocks, so the host has time to be read meanwhile.
+            newer = in_background(partial(self._read_host, self._host))
         self.machine = self._running.enter_context(Machine(self._plan, self.cache))
-        outcome = self.follow("power cut")
+        outcome = self.follow("power cut", newer)
+        if newer is not None:
+            self.expected = newer.result()
         if self._plan.has_basic_cpu and any(it.lack == OTHER_PROCESSOR for it in outcome.losses):
             self._plan = replace(self._plan, full_cpu=True)
             return self._power_on()
@@ -307,16 +313,17 @@ class Trial:
         """Reboot the running twin and compare it. One without a login is reset."""
         if not self.last.logged_in:
             self.machine.restart()
-        elif (stuck := self._boot().reboot()) is not None:
-            return self._record(stuck)
-        return self.follow("reboot")
+            return self.follow("reboot")
+        self.stage = f"shutting down for boot {len(self.boots) + 1}"
+        stuck = self._boot().reboot()
+        return self.follow("reboot") if stuck is None else self._record(stuck)
 
-    def follow(self, kind: str) -> Outcome:
-        """Follow the boot that has just begun."""
+    def follow(self, kind: str, newer: Future[Expected] | None = None) -> Outcome:
+        """Follow the boot that has just begun. ``Boot.follow`` describes ``newer``."""
         self.boots.append(kind)
         assert self.cache is not None
         before_s = self.cache.waited_s
-        outcome = self._boot().follow()
+        outcome = self._boot().follow(newer)
         return self._record(replace(outcome, waited_s=self.cache.waited_s - before_s))
 
     def _boot(self) -> Boot:

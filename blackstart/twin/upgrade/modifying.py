@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from concurrent.futures import Future
 from contextlib import closing, contextmanager
 from typing import ClassVar
 
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.suites.model import Hosts, Suite, SuiteRun
 from blackstart.suites.run import run_suite
-from blackstart.twin.boot import Outcome, twin_target
+from blackstart.twin.boot import Expected, Outcome, twin_target
 from blackstart.twin.trial import EMULATION_FACTOR, Trial
 from blackstart.twin.upgrade.session import Session
 
@@ -50,9 +51,10 @@ class ModifyingTrial(Trial):
         with self._session() as session:
             return [run_suite(session.runner, suite, hosts) for suite in self.suites]
 
-    def follow(self, kind: str) -> Outcome:
+    def follow(self, kind: str, newer: Future[Expected] | None = None) -> Outcome:
         """Follow the boot that has just begun."""
-        return super().follow(self.BOOT_KIND if self._rebooting and kind == "reboot" else kind)
+        is_modified = self._rebooting and kind == "reboot"
+        return super().follow(self.BOOT_KIND if is_modified else kind, newer)
 
     @contextmanager
     def _session(self) -> Iterator[Session]:

@@ -1,6 +1,7 @@
 """Whole trials up to the decision, on a virtual clock and with a scripted machine for QEMU."""
 
 import socket
+import threading
 from contextlib import nullcontext
 from dataclasses import replace
 from datetime import date
@@ -101,7 +102,7 @@ def run(monkeypatch, tmp_path):
             (trial, "boot_order", lambda _: [0]),
             (trial.stored, "save_order", lambda *_: None),
             (trial.Trial, "_open_disks", lambda *_: cache),
-            (StateReader, "read_baseline", lambda _: host),
+            (StateReader, "read_baseline", lambda _: host() if callable(host) else host),
             (StateReader, "read", lambda it, base=None, last=False: twin.read(it, base, last=last)),
             (socket, "create_connection", lambda *_: pytest.fail("it connects to the real host")),
         ):
@@ -130,6 +131,25 @@ def test_healthy_twin_is_go_and_its_summary_counts_what_was_compared(run):
     assert "1 answer came back" in summary(result)
     assert SERVICES in checks(found, "pass")
     assert DATA not in checks(found, "pass")  # this host's data was not read
+
+
+def test_second_boot_is_compared_with_the_host_as_read_during_that_boot(run):
+    twin, second_boot, reads = ScriptedTwin(lambda _: BROKEN), threading.Event(), []
+
+    def read_host():
+        reads.append(second_boot.wait(30) if reads else None)
+        return BROKEN if second_boot.is_set() else HEALTHY  # its owner has stopped nginx
+
+    def power_on(plan, cache):
+        if twin.reads:
+            second_boot.set()
+        return ScriptedTwin.power_on(twin, plan, cache)
+
+    twin.power_on = power_on
+    result, found = run(twin, host=read_host)
+    assert reads == [None, True]
+    assert result.expected.baseline.state.units == BROKEN.units
+    assert (checks(found, "fail"), decision(found)) == ([], "unproven")
 
 
 def test_failed_unit_in_the_twin_is_one_failure_and_its_port_and_http_checks_do_not_pass(run):
