@@ -208,10 +208,6 @@ def _build(image: Image, log: Path, say: Say, more: Sequence[str]) -> None:
     root = image.directory / "root"
     environment = {"INITRD": "No", "SOURCE_DATE_EPOCH": EPOCH, "E2FSPROGS_FAKE_TIME": EPOCH}
 
-    def progress(line: str) -> None:
-        if line.startswith("I: "):
-            say("setting it up" if "-hook" in line else line[3:].rstrip("."))
-
     def extract(directory: Path, packages: str) -> None:
         words = _extract_command(directory, packages)
         stream(words, timeout=BUILD_TIMEOUT_S, log=log.with_name("emulator.log"), line=_ignore_line)
@@ -220,7 +216,7 @@ def _build(image: Image, log: Path, say: Say, more: Sequence[str]) -> None:
     with ThreadPoolExecutor(max_workers=1) as beside:
         unpacking = beside.submit(unpack, image.qemu.parent, extract)
         words = mmdebstrap_command(root, [*packages(), *more], RECIPE / "customize.sh")
-        stream(words, timeout=BUILD_TIMEOUT_S, log=log, line=progress, env=environment)
+        stream(words, timeout=BUILD_TIMEOUT_S, log=log, line=step_reporter(say), env=environment)
         unpacking.result()
     say("making the file system")
     shutil.copyfile(next((root / "boot").glob("vmlinuz-*")), image.kernel)
@@ -272,6 +268,16 @@ def _extract_command(directory: Path, packages: str) -> list[str | Path]:
         directory,
         *mirror(),
     ]
+
+
+def step_reporter(say: Say) -> Callable[[str], None]:
+    """Return a function that takes each line of mmdebstrap's output, and reports its steps."""
+
+    def report(line: str) -> None:
+        if line.startswith("I: "):
+            say("setting it up" if "-hook" in line else line[3:].rstrip("."))
+
+    return report
 
 
 def mmdebstrap_command(root: Path, included: Sequence[str], hook: Path) -> list[str | Path]:

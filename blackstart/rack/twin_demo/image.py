@@ -77,7 +77,7 @@ def build(image: DemoImage, say: Say) -> None:
             [program, *_OPTIONS, *arguments],
             timeout=rack_image.BUILD_TIMEOUT_S,
             log=image.directory.with_name("build.log"),
-            line=lambda line: say(line[3:].rstrip(".")) if line.startswith("I: ") else None,
+            line=rack_image.step_reporter(say),
         )
         run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", partial.key], timeout=30)
         shutil.copyfile(partial.key.with_suffix(".pub"), root / "root/.ssh/authorized_keys")
