@@ -387,12 +387,14 @@ class DeferredJob(Record):
     """The files that a job of a timer, socket, path unit or crontab needs.
 
     ``unread`` ones are on a network mount or a sleeping disk. ``digest`` identifies the paths that
-    its commands name.
+    its commands name. ``obstacles`` has the fix for each other reason why the job cannot start; it
+    is ``None`` in a state that an earlier version stored.
     """
 
     present: tuple[str, ...] = ()
     missing: tuple[str, ...] = ()
     unread: tuple[str, ...] = ()
+    obstacles: dict[str, str] | None = None
     digest: str = ""
 
 

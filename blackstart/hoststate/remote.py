@@ -21,7 +21,7 @@ _MODULES = (
     *("jobs", "sqlite", "actions"),
     *("processes", "mounts", "containers", "disks", "web", "protocols", "web_servers"),
     *("shares", "listeners", "walk", "directories", "databases", "services", "asking", "data"),
-    *("daemons", "deferred", "sockets", "main"),
+    *("daemons", "crontabs", "deferred", "sockets", "main"),
 )
 """In an order in which each imports only earlier ones."""
 _MARK = "@@report "

@@ -1,44 +1,61 @@
-"""Find the files that the jobs of timers, sockets, path units and cron need. No job is run."""
+"""Find what the jobs of timers, sockets, path units and cron need to start. No job is run."""
 
 from __future__ import annotations
 
-import glob
 import hashlib
 import os
 import pwd
 import re
 import shlex
+import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import takewhile
 
+from blackstart.hoststate.agent.crontabs import Obstacles, missing_user, read_cron_files
 from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.jobs import Json, read_text, run_jobs
 from blackstart.hoststate.agent.mounts import mount_at, mounts_of, resolve
 from blackstart.hoststate.agent.services import Services
 
-SYSTEM_CRONTABS = ("/etc/crontab", "/etc/cron.d/*")
-USER_CRONTABS = ("/var/spool/cron/crontabs/*", "/var/spool/cron/*", "/etc/crontabs/*")
-DEBIAN = "/etc/debian_version"
-IGNORED = "ignored "
-"""Marks a file in cron.d that Debian's cron skips, because its name has a dot."""
-_CRON_ENTRY = r"(?m)^[ \t]*(?:@\w+|[\d*]\S*(?:[ \t]+\S+){4})%s[ \t]+((?:\\.|[^%%\n])+)"
 _COMMAND = re.compile(
     r"(?m)^ExecStart(Pre)?=\{ path=(.*?) ; argv\[\]=\S*(.*?) ; ignore_errors=(\w+)"
 )
+_CREATED = ("Runtime", "State", "Cache", "Logs", "Configuration", "Root")
+"""With one of these directories, a unit's working directory need not exist beforehand."""
+_PROPERTIES = (
+    *("Id", "ExecStartPre", "ExecStart", "EnvironmentFiles", "User", "DynamicUser"),
+    *(f"{it}Directory" for it in ("Working", *_CREATED)),
+)
 _INTERPRETER = re.compile(r"((ba|da|z)?sh|python|perl|php|node|ruby)[\d.]*")
+_SHEBANG = re.compile(r"#![ \t]*(/[^ \t\n]+)[ \t]*([^ \t\n]*)")
 _GUARD = re.compile(r"(^|[\s;(&|/])(\[\[?|test|if|command)\s")
 _PREAMBLE = re.compile(r"\s*((cd|sleep)\s[^;&|]*(;|&&)\s*|\w+=\S*\s+)*")
 _PATH = re.compile(r"/[\w.+@/ -]+")
 
 Needs = dict[str, str]
-"""The role of each path: ``program [USER]``, ``file``, or ``argument`` if it need not exist."""
+"""Each path's role: ``program``, ``file``, ``directory``, or ``argument`` if it need not exist."""
+
+
+@dataclass
+class Job:
+    """The jobs of one trigger unit or of one of cron's files.
+
+    ``users`` has the user who runs each program, if that is known. ``script`` is the text of a job
+    that is a script in cron's directories.
+    """
+
+    needs: Needs
+    obstacles: Obstacles = field(default_factory=dict)
+    users: dict[str, str] = field(default_factory=dict)
+    script: str = ""
 
 
 def read_deferred_jobs(services: Services) -> Json:
-    """Return the state of each job's files, by its trigger unit or its crontab."""
+    """Return the state of each job, by its trigger unit or its file."""
     job = partial(_read, services.request["triggered"], services.disks)
     found = run_jobs({"jobs": job}, 8 * services.timeout_s)["jobs"]
     if "failed" in found:
@@ -47,94 +64,128 @@ def read_deferred_jobs(services: Services) -> Json:
 
 
 def _read(triggered: dict[str, str], disks: Disks) -> Json:
-    jobs = {**dict(_units(triggered)), **dict(_crontabs())}
-    return {name: examine(needs, disks) for name, needs in jobs.items() if needs}
+    jobs = {**dict(_units(triggered)), **dict(_cron_jobs())}
+    return {name: examine(job, disks) for name, job in jobs.items()}
 
 
-def _units(triggered: dict[str, str]) -> Iterator[tuple[str, Needs]]:
+def _units(triggered: dict[str, str]) -> Iterator[tuple[str, Job]]:
     if not triggered:
         return
-    properties = "--property=Id,ExecStartPre,ExecStart,EnvironmentFiles"
-    command = ["systemctl", "show", properties, "--", *triggered.values()]
-    shown = subprocess.run(command, capture_output=True, check=True).stdout.decode(errors="replace")
-    for trigger, block in zip(triggered, shown.split("\n\n")):
-        yield trigger, needs_of_unit(block)
+    command = ["systemctl", "show", f"--property={','.join(_PROPERTIES)}", "--"]
+    done = subprocess.run([*command, *triggered.values()], capture_output=True, check=True)
+    for trigger, shown in zip(triggered, done.stdout.decode(errors="replace").split("\n\n")):
+        if (job := job_of_unit(shown)).needs:
+            yield trigger, job
 
 
-def needs_of_unit(shown: str) -> Needs:
+def job_of_unit(shown: str) -> Job:
     """Return what a service needs, from the output of ``systemctl show``.
 
     Only its first command counts, because that may create the files of the later ones.
     """
     files = re.findall(r"(?m)^EnvironmentFiles=(/[^*?\n]*) \(ignore_errors=no\)", shown)
-    needs = dict.fromkeys(files, "file")
+    job = Job(dict.fromkeys(files, "file"))
+    if not re.search(rf"(?m)^({'|'.join(_CREATED)})Directory=.", shown):
+        job.needs |= dict.fromkeys(re.findall(r"(?m)^WorkingDirectory=(/.+)", shown), "directory")
     commands = sorted(_COMMAND.findall(shown), key=lambda it: not it[0])
     for _, program, arguments, ignores_errors in commands[:1]:
         if ignores_errors == "no":
-            needs |= needs_of_command(shlex.quote(program) + arguments)
-    return needs
+            job.needs |= needs_of_command(shlex.quote(program) + arguments)
+    # The name of an instance may be its user, and the instance of a socket is made up.
+    if not re.search(r"(?m)^(DynamicUser=yes|Id=.*@0\.service)$", shown):
+        for user in re.findall(r"(?m)^User=(\D.*)", shown):
+            job.obstacles.update(missing_user(user))
+    return job
 
 
-def _crontabs() -> Iterator[tuple[str, Needs]]:
-    for pattern in (*SYSTEM_CRONTABS, *USER_CRONTABS):
-        is_system = pattern in SYSTEM_CRONTABS
-        entry = _CRON_ENTRY % (r"[ \t]+(\S+)" if is_system else "()")
-        for path in glob.glob(pattern):
-            needs: Needs = {}
-            for user, line in re.findall(entry, read_text(path)):
-                for name, role in needs_of_command(line).items():
-                    needs[name] = role
-                    if role == "program":
-                        needs[name] = f"{role} {user or os.path.basename(path)}"
-            if not (is_system and "." in os.path.basename(path)):
-                yield path, needs
-            elif os.path.exists(DEBIAN) and not re.search(r"\.(dpkg|ucf)-", path):
-                yield IGNORED + path, needs
+def _cron_jobs() -> Iterator[tuple[str, Job]]:
+    for file in read_cron_files():
+        job = Job({}, file.obstacles, script=file.script)
+        for user, line in file.entries:
+            needs = needs_of_command(line) | directories_of_command(line)
+            job.needs |= needs
+            job.users |= dict.fromkeys(needs, user)
+        yield file.path, job
+
+
+def _words(line: str) -> list[str]:
+    """Split a line after its preamble. One that tests for its files has no words."""
+    lexer = shlex.shlex(_PREAMBLE.sub("", line, count=1), posix=True, punctuation_chars=True)
+    lexer.whitespace_split = True
+    with suppress(ValueError):
+        return [] if _GUARD.search(line) else [*lexer]
+    return []
 
 
 def needs_of_command(line: str) -> Needs:
-    """Return the absolute paths in a line's first command, or none if the line tests for them."""
-    lexer = shlex.shlex(_PREAMBLE.sub("", line, count=1), posix=True, punctuation_chars=True)
-    lexer.whitespace_split = True
-    try:
-        words = [*takewhile(lambda it: not re.fullmatch(r"[();<>|&]+", it), lexer)]
-    except ValueError:
-        return {}
-    if not words or _GUARD.search(line):
-        return {}
+    """Return the absolute paths in a line's first command."""
+    words = [*takewhile(lambda it: not re.fullmatch(r"[();<>|&]+", it), _words(line))]
     needs = dict.fromkeys(words, "argument") | dict.fromkeys(_script(words), "file")
-    needs[words[0]] = "program"
+    needs |= dict.fromkeys(words[:1], "program")
     return {path: role for path, role in needs.items() if _PATH.fullmatch(path)}
+
+
+def directories_of_command(line: str) -> Needs:
+    """Return the directories that a shell enters and writes to before a line's first command."""
+    words = [*takewhile(lambda it: not re.fullmatch(r"[();|&]+", it), _words(line))]
+    targets = (it for sign, it in zip(words, words[1:]) if sign in (">", ">>", "&>", "&>>"))
+    entered = re.findall(r"^\s*cd\s+(\S+)\s*&&", line) if words else []
+    paths = (*entered, *map(os.path.dirname, targets))
+    return {it: "directory" for it in paths if _PATH.fullmatch(it) and it != "/dev"}
 
 
 def _script(words: Sequence[str]) -> list[str]:
     """Return the script that an interpreter is given, if any."""
-    if not _INTERPRETER.fullmatch(os.path.basename(words[0])):
+    if not (words and _INTERPRETER.fullmatch(os.path.basename(words[0]))):
         return []
     return [it.partition(" ")[0] for it in words[1:] if not it.startswith("-")][:1]
 
 
-def _is_executable(path: str, role: str) -> bool:
-    """Return whether the role's user may execute a file; anyone counts if that is not known."""
+def _is_executable(path: str, name: str) -> bool:
+    """Return whether a user may execute a file; anyone counts if the user is not known."""
     status, bits = os.stat(path), 0o111
     with suppress(KeyError, OSError):
-        user = pwd.getpwnam(role.partition(" ")[2])
+        user = pwd.getpwnam(name)
         if user.pw_uid and "system.posix_acl_access" not in os.listxattr(path):
             is_member = status.st_gid in os.getgrouplist(user.pw_name, user.pw_gid)
             bits = 0o100 if status.st_uid == user.pw_uid else 0o010 if is_member else 0o001
     return bool(status.st_mode & bits)
 
 
-def examine(needs: Needs, disks: Disks) -> Json:
+def _is_usable(path: str, role: str, user: str) -> bool:
+    if role == "directory":
+        return os.path.isdir(path)
+    return os.path.isfile(path) and (role == "file" or _is_executable(path, user))
+
+
+def examine(job: Job, disks: Disks) -> Json:
     """Return the fields of ``DeferredJob``. An argument is named only if it is a program."""
     mounts = mounts_of("self")
-    found: Json = {"present": [], "missing": [], "unread": []}
-    for path, role in sorted(needs.items()):
+
+    def is_readable(path: str) -> bool:
         mount = mount_at(resolve(path, mounts), mounts)
-        if (mount and mount.is_remote) or disks.reason_to_spare(mount):
+        return not ((mount and mount.is_remote) or disks.reason_to_spare(mount))
+
+    found: Json = {"present": [], "missing": [], "unread": [], "obstacles": {**job.obstacles}}
+    for path, role in sorted(job.needs.items()):
+        if not is_readable(path):
             found["unread"].append(path)
-        elif os.path.isfile(path) and (role == "file" or _is_executable(path, role)):
+        elif _is_usable(path, role, job.users.get(path, "")):
             found["present"].append(path)
+            shebang = _SHEBANG.match(read_text(path, 256)) if role == "program" else None
+            if shebang and is_readable(shebang[1]):
+                found["obstacles"].update(_interpreter_obstacles(path, *shebang.groups()))
         elif role != "argument":
             found["missing"].append(path)
-    return found | {"digest": hashlib.sha256(ascii(sorted(needs)).encode()).hexdigest()[:12]}
+    named = ascii(job.script or sorted(job.needs)).encode()
+    return found | {"digest": hashlib.sha256(named).hexdigest()[:12] if job.needs else ""}
+
+
+def _interpreter_obstacles(path: str, program: str, argument: str) -> Iterator[tuple[str, str]]:
+    """Yield why the ``#!`` line of a script does not work."""
+    is_looked_up = os.path.basename(program) == "env" and argument[:1].isalpha()
+    name = argument if is_looked_up else program
+    if name.endswith("\r"):
+        yield f"{path} has Windows line endings", f"sed -i 's/\\r$//' {shlex.quote(path)}"
+    elif "=" not in name and not shutil.which(name):
+        yield f"the interpreter of {path} is missing", f"head -n 1 {shlex.quote(path)}"

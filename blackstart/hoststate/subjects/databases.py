@@ -108,6 +108,10 @@ def _compare_server(
         comparison.add_missing(
             "databases", text, fix, key, owner=was.owner, before="writable", after="read-only"
         )
+    if now.cache and any(it.keys for it in was.databases.values()) and not older:
+        text = f"{title} saved its data, and now has neither snapshots nor an append-only file"
+        fix = "set `save` or `appendonly yes` in its configuration"
+        comparison.add_missing("databases", text, fix, f"{key}#saves", owner=was.owner, final=True)
     if moved:
         comparison.add_warning(
             "databases", title + moved, f"{key}#path", before=was.path, after=now.path

@@ -1,15 +1,16 @@
-"""The files that the jobs of timers, sockets, path units and cron need."""
+"""What the jobs of timers, sockets, path units and cron need to start."""
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
-from blackstart.hoststate.agent.deferred import IGNORED
 from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS, is_below
 from blackstart.hoststate.comparison import Comparison
 from blackstart.hoststate.model import DeferredJob
 from blackstart.hoststate.subject import Subject
+
+Jobs = Mapping[str, DeferredJob]
 
 
 def _lost_files(was: DeferredJob, now: DeferredJob) -> set[str]:
@@ -19,32 +20,58 @@ def _lost_files(was: DeferredJob, now: DeferredJob) -> set[str]:
     return lost
 
 
-def _report_ignored_crontabs(
-    comparison: Comparison, old: Mapping[str, DeferredJob], new: Mapping[str, DeferredJob]
-) -> None:
-    """Record each crontab that was renamed to a file that cron skips."""
-    active = {it.digest for name, it in new.items() if not name.startswith(IGNORED)}
-    ignored = {it.digest: name for name, it in new.items() if name not in old}
-    for name in sorted(it for it in old.keys() - new.keys() if it.startswith("/")):
-        if (digest := old[name].digest) in ignored and digest not in active:
-            path = ignored[digest].removeprefix(IGNORED)
-            text = f"the jobs of {name} no longer run: cron skips {path}, whose name has a dot"
-            comparison.add_missing("jobs", text, shlex.join(["mv", path, name]), name, final=True)
+def _may_have_been_broken(was: DeferredJob, path: str) -> bool:
+    """Return whether a job had an obstacle, or an earlier version did not record this path."""
+    return path not in was.present if was.obstacles is None else bool(was.obstacles)
 
 
-def _compare_jobs(
-    comparison: Comparison, old: Mapping[str, DeferredJob], new: Mapping[str, DeferredJob]
-) -> None:
+def _describe(name: str) -> str:
+    return f"a job in {name}" if name.startswith("/") else f"the service that {name} starts"
+
+
+def _with_earlier_names(old: Jobs, new: Jobs) -> Iterator[tuple[str, str]]:
+    """Yield each job's name, and the name that it had before; that of a new job is empty."""
+    gone = {old[name].digest: name for name in old.keys() - new.keys() if name.startswith("/")}
+    working = {it.digest for it in new.values() if not it.obstacles}
+    for name, job in sorted(new.items()):
+        if name in old:
+            yield name, name
+        elif not job.digest:
+            yield name, ""
+        elif job.digest not in working:  # otherwise it is a backup copy, or has no obstacle
+            yield name, gone.get(job.digest, "")
+
+
+def _compare_obstacles(comparison: Comparison, old: Jobs, new: Jobs) -> None:
+    for name, earlier in _with_earlier_names(old, new):
+        was = old[earlier] if earlier else DeferredJob(obstacles={})
+        if was.obstacles is None:
+            continue
+        for reason, fix in (new[name].obstacles or {}).items():
+            text = f"{_describe(name)} cannot start: {reason}"
+            if reason in was.obstacles or any(path in reason for path in was.unread):
+                continue
+            if comparison.rules.older or was.obstacles or not earlier:
+                comparison.add_warning("jobs", text, name)
+            else:
+                owner = "" if name.startswith("/") else name
+                comparison.add_missing("jobs", text, fix, earlier, owner=owner, final=True)
+            break
+
+
+def _compare_jobs(comparison: Comparison, old: Jobs, new: Jobs) -> None:
     mounts = (comparison.before.mounts.value or {}).items()
     remote = [path for path, mount in mounts if NETWORK_FILE_SYSTEMS.fullmatch(mount.type)]
-    _report_ignored_crontabs(comparison, old, new)
-    for name in sorted(it for it in old.keys() & new.keys() if not it.startswith(IGNORED)):
-        is_crontab = name.startswith("/")
+    _compare_obstacles(comparison, old, new)
+    for name in sorted(old.keys() & new.keys()):
         for path in sorted(_lost_files(old[name], new[name])):
-            job = f"a job in {name}" if is_crontab else f"the service that {name} starts"
-            text = f"{job} needs {path}, which is missing or not executable"
+            text = f"{_describe(name)} needs {path}, which is missing or not executable"
             subject = f"{name}{path}"
-            if comparison.rules.older or any(is_below(path, it) for it in remote):
+            if (
+                comparison.rules.older
+                or _may_have_been_broken(old[name], path)
+                or any(is_below(path, it) for it in remote)
+            ):
                 comparison.add_warning("jobs", text, subject)
             else:
                 comparison.add_missing(
@@ -52,7 +79,7 @@ def _compare_jobs(
                     text,
                     f"namei -l {shlex.quote(path)}",
                     subject,
-                    owner="" if is_crontab else name,
+                    owner="" if name.startswith("/") else name,
                     needs=(f"path {path}",),
                 )
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.hoststate.agent import deferred
+from blackstart.hoststate.agent import crontabs, deferred
 from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.mounts import Mount as MountedAt
 from blackstart.hoststate.compare import compare
@@ -20,7 +20,7 @@ def shown(kind, line, ignore="no"):
 
 
 def jobs(line, name="backup.timer"):
-    job = DeferredJob(**deferred.examine(deferred.needs_of_command(line), AWAKE))
+    job = DeferredJob(**deferred.examine(deferred.Job(deferred.needs_of_command(line)), AWAKE))
     return state(jobs={name: job})
 
 
@@ -54,54 +54,62 @@ def test_unit_needs_its_first_command_and_its_mandatory_environment_files():
     text = shown("ExecStart", "/run/generated") + shown("ExecStartPre", "/opt/generate")
     text += "EnvironmentFiles=/run/secret (ignore_errors=no)\n"
     text += "EnvironmentFiles=/etc/optional (ignore_errors=yes)\n"
-    assert deferred.needs_of_unit(text) == {"/opt/generate": "program", "/run/secret": "file"}
-    assert deferred.needs_of_unit(shown("ExecStart", "/opt/a", ignore="yes")) == {}
+    assert deferred.job_of_unit(text).needs == {"/opt/generate": "program", "/run/secret": "file"}
+    assert deferred.job_of_unit(shown("ExecStart", "/opt/a", ignore="yes")).needs == {}
 
 
-def test_crontabs_are_read_with_and_without_a_user_column(tmp_path, monkeypatch):
-    (tmp_path / "system").write_text("A=/opt/x\n# 1 * * * * root /opt/y\n0 3 * * * root /opt/a\n")
-    (tmp_path / "system.bak").write_text("0 3 * * * root /opt/old\n")
-    (tmp_path / "user").write_text("@daily /opt/b %/opt/input\n")
-    monkeypatch.setattr(deferred, "SYSTEM_CRONTABS", (f"{tmp_path}/system*",))
-    monkeypatch.setattr(deferred, "USER_CRONTABS", (f"{tmp_path}/user",))
-    monkeypatch.setattr(deferred, "DEBIAN", f"{tmp_path}/absent")
-    found = deferred._read({}, AWAKE)
-    assert {name: it["missing"] for name, it in found.items()} == {
-        f"{tmp_path}/system": ["/opt/a"],
-        f"{tmp_path}/user": ["/opt/b"],
-    }
-
-
-@pytest.fixture
-def cron_d(tmp_path, monkeypatch):
-    monkeypatch.setattr(deferred, "SYSTEM_CRONTABS", (f"{tmp_path}/cron.d/*",))
-    monkeypatch.setattr(deferred, "USER_CRONTABS", ())
-    monkeypatch.setattr(deferred, "DEBIAN", str(tmp_path))
-    (tmp_path / "cron.d").mkdir()
-    return tmp_path / "cron.d"
-
-
-def cron_state():
-    return state(jobs={k: DeferredJob(**it) for k, it in deferred._read({}, AWAKE).items()})
+def test_unit_needs_its_working_directory_unless_systemd_creates_one():
+    assert deferred.job_of_unit("WorkingDirectory=/opt/a\n").needs == {"/opt/a": "directory"}
+    assert deferred.job_of_unit("WorkingDirectory=!/opt/a\n").needs == {}
+    assert deferred.job_of_unit("WorkingDirectory=/run/a\nRuntimeDirectory=a\n").needs == {}
 
 
 @pytest.mark.parametrize(
-    ("name", "is_lost"), [("backup.cron", True), ("nightly", False), ("backup.dpkg-bak", False)]
+    ("text", "obstacles"),
+    [("User=gone", 1), ("User=root", 0), ("User=4711", 0), ("User=gone\nDynamicUser=yes", 0)],
 )
-def test_renamed_crontab_is_a_loss_if_cron_skips_the_new_name(cron_d, name, is_lost):
-    (cron_d / "backup").write_text("0 3 * * * root /bin/sh\n")
-    before = cron_state()
-    (cron_d / "backup").rename(cron_d / name)
-    fixes = [it.fix for it in compare(before, cron_state()).lost]
-    assert fixes == [f"mv {cron_d}/{name} {cron_d}/backup"] * is_lost
+def test_unit_needs_its_user(text, obstacles, tmp_path, monkeypatch):
+    monkeypatch.setattr(crontabs, "NSSWITCH", f"{tmp_path}/absent")
+    assert len(deferred.job_of_unit(text).obstacles) == obstacles
 
 
-@pytest.mark.parametrize(("user", "losses"), [("daemon", 1), ("root", 0), ("no-such-user", 0)])
-def test_script_must_be_executable_for_the_user_of_its_cron_job(cron_d, script, user, losses):
-    (cron_d / "job").write_text(f"0 3 * * * {user} {script}\n")
-    before = cron_state()
-    script.chmod(0o750)
-    assert len(compare(before, cron_state()).lost) == losses
+@pytest.mark.parametrize(
+    ("line", "directories"),
+    [
+        ("cd /srv/a && job >> /var/log/jobs/a.log 2>&1", ["/srv/a", "/var/log/jobs"]),
+        ("job 2>/var/log/a/errors >/dev/null", ["/var/log/a"]),
+        ("cd /srv/a; job", []),
+        ("mkdir -p /tmp/a && job >/tmp/a/log", []),
+        ("test -d /srv/a && job >/srv/a/log", []),
+    ],
+)
+def test_command_needs_the_directories_that_it_enters_and_writes_to(line, directories):
+    assert [*deferred.directories_of_command(line)] == directories
+
+
+@pytest.mark.parametrize(
+    ("first_line", "reason"),
+    [
+        ("#!/bin/sh\r", "has Windows line endings"),
+        ("#!/usr/bin/env sh\r", "has Windows line endings"),
+        ("#!/opt/venv/bin/python3.9", "the interpreter of"),
+        ("#!/usr/bin/env python1.5", "the interpreter of"),
+        ("#! /usr/bin/env sh", ""),
+        ("#!/usr/bin/env -S sh -e", ""),
+    ],
+)
+def test_script_whose_interpreter_cannot_start_is_a_loss(script, first_line, reason):
+    before = jobs(f"{script}")
+    script.write_bytes(f"{first_line}\n".encode())
+    assert [reason in it.text for it in compare(before, jobs(f"{script}")).lost] == [True] * bool(
+        reason
+    )
+
+
+def test_state_of_an_earlier_version_does_not_make_an_old_obstacle_a_loss(script):
+    script.write_text("#!/opt/gone\n")
+    earlier = jobs(f"{script}").jobs.value["backup.timer"].model_copy(update={"obstacles": None})
+    assert compare(state(jobs={"backup.timer": earlier}), jobs(f"{script}")).lost == ()
 
 
 @pytest.mark.parametrize(

@@ -28,13 +28,15 @@ def sql(tables=10, filled=10, size=0, path="/a", **fields):
     return server(path=path, databases={"notes": notes})
 
 
-def keys(count, path="/a"):
-    return server("Redis", path=path, databases={"0": Database(keys=count)})
+def keys(count, path="/a", **fields):
+    return server("Redis", path=path, databases={"0": Database(keys=count)}, **fields)
 
 
 @table(
     case("4 keys are no data", keys(4), keys(0)),
     case("5 keys gone", keys(5), keys(0), lost("5 keys that never expire, and now has no data")),
+    case("stops saving", keys(3), keys(3, cache=True), lost("append-only file", final=True)),
+    case("stops saving without keys", keys(0), keys(0, cache=True)),
     case("one of 49 keys left", keys(49), keys(1)),
     case("24 of 50 keys left", keys(50), keys(24), lost("now has 24 keys that never expire")),
     case("25 of 50 keys left", keys(50), keys(25)),
