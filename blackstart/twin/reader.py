@@ -52,15 +52,15 @@ def digest(data: bytes) -> bytes:
 
 
 def command(paths: Sequence[str]) -> str:
-    """Return the shell command that serves these disks with Python or Perl, at low priority."""
+    """Return the shell command that serves these disks with Python or Perl."""
     python, perl = (
         shlex.quote(Path(__file__).with_name(f"remote_reader.{suffix}").read_text("utf-8"))
         for suffix in ("py", "pl")
     )
     arguments = shlex.join([str(CHUNK), *paths])
-    # Not the idle class: a busy disk would starve it.
+    # A busy host would starve the idle I/O class, or a low CPU priority, and stall the twin.
     return f"""\
-low='nice -n 10'; ionice -c 2 -n 7 true 2>/dev/null && low="ionice -c 2 -n 7 $low"
+low='ionice -c 2 -n 7'; $low true 2>/dev/null || low=
 for python in python3 /usr/libexec/platform-python; do
     command -v $python >/dev/null && $python -I -S -B -c 'import hashlib, mmap' 2>/dev/null &&
         exec $low $python -I -S -B -c {python} {arguments}
