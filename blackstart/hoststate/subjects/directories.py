@@ -83,7 +83,8 @@ def _replacement(
     for other in new.values() if now.unused else ():
         if other.owner == was.owner and other.path not in known and other.kind == was.kind:
             same_files = was.sqlite.keys() & other.sqlite.keys()
-            if same_files or (is_argument and other.role.startswith("option /")):
+            same_use = other.role.removesuffix(other.path) == was.role.removesuffix(was.path)
+            if same_files or (same_use and (is_argument or other.files >= was.files > 0)):
                 return other
     return now
 

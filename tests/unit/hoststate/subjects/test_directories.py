@@ -173,6 +173,13 @@ def left_for(unused=True, **other):
     return {"directories": {"d": was, "e": directory(**{"path": "/srv/new"} | other)}}
 
 
+def web_root_moved(files):
+    gone = directory(kind="missing", role="web root /srv/app", unused=True)
+    new = directory(files, path="/srv/new", role="web root /srv/new")
+    return {"directories": {"d": gone, "e": new}}
+
+
+WEB_ROOT = has(9, role="web root /srv/app")
 ARGUMENT = has(9, role="option /srv/app")
 SMALL = {"sqlite": {"a.db": 1}}
 
@@ -180,6 +187,8 @@ SMALL = {"sqlite": {"a.db": 1}}
 @table(
     case("same database", sqlite(9), left_for(**SMALL), lost("it now uses /srv/new")),
     case("another argument", ARGUMENT, left_for(role="option /srv/new"), lost("uses /srv/new")),
+    case("web root moved", WEB_ROOT, web_root_moved(9)),
+    case("web root moved without its files", WEB_ROOT, web_root_moved(1), lost("has nothing")),
     case("old path still in use", sqlite(9), left_for(False, **SMALL)),
     case("other owner", sqlite(9), left_for(owner="b.service", **SMALL)),
     case("other kind", sqlite(9), left_for(kind="file", **SMALL)),
