@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from textwrap import shorten
 
 from blackstart.drivers.ssh.connection import ConnectTimeout, LoginRefused, SshTarget
 from blackstart.drivers.ssh.link import REFUSED_PAUSE_S
@@ -410,7 +411,7 @@ class Boot:
                 self.wait_for_login()
                 continue
             lead = ", such as" if len(losses) > 1 else ":"
-            first = f"{lead} {clean(losses[0].text)[:60]}" if losses else ""
+            first = f"{lead} {shorten(clean(losses[0].text), 70)}" if losses else ""
             self._report(f"comparing ({len(losses) or 'nothing'} missing{first})")
             samples.append(Sample(began_s, time.monotonic() - start, losses))
             if (result := self._conclude(samples, timeout_s)) is not None:
