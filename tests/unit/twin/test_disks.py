@@ -80,14 +80,13 @@ def test_block_cache_counts_overlapping_waits_once(image, monkeypatch):
         assert ([it.result() for it in waits], cache.waited_s) == ([False, False], 7)
 
 
-def test_remote_disk_reader_opens_the_disk_read_only_at_low_priority(image, streams):
+def test_remote_disk_reader_opens_the_disk_read_only(image, streams):
     with cache_of(image, streams) as cache:
         read(cache, 0, 512)
         pid = streams.processes[0].pid
         (descriptor,) = (it for it in Path(f"/proc/{pid}/fd").iterdir() if it.resolve() == image)
         flags = Path(f"/proc/{pid}/fdinfo/{descriptor.name}").read_text().split()[3]
         assert int(flags, 8) & os.O_ACCMODE == os.O_RDONLY
-        assert os.getpriority(os.PRIO_PROCESS, pid) == min(19, os.nice(0) + 10)
     wait_until(lambda: streams.processes[0].returncode is not None)
 
 

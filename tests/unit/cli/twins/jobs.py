@@ -41,14 +41,14 @@ def boot(job, report):
     def open_disks(_trial, host):
         return BlockCache(Reader(parts.LocalStreams(), [str(image)]), host.disks, 1 << 30)
 
-    def follow(self, kind, original=trial.Trial.follow):
+    def follow(self, kind, newer=None, original=trial.Trial.follow):
         record = {"host": job.name, "worker": os.getppid(), "process": os.getpid()}
         with (directory / "started").open("a") as file:
             print(json.dumps(record | {"qemu": self.machine.process.pid}), file=file)
         if (directory / "hold").exists():
             self.losses = [Loss(UNITS, "nginx", "nginx has failed")]
             threading.Event().wait()
-        return original(self, kind)
+        return original(self, kind, newer)
 
     qemu = emulator.Emulator((shutil.which("qemu-system-x86_64"),), emulator.OLDEST)
     emulator.find = lambda *_: qemu

@@ -118,7 +118,7 @@ def test_twins_are_placed_by_memory_and_a_killed_workers_twin_is_repeated(site):
     done = result.result(TIMEOUT_S)
 
     found = {it.target: it for it in done.findings if it.check == "twin_boots"}
-    assert found["small"].verdict == "fail"
+    assert found["small"].verdict == "fail", found["small"].problem
     assert "GRUB stops in its rescue shell" in found["small"].problem
     assert found["large"].verdict == "unproven"
     assert "has ended; see that worker's log" in found["large"].problem
