@@ -93,7 +93,7 @@ def job_of_unit(shown: str) -> Job:
             job.needs |= needs_of_command(shlex.quote(program) + arguments)
     # The name of an instance may be its user, and the instance of a socket is made up.
     if not re.search(r"(?m)^(DynamicUser=yes|Id=.*@0\.service)$", shown):
-        for user in re.findall(r"(?m)^User=(\D.*)", shown):
+        for user in re.findall(r"(?m)^User=([^\d\n].*)", shown):
             job.obstacles.update(missing_user(user))
     return job
 

@@ -66,7 +66,13 @@ def test_unit_needs_its_working_directory_unless_systemd_creates_one():
 
 @pytest.mark.parametrize(
     ("text", "obstacles"),
-    [("User=gone", 1), ("User=root", 0), ("User=4711", 0), ("User=gone\nDynamicUser=yes", 0)],
+    [
+        ("User=gone", 1),
+        ("User=root", 0),
+        ("User=\nDynamicUser=no", 0),
+        ("User=4711", 0),
+        ("User=gone\nDynamicUser=yes", 0),
+    ],
 )
 def test_unit_needs_its_user(text, obstacles, tmp_path, monkeypatch):
     monkeypatch.setattr(crontabs, "NSSWITCH", f"{tmp_path}/absent")
