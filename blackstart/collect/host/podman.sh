@@ -3,8 +3,9 @@
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
 #: podman
-# A user's Podman is queried as that user, from a directory that the user may enter, and only if it
-# has run since boot. A local unit or script may start containers by name, or all of them.
+# A user's Podman is queried as that user, from a directory that the user may enter. Any Podman is
+# queried only if it has run since boot, because its first run creates files. A local unit or script
+# may start containers by name, or all of them.
 [ "$(id -u)" = 0 ] || { echo '@NO_RIGHT@/var/lib/containers'; exit 0; }
 cd /
 # Podman detects a reboot by the absence of a file in its temporary directory. A boot empties that
@@ -71,8 +72,8 @@ ask() {
         printf '%s|%s\n' "$line" "${by%%[[:space:]]*}"
     done
 }
-id=0; ask
-asked=' 0 '
+asked=' '
+[ ! -d /run/libpod ] || { id=0; ask; asked=' 0 '; }
 for id in /run/user/*/libpod $monitors; do
     id=${id#/run/user/}; id=${id%/libpod}
     case $id in *[!0-9]*) continue ;; esac

@@ -26,11 +26,13 @@ def write(top: Path, name: str, text: str = "") -> Path:
     return path
 
 
-def podman(top: Path) -> tuple[PodmanContainer, ...]:
+def podman(top: Path, *, root_has_run_it: bool = True) -> tuple[PodmanContainer, ...]:
     """Root has a container, and so has the user with the number 1000."""
     for name in ("bin/podman", "lib/systemd/system/x", "lib/systemd/user/x"):
         write(top, f"usr/{name}")
     write(top, "run/user/1000/libpod/alive")
+    if root_has_run_it:
+        write(top, "run/libpod/alive")
     write(top, "etc/x")
     tools = top / "tools"
     tools.mkdir(exist_ok=True)
@@ -45,6 +47,10 @@ case $1 in ps) echo 0a1b ;; inspect) echo "web${who:+-$who}|always|false|false||
     )
     places = {name: top / name for name in ("usr", "run", "etc", "var")}
     return asked("podman", tools=tools, **places).podman.value or ()
+
+
+def test_podman_that_has_not_run_since_the_boot_is_not_queried(tmp_path: Path) -> None:
+    assert 0 not in [it.owner for it in podman(tmp_path, root_has_run_it=False)]
 
 
 def test_containers_of_podman_with_what_starts_them(tmp_path: Path) -> None:
