@@ -25,7 +25,7 @@ from blackstart.cli.verify_reboot import await_reboot, read_when_back
 from blackstart.cli.verify_twin import boot_twins, take_twin_options, twin_options
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.act import ACTS, REBOOT, UPGRADE, Act, parse_act
+from blackstart.model.act import ACTS, CHANGE, REBOOT, UPGRADE, Act, parse_act
 from blackstart.model.finding import (
     Finding,
 )
@@ -285,6 +285,8 @@ def explain(inventory_file: str, number: int) -> None:
     for label, text in result.explain_finding(findings[number], document["taken_at"]):
         print_line(shown, label, text, label_style(label))
     print_line(shown, "site", document.get("hosts") or str(document.get("site")), "bold")
+    if document.get("act") == CHANGE:
+        return  # a verify without the change would not show this finding
     file = None if is_given("inventory_file") else document.get("inventory")
     again = (
         document.get("hosts") or f"--inventory {shlex.quote(file or short_path(inventory_file))}"

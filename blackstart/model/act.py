@@ -8,6 +8,8 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 
 REBOOT, COLD_START, UPGRADE = "reboot", "cold-start", "upgrade"
+CHANGE = "change"
+"""The operation in the result of a change that was tried on a twin."""
 ACTS = f"{REBOOT}:NODE, {COLD_START} or {UPGRADE}"
 
 

@@ -21,7 +21,7 @@ from rich.console import Console
 
 from blackstart.forecast import report as forecast
 from blackstart.forecast.expectation import Expectation
-from blackstart.model.act import COLD_START, UPGRADE
+from blackstart.model.act import CHANGE, COLD_START, UPGRADE
 from blackstart.model.applicability import DECLARED
 from blackstart.model.cause import Cause
 from blackstart.model.finding import OPEN_FAULT, Decision, Finding
@@ -166,14 +166,21 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
     if "accepted" in finding:
         kept = finding["accepted"]
         yield "accepted", f"until {kept['until']}: {kept['reason']}"
-    elif finding["check"] != OPEN_FAULT and (
-        finding["verdict"] == Verdict.FAIL
-        or (finding["verdict"] == Verdict.UNPROVEN and finding.get("items"))
-    ):
+    elif _should_offer_acceptance(finding):
         for entry in acceptance_entries(
             finding["check"], finding["target"], finding.get("items", ())
         ):
             yield "accept:", entry
+
+
+def _should_offer_acceptance(finding: Mapping[str, Any]) -> bool:
+    if finding["check"] == OPEN_FAULT:
+        return False
+    if finding.get("items"):
+        return finding["verdict"] in (Verdict.FAIL, Verdict.UNPROVEN)
+    # An entry without an item would hide every later loss too; the evidence has a narrower way.
+    can_be_tolerated = any("`tolerate:`" in it for it in finding["evidence"])
+    return finding["verdict"] == Verdict.FAIL and not can_be_tolerated
 
 
 def acceptance_entries(check: str, target: str, items: Sequence[str]) -> Iterator[str]:
@@ -370,7 +377,8 @@ def _build_lines(
     ]
     yield from _text_lines("n/a", absent, limits)
     yield from _text_lines("overdue", report.overdue, limits)
-    yield "history", _truncate(_describe_new_findings(report, limits), limits), ""
+    if decision.act != CHANGE:  # the site's history has no findings of changes
+        yield "history", _truncate(_describe_new_findings(report, limits), limits), ""
     yield "next", _next_command(report), "bold"
     if decision.verdict is Verdict.PASS and report.with_twin:
         yield "", f"or test the boot on a copy: {report.with_twin}", ""

@@ -13,7 +13,7 @@ from typing import Any
 from blackstart.forecast.collect import hosts_that_boot
 from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion
-from blackstart.model.act import UPGRADE, Act, parse_act
+from blackstart.model.act import CHANGE, UPGRADE, Act, parse_act
 from blackstart.model.applicability import apply_not_applicable
 from blackstart.model.census import with_census_additions
 from blackstart.model.finding import (
@@ -101,7 +101,7 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     if only_own:
         decision = downgrade_partial_decision(decision)
     if request.tries_change:
-        decision = decision.model_copy(update={"act": "change"})
+        decision = decision.model_copy(update={"act": CHANGE})
     upgrade.decided(decision.verdict, request.twin_arguments)
     findings, own = result.sort_findings(decision, found), own_checks(request.checks)
     boots = _boots_to_show(request, observe, read.observations)

@@ -11,6 +11,7 @@ from blackstart.model.finding import CAME_BACK, Severity
 from blackstart.model.inventory import NotApplicable
 from blackstart.model.verdict import Verdict
 from blackstart.reports.findings.book import findings_file, read
+from blackstart.reports.verify import explain_finding, lines
 from blackstart.upgrades.report import GUEST_RUNS
 from blackstart.verification import run as running
 from blackstart.verification.checks import AFTER, BEFORE, CHECKS, Target
@@ -212,6 +213,12 @@ def test_partial_or_changed_result_does_not_replace_that_of_the_site(
     assert result_file("rack", only_own=True) != result_file("rack", of_change=True)
 
 
+@pytest.mark.parametrize("tries_change", [False, True])
+def test_result_of_a_change_has_no_line_about_the_history_of_the_site(home, tries_change):
+    labels = [label for label, _, _ in lines(verify(home, tries_change=tries_change).report)]
+    assert ("history" in labels) is not tries_change
+
+
 @pytest.mark.parametrize(
     ("check", "more", "options", "is_needless"),
     [
@@ -272,3 +279,14 @@ def test_only_a_run_of_all_checks_closes_a_warning_that_it_no_longer_reports(hom
     home.more = []
     verify(home, only_own=only_own)
     assert bool(read(findings_file(DRILLS, "rack")).open_findings) is only_own
+
+
+@pytest.mark.parametrize(
+    ("evidence", "is_offered"), [("a log line", True), ("add to `tolerate:` the path 'a'", False)]
+)
+def test_explain_offers_to_accept_a_whole_check_only_if_the_loss_cannot_be_tolerated(
+    evidence, is_offered
+):
+    stored = {"verdict": "fail", "check": "twin_runs_units", "target": "nas", "claim": ""}
+    stored |= {"evidence": [evidence], "breaks": "boot", "severity": "critical"}
+    assert ("accept:" in dict(explain_finding(stored, "today"))) is is_offered
