@@ -16,6 +16,7 @@ from blackstart.hoststate.assessment import EVIDENCE_LINES
 from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.model import HostState
+from blackstart.hoststate.subjects.answers import FROM_OUTSIDE
 from blackstart.twin.blame import declared
 from blackstart.twin.blame.decision import Ruling, own_fault
 from blackstart.twin.blame.inquiry import TWIN_SECTIONS, Inquiry, Suspect
@@ -326,7 +327,10 @@ class Examiner:
         if _DAMAGED_DATA.search("\n".join(log)) and self.machine.cache.changed():
             return TORN
         is_emulated = not self.machine.plan.emulator.kvm
-        return SLOW if is_emulated and _TIMED_OUT.search(loss.text) else None
+        # A service that answers within the twin, and not from the network, is not merely slow.
+        problems = filter(None, (loss.problem, *loss.consequences))
+        is_blocked = all(it.subject.endswith(FROM_OUTSIDE) for it in problems)
+        return SLOW if is_emulated and not is_blocked and _TIMED_OUT.search(loss.text) else None
 
 
 def _has_stopped(loss: Loss, status: Status | None) -> bool:

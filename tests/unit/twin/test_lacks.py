@@ -153,6 +153,16 @@ def test_http_500_from_an_unknown_backend_is_unproven_if_the_twin_tried_to_reach
     assert (loss.lack and loss.lack.reason) == reason
 
 
+def test_timeout_only_from_the_network_is_not_blamed_on_the_speed_of_the_twin(tmp_path):
+    def with_outside(status):
+        ((key, exchange),) = site(status).items()
+        return site(200) | {f"{key} from the network": exchange}
+
+    before = snapshot(answers=with_outside(200))
+    (loss,) = explain(tmp_path, before, {}, answers=with_outside("timed out"))
+    assert loss.lack is None
+
+
 @pytest.mark.parametrize(("upstreams", "status", "lack"), [((), 404, NO_NAS), (LOCAL, 502, None)])
 def test_web_root_on_a_nas_makes_a_404_unproven_but_not_a_502_from_a_local_upstream(
     upstreams, status, lack
